@@ -8,8 +8,12 @@ const ADMIN: &str = "admin.proto";
 const PEER: &str = "peer.proto";
 
 /// Messages that carry a secret: `src/secret.rs` says how they are shown.
-const SECRET: [&str; 3] =
-    [".holdfast.v1.Session", ".holdfast.v1.CreateRequest", ".holdfast.admin.v1.UnlockRequest"];
+const SECRET: [&str; 4] = [
+    ".holdfast.peer.v1.ReadRequest",
+    ".holdfast.v1.Session",
+    ".holdfast.v1.CreateRequest",
+    ".holdfast.admin.v1.UnlockRequest",
+];
 
 fn main() -> Result<(), Box<dyn Error>> {
     let root = PathBuf::from(env::var("CARGO_MANIFEST_DIR")?).join("proto");

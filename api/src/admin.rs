@@ -76,7 +76,11 @@ impl AdminService {
             Err("starting")
         } else if self.wallets.keyring.is_locked() {
             Err("locked")
-        } else if node.groups().into_iter().any(|group| node.leader(group).is_none()) {
+        } else if node
+            .groups()
+            .into_iter()
+            .any(|group| node.leader(group).is_none() && !node.is_remote(group))
+        {
             Err("a group has no leader")
         } else {
             Ok(())
@@ -123,8 +127,8 @@ impl AdminService {
     async fn successor(&self, group: GroupId) -> Result<NodeId> {
         let node = &self.wallets.node;
         let status = node.status().await.groups.into_iter().find(|status| status.group == group);
-        let replicas = status.ok_or(ServiceError::NoSuchGroup(group))?.replicas;
-        let leader = node.leader(group).map(|leader| leader.id);
+        let raft::GroupStatus { replicas, leader, .. } =
+            status.ok_or(ServiceError::NoSuchGroup(group))?;
         let can_lead = |id: NodeId| {
             Some(id) != leader
                 && node

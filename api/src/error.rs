@@ -25,6 +25,10 @@ pub(crate) const RETRY_AFTER_MIN_MS: u32 = 200;
 /// Suggested wait when a table or the disk is full, in milliseconds.
 pub(crate) const RETRY_AFTER_FULL_MS: u32 = 1_000;
 
+/// The error if another node did not answer a request that changes nothing.
+pub(crate) const NO_ANSWER: ServiceError =
+    ServiceError::Unavailable("the node that could answer did not");
+
 /// Result of an operation for a caller.
 pub(crate) type Result<T, E = ServiceError> = std::result::Result<T, E>;
 

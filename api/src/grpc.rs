@@ -17,6 +17,7 @@ pub(crate) mod deadline;
 mod forward;
 pub(crate) mod gate;
 pub(crate) mod peer;
+mod relay;
 mod stream;
 pub(crate) mod trace;
 mod wallets;

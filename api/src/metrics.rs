@@ -180,6 +180,13 @@ impl Metrics {
             gauge.get_or_create(&[("group", group.0)]).set(count.try_into().unwrap_or(i64::MAX));
         }
     }
+
+    /// Removes the sizes of a group that this node does not hold.
+    pub(crate) fn remove_group(&self, group: GroupId) {
+        for gauge in [&self.leaves, &self.wallets] {
+            gauge.remove(&[("group", group.0)]);
+        }
+    }
 }
 
 /// Adds one to a gauge until it is dropped.

@@ -7,11 +7,11 @@ use std::sync::Arc;
 use std::thread::available_parallelism;
 use std::time::Duration;
 
-use raft::Node;
+use raft::{Node, ReadError};
 use seal::{ServerKeyring, Session};
 use store::Reader;
 use tokio::sync::Semaphore;
-use types::{GroupId, Locator, NodeId, Role, WalletId};
+use types::{GroupId, Locator, NodeId, NodeInfo, Role, WalletId};
 
 use crate::admission::keyed::KeyedPool;
 use crate::admission::limits::RequestLimits;
@@ -23,6 +23,7 @@ use crate::metrics::Metrics;
 mod cipher;
 pub(crate) mod clock;
 mod head_cache;
+mod members;
 mod nonce;
 pub(crate) mod pull;
 mod push;
@@ -96,9 +97,17 @@ impl WalletService {
     }
 
     /// The group that stores a wallet, if this node serves wallets.
-    fn group_of(&self, wallet: &WalletId) -> Result<GroupId> {
+    pub(crate) fn group_of(&self, wallet: &WalletId) -> Result<GroupId> {
         self.check_serving()?;
         self.node.group_of(wallet).ok_or(ServiceError::Region(wallet.region()))
+    }
+
+    /// The node that answers for a group, or `None` if this node has a replica.
+    pub(crate) async fn route(&self, group: GroupId) -> Result<Option<NodeInfo>> {
+        if !self.node.is_remote(group) {
+            return Ok(None);
+        }
+        Ok(Some(self.node.find_leader(group).await.ok_or(ReadError::Unavailable)?))
     }
 
     /// As [`WalletService::group_of`], for a wallet that the session may read.

@@ -139,6 +139,7 @@ settings! {
         election_max_ms: u64 = 400;
         snapshot_entries: u64 = 10_000;
         log_mib: u64 = 64, 8..=TIB;
+        replicas: u64 = 3, 3..=5;
     }
     memory: MemorySettings {
         block_cache_mib: u64 = 64, 4..=TIB;

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use crate::admin::UnlockRequest;
+use crate::peer::ReadRequest;
 use crate::v1::{CreateRequest, Session};
 
 impl fmt::Debug for Session {
@@ -17,6 +18,13 @@ impl fmt::Debug for CreateRequest {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { commit, registration_token: _ } = self;
         formatter.debug_struct("CreateRequest").field("commit", commit).finish_non_exhaustive()
+    }
+}
+
+impl fmt::Debug for ReadRequest {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { request, token: _ } = self;
+        formatter.debug_struct("ReadRequest").field("request", request).finish_non_exhaustive()
     }
 }
 
@@ -37,7 +45,8 @@ mod tests {
         let session = Session { token: secret.to_owned(), ..Session::default() };
         let create = CreateRequest { registration_token: secret.to_owned(), commit: None };
         let unlock = UnlockRequest { passphrase: secret.into() };
-        let shown = format!("{session:?} {create:?} {unlock:?}");
+        let read = ReadRequest { token: secret.to_owned(), request: None };
+        let shown = format!("{session:?} {read:?} {create:?} {unlock:?}");
         assert!(!shown.contains(secret), "{shown}");
         assert!(!shown.contains(&format!("{:?}", secret.as_bytes())), "{shown}");
     }

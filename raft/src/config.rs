@@ -48,6 +48,8 @@ pub struct NodeConfig {
 pub struct Upkeep {
     /// Bytes that the Raft logs of all groups may take together.
     pub log_bytes: u64,
+    /// Replicas of each wallet group in a cluster of more than five nodes.
+    pub replicas: usize,
     /// Number of entries of a group after which its replicas compare their states.
     pub digest_entries: u64,
     /// How often a node rereads its whole state and log; zero: never.
@@ -64,6 +66,7 @@ impl Default for Upkeep {
     fn default() -> Self {
         Upkeep {
             log_bytes: 64 << 20,
+            replicas: 3,
             digest_entries: 10_000,
             scrub_every: Duration::from_secs(24 * 3600),
             replace_after: Duration::from_secs(15 * 60),

@@ -21,7 +21,7 @@ use crate::log::{entry, keys, watermarks};
 use crate::membership::bootstrap::Draft;
 use crate::membership::registry::{NodeRegistry, test_node};
 use crate::node::identity::{self, Assignment, Identity};
-use crate::node::status::GroupView;
+use crate::node::status::{GroupSummary, GroupView};
 use crate::raft_types::{
     CommandBytes, Entry, LogId, Membership, Replica, SnapshotMeta, StoredMembership, TypeConfig,
     Vote, leader_id,
@@ -213,7 +213,7 @@ fn control_kinds_keep_their_numbers() {
     for (number, kind) in (1..).zip(ControlKind::ALL) {
         assert_eq!((kind as u32, ControlKind::parse(number)), (number, Some(kind)));
     }
-    assert_eq!((ControlKind::parse(0), ControlKind::parse(11)), (None, None));
+    assert_eq!((ControlKind::parse(0), ControlKind::parse(12)), (None, None));
 }
 
 /// Repair notes, and the messages that nodes exchange for maintenance.
@@ -241,6 +241,20 @@ fn formats_of_repairs_keep_their_bytes() {
         sample("checkpoints", checkpoints),
     ];
     assert_frozen(include_str!("../tests/formats/v001_repair.hex"), &repairs);
+}
+
+/// The formats of clusters whose nodes hold some groups only.
+#[test]
+fn formats_of_level_2_keep_their_bytes() {
+    let lag = [(NodeId(1), 0), (NodeId(2), 3)].into();
+    let view = GroupView { term: 5, last: Some(9), committed: Some(8), applied: None, lag };
+    let membership = StoredMembership::new(Some(id(7)), joint());
+    let formats = [
+        sample("summary", GroupSummary { view, membership, requests: 12 }),
+        sample("no_membership", Membership::default()),
+        ("tombstone_key", crate::membership::replicas::tombstone(GroupId(7)).to_vec()),
+    ];
+    assert_frozen(include_str!("../tests/formats/v002_spread.hex"), &formats);
 }
 
 /// The stored record of a forced recovery.

@@ -1,8 +1,8 @@
 //! A node with all its groups: the public API of this crate.
 //!
 //! A new node only identifies itself until a cluster adopts it ([`Node::bootstrap`] for the first nodes,
-//! [`Node::join`] for later ones). From then on it holds every group. [`Node`] is a handle that is cheap to
-//! clone.
+//! [`Node::join`] for later ones). From then on it holds the groups that are placed on it. [`Node`] is a
+//! handle that is cheap to clone.
 //!
 //! The async functions of [`Node`] return boxed futures, so that openraft is compiled in this crate only.
 
@@ -42,6 +42,7 @@ pub(crate) mod heartbeats;
 pub(crate) mod identity;
 pub(crate) mod proposals;
 pub(crate) mod reads;
+mod remote;
 pub(crate) mod report;
 mod shutdown;
 pub(crate) mod single_flight;
@@ -125,9 +126,24 @@ impl Node {
         self.inner.env.cluster.metadata.borrow().cluster.is_some()
     }
 
-    /// Every group on this node, in order; empty before it joins a cluster.
+    /// Every group of the cluster, in order; empty before this node joins one.
     pub fn groups(&self) -> Vec<GroupId> {
-        self.inner.groups.all().keys().copied().collect()
+        self.inner.groups.ids().collect()
+    }
+
+    /// Whether this node has no usable replica of a group, so that requests go to [`Node::find_leader`].
+    pub fn is_remote(&self, group: GroupId) -> bool {
+        self.inner.groups.is_remote(group)
+    }
+
+    /// The leader of any group. Asks other nodes if the group is remote.
+    pub fn find_leader(&self, group: GroupId) -> BoxFuture<'_, Option<NodeInfo>> {
+        Box::pin(async move {
+            match self.is_remote(group) {
+                true => self.node(self.inner.groups.remote.leader(group).await?),
+                false => self.leader(group),
+            }
+        })
     }
 
     /// The groups that hold wallets.
@@ -208,11 +224,7 @@ impl Node {
     /// Returns [`ReadError::NotHere`] if this node does not hold the group or its state cannot be read.
     pub fn replica(&self, group: GroupId) -> Result<Reader, ReadError> {
         let held = self.inner.groups.get(group).ok_or(ReadError::NotHere)?;
-        let reader = Reader::open(self.inner.env.engine.as_ref(), group);
-        reader.map_err(|fault| {
-            held.state.stop(&fault);
-            ReadError::NotHere
-        })
+        held.pinned(Reader::open(self.inner.env.engine.as_ref(), group))
     }
 
     /// A stream of a group's whole state, including everything acknowledged before the call.
@@ -220,11 +232,7 @@ impl Node {
         Box::pin(async move {
             let held = self.inner.groups.get(group).ok_or(ReadError::NotHere)?;
             held.reads.barrier().await?;
-            let source = SnapshotSource::open(self.inner.env.engine.as_ref(), group);
-            source.map_err(|fault| {
-                held.state.stop(&fault);
-                ReadError::NotHere
-            })
+            held.pinned(SnapshotSource::open(self.inner.env.engine.as_ref(), group))
         })
     }
 
@@ -247,6 +255,11 @@ impl Node {
     /// A channel for requests that are forwarded to a peer. It connects on first use.
     pub fn channel(&self, to: NodeId) -> Option<Channel> {
         self.inner.peers.get(to).map(|peer| peer.forward.clone())
+    }
+
+    /// As [`Node::channel`], for streams. They have their own connection, so that slow readers delay no push.
+    pub fn stream_channel(&self, to: NodeId) -> Option<Channel> {
+        self.inner.peers.get(to).map(|peer| peer.streams.clone())
     }
 
     /// The greeting for requests that are forwarded to `to`.

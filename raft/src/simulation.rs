@@ -76,7 +76,7 @@ const PINNED: [(u64, &str); 5] = [
 
 /// Events that must occur over all seeds; otherwise the test proves nothing. A fault counts when it has
 /// an effect (something was held, late, lost or refused), not when it is injected.
-const COVERED: [&str; 33] = [
+const COVERED: [&str; 34] = [
     "crashes",
     "disk errors",
     "joint voters",
@@ -93,6 +93,7 @@ const COVERED: [&str; 33] = [
     "read errors",
     "read errors of the log",
     "reads",
+    "replicas that left",
     "retries refused",
     "segments held across a ring",
     "segments held around a data centre",

@@ -87,6 +87,11 @@ pub trait Engine: EngineView {
     /// Writes the column to files, so that all previous writes to it are durable, and waits for it.
     fn flush(&self, column: Column) -> Result<(), Fault>;
 
+    /// Frees the disk space of deleted keys with `from <= key < to` now, and waits for it.
+    fn compact(&self, _column: Column, _from: &[u8], _to: &[u8]) -> Result<(), Fault> {
+        Ok(())
+    }
+
     /// Takes a snapshot for reading. Its space cannot be reclaimed until it is dropped.
     fn snapshot(&self) -> Arc<dyn EngineView>;
 }

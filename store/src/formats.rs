@@ -18,8 +18,10 @@ use crate::command::Command;
 
 /// The format level of a new cluster.
 pub const FIRST_LEVEL: u8 = 1;
+/// From this level on, a node may lack replicas of wallet groups. It changes no rows and no commands.
+pub const SPREAD_LEVEL: u8 = 2;
 /// The newest format level that this release knows. It reads and writes all formats up to this level.
-pub const LEVEL: u8 = 1;
+pub const LEVEL: u8 = SPREAD_LEVEL;
 
 /// The format levels that a program knows. A cluster begins a level when all its nodes run programs that know
 /// it, and never goes back. Commands that need a level are not proposed before.

@@ -135,6 +135,14 @@ impl Machine {
         Ok(self.applied.position)
     }
 
+    /// Deletes the whole state and frees its space. After a crash the state is complete or empty.
+    pub fn delete(self) -> Result<(), Fault> {
+        incarnation::remove(&*self.engine, self.prefix)?;
+        self.engine.flush(Column::State)?;
+        let (from, to) = self.prefix.range();
+        self.engine.compact(Column::State, &from, &to)
+    }
+
     pub fn reader(&self) -> Result<Reader, Fault> {
         Reader::open(&*self.engine, self.prefix.group)
     }

@@ -5,8 +5,9 @@
 use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
+use types::Membership;
 
-use crate::codec::count;
+use crate::codec::{self, DecodeError, count};
 
 mod group;
 mod system;
@@ -23,6 +24,15 @@ pub use system::{BackupRow, ClusterRow, EpochRow, EpochState, LevelRow, Placemen
 pub use wallet::{
     EntryRow, HeadHashRow, LinkRow, MinMembershipRow, RemovalRow, TombstoneRow, WalletRow,
 };
+
+/// Encodes a wallet's members as they are stored, for a node without a replica.
+pub fn encode_membership(membership: &Membership) -> Vec<u8> {
+    codec::encode(membership)
+}
+
+pub fn decode_membership(bytes: &[u8]) -> Result<Membership, DecodeError> {
+    codec::decode(bytes)
+}
 
 /// The range of numbers that a numbered table holds, of which only the newest are kept.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,4 +1,4 @@
-//! Background tasks of a node: a locked node hands over leadership, and health and metrics are updated.
+//! Background tasks of a node: leaderships go to nodes that can serve, and health and metrics are updated.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,6 +14,8 @@ use crate::metrics::Metrics;
 
 /// Interval of health updates and of checks for a locked leader.
 const CHECK: Duration = Duration::from_millis(200);
+/// Interval of checks whether this node leads its share of the groups.
+const BALANCE: Duration = Duration::from_secs(1);
 /// Interval of metrics that take longer to collect.
 const SLOW_METRICS: Duration = Duration::from_secs(5);
 /// Number of checks between two attempts of a locked leader to hand over.
@@ -31,7 +33,21 @@ fn ticks(period: Duration) -> Interval {
 
 impl AdminService {
     pub(crate) async fn run_background(&self, health: HealthReporter, metrics: Arc<Metrics>) {
-        tokio::join!(self.update_slow_metrics(&metrics), self.watch_health(&health, &metrics));
+        tokio::join!(
+            self.update_slow_metrics(&metrics),
+            self.watch_health(&health, &metrics),
+            self.balance_leaders()
+        );
+    }
+
+    async fn balance_leaders(&self) {
+        let mut ticks = ticks(BALANCE);
+        loop {
+            ticks.tick().await;
+            if self.check_ready().is_ok() {
+                self.wallets.node.balance_leaders().await;
+            }
+        }
     }
 
     async fn update_slow_metrics(&self, metrics: &Metrics) {
@@ -44,6 +60,8 @@ impl AdminService {
                     && let Ok(size) = reader.counters()
                 {
                     metrics.group_size(group, size.leaves, size.wallets);
+                } else {
+                    metrics.remove_group(group);
                 }
             }
             let is_self_healing = self.report(false).await.self_healing().held;

@@ -44,6 +44,9 @@ impl AdminService {
     /// Returns the cluster's id and a page of the group's journal, starting at position `from`.
     pub(crate) async fn journal(&self, group: GroupId, from: u64) -> Result<JournalReply> {
         self.check_group(group)?;
+        if let Some(leader) = self.wallets.route(group).await? {
+            return Err(ServiceError::NotLeader(Some(Box::new(leader))));
+        }
         let place = self.wallets.node.identity().assignment.ok_or(ServiceError::NoCluster)?;
         let reader = self.read_group(group).await?;
         let page = tokio::task::spawn_blocking(move || reader.journal(from)).await;
@@ -127,7 +130,9 @@ impl AdminService {
         let node = &self.wallets.node;
         // An admin command carries the number of admin commands that the group has applied. A restore changes it
         // at once, so bring this replica up to date first.
-        node.read(group).await?;
+        if !node.is_remote(group) {
+            node.read(group).await?;
+        }
         Ok(node.submit(group, operation, command).await??)
     }
 

@@ -32,11 +32,7 @@ pub(crate) fn authenticate(
         .filter(|(scheme, _)| scheme.eq_ignore_ascii_case(SCHEME))
         .map(|(_, token)| token.trim_start_matches(' '))
         .ok_or(ServiceError::Session("there is no token: send `authorization: DPoP TOKEN`"))?;
-    let session = Session::check(keyring, token, now_s).map_err(|refused| match refused {
-        SessionRefused::Invalid => ServiceError::Session("the token is not valid"),
-        SessionRefused::Expired => ServiceError::Session("the session has expired"),
-        SessionRefused::Keyring(error) => error.into(),
-    })?;
+    let session = check_token(keyring, token, now_s)?;
     let proof = single(headers, DPOP)
         .ok_or_else(|| ServiceError::Proof("there is no proof: send one in `dpop`".to_owned()))?;
     let proof = dpop::check(proof, &Request { method, uri, token }, now_s)
@@ -47,6 +43,15 @@ pub(crate) fn authenticate(
     }
     seen.add(&proof.thumbprint, &proof.jti, now_s)?;
     Ok(session)
+}
+
+/// The session that a token stands for. Does not show that the caller holds the session's key.
+pub(crate) fn check_token(keyring: &ServerKeyring, token: &str, now_s: u64) -> Result<Session> {
+    Session::check(keyring, token, now_s).map_err(|refused| match refused {
+        SessionRefused::Invalid => ServiceError::Session("the token is not valid"),
+        SessionRefused::Expired => ServiceError::Session("the session has expired"),
+        SessionRefused::Keyring(error) => error.into(),
+    })
 }
 
 /// The value of a header that must occur exactly once.

@@ -16,13 +16,14 @@ use tonic::{Request, Response};
 use types::{GroupId, NodeId, Secret};
 
 use super::deadline::Deadline;
+use super::forward::{EXPORT, JOURNAL};
 use super::stream::{self, Ended, Frames, Sender};
 use super::{Handlers, Reply, from_gate};
 use crate::auth::operator::Operator;
 use crate::error::{Result, ServiceError};
 
 /// Default number of wallet groups of a new cluster.
-const WALLET_GROUPS: u32 = 16;
+const WALLET_GROUPS: u32 = 64;
 
 #[tonic::async_trait]
 impl Admin for Handlers {
@@ -101,18 +102,19 @@ impl Admin for Handlers {
     type ExportStream = Frames<ExportFrame>;
 
     async fn export(&self, request: Request<ExportRequest>) -> Reply<Self::ExportStream> {
-        let deadline: Deadline = from_gate(&request)?;
-        let (source, permit) = self.admin.export(GroupId(request.get_ref().group)).await?;
-        // Without a time limit while the client reads: a large group can take more than an hour.
-        let until = deadline.of_endless_stream();
-        Ok(stream::spawn(self.limits.stall_max, until, permit, |sender| async move {
-            send(&sender, source).await
-        }))
+        let group = GroupId(request.get_ref().group);
+        match self.wallets.route(group).await? {
+            Some(to) => self.relay(to, EXPORT, &request, |_, _| {}).await,
+            None => self.export_here(group, from_gate(&request)?).await,
+        }
     }
 
     async fn journal(&self, request: Request<JournalRequest>) -> Reply<JournalReply> {
         let JournalRequest { group, from } = *request.get_ref();
-        Ok(Response::new(self.admin.journal(GroupId(group), from).await?))
+        let local = self.admin.journal(GroupId(group), from).await;
+        let (reply, _) =
+            self.or_forward(JOURNAL, request.get_ref(), from_gate(&request)?, local).await?;
+        Ok(Response::new(reply))
     }
 
     async fn restore(&self, request: Request<RestoreRequest>) -> Reply<RestoreReply> {
@@ -132,6 +134,19 @@ impl Admin for Handlers {
 }
 
 impl Handlers {
+    pub(super) async fn export_here(
+        &self,
+        group: GroupId,
+        deadline: Deadline,
+    ) -> Reply<Frames<ExportFrame>> {
+        let (source, permit) = self.admin.export(group).await?;
+        // Without a time limit while the client reads: a large group can take more than an hour.
+        let until = deadline.of_endless_stream();
+        Ok(stream::spawn(self.limits.stall_max, until, permit, |sender| async move {
+            send(&sender, source).await
+        }))
+    }
+
     /// The id of an operation, its node, and how long to wait for it.
     fn node_operation(
         &self,

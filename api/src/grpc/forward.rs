@@ -1,7 +1,7 @@
 //! Forwards a request, once, to the node that can serve it.
 //!
 //! `Create` and `Push` go to the group's leader, `OpenSession` and `Recovery.Open` to the node that issued the
-//! nonce. Every replica serves reads itself.
+//! nonce. Every replica serves reads itself; other nodes relay them from the group's leader.
 //!
 //! Outgoing requests carry the rest of their deadline, over the peer connection. They are decoded and encoded
 //! again, without fields that this node does not know. During a rolling upgrade, a client that needs such a field
@@ -24,13 +24,18 @@ use super::deadline::Deadline;
 use super::trace::outgoing;
 use crate::admission::limits::MESSAGE_MAX;
 use crate::admission::methods::Method;
-use crate::error::{Result, ServiceError};
+use crate::error::{NO_ANSWER, Result, ServiceError};
 
 /// Paths of the methods that nodes forward.
 pub(super) const CREATE: &str = "/holdfast.v1.Wallets/Create";
 pub(super) const PUSH: &str = "/holdfast.v1.Wallets/Push";
 pub(super) const OPEN_SESSION: &str = "/holdfast.v1.Devices/OpenSession";
 pub(super) const OPEN: &str = "/holdfast.v1.Recovery/Open";
+pub(super) const PULL: &str = "/holdfast.v1.Wallets/Pull";
+pub(super) const WATCH: &str = "/holdfast.v1.Wallets/Watch";
+pub(super) const LINKS: &str = "/holdfast.v1.Devices/Links";
+pub(super) const EXPORT: &str = "/holdfast.admin.v1.Admin/Export";
+pub(super) const JOURNAL: &str = "/holdfast.admin.v1.Admin/Journal";
 
 impl Handlers {
     /// Returns the local reply, or that of the node which can serve the request, with the public endpoint of that
@@ -109,9 +114,5 @@ impl Handlers {
 
 /// The error for a missing response. The outcome of a request that writes is unknown.
 fn lost(method: &Method) -> ServiceError {
-    if method.writes {
-        ServiceError::Unknown
-    } else {
-        ServiceError::Unavailable("the node that could answer did not")
-    }
+    if method.writes { ServiceError::Unknown } else { NO_ANSWER }
 }

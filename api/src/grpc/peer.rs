@@ -8,44 +8,61 @@ use std::time::Duration;
 use axum::extract::State;
 use axum::middleware::Next;
 use bytes::Bytes;
+use futures::stream::{BoxStream, StreamExt, TryStreamExt};
 use net::ConnectionIdentity;
 use prost::Message;
+use proto::admin::{ExportRequest, JournalRequest};
 use proto::peer::forward_reply::Outcome;
 use proto::peer::forward_server::Forward;
-use proto::peer::{DescribeReply, DescribeRequest, ForwardReply, ForwardRequest, Hello, Refusal};
-use tokio::time::timeout;
+use proto::peer::{
+    DescribeReply, DescribeRequest, ForwardReply, ForwardRequest, Hello, MembersReply,
+    MembersRequest, ReadFrame, ReadRequest, Refusal,
+};
+use store::rows::encode_membership;
+use tokio::time::{Instant, timeout};
 use tonic::{Extensions, Request, Response, Status};
 use tracing::{Instrument, Span};
+use types::{GroupId, NodeInfo, Role};
 
-use super::forward::{CREATE, OPEN, OPEN_SESSION, PUSH};
+use super::deadline::Deadline;
+use super::forward::{CREATE, EXPORT, JOURNAL, LINKS, OPEN, OPEN_SESSION, PULL, PUSH, WATCH};
+use super::stream::Frames;
 use super::trace::incoming;
 use super::{Handlers, Reply};
 use crate::admission::Admission;
 use crate::admission::methods::{Method, Priority};
+use crate::auth::session::check_token;
 use crate::error::{Result, ServiceError};
 
 /// Copies of a forwarded request in memory: as received and decoded.
 const MEMORY_FACTOR: usize = 2;
 
+type ReadFrames = BoxStream<'static, Result<ReadFrame, Status>>;
+
 impl Handlers {
-    fn check_peer(&self, extensions: &Extensions, hello: Option<&Hello>) -> Result<(), Status> {
+    fn check_peer(
+        &self,
+        extensions: &Extensions,
+        hello: Option<&Hello>,
+    ) -> Result<NodeInfo, Status> {
         let hello = hello.ok_or_else(|| Status::permission_denied("the greeting is missing"))?;
         let certificate = extensions.get::<ConnectionIdentity>();
-        self.wallets.node.check_hello(certificate, hello).map(drop).map_err(|error| {
+        self.wallets.node.check_hello(certificate, hello).map_err(|error| {
             tracing::warn!(from = hello.from, %error, "a forwarded request was rejected");
             Status::permission_denied(error.to_string())
         })
     }
 
     async fn serve_peer(&self, method: &str, body: Bytes, admission: Admission) -> Result<Bytes> {
-        fn decode<T: Message + Default>(body: Bytes) -> Result<T> {
-            T::decode(body).map_err(|error| ServiceError::Malformed(error.to_string()))
-        }
         let reply = match method {
             CREATE => self.create_here(&decode(body)?, admission).await?.encode_to_vec(),
             PUSH => self.push_here(&decode(body)?, admission).await?.encode_to_vec(),
             OPEN_SESSION => self.wallets.open_session(&decode(body)?).await?.encode_to_vec(),
             OPEN => self.wallets.open_by_locator(&decode(body)?).await?.encode_to_vec(),
+            JOURNAL => {
+                let JournalRequest { group, from } = decode(body)?;
+                self.admin.journal(GroupId(group), from).await?.encode_to_vec()
+            }
             _ => return Err(ServiceError::Unimplemented),
         };
         Ok(reply.into())
@@ -54,6 +71,8 @@ impl Handlers {
 
 #[tonic::async_trait]
 impl Forward for Handlers {
+    type ReadStream = ReadFrames;
+
     async fn call(&self, request: Request<ForwardRequest>) -> Reply<ForwardReply> {
         self.check_peer(request.extensions(), request.get_ref().hello.as_ref())?;
         let found = Method::of(&request.get_ref().method);
@@ -75,10 +94,56 @@ impl Forward for Handlers {
         Ok(Response::new(ForwardReply { outcome: Some(outcome) }))
     }
 
+    async fn read(&self, request: Request<ReadRequest>) -> Reply<ReadFrames> {
+        let (_, extensions, ReadRequest { request, token }) = request.into_parts();
+        let ForwardRequest { hello, method, body, timeout_ms } = request.unwrap_or_default();
+        let from = self.check_peer(&extensions, hello.as_ref())?;
+        let _permit = self.permits.forwarded(Priority::Read)?;
+        let (began, timeout) =
+            (Instant::now(), (timeout_ms > 0).then(|| Duration::from_millis(timeout_ms.into())));
+        let deadline = Deadline { began, due: began + self.limits.deadline, timeout };
+        // The token comes without a proof. Data nodes can issue tokens anyway; witnesses must not use one.
+        let session = match from.role {
+            Role::Data => check_token(&self.wallets.keyring, &token, self.wallets.clock.now_s()),
+            Role::Witness => Err(ServiceError::Denied),
+        };
+        match method.as_str() {
+            PULL => self.pull_here(session?, &decode(body)?, deadline).await.map(encode_frames),
+            WATCH => self.watch_here(session?, &decode(body)?, deadline).await.map(encode_frames),
+            LINKS => self.links_here(session?, &decode(body)?, deadline).await.map(encode_frames),
+            EXPORT => {
+                let ExportRequest { group } = decode(body)?;
+                self.export_here(GroupId(group), deadline).await.map(encode_frames)
+            }
+            _ => Err(ServiceError::Unimplemented.into()),
+        }
+    }
+
+    async fn members(&self, request: Request<MembersRequest>) -> Reply<MembersReply> {
+        self.check_peer(request.extensions(), request.get_ref().hello.as_ref())?;
+        let _permit = self.permits.forwarded(Priority::Urgent)?;
+        let MembersRequest { group, wallets, .. } = request.into_inner();
+        let wallets =
+            wallets.ok_or_else(|| ServiceError::malformed("the request names no wallet"))?;
+        let found = self.wallets.members_here(GroupId(group), wallets).await?;
+        let memberships = found.iter().map(|members| encode_membership(members).into()).collect();
+        Ok(Response::new(MembersReply { memberships }))
+    }
+
     async fn describe(&self, request: Request<DescribeRequest>) -> Reply<DescribeReply> {
         self.check_peer(request.extensions(), request.get_ref().hello.as_ref())?;
         Ok(Response::new(self.admin.describe()))
     }
+}
+
+fn decode<T: Message + Default>(body: Bytes) -> Result<T> {
+    T::decode(body).map_err(|error| ServiceError::Malformed(error.to_string()))
+}
+
+fn encode_frames(frames: Response<Frames<impl Message + 'static>>) -> Response<ReadFrames> {
+    frames.map(|frames| {
+        frames.map_ok(|frame| ReadFrame { body: frame.encode_to_vec().into() }).boxed()
+    })
 }
 
 fn refusal(error: ServiceError) -> Refusal {

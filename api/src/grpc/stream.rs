@@ -23,12 +23,12 @@ pub(super) enum Ended {
     /// The client disconnected.
     Disconnected,
     /// An error to send to the client.
-    Error(ServiceError),
+    Error(Status),
 }
 
 impl From<ServiceError> for Ended {
     fn from(error: ServiceError) -> Self {
-        Self::Error(error)
+        Self::Error(error.into())
     }
 }
 
@@ -134,7 +134,7 @@ impl<T> Sender<T> {
             () = self.slots.closed() => Err(Ended::Disconnected),
         };
         if let Err(Ended::Error(error)) = result {
-            let _ = self.error.set(error.into());
+            let _ = self.error.set(error);
         }
     }
 
@@ -182,7 +182,7 @@ mod tests {
                 for frame in 0..10 {
                     sender.send(frame, None).await?;
                 }
-                error.map_or(Ok(()), |error| Err(Ended::Error(error)))
+                error.map_or(Ok(()), |error| Err(error.into()))
             });
             let expected = ((0..10).collect(), code.map(str::to_owned));
             assert_eq!(read(frames.into_inner()).await, expected);

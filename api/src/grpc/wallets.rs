@@ -13,7 +13,7 @@ use tonic::{Request, Response};
 use types::Commit;
 
 use super::deadline::Deadline;
-use super::forward::{CREATE, OPEN, OPEN_SESSION, PUSH};
+use super::forward::{CREATE, LINKS, OPEN, OPEN_SESSION, PULL, PUSH, WATCH};
 use super::stream::{self, Ended, Frames, Sender};
 use super::{Handlers, Reply, from_gate};
 use crate::admission::{Admission, StreamPermit};
@@ -48,24 +48,18 @@ impl Wallets for Handlers {
 
     async fn pull(&self, request: Request<PullRequest>) -> Reply<Self::PullStream> {
         let (deadline, session): (Deadline, Session) = (from_gate(&request)?, from_gate(&request)?);
-        let permit = self.permits.stream(&self.permits.pulls, &session)?;
-        let pull = self.wallets.pull(&session, request.get_ref()).await?;
-        Ok(self.stream_pull(deadline, permit, pull, to_frame))
+        match self.wallets.route(self.wallets.group_of(&session.wallet)?).await? {
+            Some(to) => self.relay(to, PULL, &request, name_leader).await,
+            None => self.pull_here(session, request.get_ref(), deadline).await,
+        }
     }
 
     async fn watch(&self, request: Request<PullRequest>) -> Reply<Self::WatchStream> {
         let (deadline, session): (Deadline, Session) = (from_gate(&request)?, from_gate(&request)?);
-        let permit = self.permits.stream(&self.permits.watches, &session)?;
-        let (watch, first) = self.wallets.watch(session, request.get_ref()).await?;
-        let held = (permit, StreamCount::new(&self.metrics.watches));
-        let until = deadline.of_endless_stream();
-        let this = self.clone();
-        Ok(stream::spawn(self.limits.stall_max, until, held, |sender| async move {
-            tokio::select! {
-                error = this.wallets.guard(&session) => Err(error.into()),
-                ended = this.follow(&sender, watch, first) => ended,
-            }
-        }))
+        match self.wallets.route(self.wallets.group_of(&session.wallet)?).await? {
+            Some(to) => self.relay(to, WATCH, &request, name_leader).await,
+            None => self.watch_here(session, request.get_ref(), deadline).await,
+        }
     }
 }
 
@@ -87,10 +81,10 @@ impl Devices for Handlers {
 
     async fn links(&self, request: Request<v1::LinksRequest>) -> Reply<Self::LinksStream> {
         let (deadline, session): (Deadline, Session) = (from_gate(&request)?, from_gate(&request)?);
-        let permit = self.permits.stream(&self.permits.pulls, &session)?;
-        let links = self.wallets.links(&session, request.get_ref()).await?;
-        let to_link = |part| if let Part::Link(link) = part { Some(link) } else { None };
-        Ok(self.stream_pull(deadline, permit, links, to_link))
+        match self.wallets.route(self.wallets.group_of(&session.wallet)?).await? {
+            Some(to) => self.relay(to, LINKS, &request, |_, _| {}).await,
+            None => self.links_here(session, request.get_ref(), deadline).await,
+        }
     }
 }
 
@@ -127,6 +121,48 @@ impl Handlers {
         admission: Admission,
     ) -> Result<PushReply> {
         self.wallets.push(parse(request.commit.as_ref(), admission)?).await
+    }
+
+    pub(super) async fn pull_here(
+        &self,
+        session: Session,
+        request: &PullRequest,
+        deadline: Deadline,
+    ) -> Reply<Frames<PullReply>> {
+        let permit = self.permits.stream(&self.permits.pulls, &session)?;
+        let pull = self.wallets.pull(&session, request).await?;
+        Ok(self.stream_pull(deadline, permit, pull, to_frame))
+    }
+
+    pub(super) async fn watch_here(
+        &self,
+        session: Session,
+        request: &PullRequest,
+        deadline: Deadline,
+    ) -> Reply<Frames<PullReply>> {
+        let permit = self.permits.stream(&self.permits.watches, &session)?;
+        let (watch, first) = self.wallets.watch(session, request).await?;
+        let held = (permit, StreamCount::new(&self.metrics.watches));
+        let until = deadline.of_endless_stream();
+        let this = self.clone();
+        Ok(stream::spawn(self.limits.stall_max, until, held, |sender| async move {
+            tokio::select! {
+                error = this.wallets.guard(&session) => Err(error.into()),
+                ended = this.follow(&sender, watch, first) => ended,
+            }
+        }))
+    }
+
+    pub(super) async fn links_here(
+        &self,
+        session: Session,
+        request: &v1::LinksRequest,
+        deadline: Deadline,
+    ) -> Reply<Frames<SignedLink>> {
+        let permit = self.permits.stream(&self.permits.pulls, &session)?;
+        let links = self.wallets.links(&session, request).await?;
+        let to_link = |part| if let Part::Link(link) = part { Some(link) } else { None };
+        Ok(self.stream_pull(deadline, permit, links, to_link))
     }
 
     fn stream_pull<T: Send + 'static>(
@@ -180,6 +216,15 @@ impl Handlers {
                 }
             }
         }
+    }
+}
+
+/// Tells the client where a relayed pull came from, so that it can go there next time.
+fn name_leader(frame: &mut PullReply, endpoint: &str) {
+    if let Some(Part::End(end)) = &mut frame.part
+        && end.leader.is_empty()
+    {
+        endpoint.clone_into(&mut end.leader);
     }
 }
 

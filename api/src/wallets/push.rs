@@ -53,7 +53,7 @@ impl WalletService {
         let (wallet, seq) = (commit.head.head().wallet, commit.head.head().seq);
         let group = self.group_of(&wallet)?;
         if !self.node.is_leader(group) {
-            return Err(ServiceError::NotLeader(self.node.leader(group).map(Box::new)));
+            return Err(ServiceError::NotLeader(self.node.find_leader(group).await.map(Box::new)));
         }
         let is_light = body_bytes(&commit) <= LIGHT_BYTES;
         let check = move || Ok(CheckedCommit::new(commit).map_err(CommitRefused::from)?);

@@ -7,8 +7,9 @@
 use std::time::Instant;
 
 use futures::future::try_join_all;
+use proto::peer::members_request::Wallets;
 use proto::v1::{OpenReply, OpenRequest};
-use types::{ChallengeUse, GroupId, Locator, Membership, WalletId};
+use types::{ChallengeUse, Locator, Membership};
 
 use super::WalletService;
 use super::session::{SignedChallenge, pad_denial_latency};
@@ -28,7 +29,8 @@ impl WalletService {
         limited.map_err(|wait| ServiceError::too_fast("recoveries", wait))?;
         pad_denial_latency(async {
             let groups = self.node.wallet_groups().into_iter();
-            let wallets = try_join_all(groups.map(|group| self.located(group, locator))).await?;
+            let located = |group| self.members(group, Wallets::Locator(request.locator.clone()));
+            let wallets = try_join_all(groups.map(located)).await?;
             let wallets = wallets.iter().flatten();
             let opened: Vec<_> =
                 wallets.filter(|members| opens(members, locator, &signed)).collect();
@@ -41,14 +43,6 @@ impl WalletService {
             Ok(OpenReply { sessions: sessions.collect::<Result<_, _>>()? })
         })
         .await
-    }
-
-    /// The memberships of all wallets in the group to which the locator leads.
-    async fn located(&self, group: GroupId, locator: Locator) -> Result<Vec<Membership>> {
-        let reader = self.read(group).await?;
-        let membership = |wallet: WalletId| reader.membership(wallet).transpose();
-        let members = reader.locator(locator)?.into_iter().filter_map(membership);
-        Ok(members.collect::<Result<_, _>>()?)
     }
 }
 

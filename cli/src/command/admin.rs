@@ -34,7 +34,7 @@ enum AdminCommand {
         #[arg(value_name = "HOST:PORT", required = true)]
         peers: Vec<String>,
         /// Number of groups that share the wallets.
-        #[arg(long, value_name = "N", default_value_t = 16, value_parser = clap::value_parser!(u32).range(1..=4096))]
+        #[arg(long, value_name = "N", default_value_t = 64, value_parser = clap::value_parser!(u32).range(1..=4096))]
         wallet_groups: u32,
         /// Accept that the loss of one data centre can stop the cluster and lose acknowledged
         /// writes.

@@ -71,7 +71,8 @@ impl ConnectionLimits {
     pub const PEER: Self = Self {
         connections: 1_000,
         connections_per_address: 1_000,
-        streams: 1_024,
+        // Each relayed watch takes one.
+        streams: 16_384,
         header_bytes: 16 << 10,
         stream_window_bytes: 4 << 20,
         connection_window_bytes: 16 << 20,

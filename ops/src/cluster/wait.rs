@@ -1,9 +1,9 @@
 //! Waits for conditions of a cluster. On timeout, the error names the condition and the last observed state.
 
 use super::{Cluster, ClusterError};
-use proto::admin::{GroupsRequest, StatusReply, StatusRequest};
+use proto::admin::{Group, GroupsRequest, StatusReply, StatusRequest};
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     future::Future,
     time::{Duration, Instant},
 };
@@ -57,35 +57,42 @@ impl Cluster {
         until("all nodes name one leader for every group", within, settled).await
     }
 
-    /// Waits until all running nodes have applied the same entries and have the same state digest in every group. Returns
+    /// Waits until the running replicas of every group have applied the same entries and have the same digest. Returns
     /// the digests by group.
     ///
     /// # Errors
     /// The condition was not met in time. It may never be met while clients write.
     pub async fn wait_equal(&self, within: Duration) -> Result<Vec<(u32, Vec<u8>)>, ClusterError> {
         let equal = || async {
-            let mut views = BTreeSet::new();
+            let mut states = BTreeMap::new();
+            let unequal = |reason: String| Err(ClusterError::Unavailable(reason));
             for n in self.running() {
                 let reply = self.admin(n).await?.groups(GroupsRequest { local: true }).await;
                 let groups = reply.map_err(|status| self.refused(n, &status))?.into_inner().groups;
-                let state =
-                    groups.into_iter().map(|group| (group.id, group.digest_index, group.digest));
-                views.insert(state.collect::<Vec<_>>());
-            }
-            match views.pop_first() {
-                Some(view) if views.is_empty() && !view.is_empty() => {
-                    Ok(view.into_iter().map(|(group, _, digest)| (group, digest)).collect())
+                let name = &self.nodes[n].plan.name;
+                if groups.is_empty() {
+                    return unequal(format!("node {name} runs no groups"));
                 }
-                one => {
-                    let other = views.pop_first();
-                    let pairs = one.iter().flatten().zip(other.iter().flatten());
-                    let differing: Vec<_> = pairs
-                        .filter(|(one, other)| one != other)
-                        .map(|(one, other)| format!("group {} at {} and {}", one.0, one.1, other.1))
-                        .collect();
-                    Err(ClusterError::Unavailable(format!("two replicas differ: {differing:?}")))
+                for Group { id, replicas, digest, digest_index, .. } in groups {
+                    let is_elsewhere = !replicas.is_empty()
+                        && replicas.iter().all(|replica| replica.name != *name);
+                    if is_elsewhere && digest.is_empty() {
+                        continue;
+                    }
+                    let state = (digest_index, digest);
+                    let first = states.entry(id).or_insert_with(|| state.clone());
+                    if *first != state {
+                        return unequal(format!(
+                            "two replicas differ: group {id} at {} and {}",
+                            first.0, state.0
+                        ));
+                    }
                 }
             }
+            if states.is_empty() {
+                return unequal("no node runs".to_owned());
+            }
+            Ok(states.into_iter().map(|(group, (_, digest))| (group, digest)).collect())
         };
         until("all nodes have the same state", within, equal).await
     }

@@ -67,6 +67,10 @@ impl<E: Engine + ?Sized> Engine for MonitoredEngine<E> {
         })
     }
 
+    fn compact(&self, column: Column, from: &[u8], to: &[u8]) -> Result<(), Fault> {
+        self.report(self.inner.compact(column, from, to))
+    }
+
     fn snapshot(&self) -> Arc<dyn EngineView> {
         Arc::new(MonitoredEngine::new(self.inner.snapshot(), self.fatal.clone()))
     }

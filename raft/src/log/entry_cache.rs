@@ -14,7 +14,7 @@ use crate::raft_types::{Entry, LogId};
 pub(crate) struct EntryCache {
     entries: VecDeque<Entry>,
     bytes: usize,
-    limit_bytes: usize,
+    pub(super) limit_bytes: usize,
     last: Option<LogId>,
     purged: Option<LogId>,
     /// Index of the log's first entry, in the cache or on disk.

@@ -20,6 +20,8 @@ use crate::wire::{Format, decode};
 
 /// Bytes of entries cached per group. Followers that lag less than this are served without disk reads.
 pub(super) const CACHE_BYTES: usize = 2 << 20;
+/// Bytes of entries cached by all wallet groups together.
+const ALL_CACHES_BYTES: usize = 8 << 20;
 
 /// Why a log cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -74,6 +76,12 @@ pub(crate) struct SharedLog {
 }
 
 impl SharedLog {
+    /// Reduces the cache to its share among this many groups.
+    pub(crate) fn share_cache(&self, groups: u32) {
+        self.cache.lock().limit_bytes =
+            (ALL_CACHES_BYTES / groups.max(1) as usize).min(CACHE_BYTES);
+    }
+
     /// The last entry.
     pub(crate) fn last(&self) -> Option<LogId> {
         self.cache.lock().last()

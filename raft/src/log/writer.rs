@@ -55,6 +55,10 @@ pub(crate) enum Job {
         group: GroupId,
         upto: LogId,
     },
+    /// Answers when all earlier jobs are on disk.
+    Sync {
+        done: oneshot::Sender<io::Result<()>>,
+    },
     /// Ends the thread after all earlier jobs.
     Stop,
 }
@@ -262,6 +266,10 @@ impl Effects {
                 let (from, to) = (keys::entry(group, 0), keys::entry(group, upto.index + 1));
                 batch.delete_range(Column::Log, &from, &to);
                 batch.put(Column::Log, &keys::purged(group), &encode(&upto));
+            }
+            Job::Sync { done } => {
+                self.answers.push(done);
+                self.needs_sync = true;
             }
             Job::Stop => {
                 self.stop = true;

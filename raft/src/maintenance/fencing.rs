@@ -1,9 +1,9 @@
 //! Fencing of nodes that lost acknowledged data, have another state than the others, or have been away
 //! so long that a spare node replaces them.
 //!
-//! A spare is a node in service, of the same data centre and role, that has no vote in any placement. It
-//! has already caught up, because every node holds every group. The placements then move the fenced
-//! node's replicas, and its machine comes back as another node ([`crate::membership::rejoin`]).
+//! A spare is a node in service, of the same data centre and role. It must have no vote in any placement, unless
+//! more than five nodes remain to share the replicas. The placements then move the
+//! fenced node's replicas, and its machine comes back as another node ([`crate::membership::rejoin`]).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use crate::membership::metadata::ClusterMetadata;
 use crate::membership::registry::NodeRegistry;
 use crate::membership::request::OperationId;
 use crate::membership::rule::is_majority;
-use crate::membership::{plan, registration};
+use crate::membership::{plan, registration, spread};
 use crate::node::Inner;
 use crate::recovery::state::restart_in_quarantine;
 use crate::transport::identify::identify;
@@ -68,7 +68,7 @@ pub(crate) async fn fence(node: &Inner, id: NodeId, reason: &str) {
     if node.env.cluster.is_excluded(id) {
         return;
     }
-    if let Err(obstacle) = check_fence(node, id) {
+    if let Err(obstacle) = check_fence(node, id).await {
         tracing::error!(node = %id, reason, obstacle, "a node cannot be fenced yet");
         return;
     }
@@ -82,17 +82,16 @@ pub(crate) async fn fence(node: &Inner, id: NodeId, reason: &str) {
     }
 }
 
-fn check_fence(node: &Inner, id: NodeId) -> Result<(), String> {
+async fn check_fence(node: &Inner, id: NodeId) -> Result<(), String> {
     let cluster = &node.env.cluster;
     let allow_single_dc = cluster.metadata.borrow().allow_single_dc();
-    let registry = cluster.registry.load();
+    let registry = cluster.registry.load_full();
     plan::place(registry.nodes().filter(|node| node.id != id), &[], allow_single_dc)?;
     let is_left =
         |other: NodeId| other != id && !cluster.is_excluded(other) && node.health.hears(other);
-    for group in node.groups.all().values() {
-        let membership = group.report().now().membership_config.membership().clone();
+    for (group, membership) in node.groups.memberships().await? {
         if !is_majority(&membership, is_left) {
-            return Err(format!("group {} has no majority without it now", group.id));
+            return Err(format!("group {group} has no majority without it now"));
         }
     }
     Ok(())
@@ -126,11 +125,12 @@ fn spare_for(
     if !dead.state.counts() || !votes(dead.id) {
         return None;
     }
+    let is_spread = spread::applies(registry.nodes().filter(|node| node.id != dead.id), metadata);
     let spare = |node: &&NodeInfo| {
         node.state == NodeState::Active
             && node.dc == dead.dc
             && node.role == dead.role
-            && !votes(node.id)
+            && (!votes(node.id) || (is_spread && node.id != dead.id))
             && is_present(node.id)
     };
     registry.nodes().find(spare).map(|node| node.id)

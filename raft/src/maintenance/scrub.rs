@@ -35,8 +35,8 @@ pub(super) fn start(node: &Arc<Inner>) {
     node.env.tasks.spawn(async move {
         loop {
             sleep(every).await;
-            for group in own.groups.all().keys() {
-                scrub(&own.env, *group).await;
+            for group in own.groups.ids() {
+                scrub(&own.env, group).await;
             }
             own.env.metrics.scrubs.inc();
         }

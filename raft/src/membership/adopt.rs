@@ -154,6 +154,10 @@ async fn initialize(
         replicas.insert(*voter, Replica { dc: known.dc });
     }
     for id in groups {
+        // A repeated request may find that the group has moved to other nodes.
+        if node.groups.is_remote(id) && node.groups.get(id).is_none() {
+            continue;
+        }
         let group =
             node.groups.get(id).ok_or_else(|| refused(format!("there is no group {id}")))?;
         rule::check_sets(&[replicas.keys().copied().collect()], &replicas, allow_single_dc)

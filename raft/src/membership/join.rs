@@ -14,8 +14,8 @@ use crate::node::identity::Assignment;
 use crate::transport::identify::identify;
 
 impl Node {
-    /// Adds a fresh node to this node's cluster, under a new id. The node becomes a learner of every
-    /// group, and a voter where the placement needs one. If the call fails half way, repeat it.
+    /// Adds a fresh node to this node's cluster, under a new id. The cluster then moves
+    /// replicas to it. If the call fails half way, repeat it.
     ///
     /// Returns [`ClusterError::Refused`] if the node belongs to another cluster, was removed or is too old, or
     /// if its name belongs to another directory; [`ClusterError::Unavailable`] if the node or the leader

@@ -8,8 +8,8 @@ use tokio::time::{Instant, sleep};
 use types::{GroupId, NodeId, NodeState};
 
 use crate::error::ClusterError;
-use crate::membership::plan;
 use crate::membership::request::OperationId;
+use crate::membership::{plan, spread};
 use crate::node::Node;
 
 /// Interval between checks whether the node is empty.
@@ -58,7 +58,7 @@ impl Node {
             }
             while Instant::now() < until {
                 let (metadata, _) = groups.read_system().await?;
-                if !metadata.places(id) && !self.holds_replica(id) {
+                if !metadata.places(id) && !self.may_hold_replica(id).await {
                     return Ok(());
                 }
                 sleep(INTERVAL).await;
@@ -85,20 +85,19 @@ impl Node {
         })
     }
 
-    /// Number of voters of each group after a node is drained or removed; `None` if the remaining nodes
+    /// Number of voters of each wallet group after a node is drained or removed; `None` if the remaining nodes
     /// cannot keep the zero-loss rule.
     pub fn voters_without(&self, id: NodeId) -> Option<usize> {
         let cluster = &self.inner.env.cluster;
-        let allow_single_dc = cluster.metadata.borrow().allow_single_dc();
+        let metadata = cluster.metadata.borrow().clone();
         let registry = cluster.registry.load();
         let left = registry.nodes().filter(|node| node.id != id);
-        plan::place(left, &[], allow_single_dc).ok().map(|plan| plan.voters.len())
+        spread::size(left, &metadata, self.config().upkeep.replicas)
     }
 
-    /// Whether the membership of any group still contains the node, as far as this node knows.
-    fn holds_replica(&self, id: NodeId) -> bool {
-        self.inner.groups.all().values().any(|group| {
-            group.report().now().membership_config.membership().get_node(&id.0).is_some()
-        })
+    /// Whether the membership of any group still contains the node, or is not known.
+    async fn may_hold_replica(&self, id: NodeId) -> bool {
+        let Ok(memberships) = self.inner.groups.memberships().await else { return true };
+        memberships.values().any(|membership| membership.get_node(&id.0).is_some())
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use store::formats::SPREAD_LEVEL;
 use store::rows::{ClusterRow, PlacementRow, SlotMapRow};
 use store::{Fault, Reader};
 use types::{GroupId, NodeId, Slot, WalletId};
@@ -47,10 +48,19 @@ impl ClusterMetadata {
         self.cluster.as_ref().is_some_and(|cluster| cluster.allow_single_dc)
     }
 
+    /// Whether a group is placed on other nodes only, so that this node needs no replica of it.
+    pub(crate) fn omits(&self, group: GroupId, node: NodeId) -> bool {
+        self.may_spread(group)
+            && self.placements.get(&group).is_some_and(|placed| !placed.contains(node))
+    }
+
+    /// Whether some nodes may have no replica of a group.
+    pub(crate) fn may_spread(&self, group: GroupId) -> bool {
+        self.level >= SPREAD_LEVEL && group.holds_wallets()
+    }
+
     /// Whether any placement contains the node.
     pub(crate) fn places(&self, node: NodeId) -> bool {
-        self.placements
-            .values()
-            .any(|placed| placed.voters.contains(&node) || placed.learners.contains(&node))
+        self.placements.values().any(|placed| placed.contains(node))
     }
 }

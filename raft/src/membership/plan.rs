@@ -1,17 +1,17 @@
-//! Replica placement, computed from the node registry and a group's current voters.
+//! Placement of a group that every node holds: groups 0 and 1, and all groups of a cluster of up to five nodes.
 //!
-//! Every node in service holds every group, as a voter or a learner. Each node can therefore serve
-//! reads, and a node that replaces a voter has already caught up. A group has five, three or one voters,
-//! depending on the number of nodes. It gets an even number only if no odd number keeps the zero-loss
-//! rule, and two voters rather than one, so that acknowledged writes are on two disks. Current voters
-//! stay if possible: moving a replica costs more than a better spread is worth.
+//! Every node in service is a voter or a learner. Each node can therefore serve reads, and a node that replaces a
+//! voter has already caught up. A group has five, three or one voters, depending on the number of nodes. It gets an
+//! even number only if no odd number keeps the zero-loss rule, and two voters rather than one, so that acknowledged
+//! writes are on two disks. Current voters stay if possible: moving a replica costs more than a better spread is
+//! worth.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use types::{NodeId, NodeInfo, NodeState, Role, zero_loss};
 
 /// The most voters of a group. More would slow down every write and add no safety that matters.
-const VOTERS_MAX: usize = 5;
+pub(super) const VOTERS_MAX: usize = 5;
 
 /// Placement of one group's replicas. Both lists ascend, and no node is in both.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -22,7 +22,7 @@ pub(crate) struct Plan {
 
 /// Plans one group. `present` are its current voters.
 ///
-/// The reason why no voter set keeps the zero-loss rule.
+/// Fails if no voter set keeps the zero-loss rule.
 pub(crate) fn place<'a>(
     nodes: impl IntoIterator<Item = &'a NodeInfo>,
     present: &[NodeId],
@@ -57,18 +57,22 @@ pub(crate) fn place<'a>(
 }
 
 /// Chooses `count` nodes, spread over the data centres as evenly as possible. Ties go to current voters,
-/// then to data nodes, then to the oldest node.
-fn choose<'a>(active: &[&'a NodeInfo], present: &[NodeId], count: usize) -> Vec<&'a NodeInfo> {
+/// then to data nodes, then to the first of `active`.
+pub(super) fn choose<'a>(
+    active: &[&'a NodeInfo],
+    present: &[NodeId],
+    count: usize,
+) -> Vec<&'a NodeInfo> {
     let mut left: Vec<&NodeInfo> = active.to_vec();
     let mut in_dc: BTreeMap<&str, usize> = BTreeMap::new();
     let mut chosen = Vec::with_capacity(count);
     while chosen.len() < count {
         let best = left.iter().enumerate().min_by_key(|(_, node)| {
             let crowd = in_dc.get(node.dc.as_str()).copied().unwrap_or_default();
-            (crowd, !present.contains(&node.id), node.role != Role::Data, node.id)
+            (crowd, !present.contains(&node.id), node.role != Role::Data)
         });
         let Some((at, node)) = best.map(|(at, node)| (at, *node)) else { break };
-        left.swap_remove(at);
+        left.remove(at);
         *in_dc.entry(node.dc.as_str()).or_default() += 1;
         chosen.push(node);
     }

@@ -15,9 +15,7 @@ use crate::membership::registry::parse_role;
 use crate::membership::request::OperationId;
 use crate::node::Inner;
 use crate::node::identity::Assignment;
-use crate::raft_types::Membership;
 use crate::transport::identify::identify;
-use crate::wire::decode;
 
 /// Handles the request of a machine that wants to return. Refuses it if the machine may not return;
 /// [`ClusterError::Unavailable`] if it should ask again.
@@ -106,18 +104,12 @@ async fn retire(
     if metadata.places(id) {
         return Ok(Some(format!("node {id} is fenced; its replicas are being placed elsewhere")));
     }
-    for group in groups.all().values() {
-        let unread =
-            |error: String| ClusterError::Unavailable(format!("group {}: {error}", group.id));
-        group.reads.barrier().await.map_err(|error| unread(error.to_string()))?;
-        // Applied entries are committed, so no later leader can still count on the node.
-        let applied = group.state.machine.lock().applied();
-        let Some((_, bytes)) = applied.membership else {
-            return Err(unread("it has no membership yet".to_owned()));
-        };
-        let membership: Membership = decode(&bytes).map_err(|error| unread(error.to_string()))?;
-        if membership.get_node(&id.0).is_some() {
-            return Ok(Some(format!("node {id} is fenced; it is leaving group {}", group.id)));
+    for group in groups.ids() {
+        let summary = groups.summary(group).await.map_err(ClusterError::Unavailable)?;
+        // This membership is committed, so no later leader can still count on the node.
+        let membership = summary.membership.membership();
+        if summary.membership.log_id().is_none() || membership.get_node(&id.0).is_some() {
+            return Ok(Some(format!("node {id} is fenced; it is leaving group {group}")));
         }
     }
     Ok(None)

@@ -19,7 +19,7 @@ use types::{GroupId, NodeId, NodeState};
 use crate::membership::announce::{announce_address, announce_level};
 use crate::membership::metadata::ClusterMetadata;
 use crate::membership::request::OperationId;
-use crate::membership::{plan, rule, transfer};
+use crate::membership::{rule, spread, transfer};
 use crate::node::Inner;
 use crate::node::group::Group;
 use crate::node::status::GroupView;
@@ -27,8 +27,6 @@ use crate::raft_types::{Membership, Replica, TypeConfig};
 
 /// Interval between checks. A change in group 0 triggers a check at once.
 const INTERVAL: Duration = Duration::from_millis(500);
-/// The greatest lag, in entries, with which a replica gets a vote.
-const CAUGHT_UP: u64 = 512;
 /// Time limit for one step. The next check then starts over.
 const STEP: Duration = Duration::from_secs(30);
 
@@ -64,9 +62,7 @@ pub(crate) fn next(membership: &Membership, wanted: &PlacementRow, view: &GroupV
         return Step::Add(missing);
     }
     if voters != wanted_voters {
-        let ready = wanted_voters
-            .difference(&voters)
-            .all(|id| view.lag.get(id).is_some_and(|lag| *lag <= CAUGHT_UP));
+        let ready = wanted_voters.difference(&voters).all(|id| view.has_caught_up(*id));
         return if ready { Step::Voters(wanted_voters) } else { Step::Wait };
     }
     let left: BTreeSet<NodeId> = present.difference(&all).copied().collect();
@@ -176,6 +172,19 @@ async fn step(node: &Inner, group: &Group, metadata: &ClusterMetadata) -> Result
         Step::Add(missing) => ChangeMembers::AddNodes(replicas(node, missing)?),
         Step::Drop(left) => ChangeMembers::RemoveNodes(ids(left)),
         Step::Voters(wanted) => {
+            // Without a majority of the new voters, the change would stop the group.
+            if wanted.iter().filter(|id| view.lag.contains_key(id)).count() * 2 <= wanted.len() {
+                return Ok(());
+            }
+            // A leader that takes its own vote causes an election. A transfer is faster.
+            let stays = |id: &NodeId| {
+                wanted.contains(id) && view.lag.contains_key(id) && node.health.may_lead(*id)
+            };
+            if own.is_some_and(|own| !wanted.contains(&own))
+                && let Some(to) = membership.voter_ids().map(NodeId).find(stays)
+            {
+                return transfer::hand_over(&node.env, group, to, Instant::now() + STEP).await;
+            }
             let wanted = ids(wanted);
             let nodes = membership.nodes().map(|(id, replica)| (*id, replica.clone())).collect();
             let allow_single_dc = metadata.allow_single_dc();
@@ -205,16 +214,8 @@ fn replicas(node: &Inner, ids: BTreeSet<NodeId>) -> Result<BTreeMap<u64, Replica
 /// Plans the placements, on the leader of group 0, when the registry requires new ones.
 async fn plan_placements(node: &Inner, metadata: &ClusterMetadata) -> Result<(), String> {
     let registry = node.env.cluster.registry.load_full();
-    let mut outcome = Ok(());
-    for (group, present) in &metadata.placements {
-        let allow_single_dc = metadata.allow_single_dc();
-        let wanted = match plan::place(registry.nodes(), &present.voters, allow_single_dc) {
-            Ok(wanted) => wanted,
-            Err(reason) => {
-                outcome = Err(reason);
-                continue;
-            }
-        };
+    let plans = spread::place_all(registry.nodes(), metadata, node.env.config.upkeep.replicas)?;
+    for ((group, present), wanted) in metadata.placements.iter().zip(plans.into_values()) {
         if wanted.voters == present.voters && wanted.learners == present.learners {
             continue;
         }
@@ -236,7 +237,7 @@ async fn plan_placements(node: &Inner, metadata: &ClusterMetadata) -> Result<(),
             |_| tracing::info!(%group, "placement changed"),
         );
     }
-    outcome
+    Ok(())
 }
 
 #[cfg(test)]

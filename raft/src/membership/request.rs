@@ -95,9 +95,7 @@ impl Groups {
         operation: OperationId,
         command: SystemCommand,
     ) -> Result<Result<SystemReply, Rejection>, ClusterError> {
-        let engine = self.env.engine.as_ref();
-        let after = Reader::open(engine, group).and_then(|reader| reader.requests());
-        let after = after.map_err(|fault| ClusterError::Unavailable(chain(&fault)))?;
+        let after = self.requests(group).await.map_err(ClusterError::Unavailable)?;
         let until = Instant::now() + TIMEOUT;
         let command = Box::new(command);
         let at_present = || Command::System(operation.admin_request(after), command.clone());
@@ -137,6 +135,15 @@ impl Groups {
         }
     }
 
+    /// Number of admin requests that a group has applied.
+    async fn requests(&self, group: GroupId) -> Result<u64, String> {
+        if self.is_remote(group) {
+            return Ok(self.summary(group).await?.requests);
+        }
+        let reader = Reader::open(self.env.engine.as_ref(), group);
+        reader.and_then(|reader| reader.requests()).map_err(|fault| chain(&fault))
+    }
+
     /// As [`Groups::submit`], but a rejection becomes [`ClusterError::Refused`].
     pub(crate) async fn submit_or_refuse(
         &self,
@@ -165,6 +172,7 @@ impl Groups {
     /// leader, but can still ask them.
     fn next_node(&self, group: GroupId, last: Option<Attempt>) -> Option<NodeId> {
         let named = match last {
+            None if self.is_remote(group) => self.remote.last_leader(group),
             None => self.get(group)?.report().now().current_leader.map(NodeId),
             Some(last) => last.leader,
         };
@@ -180,9 +188,12 @@ impl Groups {
         id: GroupId,
         command: Bytes,
     ) -> Result<Reply, ProposeError> {
-        let group = self.get(id).ok_or(ProposeError::Stopped)?;
+        if !self.exists(id) {
+            return Err(ProposeError::Stopped);
+        }
         let to = to.ok_or(ProposeError::NotLeader(None))?;
         if Some(to) == self.env.cluster.id() {
+            let group = self.get(id).ok_or(ProposeError::NotLeader(None))?;
             return group.proposals.propose(command, true).await;
         }
         match self.peers.call(to, id, ControlKind::Propose, command, ATTEMPT).await {

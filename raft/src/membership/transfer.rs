@@ -9,16 +9,19 @@ use types::{GroupId, NodeId};
 
 use crate::error::ClusterError;
 use crate::membership::rule::is_majority;
-use crate::node::Node;
+use crate::membership::spread;
 use crate::node::env::Env;
 use crate::node::group::Group;
 use crate::node::health::Health;
 use crate::node::status::GroupView;
+use crate::node::{Inner, Node};
 use crate::raft_types::Metrics;
 use crate::transport::messages::{ControlKind, DiskHealth};
 use crate::transport::peers::Peers;
 use crate::wire::encode;
 
+/// How long a node leaves a group to others after it has led it or asked for it.
+const CLAIM_AFTER: Duration = Duration::from_secs(600);
 /// Time limit for a transfer that an operator requests.
 const TRANSFER: Duration = Duration::from_secs(10);
 
@@ -31,10 +34,12 @@ impl Node {
         Box::pin(async move {
             let (env, peers) = (&self.inner.env, &self.inner.peers);
             let refused = |reason: String| Err(ClusterError::Refused(reason));
-            let Some(held) = self.inner.groups.get(group) else {
+            let groups = &self.inner.groups;
+            if !groups.exists(group) {
                 return refused(format!("there is no group {group}"));
-            };
-            if !held.raft.voter_ids().any(|voter| voter == to.0) {
+            }
+            let membership = groups.membership(group).await.map_err(ClusterError::Unavailable)?;
+            if !membership.voter_ids().any(|voter| voter == to.0) {
                 return refused(format!(
                     "node {to} has no vote in group {group}: it cannot lead it"
                 ));
@@ -47,26 +52,77 @@ impl Node {
             let until = Instant::now() + TRANSFER;
             let late =
                 |reason: String| ClusterError::Unavailable(format!("group {group}: {reason}"));
-            let mut report = held.report();
             while Instant::now() < until {
-                let leader = report.seen().current_leader.map(NodeId);
-                match leader {
-                    Some(leader) if leader == to => return Ok(()),
-                    Some(leader) if Some(leader) == env.cluster.id() => {
-                        hand_over(env, &held, to, until).await.map_err(late)?;
+                let held = groups.local(group);
+                let leader = match &held {
+                    Some(held) => held.report().now().current_leader.map(NodeId),
+                    None => groups.remote.ask(group).await.map(|(leader, _)| leader),
+                };
+                match (leader, &held) {
+                    (Some(leader), _) if leader == to => return Ok(()),
+                    (Some(leader), Some(held)) if Some(leader) == env.cluster.id() => {
+                        hand_over(env, held, to, until).await.map_err(late)?;
                     }
-                    Some(leader) => {
+                    (Some(leader), _) => {
                         let (kind, body) = (ControlKind::HandOver, encode(&to.0));
                         let asked = peers.call(leader, group, kind, body, TRANSFER).await;
                         asked.map_err(|error| late(error.to_string()))?;
                     }
-                    None => {}
+                    (None, _) => {}
                 }
+                let Some(mut report) = held.map(|held| held.report()) else {
+                    sleep(env.config.timing.heartbeat()).await;
+                    continue;
+                };
                 let again = Instant::now() + env.config.timing.outage_max();
                 let taken = |metrics: &Metrics| metrics.current_leader == Some(to.0);
                 let _ = timeout_at(until.min(again), report.until(taken)).await;
             }
             Err(late(format!("node {to} did not take over in time")))
+        })
+    }
+
+    /// Takes this node's share of the leaderships, in a cluster of more than five nodes. Call it regularly while the
+    /// node can serve clients. A leadership that an operator transfers stays there for ten minutes.
+    pub fn balance_leaders(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let Inner { env, groups, peers, .. } = &*self.inner;
+            let (metadata, registry) =
+                (env.cluster.metadata.borrow().clone(), env.cluster.registry.load_full());
+            let Some(own) =
+                env.cluster.id().filter(|_| spread::applies(registry.nodes(), &metadata))
+            else {
+                return;
+            };
+            for (id, wanted) in spread::leaders(&registry, &metadata) {
+                let Some(group) = groups.local(id) else { continue };
+                if wanted != own || group.raft.is_leader() {
+                    *group.last_led.lock() = (wanted == own).then(Instant::now);
+                    continue;
+                }
+                let is_due = group.last_led.lock().is_none_or(|at| at.elapsed() >= CLAIM_AFTER);
+                let Some(leader) = group.report().now().current_leader.filter(|_| is_due) else {
+                    continue;
+                };
+                // A leader takes no writes until its successor has caught up.
+                let view = peers
+                    .ask::<GroupView>(
+                        NodeId(leader),
+                        id,
+                        ControlKind::Status,
+                        env.config.timing.election_max(),
+                    )
+                    .await;
+                if view.is_ok_and(|view| view.has_caught_up(own))
+                    && !env.tasks.draining.is_cancelled()
+                {
+                    let outcome = self.transfer(id, own).await;
+                    if !matches!(outcome, Err(ClusterError::Refused(_))) {
+                        *group.last_led.lock() = Some(Instant::now());
+                    }
+                    tracing::debug!(group = %id, ?outcome, "asked for the leadership");
+                }
+            }
         })
     }
 

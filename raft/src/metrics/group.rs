@@ -1,9 +1,11 @@
 //! Metrics of groups.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use net::metrics::Guarantee::{Linearizable, SelfHealing, ZeroLoss};
 use net::metrics::{About, Registry};
+use parking_lot::Mutex;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -45,6 +47,8 @@ pub(crate) struct GroupFamilies {
 pub(crate) struct GroupMetrics {
     families: Arc<GroupFamilies>,
     label: GroupLabel,
+    /// The nodes whose lag was last reported.
+    followers: Arc<Mutex<Vec<u64>>>,
 }
 
 impl GroupFamilies {
@@ -115,7 +119,7 @@ impl GroupFamilies {
 
 impl GroupMetrics {
     pub(super) fn new(families: Arc<GroupFamilies>, group: GroupId) -> Self {
-        GroupMetrics { families, label: GroupLabel { group: group.0 } }
+        GroupMetrics { families, label: GroupLabel { group: group.0 }, followers: Arc::default() }
     }
 
     /// Increments one of the group's counters.
@@ -141,18 +145,32 @@ impl GroupMetrics {
         index(&families.committed, metrics.local_committed.map(|id| id.index));
         index(&families.applied, applied);
         index(&families.purged, metrics.purged.map(|id| id.index));
-        for (node, _) in metrics.membership_config.nodes() {
-            let label = FollowerLabel { group: self.label.group, node: *node };
-            match metrics.replication.as_ref().and_then(|all| all.get(node)) {
-                Some(matched) => {
-                    let end = metrics.last_log_index.map_or(0, |index| index + 1);
-                    let have = matched.map_or(0, |id| id.index + 1);
-                    families.lag.get_or_create(&label).set(end.saturating_sub(have) as i64);
-                }
-                None => {
-                    families.lag.remove(&label);
-                }
-            }
+        let end = metrics.last_log_index.map_or(0, |index| index + 1);
+        let lags = metrics.replication.iter().flatten().map(|(node, matched)| {
+            (*node, end.saturating_sub(matched.map_or(0, |id| id.index + 1)))
+        });
+        self.set_lags(lags.collect());
+    }
+
+    /// Removes the gauges of a group that has left this node.
+    pub(crate) fn remove_gauges(&self) {
+        let GroupFamilies { term, leads, last, committed, applied, purged, .. } = &*self.families;
+        for gauge in [term, leads, last, committed, applied, purged] {
+            gauge.remove(&self.label);
+        }
+        self.set_lags(BTreeMap::new());
+    }
+
+    /// Reports the lag of these nodes, and of no others.
+    fn set_lags(&self, lags: BTreeMap<u64, u64>) {
+        let label = |node: u64| FollowerLabel { group: self.label.group, node };
+        let mut followers = self.followers.lock();
+        for node in followers.drain(..).filter(|node| !lags.contains_key(node)) {
+            self.families.lag.remove(&label(node));
+        }
+        for (node, lag) in lags {
+            self.families.lag.get_or_create(&label(node)).set(lag as i64);
+            followers.push(node);
         }
     }
 }

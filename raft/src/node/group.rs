@@ -4,13 +4,14 @@ use std::sync::Arc;
 
 use openraft::async_runtime::watch::WatchReceiver;
 use parking_lot::Mutex;
+use store::{Fault, Reader};
 use tokio::sync::{OwnedMutexGuard, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use types::{GroupId, NodeId};
 
 use crate::disk::run_blocking;
-use crate::error::{StartError, chain};
+use crate::error::{ReadError, StartError, chain};
 use crate::log::GroupLog;
 use crate::log::recover::{SharedLog, recover};
 use crate::log::watermarks::Watermark;
@@ -19,8 +20,9 @@ use crate::node::env::Env;
 use crate::node::proposals::{Deadlines, ProposalBudget, Proposals};
 use crate::node::reads::{Index, Reads, Source, confirmations, watch_recovery};
 use crate::node::report::Report;
+use crate::node::status::{GroupSummary, GroupView};
 use crate::state_machine::group_state::GroupState;
-use crate::state_machine::{Raft, StateMachine};
+use crate::state_machine::{Raft, StateMachine, meta};
 use crate::transport::network::NetworkFactory;
 use crate::transport::peers::Peers;
 
@@ -36,6 +38,10 @@ pub(crate) struct Group {
     pub(crate) installs: Installs,
     /// When the last accepted heartbeat arrived.
     pub(crate) last_heartbeat: Mutex<Option<Instant>>,
+    /// When this node last had or asked for the leadership, while it should lead the group.
+    pub(crate) last_led: Mutex<Option<Instant>>,
+    /// Set when the replica leaves this node, before its state is deleted.
+    pub(crate) stopped: CancellationToken,
 }
 
 /// Incoming snapshots: one at a time, and a newer one replaces the current one.
@@ -77,6 +83,7 @@ impl Group {
         });
         let (shared, state) = opened.await.map_err(StartError::Thread)??;
 
+        shared.share_cache(env.cluster.assignment().map_or(1, |assigned| assigned.wallet_groups));
         let timing = &env.config.timing;
         let settings = timing.openraft(env.tls.cluster()).validate();
         let failed = |reason: String| StartError::Group { group: id, reason };
@@ -112,6 +119,8 @@ impl Group {
             reads: Reads::new(source, seen),
             installs: Installs::default(),
             last_heartbeat: Mutex::default(),
+            last_led: Mutex::default(),
+            stopped: CancellationToken::new(),
             index,
             state,
             log: shared,
@@ -124,6 +133,21 @@ impl Group {
     /// openraft's metrics of the group.
     pub(crate) fn report(&self) -> Report {
         Report::of(&self.raft)
+    }
+
+    /// Checks the result of pinning the state. The state of a stopped replica may be deleted, and must not be read.
+    pub(crate) fn pinned<T>(&self, opened: Result<T, Fault>) -> Result<T, ReadError> {
+        let opened = opened.inspect_err(|fault| drop(self.state.stop(fault)));
+        opened.ok().filter(|_| !self.stopped.is_cancelled()).ok_or(ReadError::NotHere)
+    }
+
+    pub(crate) async fn summary(&self, env: &Env) -> Result<GroupSummary, String> {
+        self.reads.barrier().await.map_err(|error| error.to_string())?;
+        let read = Reader::open(env.engine.as_ref(), self.id)
+            .and_then(|reader| Ok((reader.applied()?, reader.requests()?)));
+        let (applied, requests) = self.pinned(read).map_err(|error| error.to_string())?;
+        let membership = meta(applied).map_err(|error| error.to_string())?.last_membership;
+        Ok(GroupSummary { view: GroupView::of(&self.report().now()), membership, requests })
     }
 
     /// Records that a heartbeat that arrived at this time was accepted.
@@ -157,7 +181,7 @@ impl Group {
                     break;
                 }
             }
-            if !stopping.is_cancelled() {
+            if !stopping.is_cancelled() && !self.stopped.is_cancelled() {
                 let reason = match &self.report().now().running_state {
                     Err(reason) => chain(reason),
                     Ok(()) => "its Raft task ended unexpectedly".to_owned(),

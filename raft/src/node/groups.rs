@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 
+use futures::future::try_join_all;
 use futures::{StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
 use store::Column;
 use tokio::sync::watch;
-use types::GroupId;
+use tokio::time::sleep;
+use types::{GroupId, NodeId};
 
 use crate::disk::run_blocking;
 use crate::error::StartError;
@@ -20,6 +22,9 @@ use crate::node::env::Env;
 use crate::node::group::Group;
 use crate::node::identity::Assignment;
 use crate::node::proposals::ProposalBudget;
+use crate::node::remote::RemoteGroups;
+use crate::node::status::GroupSummary;
+use crate::raft_types::Membership;
 use crate::transport::peers::Peers;
 
 /// Groups started concurrently. Each reads the end of its log.
@@ -30,11 +35,12 @@ pub(crate) struct Groups {
     pub(crate) env: Arc<Env>,
     pub(crate) peers: Arc<Peers>,
     pub(crate) running: watch::Sender<Arc<BTreeMap<GroupId, Arc<Group>>>>,
+    pub(crate) remote: RemoteGroups,
     pub(crate) queue: LogQueue,
     /// The thread of the log writer.
     pub(crate) writer: Mutex<Option<JoinHandle<()>>>,
     /// The watermark of each group's log at startup.
-    watermarks: BTreeMap<GroupId, Watermark>,
+    watermarks: Mutex<BTreeMap<GroupId, Watermark>>,
     budget: ProposalBudget,
     /// Replica changes that a group's leader wants to make and cannot, with the reason.
     pub(crate) blocked: Mutex<BTreeMap<GroupId, String>>,
@@ -50,12 +56,13 @@ impl Groups {
         let env = peers.env.clone();
         Groups {
             budget: ProposalBudget::new(env.config.proposal_bytes),
+            remote: RemoteGroups::new(peers.clone()),
             env,
             peers,
             running: watch::Sender::default(),
             queue,
             writer: Mutex::new(writer),
-            watermarks,
+            watermarks: Mutex::new(watermarks),
             blocked: Mutex::default(),
         }
     }
@@ -69,6 +76,65 @@ impl Groups {
         self.running.borrow().clone()
     }
 
+    /// All groups of the cluster, in order; none until this node has started its own.
+    pub(crate) fn ids(&self) -> impl Iterator<Item = GroupId> + use<> {
+        (0..self.count()).map(GroupId)
+    }
+
+    pub(crate) fn exists(&self, id: GroupId) -> bool {
+        id.0 < self.count()
+    }
+
+    fn count(&self) -> u32 {
+        let assignment =
+            self.env.cluster.assignment().filter(|_| !self.running.borrow().is_empty());
+        assignment.map_or(0, |assignment| GroupId::FIRST_WALLET.0 + assignment.wallet_groups)
+    }
+
+    /// This node's replica of a group, unless it is still arriving or about to leave.
+    pub(crate) fn local(&self, id: GroupId) -> Option<Arc<Group>> {
+        let (group, own) = (self.get(id)?, self.env.cluster.id()?);
+        let metadata = self.env.cluster.metadata.borrow().clone();
+        let is_member = || group.report().now().membership_config.get_node(&own.0).is_some();
+        let serves = !metadata.may_spread(id)
+            || group.raft.is_leader()
+            || (!metadata.omits(id, own) && is_member());
+        serves.then_some(group)
+    }
+
+    /// Whether a group exists, and other nodes have to answer for it.
+    pub(crate) fn is_remote(&self, id: GroupId) -> bool {
+        self.local(id).is_none() && self.exists(id)
+    }
+
+    /// A group's summary, from this node's replica or else from the leader.
+    pub(crate) async fn summary(&self, id: GroupId) -> Result<GroupSummary, String> {
+        let summary = match self.local(id) {
+            Some(group) => group.summary(&self.env).await,
+            None => self
+                .remote
+                .ask(id)
+                .await
+                .map(|(_, summary)| summary)
+                .ok_or_else(|| "no leader answers".to_owned()),
+        };
+        summary.map_err(|reason| format!("group {id}: {reason}"))
+    }
+
+    /// A group's membership, as this node's replica or else the leader knows it.
+    pub(crate) async fn membership(&self, id: GroupId) -> Result<Membership, String> {
+        Ok(match self.local(id) {
+            Some(group) => group.report().now().membership_config.membership().clone(),
+            None => self.summary(id).await?.membership.membership().clone(),
+        })
+    }
+
+    /// The memberships of all groups of the cluster.
+    pub(crate) async fn memberships(&self) -> Result<BTreeMap<GroupId, Membership>, String> {
+        let memberships = try_join_all(self.ids().map(|id| self.membership(id))).await?;
+        Ok(self.ids().zip(memberships).collect())
+    }
+
     /// Whether this node leads a group, as far as it knows.
     pub(crate) fn leads(&self, id: GroupId) -> bool {
         self.get(id).is_some_and(|group| group.raft.is_leader())
@@ -79,7 +145,7 @@ impl Groups {
         &self,
         assignment: Assignment,
     ) -> Result<Option<String>, StartError> {
-        let (engine, watermarks) = (self.env.engine.clone(), self.watermarks.clone());
+        let (engine, watermarks) = (self.env.engine.clone(), self.watermarks.lock().clone());
         let checked = run_blocking(self.env.engine.blocks(), move || {
             // The last run may have ended before its sync, and leaders count reported entries as
             // acknowledged.
@@ -98,17 +164,33 @@ impl Groups {
         checked.await.map_err(StartError::Thread)?
     }
 
-    /// Opens and starts all groups.
-    pub(crate) async fn start(&self, assignment: Assignment) -> Result<(), StartError> {
-        let starting = assignment.groups().map(|id| {
-            let watermark = self.watermarks.get(&id).copied().unwrap_or_default();
-            Group::start(&self.peers, &self.queue, &self.budget, watermark, id, assignment.node)
+    /// Opens and starts groups.
+    pub(crate) async fn start(&self, own: NodeId, ids: Vec<GroupId>) -> Result<(), StartError> {
+        let starting = ids.into_iter().map(|id| {
+            // A log may be truncated while its group runs, so a watermark holds for the first start only.
+            let watermark = self.watermarks.lock().remove(&id).unwrap_or_default();
+            Group::start(&self.peers, &self.queue, &self.budget, watermark, id, own)
         });
         let groups: Vec<_> =
             stream::iter(starting).buffer_unordered(STARTING).try_collect().await?;
-        let groups = groups.into_iter().map(|group| (group.id, group)).collect();
-        self.running.send_replace(Arc::new(groups));
+        let groups = groups.into_iter().map(|group| (group.id, group));
+        self.running.send_modify(|running| Arc::make_mut(running).extend(groups));
         Ok(())
+    }
+
+    /// Stops a group, and waits until no task uses its state.
+    pub(crate) async fn stop(&self, group: Arc<Group>) {
+        group.stopped.cancel();
+        self.running.send_modify(|running| drop(Arc::make_mut(running).remove(&group.id)));
+        // Fails only if the group has ended already.
+        let _ = group.raft.shutdown().await;
+        self.note_blocked(group.id, None);
+        group.state.metrics.remove_gauges();
+        let state = Arc::downgrade(&group.state);
+        drop(group);
+        while state.strong_count() > 0 {
+            sleep(self.env.config.timing.heartbeat()).await;
+        }
     }
 
     /// Updates the metrics of all groups.
@@ -118,13 +200,13 @@ impl Groups {
         }
     }
 
-    /// Checks that no voter set of any group has a majority in one data centre.
+    /// Checks that no voter set of a group on this node has a majority in one data centre.
     pub(crate) fn zero_loss(&self) -> Result<(), String> {
         let groups = self.all();
         if groups.is_empty() {
             return Err("the node has not joined a cluster".to_owned());
         }
-        groups.values().try_for_each(|group| {
+        groups.keys().filter_map(|id| self.local(*id)).try_for_each(|group| {
             let report = group.report();
             let seen = report.now();
             rule::check(seen.membership_config.membership(), false)

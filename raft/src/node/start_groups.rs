@@ -7,7 +7,7 @@ use types::GroupId;
 use crate::disk::run_blocking;
 use crate::error::{StartError, chain};
 use crate::maintenance;
-use crate::membership::reconcile;
+use crate::membership::{reconcile, replicas};
 use crate::node::identity::Assignment;
 use crate::node::{Inner, follow_system, heartbeats};
 use crate::recovery::fetch_state::{fetch_state, is_needed};
@@ -18,7 +18,9 @@ pub(crate) async fn start_groups(
     node: &Arc<Inner>,
     assignment: Assignment,
 ) -> Result<(), StartError> {
-    node.groups.start(assignment).await?;
+    let kept = replicas::kept(node.env.engine.as_ref(), assignment)?;
+    node.groups.start(assignment.node, kept).await?;
+    replicas::start(node, assignment);
     heartbeats::start(node);
     follow_system::start(node);
     reconcile::start(node);
@@ -39,7 +41,7 @@ pub(crate) async fn restart_groups(
             forced_membership::append(&engine, assignment.node, memberships)?;
         }
         let mut lost = Vec::new();
-        for group in assignment.groups() {
+        for group in replicas::kept(engine.as_ref(), assignment)? {
             if is_needed(engine.as_ref(), group)? {
                 lost.push(group);
             }

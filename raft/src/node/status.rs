@@ -7,10 +7,13 @@ use openraft::Instant as _;
 use types::{ClusterId, GroupId, Incarnation, NodeId, NodeInfo};
 
 use crate::membership::rule;
-use crate::raft_types::Metrics;
+use crate::raft_types::{Membership, Metrics, StoredMembership};
 
 /// Nodes that have not answered for this long count as unreachable.
 pub(crate) const RECENT: Duration = Duration::from_secs(3);
+
+/// The greatest lag, in entries, with which a replica gets a vote or the leadership.
+pub(crate) const CAUGHT_UP: u64 = 512;
 
 /// The cluster as seen by one node.
 #[derive(Clone, Debug)]
@@ -83,7 +86,21 @@ pub(crate) struct GroupView {
     pub(crate) lag: BTreeMap<NodeId, u64>,
 }
 
+/// A group's description for nodes without a replica. It includes everything acknowledged before the request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct GroupSummary {
+    pub(crate) view: GroupView,
+    /// The last membership applied.
+    pub(crate) membership: StoredMembership,
+    /// Number of admin requests applied.
+    pub(crate) requests: u64,
+}
+
 impl GroupView {
+    pub(crate) fn has_caught_up(&self, node: NodeId) -> bool {
+        self.lag.get(&node).is_some_and(|lag| *lag <= CAUGHT_UP)
+    }
+
     pub(crate) fn of(metrics: &Metrics) -> Self {
         let end = metrics.last_log_index.map_or(0, |index| index + 1);
         let behind =
@@ -108,15 +125,14 @@ impl GroupView {
 }
 
 impl GroupStatus {
-    /// Combines this replica's metrics with the leader's view.
+    /// Combines a membership with the leader's view.
     pub(crate) fn of(
         group: GroupId,
         leader: Option<NodeId>,
         applied_here: Option<u64>,
-        metrics: &Metrics,
+        membership: &Membership,
         view: GroupView,
     ) -> Self {
-        let membership = metrics.membership_config.membership();
         let sets = membership.get_joint_config();
         let replicas = membership.nodes().map(|(node, replica)| ReplicaStatus {
             node: NodeId(*node),

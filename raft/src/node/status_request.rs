@@ -1,14 +1,16 @@
 //! Collects the status of the node and its groups.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::future::{BoxFuture, join_all};
-use types::NodeId;
+use types::{GroupId, NodeId};
 
 use crate::membership::rule::is_majority;
 use crate::node::Node;
 use crate::node::group::Group;
 use crate::node::status::{GroupStatus, GroupView, NodeStatus};
+use crate::raft_types::{Membership, Replica};
 use crate::transport::control::CallError;
 use crate::transport::messages::ControlKind;
 
@@ -21,8 +23,22 @@ impl Node {
     pub fn status(&self) -> BoxFuture<'_, NodeStatus> {
         Box::pin(async move {
             let node = &self.inner;
-            let groups = node.groups.all();
-            let groups = join_all(groups.values().map(|group| self.group_status(group))).await;
+            let groups = join_all(node.groups.ids().map(|id| async move {
+                match node.groups.local(id) {
+                    Some(group) => self.group_status(&group).await,
+                    None => self.remote_status(id).await,
+                }
+            }))
+            .await;
+            let zero_loss = node.groups.zero_loss().and_then(|()| {
+                match groups.iter().find(|status| !status.spans_two_dcs) {
+                    Some(status) => Err(format!(
+                        "group {}: one data centre holds a majority of its voters",
+                        status.group
+                    )),
+                    None => Ok(()),
+                }
+            });
             let (identity, nodes) = (self.identity(), self.nodes());
             let hears = |id: &NodeId| node.health.hears(*id);
             NodeStatus {
@@ -33,7 +49,7 @@ impl Node {
                 incarnation: identity.incarnation,
                 heard: nodes.iter().map(|known| known.id).filter(hears).collect(),
                 nodes,
-                zero_loss: node.groups.zero_loss(),
+                zero_loss,
                 repair: node.recovery.describe(),
                 disk_is_low: self.disk_is_low(),
                 stuck: node.groups.blocked.lock().clone(),
@@ -62,6 +78,25 @@ impl Node {
         let leads = is_majority(membership, |id| view.lag.contains_key(&id))
             || (answers && is_majority(membership, |id| self.inner.health.hears(id)));
         let (leader, applied) = (named.filter(|_| leads), group.state.applied_index());
-        GroupStatus::of(group.id, leader, applied, &metrics, view)
+        GroupStatus::of(group.id, leader, applied, membership, view)
+    }
+
+    /// The status of a group on other nodes. Without a leader, it shows the planned replicas.
+    async fn remote_status(&self, id: GroupId) -> GroupStatus {
+        if let Some((leader, summary)) = self.inner.groups.remote.ask(id).await {
+            return GroupStatus::of(
+                id,
+                Some(leader),
+                None,
+                summary.membership.membership(),
+                summary.view,
+            );
+        }
+        let metadata = self.inner.env.cluster.metadata.borrow().clone();
+        let voters = metadata.placements.get(&id).into_iter().flat_map(|placed| &placed.voters);
+        let replicas: BTreeMap<_, _> =
+            voters.filter_map(|id| Some((id.0, Replica { dc: self.node(*id)?.dc }))).collect();
+        let planned = Membership::new(vec![replicas.keys().copied().collect()], replicas);
+        GroupStatus::of(id, None, None, &planned.unwrap_or_default(), GroupView::default())
     }
 }

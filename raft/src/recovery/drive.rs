@@ -123,10 +123,7 @@ async fn update_system(node: &Inner, recovery: &ForcedRecovery) -> Result<(), St
         groups.submit_or_refuse(GroupId::SYSTEM, recovery.operation(operator, content), command)
     };
     if unfenced.is_empty() {
-        let groups = groups.all();
-        let memberships = groups
-            .values()
-            .map(|group| group.report().now().membership_config.membership().clone());
+        let memberships = groups.memberships().await?.into_values();
         if recovery.is_over(&metadata.placements, &registry, &memberships.collect::<Vec<_>>()) {
             request(0, b"spread", SystemCommand::AllowSingleDc(false)).await.map_err(text)?;
         }

@@ -18,6 +18,15 @@ pub(super) fn most_advanced(
     let voters =
         logs.iter().filter(|(id, log)| log.membership.voter_ids().any(|voter| voter == id.0));
     let best = voters.max_by_key(|(_, log)| log.last);
+    // A deleted replica left in a committed change. A log that ends before its log has missed that change.
+    let mut deleted = logs.iter().filter(|(_, log)| log.membership.nodes().next().is_none());
+    if let Some((id, _)) =
+        deleted.find(|(_, log)| best.is_some_and(|(_, best)| best.last < log.last))
+    {
+        return Err(format!(
+            "it has moved from node {id} to nodes that would be lost. Bring one of them back, or restore a backup"
+        ));
+    }
     best.map(|(id, log)| (*id, log.membership.clone()))
         .ok_or_else(|| "no surviving node is a voter".to_owned())
 }

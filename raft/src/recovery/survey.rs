@@ -41,7 +41,7 @@ pub(crate) struct LogStatus {
     /// The highest term in which the node has voted.
     pub(super) term: u64,
     pub(super) last: Option<LogId>,
-    /// The latest membership in that log.
+    /// The latest membership in that log; empty if the replica was deleted.
     pub(super) membership: Membership,
 }
 
@@ -102,11 +102,16 @@ impl Survey {
             return Err(format!("in quarantine: {}", quarantine.reason));
         }
         let assignment = node.env.cluster.assignment().ok_or("it is in no cluster")?;
+        let running = node.groups.all();
+        if running.is_empty() {
+            return Err("its groups do not run yet".to_owned());
+        }
         let mut memberships = BTreeMap::new();
         for id in assignment.groups() {
-            let group = node.groups.get(id).ok_or("its groups do not run yet")?;
-            let membership = group.report().now().membership_config.membership().clone();
-            memberships.insert(id, membership);
+            let membership = running
+                .get(&id)
+                .map(|group| group.report().now().membership_config.membership().clone());
+            memberships.insert(id, membership.unwrap_or_default());
         }
         let engine = node.env.engine.clone();
         let read = run_blocking(engine.blocks(), move || {

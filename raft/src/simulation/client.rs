@@ -84,8 +84,7 @@ impl Clients {
     }
 
     fn machine(&self) -> Option<Arc<Machine>> {
-        let up: Vec<_> =
-            self.machines.iter().filter(|machine| machine.node().is_some()).cloned().collect();
+        let up: Vec<_> = self.machines.iter().filter(|machine| machine.serves()).cloned().collect();
         self.stage.pick(&up)
     }
 

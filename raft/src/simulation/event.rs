@@ -12,6 +12,8 @@ use crate::raft_types::{LeaderId, LogId, Payload, Vote};
 pub(super) enum Event<'a> {
     /// A node's process ended, for any reason.
     Ended { node: u64 },
+    /// A replica has stopped, because its group has moved to other nodes.
+    Left { node: u64, group: GroupId },
     /// A node wrote an entry to its log.
     Wrote { node: u64, group: GroupId, id: LogId, content: u64 },
     /// A node truncated its log from this entry on.

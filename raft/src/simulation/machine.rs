@@ -100,6 +100,11 @@ impl Machine {
         }
     }
 
+    /// Whether the node runs, and answers for the wallets itself.
+    pub(super) fn serves(&self) -> bool {
+        self.node().is_some_and(|node| !node.is_remote(super::WALLETS))
+    }
+
     pub(super) fn is_down(&self) -> bool {
         matches!(*self.running.lock(), Running::Down)
     }
@@ -226,11 +231,17 @@ impl Machine {
         drop(node);
         let mut attended = BTreeSet::new();
         loop {
-            for (id, group) in groups.borrow_and_update().iter() {
+            let running = groups.borrow_and_update().clone();
+            for id in attended.extract_if(.., |id| !running.contains_key(id)) {
+                self.stage.count("replicas that left", 1);
+                self.stage.happened(&Event::Left { node: self.id, group: id });
+            }
+            for (id, group) in running.iter() {
                 if attended.insert(*id) {
                     tokio::spawn(self.clone().attend_group(group.clone(), life));
                 }
             }
+            drop(running);
             if groups.changed().await.is_err() || life != self.disk.life() {
                 return;
             }
@@ -239,7 +250,7 @@ impl Machine {
 
     async fn attend_group(self: Arc<Self>, group: Arc<Group>, life: u64) {
         let (mut report, mut applied) = (group.report(), group.state.applied());
-        while life == self.disk.life() {
+        while life == self.disk.life() && !group.stopped.is_cancelled() {
             drop(report.seen());
             applied.mark_unchanged();
             self.report(&group);

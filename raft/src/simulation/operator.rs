@@ -12,9 +12,11 @@ use store::command::SystemCommand;
 use tokio::time::{sleep, timeout};
 use types::{GroupId, NodeId, NodeState, RequestId, tagged};
 
+use super::WALLETS;
 use super::machine::{Machine, address};
 use super::stage::Stage;
 use crate::error::ClusterError;
+use crate::membership::spread;
 use crate::{Node, OperationId};
 
 /// How long the operator waits for a request. It may still take effect later.
@@ -116,12 +118,27 @@ impl Operator {
         self.machines.iter().find_map(|machine| {
             let node = machine.node()?;
             let groups = node.inner.groups.all();
+            let cluster = &node.inner.env.cluster;
+            let (metadata, registry) =
+                (cluster.metadata.borrow().clone(), cluster.registry.load_full());
+            if groups.contains_key(&WALLETS) == metadata.omits(WALLETS, NodeId(machine.id)) {
+                return Some(format!("node {} does not follow the placement", machine.id));
+            }
+            if spread::is_large(registry.nodes())
+                && metadata
+                    .placements
+                    .get(&WALLETS)
+                    .is_none_or(|placed| placed.voters.len() + placed.learners.len() != 3)
+            {
+                return Some("the wallets are not placed on three nodes".to_owned());
+            }
             groups.values().find_map(|group| {
                 let report = group.report();
                 let seen = report.now();
                 let members = seen.membership_config.membership();
-                let missing =
-                    (1..=self.machines.len() as u64).find(|id| members.get_node(id).is_none());
+                let missing = (1..=self.machines.len() as u64).find(|id| {
+                    members.get_node(id).is_none() && !metadata.omits(group.id, NodeId(*id))
+                });
                 match missing {
                     Some(missing) => {
                         Some(format!("group {} has no replica on {missing}", group.id))

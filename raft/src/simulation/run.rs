@@ -219,7 +219,7 @@ impl World {
             if !clients.push(wallet).await {
                 return Some(format!("{} cannot be pushed", wallet.wallet));
             }
-            for machine in &self.machines {
+            for machine in self.machines.iter().filter(|machine| machine.serves()) {
                 if clients.read_on(machine, wallet.wallet).await.is_err() {
                     return Some(format!("{} cannot be read on {}", wallet.wallet, machine.id));
                 }
@@ -230,7 +230,7 @@ impl World {
             let Some(node) = machine.node() else {
                 return Some(format!("node {} ended again", machine.id));
             };
-            for group in node.groups() {
+            for group in node.groups().into_iter().filter(|group| !node.is_remote(*group)) {
                 let Ok(reader) = node.replica(group) else {
                     return Some(format!("node {} has no state of {group}", machine.id));
                 };
@@ -248,7 +248,7 @@ impl World {
 
     /// Checks that every replica has every acknowledged push, and no refused one.
     fn check_history(&self, clients: &Clients) -> Option<String> {
-        for machine in &self.machines {
+        for machine in self.machines.iter().filter(|machine| machine.serves()) {
             let reader = machine.node().and_then(|node| node.replica(WALLETS).ok());
             let Some(reader) = reader else {
                 return Some(format!("node {} has no wallets", machine.id));

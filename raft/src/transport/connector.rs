@@ -59,6 +59,15 @@ impl Connector {
         endpoint(self.purpose).connect_with_connector_lazy(self.clone())
     }
 
+    /// As [`Connector::connect_lazy`], for streams that clients read at their own pace. Each buffers little, and all
+    /// together never fill the window of the connection.
+    pub(crate) fn connect_lazy_for_streams(&self) -> Channel {
+        endpoint(self.purpose)
+            .initial_stream_window_size(120 << 10)
+            .initial_connection_window_size(i32::MAX as u32)
+            .connect_with_connector_lazy(self.clone())
+    }
+
     async fn dial(self) -> io::Result<TokioIo<Box<dyn Stream>>> {
         let Connected { stream, identity } = self.host.connect(&self.address, self.purpose).await?;
         if let Some((name, dc)) = &self.expected

@@ -16,7 +16,7 @@ use types::layout::{FormatError, Problem, Reader, Writer, strictly_ascending};
 
 use crate::error::ProposeError;
 use crate::log::entry::{OVERHEAD, decode_payload, encode_payload, weight};
-use crate::node::status::GroupView;
+use crate::node::status::{GroupSummary, GroupView};
 use crate::raft_types::{
     Entry, LogId, SnapshotMeta, StoredMembership, TypeConfig, Vote, log_id, position,
 };
@@ -45,11 +45,13 @@ pub(crate) enum ControlKind {
     Health = 9,
     /// Asks for the replica's recent state digests.
     Checkpoints = 10,
+    /// Asks the group's leader for its summary.
+    Summary = 11,
 }
 
 impl ControlKind {
     /// All kinds, in the order of their numbers.
-    pub(crate) const ALL: [ControlKind; 10] = {
+    pub(crate) const ALL: [ControlKind; 11] = {
         use ControlKind::*;
         [
             Vote,
@@ -62,6 +64,7 @@ impl ControlKind {
             Status,
             Health,
             Checkpoints,
+            Summary,
         ]
     };
 
@@ -180,21 +183,17 @@ message!(
 message!("snapshot response", SnapshotResponse<TypeConfig> { vote });
 
 message!(
+    "stored membership",
+    StoredMembership,
+    |stored, writer| stored.log_id().write(writer).sized(encode(stored.membership())),
+    |reader| StoredMembership::new(Format::read(reader)?, decode(reader.sized("membership")?)?)
+);
+message!("snapshot meta", SnapshotMeta { last_log_id, last_membership });
+message!(
     "snapshot start",
     (Vote, SnapshotMeta),
-    |start, writer| {
-        let (vote, SnapshotMeta { last_log_id, last_membership }) = start;
-        let writer = last_log_id.write(vote.write(writer));
-        let writer = last_membership.log_id().write(writer);
-        writer.sized(encode(last_membership.membership()))
-    },
-    |reader| {
-        let (vote, last_log_id, membership_at) =
-            (Format::read(reader)?, Format::read(reader)?, Format::read(reader)?);
-        let membership = decode(reader.sized("membership")?)?;
-        let last_membership = StoredMembership::new(membership_at, membership);
-        (vote, SnapshotMeta { last_log_id, last_membership })
-    }
+    |start, writer| start.1.write(start.0.write(writer)),
+    |reader| (Format::read(reader)?, Format::read(reader)?)
 );
 
 message!(
@@ -249,6 +248,7 @@ message!(
     }
 );
 
+message!("summary of a group", GroupSummary { view, membership, requests });
 message!("health", DiskHealth { low, slow, sync_us });
 
 message!(

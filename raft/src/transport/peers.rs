@@ -40,6 +40,7 @@ pub(crate) struct Peer {
     pub(crate) snapshot: Channel,
     pub(crate) snapshots: Arc<Semaphore>,
     pub(crate) forward: Channel,
+    pub(crate) streams: Channel,
 }
 
 impl Peers {
@@ -72,6 +73,8 @@ impl Peers {
             snapshot: lazy(Purpose::Snapshot),
             snapshots: Arc::new(Semaphore::new(SNAPSHOTS)),
             forward: lazy(Purpose::Forward),
+            streams: Connector::to(self.env.host.clone(), &node, Purpose::Forward)
+                .connect_lazy_for_streams(),
             node,
         });
         known.insert(id, peer.clone());

@@ -90,6 +90,12 @@ impl Engine for RocksEngine {
             .map_err(|cause| self.write_fault("flush", column, cause))
     }
 
+    fn compact(&self, column: Column, from: &[u8], to: &[u8]) -> Result<(), Fault> {
+        // RocksDB reports a failure at the next write.
+        self.db.compact_range_cf(handle(&self.db, column)?, Some(from), Some(to));
+        Ok(())
+    }
+
     fn snapshot(&self) -> Arc<dyn EngineView> {
         Arc::new(Pinned::new(Arc::clone(&self.db), |db| db.snapshot()))
     }

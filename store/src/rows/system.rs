@@ -40,6 +40,13 @@ pub struct PlacementRow {
     pub learners: Vec<NodeId>,
 }
 
+impl PlacementRow {
+    /// Whether the node is a voter or a learner.
+    pub fn contains(&self, node: NodeId) -> bool {
+        self.voters.contains(&node) || self.learners.contains(&node)
+    }
+}
+
 /// The groups that own the slots of a region.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SlotMapRow {

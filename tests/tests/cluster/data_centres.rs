@@ -139,6 +139,42 @@ async fn a_recovery_continues_after_a_kill_at_any_step() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_data_centre_continues_with_groups_that_some_of_its_nodes_lack() {
+    let mut cluster =
+        ClusterPlan::in_dcs(&["a", "a", "a", "b", "b", "b"]).wallet_groups(8).start().await;
+    let operators = [cluster.operator(), operator(cluster.dir(), "ben").unwrap()];
+    let writers = Writers::start(&cluster, 3, 100).await;
+    cluster
+        .await_status(
+            0,
+            "wallet groups have four replicas, and some have left this node",
+            |status| {
+                let groups = &status.groups[2..];
+                groups.iter().all(|group| group.replicas.len() == 4)
+                    && groups.iter().any(|group| group.digest.is_empty())
+            },
+        )
+        .await;
+    writers.await_pushes(20).await;
+
+    (3..6).for_each(|node| cluster.kill(node));
+    let plan = await_plan(&cluster, &operators[0], "a").await;
+    for operator in &operators {
+        recover(&cluster, operator, &["--surviving", "a", "--approve", &plan]).await.succeeded();
+    }
+
+    let is_complete =
+        |group: &Group| voters(group) == ["n1", "n2", "n3"] && group.replicas.len() == 3;
+    cluster
+        .await_status(0, "the survivors hold all groups", |status| {
+            status.groups.iter().all(is_complete)
+        })
+        .await;
+    writers.await_pushes(20).await;
+    writers.stop_and_verify(&cluster).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_unnecessary_or_unsafe_recovery_is_refused() {
     let mut cluster = TestCluster::start(3).await;
     let ann = cluster.operator();

@@ -7,4 +7,5 @@ mod data_centres;
 mod failover;
 mod membership;
 mod revocation;
+mod scale;
 mod upgrade;

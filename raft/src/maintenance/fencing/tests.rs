@@ -33,3 +33,16 @@ fn a_spare_is_a_node_of_the_same_data_centre_without_a_vote() {
     let witness = NodeInfo { role: Role::Witness, ..test_node(1, "a") };
     assert_eq!(spare(&witness), None, "a data node is no spare for a witness");
 }
+
+#[test]
+fn voters_share_the_replicas_of_a_dead_node_if_more_than_five_remain() {
+    let mut metadata = metadata(&[1, 2, 3, 4, 5, 6, 7], &[]);
+    metadata.level = store::formats::SPREAD_LEVEL;
+    let nodes: Vec<_> =
+        (1..).zip(["a", "b", "c", "a", "b", "c", "a"]).map(|(id, dc)| test_node(id, dc)).collect();
+    let spare = |count: usize| {
+        spare_for(&nodes[0], &metadata, &NodeRegistry::new(nodes[..count].to_vec()), |_| true)
+    };
+    assert_eq!(spare(7), Some(NodeId(4)));
+    assert_eq!(spare(6), None, "each of five nodes would need room for all groups");
+}

@@ -11,12 +11,13 @@ use store::rows::PlacementRow;
 use store::{Caller, Policy};
 use types::{ClusterId, GroupId, NodeId, NodeInfo, RequestId};
 
-use super::{CAUGHT_UP, Step, next};
+use super::{Step, next};
 use crate::membership::adopt::{adopt, adopt_request};
 use crate::membership::bootstrap::new_node;
 use crate::membership::registry::{NodeRegistry, test_node};
 use crate::membership::request::OperationId;
 use crate::node::identity::Assignment;
+use crate::node::status::CAUGHT_UP;
 use crate::node::status::GroupView;
 use crate::raft_types::{Membership, Metrics, Replica};
 use crate::simulation::certificates::Ca;

@@ -170,3 +170,23 @@ fn a_majority_that_is_lost_may_have_committed_alone() {
     assert!(continues(&[&[1, 2, 3]]));
     assert!(!continues(&[&[1, 2, 3], &[1, 2, 3, 4]]));
 }
+
+#[test]
+fn a_voter_that_missed_the_move_of_its_group_is_not_chosen() {
+    let log = |index, membership| LogStatus {
+        term: 1,
+        last: Some(LogId::new(leader_id(1, 1), index)),
+        membership,
+    };
+    let replicas: BTreeMap<_, _> = (1..=3).map(|id| (id, Replica { dc: id.to_string() })).collect();
+    let old = Membership::new(vec![BTreeSet::from([1, 2, 3])], replicas).unwrap();
+    let logs = |deleted_at| {
+        BTreeMap::from([
+            (NodeId(1), log(5, old.clone())),
+            (NodeId(4), log(deleted_at, Membership::default())),
+        ])
+    };
+
+    assert_eq!(most_advanced(&logs(5)).unwrap().0, NodeId(1));
+    assert!(most_advanced(&logs(6)).unwrap_err().contains("has moved from node 4"));
+}

@@ -33,6 +33,10 @@ impl Invariant for Monotonic {
                 }
                 Ok(())
             }
+            Event::Left { node, group } => {
+                self.committed.remove(&(*node, *group));
+                Ok(())
+            }
             Event::Voted { node, group, vote } => {
                 let rank = |vote: &Vote| (vote.leader_id, vote.committed);
                 match self.votes.insert((*node, *group), *vote) {

@@ -13,9 +13,9 @@ use tonic::{Status, Streaming};
 use types::{GroupId, NodeInfo};
 
 use crate::node::Inner;
-use crate::node::group::Group;
 use crate::node::report::Report;
 use crate::raft_types::TypeConfig;
+use crate::state_machine::Raft;
 use crate::transport::messages::decode_append;
 use crate::transport::session::WINDOW;
 use crate::wire::encode;
@@ -74,7 +74,7 @@ pub(super) async fn serve(
             };
             let (requests, queue) = mpsc::channel(2 * WINDOW);
             sessions.insert(session, Session { requests, report: group.report() });
-            tokio::spawn(run(group, session, queue, out.clone()).boxed());
+            tokio::spawn(run(group.raft.clone(), session, queue, out.clone()).boxed());
         }
         let Some(open) = sessions.get(&session) else { continue };
         if let Err(leap) = open.report.check_term(append.vote.leader_id.term) {
@@ -93,12 +93,12 @@ pub(super) async fn serve(
 }
 
 async fn run(
-    group: Arc<Group>,
+    raft: Raft,
     session: u64,
     queue: mpsc::Receiver<AppendEntriesRequest<TypeConfig>>,
     out: Out,
 ) {
-    let mut answers = std::pin::pin!(group.raft.stream_append(ReceiverStream::new(queue)));
+    let mut answers = std::pin::pin!(raft.stream_append(ReceiverStream::new(queue)));
     while let Some(answer) = answers.next().await {
         match answer {
             Ok(answer) => {

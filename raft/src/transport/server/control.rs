@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use tonic::{Status, Streaming};
 use types::{GroupId, NodeId, NodeInfo};
 
-use crate::error::chain;
+use crate::error::{ProposeError, chain};
 use crate::node::Inner;
 use crate::node::status::GroupView;
 use crate::raft_types::{LogId, TypeConfig};
@@ -113,6 +113,8 @@ async fn answer(node: &Inner, from: NodeId, request: ControlRequest) -> Result<B
             Ok(Bytes::new())
         }
         ControlKind::Status => Ok(encode(&GroupView::of(&group.report().now()))),
+        ControlKind::Summary if raft.is_leader() => Ok(encode(&group.summary(&node.env).await?)),
+        ControlKind::Summary => Err(text(ProposeError::NotLeader(None))),
         ControlKind::Health => Ok(encode(&node.health.report())),
         ControlKind::Checkpoints => Ok(encode(&*group.state.checkpoints.lock())),
     }

@@ -18,6 +18,7 @@ use crate::node::Inner;
 use crate::node::group::Group;
 use crate::raft_types::{SnapshotMeta, Vote};
 use crate::state_machine;
+use crate::state_machine::group_state::GroupState;
 use crate::state_machine::snapshot::{Snapshot, SnapshotData};
 use crate::transport::snapshot::STALL;
 use crate::wire::{decode, encode};
@@ -115,6 +116,7 @@ async fn collect(
     let mut sink = Discard {
         sink: Some(Box::new(group.state.machine.lock().begin_install())),
         blocks: node.env.engine.blocks(),
+        state: group.state.clone(),
     };
     loop {
         match next(&mut frames).await? {
@@ -161,6 +163,8 @@ async fn next(frames: &mut Streaming<SnapshotFrame>) -> Result<Option<Frame>, St
 struct Discard {
     sink: Option<Box<SnapshotSink>>,
     blocks: bool,
+    /// Keeps the group from starting again before the snapshot is removed.
+    state: Arc<GroupState>,
 }
 
 impl Drop for Discard {
@@ -168,7 +172,8 @@ impl Drop for Discard {
         if let Some(sink) = self.sink.take()
             && self.blocks
         {
-            tokio::task::spawn_blocking(move || drop(sink));
+            let state = self.state.clone();
+            tokio::task::spawn_blocking(move || drop((sink, state)));
         }
     }
 }

@@ -1,0 +1,152 @@
+//! Placement of wallet groups and their leaders on subsets of the nodes, in a cluster of more than five.
+//!
+//! A hash assigns wallets to groups, so groups are alike in size and write load, and nodes are balanced by their
+//! number of replicas. The replicas of a group are spread over the data centres as evenly as possible. They stay where
+//! they are unless another node has at least two fewer.
+
+use std::collections::BTreeMap;
+
+use store::formats::SPREAD_LEVEL;
+use types::{GroupId, NodeId, NodeInfo, NodeState, Role, zero_loss};
+
+use crate::membership::metadata::ClusterMetadata;
+use crate::membership::plan::{self, Plan, VOTERS_MAX, choose};
+use crate::membership::registry::NodeRegistry;
+
+/// Number of replicas, or of leaderships, by node.
+type Counts = BTreeMap<NodeId, usize>;
+
+/// Whether more nodes are in service than a group can have voters.
+pub(crate) fn is_large<'a>(nodes: impl IntoIterator<Item = &'a NodeInfo>) -> bool {
+    nodes.into_iter().filter(|node| node.state == NodeState::Active).count() > VOTERS_MAX
+}
+
+/// Whether wallet groups are placed on subsets of these nodes.
+pub(crate) fn applies<'a>(
+    nodes: impl IntoIterator<Item = &'a NodeInfo>,
+    metadata: &ClusterMetadata,
+) -> bool {
+    metadata.level >= SPREAD_LEVEL && is_large(nodes)
+}
+
+/// Plans all groups of a cluster of any size. Fails if no voter set keeps the zero-loss rule.
+pub(crate) fn place_all<'a>(
+    nodes: impl IntoIterator<Item = &'a NodeInfo>,
+    metadata: &ClusterMetadata,
+    replicas: usize,
+) -> Result<BTreeMap<GroupId, Plan>, String> {
+    let mut active: Vec<_> =
+        nodes.into_iter().filter(|node| node.state == NodeState::Active).collect();
+    let is_spread = applies(active.iter().copied(), metadata);
+    let (on_subsets, everywhere): (Vec<_>, Vec<_>) =
+        metadata.placements.iter().partition(|(group, _)| is_spread && group.holds_wallets());
+    let mut plans = BTreeMap::new();
+    // Group 0 is among these, so this fails unless the nodes can keep the rule or the cluster waives it.
+    for (group, present) in everywhere {
+        let plan = plan::place(active.iter().copied(), &present.voters, metadata.allow_single_dc());
+        plans.insert(*group, plan?);
+    }
+
+    let size = subset_size(&active, replicas);
+    let mut counts = Counts::new();
+    for id in on_subsets.iter().flat_map(|(_, present)| &present.voters) {
+        *counts.entry(*id).or_default() += 1;
+    }
+    let mut sets = BTreeMap::new();
+    for (group, present) in on_subsets {
+        present.voters.iter().for_each(|id| *counts.entry(*id).or_default() -= 1);
+        active.sort_by_key(|node| (count(&counts, node), node.id));
+        let voters = choose(&active, &present.voters, size);
+        voters.iter().for_each(|node| *counts.entry(node.id).or_default() += 1);
+        sets.insert(*group, voters);
+    }
+    // Ends, because each move lowers the sum of the squared counts.
+    while sets.values_mut().any(|voters| move_replica(voters, &active, &mut counts)) {}
+
+    for (group, voters) in sets {
+        let mut voters: Vec<NodeId> = voters.iter().map(|node| node.id).collect();
+        voters.sort_unstable();
+        plans.insert(group, Plan { voters, learners: Vec::new() });
+    }
+    Ok(plans)
+}
+
+/// Number of voters of each wallet group. `None` if no voter set keeps the zero-loss rule.
+pub(crate) fn size<'a>(
+    nodes: impl IntoIterator<Item = &'a NodeInfo>,
+    metadata: &ClusterMetadata,
+    replicas: usize,
+) -> Option<usize> {
+    let active: Vec<_> = nodes.into_iter().filter(|node| node.state == NodeState::Active).collect();
+    let everywhere = plan::place(active.iter().copied(), &[], metadata.allow_single_dc()).ok()?;
+    let is_spread = applies(active.iter().copied(), metadata);
+    Some(if is_spread { subset_size(&active, replicas) } else { everywhere.voters.len() })
+}
+
+/// The configured number of replicas, or the best other one that keeps the zero-loss rule.
+fn subset_size(active: &[&NodeInfo], replicas: usize) -> usize {
+    let keeps_rule =
+        |size: &usize| zero_loss(choose(active, &[], *size).iter().map(|node| &node.dc));
+    [replicas, 3, 4, 2].into_iter().find(keeps_rule).unwrap_or(replicas)
+}
+
+fn count(counts: &Counts, node: &NodeInfo) -> usize {
+    counts.get(&node.id).copied().unwrap_or_default()
+}
+
+/// Moves one of a group's replicas to a node with at least two fewer, unless that crowds a data centre. Returns
+/// whether there was such a move.
+fn move_replica<'a>(
+    voters: &mut [&'a NodeInfo],
+    active: &[&'a NodeInfo],
+    counts: &mut Counts,
+) -> bool {
+    let crowd = |node: &NodeInfo| voters.iter().filter(|voter| voter.dc == node.dc).count();
+    let free = active.iter().filter(|node| voters.iter().all(|voter| voter.id != node.id));
+    let moves =
+        free.flat_map(|to| voters.iter().enumerate().map(move |(at, from)| (at, *from, *to)));
+    let best = moves
+        .filter(|(_, from, to)| {
+            to.role == from.role && (to.dc == from.dc || crowd(to) < crowd(from))
+        })
+        .filter(|(_, from, to)| count(counts, from) >= count(counts, to) + 2)
+        .max_by_key(|(_, from, to)| count(counts, from) - count(counts, to));
+    let Some((at, from, to)) = best else { return false };
+    voters[at] = to;
+    *counts.entry(from.id).or_default() -= 1;
+    *counts.entry(to.id).or_default() += 1;
+    true
+}
+
+/// The node that should lead each wallet group, so that all data nodes lead about as many.
+pub(crate) fn leaders(
+    registry: &NodeRegistry,
+    metadata: &ClusterMetadata,
+) -> BTreeMap<GroupId, NodeId> {
+    let (mut leaders, mut counts) = (BTreeMap::new(), Counts::new());
+    let mut has_changed = true;
+    while std::mem::take(&mut has_changed) {
+        for (group, placed) in metadata.placements.iter().filter(|(group, _)| group.holds_wallets())
+        {
+            let present = leaders.get(group).copied();
+            if let Some(present) = present {
+                *counts.entry(present).or_default() -= 1;
+            }
+            let able = placed
+                .voters
+                .iter()
+                .filter_map(|id| registry.get(*id))
+                .filter(|node| node.role == Role::Data);
+            if let Some(best) =
+                able.min_by_key(|node| (count(&counts, node), Some(node.id) != present))
+            {
+                *counts.entry(best.id).or_default() += 1;
+                has_changed |= leaders.insert(*group, best.id) != Some(best.id);
+            }
+        }
+    }
+    leaders
+}
+
+#[cfg(test)]
+mod tests;
