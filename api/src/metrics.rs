@@ -6,7 +6,7 @@ use std::time::Duration;
 use net::metrics::Guarantee::{
     Audited, ClearErrors, Encrypted, ExactlyOnce, NoRollback, SelfHealing, Verified, ZeroLoss,
 };
-use net::metrics::{About, Registry, Unit};
+use net::metrics::{MetricInfo, Registry, Unit};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
@@ -44,14 +44,14 @@ impl Metrics {
     pub fn register(registry: &mut Registry) -> Self {
         Self {
             requests: registry.show(
-                About::new("requests", "Requests answered, by gRPC method and error code, or ok")
+                MetricInfo::new("requests", "Requests answered, by gRPC method and error code, or ok")
                     .by(&["method", "code"])
                     .shows(&[Verified, ClearErrors])
                     .alert("code=\"internal\": any increase; code=\"unavailable\": above 1 % for 5 minutes"),
                 Family::default(),
             ),
             request_seconds: registry.show(
-                About::new(
+                MetricInfo::new(
                     "request",
                     "Time from the first byte of a request's headers to its response; for streams, to the first frame",
                 )
@@ -62,7 +62,7 @@ impl Metrics {
                 Family::new_with_constructor(|| Histogram::new(exponential_buckets(0.000_1, 2.0, 18))),
             ),
             pushes: registry.show(
-                About::new(
+                MetricInfo::new(
                     "pushes_acknowledged",
                     "Commits that this node replicated as leader and acknowledged",
                 )
@@ -70,7 +70,7 @@ impl Metrics {
                 Counter::default(),
             ),
             repeated: registry.show(
-                About::new(
+                MetricInfo::new(
                     "pushes_repeated",
                     "Repeated commits, answered from the stored state without a further effect",
                 )
@@ -79,7 +79,7 @@ impl Metrics {
                 Counter::default(),
             ),
             unopened: registry.show(
-                About::new(
+                MetricInfo::new(
                     "stored_unopened",
                     "Pulls and listings that ended because stored data is missing or cannot be decrypted",
                 )
@@ -88,28 +88,28 @@ impl Metrics {
                 Counter::default(),
             ),
             sessions: registry.show(
-                About::new("sessions_opened", "Sessions opened, by kind of member").by(&["kind"]),
+                MetricInfo::new("sessions_opened", "Sessions opened, by kind of member").by(&["kind"]),
                 Family::default(),
             ),
-            watches: registry.show(About::new("watches", "Open watches"), Gauge::default()),
+            watches: registry.show(MetricInfo::new("watches", "Open watches"), Gauge::default()),
             pulls: registry.show(
-                About::new("pulls", "Pulls and listings of links in progress"),
+                MetricInfo::new("pulls", "Pulls and listings of links in progress"),
                 Gauge::default(),
             ),
             forwarded: registry.show(
-                About::new("forwarded", "Requests forwarded to another node, by outcome")
+                MetricInfo::new("forwarded", "Requests forwarded to another node, by outcome")
                     .by(&["outcome"])
                     .alert("outcome=\"lost\": a rise; nodes do not reach each other"),
                 Family::default(),
             ),
             locked: registry.show(
-                About::new("locked", "1 while the node lacks its epoch key")
+                MetricInfo::new("locked", "1 while the node lacks its epoch key")
                     .shows(&[Encrypted, SelfHealing])
                     .alert("holdfast_locked == 1 for 5 minutes: an operator has to unlock it"),
                 Gauge::default(),
             ),
             self_healing: registry.show(
-                About::new(
+                MetricInfo::new(
                     "self_healing",
                     "1 while the cluster survives a node failure without an operator, as far as this node knows",
                 )
@@ -118,18 +118,18 @@ impl Metrics {
                 Gauge::default(),
             ),
             leaves: registry.show(
-                About::new("audit_leaves", "Leaves of the group's audit log")
+                MetricInfo::new("audit_leaves", "Leaves of the group's audit log")
                     .by(&["group"])
                     .shows(&[Audited])
                     .alert("it decreases, or differs between idle nodes"),
                 Family::default(),
             ),
             wallets: registry.show(
-                About::new("wallets", "Wallets of the group").by(&["group"]),
+                MetricInfo::new("wallets", "Wallets of the group").by(&["group"]),
                 Family::default(),
             ),
             backup_taken: registry.show(
-                About::new(
+                MetricInfo::new(
                     "backup_taken_timestamp",
                     "When the last backup was taken and read back, in Unix time; 0 if none is known",
                 )
@@ -139,7 +139,7 @@ impl Metrics {
                 Gauge::default(),
             ),
             backup_verified: registry.show(
-                About::new(
+                MetricInfo::new(
                     "backup_verified_timestamp",
                     "When a backup was last restored elsewhere and compared, in Unix time; 0 if none is known",
                 )

@@ -83,7 +83,7 @@ pub struct Service {
 }
 
 impl Service {
-    /// Builds the service. The caller serves its routes and runs [`Service::attend`] beside them.
+    /// Builds the service. The caller serves its routes and runs [`Service::run_background`] beside them.
     pub fn new(parts: Parts) -> Self {
         let Parts { node, keyring, keys, trust_domain, policy, clock, mut registry } = parts;
         let Policy { registration, limits, reflection } = policy;
@@ -153,7 +153,7 @@ impl Service {
     }
 
     /// Runs the background tasks until `until` is cancelled: a locked leader hands over, and health is updated.
-    pub fn attend(&self, until: CancellationToken) -> BoxFuture<'static, ()> {
+    pub fn run_background(&self, until: CancellationToken) -> BoxFuture<'static, ()> {
         let (Handlers { admin, metrics, .. }, health) =
             (self.handlers.clone(), self.health.clone());
         async move {

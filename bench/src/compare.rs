@@ -84,7 +84,7 @@ impl Compared {
         median(rounds.iter().filter_map(|round| self.of(round)))
     }
 
-    /// Median of the ratios of each round, ours divided by etcd's. What disturbs a whole round cancels out.
+    /// Median of the ratios of each round, ours divided by etcd's. Noise in a whole round cancels out.
     pub(crate) fn ratio(&self, ours: &[Round], etcd: &[Round]) -> Option<f64> {
         let pairs = ours.iter().zip(etcd);
         median(pairs.filter_map(|(ours, etcd)| Some(self.of(ours)? / self.of(etcd)?)))

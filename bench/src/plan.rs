@@ -17,7 +17,7 @@ pub(crate) struct Plan {
     pub(crate) size: u32,
 }
 
-/// What a client repeats.
+/// The operation that a client repeats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     /// Holdfast: a push. etcd: a put, or a transaction of several.

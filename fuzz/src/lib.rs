@@ -182,7 +182,7 @@ pub fn credentials(data: &[u8]) {
 /// Messages between peers.
 #[cfg(fuzzing)]
 pub fn peers(data: &[u8]) {
-    raft::fuzzing::said(data);
+    raft::fuzzing::peer_messages(data);
 }
 
 /// Entries in the log of a group, and the files beside it.

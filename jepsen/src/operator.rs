@@ -17,7 +17,7 @@ use tonic::transport::Channel;
 /// Time limit for a node to report its groups.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(1);
 /// Interval between two looks at a condition.
-const LOOK: Duration = Duration::from_millis(100);
+const POLL: Duration = Duration::from_millis(100);
 
 /// Connects to nodes with the certificate of an operator.
 #[derive(Clone)]
@@ -76,7 +76,7 @@ impl Operator {
                 let groups = self.groups().await;
                 match groups.into_iter().find(|found| found.id == group) {
                     Some(found) if !found.leader.is_empty() => return found.leader,
-                    _ => sleep(LOOK).await,
+                    _ => sleep(POLL).await,
                 }
             }
         };
@@ -106,7 +106,7 @@ impl Operator {
                 let places: Vec<_> = views.into_iter().map(places).collect();
                 return Err(format!("digests differ; groups with their last entries: {places:?}"));
             }
-            sleep(LOOK).await;
+            sleep(POLL).await;
         }
     }
 }

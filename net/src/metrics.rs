@@ -71,7 +71,7 @@ impl Guarantee {
 
 /// Description of a metric.
 #[derive(Clone, Debug)]
-pub struct About {
+pub struct MetricInfo {
     name: &'static str,
     help: &'static str,
     labels: &'static [&'static str],
@@ -80,33 +80,33 @@ pub struct About {
     alert: &'static str,
 }
 
-impl About {
+impl MetricInfo {
     /// Describes a metric. `name` has no prefix, unit or `_total`; `help` is one sentence without a full
     /// stop.
-    pub fn new(name: &'static str, help: &'static str) -> About {
-        About { name, help, labels: &[], unit: None, shows: &[], alert: "" }
+    pub fn new(name: &'static str, help: &'static str) -> MetricInfo {
+        MetricInfo { name, help, labels: &[], unit: None, shows: &[], alert: "" }
     }
 
     /// Sets the label names. Labels never identify a wallet or a caller.
-    pub fn by(mut self, labels: &'static [&'static str]) -> About {
+    pub fn by(mut self, labels: &'static [&'static str]) -> MetricInfo {
         self.labels = labels;
         self
     }
 
     /// Sets the unit, which becomes the suffix of the name.
-    pub fn in_unit(mut self, unit: Unit) -> About {
+    pub fn in_unit(mut self, unit: Unit) -> MetricInfo {
         self.unit = Some(unit);
         self
     }
 
     /// Sets the guarantees that the metric helps to monitor.
-    pub fn shows(mut self, guarantees: &'static [Guarantee]) -> About {
+    pub fn shows(mut self, guarantees: &'static [Guarantee]) -> MetricInfo {
         self.shows = guarantees;
         self
     }
 
     /// Sets the alert condition, in PromQL or as a sentence.
-    pub fn alert(mut self, hint: &'static str) -> About {
+    pub fn alert(mut self, hint: &'static str) -> MetricInfo {
         self.alert = hint;
         self
     }
@@ -115,7 +115,7 @@ impl About {
 /// A registered metric.
 #[derive(Clone, Debug)]
 pub struct Known {
-    about: About,
+    about: MetricInfo,
     kind: &'static str,
 }
 
@@ -185,12 +185,12 @@ impl Default for Registry {
 
 impl Registry {
     /// Registers a metric that starts at zero, and returns it.
-    pub fn add<M: Metric + Clone + Default>(&mut self, about: About) -> M {
+    pub fn add<M: Metric + Clone + Default>(&mut self, about: MetricInfo) -> M {
         self.show(about, M::default())
     }
 
     /// Registers a metric and returns it.
-    pub fn show<M: Metric + Clone>(&mut self, about: About, metric: M) -> M {
+    pub fn show<M: Metric + Clone>(&mut self, about: MetricInfo, metric: M) -> M {
         let kind = match EncodeMetric::metric_type(&metric) {
             MetricType::Counter => "counter",
             MetricType::Gauge => "gauge",

@@ -10,7 +10,7 @@ use crate::{
 };
 use api::{Rate, RequestLimits};
 use net::{ConnectionIdentity, IdentityKind, listener::ConnectionLimits};
-use raft::{Timing, TimingError, Upkeep};
+use raft::{MaintenanceConfig, Timing, TimingError};
 use std::{
     fmt::{Debug, Display},
     fs,
@@ -127,9 +127,9 @@ impl Config {
     }
 
     /// Log budget, scrubbing, replacement of lost nodes, and disk reserve.
-    pub(crate) fn upkeep(&self) -> Upkeep {
+    pub(crate) fn maintenance(&self) -> MaintenanceConfig {
         let (disk, repair) = (&self.settings.disk, &self.settings.repair);
-        Upkeep {
+        MaintenanceConfig {
             log_bytes: self.settings.raft.log_mib << 20,
             replicas: self.settings.raft.replicas as usize,
             digest_entries: repair.digest_entries,

@@ -2,7 +2,7 @@
 
 use net::CertificateExpiry;
 use net::metrics::Guarantee::SelfHealing;
-use net::metrics::{About, Registry, Unit};
+use net::metrics::{MetricInfo, Registry, Unit};
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::{family::Family, gauge::Gauge};
 
@@ -26,11 +26,11 @@ impl ProgramMetrics {
     /// Registers the metrics.
     pub(crate) fn register(registry: &mut Registry) -> Self {
         let build = registry.show(
-            About::new("build_info", "1, with the version of this program").by(&["version"]),
+            MetricInfo::new("build_info", "1, with the version of this program").by(&["version"]),
             Family::<VersionLabel, Gauge>::default(),
         );
         build.get_or_create(&VersionLabel { version: env!("CARGO_PKG_VERSION") }).set(1);
-        let expiry = About::new(
+        let expiry = MetricInfo::new(
             "certificate_expiry_timestamp",
             "Expiry of the certificate in use, in Unix time",
         )

@@ -108,7 +108,7 @@ async fn serve(config: Config, levels: Levels, signals: Signals) -> Result<(), R
         });
     }
     let mut background = JoinSet::new();
-    background.spawn(service.attend(ended.clone()));
+    background.spawn(service.run_background(ended.clone()));
     background.spawn({
         let (notifier, node, ended) = (notifier.clone(), node.clone(), ended.clone());
         async move { notifier.feed_watchdog(|| node.failed().is_none(), ended).await }
@@ -188,7 +188,7 @@ fn node_config(config: &Config, levels: Levels) -> NodeConfig {
         seeds: settings.seeds.clone(),
         timing: config.timing.clone(),
         proposal_bytes: config.proposal_bytes(),
-        upkeep: config.upkeep(),
+        maintenance: config.maintenance(),
     }
 }
 

@@ -40,12 +40,12 @@ pub struct NodeConfig {
     /// Format levels that this program supports.
     pub levels: Levels,
     /// Settings for disk checks and repairs.
-    pub upkeep: Upkeep,
+    pub maintenance: MaintenanceConfig,
 }
 
 /// Maintenance settings. They are the same on every node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Upkeep {
+pub struct MaintenanceConfig {
     /// Bytes that the Raft logs of all groups may take together.
     pub log_bytes: u64,
     /// Replicas of each wallet group in a cluster of more than five nodes.
@@ -62,9 +62,9 @@ pub struct Upkeep {
     pub reserve_percent: u64,
 }
 
-impl Default for Upkeep {
+impl Default for MaintenanceConfig {
     fn default() -> Self {
-        Upkeep {
+        MaintenanceConfig {
             log_bytes: 64 << 20,
             replicas: 3,
             digest_entries: 10_000,
@@ -91,7 +91,7 @@ impl NodeConfig {
             timing: Timing::default(),
             proposal_bytes: PROPOSAL_BYTES,
             levels: Levels::OF_THIS_RELEASE,
-            upkeep: Upkeep::default(),
+            maintenance: MaintenanceConfig::default(),
         }
     }
 }

@@ -59,7 +59,7 @@ const STORED: &[Parser] = &[
 ];
 
 /// Fuzzes messages between peers. The first byte selects the message type.
-pub fn said(data: &[u8]) {
+pub fn peer_messages(data: &[u8]) {
     one_form(MESSAGES, data);
     // A reply may encode a number in two ways; the encoder writes only one of them.
     let written = again::<Result<Reply, ProposeError>>;

@@ -43,7 +43,7 @@ mod state_machine;
 mod transport;
 mod wire;
 
-pub use config::{NodeConfig, PROPOSAL_BYTES, Timing, TimingError, Upkeep};
+pub use config::{MaintenanceConfig, NodeConfig, PROPOSAL_BYTES, Timing, TimingError};
 pub use error::{ClusterError, ProposeError, ReadError, StartError};
 pub use fatal::End;
 pub use log::recover::LogError;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use net::metrics::Guarantee::{NoRollback, SelfHealing, ZeroLoss};
-use net::metrics::{About, Registry, Unit};
+use net::metrics::{MetricInfo, Registry, Unit};
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -65,7 +65,7 @@ impl NodeMetrics {
             peers: PeerMetrics::register(registry),
             groups: Arc::new(GroupFamilies::register(registry)),
             zero_loss: registry.add(
-                About::new(
+                MetricInfo::new(
                     "zero_loss",
                     "1 while the loss of one data centre loses no acknowledged write, as far as this node knows",
                 )
@@ -73,35 +73,35 @@ impl NodeMetrics {
                 .alert("holdfast_zero_loss == 0 for 1 minute"),
             ),
             quarantined: registry.add(
-                About::new("quarantined", "1 while this node is in quarantine: it neither votes nor acknowledges, and requests a new id")
+                MetricInfo::new("quarantined", "1 while this node is in quarantine: it neither votes nor acknowledges, and requests a new id")
                     .shows(&[ZeroLoss, SelfHealing])
                     .alert("above 0 for 10 minutes: the node gets no new id"),
             ),
             fenced: registry.add(
-                About::new("nodes_fenced", "Fenced nodes that have not returned under a new id")
+                MetricInfo::new("nodes_fenced", "Fenced nodes that have not returned under a new id")
                     .shows(&[SelfHealing]),
             ),
             states_fetched: registry.add(
-                About::new("states_fetched", "States of groups that this node lost and fetched from a peer")
+                MetricInfo::new("states_fetched", "States of groups that this node lost and fetched from a peer")
                     .shows(&[SelfHealing]),
             ),
             digests_unclear: registry.add(
-                About::new("digests_unclear", "Comparisons in which replicas differed and no majority agreed")
+                MetricInfo::new("digests_unclear", "Comparisons in which replicas differed and no majority agreed")
                     .shows(&[ZeroLoss])
                     .alert("any increase: look at the replicas that the log names"),
             ),
             scrubs: registry.add(
-                About::new("scrubs", "Complete reads of log and state that found no damage")
+                MetricInfo::new("scrubs", "Complete reads of log and state that found no damage")
                     .shows(&[SelfHealing]),
             ),
-            disk_free: registry.add(About::new("disk_free", "Free space on the disk").in_unit(Unit::Bytes)),
+            disk_free: registry.add(MetricInfo::new("disk_free", "Free space on the disk").in_unit(Unit::Bytes)),
             disk_low: registry.add(
-                About::new("disk_low", "1 while the disk is below its reserve: pushes are refused here")
+                MetricInfo::new("disk_low", "1 while the disk is below its reserve: pushes are refused here")
                     .shows(&[SelfHealing])
                     .alert("above 0: make room"),
             ),
             disk_slow: registry.add(
-                About::new("disk_slow", "1 while the disk is far slower than those of the peers")
+                MetricInfo::new("disk_slow", "1 while the disk is far slower than those of the peers")
                     .shows(&[SelfHealing]),
             ),
         }
@@ -116,22 +116,22 @@ impl LogMetrics {
     fn register(registry: &mut Registry) -> Self {
         LogMetrics {
             syncs: registry.add(
-                About::new("log_syncs", "Syncs of the Raft log, one for all groups")
+                MetricInfo::new("log_syncs", "Syncs of the Raft log, one for all groups")
                     .shows(&[ZeroLoss]),
             ),
             sync_seconds: registry.show(
-                About::new("log_sync", "How long a sync of the Raft log took")
+                MetricInfo::new("log_sync", "How long a sync of the Raft log took")
                     .in_unit(Unit::Seconds)
                     .shows(&[ZeroLoss])
                     .alert("99th percentile above 0.1 s for 10 minutes: the disk is slow"),
                 Histogram::new(exponential_buckets(0.000_05, 2.0, 16)),
             ),
             batch_entries: registry.show(
-                About::new("log_batch_entries", "Entries in one synced batch of the Raft log"),
+                MetricInfo::new("log_batch_entries", "Entries in one synced batch of the Raft log"),
                 Histogram::new(exponential_buckets(1.0, 2.0, 13)),
             ),
             batch_bytes: registry.show(
-                About::new("log_batch", "Size of one synced batch of the Raft log")
+                MetricInfo::new("log_batch", "Size of one synced batch of the Raft log")
                     .in_unit(Unit::Bytes),
                 Histogram::new(exponential_buckets(256.0, 4.0, 9)),
             ),
@@ -154,21 +154,24 @@ impl PeerMetrics {
     fn register(registry: &mut Registry) -> Self {
         PeerMetrics {
             connections: registry.add(
-                About::new("peer_connections", "Open connections to peers, by purpose")
+                MetricInfo::new("peer_connections", "Open connections to peers, by purpose")
                     .by(&["link"])
                     .shows(&[SelfHealing])
                     .alert("below the number of other nodes for 5 minutes: a peer is not reached"),
             ),
             frames_sent: registry.add(
-                About::new("snapshot_frames_sent", "Frames of snapshots sent to peers")
+                MetricInfo::new("snapshot_frames_sent", "Frames of snapshots sent to peers")
                     .shows(&[SelfHealing]),
             ),
             frames_received: registry.add(
-                About::new("snapshot_frames_received", "Frames of snapshots received from peers")
-                    .shows(&[SelfHealing]),
+                MetricInfo::new(
+                    "snapshot_frames_received",
+                    "Frames of snapshots received from peers",
+                )
+                .shows(&[SelfHealing]),
             ),
             went_back: registry.add(
-                About::new(
+                MetricInfo::new(
                     "peers_went_back",
                     "Peers that lacked entries which they had acknowledged, and no longer count",
                 )

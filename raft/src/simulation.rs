@@ -165,7 +165,7 @@ impl Outcome {
 }
 
 /// Runs a seed in its own process. Returns the output and the result.
-fn run_apart(seed: u64) -> (String, Option<Outcome>) {
+fn run_in_subprocess(seed: u64) -> (String, Option<Outcome>) {
     let child = Command::new(std::env::current_exe().unwrap())
         .args(["--exact", "simulation::one_seed", "--nocapture", "--test-threads=1"])
         .env(SEED, seed.to_string())
@@ -207,7 +207,7 @@ fn seeds_keep_the_invariants() {
         for _ in 0..workers {
             scope.spawn(|| {
                 while let Some(seed) = seeds.get(next.fetch_add(1, Ordering::Relaxed) as usize) {
-                    let (output, outcome) = run_apart(*seed);
+                    let (output, outcome) = run_in_subprocess(*seed);
                     match outcome.filter(|outcome| !outcome.violated) {
                         Some(outcome) => {
                             let mut total = total.lock().unwrap();
@@ -241,7 +241,7 @@ fn seeds_keep_the_invariants() {
 fn a_seed_run_twice_gives_the_same_trace() {
     // Three nodes; five and a spare, with an operator; three and a spare.
     let traces = [7, 12, 10].map(|seed| {
-        let [one, again] = [seed, seed].map(|seed| run_apart(seed).1.unwrap());
+        let [one, again] = [seed, seed].map(|seed| run_in_subprocess(seed).1.unwrap());
         assert_eq!(one, again, "seed {seed}");
         one.trace
     });

@@ -39,7 +39,7 @@ pub(crate) type Raft = openraft::Raft<TypeConfig, StateMachine>;
 
 /// How long a due snapshot may be delayed while the state is being sent. Without this limit, a slow
 /// connection would let the log grow without bound.
-const PUT_OFF: Duration = Duration::from_secs(3600);
+const SNAPSHOT_DELAY_MAX: Duration = Duration::from_secs(3600);
 
 /// openraft's handle on one group's state.
 pub(crate) struct StateMachine {
@@ -50,7 +50,7 @@ pub(crate) struct StateMachine {
     /// Number of entries between two recorded digests.
     digest_entries: u64,
     /// When the first delayed snapshot became due.
-    put_off: Option<Instant>,
+    delayed_since: Option<Instant>,
 }
 
 /// A batch of entries to apply.
@@ -101,7 +101,7 @@ impl Run {
 
 impl StateMachine {
     pub(crate) fn new(state: Arc<GroupState>, thread: ApplyThread, digest_entries: u64) -> Self {
-        StateMachine { state, thread, last_run: None, digest_entries, put_off: None }
+        StateMachine { state, thread, last_run: None, digest_entries, delayed_since: None }
     }
 
     /// Whether the batch must end with this entry, so that the digest covers exactly the entries up to it.
@@ -192,10 +192,12 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     /// would then lack the entries after the state and need another transfer.
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<SnapshotBuilder> {
         let may_wait = !force && self.state.is_sending();
-        if may_wait && self.put_off.get_or_insert_with(Instant::now).elapsed() < PUT_OFF {
+        if may_wait
+            && self.delayed_since.get_or_insert_with(Instant::now).elapsed() < SNAPSHOT_DELAY_MAX
+        {
             return None;
         }
-        self.put_off = None;
+        self.delayed_since = None;
         Some(self.get_snapshot_builder().await)
     }
 

@@ -17,7 +17,7 @@ version = 4
 name = \"own\"
 version = \"1.0.0\"
 ";
-/// What cargo writes for the crate `own` of the workspace, and for a dependency.
+/// The files that cargo writes for the crate `own` of the workspace, and for a dependency.
 const OWN: &str = "target/debug/deps/libown-0123456789abcdef.rlib";
 const DEPENDENCY: &str = "target/debug/deps/libdependency-0123456789abcdef.rlib";
 

@@ -22,7 +22,7 @@ const WALLET_BYTES: usize = 1024;
 /// Memory for a bucket of entries beside the entries, in bytes.
 const BUCKET_BYTES: usize = 128;
 
-/// What a head covers.
+/// The members and entries that a head covers.
 pub(super) struct Covered {
     pub(super) head: HeadHash,
     pub(super) membership: Membership,

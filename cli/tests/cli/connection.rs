@@ -2,7 +2,7 @@
 
 use crate::{
     profile::Device,
-    program::{Dev, Lasting, binary},
+    program::{BackgroundCommand, Dev, binary},
 };
 use ops::cluster::authority::Authority;
 use std::{
@@ -30,7 +30,7 @@ impl Silent {
     }
 
     /// Starts a command with this endpoint and returns once it has connected. Dropping the command kills it.
-    fn asked_by(&self, device: &Device<'_>, args: &[&str]) -> Lasting {
+    fn asked_by(&self, device: &Device<'_>, args: &[&str]) -> BackgroundCommand {
         let ca = device.dev.described["ca"].as_str().unwrap();
         let waiting = device.start(&[&["--endpoints", &self.url, "--ca", ca], args].concat());
         self.listener.accept().unwrap();

@@ -1,6 +1,6 @@
 //! Drives a device's profile on a test cluster through the command line.
 
-use crate::program::{Dev, Lasting, Run, holdfast, on_terminal};
+use crate::program::{BackgroundCommand, Dev, Run, holdfast, on_terminal};
 use serde_json::Value;
 use std::{
     fs,
@@ -59,8 +59,8 @@ impl<'a> Device<'a> {
     }
 
     /// Starts a command and does not wait for its end.
-    pub(crate) fn start(&self, args: &[&str]) -> Lasting {
-        Lasting::start([&["--json", "wallet", "--profile", &self.profile], args].concat())
+    pub(crate) fn start(&self, args: &[&str]) -> BackgroundCommand {
+        BackgroundCommand::start([&["--json", "wallet", "--profile", &self.profile], args].concat())
     }
 
     /// Stores a text under this name.

@@ -183,13 +183,13 @@ impl Drop for Dev {
 }
 
 /// A command that runs until it is stopped.
-pub(crate) struct Lasting {
+pub(crate) struct BackgroundCommand {
     child: Child,
     out: BufReader<ChildStdout>,
 }
 
-impl Lasting {
-    pub(crate) fn start<'a>(args: impl IntoIterator<Item = &'a str>) -> Lasting {
+impl BackgroundCommand {
+    pub(crate) fn start<'a>(args: impl IntoIterator<Item = &'a str>) -> BackgroundCommand {
         let mut child = Command::new(binary())
             .args(args)
             .env_remove("HOLDFAST_PROFILE")
@@ -199,7 +199,7 @@ impl Lasting {
             .spawn()
             .unwrap();
         let out = BufReader::new(child.stdout.take().unwrap());
-        Lasting { child, out }
+        BackgroundCommand { child, out }
     }
 
     pub(crate) fn pid(&self) -> u32 {
@@ -218,7 +218,7 @@ impl Lasting {
     }
 }
 
-impl Drop for Lasting {
+impl Drop for BackgroundCommand {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();

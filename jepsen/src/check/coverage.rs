@@ -112,7 +112,7 @@ fn operations(run: &Run, history: &History, faults: &[Fault], findings: &mut Fin
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::check::story::{Story, expect};
+    use crate::check::story::{HistoryBuilder, expect};
     use serde_json::{Value, json};
 
     fn run(nemesis: &str, planned: usize) -> Value {
@@ -124,7 +124,7 @@ mod tests {
         json!({"phase": phase, "state": state, "reason": "why", "felt": {"killed": felt}})
     }
 
-    fn pushes(story: &mut Story, kind: Type, count: u64) -> &mut Story {
+    fn pushes(story: &mut HistoryBuilder, kind: Type, count: u64) -> &mut HistoryBuilder {
         for _ in 0..count {
             let process = story.fresh();
             story.begin(process, "push", "x").end(process, kind, "x");
@@ -142,7 +142,7 @@ mod tests {
             (1, "installed", 0, "unknown: had no effect"),
             (1, "odd", 1, "unknown: unknown variant"),
         ] {
-            let mut story = Story::new("once");
+            let mut story = HistoryBuilder::new("once");
             story.nemesis("run", run("kill", planned));
             pushes(&mut story, Type::Ok, 10).nemesis("kill", fault("start", state, 0));
             pushes(&mut story, Type::Info, 10).nemesis("kill", fault("stop", "installed", felt));
@@ -162,17 +162,17 @@ mod tests {
             ("none", (18, 2), (0, 0), "pass"),
             ("none", (17, 3), (0, 0), "unknown: 17 of 20 operations acknowledged without"),
         ] {
-            let mut story = Story::new("once");
+            let mut story = HistoryBuilder::new("once");
             story.nemesis("run", run(nemesis, 1));
             pushes(pushes(&mut story, Type::Ok, quiet.0), Type::Fail, quiet.1);
             story.nemesis("kill", fault("start", "installed", 1));
             pushes(pushes(&mut story, Type::Ok, disturbed.0), Type::Fail, disturbed.1);
             expect(&check(&story.history()), expected);
         }
-        let mut open = Story::new("once");
+        let mut open = HistoryBuilder::new("once");
         open.nemesis("run", run("none", 0));
         pushes(&mut open, Type::Ok, 10).begin(7, "push", "x");
         expect(&check(&open.history()), "unknown: line 22 has no end");
-        expect(&check(&Story::new("once").history()), "unknown: no event `run`");
+        expect(&check(&HistoryBuilder::new("once").history()), "unknown: no event `run`");
     }
 }

@@ -181,22 +181,22 @@ fn deliveries(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::check::story::{SECOND, Story, expect};
+    use crate::check::story::{HistoryBuilder, SECOND, expect};
     use serde_json::{Value, json};
 
     fn uses(kind: &str) -> Value {
         json!({"device": "b", "kind": kind, "node": "n1"})
     }
 
-    fn refused(story: &mut Story, op: &str, mut value: Value) {
+    fn refused(story: &mut HistoryBuilder, op: &str, mut value: Value) {
         story.begin(2, op, value.clone());
         value["refused"] = true.into();
         story.end(2, Type::Fail, value);
     }
 
     /// Device `b` works and is revoked. Then it does something, and at the end every node refuses it.
-    fn verdict(after: impl Fn(&mut Story)) -> Verdict {
-        let mut story = Story::new("devices");
+    fn verdict(after: impl Fn(&mut HistoryBuilder)) -> Verdict {
+        let mut story = HistoryBuilder::new("devices");
         story.nemesis("run", json!({"nodes": ["n1", "n2"]}));
         story.ok(2, "use", uses("push"), uses("push")).ok(1, "revoke", "b", "b");
         after(&mut story);
@@ -220,16 +220,16 @@ mod tests {
             ("weak", SECOND, "fail: served"),
             ("other", 0, "fail: served"),
         ] {
-            let after = |story: &mut Story| {
+            let after = |story: &mut HistoryBuilder| {
                 story.later(after_ns).ok(2, "use", uses(kind), uses(kind));
             };
             expect(&verdict(after), expected);
         }
-        let at_the_end = |story: &mut Story| {
+        let at_the_end = |story: &mut HistoryBuilder| {
             story.ok(2, "final-use", uses("pull"), uses("pull"));
         };
         expect(&verdict(at_the_end), "fail: served");
-        let another = |story: &mut Story| {
+        let another = |story: &mut HistoryBuilder| {
             refused(story, "use", json!({"device": "c", "kind": "push", "node": "n1"}));
         };
         expect(&verdict(another), "fail: invented: c");
@@ -243,7 +243,7 @@ mod tests {
             (SECOND, 51, "fail: served"),
             (SECOND, 49, "pass"),
         ] {
-            let shows = |story: &mut Story| {
+            let shows = |story: &mut HistoryBuilder| {
                 story.later(write_after_ns).ok(1, "push", "p", json!({"id": "p", "seq": 50}));
                 let mut shown = uses("watch");
                 shown["seq"] = seq.into();
@@ -255,7 +255,7 @@ mod tests {
 
     #[test]
     fn a_run_without_a_revocation_proves_nothing() {
-        let mut story = Story::new("devices");
+        let mut story = HistoryBuilder::new("devices");
         story.nemesis("run", json!({"nodes": ["n1"]}));
         expect(&check(&story.history()), "unknown: no revocation");
         story.ok(1, "revoke", "b", "b");

@@ -36,7 +36,7 @@ pub(super) fn check(history: &History) -> Verdict {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::check::story::{Story, expect};
+    use crate::check::story::{HistoryBuilder, expect};
     use serde_json::json;
 
     #[test]
@@ -47,11 +47,11 @@ mod tests {
             ("stop", WITHIN_NS, "fail: had not recovered"),
             ("stop", 0, "unknown: ends before"),
         ] {
-            let mut story = Story::new("once");
+            let mut story = HistoryBuilder::new("once");
             story.nemesis("heal", json!({"phase": "heal", "state": "installed"}));
             story.later(after_ns).nemesis("heal", json!({"phase": phase, "state": "installed"}));
             expect(&check(&story.history()), expected);
         }
-        expect(&check(&Story::new("once").history()), "unknown: no event `heal`");
+        expect(&check(&HistoryBuilder::new("once").history()), "unknown: no event `heal`");
     }
 }

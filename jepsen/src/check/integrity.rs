@@ -54,12 +54,12 @@ pub(super) fn check(history: &History) -> Verdict {
 mod tests {
     use super::*;
     use crate::{
-        check::story::{SECOND, Story, expect},
+        check::story::{HistoryBuilder, SECOND, expect},
         history::Type,
     };
     use serde_json::{Value, json};
 
-    fn verdict(story: &mut Story, mark: &str, value: impl Into<Value>) -> Verdict {
+    fn verdict(story: &mut HistoryBuilder, mark: &str, value: impl Into<Value>) -> Verdict {
         let mut answer = json!({"asked": "a"});
         answer[mark] = value.into();
         check(&story.begin(1, "push", "a").end(1, Type::Fail, answer).history())
@@ -74,7 +74,7 @@ mod tests {
             ("denied", json!("unauthenticated"), "fail: denied as unauthenticated"),
             ("denied", json!("client"), "unknown: client"),
         ] {
-            expect(&verdict(&mut Story::new("once"), mark, value), expected);
+            expect(&verdict(&mut HistoryBuilder::new("once"), mark, value), expected);
         }
     }
 
@@ -88,7 +88,7 @@ mod tests {
             ("jump", "skipped", 0, "unauthenticated", "fail: denied"),
             ("kill", "installed", 0, "unauthenticated", "fail: denied"),
         ] {
-            let mut story = Story::new("once");
+            let mut story = HistoryBuilder::new("once");
             story.nemesis(fault, json!({"phase": "start", "state": state}));
             story.nemesis(fault, json!({"phase": "stop", "state": state}));
             expect(&verdict(story.later(after_ns), "denied", code), expected);

@@ -45,7 +45,7 @@ pub(super) fn check(history: &History) -> Verdict {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::check::story::{Story, expect};
+    use crate::check::story::{HistoryBuilder, expect};
     use serde_json::json;
 
     #[test]
@@ -56,7 +56,7 @@ mod tests {
             ("transfer", 1, 1, "pass"),
             ("mix", 1, 30, "pass"),
         ] {
-            let mut story = Story::new("once");
+            let mut story = HistoryBuilder::new("once");
             story.nemesis("run", json!({"nemesis": nemesis}));
             let refused = json!({"late": failed});
             let felt = json!({"transfers": transfers});
@@ -68,7 +68,7 @@ mod tests {
             json!({"phase": "start", "state": "refused", "reason": "it is so"}),
             json!({"phase": "stop", "state": "installed", "wrong": ["it is so"]}),
         ] {
-            let mut story = Story::new("once");
+            let mut story = HistoryBuilder::new("once");
             expect(&check(&story.nemesis("replace", event).history()), "fail: it is so");
         }
     }

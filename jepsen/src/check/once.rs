@@ -146,7 +146,7 @@ fn compare(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::check::story::{Story, expect};
+    use crate::check::story::{HistoryBuilder, expect};
     use serde_json::{Value, json};
 
     fn pushed(id: &str, seq: u64) -> Value {
@@ -154,8 +154,8 @@ mod tests {
     }
 
     /// `a` gets number 5. `b` is retried after an unknown outcome and gets the given number. `c` is refused.
-    fn story(b: u64) -> Story {
-        let mut story = Story::new("once");
+    fn story(b: u64) -> HistoryBuilder {
+        let mut story = HistoryBuilder::new("once");
         story.ok(1, "push", "a", pushed("a", 5));
         story.begin(1, "push", "b").end(1, Type::Info, "b");
         story.ok(3, "retry", "b", pushed("b", b));
@@ -163,7 +163,7 @@ mod tests {
         story
     }
 
-    fn verdict(story: &mut Story, elements: &[&str], seq: u64) -> Verdict {
+    fn verdict(story: &mut HistoryBuilder, elements: &[&str], seq: u64) -> Verdict {
         let content = json!({"elements": elements, "seq": seq, "first": 4});
         check(&story.ok(9, "final", Value::Null, content).history())
     }

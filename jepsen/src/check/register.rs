@@ -80,8 +80,11 @@ impl<'a> Wallet<'a> {
         for text in self.effective()? {
             let write = &self.writes[text];
             if let Some(other) = followers.insert(write.expects, text) {
-                let other = said(&self.writes[other].operation);
-                return Err(format!("{}: {other} replaced the same text", said(&write.operation)));
+                let other = describe(&self.writes[other].operation);
+                return Err(format!(
+                    "{}: {other} replaced the same text",
+                    describe(&write.operation)
+                ));
             }
         }
         let mut held: Held<'a> = None;
@@ -98,7 +101,7 @@ impl<'a> Wallet<'a> {
         match followers.values().next() {
             None => Ok(()),
             Some(text) => {
-                let write = said(&self.writes[*text].operation);
+                let write = describe(&self.writes[*text].operation);
                 Err(format!("{write}: the wallet never held the text that it replaced"))
             }
         }
@@ -113,7 +116,10 @@ impl<'a> Wallet<'a> {
         let mut effective = BTreeSet::new();
         while let Some((text, needs)) = found.pop() {
             let Some(Write { operation, expects }) = self.writes.get(text) else {
-                return Err(format!("{}: no write of {text:?} can have happened", said(&needs)));
+                return Err(format!(
+                    "{}: no write of {text:?} can have happened",
+                    describe(&needs)
+                ));
             };
             if effective.insert(text) {
                 found.extend(expects.map(|expected| (expected, *operation)));
@@ -132,8 +138,8 @@ fn step<'a>(
     match (before, operation.ok()) {
         (Some(before), Some((ended, _))) if ended < before.begun => Err(format!(
             "{}: {} must come first, and began later than it ended",
-            said(&operation),
-            said(&before)
+            describe(&operation),
+            describe(&before)
         )),
         _ => Ok(later(before, Some(operation))),
     }
@@ -144,7 +150,7 @@ fn later<'a>(one: Option<Operation<'a>>, other: Option<Operation<'a>>) -> Option
     one.into_iter().chain(other).max_by_key(|operation| operation.begun)
 }
 
-fn said(operation: &Operation<'_>) -> String {
+fn describe(operation: &Operation<'_>) -> String {
     format!("`{}` of {}", operation.invoke.op, operation.lines())
 }
 

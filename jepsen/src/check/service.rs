@@ -171,13 +171,13 @@ fn writes(history: &History) -> Vec<Write> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::check::story::{SECOND, Story, expect};
+    use crate::check::story::{HistoryBuilder, SECOND, expect};
     use serde_json::json;
 
     const LEADER: [&str; 4] = ["n1>n2", "n1>n3", "n2>n1", "n3>n1"];
 
     /// Adds rounds of two writes, which take one and two seconds.
-    fn writes(story: &mut Story, rounds: u64, acknowledged: bool) {
+    fn writes(story: &mut HistoryBuilder, rounds: u64, acknowledged: bool) {
         for _ in 0..rounds {
             let (one, other) = (story.fresh(), story.fresh() + 1);
             story.begin(one, "push", "p").begin(other, "push", "p").later(SECOND);
@@ -189,7 +189,7 @@ mod tests {
     /// Faults one after the other, each with its targets and the rounds of writes after it. `-` ends a fault; the
     /// others last to the end. No write is acknowledged from the first fault on.
     fn verdict(nodes: usize, faults: &[(&str, &[&str], u64)]) -> Verdict {
-        let mut story = Story::new("once");
+        let mut story = HistoryBuilder::new("once");
         let nodes: Vec<String> = (1..=nodes).map(|node| format!("n{node}")).collect();
         story.nemesis("run", json!({"nodes": nodes}));
         story.nemesis("wallet", json!({"key": "once-1", "group": 2}));
@@ -239,7 +239,7 @@ mod tests {
 
     #[test]
     fn a_late_answer_shows_a_harness_without_a_processor() {
-        let mut story = Story::new("once");
+        let mut story = HistoryBuilder::new("once");
         story.nemesis("run", json!({"nodes": ["n1", "n2", "n3"]}));
         story.nemesis("wallet", json!({"key": "once-1", "group": 2}));
         writes(&mut story, 2, true);

@@ -9,15 +9,15 @@ use serde_json::Value;
 pub(super) const SECOND: u64 = 1_000_000_000;
 
 /// A growing history of the wallet `<workload>-1`.
-pub(super) struct Story {
+pub(super) struct HistoryBuilder {
     workload: &'static str,
     events: Vec<Event>,
     time: u64,
 }
 
-impl Story {
-    pub(super) fn new(workload: &'static str) -> Story {
-        Story { workload, events: Vec::new(), time: 0 }
+impl HistoryBuilder {
+    pub(super) fn new(workload: &'static str) -> HistoryBuilder {
+        HistoryBuilder { workload, events: Vec::new(), time: 0 }
     }
 
     /// An unused process number.
@@ -26,12 +26,17 @@ impl Story {
     }
 
     /// Advances the clock.
-    pub(super) fn later(&mut self, ns: u64) -> &mut Story {
+    pub(super) fn later(&mut self, ns: u64) -> &mut HistoryBuilder {
         self.time += ns;
         self
     }
 
-    pub(super) fn begin(&mut self, process: u64, op: &str, value: impl Into<Value>) -> &mut Story {
+    pub(super) fn begin(
+        &mut self,
+        process: u64,
+        op: &str,
+        value: impl Into<Value>,
+    ) -> &mut HistoryBuilder {
         self.push(Process::Client(process), Type::Invoke, op, value.into(), Value::Null)
     }
 
@@ -40,12 +45,17 @@ impl Story {
         process: u64,
         old: impl Into<Value>,
         value: impl Into<Value>,
-    ) -> &mut Story {
+    ) -> &mut HistoryBuilder {
         self.push(Process::Client(process), Type::Invoke, "cas", value.into(), old.into())
     }
 
     /// Ends the last operation of the process.
-    pub(super) fn end(&mut self, process: u64, kind: Type, value: impl Into<Value>) -> &mut Story {
+    pub(super) fn end(
+        &mut self,
+        process: u64,
+        kind: Type,
+        value: impl Into<Value>,
+    ) -> &mut HistoryBuilder {
         let process = Process::Client(process);
         let began = self.events.iter().rfind(|event| event.process == process).unwrap();
         let (op, old) = (began.op.clone(), began.old.clone());
@@ -59,16 +69,21 @@ impl Story {
         op: &str,
         asked: impl Into<Value>,
         answer: impl Into<Value>,
-    ) -> &mut Story {
+    ) -> &mut HistoryBuilder {
         self.begin(process, op, asked).end(process, Type::Ok, answer)
     }
 
     /// Adds an event without a request, such as a delivery.
-    pub(super) fn notice(&mut self, process: u64, op: &str, value: impl Into<Value>) -> &mut Story {
+    pub(super) fn notice(
+        &mut self,
+        process: u64,
+        op: &str,
+        value: impl Into<Value>,
+    ) -> &mut HistoryBuilder {
         self.push(Process::Client(process), Type::Ok, op, value.into(), Value::Null)
     }
 
-    pub(super) fn nemesis(&mut self, op: &str, value: impl Into<Value>) -> &mut Story {
+    pub(super) fn nemesis(&mut self, op: &str, value: impl Into<Value>) -> &mut HistoryBuilder {
         let process = Process::Nemesis(Nemesis::Nemesis);
         self.push(process, Type::Info, op, value.into(), Value::Null)
     }
@@ -84,7 +99,7 @@ impl Story {
         op: &str,
         value: Value,
         old: Value,
-    ) -> &mut Story {
+    ) -> &mut HistoryBuilder {
         self.time += 1_000;
         let is_client = matches!(process, Process::Client(_));
         let workload = if is_client { self.workload } else { "nemesis" };

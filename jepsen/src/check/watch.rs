@@ -172,7 +172,7 @@ impl<'a> Wallet<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::check::story::{Story, expect};
+    use crate::check::story::{HistoryBuilder, expect};
     use serde_json::{Value, json};
 
     type Delivery<'a> = (u64, &'a [&'a str]);
@@ -180,7 +180,7 @@ mod tests {
     /// Pushes `a`, `b` and `c` get the numbers 5, 6 and 7. `u` has an unknown outcome, `f` failed. Each watcher opens
     /// at number 4 and gets these deliveries. The wallet ends at number 7.
     fn verdict(watchers: &[&[Delivery<'_>]]) -> Verdict {
-        let mut story = Story::new("watch");
+        let mut story = HistoryBuilder::new("watch");
         for (id, seq) in [("a", 5), ("b", 6), ("c", 7)] {
             story.ok(1, "push", id, json!({"id": id, "seq": seq}));
         }

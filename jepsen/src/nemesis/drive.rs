@@ -15,7 +15,7 @@ use tokio::task::block_in_place;
 /// Minimum duration of a fault that begins late because earlier ones took longer.
 const LASTS_MIN: Duration = Duration::from_secs(2);
 /// Interval between two checks of the nodes.
-const LOOK: Duration = Duration::from_millis(100);
+const POLL: Duration = Duration::from_millis(100);
 
 /// Executes a plan. `began` is the time at which the clients started. At the end every fault is removed.
 ///
@@ -43,7 +43,7 @@ pub async fn drive(
         } else if active.is_empty() && waiting.peek().is_none() {
             return Ok(());
         } else {
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL).await;
         }
     }
 }

@@ -4,13 +4,15 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::Histogram;
 
-use super::{About, Registry, Unit};
+use super::{MetricInfo, Registry, Unit};
 
 fn registry() -> Registry {
     let mut registry = Registry::default();
-    registry.show(About::new("pushes", "Pushes of all clients"), Counter::<u64>::default()).inc();
-    registry.show(About::new("open", "Open now"), Gauge::<i64>::default()).set(-1);
-    let took = About::new("push", "How long it took").in_unit(Unit::Seconds);
+    registry
+        .show(MetricInfo::new("pushes", "Pushes of all clients"), Counter::<u64>::default())
+        .inc();
+    registry.show(MetricInfo::new("open", "Open now"), Gauge::<i64>::default()).set(-1);
+    let took = MetricInfo::new("push", "How long it took").in_unit(Unit::Seconds);
     registry.show(took, Histogram::new([0.5])).observe(0.25);
     registry
 }
@@ -43,7 +45,8 @@ fn the_newer_text_names_units_and_its_end() {
 #[test]
 fn metrics_are_refreshed_when_they_are_read() {
     let mut registry = Registry::default();
-    let reads = registry.add::<Counter>(About::new("reads", "Times that the metrics were read"));
+    let reads =
+        registry.add::<Counter>(MetricInfo::new("reads", "Times that the metrics were read"));
     registry.refresh_with(move || {
         reads.inc();
     });

@@ -73,11 +73,12 @@ pub fn take<'a>(
         let shape = ClusterShape::of(nodes).await?;
         let created_ms = super::now_ms();
         let before = latest(archive, trust, shape, report).await?;
-        let mut taking = Taking { archive, nodes, shape, report, counts: ChunkCounts::default() };
+        let mut writer =
+            BackupWriter { archive, nodes, shape, report, counts: ChunkCounts::default() };
         let mut groups = Vec::new();
         for group in (0..shape.groups).map(GroupId) {
             report(Progress::Group(Phase::Export, group));
-            groups.push(taking.export(group).await?);
+            groups.push(writer.export(group).await?);
         }
         let manifest = Manifest {
             cluster: shape.cluster,
@@ -88,7 +89,7 @@ pub fn take<'a>(
             groups,
         };
         let (name, hash) = write_manifest(archive, signer, trust, &manifest, report).await?;
-        Ok(TakeReport { name, hash, manifest, chunks: taking.counts })
+        Ok(TakeReport { name, hash, manifest, chunks: writer.counts })
     }
     .boxed_local()
 }
@@ -138,7 +139,7 @@ async fn latest(
 }
 
 /// A backup in progress.
-struct Taking<'a> {
+struct BackupWriter<'a> {
     archive: &'a Archive,
     nodes: &'a Nodes,
     shape: ClusterShape,
@@ -146,7 +147,7 @@ struct Taking<'a> {
     counts: ChunkCounts,
 }
 
-impl Taking<'_> {
+impl BackupWriter<'_> {
     /// Exports a group, and tries one node after the other until an export is complete.
     async fn export(&mut self, group: GroupId) -> Result<GroupBackup, BackupError> {
         let (nodes, begun) = (self.nodes, Instant::now());

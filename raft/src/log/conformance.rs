@@ -29,9 +29,9 @@ use crate::state_machine::snapshot::{Snapshot, SnapshotBuilder, SnapshotData};
 
 /// Fills a gap in the suite's entries with blank ones: it skips from index 3 to 5, which Raft never does and
 /// the store refuses. Everything else is production code.
-struct Filling(StateMachine);
+struct GapFiller(StateMachine);
 
-impl RaftStateMachine<TypeConfig> for Filling {
+impl RaftStateMachine<TypeConfig> for GapFiller {
     type SnapshotData = SnapshotData;
     type SnapshotBuilder = SnapshotBuilder;
 
@@ -109,8 +109,8 @@ struct Builder {
     on_disk: bool,
 }
 
-impl StoreBuilder<TypeConfig, GroupLog, Filling, Guard> for Builder {
-    async fn build(&self) -> Result<(Guard, GroupLog, Filling), StorageError<TypeConfig>> {
+impl StoreBuilder<TypeConfig, GroupLog, GapFiller, Guard> for Builder {
+    async fn build(&self) -> Result<(Guard, GroupLog, GapFiller), StorageError<TypeConfig>> {
         let directory = tempfile::tempdir().unwrap();
         let engine: Arc<dyn Engine> = if self.on_disk {
             let path = directory.path().join("db");
@@ -128,7 +128,7 @@ impl StoreBuilder<TypeConfig, GroupLog, Filling, Guard> for Builder {
         };
         let guard = Guard { directory, queue: logs.queue.clone() };
         let machine = StateMachine::new(state, thread, 10_000);
-        Ok((guard, logs.group(group.0).unwrap(), Filling(machine)))
+        Ok((guard, logs.group(group.0).unwrap(), GapFiller(machine)))
     }
 }
 

@@ -42,7 +42,7 @@ pub(super) fn start(node: &Arc<Inner>) {
 }
 
 async fn replace_absent_nodes(node: &Inner, started: Instant) {
-    let after = node.env.config.upkeep.replace_after;
+    let after = node.env.config.maintenance.replace_after;
     if after.is_zero() {
         return;
     }

@@ -35,7 +35,7 @@ pub(super) fn start(node: &Arc<Inner>) {
 }
 
 async fn check(node: &Inner) {
-    let (groups, budget) = (node.groups.all(), node.env.config.upkeep.log_bytes);
+    let (groups, budget) = (node.groups.all(), node.env.config.maintenance.log_bytes);
     let sizes: Vec<u64> = groups.values().map(|group| group.log.bytes()).collect();
     let total: u64 = sizes.iter().sum();
     if total <= budget {

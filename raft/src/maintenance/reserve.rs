@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use rustix::fs::{StatVfs, statvfs};
 
-use crate::config::Upkeep;
+use crate::config::MaintenanceConfig;
 use crate::disk::run_blocking;
 use crate::node::env::Env;
 use crate::node::health::Health;
@@ -23,8 +23,8 @@ fn bytes(found: &StatVfs) -> (u64, u64) {
 }
 
 /// The number of `total` bytes that must stay free.
-fn reserve(upkeep: &Upkeep, total: u64) -> u64 {
-    upkeep.reserve_bytes.min((total / 100).saturating_mul(upkeep.reserve_percent))
+fn reserve(maintenance: &MaintenanceConfig, total: u64) -> u64 {
+    maintenance.reserve_bytes.min((total / 100).saturating_mul(maintenance.reserve_percent))
 }
 
 pub(super) fn start(env: &Arc<Env>, health: &Arc<Health>) {
@@ -35,7 +35,7 @@ pub(super) fn start(env: &Arc<Env>, health: &Arc<Health>) {
             let directory = env.config.directory.clone();
             let look = move || -> io::Result<_> { Ok(bytes(&statvfs(&directory)?)) };
             if let Some((free, total)) = measure(env.engine.blocks(), look).await {
-                note(&env, &health, free, reserve(&env.config.upkeep, total));
+                note(&env, &health, free, reserve(&env.config.maintenance, total));
             }
         }
     });
@@ -81,10 +81,10 @@ mod tests {
 
     #[test]
     fn the_reserve_is_the_lesser_of_both() {
-        let upkeep = Upkeep::default();
-        assert_eq!(reserve(&upkeep, 1 << 40), 1 << 30);
-        assert_eq!(reserve(&upkeep, 100 << 20), 5 << 20);
-        assert_eq!(reserve(&Upkeep { reserve_bytes: 0, ..upkeep }, 1 << 40), 0);
+        let maintenance = MaintenanceConfig::default();
+        assert_eq!(reserve(&maintenance, 1 << 40), 1 << 30);
+        assert_eq!(reserve(&maintenance, 100 << 20), 5 << 20);
+        assert_eq!(reserve(&MaintenanceConfig { reserve_bytes: 0, ..maintenance }, 1 << 40), 0);
     }
 
     #[test]
@@ -92,9 +92,12 @@ mod tests {
         let mut found = statvfs("/").unwrap();
         (found.f_bavail, found.f_blocks, found.f_frsize) = (u64::MAX, u64::MAX, 4096);
         let (free, total) = bytes(&found);
-        let upkeep = Upkeep::default();
-        assert!(free > reserve(&Upkeep { reserve_bytes: u64::MAX, ..upkeep }, total) / 100);
-        assert_eq!(reserve(&upkeep, total), upkeep.reserve_bytes);
+        let maintenance = MaintenanceConfig::default();
+        assert!(
+            free > reserve(&MaintenanceConfig { reserve_bytes: u64::MAX, ..maintenance }, total)
+                / 100
+        );
+        assert_eq!(reserve(&maintenance, total), maintenance.reserve_bytes);
     }
 
     /// A failed check must not end the task.

@@ -27,7 +27,7 @@ use crate::node::env::Env;
 const TURN: Duration = Duration::from_millis(20);
 
 pub(super) fn start(node: &Arc<Inner>) {
-    let every = node.env.config.upkeep.scrub_every;
+    let every = node.env.config.maintenance.scrub_every;
     if every.is_zero() {
         return;
     }

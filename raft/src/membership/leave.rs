@@ -92,7 +92,7 @@ impl Node {
         let metadata = cluster.metadata.borrow().clone();
         let registry = cluster.registry.load();
         let left = registry.nodes().filter(|node| node.id != id);
-        spread::size(left, &metadata, self.config().upkeep.replicas)
+        spread::size(left, &metadata, self.config().maintenance.replicas)
     }
 
     /// Whether the membership of any group still contains the node, or is not known.

@@ -214,7 +214,8 @@ fn replicas(node: &Inner, ids: BTreeSet<NodeId>) -> Result<BTreeMap<u64, Replica
 /// Plans the placements, on the leader of group 0, when the registry requires new ones.
 async fn plan_placements(node: &Inner, metadata: &ClusterMetadata) -> Result<(), String> {
     let registry = node.env.cluster.registry.load_full();
-    let plans = spread::place_all(registry.nodes(), metadata, node.env.config.upkeep.replicas)?;
+    let plans =
+        spread::place_all(registry.nodes(), metadata, node.env.config.maintenance.replicas)?;
     for ((group, present), wanted) in metadata.placements.iter().zip(plans.into_values()) {
         if wanted.voters == present.voters && wanted.learners == present.learners {
             continue;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use net::metrics::Guarantee::{Linearizable, SelfHealing, ZeroLoss};
-use net::metrics::{About, Registry};
+use net::metrics::{MetricInfo, Registry};
 use parking_lot::Mutex;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
@@ -53,7 +53,7 @@ pub(crate) struct GroupMetrics {
 
 impl GroupFamilies {
     pub(super) fn register(registry: &mut Registry) -> Self {
-        let mut position = |name, help| registry.add(About::new(name, help).by(&["group"]));
+        let mut position = |name, help| registry.add(MetricInfo::new(name, help).by(&["group"]));
         let (last, committed, applied, purged) = (
             position("raft_last_index", "Index of the last entry in the log; -1 for none"),
             position("raft_committed_index", "Index of the last committed entry; -1 for none"),
@@ -66,16 +66,18 @@ impl GroupFamilies {
             applied,
             purged,
             term: registry.add(
-                About::new("raft_term", "Term of the group").by(&["group"]).shows(&[SelfHealing]),
+                MetricInfo::new("raft_term", "Term of the group")
+                    .by(&["group"])
+                    .shows(&[SelfHealing]),
             ),
             leads: registry.add(
-                About::new("raft_leader", "1 while this node leads the group")
+                MetricInfo::new("raft_leader", "1 while this node leads the group")
                     .by(&["group"])
                     .shows(&[SelfHealing])
                     .alert("the sum over all nodes is 0 for a group for 10 s: it takes no writes"),
             ),
             lag: registry.add(
-                About::new(
+                MetricInfo::new(
                     "raft_follower_lag",
                     "Entries that a follower is behind, as its leader sees it",
                 )
@@ -84,20 +86,20 @@ impl GroupFamilies {
                 .alert("above 10,000 for 10 minutes: a replica does not catch up"),
             ),
             snapshots_built: registry
-                .add(About::new("raft_snapshots_built", "Snapshots built").by(&["group"])),
+                .add(MetricInfo::new("raft_snapshots_built", "Snapshots built").by(&["group"])),
             snapshots_installed: registry.add(
-                About::new("raft_snapshots_installed", "Snapshots installed")
+                MetricInfo::new("raft_snapshots_installed", "Snapshots installed")
                     .by(&["group"])
                     .shows(&[SelfHealing]),
             ),
             leader_changes: registry.add(
-                About::new("raft_leader_changes", "Leader changes")
+                MetricInfo::new("raft_leader_changes", "Leader changes")
                     .by(&["group"])
                     .shows(&[SelfHealing])
                     .alert("more than 5 within 10 minutes: leadership does not settle"),
             ),
             read_rounds: registry.add(
-                About::new(
+                MetricInfo::new(
                     "raft_read_rounds",
                     "Read indexes that a majority confirmed; each serves all waiting reads",
                 )
@@ -105,7 +107,7 @@ impl GroupFamilies {
                 .shows(&[Linearizable]),
             ),
             read_rounds_unconfirmed: registry.add(
-                About::new(
+                MetricInfo::new(
                     "raft_read_rounds_unconfirmed",
                     "Read indexes that no majority confirmed in time; the waiting reads failed",
                 )

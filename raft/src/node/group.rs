@@ -95,8 +95,8 @@ impl Group {
             append_deadline: timing.append_deadline(),
         };
         let log = GroupLog::new(shared.clone(), queue.clone(), env.fatal.clone());
-        let (thread, upkeep) = (env.apply_threads.of(id), &env.config.upkeep);
-        let machine = StateMachine::new(state.clone(), thread, upkeep.digest_entries);
+        let (thread, maintenance) = (env.apply_threads.of(id), &env.config.maintenance);
+        let machine = StateMachine::new(state.clone(), thread, maintenance.digest_entries);
         let raft = Raft::new(own.0, settings, network, log, machine).await;
         let raft = raft.map_err(|error| failed(chain(&error)))?;
 

@@ -8,7 +8,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 
 use crate::raft_types::{Metrics, TypeConfig};
 use crate::state_machine::Raft;
-use crate::wire::bounds::{Leap, check_leap};
+use crate::wire::bounds::{TermJump, check_term_jump};
 
 /// The current metrics, and a watch on their changes.
 #[derive(Clone)]
@@ -42,12 +42,12 @@ impl Report {
 
     /// Refuses a peer's term that is too far ahead. A group without a term and a log accepts any term, because
     /// it may be new in an old cluster.
-    pub(crate) fn check_term(&self, term: u64) -> Result<(), Leap> {
+    pub(crate) fn check_term(&self, term: u64) -> Result<(), TermJump> {
         let now = self.now();
         if now.current_term == 0 && now.last_log_index.is_none() {
             return Ok(());
         }
-        check_leap(now.current_term, term)
+        check_term_jump(now.current_term, term)
     }
 
     /// Waits for a change. Returns false if the group has stopped.
@@ -73,7 +73,7 @@ mod tests {
     use openraft::type_config::TypeConfigExt;
 
     use super::*;
-    use crate::wire::bounds::{END, LEAP};
+    use crate::wire::bounds::{END, TERM_JUMP_MAX};
 
     fn report(term: u64, last: Option<u64>) -> Report {
         let metrics =
@@ -85,8 +85,8 @@ mod tests {
     fn terms_far_ahead_are_refused() {
         for (term, last) in [(7, Some(20)), (7, None), (0, Some(0))] {
             let group = report(term, last);
-            group.check_term(term + LEAP).unwrap();
-            assert!(group.check_term(term + LEAP + 1).is_err(), "{term} {last:?}");
+            group.check_term(term + TERM_JUMP_MAX).unwrap();
+            assert!(group.check_term(term + TERM_JUMP_MAX + 1).is_err(), "{term} {last:?}");
         }
     }
 

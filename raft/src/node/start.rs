@@ -105,7 +105,7 @@ fn open(
             (identity.unwrap_or(Identity::UNKNOWN), BTreeMap::new(), LogQueue::stopped(), None)
         }
         None => {
-            let (identity, watermarks) = open_promises(&config)?;
+            let (identity, watermarks) = open_identity(&config)?;
             let known = watermarks.all().clone();
             let log = metrics.log.clone();
             let (queue, writer) = LogQueue::new(engine.clone(), watermarks, log, fatal.clone());
@@ -150,7 +150,7 @@ fn open(
 }
 
 /// Opens the identity and the log watermarks.
-fn open_promises(config: &NodeConfig) -> Result<(Identity, DurableWatermarks), StartError> {
+fn open_identity(config: &NodeConfig) -> Result<(Identity, DurableWatermarks), StartError> {
     let file = IdentityFile::new(&config.directory);
     let damaged = |found: String| leave_note(&config.directory, Damage::Log, found);
     let identity = match file.open() {

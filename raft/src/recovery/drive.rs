@@ -22,7 +22,7 @@ use crate::recovery::forced_recovery::{ForcedMembership, ForcedRecovery};
 use crate::recovery::plan::surviving_membership;
 use crate::recovery::proof;
 use crate::recovery::survey::{LogStatus, Survey, by_group};
-use crate::wire::bounds::{self, check_leap};
+use crate::wire::bounds::{self, check_term_jump};
 
 /// Pause between two steps.
 const PAUSE: Duration = Duration::from_millis(250);
@@ -202,8 +202,8 @@ fn term_above(logs: &BTreeMap<NodeId, LogStatus>) -> Result<u64, String> {
         logs.iter().map(|(id, log)| (log.term, *id)).max().unwrap_or_default();
     // A node that has not voted yet accepts any term.
     let mut voted = logs.values().filter(|log| log.term > 0);
-    let accepted = voted.try_for_each(|log| check_leap(log.term, highest));
-    accepted.map_err(|leap| format!("node {named_by}: {leap}"))?;
+    let accepted = voted.try_for_each(|log| check_term_jump(log.term, highest));
+    accepted.map_err(|jump| format!("node {named_by}: {jump}"))?;
     bounds::next(highest).ok_or_else(|| format!("node {named_by}: no term is above {highest}"))
 }
 

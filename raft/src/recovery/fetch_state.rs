@@ -24,7 +24,7 @@ use crate::transport::handshake;
 use crate::transport::messages::MESSAGE_BYTES;
 use crate::transport::peers::Peers;
 use crate::transport::snapshot::STALL;
-use crate::wire::bounds::{self, check_leap};
+use crate::wire::bounds::{self, check_term_jump};
 use crate::wire::{Format, decode, encode};
 
 /// Pause between two rounds of asking all peers.
@@ -137,8 +137,8 @@ fn install(
         return Err(SnapshotError::from(SnapshotRefused::Older).into());
     };
     if let Some(vote) = value::<Vote>(engine, &keys::vote(group))? {
-        check_leap(vote.leader_id.term, end.leader_id.term)
-            .map_err(|leap| Failure::Peer(leap.to_string()))?;
+        check_term_jump(vote.leader_id.term, end.leader_id.term)
+            .map_err(|jump| Failure::Peer(jump.to_string()))?;
     }
     let mut log = Batch::new();
     if purged != Some(end) && entry_at(engine, group, end.index)? != Some(end) {
@@ -178,7 +178,7 @@ mod tests {
 
     use super::*;
     use crate::raft_types::leader_id;
-    use crate::wire::bounds::{END, LEAP};
+    use crate::wire::bounds::{END, TERM_JUMP_MAX};
 
     const GROUP: GroupId = GroupId(2);
 
@@ -203,10 +203,11 @@ mod tests {
     /// The end of the snapshot becomes the start of the log, so it must be in range.
     #[test]
     fn a_state_with_a_position_out_of_range_is_refused() {
-        let (engine, sound) = installed(Position { term: 3 + LEAP, leader: 1, index: END - 1 });
+        let (engine, sound) =
+            installed(Position { term: 3 + TERM_JUMP_MAX, leader: 1, index: END - 1 });
         assert!(sound.is_ok());
         assert_eq!(purged(engine.as_ref(), GROUP).unwrap().unwrap().index, END - 1);
-        for (term, index) in [(3, END), (3, u64::MAX), (4 + LEAP, 9), (u64::MAX, 9)] {
+        for (term, index) in [(3, END), (3, u64::MAX), (4 + TERM_JUMP_MAX, 9), (u64::MAX, 9)] {
             let (engine, refused) = installed(Position { term, leader: 1, index });
             assert!(matches!(refused, Err(Failure::Peer(_))), "term {term}, index {index}");
             assert_eq!(purged(engine.as_ref(), GROUP).unwrap(), None, "nothing was written");

@@ -180,7 +180,7 @@ impl NodeDirectory<'_> {
     fn quarantined(&self, reason: String, next: Incarnation) -> Opened {
         let engine = MemoryEngine::new();
         // Keeps the known peers if they are still readable; otherwise only the seeds are left.
-        let known = RocksEngine::open_promises(&self.path(DATABASE), self.memory);
+        let known = RocksEngine::open_log_only(&self.path(DATABASE), self.memory);
         if let Ok(Ok(registry)) = known.and_then(|old| NodeRegistry::load(&old))
             && let Err(fault) = registry.save(&engine)
         {

@@ -113,12 +113,12 @@ impl Clients {
         machine: &Machine,
         wallet: WalletId,
     ) -> Result<Option<(u64, HeadHash)>, ()> {
-        let (floor, life) = (self.floor(wallet), machine.disk.life());
+        let (floor, boot) = (self.floor(wallet), machine.disk.boot());
         let Some(node) = machine.node() else { return Err(()) };
         let reader = node.read(WALLETS).await.map_err(drop)?;
         let row = reader.wallet(wallet).map_err(drop)?;
         // A dead node answers no request.
-        if life != machine.disk.life() {
+        if boot != machine.disk.boot() {
             return Err(());
         }
         let seen = row.map(|row| (row.head.head().seq, row.head.hash()));
@@ -213,10 +213,10 @@ impl Clients {
                 sleep(self.stage.time(20, 200)).await;
                 continue;
             };
-            let life = machine.disk.life();
+            let boot = machine.disk.boot();
             let Some(node) = machine.node() else { continue };
             let answer = node.propose(WALLETS, command).await;
-            if life != machine.disk.life() {
+            if boot != machine.disk.boot() {
                 return Outcome::Unknown;
             }
             match answer {

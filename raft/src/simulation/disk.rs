@@ -38,7 +38,7 @@ const SYNC_MS: (u64, u64) = (0, 2);
 pub(super) struct Disk {
     node: u64,
     pub(super) records: Arc<Records>,
-    life: AtomicU64,
+    boot: AtomicU64,
     faults: Mutex<Faults>,
     stage: Arc<Stage>,
 }
@@ -48,7 +48,7 @@ struct Faults {
     /// Minimum and maximum duration of a sync, in milliseconds.
     sync_ms: (u64, u64),
     /// The event counter for syncs that take so long.
-    felt: Option<&'static str>,
+    counter: Option<&'static str>,
     /// The number of writing calls before one fails. All later ones fail too.
     fails_in: Option<u32>,
     /// A read that will fail.
@@ -71,27 +71,27 @@ impl Disk {
     pub(super) fn new(node: u64, stage: Arc<Stage>) -> Arc<Self> {
         let faults = Faults {
             sync_ms: SYNC_MS,
-            felt: None,
+            counter: None,
             fails_in: None,
             unreadable: None,
             refused: None,
         };
-        let (records, life) = (Arc::new(Records(MemoryEngine::new())), AtomicU64::new(0));
-        Arc::new(Disk { node, records, life, faults: Mutex::new(faults), stage })
+        let (records, boot) = (Arc::new(Records(MemoryEngine::new())), AtomicU64::new(0));
+        Arc::new(Disk { node, records, boot, faults: Mutex::new(faults), stage })
     }
 
-    pub(super) fn life(&self) -> u64 {
-        self.life.load(Ordering::Relaxed)
+    pub(super) fn boot(&self) -> u64 {
+        self.boot.load(Ordering::Relaxed)
     }
 
     /// A handle for the node's current process.
     pub(super) fn handle(self: &Arc<Self>) -> Arc<Handle> {
-        Arc::new(Handle { disk: self.clone(), life: self.life() })
+        Arc::new(Handle { disk: self.clone(), boot: self.boot() })
     }
 
     /// Ends the current process. Returns the number of lost records.
     pub(super) fn crash(&self, crash: Crash) -> Pending {
-        self.life.fetch_add(1, Ordering::Relaxed);
+        self.boot.fetch_add(1, Ordering::Relaxed);
         let pending = self.records.0.pending();
         let left = |pending: usize| {
             self.stage.draw(|random| match random.random_range(0..3) {
@@ -132,26 +132,26 @@ impl Disk {
         Some(self.faults.lock().refused?.elapsed())
     }
 
-    /// Makes syncs slow, with a duration in milliseconds. Each one is counted as `felt`.
-    pub(super) fn slow(&self, felt: &'static str, from_ms: u64, to_ms: u64) {
+    /// Makes syncs slow, with a duration in milliseconds. Each one is counted as `counter`.
+    pub(super) fn slow(&self, counter: &'static str, from_ms: u64, to_ms: u64) {
         let mut faults = self.faults.lock();
-        (faults.sync_ms, faults.felt) = ((from_ms, to_ms), Some(felt));
+        (faults.sync_ms, faults.counter) = ((from_ms, to_ms), Some(counter));
     }
 
     /// Restores the normal sync duration.
     pub(super) fn end_slowness(&self) {
         let mut faults = self.faults.lock();
-        (faults.sync_ms, faults.felt) = (SYNC_MS, None);
+        (faults.sync_ms, faults.counter) = (SYNC_MS, None);
     }
 
     /// The duration of the sync that begins now.
     pub(super) fn sync_time(&self) -> Duration {
-        let ((from, to), felt) = {
+        let ((from, to), counter) = {
             let faults = self.faults.lock();
-            (faults.sync_ms, faults.felt)
+            (faults.sync_ms, faults.counter)
         };
-        if let Some(felt) = felt {
-            self.stage.count(felt, 1);
+        if let Some(counter) = counter {
+            self.stage.count(counter, 1);
         }
         self.stage.time(from, to)
     }
@@ -208,12 +208,12 @@ impl Unreadable {
 #[derive(Clone)]
 pub(super) struct Handle {
     pub(super) disk: Arc<Disk>,
-    life: u64,
+    boot: u64,
 }
 
 impl Handle {
     fn check(&self, column: Column) -> Result<(), Fault> {
-        if self.life == self.disk.life() { Ok(()) } else { Err(fault("use", column)) }
+        if self.boot == self.disk.boot() { Ok(()) } else { Err(fault("use", column)) }
     }
 
     /// Fails if this read must fail.

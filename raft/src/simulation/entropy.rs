@@ -38,7 +38,7 @@ pub(super) fn begin(seed: u64) {
 
 /// Runs `work` with the system's randomness and clocks. Work that draws a varying amount of randomness
 /// must not take it from the seed.
-pub(super) fn aside<T>(work: impl FnOnce() -> T) -> T {
+pub(super) fn unseeded<T>(work: impl FnOnce() -> T) -> T {
     let stream = STREAM.take();
     let done = work();
     STREAM.set(stream);

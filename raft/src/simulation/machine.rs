@@ -34,7 +34,7 @@ use crate::node::group::Group;
 use crate::raft_types::{LeaderId, Metrics, leader_id, log_id};
 use crate::recovery::repair::Opened;
 use crate::transport::host::{Connected, Host, Purpose};
-use crate::{Node, NodeConfig, Timing, Upkeep, peer_routes};
+use crate::{MaintenanceConfig, Node, NodeConfig, Timing, peer_routes};
 
 /// Entries between two snapshots. The number is small, so that nodes that fall behind need a snapshot.
 const SNAPSHOT_EVERY: u64 = 100;
@@ -114,12 +114,12 @@ impl Machine {
         NodeConfig {
             seeds: self.seeds.clone(),
             timing: Timing::default().with_snapshots_every(SNAPSHOT_EVERY),
-            upkeep: Upkeep {
+            maintenance: MaintenanceConfig {
                 log_bytes: LOG_BYTES,
                 digest_entries: SNAPSHOT_EVERY / 2,
                 scrub_every: Duration::ZERO,
                 reserve_bytes: 0,
-                ..Upkeep::default()
+                ..MaintenanceConfig::default()
             },
             ..NodeConfig::test(&name, dc, &address(self.id), self.directory.path())
         }
@@ -127,7 +127,7 @@ impl Machine {
 
     /// Starts the node. Returns when the start has succeeded or failed.
     pub(super) async fn start(self: &Arc<Self>) {
-        let life = self.disk.life();
+        let boot = self.disk.boot();
         {
             let mut running = self.running.lock();
             if !matches!(*running, Running::Down) {
@@ -139,7 +139,7 @@ impl Machine {
         let mut incoming = self.network.up(self.id);
         let host = Arc::new(SimulatedHost {
             node: self.id,
-            life,
+            boot,
             disk: self.disk.clone(),
             network: self.network.clone(),
         });
@@ -147,10 +147,10 @@ impl Machine {
         let mut registry = Registry::default();
         let started =
             Node::start_on(host, self.config(), opened, self.tls.clone(), &mut registry).await;
-        let alive = life == self.disk.life();
+        let alive = boot == self.disk.boot();
         let node = match started {
             Ok(node) if alive => node,
-            Ok(node) => return bury(node),
+            Ok(node) => return stop_tasks(node),
             Err(_) if !alive => return,
             Err(error) => {
                 let reason = chain(&error);
@@ -174,11 +174,11 @@ impl Machine {
                 tokio::spawn(serve(served.clone(), connection));
             }
         });
-        tokio::spawn(self.clone().attend(node.clone(), life));
+        tokio::spawn(self.clone().observe(node.clone(), boot));
         let (this, ended) = (self.clone(), node.inner.env.fatal.clone());
         tokio::spawn(async move {
             let end = ended.wait().await;
-            if life == this.disk.life() {
+            if boot == this.disk.boot() {
                 this.ended(&end);
             }
         });
@@ -213,7 +213,7 @@ impl Machine {
         self.network.down(self.id, crash == Crash::Power);
         if let Running::Up(node) = before {
             self.count_installs(&node);
-            bury(node);
+            stop_tasks(node);
         }
         true
     }
@@ -226,31 +226,31 @@ impl Machine {
     }
 
     /// Reports every change of the node's state to the checker, until the process ends.
-    async fn attend(self: Arc<Self>, node: Node, life: u64) {
+    async fn observe(self: Arc<Self>, node: Node, boot: u64) {
         let mut groups = node.inner.groups.running.subscribe();
         drop(node);
-        let mut attended = BTreeSet::new();
+        let mut observed = BTreeSet::new();
         loop {
             let running = groups.borrow_and_update().clone();
-            for id in attended.extract_if(.., |id| !running.contains_key(id)) {
+            for id in observed.extract_if(.., |id| !running.contains_key(id)) {
                 self.stage.count("replicas that left", 1);
                 self.stage.happened(&Event::Left { node: self.id, group: id });
             }
             for (id, group) in running.iter() {
-                if attended.insert(*id) {
-                    tokio::spawn(self.clone().attend_group(group.clone(), life));
+                if observed.insert(*id) {
+                    tokio::spawn(self.clone().observe_group(group.clone(), boot));
                 }
             }
             drop(running);
-            if groups.changed().await.is_err() || life != self.disk.life() {
+            if groups.changed().await.is_err() || boot != self.disk.boot() {
                 return;
             }
         }
     }
 
-    async fn attend_group(self: Arc<Self>, group: Arc<Group>, life: u64) {
+    async fn observe_group(self: Arc<Self>, group: Arc<Group>, boot: u64) {
         let (mut report, mut applied) = (group.report(), group.state.applied());
-        while life == self.disk.life() && !group.stopped.is_cancelled() {
+        while boot == self.disk.boot() && !group.stopped.is_cancelled() {
             drop(report.seen());
             applied.mark_unchanged();
             self.report(&group);
@@ -311,7 +311,7 @@ fn leadership(seen: &Metrics) -> Option<LeaderId> {
 }
 
 /// Stops the remaining tasks of a dead node.
-fn bury(node: Node) {
+fn stop_tasks(node: Node) {
     node.inner.env.tasks.draining.cancel();
     node.inner.env.tasks.stopping.cancel();
     tokio::spawn(async move {
@@ -350,7 +350,7 @@ fn identity(node: u64) -> ConnectionIdentity {
 /// The host of one process of a node.
 struct SimulatedHost {
     node: u64,
-    life: u64,
+    boot: u64,
     disk: Arc<Disk>,
     network: Arc<Network>,
 }
@@ -364,11 +364,11 @@ impl Host for SimulatedHost {
         Box::pin(async move {
             let to = address.trim_start_matches('n').trim_end_matches(":1").parse::<u64>();
             let to = to.map_err(io::Error::other)?;
-            if self.life != self.disk.life() {
+            if self.boot != self.disk.boot() {
                 return future::pending().await;
             }
             let stream = self.network.connect(self.node, to).await?;
-            if self.life != self.disk.life() {
+            if self.boot != self.disk.boot() {
                 return future::pending().await;
             }
             Ok(Connected { stream: Box::new(stream), identity: identity(to) })

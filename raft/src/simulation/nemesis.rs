@@ -12,7 +12,7 @@ use types::GroupId;
 use super::WALLETS;
 use super::disk::Unreadable;
 use super::machine::Machine;
-use super::network::{Network, Weather};
+use super::network::{LinkQuality, Network};
 use super::shapes::{Shape, both};
 use super::stage::Stage;
 
@@ -42,7 +42,7 @@ impl Nemesis {
     }
 
     /// Injects one fault after the other until the time is over.
-    pub(super) async fn rage(self: &Arc<Self>, until: Duration) {
+    pub(super) async fn inject_until(self: &Arc<Self>, until: Duration) {
         loop {
             sleep(self.stage.time(100, 2_500)).await;
             if self.stage.elapsed() >= until {
@@ -54,7 +54,7 @@ impl Nemesis {
                 50..56 => self.power_of_all(),
                 56..68 => self.disk_error(),
                 68..76 => self.slow_disk(),
-                76..86 => self.weather(),
+                76..86 => self.link_quality(),
                 86..94 => self.hold(),
                 _ => self.transfer(),
             }
@@ -62,8 +62,8 @@ impl Nemesis {
     }
 
     /// Ends all faults. Stopped nodes stay down.
-    pub(super) fn calm(&self) {
-        self.network.calm();
+    pub(super) fn end_faults(&self) {
+        self.network.end_faults();
         for machine in &self.machines {
             machine.disk.end_slowness();
             machine.disk.end_failures();
@@ -97,11 +97,11 @@ impl Nemesis {
             shape.name(),
             time.as_millis()
         ));
-        self.network.cut(shape.felt(), &links);
+        self.network.cut(shape.counter(), &links);
         let this = self.clone();
         tokio::spawn(async move {
             sleep(time).await;
-            this.network.mend(shape.felt(), &links);
+            this.network.reconnect(shape.counter(), &links);
         });
     }
 
@@ -155,16 +155,16 @@ impl Nemesis {
         });
     }
 
-    fn weather(self: &Arc<Self>) {
+    fn link_quality(self: &Arc<Self>) {
         let (delay, time) =
             (self.stage.time(5, 150).as_millis() as u64, self.stage.time(500, 5_000));
         let loss = self.stage.time(0, 30).as_millis() as f64 / 100.0;
         self.stage.note(format_args!("delays up to {delay} ms, loss {loss}"));
-        self.network.weather(Weather { delay_ms: (1, delay), loss });
+        self.network.link_quality(LinkQuality { delay_ms: (1, delay), loss });
         let this = self.clone();
         tokio::spawn(async move {
             sleep(time).await;
-            this.network.weather(Weather::FAIR);
+            this.network.link_quality(LinkQuality::FAIR);
         });
     }
 
@@ -182,7 +182,7 @@ impl Nemesis {
         tokio::spawn(async move {
             sleep(time).await;
             machine.disk.end_slowness();
-            this.network.mend(HELD, &links);
+            this.network.reconnect(HELD, &links);
         });
     }
 

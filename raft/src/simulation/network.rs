@@ -37,15 +37,15 @@ pub(super) struct Incoming {
 
 /// The condition of all links.
 #[derive(Clone, Copy)]
-pub(super) struct Weather {
+pub(super) struct LinkQuality {
     pub(super) delay_ms: (u64, u64),
     /// The probability that a transmission is lost.
     pub(super) loss: f64,
 }
 
-impl Weather {
+impl LinkQuality {
     /// One to three milliseconds between data centres.
-    pub(super) const FAIR: Weather = Weather { delay_ms: (1, 3), loss: 0.0 };
+    pub(super) const FAIR: LinkQuality = LinkQuality { delay_ms: (1, 3), loss: 0.0 };
 }
 
 pub(super) struct Network {
@@ -56,7 +56,7 @@ pub(super) struct Network {
 }
 
 struct State {
-    weather: Weather,
+    link_quality: LinkQuality,
     /// The reasons why a link (from, to) is cut, and how often each applies.
     cuts: BTreeMap<(u64, u64), BTreeMap<&'static str, u32>>,
     listeners: BTreeMap<u64, mpsc::UnboundedSender<Incoming>>,
@@ -73,7 +73,7 @@ struct Connection {
 impl Network {
     pub(super) fn new(stage: Arc<Stage>) -> Arc<Self> {
         let state = State {
-            weather: Weather::FAIR,
+            link_quality: LinkQuality::FAIR,
             cuts: BTreeMap::new(),
             listeners: BTreeMap::new(),
             dark: BTreeSet::new(),
@@ -123,21 +123,21 @@ impl Network {
     }
 
     /// Cuts these links, which may be cut already. Segments that do not get through are counted as
-    /// `felt`.
-    pub(super) fn cut(&self, felt: &'static str, links: &[(u64, u64)]) {
+    /// `counter`.
+    pub(super) fn cut(&self, counter: &'static str, links: &[(u64, u64)]) {
         self.change(|state| {
             for link in links {
-                *state.cuts.entry(*link).or_default().entry(felt).or_default() += 1;
+                *state.cuts.entry(*link).or_default().entry(counter).or_default() += 1;
             }
         });
     }
 
     /// Undoes one [`Network::cut`].
-    pub(super) fn mend(&self, felt: &'static str, links: &[(u64, u64)]) {
+    pub(super) fn reconnect(&self, counter: &'static str, links: &[(u64, u64)]) {
         self.change(|state| {
             for link in links {
                 let Some(cuts) = state.cuts.get_mut(link) else { continue };
-                if let Some(count) = cuts.get_mut(felt) {
+                if let Some(count) = cuts.get_mut(counter) {
                     *count = count.saturating_sub(1);
                 }
                 cuts.retain(|_, count| *count > 0);
@@ -145,15 +145,15 @@ impl Network {
         });
     }
 
-    pub(super) fn weather(&self, weather: Weather) {
-        self.change(|state| state.weather = weather);
+    pub(super) fn link_quality(&self, link_quality: LinkQuality) {
+        self.change(|state| state.link_quality = link_quality);
     }
 
     /// Ends all disturbances of the network, except for machines without power.
-    pub(super) fn calm(&self) {
+    pub(super) fn end_faults(&self) {
         self.change(|state| {
             state.cuts.clear();
-            state.weather = Weather::FAIR;
+            state.link_quality = LinkQuality::FAIR;
         });
     }
 
@@ -167,14 +167,14 @@ impl Network {
     /// Counts a segment that a link does not carry now, once for every reason why the link is cut.
     fn count_held(&self, from: u64, to: u64) {
         let cuts = self.state.lock().cuts.get(&(from, to)).cloned().unwrap_or_default();
-        for felt in cuts.into_keys() {
-            self.stage.count(felt, 1);
+        for counter in cuts.into_keys() {
+            self.stage.count(counter, 1);
         }
     }
 
     /// The delay of data that is sent now, if the link is not cut.
     fn delay(&self) -> Duration {
-        let Weather { delay_ms: (from, to), loss } = self.state.lock().weather;
+        let LinkQuality { delay_ms: (from, to), loss } = self.state.lock().link_quality;
         let mut delay = self.stage.time(from, to);
         let mut again = RETRANSMIT;
         while loss > 0.0 && self.stage.chance(loss) {
@@ -182,7 +182,7 @@ impl Network {
             delay += again;
             again *= 2;
         }
-        if delay > Duration::from_millis(Weather::FAIR.delay_ms.1) {
+        if delay > Duration::from_millis(LinkQuality::FAIR.delay_ms.1) {
             self.stage.count("segments late", 1);
         }
         delay

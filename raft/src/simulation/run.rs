@@ -20,9 +20,9 @@ use super::{DCS, Outcome, WALLETS, certificates, entropy};
 use crate::{NewCluster, OperationId};
 
 /// Interval between checks of the nodes.
-const LOOK: Duration = Duration::from_millis(10);
+const POLL: Duration = Duration::from_millis(10);
 /// How long faults are injected.
-const RAGE: Duration = Duration::from_secs(25);
+const FAULT_TIME: Duration = Duration::from_secs(25);
 /// Time limit for a cluster to heal after the faults. It takes some seconds to give up cut connections,
 /// and as long again for the slowest retransmission.
 const HEAL: Duration = Duration::from_secs(15);
@@ -33,7 +33,7 @@ const BEGIN: Duration = Duration::from_secs(30);
 const REFUSED: Duration = Duration::from_secs(5);
 
 /// Real time within which simulated time must advance.
-const STILL: Duration = Duration::from_secs(30);
+const STALL: Duration = Duration::from_secs(30);
 
 /// A simulated cluster.
 pub(super) struct World {
@@ -75,7 +75,7 @@ fn watch_clock() {
     std::thread::spawn(|| {
         let mut before = u64::MAX;
         loop {
-            std::thread::sleep(STILL);
+            std::thread::sleep(STALL);
             let now = CLOCK.load(Ordering::Relaxed);
             if now == before {
                 super::say(&format!(
@@ -102,11 +102,11 @@ impl World {
         let nodes = first + spares;
         let stage = Stage::new(seed);
         let network = Network::new(stage.clone());
-        let machines: Vec<_> = entropy::aside(|| {
+        let machines: Vec<_> = entropy::unseeded(|| {
             let ca = certificates::Ca::new();
             (1..=nodes).map(|id| Machine::new(id, nodes, &network, &stage, &ca)).collect()
         });
-        stage.cast(Cluster {
+        stage.set_cluster(Cluster {
             disks: machines.iter().map(|machine| machine.disk.records.clone()).collect(),
             dcs: DCS[..nodes as usize].to_vec(),
             ..Cluster::default()
@@ -152,7 +152,7 @@ impl World {
         tokio::spawn(async move {
             let mut leader = None;
             loop {
-                sleep(LOOK).await;
+                sleep(POLL).await;
                 CLOCK.store(stage.elapsed().as_millis() as u64, Ordering::Relaxed);
                 for machine in &machines {
                     if machine.disk.refused() > Some(REFUSED) {
@@ -192,13 +192,13 @@ impl World {
                 Some(operator) => operator.settle().await,
                 None => None,
             };
-            let ill = match unsettled {
+            let problem = match unsettled {
                 Some(unsettled) => Some(unsettled),
-                None => self.illness(clients, wallets).await,
+                None => self.find_problem(clients, wallets).await,
             };
-            let Some(ill) = ill else { break };
+            let Some(problem) = problem else { break };
             if Instant::now() > until {
-                return self.stage.violated(format!("it does not heal: {ill}"));
+                return self.stage.violated(format!("it does not heal: {problem}"));
             }
             if self.stage.violation().is_some() {
                 return;
@@ -209,7 +209,7 @@ impl World {
     }
 
     /// The first remaining problem, if any.
-    async fn illness(&self, clients: &Clients, wallets: &[Draft]) -> Option<String> {
+    async fn find_problem(&self, clients: &Clients, wallets: &[Draft]) -> Option<String> {
         for machine in &self.machines {
             if machine.node().is_none() {
                 return Some(format!("node {} is not up", machine.id));
@@ -299,10 +299,10 @@ pub(super) fn run(seed: u64) -> Outcome {
         let running: Vec<_> =
             (0..6).map(|client: u8| tokio::spawn(clients.clone().run(client % 2, pause))).collect();
         let operator = (spares > 0).then(|| Operator::new(&world.machines, &stage));
-        let until = stage.elapsed() + RAGE;
+        let until = stage.elapsed() + FAULT_TIME;
         let working = operator.clone().map(|operator| tokio::spawn(operator.work(until)));
-        nemesis.rage(until).await;
-        nemesis.calm();
+        nemesis.inject_until(until).await;
+        nemesis.end_faults();
         if let Some(working) = working {
             let _ = working.await;
         }

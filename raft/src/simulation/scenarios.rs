@@ -35,7 +35,7 @@ const ELECTS: Duration = Duration::from_secs(4);
 const COMMITS: Duration = Duration::from_secs(1);
 
 /// A bootstrapped cluster without random faults, and its clients.
-struct Calm {
+struct Scenario {
     world: World,
     clients: Arc<Clients>,
     wallet: Draft,
@@ -43,20 +43,21 @@ struct Calm {
     requests: AtomicU64,
 }
 
-impl Calm {
-    async fn of(seed: u64, nodes: u64) -> Calm {
-        Calm::with_spares(seed, nodes, 0).await
+impl Scenario {
+    async fn of(seed: u64, nodes: u64) -> Scenario {
+        Scenario::with_spares(seed, nodes, 0).await
     }
 
-    /// As [`Calm::of`], with spare machines that are not part of the bootstrapped cluster.
-    async fn with_spares(seed: u64, nodes: u64, spares: u64) -> Calm {
+    /// As [`Scenario::of`], with spare machines that are not part of the bootstrapped cluster.
+    async fn with_spares(seed: u64, nodes: u64, spares: u64) -> Scenario {
         let world = World::with_spares(seed, nodes, spares);
         world.watch();
         world.begin().await;
         let clients = Clients::new(&world.machines, &world.stage);
-        let calm = Calm { world, clients, wallet: new_wallet(0), requests: AtomicU64::new(0) };
-        calm.pushes(1).await;
-        calm
+        let scenario =
+            Scenario { world, clients, wallet: new_wallet(0), requests: AtomicU64::new(0) };
+        scenario.pushes(1).await;
+        scenario
     }
 
     fn leader(&self) -> Arc<Machine> {

@@ -54,7 +54,7 @@ impl Shape {
     }
 
     /// The event counter for segments that do not get through because of this shape.
-    pub(super) fn felt(self) -> &'static str {
+    pub(super) fn counter(self) -> &'static str {
         match self {
             Shape::Halves => "segments held between halves",
             Shape::Isolated => "segments held around one isolated",
@@ -73,8 +73,8 @@ impl Shape {
         match self {
             Shape::Halves => both(&order[..half], &order[half..]),
             Shape::Isolated => both(&[victim], &others),
-            Shape::Deaf => way(&others, &[victim]),
-            Shape::Mute => way(&[victim], &others),
+            Shape::Deaf => one_way(&others, &[victim]),
+            Shape::Mute => one_way(&[victim], &others),
             Shape::Bridge => both(&order[..half], &order[half + 1..]),
             Shape::Ring => ring(order),
             Shape::DataCentre => {
@@ -90,13 +90,13 @@ fn dc(node: u64) -> &'static str {
     DCS[node as usize - 1]
 }
 
-fn way(from: &[u64], to: &[u64]) -> Links {
+fn one_way(from: &[u64], to: &[u64]) -> Links {
     from.iter().flat_map(|from| to.iter().map(|to| (*from, *to))).collect()
 }
 
 /// The links between two sets of nodes, in both directions.
 pub(super) fn both(one: &[u64], other: &[u64]) -> Links {
-    way(one, other).into_iter().chain(way(other, one)).collect()
+    one_way(one, other).into_iter().chain(one_way(other, one)).collect()
 }
 
 /// Every node hears as many nodes before it in the ring as behind it, and one more before it if a

@@ -124,7 +124,7 @@ impl Stage {
     }
 
     /// Sets the nodes, which the invariants can inspect from then on.
-    pub(super) fn cast(&self, cluster: Cluster) {
+    pub(super) fn set_cluster(&self, cluster: Cluster) {
         self.checker.lock().cluster = cluster;
     }
 

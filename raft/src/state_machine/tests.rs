@@ -71,7 +71,8 @@ async fn a_snapshot_waits_for_a_limited_time() {
     let mut machine = machine();
     let _sending = SnapshotData::pin(&machine.state).await.unwrap();
     assert!(machine.try_create_snapshot_builder(false).await.is_none());
-    machine.put_off = machine.put_off.and_then(|since| since.checked_sub(PUT_OFF));
+    machine.delayed_since =
+        machine.delayed_since.and_then(|since| since.checked_sub(SNAPSHOT_DELAY_MAX));
     assert!(machine.try_create_snapshot_builder(false).await.is_some());
     assert!(machine.try_create_snapshot_builder(false).await.is_none(), "the next one waits again");
 }

@@ -63,7 +63,7 @@ enum State<P> {
 /// A link to one peer for one purpose.
 pub(crate) struct Link<P> {
     state: watch::Receiver<State<P>>,
-    poke: Arc<Notify>,
+    reconnect_now: Arc<Notify>,
     _stop: DropGuard,
 }
 
@@ -71,14 +71,15 @@ impl<P: Protocol> Link<P> {
     /// Connects to a peer. `unreachable` is notified whenever that fails.
     pub(crate) fn start(env: Arc<Env>, unreachable: Arc<Notify>, peer: NodeId) -> Self {
         let (state, seen) = watch::channel(State::Connecting);
-        let (stop, poke) = (env.tasks.stopping.child_token(), Arc::new(Notify::new()));
-        let keeper = Keeper { env, unreachable, peer, state, poke: poke.clone() };
+        let (stop, reconnect_now) = (env.tasks.stopping.child_token(), Arc::new(Notify::new()));
+        let keeper =
+            Reconnector { env, unreachable, peer, state, reconnect_now: reconnect_now.clone() };
         let stopped = stop.clone();
         let keeping = async move {
             tokio::select! { () = keeper.keep() => {}, () = stopped.cancelled() => {} }
         };
         tokio::spawn(keeping.boxed());
-        Link { state: seen, poke, _stop: stop.drop_guard() }
+        Link { state: seen, reconnect_now, _stop: stop.drop_guard() }
     }
 
     /// Returns the open connection. Waits only during the first connection attempt.
@@ -102,26 +103,26 @@ impl<P: Protocol> Link<P> {
     }
 
     /// Ends the pause before the next attempt, because the peer is reachable.
-    pub(crate) fn poke(&self) {
-        self.poke.notify_one();
+    pub(crate) fn reconnect_now(&self) {
+        self.reconnect_now.notify_one();
     }
 }
 
-struct Keeper<P> {
+struct Reconnector<P> {
     env: Arc<Env>,
     unreachable: Arc<Notify>,
     peer: NodeId,
     state: watch::Sender<State<P>>,
-    poke: Arc<Notify>,
+    reconnect_now: Arc<Notify>,
 }
 
-impl<P> Drop for Keeper<P> {
+impl<P> Drop for Reconnector<P> {
     fn drop(&mut self) {
         self.state.send_replace(State::Down("this node is stopping".into()));
     }
 }
 
-impl<P: Protocol> Keeper<P> {
+impl<P: Protocol> Reconnector<P> {
     async fn keep(&self) {
         let mut pause = PAUSE_MIN;
         let metrics = &self.env.metrics.peers;
@@ -150,7 +151,7 @@ impl<P: Protocol> Keeper<P> {
                 }
             }
             let jitter = rand::rng().random_range(0.75..1.25);
-            let _ = timeout(pause.mul_f64(jitter), self.poke.notified()).await;
+            let _ = timeout(pause.mul_f64(jitter), self.reconnect_now.notified()).await;
             pause = (pause * 2).min(PAUSE_MAX);
         }
     }

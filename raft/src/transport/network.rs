@@ -28,9 +28,9 @@ use crate::state_machine::snapshot::{Snapshot, SnapshotData};
 use crate::transport::control::CallError;
 use crate::transport::messages::{ControlKind, encode_append};
 use crate::transport::peers::{Peer, Peers};
-use crate::transport::session::{Ends, Session, check_upto, last_of, network};
+use crate::transport::session::{Session, SessionRoute, check_upto, last_of, network};
 use crate::transport::snapshot;
-use crate::wire::bounds::check_leap;
+use crate::wire::bounds::check_term_jump;
 use crate::wire::{Format, decode, encode};
 
 /// Creates the network clients of one group.
@@ -45,7 +45,7 @@ pub(crate) struct NetworkFactory {
 /// Network client of one group for one peer.
 pub(crate) struct Network {
     peers: Arc<Peers>,
-    ends: Ends,
+    ends: SessionRoute,
     append_deadline: Duration,
     heartbeat: bool,
 }
@@ -54,7 +54,7 @@ impl NetworkFactory {
     fn network(&self, target: u64, heartbeat: bool) -> Network {
         Network {
             peers: self.peers.clone(),
-            ends: Ends { group: self.group, from: self.from, to: target },
+            ends: SessionRoute { group: self.group, from: self.from, to: target },
             append_deadline: self.append_deadline,
             heartbeat,
         }
@@ -103,7 +103,7 @@ impl Network {
         option: &RPCOption,
     ) -> Result<Bytes, RPCError<TypeConfig>> {
         self.peer().map_err(RPCError::Unreachable)?;
-        let Ends { group, to, .. } = self.ends;
+        let SessionRoute { group, to, .. } = self.ends;
         let called = self.peers.call(NodeId(to), group, kind, body, option.hard_ttl()).await;
         called.map_err(|error| self.failure(error, action))
     }
@@ -229,9 +229,9 @@ impl RaftNetworkV2<TypeConfig> for Network {
 /// Refuses an answer whose term is too far ahead of the request's.
 fn check_term(asked: &Vote, answered: Option<LeaderId>) -> Result<(), RPCError<TypeConfig>> {
     let term = answered.map_or(0, |leader| leader.term);
-    check_leap(asked.leader_id.term, term).map_err(|leap| {
-        tracing::error!(error = %leap, "refusing a peer's answer");
-        network(leap)
+    check_term_jump(asked.leader_id.term, term).map_err(|jump| {
+        tracing::error!(error = %jump, "refusing a peer's answer");
+        network(jump)
     })
 }
 

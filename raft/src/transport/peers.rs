@@ -100,11 +100,11 @@ impl Peers {
     }
 
     /// Reconnects at once, because the peer has just connected to this node.
-    pub(crate) fn poke(&self, id: NodeId) {
+    pub(crate) fn reconnect_now(&self, id: NodeId) {
         let known = self.known.lock().get(&id).cloned();
         if let Some(peer) = known {
-            peer.control.poke();
-            peer.log.poke();
+            peer.control.reconnect_now();
+            peer.log.reconnect_now();
         }
     }
 

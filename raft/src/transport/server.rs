@@ -126,7 +126,7 @@ impl PeerServer {
         if !hello.peer.is_empty() && hello.peer != from.peer {
             node.discovery.note_reported(from.id, &hello.peer);
         }
-        node.peers.poke(from.id);
+        node.peers.reconnect_now(from.id);
         Ok((from, answer))
     }
 

@@ -33,7 +33,7 @@ use crate::transport::acknowledged::Acknowledged;
 use crate::transport::host::Purpose;
 use crate::transport::link::Protocol;
 use crate::transport::messages::encode_append;
-use crate::wire::bounds::check_leap;
+use crate::wire::bounds::check_term_jump;
 use crate::wire::decode;
 
 /// Maximum number of pending requests per session.
@@ -120,7 +120,7 @@ struct Sent {
 
 /// The group and the two nodes of a session.
 #[derive(Clone, Copy)]
-pub(crate) struct Ends {
+pub(crate) struct SessionRoute {
     pub(crate) group: GroupId,
     pub(crate) from: u64,
     pub(crate) to: u64,
@@ -130,7 +130,7 @@ pub(crate) struct Ends {
 pub(crate) struct Session<S> {
     log: Arc<Log>,
     acknowledged: Arc<Acknowledged>,
-    ends: Ends,
+    ends: SessionRoute,
     id: u64,
     input: Option<S>,
     /// The leader that sends the requests.
@@ -155,7 +155,7 @@ where
     pub(crate) fn open(
         log: Arc<Log>,
         acknowledged: Arc<Acknowledged>,
-        ends: Ends,
+        ends: SessionRoute,
         input: S,
         deadline: Duration,
     ) -> Result<Self, RPCError<TypeConfig>> {
@@ -209,7 +209,7 @@ where
                             Some((LogFrame { frame: Some(Frame::Request(request)) }, sent));
                         // The timer of an idle session has expired long ago.
                         if self.pending.is_empty() {
-                            self.wind();
+                            self.reset_timeout();
                         }
                     }
                 }
@@ -224,7 +224,7 @@ where
                 self.pending_bytes += sent.bytes;
                 self.pending.push_back(sent);
                 if first {
-                    self.wind();
+                    self.reset_timeout();
                 }
                 self.out.send_item(frame).map_err(|_| unreachable("the connection is lost"))?;
             }
@@ -232,7 +232,7 @@ where
     }
 
     /// Restarts the timer for the next answer.
-    fn wind(&mut self) {
+    fn reset_timeout(&mut self) {
         let allowance = ALLOWANCE * (self.pending_bytes / ALLOWANCE_BYTES) as u32;
         self.alarm.as_mut().reset(Instant::now() + self.deadline + allowance);
     }
@@ -242,7 +242,7 @@ where
             return Err(network("the peer answered a request that was not sent"));
         };
         self.pending_bytes -= sent.bytes;
-        self.wind();
+        self.reset_timeout();
         let answer: StreamAppendResult<TypeConfig> =
             decode(&body).map_err(|error| RPCError::Network(NetworkError::new(&error)))?;
         if let Some(leader) = self.leader {
@@ -251,7 +251,7 @@ where
                 Ok(upto) => check_upto(upto, sent.last),
                 Err(StreamAppendError::Conflict(at)) => check_upto(Some(at), sent.last),
                 Err(StreamAppendError::HigherVote(vote)) => {
-                    check_leap(leader.term, vote.leader_id.term).map_err(network)
+                    check_term_jump(leader.term, vote.leader_id.term).map_err(network)
                 }
             };
             checked.inspect_err(|error| {

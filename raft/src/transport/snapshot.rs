@@ -28,8 +28,8 @@ use crate::state_machine::snapshot::{Snapshot, SnapshotData};
 use crate::transport::handshake;
 use crate::transport::messages::MESSAGE_BYTES;
 use crate::transport::peers::{Peer, Peers};
-use crate::transport::session::Ends;
-use crate::wire::bounds::check_leap;
+use crate::transport::session::SessionRoute;
+use crate::wire::bounds::check_term_jump;
 use crate::wire::{decode, encode};
 
 /// Timeout for each frame.
@@ -45,7 +45,7 @@ type Failure = StreamingError<TypeConfig>;
 pub(crate) async fn send(
     peers: &Peers,
     peer: &Peer,
-    ends: Ends,
+    ends: SessionRoute,
     vote: Vote,
     snapshot: Snapshot,
 ) -> Result<SnapshotResponse<TypeConfig>, Failure> {
@@ -85,7 +85,7 @@ pub(crate) async fn send(
     match sender.transfer(source, &mut replies).await? {
         snapshot_reply::Reply::Body(body) => {
             let answer: SnapshotResponse<TypeConfig> = decode(&body).map_err(network)?;
-            check_leap(vote.leader_id.term, answer.vote.leader_id.term).map_err(network)?;
+            check_term_jump(vote.leader_id.term, answer.vote.leader_id.term).map_err(network)?;
             Ok(answer)
         }
         snapshot_reply::Reply::Error(reason) => Err(network(reason)),

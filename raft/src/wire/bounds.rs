@@ -5,7 +5,7 @@
 //!
 //! * [`END`]: no term or index reaches it. Sums of smaller values cannot overflow a `u64`, here or in
 //!   openraft.
-//! * [`LEAP`]: a peer's term may be this far ahead of the group's own term. Without this bound, one message
+//! * [`TERM_JUMP_MAX`]: a peer's term may be this far ahead of the group's own term. Without this bound, one message
 //!   could use up all terms below [`END`], and no election would be possible after it.
 //!
 //! For scale: a group that elects three leaders a second for a year uses 2^27 terms; one that writes a
@@ -16,7 +16,7 @@ use types::layout::{FormatError, Reader};
 /// Exclusive upper bound of terms and indexes.
 pub(crate) const END: u64 = 1 << 62;
 /// How far a peer's term may be ahead of the local term.
-pub(crate) const LEAP: u64 = 1 << 32;
+pub(crate) const TERM_JUMP_MAX: u64 = 1 << 32;
 
 /// Rule for terms and indexes in a layout.
 pub(crate) const ALLOWED: &str = "below 2^62";
@@ -29,7 +29,7 @@ pub(crate) const BEYOND: &str = "a term or index above the upper bound";
     "term {named} is more than 2^32 ahead of term {own}, the group's own: no election reaches it; the node \
      that names it is damaged or hostile, and has to be removed"
 )]
-pub(crate) struct Leap {
+pub(crate) struct TermJump {
     /// The group's term on this node.
     own: u64,
     /// The term that the peer named.
@@ -54,8 +54,8 @@ pub(crate) fn next(number: u64) -> Option<u64> {
 }
 
 /// Checks a term that a peer named against the group's own term.
-pub(crate) fn check_leap(own: u64, named: u64) -> Result<(), Leap> {
-    if named.saturating_sub(own) > LEAP { Err(Leap { own, named }) } else { Ok(()) }
+pub(crate) fn check_term_jump(own: u64, named: u64) -> Result<(), TermJump> {
+    if named.saturating_sub(own) > TERM_JUMP_MAX { Err(TermJump { own, named }) } else { Ok(()) }
 }
 
 #[cfg(test)]
@@ -70,11 +70,11 @@ mod tests {
 
     #[test]
     fn a_term_may_be_so_far_ahead_and_no_further() {
-        for own in [0, 7, END - 1, u64::MAX - LEAP] {
-            assert_eq!(check_leap(own, own + LEAP), Ok(()));
-            let refused = check_leap(own, (own + LEAP).saturating_add(1));
-            assert_eq!(refused.is_err(), own < u64::MAX - LEAP);
+        for own in [0, 7, END - 1, u64::MAX - TERM_JUMP_MAX] {
+            assert_eq!(check_term_jump(own, own + TERM_JUMP_MAX), Ok(()));
+            let refused = check_term_jump(own, (own + TERM_JUMP_MAX).saturating_add(1));
+            assert_eq!(refused.is_err(), own < u64::MAX - TERM_JUMP_MAX);
         }
-        assert_eq!(check_leap(u64::MAX, 0), Ok(()), "an old term moves nothing");
+        assert_eq!(check_term_jump(u64::MAX, 0), Ok(()), "an old term moves nothing");
     }
 }

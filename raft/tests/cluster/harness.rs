@@ -8,8 +8,8 @@ use net::PeerTls;
 use net::listener::{self, ConnectionLimits};
 use net::metrics::Registry;
 use raft::{
-    ClusterError, NewCluster, Node, NodeConfig, Opened, OperationId, StartError, Timing, Upkeep,
-    peer_routes,
+    ClusterError, MaintenanceConfig, NewCluster, Node, NodeConfig, Opened, OperationId, StartError,
+    Timing, peer_routes,
 };
 use store::command::SystemCommand;
 use store::engine::rocks::Memory;
@@ -61,7 +61,7 @@ pub struct Machine {
     pub address: String,
     pub seeds: Vec<String>,
     pub timing: Timing,
-    pub upkeep: Upkeep,
+    pub maintenance: MaintenanceConfig,
     tls: PeerTls,
     directory: TempDir,
     running: Option<Running>,
@@ -89,7 +89,7 @@ impl Machine {
             address: listener.local_addr().unwrap().to_string(),
             seeds: Vec::new(),
             timing: Timing::default(),
-            upkeep: Upkeep::default(),
+            maintenance: MaintenanceConfig::default(),
             tls,
             directory: tempfile::tempdir().unwrap(),
             running: None,
@@ -108,7 +108,7 @@ impl Machine {
             timing: self.timing.clone(),
             proposal_bytes: raft::PROPOSAL_BYTES,
             levels: Levels::OF_THIS_RELEASE,
-            upkeep: self.upkeep,
+            maintenance: self.maintenance,
         }
     }
 

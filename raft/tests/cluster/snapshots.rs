@@ -52,7 +52,7 @@ async fn logs_above_their_budget_are_purged() {
     let mut cluster = Cluster::fresh(&["a", "b", "c"], &Timing::default()).await;
     for machine in &mut cluster.machines {
         machine.stop(Duration::ZERO).await;
-        machine.upkeep.log_bytes = 128 << 10;
+        machine.maintenance.log_bytes = 128 << 10;
         machine.start().await.unwrap();
     }
     cluster.node(0).bootstrap(operation(), &new_cluster(&cluster.machines)).await.unwrap();

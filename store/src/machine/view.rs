@@ -35,7 +35,7 @@ struct Change {
     hash: Option<PairHash>,
 }
 
-/// What the writer of a row knows about the engine's value. Ignored if the row was read.
+/// The engine's value, as far as the writer of a row knows it. Ignored if the row was read.
 enum Before {
     /// Nothing, so [`View::finish`] reads the value for the digest.
     Unread,

@@ -137,7 +137,7 @@ fn an_earlier_file_of_the_log_without_its_end_stops_the_start() {
     for copy in [zeroed, cut] {
         let fault = open(copy.path()).err().expect("entries are missing");
         assert_eq!(fault.damage(), Some(Damage::Database), "{fault}");
-        assert!(RocksEngine::open_promises(copy.path(), SMALL).is_err(), "nor is the log complete");
+        assert!(RocksEngine::open_log_only(copy.path(), SMALL).is_err(), "nor is the log complete");
     }
 }
 

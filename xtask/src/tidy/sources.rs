@@ -3,7 +3,7 @@
 use super::File;
 
 /// Maximum length of a file, to keep it to one topic.
-const LINES_MAX: usize = 500;
+const LINES_MAX: usize = 400;
 
 /// Markers of unfinished work, split so that this file does not match them.
 const LEFTOVERS: [(&str, &str); 7] = [

@@ -181,7 +181,7 @@ impl Member {
             timing: Timing::default(),
             proposal_bytes: raft::PROPOSAL_BYTES,
             levels: store::formats::Levels::OF_THIS_RELEASE,
-            upkeep: raft::Upkeep::default(),
+            maintenance: raft::MaintenanceConfig::default(),
         };
         let mut registry = Registry::default();
         let node = Node::start(config, Arc::new(MemoryEngine::new()), tls.clone(), &mut registry)
@@ -211,7 +211,7 @@ impl Member {
             stop.clone(),
             listener::ConnectionLimits::PEER,
         ));
-        tokio::spawn(service.attend(stop.clone()));
+        tokio::spawn(service.run_background(stop.clone()));
         let routes = service.public_routes();
         Self { node, service, routes, ahead_s, stop, _directory: directory }
     }

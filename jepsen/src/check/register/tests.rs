@@ -1,6 +1,6 @@
 use super::check;
 use crate::{
-    check::story::{Story, expect},
+    check::story::{HistoryBuilder, expect},
     history::{Operation, Type},
     verdict::Verdict,
 };
@@ -8,8 +8,8 @@ use proptest::prelude::*;
 use serde_json::Value;
 
 /// The wallet is empty, then holds `a`, then `b`.
-fn two() -> Story {
-    let mut story = Story::new("register");
+fn two() -> HistoryBuilder {
+    let mut story = HistoryBuilder::new("register");
     story.ok(1, "read", Value::Null, Value::Null);
     story.begin_cas(1, Value::Null, "a").end(1, Type::Ok, "a");
     story.begin_cas(2, "a", "b").end(2, Type::Ok, "b");
@@ -18,7 +18,7 @@ fn two() -> Story {
 
 #[test]
 fn a_history_passes_if_an_order_explains_every_answer() {
-    type Change = fn(&mut Story) -> &mut Story;
+    type Change = fn(&mut HistoryBuilder) -> &mut HistoryBuilder;
     let cases: [(Change, &str); 7] = [
         (|story| story, "pass"),
         (|story| story.begin_cas(1, "a", "c").end(1, Type::Ok, "c"), "fail: the same text"),
@@ -81,7 +81,7 @@ proptest! {
             0 => Value::Null,
             number => format!("v{number}").into(),
         };
-        let mut story = Story::new("register");
+        let mut story = HistoryBuilder::new("register");
         let mut begun = vec![false; operations.len()];
         let mut ended = begun.clone();
         for point in points {

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::*;
 use crate::membership::registry::test_node;
 use crate::raft_types::{LogId, leader_id};
-use crate::wire::bounds::{END, LEAP};
+use crate::wire::bounds::{END, TERM_JUMP_MAX};
 use crate::wire::encode;
 
 fn membership(sets: &[&[u64]]) -> Membership {
@@ -113,8 +113,8 @@ fn it_is_not_over_before_the_lost_nodes_have_left() {
 fn a_term_far_ahead_decides_nothing() {
     let all: &[&[u64]] = &[&[1, 2, 3, 4]];
     let of = |term| decided([log(9, (4, 30), all), log(term, (5, 20), all)]);
-    assert_eq!(of(9 + LEAP).unwrap()[0].term, 10 + LEAP);
-    for term in [10 + LEAP, END - 1, u64::MAX] {
+    assert_eq!(of(9 + TERM_JUMP_MAX).unwrap()[0].term, 10 + TERM_JUMP_MAX);
+    for term in [10 + TERM_JUMP_MAX, END - 1, u64::MAX] {
         let refused = of(term).unwrap_err();
         assert!(refused.contains("node 2") && refused.contains("ahead"), "{refused}");
     }

@@ -17,7 +17,7 @@ fn id(index: u64) -> LogId {
 }
 
 /// A directory with a state and a log of some entries, all of them covered by the watermark.
-fn lived() -> tempfile::TempDir {
+fn used_directory() -> tempfile::TempDir {
     let directory = tempfile::tempdir().unwrap();
     let file = IdentityFile::new(directory.path());
     let fresh = file.open().unwrap();
@@ -71,7 +71,7 @@ fn found(directory: &Path) -> String {
 /// state.
 #[test]
 fn a_damaged_state_is_dropped_and_the_log_kept() {
-    let directory = lived();
+    let directory = used_directory();
     let lost = files(directory.path(), Column::State);
     fs::remove_file(&lost[0]).unwrap();
     let said = found(directory.path());
@@ -96,7 +96,7 @@ fn a_damaged_state_is_dropped_and_the_log_kept() {
 /// incarnation.
 #[test]
 fn a_damaged_log_means_quarantine_at_every_start() {
-    let directory = lived();
+    let directory = used_directory();
     fs::remove_file(&files(directory.path(), Column::Log)[0]).unwrap();
     found(directory.path());
     let next = |opened: Opened| opened.quarantine.unwrap().next;
@@ -107,7 +107,7 @@ fn a_damaged_log_means_quarantine_at_every_start() {
 /// The state is damaged, and the log ends below its watermark: the log cannot be kept.
 #[test]
 fn a_log_below_its_watermark_is_not_kept() {
-    let directory = lived();
+    let directory = used_directory();
     fs::remove_file(&files(directory.path(), Column::State)[0]).unwrap();
     let watermarks = IdentityFile::new(directory.path()).watermarks();
     DurableWatermarks::open(&watermarks).unwrap().raise(GROUP, None, Some(id(60))).unwrap();
@@ -120,7 +120,7 @@ fn a_log_below_its_watermark_is_not_kept() {
 #[test]
 fn an_interrupted_repair_continues() {
     for step in 0..3 {
-        let directory = lived();
+        let directory = used_directory();
         let path = |name: &str| directory.path().join(name);
         fs::remove_file(&files(directory.path(), Column::State)[0]).unwrap();
         found(directory.path());
@@ -142,7 +142,7 @@ fn an_interrupted_repair_continues() {
 /// place.
 #[test]
 fn a_missing_current_file_is_damage() {
-    let directory = lived();
+    let directory = used_directory();
     fs::remove_file(directory.path().join(DATABASE).join("CURRENT")).unwrap();
     assert!(found(directory.path()).contains("CURRENT is missing"));
 }
@@ -150,7 +150,7 @@ fn a_missing_current_file_is_damage() {
 /// A damaged block is detected when it is read, and reported with file and offset.
 #[test]
 fn a_damaged_block_is_reported_with_file_and_offset() {
-    let directory = lived();
+    let directory = used_directory();
     let file = files(directory.path(), Column::Log)[0].clone();
     flip(&file, 40);
     let engine = RocksEngine::open(&directory.path().join(DATABASE), MEMORY).unwrap();
@@ -163,7 +163,7 @@ fn a_damaged_block_is_reported_with_file_and_offset() {
 
 #[test]
 fn an_unreadable_note_means_quarantine() {
-    let directory = lived();
+    let directory = used_directory();
     Note::found(Damage::State, "state".into()).save(directory.path()).unwrap();
     flip(&directory.path().join("repair"), 9);
     assert!(open(directory.path(), MEMORY).unwrap().quarantine.is_some());
@@ -181,7 +181,7 @@ fn a_note_to_leave_is_not_replaced() {
 /// The new incarnation keeps nothing of the old one.
 #[test]
 fn a_new_incarnation_starts_empty() {
-    let directory = lived();
+    let directory = used_directory();
     let former = IdentityFile::new(directory.path()).read().unwrap();
     let identity = Identity {
         incarnation: Incarnation::from_bytes([5; 16]),

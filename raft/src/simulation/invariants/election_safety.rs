@@ -24,9 +24,9 @@ impl Invariant for ElectionSafety {
         match event {
             Event::Ended { node } => *self.ended.entry(*node).or_default() += 1,
             Event::Reported { node, group, report: Report { leads: Some(leader), .. } } => {
-                let life = self.ended.get(node).copied().unwrap_or_default();
-                let held = *self.held.entry((*group, *leader)).or_insert(life);
-                if held != life {
+                let boot = self.ended.get(node).copied().unwrap_or_default();
+                let held = *self.held.entry((*group, *leader)).or_insert(boot);
+                if held != boot {
                     return Err(format!(
                         "node {node} leads group {group} as {leader:?}, as in an earlier life"
                     ));

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use super::{CUT, Calm};
+use super::{CUT, Scenario};
 use crate::simulation::run::simulate;
 use crate::simulation::shapes::Shape;
 
@@ -21,32 +21,32 @@ const AWAY_AND_BACK: [(u64, u64, u32); 4] =
 fn leads_on_beside(shape: Shape, nodes: u64) {
     for seed in 1..=2 {
         simulate(seed, move || async move {
-            let calm = Calm::of(seed, nodes).await;
-            let leader = calm.one_leader().await;
-            let held = Calm::leaderships(&leader);
+            let scenario = Scenario::of(seed, nodes).await;
+            let leader = scenario.one_leader().await;
+            let held = Scenario::leaderships(&leader);
             assert!(held.len() > 2 && held.values().all(Option::is_some), "{held:?}");
-            let others = calm.others(leader.id);
+            let others = scenario.others(leader.id);
             let victim = others[seed as usize % others.len()];
-            let order = [calm.others(victim), vec![victim]].concat();
-            let (links, network) = (shape.links(&order, victim), &calm.world.network);
+            let order = [scenario.others(victim), vec![victim]].concat();
+            let (links, network) = (shape.links(&order, victim), &scenario.world.network);
             let is_whole = async |when: &str| {
                 for group in held.keys() {
-                    assert!(calm.commits_on(&leader, *group).await, "group {group} {when}");
+                    assert!(scenario.commits_on(&leader, *group).await, "group {group} {when}");
                 }
-                assert_eq!(Calm::leaderships(&leader), held, "{when}");
+                assert_eq!(Scenario::leaderships(&leader), held, "{when}");
             };
             for (away, back, times) in AWAY_AND_BACK {
                 for _ in 0..times {
                     network.cut(CUT, &links);
                     sleep(Duration::from_millis(away)).await;
                     is_whole("while a node is away").await;
-                    network.mend(CUT, &links);
+                    network.reconnect(CUT, &links);
                     sleep(Duration::from_millis(back)).await;
                     is_whole("when a node is back").await;
                 }
             }
-            assert!(calm.world.stage.counts().contains_key(CUT), "the cuts had no effect");
-            calm.end();
+            assert!(scenario.world.stage.counts().contains_key(CUT), "the cuts had no effect");
+            scenario.end();
         });
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use store::engine::memory::Crash;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{CUT, Calm, ELECTS, both_ways};
+use super::{CUT, ELECTS, Scenario, both_ways};
 use crate::simulation::run::simulate;
 use crate::simulation::shapes::Shape;
 
@@ -14,16 +14,20 @@ use crate::simulation::shapes::Shape;
 fn a_leader_without_its_quorum_stops_serving() {
     for seed in 1..=4 {
         simulate(seed, move || async move {
-            let calm = Calm::of(seed, 3).await;
-            let old = calm.leader();
-            calm.world.network.cut(CUT, &both_ways(old.id, &calm.others(old.id)));
-            let took = calm.elects_another(old.id).await;
+            let scenario = Scenario::of(seed, 3).await;
+            let old = scenario.leader();
+            scenario.world.network.cut(CUT, &both_ways(old.id, &scenario.others(old.id)));
+            let took = scenario.elects_another(old.id).await;
             assert!(took < ELECTS, "{took:?}");
-            let wallet = &calm.wallet;
-            assert!(calm.clients.read_on(&old, wallet.wallet).await.is_err(), "it shows nothing");
-            let pushed = timeout(Duration::from_secs(20), calm.clients.push_on(&old, wallet)).await;
+            let wallet = &scenario.wallet;
+            assert!(
+                scenario.clients.read_on(&old, wallet.wallet).await.is_err(),
+                "it shows nothing"
+            );
+            let pushed =
+                timeout(Duration::from_secs(20), scenario.clients.push_on(&old, wallet)).await;
             assert_ne!(pushed, Ok(true), "it acknowledges nothing");
-            calm.end();
+            scenario.end();
         });
     }
 }
@@ -34,15 +38,15 @@ fn a_leader_without_its_quorum_stops_serving() {
 fn a_connected_majority_elects_under_a_partial_partition() {
     for seed in 1..=4 {
         simulate(seed, move || async move {
-            let calm = Calm::of(seed, 5).await;
-            let old = calm.leader();
-            let others = calm.others(old.id);
+            let scenario = Scenario::of(seed, 5).await;
+            let old = scenario.leader();
+            let others = scenario.others(old.id);
             // The old leader keeps one follower, without which the others are no majority.
-            calm.world.network.cut(CUT, &both_ways(old.id, &others[1..]));
-            calm.world.machines[others[3] as usize - 1].crash(Crash::Process);
-            let took = calm.elects_another(old.id).await;
+            scenario.world.network.cut(CUT, &both_ways(old.id, &others[1..]));
+            scenario.world.machines[others[3] as usize - 1].crash(Crash::Process);
+            let took = scenario.elects_another(old.id).await;
             assert!(took < ELECTS, "{took:?}");
-            calm.end();
+            scenario.end();
         });
     }
 }
@@ -52,31 +56,35 @@ fn a_connected_majority_elects_under_a_partial_partition() {
 fn elects_under(shape: Shape, nodes: u64, deposed: bool) {
     for seed in 1..=2 {
         simulate(seed, move || async move {
-            let calm = Calm::of(seed, nodes).await;
-            let old = calm.one_leader().await;
-            let held = Calm::leaderships(&old);
+            let scenario = Scenario::of(seed, nodes).await;
+            let old = scenario.one_leader().await;
+            let held = Scenario::leaderships(&old);
             assert!(held.len() > 2 && held.values().all(Option::is_some), "{held:?}");
             // With one seed the leader is the first node, with the other seed the middle one.
-            let mut order = [vec![old.id], calm.others(old.id)].concat();
+            let mut order = [vec![old.id], scenario.others(old.id)].concat();
             order.rotate_right((seed as usize - 1) * (nodes as usize / 2));
-            calm.world.network.cut(CUT, &shape.links(&order, old.id));
+            scenario.world.network.cut(CUT, &shape.links(&order, old.id));
             let began = Instant::now();
             if deposed {
-                calm.elects_another(old.id).await;
+                scenario.elects_another(old.id).await;
             }
-            calm.all_commit().await;
+            scenario.all_commit().await;
             assert!(began.elapsed() < ELECTS, "{:?}", began.elapsed());
             for round in 0..5 {
                 sleep(Duration::from_secs(1)).await;
-                let took = calm.all_commit().await;
+                let took = scenario.all_commit().await;
                 assert!(took < ELECTS, "{took:?} in round {round}");
             }
             for group in held.into_keys().filter(|_| deposed) {
-                assert_ne!(calm.leads_in(group).map(|leader| leader.id), Some(old.id), "{group}");
-                assert!(!calm.commits_on(&old, group).await, "it commits in group {group}");
+                assert_ne!(
+                    scenario.leads_in(group).map(|leader| leader.id),
+                    Some(old.id),
+                    "{group}"
+                );
+                assert!(!scenario.commits_on(&old, group).await, "it commits in group {group}");
             }
-            assert!(calm.world.stage.counts().contains_key(CUT), "the cuts had no effect");
-            calm.end();
+            assert!(scenario.world.stage.counts().contains_key(CUT), "the cuts had no effect");
+            scenario.end();
         });
     }
 }

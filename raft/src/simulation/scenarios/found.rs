@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use types::{GroupId, NodeId};
 
-use super::{CUT, Calm, ELECTS, both_ways};
+use super::{CUT, ELECTS, Scenario, both_ways};
 use crate::error::ReadError;
 use crate::node::reads::{Reads, Source};
 use crate::node::single_flight::SingleFlight;
@@ -26,12 +26,12 @@ use crate::simulation::run::{World, simulate};
 fn a_leader_that_cannot_read_its_log_ends_and_harms_no_follower() {
     for seed in 1..=4 {
         simulate(seed, move || async move {
-            let calm = Calm::of(seed, 3).await;
-            let World { machines, network, stage, .. } = &calm.world;
-            let behind = calm.others(calm.leader().id)[seed as usize % 2];
-            let links = both_ways(behind, &calm.others(behind));
+            let scenario = Scenario::of(seed, 3).await;
+            let World { machines, network, stage, .. } = &scenario.world;
+            let behind = scenario.others(scenario.leader().id)[seed as usize % 2];
+            let links = both_ways(behind, &scenario.others(behind));
             network.cut(CUT, &links);
-            calm.pushes(30).await;
+            scenario.pushes(30).await;
             // After a restart a node has no entries in its cache, and later only the latest ones.
             let others = || machines.iter().filter(|machine| machine.id != behind);
             for machine in others() {
@@ -40,13 +40,14 @@ fn a_leader_that_cannot_read_its_log_ends_and_harms_no_follower() {
             for machine in others() {
                 machine.start().await;
             }
-            calm.pushes(10).await;
+            scenario.pushes(10).await;
 
-            let (leader, follower) = (calm.leader(), &machines[behind as usize - 1].disk.records);
+            let (leader, follower) =
+                (scenario.leader(), &machines[behind as usize - 1].disk.records);
             let held = follower.log(WALLETS);
             let unreadable = Unreadable { column: Column::Log, group: Some(WALLETS), after: 0 };
             leader.disk.fail_read(unreadable);
-            network.mend(CUT, &links);
+            network.reconnect(CUT, &links);
             let began = Instant::now();
             while !leader.is_down() {
                 assert!(began.elapsed() < ELECTS, "a leader that cannot read continues");
@@ -55,13 +56,16 @@ fn a_leader_that_cannot_read_its_log_ends_and_harms_no_follower() {
             assert_eq!(stage.counts().get("read errors of the log"), Some(&1));
             assert_eq!(follower.log(WALLETS), held, "the follower got nothing of it");
 
-            let took = calm.elects_another(leader.id).await;
+            let took = scenario.elects_another(leader.id).await;
             assert!(took < ELECTS, "{took:?}");
             assert!(follower.log(WALLETS).starts_with(&held), "what it had stands");
-            calm.world.heal(None, &calm.clients, std::slice::from_ref(&calm.wallet)).await;
+            scenario
+                .world
+                .heal(None, &scenario.clients, std::slice::from_ref(&scenario.wallet))
+                .await;
             let last = |log: &[LogId]| log.last().map_or(0, |id| id.index);
             assert!(last(&follower.log(WALLETS)) >= last(&held) + 40, "and it has the rest");
-            calm.end();
+            scenario.end();
         });
     }
 }
@@ -72,9 +76,9 @@ fn a_leader_that_cannot_read_its_log_ends_and_harms_no_follower() {
 fn entries_found_at_a_start_are_durable_before_they_count() {
     for seed in 1..=2 {
         simulate(seed, move || async move {
-            let calm = Calm::of(seed, 3).await;
-            let behind = calm.others(calm.leader().id)[0];
-            let machine = &calm.world.machines[behind as usize - 1];
+            let scenario = Scenario::of(seed, 3).await;
+            let behind = scenario.others(scenario.leader().id)[0];
+            let machine = &scenario.world.machines[behind as usize - 1];
             let disk = &machine.disk;
             let is_durable = || {
                 let durable =
@@ -82,14 +86,14 @@ fn entries_found_at_a_start_are_durable_before_they_count() {
                 disk.records.log(WALLETS).iter().all(durable)
             };
             disk.slow("slow syncs", 10_000, 10_000);
-            calm.pushes(5).await;
+            scenario.pushes(5).await;
             sleep(Duration::from_millis(500)).await;
             assert!(!is_durable(), "something is written and not synced");
             let held = disk.records.log(WALLETS);
             machine.crash(Crash::Process);
             disk.end_slowness();
             // No node sends it an entry, which it would sync.
-            calm.world.network.cut(CUT, &both_ways(behind, &calm.others(behind)));
+            scenario.world.network.cut(CUT, &both_ways(behind, &scenario.others(behind)));
             machine.start().await;
             assert!(machine.node().is_some());
             assert!(
@@ -97,7 +101,7 @@ fn entries_found_at_a_start_are_durable_before_they_count() {
                 "its process ended, and no power was lost"
             );
             assert!(is_durable(), "it has it and would lose it");
-            calm.end();
+            scenario.end();
         });
     }
 }
@@ -111,8 +115,8 @@ fn a_group_that_stops_does_not_keep_its_readers_busy() {
             /// More requests than this mean a busy loop. Later ones wait forever, so that simulated
             /// time can advance.
             const BUSY: u32 = 1_000;
-            let calm = Calm::of(seed, 3).await;
-            let leader = calm.leader();
+            let scenario = Scenario::of(seed, 3).await;
+            let leader = scenario.leader();
             let node = leader.node().unwrap();
             let group = node.inner.groups.get(WALLETS).unwrap();
             // As when the node stops: the end of the group is not a failure.
@@ -150,7 +154,7 @@ fn a_group_that_stops_does_not_keep_its_readers_busy() {
             );
             let asked = asked.load(Ordering::Relaxed);
             assert!((1..=2).contains(&asked), "it asked {asked} times");
-            calm.end();
+            scenario.end();
         });
     }
 }
@@ -161,15 +165,15 @@ fn a_group_that_stops_does_not_keep_its_readers_busy() {
 fn a_node_follows_a_leader_that_joined_while_it_was_away() {
     for seed in 1..=2 {
         simulate(seed, move || async move {
-            let calm = Calm::with_spares(seed, 3, 1).await;
+            let scenario = Scenario::with_spares(seed, 3, 1).await;
             sleep(Duration::from_secs(3)).await;
-            let machines = &calm.world.machines;
+            let machines = &scenario.world.machines;
             let (away, newcomer) = (&machines[2], &machines[3]);
             away.crash(Crash::Process);
             let asked = machines[1].node().unwrap();
-            let joined = asked.join(calm.operation(), &address(newcomer.id)).await.unwrap();
+            let joined = asked.join(scenario.operation(), &address(newcomer.id)).await.unwrap();
             // The new node replaces the one in its data centre.
-            asked.drain(calm.operation(), NodeId(1), Duration::from_secs(20)).await.unwrap();
+            asked.drain(scenario.operation(), NodeId(1), Duration::from_secs(20)).await.unwrap();
             asked.transfer(GroupId::SYSTEM, joined).await.unwrap();
             assert!(newcomer.leads(GroupId::SYSTEM));
 
@@ -190,7 +194,7 @@ fn a_node_follows_a_leader_that_joined_while_it_was_away() {
                 assert!(newcomer.leads(GroupId::SYSTEM), "the newcomer leads on");
                 sleep(Duration::from_millis(20)).await;
             }
-            calm.end();
+            scenario.end();
         });
     }
 }

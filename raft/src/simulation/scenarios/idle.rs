@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::{sleep, timeout};
 
-use super::Calm;
+use super::Scenario;
 use crate::simulation::run::simulate;
 
 /// In an idle group only heartbeats wake openraft: the leader for each heartbeat and its two answers, a
@@ -14,10 +14,10 @@ use crate::simulation::run::simulate;
 fn an_idle_group_wakes_only_for_heartbeats() {
     const WAKES_PER_SECOND: u32 = 40;
     simulate(1, || async {
-        let calm = Calm::of(1, 3).await;
-        let leader = calm.one_leader().await;
-        let held = Calm::leaderships(&leader);
-        for machine in &calm.world.machines {
+        let scenario = Scenario::of(1, 3).await;
+        let leader = scenario.one_leader().await;
+        let held = Scenario::leaderships(&leader);
+        for machine in &scenario.world.machines {
             for group in machine.node().unwrap().inner.groups.all().values() {
                 let (mut report, mut wakes) = (group.report(), 0);
                 drop(report.seen());
@@ -32,7 +32,7 @@ fn an_idle_group_wakes_only_for_heartbeats() {
             }
         }
         sleep(Duration::from_secs(10)).await;
-        assert_eq!(Calm::leaderships(&leader), held);
-        calm.end();
+        assert_eq!(Scenario::leaderships(&leader), held);
+        scenario.end();
     });
 }

@@ -20,7 +20,7 @@ use crate::raft_types::leader_id;
 use crate::simulation::certificates::Ca;
 use crate::state_machine::apply_threads::ApplyThreads;
 use crate::transport::host::{Connected, Host, Purpose};
-use crate::wire::bounds::{END, LEAP};
+use crate::wire::bounds::{END, TERM_JUMP_MAX};
 
 /// A host without a network.
 struct NoNetwork;
@@ -78,8 +78,8 @@ fn an_answer_with_a_term_far_ahead_is_refused() {
         let last_log_id = Some(LogId::new(leader_id(logged, 1), 9));
         check_vote(&asked, VoteResponse { vote: vote(term), vote_granted: false, last_log_id })
     };
-    check(3 + LEAP, 3 + LEAP).unwrap();
-    for (term, logged) in [(4 + LEAP, 3), (3, 4 + LEAP), (END - 1, END - 1)] {
+    check(3 + TERM_JUMP_MAX, 3 + TERM_JUMP_MAX).unwrap();
+    for (term, logged) in [(4 + TERM_JUMP_MAX, 3), (3, 4 + TERM_JUMP_MAX), (END - 1, END - 1)] {
         let refused = check(term, logged).unwrap_err();
         assert!(matches!(refused, RPCError::Network(_)), "{refused}");
     }
@@ -100,12 +100,12 @@ fn an_answer_to_a_heartbeat_is_checked_against_the_request() {
     use AppendEntriesResponse::{Conflict, HigherVote, PartialSuccess, Success};
     assert_eq!(check(at(7), Success).unwrap(), None);
     assert_eq!(check(at(7), PartialSuccess(at(7))).unwrap(), None);
-    assert_eq!(check(at(7), HigherVote(vote(3 + LEAP))).unwrap(), None);
+    assert_eq!(check(at(7), HigherVote(vote(3 + TERM_JUMP_MAX))).unwrap(), None);
     assert_eq!(check(at(7), Conflict).unwrap(), at(7));
     for (prev, answer) in [
         (at(7), PartialSuccess(at(8))),
         (None, PartialSuccess(at(0))),
-        (at(7), HigherVote(vote(4 + LEAP))),
+        (at(7), HigherVote(vote(4 + TERM_JUMP_MAX))),
         (None, Conflict),
     ] {
         let checked = check(prev, answer);

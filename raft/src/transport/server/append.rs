@@ -77,10 +77,10 @@ pub(super) async fn serve(
             tokio::spawn(run(group.raft.clone(), session, queue, out.clone()).boxed());
         }
         let Some(open) = sessions.get(&session) else { continue };
-        if let Err(leap) = open.report.check_term(append.vote.leader_id.term) {
-            tracing::error!(from = %from.id, group = request.group, error = %leap, "refusing an append");
+        if let Err(jump) = open.report.check_term(append.vote.leader_id.term) {
+            tracing::error!(from = %from.id, group = request.group, error = %jump, "refusing an append");
             sessions.remove(&session);
-            close(&out, session, &leap.to_string()).await;
+            close(&out, session, &jump.to_string()).await;
             continue;
         }
         // A closed queue means that the session has ended and its leader already knows. A full queue means

@@ -69,9 +69,9 @@ async fn answer(node: &Inner, from: NodeId, request: ControlRequest) -> Result<B
     let check_terms = |terms: [Option<u64>; 2]| {
         let checked =
             terms.into_iter().flatten().try_for_each(|term| group.report().check_term(term));
-        checked.map_err(|leap| {
-            tracing::error!(%from, group = %group.id, error = %leap, ?kind, "a request is refused");
-            leap.to_string()
+        checked.map_err(|jump| {
+            tracing::error!(%from, group = %group.id, error = %jump, ?kind, "a request is refused");
+            jump.to_string()
         })
     };
     match kind {

@@ -62,7 +62,7 @@ async fn receive(
     let group = node.groups.get(GroupId(start.group)).ok_or("this node does not hold the group")?;
     let (vote, meta): (Vote, SnapshotMeta) =
         decode(&start.meta).map_err(|error| error.to_string())?;
-    group.report().check_term(vote.leader_id.term).map_err(|leap| leap.to_string())?;
+    group.report().check_term(vote.leader_id.term).map_err(|jump| jump.to_string())?;
     // A new transfer replaces a stalled one: it comes from a newer leader, or from the same one again.
     let (turn, replaced) = group.installs.begin().await;
     tracing::info!(group = %group.id, from = %from.id, "receiving a snapshot");

@@ -6,10 +6,10 @@ use types::NodeId;
 use super::*;
 use crate::metrics::NodeMetrics;
 use crate::raft_types::{LogId, Vote, leader_id};
-use crate::wire::bounds::{END, LEAP};
+use crate::wire::bounds::{END, TERM_JUMP_MAX};
 use crate::wire::encode;
 
-const ENDS: Ends = Ends { group: GroupId(2), from: 1, to: 3 };
+const ENDS: SessionRoute = SessionRoute { group: GroupId(2), from: 1, to: 3 };
 
 type Requests = ReceiverStream<AppendEntriesRequest<TypeConfig>>;
 
@@ -123,14 +123,14 @@ async fn a_peer_that_lost_acknowledged_entries_counts_as_unreachable() {
 async fn answers_about_entries_that_were_not_sent_are_refused() {
     let elsewhere = |term, index| LogId::new(leader_id(term, 1), index);
     let vote = |term| Vote { leader_id: leader_id(term, 2), committed: false };
-    let leap = 5 + LEAP;
+    let jump = 5 + TERM_JUMP_MAX;
     let answers = [
         Ok(Some(id(8))),
         Ok(Some(id(END - 1))),
         Ok(Some(elsewhere(6, 7))),
         Ok(Some(elsewhere(4, 8))),
         Err(StreamAppendError::Conflict(id(8))),
-        Err(StreamAppendError::HigherVote(vote(leap + 1))),
+        Err(StreamAppendError::HigherVote(vote(jump + 1))),
     ];
     for answer in answers {
         let mut line = Line::open(Duration::from_secs(30));
@@ -143,7 +143,7 @@ async fn answers_about_entries_that_were_not_sent_are_refused() {
     let unasked = line.answer(&Ok(None)).await;
     assert!(matches!(unasked, Err(RPCError::Network(_))), "{unasked:?}");
 
-    for answer in [Ok(Some(id(6))), Ok(None), Err(StreamAppendError::HigherVote(vote(leap)))] {
+    for answer in [Ok(Some(id(6))), Ok(None), Err(StreamAppendError::HigherVote(vote(jump)))] {
         let mut line = Line::open(Duration::from_secs(30));
         line.ask(7).await;
         assert_eq!(line.answer(&answer).await.unwrap(), answer);

@@ -29,7 +29,7 @@ impl RocksEngine {
 
     /// Opens only log and votes, the node's promises to its peers, for reading. Fails if they are damaged
     /// themselves.
-    pub fn open_promises(directory: &Path, memory: Memory) -> Result<Self, Fault> {
+    pub fn open_log_only(directory: &Path, memory: Memory) -> Result<Self, Fault> {
         let db = options::open(directory, memory).and_then(|(mut database, columns)| {
             database.create_if_missing(false);
             let kept = columns.into_iter().filter(|column| column.name() != Column::State.name());
@@ -41,7 +41,7 @@ impl RocksEngine {
     /// Copies log and votes of the database in `from` into a new database in `to`, which has no state, and
     /// makes the copy durable.
     pub fn salvage(from: &Path, to: &Path, memory: Memory) -> Result<(), Fault> {
-        let old = RocksEngine::open_promises(from, memory)?;
+        let old = RocksEngine::open_log_only(from, memory)?;
         let new = RocksEngine::open(to, memory)?;
         for column in [Column::Log, Column::Meta] {
             copy(&old, &new, column)?;
