@@ -135,13 +135,13 @@ target=$(rustc -vV | awk '/^host:/ { print $2 }')
 compiler=$(g++ -dumpfullversion)
 rocksdb="$cache/librocksdb-$version-$features-$target-gcc$compiler"
 
-# RocksDB's 340 sources share their headers, so fourteen sources at a time compile three times as fast. RocksDB keeps its
+# RocksDB's 340 sources share their headers, so 24 sources at a time compile several times as fast. RocksDB keeps its
 # sources fit for that. Code that no request runs, such as utilities and options, is optimised less.
 join_sources() {
     local list=$1/rocksdb_lib_sources.txt
     grep -v '^util/build_version.cc' "$list" | awk -v directory="$1/rocksdb" '{
         kind = /^(utilities|tools|trace_replay|options|logging|db\/(blob|db_impl|wide)|table\/(plain|cuckoo|adaptive))/ ? "cold" : "hot"
-        joined = sprintf("%s_%02d.cc", kind, int(count[kind] / 14))
+        joined = sprintf("%s_%02d.cc", kind, int(count[kind] / 24))
         count[kind] += 1
         printf "#include \"%s\"\n", $1 >(directory "/" joined)
         if (!seen[joined]++) print joined
