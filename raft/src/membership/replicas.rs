@@ -125,6 +125,8 @@ async fn delete(groups: &Groups, group: GroupId) -> Outcome {
     }
     with_engine(groups, move |engine| {
         machine.delete()?;
+        // The tombstone would keep the write-ahead log, which has the entries too.
+        engine.flush(Column::Meta)?;
         engine.compact(Column::Log, &keys::entry(group, 0), &keys::entries_end(group))
     })
     .await?;

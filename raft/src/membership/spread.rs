@@ -61,7 +61,12 @@ pub(crate) fn place_all<'a>(
         sets.insert(*group, voters);
     }
     // Ends, because each move lowers the sum of the squared counts.
-    while sets.values_mut().any(|voters| move_replica(voters, &active, &mut counts)) {}
+    loop {
+        active.sort_by_key(|node| (count(&counts, node), node.id));
+        let Some((from, to)) = move_replica(&mut sets, &active, &counts) else { break };
+        *counts.entry(from).or_default() -= 1;
+        *counts.entry(to).or_default() += 1;
+    }
 
     for (group, voters) in sets {
         let mut voters: Vec<NodeId> = voters.iter().map(|node| node.id).collect();
@@ -94,28 +99,29 @@ fn count(counts: &Counts, node: &NodeInfo) -> usize {
     counts.get(&node.id).copied().unwrap_or_default()
 }
 
-/// Moves one of a group's replicas to a node with at least two fewer, unless that crowds a data centre. Returns
-/// whether there was such a move.
+/// Moves one replica from the fullest possible node to one with at least two fewer, unless that crowds a data centre.
+/// `active` ascends by replicas. Returns both nodes.
 fn move_replica<'a>(
-    voters: &mut [&'a NodeInfo],
+    sets: &mut BTreeMap<GroupId, Vec<&'a NodeInfo>>,
     active: &[&'a NodeInfo],
-    counts: &mut Counts,
-) -> bool {
-    let crowd = |node: &NodeInfo| voters.iter().filter(|voter| voter.dc == node.dc).count();
-    let free = active.iter().filter(|node| voters.iter().all(|voter| voter.id != node.id));
-    let moves =
-        free.flat_map(|to| voters.iter().enumerate().map(move |(at, from)| (at, *from, *to)));
-    let best = moves
-        .filter(|(_, from, to)| {
-            to.role == from.role && (to.dc == from.dc || crowd(to) < crowd(from))
-        })
-        .filter(|(_, from, to)| count(counts, from) >= count(counts, to) + 2)
-        .max_by_key(|(_, from, to)| count(counts, from) - count(counts, to));
-    let Some((at, from, to)) = best else { return false };
-    voters[at] = to;
-    *counts.entry(from.id).or_default() -= 1;
-    *counts.entry(to.id).or_default() += 1;
-    true
+    counts: &Counts,
+) -> Option<(NodeId, NodeId)> {
+    let pairs = active.iter().rev().flat_map(|from| active.iter().map(move |to| (*from, *to)));
+    for (from, to) in pairs
+        .filter(|(from, to)| from.role == to.role && count(counts, from) >= count(counts, to) + 2)
+    {
+        for voters in sets.values_mut() {
+            let find = |node: &NodeInfo| voters.iter().position(|voter| voter.id == node.id);
+            let crowd = |node: &NodeInfo| voters.iter().filter(|voter| voter.dc == node.dc).count();
+            if let (Some(at), None) = (find(from), find(to))
+                && (to.dc == from.dc || crowd(to) < crowd(from))
+            {
+                voters[at] = to;
+                return Some((from.id, to.id));
+            }
+        }
+    }
+    None
 }
 
 /// The node that should lead each wallet group, so that all data nodes lead about as many.

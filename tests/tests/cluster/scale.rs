@@ -72,6 +72,7 @@ async fn three_nodes_become_nine_under_load_and_each_keeps_a_third() {
         writers.await_pushes(10).await;
     }
     await_share(&cluster, 0..9, 3).await;
+    let pushed_bytes = writers.acknowledged() * 1_500;
     let written = writers.stop().await;
 
     verify(&cluster, &written).await;
@@ -86,7 +87,8 @@ async fn three_nodes_become_nine_under_load_and_each_keeps_a_third() {
         .await;
     for node in 0..3 {
         // State and log each had all photos, and keep a third of them.
-        let is_free = async || (stored_bytes(&cluster, node) < all_bytes * 3 / 2).then_some(());
+        let is_free =
+            async || (stored_bytes(&cluster, node) < all_bytes + pushed_bytes).then_some(());
         until("the space of deleted replicas is free", is_free).await;
     }
 }
