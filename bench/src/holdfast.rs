@@ -124,11 +124,11 @@ pub(crate) async fn measure_alone(program: &Path, plan: &Plan) -> anyhow::Result
     })
 }
 
-struct Holdfast {
-    program: PathBuf,
-    cluster: Cluster,
+pub(crate) struct Holdfast {
+    pub(crate) program: PathBuf,
+    pub(crate) cluster: Cluster,
     // Removed after the nodes that use it have ended.
-    _scratch: Scratch,
+    pub(crate) _scratch: Scratch,
 }
 
 impl Holdfast {
@@ -145,7 +145,7 @@ impl Holdfast {
     }
 
     /// Runs `holdfast bench`, which finds the nodes on this machine by their ports and measures them.
-    async fn bench(
+    pub(crate) async fn bench(
         &self,
         plan: &Plan,
         workload: &str,
@@ -156,7 +156,9 @@ impl Holdfast {
         command.args(["bench", workload, "--json"]).args(more);
         command.arg(format!("--clients={clients}"));
         command.arg(format!("--seconds={}", plan.seconds)).arg(format!("--size={}", plan.size));
-        command.args(["--endpoints", &self.cluster.endpoints().join(",")]);
+        let running =
+            self.cluster.running().into_iter().map(|n| self.cluster.nodes()[n].endpoint.as_str());
+        command.args(["--endpoints", &running.collect::<Vec<_>>().join(",")]);
         command.arg("--ca").arg(self.cluster.ca()).kill_on_drop(true);
         let output = command.output().await.context("run holdfast bench")?;
         let error = String::from_utf8_lossy(&output.stderr);
@@ -165,7 +167,7 @@ impl Holdfast {
     }
 
     /// CPU time of all nodes without clients, in percent of one core.
-    async fn idle_percent(&self, plan: &Plan) -> anyhow::Result<f64> {
+    pub(crate) async fn idle_percent(&self, plan: &Plan) -> anyhow::Result<f64> {
         let pids: Vec<u32> = self.cluster.nodes().iter().filter_map(|node| node.pid()).collect();
         let cpu = || cpu_of_all(&pids).context("a node has ended");
         let (since, before) = (Instant::now(), cpu()?);
@@ -173,7 +175,7 @@ impl Holdfast {
         Ok((cpu()? - before).as_secs_f64() / since.elapsed().as_secs_f64() * 100.0)
     }
 
-    fn disk_mib(&self) -> io::Result<f64> {
+    pub(crate) fn disk_mib(&self) -> io::Result<f64> {
         let nodes = self.cluster.nodes().iter().map(|node| disk_use(&node.dir));
         let bytes = nodes.collect::<io::Result<Vec<u64>>>()?.into_iter().max().unwrap_or(0);
         Ok(bytes as f64 / f64::from(1 << 20))

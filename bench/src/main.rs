@@ -12,6 +12,7 @@ mod etcd;
 mod holdfast;
 mod plan;
 mod report;
+mod scale;
 
 use anyhow::{Context, bail, ensure};
 use clap::Parser;
@@ -32,6 +33,9 @@ struct Args {
     /// Leave out the figures that have no counterpart in etcd.
     #[arg(long)]
     ratios_only: bool,
+    /// In place of the comparison: fill a cluster with this many wallets, and grow it from three nodes to nine.
+    #[arg(long, value_name = "WALLETS")]
+    scale: Option<u32>,
     /// File for all figures. A plot is written beside it, with the extension svg.
     #[arg(long, value_name = "FILE", default_value = "bench/results.json")]
     out: PathBuf,
@@ -43,11 +47,20 @@ async fn main() -> anyhow::Result<()> {
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
     // Dropping the measurement ends all processes and removes their files.
-    let results = tokio::select! {
-        results = measure(&args) => results?,
+    tokio::select! {
+        done = run(&args) => done,
         _ = terminate.recv() => bail!("interrupted by SIGTERM"),
         _ = interrupt.recv() => bail!("interrupted by Ctrl-C"),
-    };
+    }
+}
+
+async fn run(args: &Args) -> anyhow::Result<()> {
+    let program = std::env::current_exe()?.with_file_name("holdfast");
+    ensure!(program.is_file(), "{} is missing; build it first", program.display());
+    if let Some(wallets) = args.scale {
+        return scale::measure(program, &args.plan, wallets).await;
+    }
+    let results = measure(program, args).await?;
     let plot = args.out.with_extension("svg");
     let json = serde_json::to_string_pretty(&results.json())?;
     for (file, text) in [(&args.out, json + "\n"), (&plot, results.svg())] {
@@ -58,9 +71,7 @@ async fn main() -> anyhow::Result<()> {
     Ok(())
 }
 
-async fn measure(args: &Args) -> anyhow::Result<Results> {
-    let program = std::env::current_exe()?.with_file_name("holdfast");
-    ensure!(program.is_file(), "{} is missing; build it first", program.display());
+async fn measure(program: PathBuf, args: &Args) -> anyhow::Result<Results> {
     let etcd = args.etcd.as_ref().filter(|etcd| etcd.is_file());
     if etcd.is_none() {
         eprintln!("there is no etcd server: Holdfast is measured alone, and there are no ratios");

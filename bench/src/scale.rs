@@ -1,0 +1,117 @@
+//! A production cluster of 64 wallet groups: empty, with many wallets, and after six more nodes have joined.
+//!
+//! Prints the table of docs/operating/capacity.md. All nodes share this machine, so more of them serve no higher rate
+//! here. CPU time and disk per node show what separate machines gain.
+
+use crate::{holdfast::Holdfast, plan::Plan};
+use anyhow::{Context, ensure};
+use ops::cluster::{Cluster, NodePlan, Options, Scratch};
+use std::{
+    path::PathBuf,
+    time::{Duration, Instant},
+};
+use tokio::process::Command;
+
+/// Time limit for a start, and for moving the replicas.
+const WITHIN: Duration = Duration::from_secs(1_800);
+
+pub(crate) async fn measure(program: PathBuf, plan: &Plan, wallets: u32) -> anyhow::Result<()> {
+    let scratch = Scratch::new("holdfast-bench")?;
+    let mut options = Options::dev(3, program.clone(), scratch.path().join("cluster"))?;
+    for n in 3..9 {
+        options.nodes.push(NodePlan::new(
+            &format!("n{}", n + 1),
+            &format!("dc{}", n % 3 + 1),
+            "127.0.0.1",
+        )?);
+    }
+    let mut system = Holdfast { program, cluster: Cluster::create(&options)?, _scratch: scratch };
+    let mut peers = Vec::new();
+    for n in 0..3 {
+        peers.push(start(&mut system.cluster, n).await?);
+    }
+    admin(&system, "bootstrap", &peers).await?;
+    println!(
+        "| nodes | wallets | pushes/s | µs per push and node | pulls/s | µs per pull and node | idle, % of a core per node \
+         | memory, MiB | disk, MiB | start, s |\n|{}",
+        "---:|".repeat(10)
+    );
+    print_row(&mut system, plan, 0).await?;
+
+    system
+        .bench(&Plan { seconds: 1, ..*plan }, "push", 1, &[&format!("--wallets={wallets}")])
+        .await?;
+    print_row(&mut system, plan, wallets).await?;
+
+    let since = Instant::now();
+    for n in 3..9 {
+        let peer = start(&mut system.cluster, n).await?;
+        admin(&system, "join", &[peer]).await?;
+    }
+    while !is_spread(&system.cluster).await? {
+        ensure!(since.elapsed() < WITHIN, "the replicas did not move within {WITHIN:?}");
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+    let moved = since.elapsed();
+    print_row(&mut system, plan, wallets).await?;
+    println!("\nThe replicas moved within {moved:.0?}.");
+    Ok(())
+}
+
+/// Starts a node, and returns its peer address.
+async fn start(cluster: &mut Cluster, n: usize) -> anyhow::Result<String> {
+    cluster.start_node(n)?;
+    cluster.wait_answering(n, WITHIN).await?;
+    Ok(cluster.nodes()[n].peer.clone())
+}
+
+async fn admin(system: &Holdfast, verb: &str, peers: &[String]) -> anyhow::Result<()> {
+    let (mut command, operator) = (Command::new(&system.program), system.cluster.operator());
+    command.args(["admin", "--endpoints", &system.cluster.nodes()[0].endpoint]);
+    command
+        .arg("--ca")
+        .arg(operator.ca)
+        .arg("--cert")
+        .arg(operator.cert)
+        .arg("--key")
+        .arg(operator.key);
+    let output = command.arg(verb).args(peers).kill_on_drop(true).output().await?;
+    ensure!(output.status.success(), "admin {verb}: {}", String::from_utf8_lossy(&output.stderr));
+    Ok(())
+}
+
+/// Whether every node has the state of a third of the wallet groups, and of groups 0 and 1.
+async fn is_spread(cluster: &Cluster) -> anyhow::Result<bool> {
+    for n in cluster.running() {
+        let groups = cluster.status(n).await?.groups;
+        if !(23..=24).contains(&groups.iter().filter(|group| !group.digest.is_empty()).count()) {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+async fn print_row(system: &mut Holdfast, plan: &Plan, wallets: u32) -> anyhow::Result<()> {
+    system.cluster.wait_settled(WITHIN).await?;
+    let nodes = system.cluster.running().len() as f64;
+    let idle = system.idle_percent(plan).await? / nodes;
+    let disk_mib = system.disk_mib()?;
+    let (mut row, mut memory_mib) = (format!("| {nodes} | {wallets} |"), 0.0);
+    for workload in ["push", "changes"] {
+        let figures = system.bench(plan, workload, 64, &[]).await?;
+        let cpu_us = figures.cpu_us_nodes.context("the CPU time of the nodes is not known")?;
+        row += &format!(" {:.0} | {:.0} |", figures.per_second, cpu_us / nodes);
+        memory_mib = figures.memory_mib_nodes.into_iter().flatten().fold(memory_mib, f64::max);
+    }
+    // A restart moves leaderships, so the empty cluster is left alone.
+    let mut start_s = "–".to_owned();
+    if wallets > 0 {
+        system.cluster.kill(1)?;
+        let since = Instant::now();
+        start(&mut system.cluster, 1).await?;
+        system.cluster.wait_equal(WITHIN).await?;
+        start_s = format!("{:.1}", since.elapsed().as_secs_f64());
+    }
+    println!("{row} {idle:.1} | {memory_mib:.0} | {disk_mib:.0} | {start_s} |");
+    Ok(())
+}
