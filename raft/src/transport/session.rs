@@ -1,15 +1,19 @@
 //! Appends over the log connection. A session carries one uninterrupted stream of one group's requests.
 //!
-//! openraft passes a stream of requests and expects the answers in the same order. Several requests are
-//! pending at once, limited in number and bytes, and the peer answers them in order. A session ends with the
-//! first answer that is not a success; openraft then opens another one. Answers about entries that were not
-//! sent are refused.
+//! openraft passes a stream of requests and expects the answers in the same order. A session ends with the first
+//! answer that is not a success; openraft then opens another one. Answers about entries that were not sent are refused.
+//!
+//! A message costs far more than an entry. So new entries wait for the answer to a small request, and then travel
+//! together; on a busy group that adds up to one round trip. Large requests are pipelined, limited in number and bytes.
+//! A request that only announces a commit waits briefly, and the next request replaces it.
 
-use std::collections::{HashMap, VecDeque};
+mod connection;
+
+use std::collections::VecDeque;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -17,103 +21,38 @@ use bytes::Bytes;
 use futures::Stream;
 use openraft::errors::{NetworkError, RPCError, Timeout, Unreachable};
 use openraft::raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult};
-use parking_lot::Mutex;
-use proto::peer::peer_client::PeerClient;
-use proto::peer::{Hello, LogClose, LogFrame, LogRequest, log_frame::Frame};
+use proto::peer::{LogClose, LogFrame, LogRequest, log_frame::Frame};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, Sleep, sleep};
-use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::PollSender;
-use tonic::transport::Channel;
-use tonic::{Status, Streaming};
 use types::GroupId;
 
 use crate::raft_types::{LeaderId, LogId, TypeConfig};
 use crate::transport::acknowledged::Acknowledged;
-use crate::transport::host::Purpose;
-use crate::transport::link::Protocol;
 use crate::transport::messages::encode_append;
 use crate::wire::bounds::check_term_jump;
 use crate::wire::decode;
+
+use connection::Event;
+pub(crate) use connection::Log;
 
 /// Maximum number of pending requests per session.
 pub(crate) const WINDOW: usize = 16;
 /// Maximum bytes of pending requests per session. A single larger request is sent alone.
 const WINDOW_BYTES: usize = 4 << 20;
+/// Size of a request from which the next one is sent without waiting for its answer.
+const PIPELINE_BYTES: usize = 128 << 10;
+/// How long the announcement of a commit waits for entries. Followers apply that much later.
+const COMMIT_DELAY: Duration = Duration::from_millis(10);
 /// The deadline grows by [`ALLOWANCE`] for each of these many pending bytes: the slowest usable connection
 /// carries as much in a second.
 const ALLOWANCE_BYTES: usize = 256 << 10;
 const ALLOWANCE: Duration = Duration::from_secs(1);
 
-enum Event {
-    Answer(Bytes),
-    Closed(String),
-}
-
-/// An open log connection.
-pub(crate) struct Log {
-    out: mpsc::Sender<LogFrame>,
-    sessions: Mutex<Sessions>,
-    next: AtomicU64,
-}
-
-#[derive(Default)]
-struct Sessions {
-    open: HashMap<u64, mpsc::UnboundedSender<Event>>,
-    closed: bool,
-}
-
-impl Protocol for Log {
-    type Frame = LogFrame;
-    const PURPOSE: Purpose = Purpose::Log;
-
-    fn new(out: mpsc::Sender<LogFrame>) -> Self {
-        Log { out, sessions: Mutex::default(), next: AtomicU64::new(1) }
-    }
-
-    fn greet(hello: Hello) -> LogFrame {
-        LogFrame { frame: Some(Frame::Hello(hello)) }
-    }
-
-    fn greeting(frame: LogFrame) -> Option<Hello> {
-        match frame.frame {
-            Some(Frame::Hello(hello)) => Some(hello),
-            _ => None,
-        }
-    }
-
-    async fn open(
-        mut client: PeerClient<Channel>,
-        frames: ReceiverStream<LogFrame>,
-    ) -> Result<Streaming<LogFrame>, Status> {
-        client.log(frames).await.map(tonic::Response::into_inner)
-    }
-
-    fn receive(&self, frame: LogFrame) -> Result<(), &'static str> {
-        let (session, event) = match frame.frame {
-            Some(Frame::Response(response)) => (response.session, Event::Answer(response.body)),
-            Some(Frame::Close(close)) => (close.session, Event::Closed(close.error)),
-            _ => return Err("the peer sent an unexpected frame"),
-        };
-        // Unknown sessions were closed on this side; late answers are ignored.
-        if let Some(waiting) = self.sessions.lock().open.get(&session) {
-            let _ = waiting.send(event);
-        }
-        Ok(())
-    }
-
-    fn closed(&self, reason: &str) {
-        let mut sessions = self.sessions.lock();
-        sessions.closed = true;
-        for (_, waiting) in sessions.open.drain() {
-            let _ = waiting.send(Event::Closed(reason.to_owned()));
-        }
-    }
-}
-
 /// A pending request.
 struct Sent {
     bytes: usize,
+    has_entries: bool,
     /// The last entry that the peer has after this request.
     last: Option<LogId>,
 }
@@ -135,6 +74,10 @@ pub(crate) struct Session<S> {
     input: Option<S>,
     /// The leader that sends the requests.
     leader: Option<LeaderId>,
+    /// The last entry that the peer has confirmed in this session.
+    matched: Option<LogId>,
+    /// A request that only announces a commit. It is sent when `alarm` rings.
+    delayed: Option<AppendEntriesRequest<TypeConfig>>,
     /// Read from the input, but not yet passed to the link.
     staged: Option<(LogFrame, Sent)>,
     out: PollSender<LogFrame>,
@@ -176,6 +119,8 @@ where
             id,
             input: Some(input),
             leader: None,
+            matched: None,
+            delayed: None,
             staged: None,
             events,
             pending: VecDeque::new(),
@@ -190,28 +135,16 @@ where
     fn fill(&mut self, context: &mut Context<'_>) -> Result<(), RPCError<TypeConfig>> {
         loop {
             if self.staged.is_none() {
-                let room = self.pending.len() < WINDOW
-                    && (self.pending.is_empty() || self.pending_bytes < WINDOW_BYTES);
-                let Some(input) = self.input.as_mut().filter(|_| room) else { return Ok(()) };
-                match Pin::new(input).poll_next(context) {
-                    Poll::Pending => return Ok(()),
-                    Poll::Ready(None) => {
-                        self.input = None;
-                        return Ok(());
-                    }
-                    Poll::Ready(Some(request)) => {
-                        self.leader = Some(request.vote.leader_id);
-                        let body = encode_append(&request);
-                        let sent = Sent { bytes: body.len(), last: last_of(&request) };
-                        let request =
-                            LogRequest { session: self.id, group: self.ends.group.0, body };
-                        self.staged =
-                            Some((LogFrame { frame: Some(Frame::Request(request)) }, sent));
-                        // The timer of an idle session has expired long ago.
-                        if self.pending.is_empty() {
-                            self.reset_timeout();
-                        }
-                    }
+                let Some(request) = self.next_request(context) else { return Ok(()) };
+                self.leader = Some(request.vote.leader_id);
+                let body = encode_append(&request);
+                let has_entries = !request.entries.is_empty();
+                let sent = Sent { bytes: body.len(), has_entries, last: last_of(&request) };
+                let request = LogRequest { session: self.id, group: self.ends.group.0, body };
+                self.staged = Some((LogFrame { frame: Some(Frame::Request(request)) }, sent));
+                // The timer of an idle session has expired long ago.
+                if self.pending.is_empty() {
+                    self.reset_timeout();
                 }
             }
             match self.out.poll_reserve(context) {
@@ -229,6 +162,44 @@ where
                 self.out.send_item(frame).map_err(|_| unreachable("the connection is lost"))?;
             }
         }
+    }
+
+    /// The request to send now, if any.
+    fn next_request(
+        &mut self,
+        context: &mut Context<'_>,
+    ) -> Option<AppendEntriesRequest<TypeConfig>> {
+        let collects =
+            self.pending.back().is_some_and(|sent| sent.has_entries && sent.bytes < PIPELINE_BYTES);
+        if collects || self.pending.len() >= WINDOW || self.pending_bytes >= WINDOW_BYTES {
+            return None;
+        }
+        while let Poll::Ready(next) = Pin::new(self.input.as_mut()?).poll_next(context) {
+            let replaced = self.delayed.take();
+            let Some(request) = next else {
+                self.input = None;
+                return replaced;
+            };
+            let only_commits = request.entries.is_empty()
+                && request.leader_commit.is_some()
+                && self.matched.is_some()
+                && request.prev_log_id == self.matched;
+            if !only_commits || !self.pending.is_empty() {
+                return Some(request);
+            }
+            if replaced.is_none() {
+                self.alarm.as_mut().reset(Instant::now() + COMMIT_DELAY);
+            }
+            self.delayed = Some(request);
+        }
+        self.delayed.take_if(|_| self.alarm.as_mut().poll(context).is_ready())
+    }
+
+    /// Whether openraft would take this answer for that of a later request too, because that has no further entries.
+    /// It confirms reads by the time of the last answered request, so an old answer could confirm a deposed leader.
+    fn is_ambiguous(&self, answer: &Item) -> bool {
+        let next = self.pending.front().or(self.staged.as_ref().map(|(_, sent)| sent));
+        matches!(answer, Ok(Ok(upto)) if next.is_some_and(|next| next.last <= *upto))
     }
 
     /// Restarts the timer for the next answer.
@@ -258,7 +229,10 @@ where
                 tracing::error!(%group, from = self.ends.to, %error, "refusing a peer's answer");
             })?;
             match answer {
-                Ok(Some(upto)) => self.acknowledged.note(group, leader, upto),
+                Ok(Some(upto)) => {
+                    self.matched = Some(upto);
+                    self.acknowledged.note(group, leader, upto);
+                }
                 Err(StreamAppendError::Conflict(at)) => self
                     .acknowledged
                     .lacks(group, leader, at)
@@ -302,6 +276,11 @@ where
                 }
             },
         };
+        if this.is_ambiguous(&item) {
+            // The next answer includes this one.
+            context.waker().wake_by_ref();
+            return Poll::Pending;
+        }
         // A session continues only after a success.
         this.ended = !matches!(item, Ok(Ok(_)));
         Poll::Ready(Some(item))

@@ -1,11 +1,14 @@
 use futures::{StreamExt, poll};
 use net::metrics::Registry;
 use proto::peer::LogResponse;
+use tokio_stream::wrappers::ReceiverStream;
 use types::NodeId;
 
 use super::*;
 use crate::metrics::NodeMetrics;
+use crate::raft_types::Entry;
 use crate::raft_types::{LogId, Vote, leader_id};
+use crate::transport::link::Protocol;
 use crate::wire::bounds::{END, TERM_JUMP_MAX};
 use crate::wire::encode;
 
@@ -36,10 +39,22 @@ impl Line {
 
     /// Lets the peer answer the session's oldest request.
     async fn answer(&mut self, answer: &StreamAppendResult<TypeConfig>) -> Item {
-        let body = encode(answer);
-        let response = LogResponse { session: self.session.id, body };
-        self.log.receive(LogFrame { frame: Some(Frame::Response(response)) }).unwrap();
+        self.receive(answer);
         self.session.next().await.unwrap()
+    }
+
+    fn receive(&self, answer: &StreamAppendResult<TypeConfig>) {
+        let response = LogResponse { session: self.session.id, body: encode(answer) };
+        self.log.receive(LogFrame { frame: Some(Frame::Response(response)) }).unwrap();
+    }
+
+    /// Passes a request to the session, if any. Returns whether the peer gets one.
+    async fn is_sent(&mut self, request: Option<AppendEntriesRequest<TypeConfig>>) -> bool {
+        if let Some(request) = request {
+            self.requests.send(request).await.unwrap();
+        }
+        assert!(poll!(self.session.next()).is_pending());
+        self.sent.try_recv().is_ok()
     }
 
     /// Sends one request that covers entries up to `last`, and waits until the peer has it.
@@ -148,4 +163,46 @@ async fn answers_about_entries_that_were_not_sent_are_refused() {
         line.ask(7).await;
         assert_eq!(line.answer(&answer).await.unwrap(), answer);
     }
+}
+
+#[tokio::test]
+async fn an_answer_does_not_confirm_a_later_request_without_entries() {
+    let mut line = Line::open(Duration::from_secs(30));
+    line.ask(7).await;
+    line.ask(7).await;
+
+    line.receive(&Ok(Some(id(7))));
+
+    assert!(
+        poll!(line.session.next()).is_pending(),
+        "the peer may have voted for another leader since"
+    );
+    assert_eq!(line.answer(&Ok(Some(id(7)))).await.unwrap(), Ok(Some(id(7))));
+}
+
+#[tokio::test(start_paused = true)]
+async fn entries_wait_for_an_answer_and_commits_for_entries() {
+    let commit = |index| AppendEntriesRequest {
+        prev_log_id: Some(id(index)),
+        leader_commit: Some(id(index)),
+        ..request()
+    };
+    let entry = |index| AppendEntriesRequest {
+        entries: vec![Entry { log_id: id(index), payload: openraft::EntryPayload::Blank }],
+        ..commit(index - 1)
+    };
+    let mut line = Line::open(Duration::from_secs(30));
+    assert!(line.is_sent(Some(entry(7))).await);
+    assert!(!line.is_sent(Some(entry(8))).await);
+    line.answer(&Ok(Some(id(7)))).await.unwrap().unwrap();
+    assert!(line.is_sent(None).await);
+    line.answer(&Ok(Some(id(8)))).await.unwrap().unwrap();
+
+    assert!(!line.is_sent(Some(commit(8))).await);
+    assert!(line.is_sent(Some(entry(9))).await, "in place of the commit");
+    line.answer(&Ok(Some(id(9)))).await.unwrap().unwrap();
+
+    assert!(!line.is_sent(Some(commit(9))).await);
+    sleep(2 * COMMIT_DELAY).await;
+    assert!(line.is_sent(None).await);
 }
