@@ -43,6 +43,7 @@ const PERMIT_BYTES: usize = 1024;
 pub(crate) struct ProposalBudget {
     common: Budget,
     urgent: Budget,
+    load: Arc<Load>,
 }
 
 /// A limit in bytes.
@@ -63,7 +64,11 @@ struct Waiting {
 impl ProposalBudget {
     /// Creates a budget of `bytes`. One eighth is reserved for urgent commands.
     pub(crate) fn new(bytes: usize) -> Self {
-        Self { common: Budget::new(bytes - bytes / 8), urgent: Budget::new(bytes / 8) }
+        Self {
+            common: Budget::new(bytes - bytes / 8),
+            urgent: Budget::new(bytes / 8),
+            load: Arc::default(),
+        }
     }
 }
 
@@ -94,7 +99,6 @@ pub(crate) struct Proposals {
     budget: ProposalBudget,
     /// The group's share of the common budget.
     share: Budget,
-    load: Arc<Load>,
     deadlines: Deadlines,
     report: Report,
 }
@@ -112,10 +116,10 @@ impl Proposals {
     /// Starts the task that drains the queue. It ends when the queue is dropped.
     pub(crate) fn start(raft: Raft, budget: ProposalBudget, deadlines: Deadlines) -> Self {
         let (queue, waiting) = mpsc::channel(QUEUE);
-        let (report, load) = (Report::of(&raft), Arc::<Load>::default());
-        tokio::spawn(drain(raft, waiting, load.clone()).boxed());
+        let report = Report::of(&raft);
+        tokio::spawn(drain(raft, waiting, budget.load.clone()).boxed());
         let share = Budget::new(budget.common.permits / 2 * PERMIT_BYTES);
-        Proposals { queue, budget, share, load, deadlines, report }
+        Proposals { queue, budget, share, deadlines, report }
     }
 
     /// Proposes an encoded command and waits until it is applied.
@@ -130,7 +134,7 @@ impl Proposals {
         let permits = self.permits(command.len(), urgent).ok_or(ProposeError::Overloaded)?;
         let (answer, answered) = Answer::new(permits);
         let command = CommandBytes { bytes: command, trace: Trace::current() };
-        let pending = self.load.begin();
+        let pending = self.budget.load.begin();
         self.queue.try_send(Waiting { command, answer }).map_err(|error| match error {
             mpsc::error::TrySendError::Full(_) => ProposeError::Overloaded,
             mpsc::error::TrySendError::Closed(_) => ProposeError::Stopped,

@@ -53,6 +53,8 @@ impl<T: Clone + Send + 'static, E: Clone + Send + Sync + 'static> SingleFlight<T
         // If the work panics, the next caller starts a new run.
         let _running = Running(self);
         loop {
+            // Callers that are ready to run join first.
+            tokio::task::yield_now().await;
             let waiting = {
                 let mut state = self.state.lock();
                 if state.waiting.is_empty() {

@@ -1,29 +1,33 @@
 //! Collects commands under load, so that they share log writes, syncs and messages to the followers.
 //!
-//! While other commands of the group are pending, the next ones wait for a sixteenth of the time that replies
-//! take. A lone command does not wait, and neither does any command while replies are fast.
+//! While other commands of the node are pending, the next ones wait for up to a quarter of the time that replies take.
+//! All groups end their wait at the same moment. A lone command does not wait, and neither does any command while
+//! replies are fast.
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::mpsc;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep_until};
 
 /// Maximum number of commands that are collected.
 const BATCH: usize = 1024;
 /// The part of the time until a reply that commands may wait.
-const PART: u64 = 16;
-/// Shorter waits are skipped: timers have no finer steps.
-const WAIT_MIN: Duration = Duration::from_millis(1);
-const WAIT_MAX: Duration = Duration::from_millis(5);
+const PART: u64 = 4;
+/// Shorter waits are skipped: timers are too coarse.
+const WAIT_MIN: Duration = Duration::from_millis(2);
+const WAIT_MAX: Duration = Duration::from_millis(10);
 
-/// The load of a group, as its callers see it.
+/// The load of a node, as its callers see it.
 #[derive(Default)]
 pub(super) struct Load {
     /// Number of callers that wait for a reply.
     pending: AtomicUsize,
     /// Smoothed time until a reply.
     reply_us: AtomicU64,
+    /// End of the present or last wait.
+    until: Mutex<Option<Instant>>,
 }
 
 /// A caller that waits for a reply.
@@ -36,6 +40,13 @@ impl Load {
     pub(super) fn begin(&self) -> Pending<'_> {
         self.pending.fetch_add(1, Ordering::Relaxed);
         Pending { load: self, since: Instant::now() }
+    }
+
+    /// The end of the wait that other groups have begun, or of a new one.
+    fn end_of(&self, wait: Duration) -> Instant {
+        let (now, mut until) = (Instant::now(), self.until.lock());
+        until.take_if(|until| *until <= now);
+        *until.get_or_insert(now + wait)
     }
 
     /// How long to wait for more commands when `collected` are there.
@@ -73,7 +84,7 @@ pub(super) async fn collect<T>(
     }
     let wait = load.wait(batch.len());
     if !wait.is_zero() {
-        sleep(wait).await;
+        sleep_until(load.end_of(wait)).await;
         while batch.len() < BATCH
             && let Ok(command) = queue.try_recv()
         {
@@ -101,7 +112,7 @@ mod tests {
         batch.clear();
         sender.send(2).await.unwrap();
         let later = async {
-            sleep(Duration::from_millis(2)).await;
+            tokio::time::sleep(Duration::from_millis(2)).await;
             sender.send(3).await.unwrap();
         };
         let (is_open, ()) = tokio::join!(collect(&mut queue, &mut batch, &load), later);
