@@ -60,6 +60,7 @@ impl Handlers {
                 {
                     let mut frame = T::decode(frame.body).map_err(|_| NO_ANSWER)?;
                     amend(&mut frame, &to.endpoint);
+                    sender.drained().await?;
                     sender.send(frame, Some(&permits.frames().await)).await?;
                 }
                 Ok(())

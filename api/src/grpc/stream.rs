@@ -2,11 +2,12 @@
 
 use std::collections::VecDeque;
 use std::pin::Pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use futures::Stream;
+use futures::{FutureExt, Stream};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout, timeout_at};
 use tonic::{Response, Status};
@@ -14,8 +15,8 @@ use tonic::{Response, Status};
 use crate::admission::FramePermit;
 use crate::error::ServiceError;
 
-/// Frames buffered ahead of the client.
-const BUFFER: usize = 2;
+/// Frames buffered ahead of the client. A small pull fits, so that it leaves in one packet.
+const BUFFER: usize = 8;
 
 /// Why a stream ended early.
 #[derive(Debug)]
@@ -39,6 +40,8 @@ type Slot<T> = Arc<Mutex<Option<(T, Option<FramePermit>)>>>;
 pub(crate) struct Frames<T> {
     slots: mpsc::Receiver<Slot<T>>,
     error: Arc<OnceLock<Status>>,
+    /// Set after the last frame, so that the end does not wait for the sender's task.
+    is_complete: Arc<AtomicBool>,
     has_ended: bool,
 }
 
@@ -47,14 +50,20 @@ pub(super) struct Sender<T> {
     /// The last frames sent. The client has taken the earlier ones.
     last: Mutex<VecDeque<Slot<T>>>,
     error: Arc<OnceLock<Status>>,
+    is_complete: Arc<AtomicBool>,
     stall_max: Duration,
 }
 
 fn channel<T>(stall_max: Duration) -> (Sender<T>, Frames<T>) {
     let (sender, receiver) = mpsc::channel(BUFFER);
-    let error = Arc::new(OnceLock::new());
-    let frames = Frames { slots: receiver, error: Arc::clone(&error), has_ended: false };
-    (Sender { slots: sender, last: Mutex::default(), error, stall_max }, frames)
+    let (error, is_complete) = (Arc::new(OnceLock::new()), Arc::<AtomicBool>::default());
+    let frames = Frames {
+        slots: receiver,
+        error: Arc::clone(&error),
+        is_complete: Arc::clone(&is_complete),
+        has_ended: false,
+    };
+    (Sender { slots: sender, last: Mutex::default(), error, is_complete, stall_max }, frames)
 }
 
 /// Starts a task that fills a stream, at most until `until`. Drops `held` when the task ends.
@@ -70,11 +79,15 @@ where
     let (sender, frames) = channel(stall_max);
     let sender = Arc::new(sender);
     let filling = fill(Arc::clone(&sender));
-    tokio::spawn(async move {
+    let mut task = Box::pin(async move {
         sender.run(until, filling).await;
         sender.wait_until_taken(until).await;
         drop(held);
     });
+    // The first frames are ready when the headers are sent.
+    if (&mut task).now_or_never().is_none() {
+        tokio::spawn(task);
+    }
     Response::new(frames)
 }
 
@@ -83,7 +96,9 @@ impl<T> Stream for Frames<T> {
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         loop {
-            match ready!(self.slots.poll_recv(context)) {
+            let is_over = self.is_complete.load(Ordering::Acquire) && self.slots.is_empty();
+            let next = if is_over { None } else { ready!(self.slots.poll_recv(context)) };
+            match next {
                 Some(slot) => {
                     let frame = slot.lock().unwrap_or_else(PoisonError::into_inner).take();
                     if let Some((frame, _permit)) = frame {
@@ -118,6 +133,13 @@ impl<T> Sender<T> {
         }
     }
 
+    /// Waits until at most one frame is buffered. Call it before taking memory for more, so that a slow client holds
+    /// little.
+    pub(super) async fn drained(&self) -> Result<(), Ended> {
+        let room = timeout(self.stall_max, self.slots.reserve_many(BUFFER - 1)).await;
+        room.map_err(|_| ServiceError::Stalled)?.map(drop).map_err(|_| Ended::Disconnected)
+    }
+
     /// Runs `filling` until it ends, `until` passes or the client disconnects. Stores the error if the stream ends
     /// early.
     async fn run(&self, until: Option<Instant>, filling: impl Future<Output = Result<(), Ended>>) {
@@ -135,6 +157,8 @@ impl<T> Sender<T> {
         };
         if let Err(Ended::Error(error)) = result {
             let _ = self.error.set(error);
+        } else {
+            self.is_complete.store(true, Ordering::Release);
         }
     }
 
@@ -146,10 +170,11 @@ impl<T> Sender<T> {
         if timeout_at(until, self.slots.reserve_many(BUFFER)).await.is_ok() {
             return;
         }
+        // Before frames are dropped, so that the stream cannot end as if it were complete.
+        let _ = self.error.set(ServiceError::Stalled.into());
         for slot in self.last.lock().unwrap_or_else(PoisonError::into_inner).drain(..) {
             slot.lock().unwrap_or_else(PoisonError::into_inner).take();
         }
-        let _ = self.error.set(ServiceError::Stalled.into());
     }
 }
 

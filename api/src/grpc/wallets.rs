@@ -188,6 +188,7 @@ impl Handlers {
     ) -> Result<(), Ended> {
         let mut left = Some(pull);
         while let Some(pull) = left {
+            sender.drained().await?;
             let permit = self.permits.frames().await;
             let (parts, rest) = self.wallets.more(pull).await?;
             for frame in parts.into_iter().filter_map(to_frame) {

@@ -114,11 +114,12 @@ impl WalletService {
     /// Starts a pull of the state in `reader`.
     pub(super) async fn begin(&self, reader: Reader, held: Held, member: MemberId) -> Result<Pull> {
         let row = reader.wallet(held.wallet)?;
+        let has_trail = row.as_ref().is_some_and(|row| !row.trail.is_empty());
         let (records, head) = row.map_or((0, None), |row| (row.records, Some(row.head)));
         let (keyring, leader) = (Arc::clone(&self.keyring), self.leader_hint(&held.wallet));
         let begin = move || {
             let mut pull = Pull::open(reader, head, &keyring, held, member)?;
-            pull.plan()?;
+            pull.plan(has_trail)?;
             pull.add(Part::End(PullEnd { leader }));
             Ok(pull)
         };
@@ -162,7 +163,7 @@ impl Pull {
         Ok(Self { reader, cipher, held, head, steps: VecDeque::new() })
     }
 
-    fn plan(&mut self) -> Result<()> {
+    fn plan(&mut self, has_trail: bool) -> Result<()> {
         let Held { wallet, seq: held_seq, head: held_head, links } = self.held;
         let present = *self.head.head();
         let unchanged = self.head.hash() == held_head && present.links == links;
@@ -176,8 +177,9 @@ impl Pull {
         let full = matches!(changes, Changes::All(_));
         self.add(Part::Start(PullStart { head, unchanged, full }));
         // The trail goes back to a head that a device signed, or to the client's own head.
-        let trail = self.reader.trail(wallet)?.into_iter();
-        let trail: Vec<_> = trail.take_while(|head| head.head().seq >= held_seq).collect();
+        let trail = if has_trail { self.reader.trail(wallet)? } else { Vec::new() };
+        let trail: Vec<_> =
+            trail.into_iter().take_while(|head| head.head().seq >= held_seq).collect();
         for heads in trail.chunks(BATCH_BYTES / SignedHead::LEN) {
             self.add(Part::Trail(HeadTrail { heads: heads.iter().map(Into::into).collect() }));
         }
@@ -253,7 +255,10 @@ impl Pull {
                 self.steps.push_front(Step::Links { next: next + 1, end });
                 Ok(Some(Part::Link((&link).into())))
             }
-            Step::HeadHashes { next, last } if next <= last => {
+            Step::HeadHashes { next, last } if next == last => {
+                Ok(Some(Part::HeadHashes(self.head.hash().as_bytes().to_vec().into())))
+            }
+            Step::HeadHashes { next, last } if next < last => {
                 let end = last.min(next + (BATCH_BYTES / HeadHash::LEN) as u64 - 1);
                 let hashes = self.reader.head_hashes(wallet, next, end)?;
                 self.steps.push_front(Step::HeadHashes { next: end + 1, last });

@@ -119,10 +119,14 @@ impl Reader {
     /// The changes since the head with sequence number `seq`; all records if it is 0.
     pub fn changes_since(&self, id: WalletId, seq: u64) -> Result<Changes, Fault> {
         let wallet = WalletRef::of(id);
-        if self.wallet(id)?.is_some_and(|row| seq < row.forgotten) {
+        let row = self.wallet(id)?;
+        if row.as_ref().is_some_and(|row| seq < row.forgotten) {
             return Ok(Changes::All(self.entries(id)?));
         }
         let (changed, mut removed) = (self.entries_since(wallet, seq)?, Vec::new());
+        if row.is_none_or(|row| row.tombstones.is_empty()) {
+            return Ok(Changes::Since { changed, removed });
+        }
         let all = (Key::TombstoneOrder(wallet, 0), Key::TombstoneOrder(wallet, u64::MAX));
         self.each(all, Direction::Reverse, |_, removal: RemovalRow| {
             if removal.seq <= seq {
