@@ -156,9 +156,10 @@ impl Disk {
         self.stage.time(from, to)
     }
 
-    /// Reports log writes as events, which the invariants check.
-    fn report(&self, batch: &Batch) {
-        let node = self.node;
+    /// Reports log writes as events, which the invariants check. Returns the purges, to be reported after the write:
+    /// a fetched state becomes current in the same batch.
+    fn report(&self, batch: &Batch) -> Vec<Event<'static>> {
+        let (node, mut purges) = (self.node, Vec::new());
         for change in batch.changes() {
             match change {
                 Change::Put { column: Column::Log, key, value } => {
@@ -177,7 +178,7 @@ impl Disk {
                     } else if *key == keys::purged(group)
                         && let Ok(upto) = decode::<LogId>(value)
                     {
-                        self.stage.happened(&Event::Purged { node, group, upto });
+                        purges.push(Event::Purged { node, group, upto });
                     }
                 }
                 Change::DeleteRange { column: Column::Log, from, to } => {
@@ -194,6 +195,7 @@ impl Disk {
                 _ => {}
             }
         }
+        purges
     }
 }
 
@@ -331,8 +333,10 @@ impl Engine for Handle {
     fn write(&self, batch: Batch, durability: Durability) -> Result<(), Fault> {
         let column = if durability == Durability::Unlogged { Column::State } else { Column::Log };
         self.carry_out("write", column, |engine| {
-            self.disk.report(&batch);
-            engine.write(batch, durability)
+            let purges = self.disk.report(&batch);
+            engine.write(batch, durability)?;
+            purges.iter().for_each(|purge| self.disk.stage.happened(purge));
+            Ok(())
         })
     }
 
