@@ -20,8 +20,11 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 
 const THINK_MS: u64 = 150;
-/// How long a watcher may take to see the last commit after the cluster has healed.
-const SEES_WITHIN: Duration = Duration::from_secs(10);
+/// How long a watcher may take to see the last commit after the cluster has healed. Less than the interval of idle
+/// frames, at which even a stuck watch looks again.
+const SEES_WITHIN: Duration = Duration::from_secs(7);
+/// Most commits to make at the end, until one reaches all watchers through open streams.
+const LAST_COMMITS: usize = 20;
 
 /// Fills one wallet after the other.
 pub(super) async fn run(context: Context) -> Result<(), ClientError> {
@@ -54,7 +57,7 @@ async fn fill(context: &Context) -> Option<Filled> {
     let mut watchers = Vec::new();
     for (number, node) in context.access.names.iter().enumerate() {
         let wallet = context.device(&code, context.access.only(number)).await?;
-        let (client, seen) = (context.client(), watch::Sender::new(0));
+        let (client, seen) = (context.client(), watch::Sender::new((0, false)));
         watchers.push(Watcher { key: key.clone(), node: node.clone(), wallet, client, seen });
     }
     let end = CancellationToken::new();
@@ -94,7 +97,7 @@ async fn write(
 }
 
 impl Filled {
-    /// Starts all watchers again, makes one more commit for them to see, and reads the wallet on a new device.
+    /// Starts all watchers again, makes more commits for them to see, and reads the wallet on a new device.
     async fn finish(mut self, context: &Context) -> Result<(), ClientError> {
         let end = CancellationToken::new();
         let (mut watching, mut seen) = (JoinSet::new(), Vec::new());
@@ -105,15 +108,21 @@ impl Filled {
         }
         let (key, mut client) = (self.key, context.client());
         context.after_healing(&mut self.writer, 0).await?;
-        let id = context.value(&key, 0);
-        let seq = push(&mut client, &key, &mut self.writer, &id, &id).await?.seq;
-        let all = async {
-            for watcher in &mut seen {
-                let _ = watcher.wait_for(|seen| *seen >= seq).await;
+        // A watch begins with a pull. A commit that this pull brings proves nothing about the stream.
+        for turn in 0..LAST_COMMITS {
+            let id = context.value(&key, turn);
+            let seq = push(&mut client, &key, &mut self.writer, &id, &id).await?.seq;
+            let all = async {
+                for watcher in &mut seen {
+                    let _ = watcher.wait_for(|(seen, _)| *seen >= seq).await;
+                }
+            };
+            // The `final` event of a watcher shows whether it came that far.
+            let is_late = timeout(SEES_WITHIN, all).await.is_err();
+            if is_late || seen.iter().all(|seen| seen.borrow().1) {
+                break;
             }
-        };
-        // The `final` event of a watcher shows whether it came that far.
-        let _ = timeout(SEES_WITHIN, all).await;
+        }
         end.cancel();
         for Watcher { node, wallet, client, .. } in watching.join_all().await {
             let value = json!({"watcher": node, "seq": wallet.summary()?.seq});
@@ -139,8 +148,8 @@ struct Watcher {
     node: String,
     wallet: Wallet,
     client: Client,
-    /// The last number that it got.
-    seen: watch::Sender<u64>,
+    /// The last number that it got, and whether an open stream brought it.
+    seen: watch::Sender<(u64, bool)>,
 }
 
 impl Watcher {
@@ -159,7 +168,7 @@ impl Watcher {
                         "live": report.live,
                     }),
                 );
-                seen.send_replace(report.seq);
+                seen.send_replace((report.seq, report.live));
                 ControlFlow::Continue(())
             });
             tokio::select! {
