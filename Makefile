@@ -15,7 +15,7 @@ setup: ## libclang, RocksDB and compiled dependencies, once per machine
 	@bash xtask/setup.sh
 
 build: setup ## target/release/holdfast
-	@[ -e target/release/holdfast ] || echo "build: the first time this takes about 12 minutes on two cores" >&2
+	@[ -e target/release/holdfast ] || echo "build: the first time this takes about 9 minutes on two cores" >&2
 	$(CARGO) build --release --locked --package cli
 
 demo: build ## shows on three processes that no data is lost with a leader
