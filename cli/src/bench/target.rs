@@ -7,7 +7,9 @@ use ::bench::{
     processes,
 };
 use anyhow::{Context, anyhow};
-use client::{CreateOptions, Endpoint, Protection, RecoveryCode, Settings, Storage, Wallet};
+use client::{
+    Client, CreateOptions, Endpoint, Protection, RecoveryCode, Settings, Storage, Wallet,
+};
 use ops::cluster::{Cluster, Options, Scratch};
 use proto::admin::StatusRequest;
 use serde::Serialize;
@@ -64,8 +66,10 @@ impl Target {
         };
         if options.wallets > 0 {
             output.text(format!("creating {} further wallets", options.wallets));
-            let create = |n| target.access.clone().create_unused(n);
-            prepare(options.wallets as usize, create).await?;
+            let Settings { endpoints, ca_pem } = target.access.settings.clone();
+            let client = Client::builder().endpoints(endpoints).ca_pem(ca_pem).build()?;
+            let create = |n| target.access.clone().create_unused(client.clone(), n);
+            prepare_at_once(256, options.wallets as usize, create).await?;
         }
         Ok(target)
     }
@@ -142,9 +146,9 @@ impl Access {
     }
 
     /// Creates a wallet that no client uses. Its only record is the name of its device.
-    async fn create_unused(self, n: usize) -> Result<(), Failure> {
+    async fn create_unused(self, client: Client, n: usize) -> Result<(), Failure> {
         let options = CreateOptions { recovery_code: false, ..self.options(format!("unused {n}")) };
-        Wallet::create(Storage::Memory, self.settings, options, |_| {}).await?;
+        Wallet::create_with(client, Storage::Memory, self.settings, options, |_| {}).await?;
         Ok(())
     }
 
@@ -176,12 +180,23 @@ where
     T: Send + 'static,
     Making: Future<Output = Result<T, Failure>> + Send + 'static,
 {
-    const PARALLEL: usize = 16;
+    prepare_at_once(16, count, make).await
+}
+
+async fn prepare_at_once<T, Making>(
+    parallel: usize,
+    count: usize,
+    make: impl Fn(usize) -> Making,
+) -> Result<Vec<T>, Failure>
+where
+    T: Send + 'static,
+    Making: Future<Output = Result<T, Failure>> + Send + 'static,
+{
     let mut made = Vec::with_capacity(count);
     let mut making = JoinSet::new();
     let mut next = 0;
     while made.len() < count {
-        while next < count && making.len() < PARALLEL {
+        while next < count && making.len() < parallel {
             making.spawn(make(next));
             next += 1;
         }

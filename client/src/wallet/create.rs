@@ -11,6 +11,7 @@ use seal::{DeviceKeys, MemberKeys, RecoveryCode, RevokerCode};
 use types::Genesis;
 
 use super::{Codes, Env, Loaded, Protection, Storage, Wallet};
+use crate::client::Client;
 use crate::error::{ClientError, Refusal, Result, Unavailable};
 use crate::local::PENDING;
 use crate::profile::{self, Settings};
@@ -75,6 +76,18 @@ impl Wallet {
         announce: impl FnOnce(&Codes),
     ) -> Result<Self> {
         Self::create_in(storage, Env::new(settings, None)?, options, announce).await
+    }
+
+    /// As [`Wallet::create`], over the connections of `client`, which must lead to the cluster of `settings`. A back end
+    /// that creates many wallets saves a TLS handshake for each.
+    pub async fn create_with(
+        client: Client,
+        storage: Storage,
+        settings: Settings,
+        options: CreateOptions,
+        announce: impl FnOnce(&Codes),
+    ) -> Result<Self> {
+        Self::create_in(storage, Env { settings, client, profile: None }, options, announce).await
     }
 
     pub(crate) async fn create_in(
