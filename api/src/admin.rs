@@ -25,6 +25,7 @@ mod peers;
 mod promises;
 mod recovery;
 mod report;
+mod slots;
 
 use approvals::Approvals;
 use key_source::{KeySource, KeySourceError};

@@ -11,7 +11,7 @@ use raft::{Node, ReadError};
 use seal::{ServerKeyring, Session};
 use store::Reader;
 use tokio::sync::Semaphore;
-use types::{GroupId, Locator, NodeId, NodeInfo, Role, WalletId};
+use types::{GroupId, Locator, NodeId, NodeInfo, Rejection, Role, WalletId};
 
 use crate::admission::keyed::KeyedPool;
 use crate::admission::limits::RequestLimits;
@@ -137,6 +137,11 @@ impl WalletService {
         let result = tokio::task::spawn_blocking(work).await;
         result.unwrap_or_else(|error| Err(ServiceError::broken("blocking work", &error)))
     }
+}
+
+/// Checks that a state may answer for a wallet. Nodes learn of a slot's move later than its groups.
+fn check_owner(reader: &Reader, wallet: &WalletId) -> Result<()> {
+    if reader.owns(wallet)? { Ok(()) } else { Err(Rejection::WrongGroup.into()) }
 }
 
 fn reject_if_restoring(reader: Reader) -> Result<Reader> {

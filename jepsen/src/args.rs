@@ -84,6 +84,9 @@ pub(crate) struct CommonArgs {
     /// Network of the nodes.
     #[arg(long, value_name = "KIND", default_value = "auto")]
     pub(crate) network: Network,
+    /// Move the slots of the clients' wallets between the groups all the time.
+    #[arg(long)]
+    pub(crate) move_slots: bool,
     /// The `holdfast` to run; otherwise the one next to this program.
     #[arg(long, value_name = "FILE")]
     pub(crate) program: Option<PathBuf>,

@@ -160,7 +160,7 @@ impl TestCluster {
         for node in 0..this.count() {
             this.cluster.wait_answering(node, HEALS_WITHIN).await?;
         }
-        this.cluster.bootstrap(WALLET_GROUPS, false).await?;
+        this.cluster.bootstrap(WALLET_GROUPS, 0, false).await?;
         this.cluster.wait_settled(HEALS_WITHIN).await?;
         Ok(this)
     }

@@ -54,6 +54,7 @@ fn options(common: CommonArgs, seed: u64, seconds: u64) -> Result<Options, Box<d
         loopback: common.network == Network::Loopback,
         program: find_program(common.program.as_deref())?,
         against: None,
+        move_slots: common.move_slots,
         allow_skipped: false,
         out: absolute(common.out)?,
     })

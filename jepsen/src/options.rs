@@ -23,6 +23,8 @@ pub struct Options {
     pub nodes: usize,
     /// Let all nodes share loopback, even if network namespaces are available.
     pub loopback: bool,
+    /// Move the slots of the clients' wallets all the time.
+    pub move_slots: bool,
     /// The `holdfast` binary.
     pub program: PathBuf,
     /// An existing cluster to use instead of a new one.
@@ -55,6 +57,9 @@ impl Options {
             if find_program(None).ok().as_ref() != Some(&self.program) {
                 command += &format!(" --program {}", self.program.display());
             }
+        }
+        if self.move_slots {
+            command += " --move-slots";
         }
         command + " --out again"
     }

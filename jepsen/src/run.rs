@@ -14,7 +14,7 @@ use crate::{
     report,
     result::{HISTORY, RunResult},
     verdict::Verdict,
-    workload::{Access, Context, DEADLINES, Running},
+    workload::{Access, Context, DEADLINES, Running, slots},
 };
 use ops::cluster::{ClusterError, Description};
 use std::{
@@ -114,7 +114,8 @@ async fn within(
             workloads: options.workloads.iter().map(|workload| workload.name()).collect(),
         },
     );
-    let context = Context::new(recorder.clone(), access, options.seed);
+    let wallet_groups = access.wallet_groups.filter(|_| !options.move_slots);
+    let context = Context::new(recorder.clone(), Access { wallet_groups, ..access }, options.seed);
     let mut verdicts = vec![tokio::select! {
         verdict = exercise(options, &plan, cluster.as_mut(), &operator, &context) => verdict,
         () = stop.cancelled() => ("harness", Verdict::unknown("interrupted")),
@@ -190,6 +191,9 @@ async fn exercise(
 ) -> (&'static str, Verdict) {
     let mut running = Running::new();
     options.workloads.iter().for_each(|workload| workload.start(context, &mut running));
+    if options.move_slots {
+        tokio::spawn(slots::run(context.clone(), operator.clone()));
+    }
     let leaders = tokio::spawn(record_leaders(operator.clone(), context.recorder.clone()));
     let began = Instant::now();
     if let Some(cluster) = cluster.as_deref_mut() {
@@ -201,7 +205,10 @@ async fn exercise(
     sleep(options.length.saturating_sub(began.elapsed())).await;
     context.over.cancel();
     context.recorder.fault("heal", &FaultEvent::new(Phase::Heal));
-    let healed = heal(cluster, operator, context, &mut running).await;
+    let mut healed = heal(cluster, operator, context, &mut running).await;
+    if options.move_slots && healed.is_ok() {
+        healed = slots::check(context, operator).await;
+    }
     leaders.abort();
     running.shutdown().await;
     match healed {

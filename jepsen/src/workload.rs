@@ -6,6 +6,7 @@
 mod devices;
 mod once;
 mod register;
+pub(crate) mod slots;
 mod stolen_device;
 mod watch;
 
@@ -28,6 +29,7 @@ use std::{
 };
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
+use types::Slot;
 
 /// Client deadlines during a run: shorter than most faults, so that outcomes become unknown.
 pub const DEADLINES: Deadlines = Deadlines {
@@ -135,6 +137,8 @@ pub struct Context {
     /// Text in every record and device name. It must not appear in clear text on a node.
     canary: String,
     codes: Arc<Mutex<Vec<String>>>,
+    /// The slots of all wallets.
+    slots: Arc<Mutex<Vec<Slot>>>,
     workload: String,
     keys: Arc<AtomicUsize>,
 }
@@ -150,6 +154,7 @@ impl Context {
             seed,
             canary: format!("{:032x}", rand::random::<u128>()),
             codes: Arc::default(),
+            slots: Arc::default(),
             workload: String::new(),
             keys: Arc::default(),
         }
@@ -200,6 +205,10 @@ impl Context {
                 && wallet.set_deadlines(DEADLINES).is_ok()
             {
                 self.codes.lock().unwrap_or_else(PoisonError::into_inner).push(code);
+                self.slots
+                    .lock()
+                    .unwrap_or_else(PoisonError::into_inner)
+                    .push(Slot::of(&wallet.id()));
                 let key =
                     format!("{}-{}", self.workload, self.keys.fetch_add(1, Ordering::Relaxed));
                 if let Some(groups) = self.access.wallet_groups {

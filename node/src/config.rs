@@ -131,6 +131,7 @@ impl Config {
         let (disk, repair) = (&self.settings.disk, &self.settings.repair);
         MaintenanceConfig {
             log_bytes: self.settings.raft.log_mib << 20,
+            group_bytes: self.settings.raft.group_mib << 20,
             replicas: self.settings.raft.replicas as usize,
             digest_entries: repair.digest_entries,
             scrub_every: Duration::from_secs(repair.scrub_s),

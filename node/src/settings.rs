@@ -140,6 +140,7 @@ settings! {
         snapshot_entries: u64 = 10_000;
         log_mib: u64 = 64, 8..=TIB;
         replicas: u64 = 3, 3..=5;
+        group_mib: u64 = 16_384, 0..=TIB;
     }
     memory: MemorySettings {
         block_cache_mib: u64 = 64, 4..=TIB;

@@ -19,6 +19,7 @@ mod archive;
 mod chunks;
 mod drill;
 mod error;
+mod hold;
 mod journal;
 mod manifests;
 mod restore;

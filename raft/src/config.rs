@@ -50,6 +50,8 @@ pub struct MaintenanceConfig {
     pub log_bytes: u64,
     /// Replicas of each wallet group in a cluster of more than five nodes.
     pub replicas: usize,
+    /// Bytes above which a group gives slots to a much smaller one; zero: never.
+    pub group_bytes: u64,
     /// Number of entries of a group after which its replicas compare their states.
     pub digest_entries: u64,
     /// How often a node rereads its whole state and log; zero: never.
@@ -67,6 +69,7 @@ impl Default for MaintenanceConfig {
         MaintenanceConfig {
             log_bytes: 64 << 20,
             replicas: 3,
+            group_bytes: 16 << 30,
             digest_entries: 10_000,
             scrub_every: Duration::from_secs(24 * 3600),
             replace_after: Duration::from_secs(15 * 60),

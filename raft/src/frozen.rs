@@ -213,7 +213,7 @@ fn control_kinds_keep_their_numbers() {
     for (number, kind) in (1..).zip(ControlKind::ALL) {
         assert_eq!((kind as u32, ControlKind::parse(number)), (number, Some(kind)));
     }
-    assert_eq!((ControlKind::parse(0), ControlKind::parse(12)), (None, None));
+    assert_eq!((ControlKind::parse(0), ControlKind::parse(13)), (None, None));
 }
 
 /// Repair notes, and the messages that nodes exchange for maintenance.

@@ -15,6 +15,7 @@
 //! | `state_machine` | openraft's state machine and snapshots on [`store::Machine`] |
 //! | `transport` | authenticated connections between nodes |
 //! | `membership` | bootstrap, join, drain, remove; replica placement and the changes towards it |
+//! | `slots` | moves of slots between groups |
 //! | `recovery` | repair of damaged directories; forced recovery after data centres are lost |
 //! | `maintenance` | checks of disks, replicas and peers |
 //!
@@ -39,6 +40,7 @@ mod raft_types;
 mod recovery;
 #[cfg(test)]
 mod simulation;
+mod slots;
 mod state_machine;
 mod transport;
 mod wire;
@@ -54,6 +56,7 @@ pub use node::identity::{Assignment, Identity, IdentityError};
 pub use node::status::{GroupStatus, NodeStatus, ReplicaStatus};
 pub use recovery::plan::{GroupRecovery, RecoveryPlan};
 pub use recovery::repair::{Opened, open};
+pub use slots::Slots;
 pub use transport::handshake::HelloError;
 
 use axum::Router;

@@ -16,7 +16,7 @@
 //! The tree follows RFC 6962: a leaf hashes as `SHA-256(00 ‖ leaf)`, a node as `SHA-256(01 ‖ left ‖ right)`.
 //! The hash of every complete subtree is stored, so a proof costs a few reads however long the log is.
 //! Applying a command writes its leaf in the same batch. A retry has no effect and adds no leaf. Of the steps
-//! of a restore, only the last has one.
+//! of a restore, only the last has one, and of the move of a slot only the steps in group 0.
 //!
 //! Two admin requests have no leaf, because they are not log entries: `transfer` and `unlock`. The node's own log
 //! names their operator.

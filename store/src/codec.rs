@@ -7,7 +7,7 @@
 //! unmaintained, so only this file may use it. `tests/store/formats/independent.rs` reads every frozen value
 //! with code of its own. A successor therefore replaces this file and not the data.
 //!
-//! New fields and enum variants need a new version: see [`crate::formats`].
+//! New fields need a new version: see [`crate::formats`].
 
 use bincode::config::{Configuration, Limit, LittleEndian, Varint};
 use serde::Serialize;

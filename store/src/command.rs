@@ -9,9 +9,11 @@ use types::ids::HeadHash;
 use types::rejection::Rejection;
 
 mod push;
+mod slots;
 mod system;
 
 pub use push::{Base, LinkWrite, Push, RecordWrite};
+pub use slots::{Attempt, MoveStep, MovedWallet, TransferStep};
 pub use system::{Bootstrap, NewNode, NewPlacement, SystemCommand, SystemReply};
 
 use crate::admin_request::AdminRequest;

@@ -66,6 +66,16 @@ pub trait EngineView: Send + Sync {
         visit: &mut Visit<'_>,
     ) -> Result<(), Fault>;
 
+    /// An estimate of the bytes that the pairs with `from <= key < to` take. It may lack the latest writes.
+    fn size(&self, column: Column, from: &[u8], to: &[u8]) -> Result<u64, Fault> {
+        let mut bytes = 0;
+        self.scan(column, from, to, Direction::Forward, &mut |key, value| {
+            bytes += (key.len() + value.len()) as u64;
+            ControlFlow::Continue(())
+        })?;
+        Ok(bytes)
+    }
+
     /// Whether calls may block on a device and therefore belong on threads that may block.
     fn blocks(&self) -> bool {
         true

@@ -7,21 +7,26 @@
 //! | replies | [`crate::command`] | `tests/formats/v001_replies.hex` |
 //! | snapshot frames | [`crate::snapshot::format`] | `tests/formats/v001_snapshot.hex` |
 //! | minimum memberships, progress of a restore | [`crate::rows`] | `tests/formats/v001_restore.hex` |
+//! | moves of slots | [`crate::command`], [`crate::rows`] | `tests/formats/v003_slots.hex` |
 //! | audit leaves | [`crate::audit`] | `tests/formats/v001_audit.hex` |
 //! | chunks, manifests, journal segments | [`crate::backup`] | `tests/formats/v001_backup.hex` |
 //!
 //! Values and commands begin with their version. A release reads every version from [`OLDEST`] to [`CURRENT`]
-//! and writes the current one. A new field or variant needs a new version with its own frozen file; existing
-//! frozen files are never edited. A new command is proposed only once every node of the cluster can read it.
+//! and writes the current one. A new field needs a new version, and a new command or table a new level, each with its
+//! own frozen file; existing frozen files are never edited. A new command is proposed only once every node of the cluster
+//! can read it.
 
-use crate::command::Command;
+use crate::command::{Command, SystemCommand};
 
 /// The format level of a new cluster.
 pub const FIRST_LEVEL: u8 = 1;
 /// From this level on, a node may lack replicas of wallet groups. It changes no rows and no commands.
 pub const SPREAD_LEVEL: u8 = 2;
+/// From this level on, slots may move. It adds commands and tables, and changes none.
+pub const MOVE_LEVEL: u8 = 3;
+
 /// The newest format level that this release knows. It reads and writes all formats up to this level.
-pub const LEVEL: u8 = SPREAD_LEVEL;
+pub const LEVEL: u8 = MOVE_LEVEL;
 
 /// The format levels that a program knows. A cluster begins a level when all its nodes run programs that know
 /// it, and never goes back. Commands that need a level are not proposed before.
@@ -40,6 +45,11 @@ impl Levels {
 /// A command that needs a later level gets its own arm here.
 fn since(command: &Command) -> u8 {
     match command {
+        Command::System(_, command)
+            if matches!(**command, SystemCommand::Move(_) | SystemCommand::Transfer(..)) =>
+        {
+            MOVE_LEVEL
+        }
         Command::Push(_) | Command::System(..) => FIRST_LEVEL,
     }
 }

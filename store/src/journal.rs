@@ -38,6 +38,8 @@ pub struct JournalPage {
     pub next: u64,
     /// Whether the journal already has more entries.
     pub more: bool,
+    /// Whether wallets are left out because they have moved. The journal of their new group has all their links.
+    pub moved: bool,
 }
 
 impl MembershipDelta {

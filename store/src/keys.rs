@@ -7,7 +7,7 @@
 //! ```
 //!
 //! So a group, an incarnation of a group (see [`crate::snapshot`]), a slot, a table and a wallet are each one
-//! range of keys, and a slot can later move to another group as a range. Rows of the group itself have slot
+//! range of keys, and a slot moves to another group as a range. Rows of the group itself have slot
 //! `ffff`, after all real slots. The bytes sort as the values do, and decoding reverses encoding.
 
 use serde::de::DeserializeOwned;
@@ -119,6 +119,10 @@ tables! {
     53 Backup(verified: u8) = BackupRow, "a backup"; // The last one taken (0), or compared (1).
     54 Level = LevelRow, "the format level";
     55 NodeLevel(node: NodeId) = LevelRow, "a node's format level";
+    56 Moves = MovesRow, "the moves of slots";
+
+    // A row of wallet groups that is not restored.
+    57 Transfer = TransferRow, "the transfer of a slot";
 }
 
 impl Key {
@@ -138,6 +142,15 @@ impl Key {
         let group = GroupId(reader.u32("group")?);
         let prefix = Prefix { group, incarnation: reader.u64("incarnation")? };
         Ok((prefix, Key::decode_rest(reader)?))
+    }
+
+    /// Decodes a key that this node stored.
+    pub(crate) fn decode_stored(bytes: &[u8]) -> Result<Key, Fault> {
+        Key::decode(bytes).map(|(_, key)| key).map_err(|error| Fault::Corrupt {
+            column: Column::State,
+            kind: "a key",
+            source: DecodeError::Malformed(error.to_string()),
+        })
     }
 
     /// Decodes a key without its prefix.
@@ -182,6 +195,25 @@ impl Prefix {
         (self.start().finish(), end.start().finish())
     }
 
+    /// The range of the keys of a slot; the end is exclusive.
+    pub fn slot_range(self, slot: Slot) -> (Vec<u8>, Vec<u8>) {
+        (self.start().u16(slot.get()).finish(), self.start().u16(slot.get() + 1).finish())
+    }
+
+    /// The ranges of a wallet's keys, one for each table, without the hashes of the heads before `seq`.
+    pub(crate) fn wallet_ranges(
+        self,
+        wallet: WalletRef,
+        seq: u64,
+    ) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
+        let head_hash = Key::HeadHash(wallet, seq);
+        (1..Key::Applied.table()).map(move |table| {
+            let from = self.start().u16(wallet.slot.get()).u8(table).bytes(wallet.id).finish();
+            let to = [&from[..], &[0xff; KEY_MAX]].concat();
+            (if table == head_hash.table() { head_hash.encode(self) } else { from }, to)
+        })
+    }
+
     /// Puts the prefix before a bare key.
     pub(crate) fn with(self, bare: &[u8]) -> Vec<u8> {
         self.start().bytes(bare).finish()
@@ -207,6 +239,11 @@ pub struct WalletRef {
 impl WalletRef {
     pub fn of(id: WalletId) -> Self {
         WalletRef { slot: Slot::of(&id), id }
+    }
+
+    /// Bounds for a scan of all wallets of a slot.
+    pub(crate) fn bounds(slot: Slot) -> [Self; 2] {
+        [0, 0xff].map(|byte| WalletRef { slot, id: WalletId::from_bytes([byte; WalletId::LEN]) })
     }
 
     pub fn id(self) -> WalletId {

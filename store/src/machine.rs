@@ -31,6 +31,7 @@ mod bookkeeping;
 mod bootstrap;
 mod error;
 mod min_membership;
+mod moves;
 mod nodes;
 mod placement;
 mod push;
@@ -38,6 +39,7 @@ mod receipts;
 mod restore;
 mod row_cache;
 mod settings;
+mod transfer;
 mod view;
 
 use row_cache::RowCache;

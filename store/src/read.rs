@@ -14,7 +14,6 @@ use std::sync::Arc;
 use serde::de::DeserializeOwned;
 use types::ids::GroupId;
 
-use crate::codec::DecodeError;
 use crate::digest::{PairHash, StateDigest};
 use crate::engine::{Column, Direction, Engine, EngineView};
 use crate::entry::{Applied, Position};
@@ -24,9 +23,11 @@ use crate::keys::{Key, Prefix, bare};
 use crate::rows::AppliedRow;
 
 mod group;
+mod slots;
 mod system;
 mod wallet;
 
+pub use slots::SlotCopy;
 pub use wallet::{Changes, StoredWallet};
 
 /// The state of one group at the moment the reader was opened.
@@ -141,10 +142,6 @@ impl Reader {
 }
 
 fn decode<T: DeserializeOwned>(key: &[u8], value: &[u8]) -> Result<(Key, T), Fault> {
-    let (_, key) = Key::decode(key).map_err(|error| Fault::Corrupt {
-        column: Column::State,
-        kind: "a key",
-        source: DecodeError::Malformed(error.to_string()),
-    })?;
+    let key = Key::decode_stored(key)?;
     Ok((key, key.decode_row(value)?))
 }

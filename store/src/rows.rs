@@ -10,6 +10,7 @@ use types::Membership;
 use crate::codec::{self, DecodeError, count};
 
 mod group;
+mod slots;
 mod system;
 mod wallet;
 
@@ -18,9 +19,10 @@ mod tests;
 
 pub use group::{
     AppliedRow, AuditLeafRow, GroupCountersRow, JournalRow, LocatorRow, MembershipAt, ReceiptRow,
-    RestoreRow, RowSequence, SlotSpan, SlotsRow,
+    RestoreRow, RowSequence,
 };
-pub use system::{BackupRow, ClusterRow, EpochRow, EpochState, LevelRow, PlacementRow, SlotMapRow};
+pub use slots::{MovesRow, SlotMapRow, SlotMove, SlotSpan, SlotsRow, Stage, TransferRow};
+pub use system::{BackupRow, ClusterRow, EpochRow, EpochState, LevelRow, PlacementRow};
 pub use wallet::{
     EntryRow, HeadHashRow, LinkRow, MinMembershipRow, RemovalRow, TombstoneRow, WalletRow,
 };

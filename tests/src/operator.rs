@@ -4,6 +4,7 @@ use crate::{TestCluster, binary};
 use ops::cluster::admin::OperatorFiles;
 use serde_json::Value;
 use std::process::Command;
+use types::{Slot, WalletId};
 
 #[derive(Debug)]
 pub struct Finished {
@@ -39,6 +40,24 @@ pub async fn run(command: Command) -> Finished {
 }
 
 impl TestCluster {
+    /// The group that has a wallet's slot.
+    pub async fn owner(&self, wallet: WalletId) -> u32 {
+        let (listed, slot) =
+            (self.run_admin(&["slots"]).await.succeeded(), Slot::of(&wallet).get().into());
+        let mut groups = listed["groups"].as_array().unwrap().iter();
+        let owner = groups.find(|group| group["slots"].as_array().unwrap().contains(&slot));
+        owner.unwrap()["group"].as_u64().unwrap() as u32
+    }
+
+    /// Moves a wallet's slot to the other one of two wallet groups.
+    pub async fn move_wallet(&self, wallet: WalletId) {
+        let to = self.owner(wallet).await ^ 1;
+        self.run_admin(&["move-slots", &Slot::of(&wallet).to_string(), "--to", &to.to_string()])
+            .await
+            .succeeded();
+        assert_eq!(self.owner(wallet).await, to);
+    }
+
     /// Runs `holdfast --json admin` with all endpoints, as the first operator.
     pub async fn run_admin(&self, arguments: &[&str]) -> Finished {
         run(self.admin_command(&self.operator(), arguments)).await

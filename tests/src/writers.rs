@@ -12,12 +12,14 @@ use std::{
     time::{Duration, Instant},
 };
 use tokio::task::JoinHandle;
+use types::WalletId;
 
 /// Running clients, each with a wallet of its own.
 pub struct Writers {
     stop: Arc<AtomicBool>,
     acknowledged: Arc<AtomicU64>,
     clients: Vec<JoinHandle<Written>>,
+    pub wallets: Vec<WalletId>,
 }
 
 pub struct Written {
@@ -45,9 +47,10 @@ impl Writers {
     /// records its wallet has, so only these clients are as fast at the end as at the beginning.
     pub async fn start_with(cluster: &TestCluster, count: usize, size: usize, names: u32) -> Self {
         let (stop, acknowledged) = (Arc::default(), Arc::default());
-        let mut writers = Writers { stop, acknowledged, clients: Vec::new() };
+        let mut writers = Writers { stop, acknowledged, clients: Vec::new(), wallets: Vec::new() };
         for client in 0..count {
             let (wallet, code) = cluster.create_wallet(&format!("client {client}")).await;
+            writers.wallets.push(wallet.id());
             let (stop, acknowledged) = (writers.stop.clone(), writers.acknowledged.clone());
             let client = write(wallet, code, size, names, stop, acknowledged);
             writers.clients.push(tokio::spawn(client));

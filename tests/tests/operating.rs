@@ -50,6 +50,7 @@ pages! {
     backup_and_restore "backup-and-restore.md",
     two_data_centres "two-data-centres.md",
     metrics "metrics.md",
+    slots "slots.md",
 }
 
 fn from_crate(path: &str) -> PathBuf {

@@ -56,6 +56,7 @@ impl AdminService {
             facts: page.deltas.iter().map(MembershipDelta::encode).collect(),
             next: page.next,
             more: page.more,
+            moved: page.moved,
         })
     }
 
@@ -136,7 +137,7 @@ impl AdminService {
         Ok(node.submit(group, operation, command).await??)
     }
 
-    fn check_group(&self, group: GroupId) -> Result<()> {
+    pub(super) fn check_group(&self, group: GroupId) -> Result<()> {
         let node = &self.wallets.node;
         if node.identity().assignment.is_none() {
             Err(ServiceError::NoCluster)

@@ -6,8 +6,9 @@ use http::uri::Authority;
 use proto::admin::admin_server::Admin;
 use proto::admin::{
     BootstrapReply, BootstrapRequest, Done, ExportFrame, ExportRequest, GroupsReply, GroupsRequest,
-    JoinReply, JoinRequest, JournalReply, JournalRequest, NodeRequest, NodesReply, NodesRequest,
-    NoteBackupRequest, RecoverReply, RecoverRequest, RestoreReply, RestoreRequest, StatusReply,
+    HoldSlotsRequest, JoinReply, JoinRequest, JournalReply, JournalRequest, MoveSlotReply,
+    MoveSlotRequest, Moves, NodeRequest, NodesReply, NodesRequest, NoteBackupRequest, RecoverReply,
+    RecoverRequest, RestoreReply, RestoreRequest, SlotsReply, SlotsRequest, StatusReply,
     StatusRequest, TransferRequest, UnlockRequest,
 };
 use raft::{NewCluster, OperationId};
@@ -97,6 +98,19 @@ impl Admin for Handlers {
     async fn groups(&self, request: Request<GroupsRequest>) -> Reply<GroupsReply> {
         let groups = self.admin.report(request.get_ref().local).await.groups();
         Ok(Response::new(GroupsReply { groups }))
+    }
+
+    async fn slots(&self, _: Request<SlotsRequest>) -> Reply<SlotsReply> {
+        Ok(Response::new(self.admin.slots().await?))
+    }
+
+    async fn move_slot(&self, request: Request<MoveSlotRequest>) -> Reply<MoveSlotReply> {
+        Ok(Response::new(self.admin.move_slot(&from_gate(&request)?, *request.get_ref()).await?))
+    }
+
+    async fn hold_slots(&self, request: Request<HoldSlotsRequest>) -> Reply<Moves> {
+        let holds = !request.get_ref().release;
+        Ok(Response::new(self.admin.hold_slots(&from_gate(&request)?, holds).await?))
     }
 
     type ExportStream = Frames<ExportFrame>;

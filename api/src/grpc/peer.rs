@@ -126,8 +126,10 @@ impl Forward for Handlers {
         let wallets =
             wallets.ok_or_else(|| ServiceError::malformed("the request names no wallet"))?;
         let found = self.wallets.members_here(GroupId(group), wallets).await?;
-        let memberships = found.iter().map(|members| encode_membership(members).into()).collect();
-        Ok(Response::new(MembersReply { memberships }))
+        let memberships =
+            found.memberships.iter().map(|members| encode_membership(members).into()).collect();
+        let moved = found.moved.iter().map(|wallet| wallet.as_bytes().to_vec().into()).collect();
+        Ok(Response::new(MembersReply { memberships, moved }))
     }
 
     async fn describe(&self, request: Request<DescribeRequest>) -> Reply<DescribeReply> {

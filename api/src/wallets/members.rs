@@ -2,24 +2,60 @@
 //!
 //! Only the node that issued a challenge can open its session, and that node may have no replica of the wallet.
 
+use std::collections::BTreeSet;
+
+use futures::future::try_join_all;
 use proto::convert::detail_of;
 use proto::peer::MembersRequest;
 use proto::peer::forward_client::ForwardClient;
 use proto::peer::members_request::Wallets;
 use store::rows::decode_membership;
-use types::{GroupId, Locator, Membership, WalletId};
+use types::{GroupId, Locator, Membership, Rejection, WalletId};
 
 use super::WalletService;
 use crate::admission::limits::MESSAGE_MAX;
 use crate::error::{Code, NO_ANSWER, Result, ServiceError};
 
+/// The wallets that a group has found.
+#[derive(Default)]
+pub(crate) struct Found {
+    pub(crate) memberships: Vec<Membership>,
+    /// Wallets whose slots the group does not own.
+    pub(crate) moved: Vec<WalletId>,
+}
+
 impl WalletService {
-    /// The memberships of those of the named wallets that the group has.
-    pub(super) async fn members(
-        &self,
-        group: GroupId,
-        wallets: Wallets,
-    ) -> Result<Vec<Membership>> {
+    pub(super) async fn members_of(&self, wallet: WalletId) -> Result<Option<Membership>> {
+        let Some(group) = self.node.group_of(&wallet) else { return Ok(None) };
+        let mut found =
+            self.members(group, Wallets::Wallet(wallet.as_bytes().to_vec().into())).await?;
+        if found.moved.is_empty() {
+            Ok(found.memberships.pop())
+        } else {
+            Err(Rejection::WrongGroup.into())
+        }
+    }
+
+    /// The memberships of the wallets to which a locator leads, in all groups.
+    pub(super) async fn locate(&self, locator: Locator) -> Result<Vec<Membership>> {
+        let ask = |group| self.members(group, Wallets::Locator(locator.as_bytes().to_vec().into()));
+        let (mut all, mut moved) = (Vec::new(), Vec::new());
+        for found in try_join_all(self.node.wallet_groups().into_iter().map(ask)).await? {
+            all.extend(found.memberships);
+            moved.extend(found.moved);
+        }
+        // Groups answer at different moments, so a moving wallet may be in two answers, or in none.
+        let mut known = BTreeSet::new();
+        all.retain(|members| known.insert(members.wallet()));
+        for wallet in moved {
+            if known.insert(wallet) {
+                all.extend(self.members_of(wallet).await?);
+            }
+        }
+        Ok(all)
+    }
+
+    async fn members(&self, group: GroupId, wallets: Wallets) -> Result<Found> {
         let Some(to) = self.route(group).await? else {
             return self.members_here(group, wallets).await;
         };
@@ -36,23 +72,28 @@ impl WalletService {
         })?;
         let decoded: Result<_, _> =
             reply.get_ref().memberships.iter().map(|row| decode_membership(row)).collect();
-        decoded
-            .map_err(|error| ServiceError::broken("decode the members from another node", &error))
+        let memberships = decoded.map_err(|error| {
+            ServiceError::broken("decode the members from another node", &error)
+        })?;
+        let moved: Result<_, _> =
+            reply.get_ref().moved.iter().map(|id| WalletId::parse(id)).collect();
+        Ok(Found { memberships, moved: moved? })
     }
 
-    /// As [`WalletService::members`], from this node's replica.
-    pub(crate) async fn members_here(
-        &self,
-        group: GroupId,
-        wallets: Wallets,
-    ) -> Result<Vec<Membership>> {
+    /// Looks for the named wallets in this node's replica.
+    pub(crate) async fn members_here(&self, group: GroupId, wallets: Wallets) -> Result<Found> {
         let reader = self.read(group).await?;
         let wallets = match wallets {
             Wallets::Wallet(id) => vec![WalletId::parse(&id)?],
             Wallets::Locator(locator) => reader.locator(Locator::parse(&locator)?)?,
         };
-        let members =
-            wallets.into_iter().filter_map(|wallet| reader.membership(wallet).transpose());
-        Ok(members.collect::<Result<_, _>>()?)
+        let mut found = Found::default();
+        for wallet in wallets {
+            match reader.owns(&wallet)? {
+                true => found.memberships.extend(reader.membership(wallet)?),
+                false => found.moved.push(wallet),
+            }
+        }
+        Ok(found)
     }
 }

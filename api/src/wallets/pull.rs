@@ -15,11 +15,11 @@ use store::Reader;
 use store::read::Changes;
 use types::{Entry, HeadHash, MemberId, RecordId, Rejection, SignedHead, WalletId};
 
-use super::WalletService;
 use super::cipher::WalletCipher;
 use super::push::LIGHT_RECORDS;
 use super::session::check_reader;
 use super::validate::open_data_key;
+use super::{WalletService, check_owner};
 use crate::error::{Result, ServiceError};
 
 /// Largest age of the state behind a read that asks for at least a known head.
@@ -157,6 +157,7 @@ impl Pull {
         held: Held,
         member: MemberId,
     ) -> Result<Self> {
+        check_owner(&reader, &held.wallet)?;
         check_reader(reader.membership(held.wallet)?, member)?;
         let head = head.ok_or(Rejection::NotFound)?;
         let cipher = open_data_key(&reader, keyring, held.wallet)?;

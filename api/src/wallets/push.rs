@@ -15,8 +15,8 @@ use store::{Command, Reader, Reply};
 use types::link::LinkPayload;
 use types::{CheckedCommit, Commit, CommitRefused, GroupId, Rejection};
 
-use super::WalletService;
 use super::validate::{Verdict, validate};
+use super::{WalletService, check_owner};
 use crate::error::{Result, ServiceError};
 
 /// Smaller commits to smaller wallets need no blocking pool: validation takes well under a millisecond.
@@ -91,6 +91,7 @@ impl WalletService {
         may_create: bool,
     ) -> Result<Verdict> {
         let wallet = commit.head.head().wallet;
+        check_owner(&reader, &wallet)?;
         let row = reader.wallet(wallet)?;
         let records = row.as_ref().map_or(0, |row| row.records as usize);
         let cached = row.and_then(|row| self.heads.get(&reader, row));

@@ -6,8 +6,6 @@
 
 use std::time::Instant;
 
-use futures::future::try_join_all;
-use proto::peer::members_request::Wallets;
 use proto::v1::{OpenReply, OpenRequest};
 use types::{ChallengeUse, Locator, Membership};
 
@@ -28,12 +26,9 @@ impl WalletService {
         let limited = self.recoveries.take(locator, Instant::now());
         limited.map_err(|wait| ServiceError::too_fast("recoveries", wait))?;
         pad_denial_latency(async {
-            let groups = self.node.wallet_groups().into_iter();
-            let located = |group| self.members(group, Wallets::Locator(request.locator.clone()));
-            let wallets = try_join_all(groups.map(located)).await?;
-            let wallets = wallets.iter().flatten();
+            let wallets = self.locate(locator).await?;
             let opened: Vec<_> =
-                wallets.filter(|members| opens(members, locator, &signed)).collect();
+                wallets.iter().filter(|members| opens(members, locator, &signed)).collect();
             if opened.is_empty() {
                 signed.spend_verification_time();
                 return Err(ServiceError::Denied);

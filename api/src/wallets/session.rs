@@ -6,7 +6,6 @@
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use proto::peer::members_request::Wallets;
 use proto::v1::{self, OpenSessionRequest};
 use seal::es256::{self, SoftwareKey};
 use seal::{Session, verify_challenge};
@@ -52,10 +51,7 @@ impl WalletService {
         let signed = self.read_challenge(ChallengeUse::Session, challenge, signature)?;
         pad_denial_latency(async {
             self.check_serving()?;
-            let wallet = signed.challenge.wallet;
-            let group = self.node.group_of(&wallet).ok_or(ServiceError::Denied)?;
-            let named = Wallets::Wallet(wallet.as_bytes().to_vec().into());
-            let members = self.members(group, named).await?.pop();
+            let members = self.members_of(signed.challenge.wallet).await?;
             let members = signed.signed_by_member_of(members)?;
             self.spend(&signed)?;
             self.issue(&members, &signed)

@@ -11,9 +11,9 @@ use seal::Session;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout_at};
 use types::GroupId;
 
-use super::WalletService;
 use super::pull::{Held, Pull, RECENT};
 use super::session::check_reader;
+use super::{WalletService, check_owner};
 use crate::error::{Result, ServiceError};
 
 /// How often the guard checks the member, and the largest age of the state in which it does.
@@ -69,6 +69,7 @@ impl WalletService {
         }
         let group = self.group_of(&session.wallet)?;
         let reader = self.read_recent(group, GUARD).await?;
+        check_owner(&reader, &session.wallet)?;
         check_reader(reader.membership(session.wallet)?, session.member)
     }
 }
@@ -82,6 +83,7 @@ impl Watch {
         loop {
             applied.borrow_and_update();
             let reader = node.replica(self.group)?;
+            check_owner(&reader, &self.held.wallet)?;
             let head = reader.wallet(self.held.wallet)?.map(|row| row.head.hash());
             if head.is_some_and(|head| head != self.held.head) {
                 let pull = self.wallets.begin(reader, self.held, self.session.member).await?;

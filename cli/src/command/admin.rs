@@ -4,6 +4,7 @@ mod backup;
 mod connection;
 mod recover;
 mod show;
+mod slots;
 mod warnings;
 
 use crate::{failure::Failure, output::Output, passphrase::passphrase};
@@ -81,6 +82,10 @@ enum AdminCommand {
     Nodes,
     /// List the groups: leader, term, positions, voters with data centre and lag.
     Groups,
+    /// List the slots and the size of each wallet group.
+    Slots,
+    /// Move slots with their wallets to another group, while clients use them.
+    MoveSlots(slots::MoveArgs),
     /// Take a backup of the whole cluster, verify it and sign it. Data stays encrypted.
     Backup(backup::BackupArgs),
     /// Archive revocations, erasures and key generations, which a restore must not undo.
@@ -155,6 +160,8 @@ pub(crate) async fn run(args: AdminArgs, output: &Output) -> Result<(), Failure>
             let call = async |mut node: Client, request| node.groups(request).await;
             show::groups(&nodes.ask(GroupsRequest { local: false }, call).await?.groups, output);
         }
+        AdminCommand::Slots => slots::list(nodes, output).await?,
+        AdminCommand::MoveSlots(args) => slots::move_slots(args, nodes, output).await?,
         AdminCommand::Backup(_) => {}
         AdminCommand::Journal(args) => backup::journal(args, &connection, output).await?,
         AdminCommand::Recover(args) => recover::run(args, nodes, output).await?,

@@ -3,7 +3,7 @@
 use crate::program::{compare_with_recorded, holdfast, holdfast_with};
 
 /// Every command that has a help page.
-const COMMANDS: [&str; 45] = [
+const COMMANDS: [&str; 47] = [
     "",
     "demo",
     "dev",
@@ -41,6 +41,8 @@ const COMMANDS: [&str; 45] = [
     "admin status",
     "admin nodes",
     "admin groups",
+    "admin slots",
+    "admin move-slots",
     "admin backup",
     "admin backup verify",
     "admin backup list",
@@ -89,6 +91,7 @@ fn a_wrong_call_ends_with_2_and_an_explanation() {
         "admin bootstrap --dev /nonexistent",
         "admin bootstrap --wallet-groups 0 h:1",
         "admin transfer --group 1",
+        "admin move-slots 4096 --to 2",
         "admin status --dev /nonexistent --ca /x",
         "admin backup",
         "admin backup --to /nonexistent/archive",

@@ -149,7 +149,8 @@ impl History {
         &self,
     ) -> impl Iterator<Item = (usize, &Event, Result<FaultEvent, serde_json::Error>)> {
         let faults = self.events().filter(|(_, event)| {
-            event.workload == "nemesis" && !["run", "leader", "wallet"].contains(&&*event.op)
+            event.workload == "nemesis"
+                && !["run", "leader", "wallet", "slots"].contains(&&*event.op)
         });
         faults.map(|(line, event)| (line, event, FaultEvent::deserialize(&event.value)))
     }

@@ -50,7 +50,8 @@ pub fn drill<'a>(
             VerifiedBackup::read(archive, backup, &Journal::Waived, trust, report).await?;
         let scratch =
             Scratch::new("holdfast-drill").map_err(|error| FileError::at("TMPDIR", error))?;
-        let cluster = start(program, scratch.path(), backup.manifest.wallet_groups);
+        let region = verified.regions.first().copied().unwrap_or_default();
+        let cluster = start(program, scratch.path(), backup.manifest.wallet_groups, region);
         let cluster = cluster.await.map_err(|error| BackupError::Drill(Box::new(error)))?;
         let nodes = Nodes::new(cluster.endpoints(), operator_tls(&cluster.operator())?);
         let restored = verified.restore(&nodes, report).await?;
@@ -76,8 +77,15 @@ pub fn drill<'a>(
     .boxed_local()
 }
 
-async fn start(program: PathBuf, dir: &Path, wallet_groups: u32) -> Result<Cluster, ClusterError> {
+async fn start(
+    program: PathBuf,
+    dir: &Path,
+    wallet_groups: u32,
+    region: u8,
+) -> Result<Cluster, ClusterError> {
     let mut options = Options::dev(1, program, dir.join("cluster"))?;
-    options.wallet_groups = wallet_groups;
+    (options.wallet_groups, options.region) = (wallet_groups, region);
+    // Groups are compared one by one.
+    options.overrides.insert("raft.group_mib".into(), 0.into());
     Cluster::start(&options).await
 }

@@ -73,8 +73,12 @@ impl JournalWriter {
             Some(ends) => ends,
             None => self.read_ends().await?,
         };
-        for end in &mut ends {
-            while self.append_page(end, nodes, signer, &mut round).await? {}
+        // A wallet may move to a group that was read before.
+        let mut has_moved = true;
+        while std::mem::take(&mut has_moved) {
+            for end in &mut ends {
+                while self.append_page(end, nodes, signer, &mut round, &mut has_moved).await? {}
+            }
         }
         let (cluster, created_ms) = (self.shape.cluster, round.reaches_ms);
         let reach = Reach { cluster, created_ms, groups: ends.clone() };
@@ -93,6 +97,7 @@ impl JournalWriter {
         nodes: &Nodes,
         signer: &Signer,
         round: &mut JournalRound,
+        has_moved: &mut bool,
     ) -> Result<bool, BackupError> {
         let (cluster, group, from) = (self.shape.cluster, end.group, end.next);
         let request = JournalRequest { group: group.0, from };
@@ -121,6 +126,7 @@ impl JournalWriter {
         *end = GroupReach { group, next, last };
         round.deltas += count;
         round.segments += 1;
+        *has_moved |= reply.moved;
         Ok(reply.more)
     }
 

@@ -13,6 +13,7 @@ use proto::admin::{
     RestoreBegin, RestoreFacts, RestoreFinish, RestoreReply, RestoreRequest, RestoreRows,
 };
 use store::backup::{BackupRefused, GroupBackup, GroupExport, chunk};
+use store::rows::SlotMapRow;
 use types::GroupId;
 
 use super::archive::Archive;
@@ -79,7 +80,8 @@ pub(super) struct VerifiedBackup<'a> {
     backup: &'a Backup,
     trust: &'a Trust,
     /// The regions of the cluster that was backed up.
-    regions: Vec<u8>,
+    pub(super) regions: Vec<u8>,
+    slots: SlotMapRow,
     journal: Option<VerifiedJournal>,
 }
 
@@ -101,14 +103,14 @@ impl<'a> VerifiedBackup<'a> {
                 time_text(manifest.created_ms)
             )));
         }
-        let cluster = check(archive, &backup.name, manifest, report).await?;
+        let (cluster, slots) = check(archive, &backup.name, manifest, report).await?;
         let journal = match journal {
             Journal::In(archive) => {
                 Some(VerifiedJournal::read(archive, trust, manifest, report).await?)
             }
             _ => None,
         };
-        Ok(VerifiedBackup { archive, backup, trust, regions: cluster.regions, journal })
+        Ok(VerifiedBackup { archive, backup, trust, regions: cluster.regions, slots, journal })
     }
 
     /// Restores the backup into a fresh cluster.
@@ -117,7 +119,16 @@ impl<'a> VerifiedBackup<'a> {
         nodes: &Nodes,
         report: Report<'_>,
     ) -> Result<RestoreReport, BackupError> {
-        self.check_target(nodes).await?;
+        // Slots that had moved in the lost cluster move here too, while they are empty.
+        if let Some(present) = self.check_target(nodes).await? {
+            for (slot, to) in
+                self.slots.owners().filter(|(slot, to)| present.group(*slot) != Some(*to))
+            {
+                nodes
+                    .move_slot(slot.get().into(), to.0, |reason| report(Progress::Note(reason)))
+                    .await?;
+            }
+        }
         let restoring = Restoring { verified: self, nodes, report };
         let groups: Vec<&GroupBackup> = restored_groups(self.backup).collect();
         for group in &groups {
@@ -134,8 +145,9 @@ impl<'a> VerifiedBackup<'a> {
         })
     }
 
-    /// Checks that the cluster has the same groups and regions, and holds no other wallets.
-    async fn check_target(&self, nodes: &Nodes) -> Result<(), BackupError> {
+    /// Checks that the cluster has the same groups and regions, and holds no other wallets. Returns its slot map, unless
+    /// a restore has begun.
+    async fn check_target(&self, nodes: &Nodes) -> Result<Option<SlotMapRow>, BackupError> {
         let shape = ClusterShape::of(nodes).await?;
         let text =
             |groups, regions: &[u8]| format!("{groups} wallet groups and the regions {regions:?}");
@@ -147,6 +159,7 @@ impl<'a> VerifiedBackup<'a> {
                 "the backup is of {backup}, and this cluster has {target}; bootstrap one that has the same"
             )));
         }
+        let mut has_begun = false;
         for group in (GroupId::FIRST_WALLET.0..shape.groups).map(GroupId) {
             match GroupState::of(nodes, group).await {
                 Ok(state) if state.has_wallets && state.restored_from != Some(self.backup.hash) => {
@@ -154,13 +167,13 @@ impl<'a> VerifiedBackup<'a> {
                         "group {group} holds wallets already; restore into a fresh cluster"
                     )));
                 }
-                Ok(_) => {}
+                Ok(state) => has_begun |= state.restored_from.is_some(),
                 // A restore has begun and is not finished. The group itself checks whether it is the same backup.
-                Err(BackupError::Request(error)) if error.is_restoring() => {}
+                Err(BackupError::Request(error)) if error.is_restoring() => has_begun = true,
                 Err(error) => return Err(error),
             }
         }
-        Ok(())
+        Ok(system.slots.filter(|_| !has_begun))
     }
 }
 
@@ -172,6 +185,7 @@ pub(super) fn restored_groups(backup: &Backup) -> impl Iterator<Item = &GroupBac
 /// State of a target group before the first write.
 struct GroupState {
     regions: Vec<u8>,
+    slots: Option<SlotMapRow>,
     has_wallets: bool,
     /// Hash of the backup whose restore was completed in this group.
     restored_from: Option<[u8; 32]>,
@@ -181,11 +195,12 @@ impl GroupState {
     async fn of(nodes: &Nodes, group: GroupId) -> Result<GroupState, BackupError> {
         let (export, endpoint) = read_export(nodes, GroupExport::of(group), group).await?;
         let (has_wallets, restored_from) = (export.holds_wallets(), export.restored_from());
+        let slots = export.slot_map().cloned();
         let finished = export.finish();
         let (_, _, cluster) = finished
             .map_err(|error| BackupError::damaged(&endpoint, Damage::rows(group, &error)))?;
         let regions = cluster.map(|cluster| cluster.regions).unwrap_or_default();
-        Ok(GroupState { regions, has_wallets, restored_from })
+        Ok(GroupState { regions, slots, has_wallets, restored_from })
     }
 }
 
@@ -239,7 +254,9 @@ impl Restoring<'_> {
         }
         self.send_rows(backup, begun.rows).await?;
         if let Some(journal) = &self.verified.journal {
-            for facts in batches(journal.deltas(self.verified.trust, group).await?) {
+            for facts in
+                batches(journal.deltas(self.verified.trust, &self.verified.slots, group).await?)
+            {
                 self.step(group, Step::Facts(RestoreFacts { facts })).await?;
             }
         }

@@ -16,6 +16,7 @@ use types::GroupId;
 use super::archive::{Archive, Put};
 use super::chunks::{check, chunk_file};
 use super::error::{BackupError, Damage};
+use super::hold::with_slots_held;
 use super::manifests::{self, manifest_file, name_of};
 use super::shape::{self, ClusterShape};
 use super::signatures::{Signer, Trust};
@@ -75,11 +76,15 @@ pub fn take<'a>(
         let before = latest(archive, trust, shape, report).await?;
         let mut writer =
             BackupWriter { archive, nodes, shape, report, counts: ChunkCounts::default() };
-        let mut groups = Vec::new();
-        for group in (0..shape.groups).map(GroupId) {
-            report(Progress::Group(Phase::Export, group));
-            groups.push(writer.export(group).await?);
-        }
+        let export_all = async || {
+            let mut groups = Vec::new();
+            for group in (0..shape.groups).map(GroupId) {
+                report(Progress::Group(Phase::Export, group));
+                groups.push(writer.export(group).await?);
+            }
+            Ok(groups)
+        };
+        let groups = with_slots_held(nodes, report, export_all).await?;
         let manifest = Manifest {
             cluster: shape.cluster,
             created_ms,

@@ -2,7 +2,10 @@
 
 use super::admin::{ConnectError, connect};
 use node::error::FileError;
-use proto::{admin::admin_client::AdminClient, convert::detail_of};
+use proto::{
+    admin::{MoveSlotRequest, admin_client::AdminClient},
+    convert::detail_of,
+};
 use rustls::ClientConfig;
 use std::{
     collections::HashMap,
@@ -34,7 +37,7 @@ pub enum RequestError {
 }
 
 impl RequestError {
-    fn code(&self) -> Option<Code> {
+    pub(crate) fn code(&self) -> Option<Code> {
         match self {
             RequestError::Connect(_) => None,
             RequestError::Status { status, .. } => Some(status.code()),
@@ -118,6 +121,28 @@ impl Nodes {
                 }
                 answer => return answer,
             }
+        }
+    }
+
+    /// Moves a slot to a group, and waits until it is there. `waiting` gets the reason every few seconds.
+    ///
+    /// # Errors
+    /// As [`Nodes::ask`]. A move that has begun continues.
+    pub async fn move_slot(
+        &self,
+        slot: u32,
+        to: u32,
+        waiting: impl Fn(String),
+    ) -> Result<(), RequestError> {
+        loop {
+            let request = MoveSlotRequest { slot, to };
+            let reply = self
+                .ask_patiently(request, async |mut node, request| node.move_slot(request).await)
+                .await?;
+            if reply.waiting.is_empty() {
+                return Ok(());
+            }
+            waiting(reply.waiting);
         }
     }
 

@@ -33,6 +33,8 @@ pub struct Options {
     pub dir: PathBuf,
     /// Number of wallet groups.
     pub wallet_groups: u32,
+    /// Residency region of the wallets.
+    pub region: u8,
     /// Accept that the loss of one data centre can stop the cluster or lose data.
     pub allow_single_dc: bool,
     /// Settings of all nodes that differ from the defaults, by dotted key.
@@ -62,6 +64,7 @@ impl Options {
             program,
             dir,
             wallet_groups: 4,
+            region: 0,
             allow_single_dc: nodes == 1,
             overrides: Overrides::new(),
             detached: false,
@@ -127,7 +130,9 @@ impl Cluster {
         async move {
             let mut cluster = Cluster::create(options)?;
             cluster.start_all().await?;
-            cluster.bootstrap(options.wallet_groups, options.allow_single_dc).await?;
+            cluster
+                .bootstrap(options.wallet_groups, options.region, options.allow_single_dc)
+                .await?;
             cluster.settled().await
         }
         .boxed()
@@ -180,13 +185,14 @@ impl Cluster {
     pub async fn bootstrap(
         &mut self,
         wallet_groups: u32,
+        region: u8,
         allow_single_dc: bool,
     ) -> Result<(), ClusterError> {
         let request = BootstrapRequest {
             peers: self.nodes.iter().map(|node| node.peer.clone()).collect(),
             wallet_groups,
             allow_single_dc,
-            region: 0,
+            region: region.into(),
         };
         let reply = self.admin(0).await?.bootstrap(request).await;
         for known in reply.map_err(|status| self.refused(0, &status))?.into_inner().nodes {

@@ -45,6 +45,10 @@ impl<E: EngineView + ?Sized> EngineView for MonitoredEngine<E> {
         self.report(self.inner.scan(column, from, to, direction, visit))
     }
 
+    fn size(&self, column: Column, from: &[u8], to: &[u8]) -> Result<u64, Fault> {
+        self.report(self.inner.size(column, from, to))
+    }
+
     fn blocks(&self) -> bool {
         self.inner.blocks()
     }

@@ -1,7 +1,7 @@
 //! A node's announcements to group 0: its addresses, and the format level of its program.
 
 use store::command::SystemCommand;
-use store::formats::{FIRST_LEVEL, SPREAD_LEVEL};
+use store::formats::{FIRST_LEVEL, MOVE_LEVEL};
 use types::{GroupId, NodeId, NodeState};
 
 use crate::error::ClusterError;
@@ -35,8 +35,8 @@ pub(crate) async fn announce_address(groups: &Groups, run: u64) {
 pub(crate) async fn announce_level(groups: &Groups, metadata: &ClusterMetadata, run: u64) {
     let (cluster, known) = (&groups.env.cluster, groups.env.config.levels.known);
     let Some(own) = cluster.id() else { return };
-    // Small clusters do not need this level. Without it, their nodes can return to the first release.
-    if known == SPREAD_LEVEL
+    // Small clusters need no level until a slot moves. Without one, their nodes can return to the first release.
+    if known == MOVE_LEVEL
         && metadata.levels.is_empty()
         && !spread::is_large(cluster.registry.load().nodes())
     {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use store::formats::SPREAD_LEVEL;
-use store::rows::{ClusterRow, PlacementRow, SlotMapRow};
+use store::rows::{ClusterRow, MovesRow, PlacementRow, SlotMapRow};
 use store::{Fault, Reader};
 use types::{GroupId, NodeId, Slot, WalletId};
 
@@ -16,6 +16,7 @@ pub(crate) struct ClusterMetadata {
     pub(crate) cluster: Option<ClusterRow>,
     pub(crate) placements: BTreeMap<GroupId, PlacementRow>,
     slots: BTreeMap<u8, SlotMapRow>,
+    pub(crate) moves: MovesRow,
     /// The cluster's format level; 0 until it is known.
     pub(crate) level: u8,
     /// The levels that nodes have announced.
@@ -34,8 +35,14 @@ impl ClusterMetadata {
         }
         let placements = reader.placements()?.into_iter().collect();
         let (level, levels) = (reader.level()?, reader.node_levels()?.into_iter().collect());
-        let metadata = ClusterMetadata { cluster, placements, slots, level, levels };
+        let metadata =
+            ClusterMetadata { cluster, placements, slots, moves: reader.moves()?, level, levels };
         Ok((metadata, NodeRegistry::new(reader.nodes()?)))
+    }
+
+    /// The owners of the slots, which are the same in all regions.
+    pub(crate) fn slot_map(&self) -> Option<&SlotMapRow> {
+        self.slots.values().next()
     }
 
     /// The group that owns a wallet's slot.

@@ -6,12 +6,12 @@ use types::GroupId;
 
 use crate::disk::run_blocking;
 use crate::error::{StartError, chain};
-use crate::maintenance;
 use crate::membership::{reconcile, replicas};
 use crate::node::identity::Assignment;
 use crate::node::{Inner, follow_system, heartbeats};
 use crate::recovery::fetch_state::{fetch_state, is_needed};
 use crate::recovery::{drive, forced_membership};
+use crate::{maintenance, slots};
 
 /// Starts all groups of this node.
 pub(crate) async fn start_groups(
@@ -26,6 +26,7 @@ pub(crate) async fn start_groups(
     reconcile::start(node);
     drive::start(node);
     maintenance::start(node);
+    slots::start(node);
     Ok(())
 }
 

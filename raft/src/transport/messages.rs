@@ -47,11 +47,13 @@ pub(crate) enum ControlKind {
     Checkpoints = 10,
     /// Asks the group's leader for its summary.
     Summary = 11,
+    /// Asks for the bytes of the group's slots.
+    Size = 12,
 }
 
 impl ControlKind {
     /// All kinds, in the order of their numbers.
-    pub(crate) const ALL: [ControlKind; 11] = {
+    pub(crate) const ALL: [ControlKind; 12] = {
         use ControlKind::*;
         [
             Vote,
@@ -65,6 +67,7 @@ impl ControlKind {
             Health,
             Checkpoints,
             Summary,
+            Size,
         ]
     };
 

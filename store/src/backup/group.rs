@@ -6,7 +6,7 @@ use super::chunk::{self, Chunk, ChunkRef, Chunker};
 use super::summary::SummaryBuilder;
 use super::{BackupRefused, GroupBackup, file_hash};
 use crate::keys::Key;
-use crate::rows::{ClusterRow, RowSequence};
+use crate::rows::{ClusterRow, RowSequence, SlotMapRow};
 use crate::snapshot::format::Row;
 use crate::snapshot::incoming::Incoming;
 
@@ -55,6 +55,11 @@ impl GroupExport {
         self.summary.restored_from
     }
 
+    /// The slot map of group 0, if the rows so far have it.
+    pub fn slot_map(&self) -> Option<&SlotMapRow> {
+        self.summary.slot_map.as_ref()
+    }
+
     /// Returns the last chunk, the description of the group, and its cluster row. Fails if the export ended
     /// early, or does not have the announced digest.
     pub fn finish(
@@ -97,6 +102,11 @@ impl<'a> GroupCheck<'a> {
         rows.iter().try_for_each(|row| self.summary.add(row))?;
         self.next += 1;
         Ok(rows.into_iter().map(|row| (row.key, row.row)).collect())
+    }
+
+    /// The slot map of group 0, once its rows were read.
+    pub fn slot_map(&self) -> Option<&SlotMapRow> {
+        self.summary.slot_map.as_ref()
     }
 
     /// Verifies that the complete group was read and matches the manifest. Returns its cluster row.

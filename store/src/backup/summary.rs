@@ -8,7 +8,7 @@ use super::BackupRefused;
 use crate::codec;
 use crate::digest::{PairHash, StateDigest};
 use crate::keys::Key;
-use crate::rows::{AuditLeafRow, ClusterRow, RestoreRow, WalletRow};
+use crate::rows::{AuditLeafRow, ClusterRow, RestoreRow, SlotMapRow, WalletRow};
 use crate::snapshot::incoming::IncomingRow;
 
 /// Counts and digests of a group's rows.
@@ -82,6 +82,7 @@ impl GroupSummary {
 pub(super) struct SummaryBuilder {
     pub(super) summary: GroupSummary,
     pub(super) restored_from: Option<[u8; 32]>,
+    pub(super) slot_map: Option<SlotMapRow>,
     cluster: Option<ClusterRow>,
     audit: Frontier,
     /// The audit root covers at most this many leaves.
@@ -103,7 +104,14 @@ impl SummaryBuilder {
             journal_next: 0,
         };
         let audit = Frontier::EMPTY;
-        SummaryBuilder { summary, restored_from: None, cluster: None, audit, leaves_max }
+        SummaryBuilder {
+            summary,
+            restored_from: None,
+            slot_map: None,
+            cluster: None,
+            audit,
+            leaves_max,
+        }
     }
 
     /// Adds the next row; keys ascend.
@@ -139,6 +147,7 @@ impl SummaryBuilder {
             }
             Key::JournalEnd => summary.journal_next = codec::decode(value).map_err(unreadable)?,
             Key::Cluster => self.cluster = Some(codec::decode(value).map_err(unreadable)?),
+            Key::SlotMap(_) => self.slot_map = Some(codec::decode(value).map_err(unreadable)?),
             Key::Restore => {
                 let row: RestoreRow = codec::decode(value).map_err(unreadable)?;
                 self.restored_from = Some(row.backup);

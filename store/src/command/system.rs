@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use types::ids::{ClusterId, GroupId, Incarnation, NodeId};
 use types::node::{NodeState, Role};
 
+use super::slots::{Attempt, MoveStep, TransferStep};
 use crate::codec::{self, blob};
 use crate::digest::StateDigest;
 use crate::journal::MembershipDelta;
@@ -12,8 +13,8 @@ use crate::policy::Policy;
 /// An admin request. The order of the variants is part of the format: new ones are appended.
 ///
 /// Every group accepts [`SystemCommand::Bootstrap`] and [`SystemCommand::SetPolicy`], every group but 0 the
-/// steps of a restore, and only group 0 the others. The steps of a restore name the backup by the hash of its
-/// manifest.
+/// steps of a restore or a transfer, and only group 0 the others. The steps of a restore name the backup by the
+/// hash of its manifest.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SystemCommand {
     /// Creates the cluster. Every group gets the same command once and stores the part that concerns it.
@@ -59,6 +60,10 @@ pub enum SystemCommand {
     /// Begins the next format level; cannot be undone. Refused until every node that was not removed knows
     /// it.
     BeginLevel { level: u8 },
+    /// Begins, ends or prevents the move of a slot.
+    Move(MoveStep),
+    /// Takes a step of a move in its source or its target, which are wallet groups.
+    Transfer(Attempt, TransferStep),
 }
 
 /// The initial configuration of a cluster.
@@ -112,9 +117,18 @@ pub struct NewPlacement {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SystemReply {
     Done,
-    Registered { node: NodeId },
-    Placed { version: u64 },
-    Restored { rows: u64, finished: bool },
+    Registered {
+        node: NodeId,
+    },
+    Placed {
+        version: u64,
+    },
+    Restored {
+        rows: u64,
+        finished: bool,
+    },
+    /// The step has more to do, and must be repeated.
+    Unfinished,
 }
 
 impl SystemCommand {

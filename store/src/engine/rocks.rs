@@ -11,7 +11,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use rocksdb::{
-    ColumnFamily, DB, DBRawIterator, ErrorKind, FlushOptions, Snapshot, WriteBatch, WriteOptions,
+    ColumnFamily, DB, DBRawIterator, ErrorKind, FlushOptions, Range, Snapshot, WriteBatch,
+    WriteOptions,
 };
 
 use super::{Batch, Change, Column, Direction, DiskError, Durability, Engine, EngineView, Visit};
@@ -141,6 +142,11 @@ self_cell::self_cell!(
 );
 
 impl EngineView for Pinned {
+    fn size(&self, column: Column, from: &[u8], to: &[u8]) -> Result<u64, Fault> {
+        let db = self.borrow_owner();
+        Ok(db.get_approximate_sizes_cf(handle(db, column)?, &[Range::new(from, to)]).iter().sum())
+    }
+
     fn get(&self, column: Column, key: &[u8]) -> Result<Option<Vec<u8>>, Fault> {
         self.with_dependent(|db, snapshot| {
             let value = snapshot.get_cf_opt(handle(db, column)?, key, options::read());

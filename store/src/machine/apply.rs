@@ -3,7 +3,7 @@
 use super::bookkeeping;
 use super::error::{ApplyError, Outcome};
 use super::view::View;
-use super::{bootstrap, nodes, placement, push, receipts, restore, settings};
+use super::{bootstrap, moves, nodes, placement, push, receipts, restore, settings, transfer};
 use crate::admin_request::AdminRequest;
 use crate::audit::AuditKind;
 use crate::command::{Command, Reply, SystemCommand, SystemReply};
@@ -29,6 +29,8 @@ fn admin(view: &mut View<'_>, request: &AdminRequest, command: &SystemCommand) -
         BeginRestore { backup } => return restore::begin(view, *backup),
         RestoreRows { backup, first, rows } => return restore::rows(view, *backup, *first, rows),
         RestoreDeltas { backup, deltas } => return restore::deltas(view, *backup, deltas),
+        // Group 0 records the move.
+        Transfer(attempt, step) => return transfer::apply(view, *attempt, step),
         FinishRestore { .. } => {}
         _ => restore::check_open(view)?,
     }
@@ -54,8 +56,11 @@ fn admin(view: &mut View<'_>, request: &AdminRequest, command: &SystemCommand) -
         }
         AnnounceLevel { node, level } => settings::announce_level(view, *node, *level),
         BeginLevel { level } => settings::begin_level(view, *level),
+        Move(step) => moves::apply(view, *step, request.time_ms),
         // Handled above.
-        BeginRestore { .. } | RestoreRows { .. } | RestoreDeltas { .. } => Ok(SystemReply::Done),
+        BeginRestore { .. } | RestoreRows { .. } | RestoreDeltas { .. } | Transfer(..) => {
+            Ok(SystemReply::Done)
+        }
     }?;
     receipts::keep(view, &mut counters, request, content, &reply)?;
     bookkeeping::record(view, &mut counters, AuditKind::AdminRequest, &request.leaf)?;

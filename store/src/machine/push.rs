@@ -17,7 +17,9 @@ use crate::command::{Push, Reply};
 use crate::fault::Fault;
 use crate::keys::{Key, WalletRef};
 use crate::policy::Policy;
-use crate::rows::{HeadHashRow, LinkRow, MinMembershipRow, Ring, SlotsRow, WalletRow};
+use crate::rows::{
+    HeadHashRow, LinkRow, MinMembershipRow, Ring, SlotsRow, Stage, TransferRow, WalletRow,
+};
 
 mod records;
 
@@ -38,7 +40,10 @@ struct Accepted {
 pub(super) fn apply(view: &mut View<'_>, push: &Push) -> Outcome<Reply> {
     let wallet = WalletRef::of(push.wallet());
     let slots = view.get::<SlotsRow>(&Key::Slots)?;
-    if !slots.is_some_and(|slots| slots.contains(&wallet.id(), wallet.slot())) {
+    let transfer = view.get::<TransferRow>(&Key::Transfer)?;
+    if !slots.is_some_and(|slots| slots.contains(&wallet.id(), wallet.slot()))
+        || transfer.is_some_and(|row| row.is(wallet.slot(), &Stage::Frozen))
+    {
         return Err(Rejection::WrongGroup.into());
     }
     restore::check_open(view)?;

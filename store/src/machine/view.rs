@@ -4,16 +4,17 @@
 //! undone, so an entry writes only after its last check.
 
 use std::collections::BTreeMap;
+use std::ops::ControlFlow;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use types::ids::GroupId;
+use types::ids::{GroupId, Slot};
 use types::sealed::Sealed;
 
 use super::row_cache::RowCache;
 use crate::codec;
 use crate::digest::{PairHash, StateDigest};
-use crate::engine::{Batch, Column, EngineView};
+use crate::engine::{Batch, Column, Direction, EngineView};
 use crate::fault::Fault;
 use crate::keys::{Key, Prefix, bare};
 
@@ -68,6 +69,43 @@ impl<'a> View<'a> {
     pub(super) fn expect<T: DeserializeOwned>(&mut self, key: &Key) -> Result<T, Fault> {
         let group = self.group();
         self.get(key)?.ok_or(Fault::Inconsistent { group, what: key.kind() })
+    }
+
+    /// The first rows of a slot from a key on, up to about `bytes_max`. Keys have no prefix.
+    pub(super) fn first_keys(
+        &self,
+        slot: Slot,
+        from: &[u8],
+        bytes_max: usize,
+    ) -> Result<Vec<(Vec<u8>, Key)>, Fault> {
+        let (first, to) = self.prefix.slot_range(slot);
+        let range = first.max(self.prefix.with(from))..to;
+        let changes = self
+            .changes
+            .iter()
+            .map(|(key, change)| (key.encode(self.prefix), change.value.as_ref().map(Vec::len)));
+        let mut lengths: BTreeMap<_, _> = changes.filter(|(key, _)| range.contains(key)).collect();
+        let mut bytes = 0;
+        self.engine.scan(
+            Column::State,
+            &range.start,
+            &range.end,
+            Direction::Forward,
+            &mut |key, value| {
+                let length = lengths.entry(key.to_vec()).or_insert(Some(value.len()));
+                bytes += length.map_or(0, |length| key.len() + length);
+                if bytes < bytes_max { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+            },
+        )?;
+        // Counted again with the new rows of this batch, because replicas apply different batches.
+        let (mut keys, mut bytes) = (Vec::new(), 0);
+        for (key, length) in lengths {
+            if let Some(length) = length.filter(|_| bytes < bytes_max) {
+                bytes += key.len() + length;
+                keys.push((bare(&key).to_vec(), Key::decode_stored(&key)?));
+            }
+        }
+        Ok(keys)
     }
 
     /// Writes a row, whether or not it exists.

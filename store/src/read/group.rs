@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
-use types::ids::{Locator, TreeHash, WalletId};
+use types::ids::{Locator, Slot, TreeHash, WalletId};
 use types::tree::{consistency_proof, inclusion_proof, leaf_hash, tree_hash};
 
 use super::Reader;
@@ -12,7 +12,7 @@ use crate::fault::Fault;
 use crate::journal::{JournalPage, MembershipDelta};
 use crate::keys::{Key, WalletRef};
 use crate::policy::Policy;
-use crate::rows::{AuditLeafRow, GroupCountersRow, JournalRow, LocatorRow, RestoreRow, SlotsRow};
+use crate::rows::{AuditLeafRow, GroupCountersRow, JournalRow, LocatorRow, RestoreRow, Stage};
 
 /// Maximum number of journal entries per page.
 const PAGE: u64 = 1_024;
@@ -30,10 +30,6 @@ impl Reader {
 
     pub fn policy(&self) -> Result<Policy, Fault> {
         Ok(self.get(&Key::Policy)?.unwrap_or_default())
-    }
-
-    pub fn slots(&self) -> Result<SlotsRow, Fault> {
-        Ok(self.get(&Key::Slots)?.unwrap_or_default())
     }
 
     /// Whether the group is closed because a backup is being restored into it.
@@ -108,8 +104,15 @@ impl Reader {
                 ControlFlow::Continue(())
             })?;
         }
+        // The target of a move adds the wallets to its journal before the source deletes them.
+        let (owned, transfer, wallets) = (self.slots()?, self.transfer()?, first_of.len());
+        first_of.retain(|wallet, _| {
+            let slot = Slot::of(wallet);
+            owned.has(slot) || transfer.as_ref().is_some_and(|row| row.is(slot, &Stage::Released))
+        });
+        let moved = first_of.len() < wallets;
         let deltas = first_of.into_iter().map(|(wallet, first)| self.delta(wallet, first));
-        Ok(JournalPage { deltas: deltas.collect::<Result<_, _>>()?, next, more: next < end })
+        Ok(JournalPage { deltas: deltas.collect::<Result<_, _>>()?, next, more: next < end, moved })
     }
 
     fn delta(&self, id: WalletId, first: u32) -> Result<MembershipDelta, Fault> {

@@ -1,7 +1,7 @@
 //! Rows of the group itself.
 
 use serde::{Deserialize, Serialize};
-use types::ids::{Slot, WalletId};
+use types::ids::WalletId;
 
 use super::Ring;
 use crate::codec::{blob, count};
@@ -90,7 +90,7 @@ pub struct RowSequence {
 }
 
 /// The progress of a restore from a backup.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RestoreRow {
     /// The backup: the hash of its manifest.
     pub backup: [u8; 32],
@@ -99,26 +99,4 @@ pub struct RestoreRow {
     pub min_memberships: u64,
     /// Whether the restore is complete. The group is closed until then.
     pub finished: bool,
-}
-
-/// Consecutive slots of a region, from the first to the last.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SlotSpan {
-    pub region: u8,
-    pub first: Slot,
-    pub last: Slot,
-}
-
-/// The slots that a group owns: spans ordered by region and first slot, without overlaps.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SlotsRow {
-    pub spans: Vec<SlotSpan>,
-}
-
-impl SlotsRow {
-    pub fn contains(&self, wallet: &WalletId, slot: Slot) -> bool {
-        self.spans
-            .iter()
-            .any(|span| span.region == wallet.region() && (span.first..=span.last).contains(&slot))
-    }
 }

@@ -1,7 +1,7 @@
 //! Rows of group 0, which describe the cluster. Nodes are stored as [`types::node::NodeInfo`].
 
 use serde::{Deserialize, Serialize};
-use types::ids::{ClusterId, GroupId, NodeId, Slot};
+use types::ids::{ClusterId, NodeId};
 
 use crate::codec::count;
 
@@ -44,21 +44,6 @@ impl PlacementRow {
     /// Whether the node is a voter or a learner.
     pub fn contains(&self, node: NodeId) -> bool {
         self.voters.contains(&node) || self.learners.contains(&node)
-    }
-}
-
-/// The groups that own the slots of a region.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SlotMapRow {
-    /// The last slot and the group of each span, ascending. A span begins after the previous one.
-    pub spans: Vec<(Slot, GroupId)>,
-}
-
-impl SlotMapRow {
-    /// The group that owns a slot.
-    pub fn group(&self, slot: Slot) -> Option<GroupId> {
-        let at = self.spans.partition_point(|(last, _)| *last < slot);
-        self.spans.get(at).map(|(_, group)| *group)
     }
 }
 

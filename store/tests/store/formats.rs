@@ -12,15 +12,16 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use store::command::SystemReply;
+use store::command::{MoveStep, SystemCommand, SystemReply};
 use store::engine::memory::MemoryEngine;
 use store::keys::Key;
 use store::{Batch, Column, Command, Durability, Engine, Machine, Payload, Reply};
-use types::ids::{GroupId, HeadHash, NodeId};
+use types::ids::{GroupId, HeadHash, NodeId, Slot};
 use types::rejection::Rejection;
 
+use crate::support::admin;
 use crate::support::replica::{GROUP, Replica};
-use crate::{backups, restore};
+use crate::{backups, restore, slots};
 
 mod independent;
 
@@ -126,7 +127,7 @@ fn rows_are_read_and_written_as_ever() {
     let today: Lines = groups.iter().flat_map(|group| rows(group, |_| true)).collect();
     check("v001_rows.hex", &today);
     let tables: BTreeSet<_> = today.chunks(2).map(|row| row[0].1[14]).collect();
-    assert_eq!(tables.len(), 27, "all but those of restores and levels");
+    assert_eq!(tables.len(), 27, "all but those of restores, levels and moves");
 
     let engine = Arc::new(MemoryEngine::new());
     let mut batch = Batch::new();
@@ -151,6 +152,43 @@ fn rows_of_a_restore_are_written_as_ever() {
     let today = rows(&restored, |key| matches!(key, Key::MinMembership(_) | Key::Restore));
     check("v001_restore.hex", &today);
     assert_eq!(today.len(), 4);
+}
+
+#[test]
+fn moves_of_slots_are_written_as_ever() {
+    let [mut system, source] = groups();
+    let mut target = Replica::in_memory(GroupId(3));
+    target.apply(&commands()[0].1);
+    let Command::Push(push) = &commands()[11].1 else { panic!("the first push") };
+    let (slot, mut pair) = (Slot::of(&push.wallet()), [source, target]);
+    let mut today =
+        vec![("unfinished".to_owned(), Reply::System(SystemReply::Unfinished).encode())];
+    let mut apply = |replica: &mut Replica, command: SystemCommand| {
+        let bytes = admin::request(1, 0, command.clone()).encode().unwrap();
+        independent::COMMAND.check("a step", &bytes);
+        today.push(("command".to_owned(), bytes));
+        let reply = replica.admin(command);
+        assert!(matches!(reply, Reply::System(_)), "{reply:?}");
+        today.extend(rows(replica, |key| {
+            matches!(key, Key::Moves | Key::SlotMap(_) | Key::Transfer | Key::Slots)
+        }));
+        reply
+    };
+    let (number, to) = (1, GroupId(3));
+    for step in [
+        MoveStep::Begin { number, slot, to },
+        MoveStep::Switch { number },
+        MoveStep::End { number },
+        MoveStep::Hold(true),
+    ] {
+        apply(&mut system, SystemCommand::Move(step));
+    }
+    // The first leader fails after its first rows, so that the second has some to clear.
+    for steps in [3, usize::MAX] {
+        let mut leader = slots::Leader::new(&pair, number, slot, 7);
+        (0..steps).all(|_| leader.step_with(&mut pair, &mut apply));
+    }
+    check("v003_slots.hex", &today);
 }
 
 #[test]

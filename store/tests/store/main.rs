@@ -14,5 +14,6 @@ mod receipts;
 mod replicas;
 mod restore;
 mod scripts;
+mod slots;
 mod snapshots;
 mod support;

@@ -6,6 +6,7 @@ use store::digest::PairHash;
 use store::engine::memory::Crash;
 use store::keys::{Key, bare};
 use store::{MembershipDelta, Policy, Reply, StateDigest};
+use types::ids::{GroupId, Slot};
 use types::member::{Member, MemberKind};
 use types::rejection::Rejection;
 
@@ -228,6 +229,33 @@ fn a_revocation_after_the_backup_stays_in_force() {
 
     // Without the journal, the revocation is forgotten.
     push(&mut restored(&rows, Vec::new()), &draft, &tablet, &write("z"));
+}
+
+/// A restored group whose journal knows that the tablet is revoked, and a push of the tablet.
+fn restored_with_revocation() -> (Replica, Push) {
+    let (mut source, draft, rows) = backup();
+    let tablet = device("tablet");
+    push(&mut source, &draft, &device("phone"), &[Edit::Revoke(tablet.id()), Edit::Rotate]);
+    (restored(&rows, deltas_since(&source, &rows)), draft.push(&tablet, &write("z"), 9_000).0)
+}
+
+#[test]
+fn a_revocation_from_the_journal_survives_a_second_restore() {
+    let (first, late) = restored_with_revocation();
+    let (rows, mut second) = (rows_of(&first), fresh());
+    for step in [begin(), send(&rows, 0), finish(&rows)] {
+        assert_eq!(code(second.admin(step)), "");
+    }
+    assert_eq!(second.push(late), Reply::Rejected(Rejection::MemberInactive));
+}
+
+#[test]
+fn a_revocation_from_the_journal_moves_with_its_slot() {
+    let (source, late) = restored_with_revocation();
+    let mut groups = [source, Replica::bootstrapped(GroupId(3), Policy::default())];
+    crate::slots::move_slot(&mut groups, Slot::of(&late.wallet()));
+    assert_eq!(groups[1].push(late), Reply::Rejected(Rejection::MemberInactive));
+    assert_eq!(groups[0].reader().restore().unwrap().unwrap().min_memberships, 0);
 }
 
 #[test]

@@ -57,6 +57,7 @@ fn show(reply: &Reply, head: impl Fn(&HeadHash) -> String) -> String {
         Reply::Pushed { seq, head: hash } => format!("pushed seq={seq} head={}", head(hash)),
         Reply::System(SystemReply::Done) => "done".into(),
         Reply::System(SystemReply::Registered { node }) => format!("registered node={node}"),
+        Reply::System(SystemReply::Unfinished) => "unfinished".to_owned(),
         Reply::System(SystemReply::Placed { version }) => format!("placed version={version}"),
         Reply::System(other) => format!("{other:?}"),
         Reply::Rejected(Rejection::Conflict { named, found, found_seq }) => {

@@ -5,6 +5,7 @@
 mod bucket;
 mod released;
 mod restore;
+mod slots;
 mod tampering;
 
 use client::{Record, Wallet};

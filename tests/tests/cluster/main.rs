@@ -8,4 +8,5 @@ mod failover;
 mod membership;
 mod revocation;
 mod scale;
+mod slots;
 mod upgrade;

@@ -1,11 +1,14 @@
 //! Clusters of more than five nodes, in which each node holds only some of the wallet groups.
 
-use ops::cluster::group_of;
+use ops::cluster::{admin, group_of};
 use proto::admin::{Group, TransferRequest};
+use proto::v1::{LinksRequest, devices_client::DevicesClient};
 use tests::{
     ClusterPlan, GROUP, TestCluster, Writers, is_healthy, push_record, spawn_watch, until, verify,
     voters,
 };
+use tokio_stream::StreamExt;
+use tonic::Request;
 
 /// Nodes that take turns in three data centres.
 fn plan(nodes: usize, wallet_groups: u32) -> ClusterPlan {
@@ -14,7 +17,11 @@ fn plan(nodes: usize, wallet_groups: u32) -> ClusterPlan {
 }
 
 /// Waits until each of these nodes votes in this many wallet groups, and has the state of no others.
-async fn await_share(cluster: &TestCluster, nodes: impl IntoIterator<Item = usize>, share: usize) {
+pub(crate) async fn await_share(
+    cluster: &TestCluster,
+    nodes: impl IntoIterator<Item = usize>,
+    share: usize,
+) {
     for node in nodes {
         let name = cluster.nodes()[node].plan.name.as_str();
         let votes = |group: &Group| voters(group).contains(&name);
@@ -128,6 +135,24 @@ async fn a_node_without_a_replica_serves_devices_and_operators() {
     let mut tablet = cluster.add_device_at(node, &code, "tablet").await;
     assert_eq!(tablet.get("licence").unwrap().body.as_slice(), b"of the phone");
     push_record(&mut tablet, "ticket", "of the tablet").await;
+    let session = tablet.session().await.unwrap();
+    let mut request =
+        Request::new(LinksRequest { wallet: phone.id().as_bytes().to_vec().into(), from: 0 });
+    let proof = session.proof("POST", "/holdfast.v1.Devices/Links").unwrap();
+    for (name, value) in [("authorization", format!("DPoP {}", session.token)), ("dpop", proof)] {
+        request.metadata_mut().insert(name, value.parse().unwrap());
+    }
+    let channel =
+        admin::channel(&cluster.nodes()[node].endpoint, tests::http::tls(&cluster, &["h2"]))
+            .await
+            .unwrap();
+    let links = DevicesClient::new(channel).links(request).await.unwrap().into_inner();
+    assert_eq!(
+        links.map(Result::unwrap).collect::<Vec<_>>().await.len(),
+        4,
+        "genesis, key, tablet, next key"
+    );
+
     let device = tablet.device();
     let (watch, mut heads) = spawn_watch(tablet);
     let seq = push_record(&mut phone, "pass", "watched").await;

@@ -1,8 +1,14 @@
 //! Reads a journal for a restore: from the backup's position on, without gaps.
+//!
+//! A wallet that moved after the backup has deltas in the journals of several groups. All of them go to the group that
+//! has its slot in the backup.
+
+use std::collections::BTreeSet;
 
 use store::backup::Manifest;
 use store::journal::MembershipDelta;
-use types::{ClusterId, GroupId};
+use store::rows::SlotMapRow;
+use types::{ClusterId, GroupId, Slot};
 
 use super::{open_reach, open_segment, reach_file, segment_file, segments, wallet_groups};
 use crate::backup::archive::Archive;
@@ -34,6 +40,8 @@ struct SegmentRef {
     group: GroupId,
     range: (u64, u64),
     hash: [u8; 32],
+    /// The slots of its wallets.
+    slots: BTreeSet<Slot>,
 }
 
 impl VerifiedJournal {
@@ -102,16 +110,13 @@ impl VerifiedJournal {
                     "it does not follow the segment before it, which is missing or was exchanged";
                 return Err(BackupError::damaged(&file, damage));
             }
-            for delta in &segment.deltas {
-                MembershipDelta::decode(delta).map_err(|error| {
-                    let damage = format!("a membership delta is invalid: {}", with_causes(&error));
-                    BackupError::damaged(&file, damage)
-                })?;
-            }
+            let slots =
+                segment.deltas.iter().map(|delta| Ok(Slot::of(&decode(&file, delta)?.wallet())));
+            let slots = slots.collect::<Result<_, BackupError>>()?;
             is_complete |= (segment.next, hash) == end;
             if segment.next > start {
                 self.reach.deltas += segment.deltas.len() as u64;
-                self.segments.push(SegmentRef { group, range, hash });
+                self.segments.push(SegmentRef { group, range, hash, slots });
             }
             before = Some((segment.next, hash));
         }
@@ -126,18 +131,35 @@ impl VerifiedJournal {
     pub(in crate::backup) async fn deltas(
         &self,
         trust: &Trust,
-        group: GroupId,
+        slots: &SlotMapRow,
+        owner: GroupId,
     ) -> Result<Vec<Vec<u8>>, BackupError> {
+        let is_owned = |slot: &Slot| slots.group(*slot) == Some(owner);
         let mut deltas = Vec::new();
-        for segment in self.segments.iter().filter(|segment| segment.group == group) {
-            let (archive, cluster, range) = (&self.archive, self.cluster, segment.range);
-            let (hash, found) = open_segment(archive, trust, cluster, group, range).await?;
+        for segment in self.segments.iter().filter(|segment| segment.slots.iter().any(is_owned)) {
+            let &SegmentRef { group, range, .. } = segment;
+            let (hash, found) =
+                open_segment(&self.archive, trust, self.cluster, group, range).await?;
+            let file = segment_file(self.cluster, group, range.0, range.1);
             if hash != segment.hash {
-                let file = segment_file(cluster, group, range.0, range.1);
                 return Err(BackupError::damaged(&file, "it was exchanged after its verification"));
             }
-            deltas.extend(found.deltas);
+            for bytes in found.deltas {
+                let delta = decode(&file, &bytes)?;
+                if is_owned(&Slot::of(&delta.wallet())) {
+                    deltas.push((delta.first, bytes));
+                }
+            }
         }
-        Ok(deltas)
+        // In this order, the deltas of a wallet leave no gap.
+        deltas.sort_by_key(|(first, _)| *first);
+        Ok(deltas.into_iter().map(|(_, bytes)| bytes).collect())
     }
+}
+
+fn decode(file: &str, delta: &[u8]) -> Result<MembershipDelta, BackupError> {
+    MembershipDelta::decode(delta).map_err(|error| {
+        let damage = format!("a membership delta is invalid: {}", with_causes(&error));
+        BackupError::damaged(file, damage)
+    })
 }

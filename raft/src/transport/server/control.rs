@@ -17,6 +17,7 @@ use crate::error::{ProposeError, chain};
 use crate::node::Inner;
 use crate::node::status::GroupView;
 use crate::raft_types::{LogId, TypeConfig};
+use crate::slots::sizes;
 use crate::transport::messages::{ControlKind, decode_append};
 use crate::wire::{decode, encode};
 
@@ -115,6 +116,7 @@ async fn answer(node: &Inner, from: NodeId, request: ControlRequest) -> Result<B
         ControlKind::Status => Ok(encode(&GroupView::of(&group.report().now()))),
         ControlKind::Summary if raft.is_leader() => Ok(encode(&group.summary(&node.env).await?)),
         ControlKind::Summary => Err(text(ProposeError::NotLeader(None))),
+        ControlKind::Size => Ok(encode(&sizes::of_replica(&node.env, &group).await?)),
         ControlKind::Health => Ok(encode(&node.health.report())),
         ControlKind::Checkpoints => Ok(encode(&*group.state.checkpoints.lock())),
     }

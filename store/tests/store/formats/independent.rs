@@ -95,6 +95,7 @@ fn number(rest: &mut &[u8]) -> Option<u64> {
 const NONE: Shape = Fields(&[]);
 const POSITION: Shape = Fields(&[Number; 3]);
 const DIGEST: Shape = Fields(&[Number; 4]);
+const ATTEMPT: Shape = Fields(&[Number; 4]);
 const RING: Shape = Fields(&[Number; 2]);
 const NODE_STATE: Shape = Choice(&[NONE; 4]);
 const ROLE: Shape = Choice(&[NONE; 2]);
@@ -137,6 +138,10 @@ pub(super) fn row(key: &Key) -> Shape {
         Key::Node(_) => Fields(&[Number, Bytes, Bytes, ROLE, Bytes, Bytes, Bytes, NODE_STATE]),
         Key::Placement(_) => Fields(&[Number, List(&Number), List(&Number)]),
         Key::SlotMap(_) => List(&Fields(&[Number, Number])),
+        Key::Moves => Fields(&[Number, Maybe(&Fields(&[Number; 3])), Maybe(&Number)]),
+        Key::Transfer => {
+            Fields(&[ATTEMPT, Choice(&[NONE, NONE, NONE, Bytes, NONE, Bytes, Number, NONE])])
+        }
         Key::Epoch(_) => Fields(&[Raw(32), Choice(&[NONE; 3]), Number]),
     }
 }
@@ -157,6 +162,7 @@ const PUSH: Shape = Fields(&[
 const REQUEST: Shape = Fields(&[Raw(16), Bytes, Number, Number, Raw(32)]);
 const NEW_NODE: Shape = Fields(&[Bytes, Bytes, ROLE, Bytes, Bytes, Bytes]);
 const DELTA: Shape = Fields(&[Number, List(&LINK), MEMBERSHIP, Bytes]);
+const MOVED: Shape = Fields(&[Bytes, Number, Byte, Byte, List(&Bytes)]);
 const SYSTEM: Shape = Choice(&[
     Fields(&[Bytes, List(&NEW_NODE), Number, List(&Byte), Byte, POLICY]),
     NEW_NODE,
@@ -174,5 +180,11 @@ const SYSTEM: Shape = Choice(&[
     Fields(&[Raw(32), Byte, Number]),
     Fields(&[Number, Byte]),
     Byte,
+    Choice(&[Fields(&[Number; 3]), Number, Number, Byte]),
+    Fields(&[
+        ATTEMPT,
+        Choice(&[NONE, NONE, Fields(&[Number, Bytes]), NONE, NONE, List(&MOVED), NONE]),
+    ]),
 ]);
+
 pub(super) const COMMAND: Shape = Choice(&[PUSH, Fields(&[REQUEST, SYSTEM])]);

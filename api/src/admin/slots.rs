@@ -1,0 +1,56 @@
+//! Lists, moves and holds slots.
+
+use proto::admin::{GroupSlots, MoveSlotReply, MoveSlotRequest, Moves, SlotMove, SlotsReply};
+use raft::Slots;
+use store::rows::MovesRow;
+use types::{GroupId, Slot};
+
+use super::AdminService;
+use crate::auth::operator::Operator;
+use crate::error::{Result, ServiceError};
+
+impl AdminService {
+    pub(crate) async fn slots(&self) -> Result<SlotsReply> {
+        self.check_group(GroupId::SYSTEM)?;
+        let Slots { map, moves, sizes } = self.wallets.node.slots().await?;
+        let owners: Vec<_> = map.owners().collect();
+        let describe = |group: GroupId| {
+            let owned = owners.iter().filter(|(_, owner)| *owner == group);
+            let slots = owned.map(|(slot, _)| slot.get().into()).collect();
+            GroupSlots { group: group.0, slots, bytes: sizes.get(&group).copied() }
+        };
+        let groups = self.wallets.node.wallet_groups().into_iter().map(describe).collect();
+        Ok(SlotsReply { groups, moves: Some(to_message(moves)) })
+    }
+
+    pub(crate) async fn move_slot(
+        &self,
+        operator: &Operator,
+        request: MoveSlotRequest,
+    ) -> Result<MoveSlotReply> {
+        let Some(slot) = request.slot.try_into().ok().and_then(Slot::new) else {
+            return Err(ServiceError::Malformed(format!(
+                "a slot is 0 to 4095, not {}",
+                request.slot
+            )));
+        };
+        let to = GroupId(request.to);
+        self.check_group(to)?;
+        let waiting = self.wallets.node.move_slot(self.operation(operator, &[])?, slot, to).await?;
+        Ok(MoveSlotReply { waiting: waiting.unwrap_or_default() })
+    }
+
+    pub(crate) async fn hold_slots(&self, operator: &Operator, holds: bool) -> Result<Moves> {
+        self.check_group(GroupId::SYSTEM)?;
+        Ok(to_message(self.wallets.node.hold_slots(self.operation(operator, &[])?, holds).await?))
+    }
+}
+
+fn to_message(moves: MovesRow) -> Moves {
+    let running = moves.running.map(|running| SlotMove {
+        slot: running.slot.get().into(),
+        from: running.from.0,
+        to: running.to.0,
+    });
+    Moves { begun: moves.number, running }
+}

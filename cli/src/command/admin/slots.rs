@@ -1,0 +1,78 @@
+//! `holdfast admin slots` and `move-slots`.
+
+use crate::{failure::Failure, output::Output};
+use ops::cluster::nodes::Nodes;
+use proto::admin::{GroupSlots, SlotsRequest};
+use serde_json::json;
+use std::{collections::BTreeSet, ops::RangeInclusive};
+use types::Slot;
+
+/// Arguments of `holdfast admin move-slots`.
+#[derive(Debug, clap::Args)]
+pub(super) struct MoveArgs {
+    /// Slots and ranges of slots, such as 7,64-95.
+    #[arg(value_name = "SLOTS", required = true, value_delimiter = ',', value_parser = parse_range)]
+    slots: Vec<RangeInclusive<u32>>,
+    /// The wallet group that gets them.
+    #[arg(long, value_name = "GROUP")]
+    to: u32,
+}
+
+fn parse_range(text: &str) -> Result<RangeInclusive<u32>, &'static str> {
+    let (first, last) = text.split_once('-').unwrap_or((text, text));
+    match (first.trim().parse(), last.trim().parse()) {
+        (Ok(first), Ok(last)) if first <= last && last < u32::from(Slot::COUNT) => Ok(first..=last),
+        _ => Err("write a slot from 0 to 4095, or a range such as 64-95"),
+    }
+}
+
+pub(super) async fn move_slots(
+    args: MoveArgs,
+    nodes: &Nodes,
+    output: &Output,
+) -> Result<(), Failure> {
+    let to = args.to;
+    for slot in args.slots.into_iter().flatten().collect::<BTreeSet<_>>() {
+        nodes.move_slot(slot, to, |reason| output.text(format!("waiting: {reason}"))).await?;
+        output
+            .result(format!("slot {slot} is in group {to}"), &json!({ "slot": slot, "group": to }));
+    }
+    Ok(())
+}
+
+pub(super) async fn list(nodes: &Nodes, output: &Output) -> Result<(), Failure> {
+    let reply =
+        nodes.ask(SlotsRequest {}, async |mut node, request| node.slots(request).await).await?;
+    let (mut text, mut groups) = (format!("{:>5} {:>10}  SLOTS", "GROUP", "MIB"), Vec::new());
+    for GroupSlots { group, slots, bytes } in reply.groups {
+        let mib = bytes.map_or("?".to_owned(), |bytes| (bytes >> 20).to_string());
+        text += &format!("\n{group:>5} {mib:>10}  {}", ranges(&slots));
+        groups.push(json!({ "group": group, "bytes": bytes, "slots": slots }));
+    }
+    let moving = reply.moves.and_then(|moves| moves.running).map(|running| {
+        let (slot, from, to) = (running.slot, running.from, running.to);
+        text += &format!("\nslot {slot} is moving from group {from} to group {to}");
+        json!({ "slot": slot, "from": from, "to": to })
+    });
+    output.result(text, &json!({ "groups": groups, "moving": moving }));
+    Ok(())
+}
+
+/// Ascending slots, as `move-slots` takes them.
+fn ranges(slots: &[u32]) -> String {
+    let runs = slots.chunk_by(|one, next| one.checked_add(1) == Some(*next)).map(|run| match run {
+        [first, .., last] => format!("{first}-{last}"),
+        _ => run[0].to_string(),
+    });
+    runs.collect::<Vec<_>>().join(",")
+}
+
+#[test]
+fn listed_slots_can_be_given_as_an_argument() {
+    let slots = [0, 2, 3, 4, 4094, 4095];
+    assert_eq!(ranges(&slots), "0,2-4,4094-4095");
+    assert!(ranges(&slots).split(',').flat_map(|range| parse_range(range).unwrap()).eq(slots));
+    for invalid in ["", "4096", "5-4", "-1", "1-", "1-2-3", "all"] {
+        assert!(parse_range(invalid).is_err(), "{invalid}");
+    }
+}

@@ -1,0 +1,83 @@
+//! Moves slots from a group that is too large to the smallest one.
+//!
+//! A group is too large above `raft.group_mib` and one and a half times the smallest group. The margin is wide, because
+//! sizes are estimates. A move never makes the target larger than the source, so no slot moves back and forth.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::try_join_all;
+use types::Slot;
+
+use super::{moves, sizes};
+use crate::membership::request::OperationId;
+use crate::node::Inner;
+use crate::node::group::Group;
+use crate::node::groups::Groups;
+
+/// Interval between checks. Each check takes the next group that this node leads.
+const INTERVAL: Duration = Duration::from_secs(5);
+
+pub(super) fn start(node: &Arc<Inner>) {
+    if node.env.config.maintenance.group_bytes == 0 {
+        return;
+    }
+    let (own, mut turn) = (node.clone(), 0);
+    node.env.tasks.repeat(INTERVAL, move || {
+        let all = own.groups.all();
+        let led: Vec<_> = all
+            .values()
+            .filter(|group| group.id.holds_wallets() && group.raft.is_leader())
+            .collect();
+        turn = (turn + 1) % led.len().max(1);
+        let (node, group) = (own.clone(), led.get(turn).copied().cloned());
+        async move {
+            if let Some(group) = group
+                && let Err(reason) = check(&node.groups, &group).await
+            {
+                tracing::debug!(group = %group.id, reason, "no slot moves now");
+            }
+        }
+    });
+}
+
+async fn check(groups: &Groups, group: &Group) -> Result<(), String> {
+    let env = &groups.env;
+    // Read first: group 0 refuses the move if another one began since.
+    let known = env.cluster.metadata.borrow().moves;
+    let slots = sizes::of_slots(env, group).await?;
+    let bytes: u64 = slots.iter().map(|(_, bytes)| bytes).sum();
+    if known.running.is_some() || bytes <= env.config.maintenance.group_bytes {
+        return Ok(());
+    }
+    let ids = || groups.ids().filter(|id| id.holds_wallets());
+    let all = try_join_all(ids().map(|id| sizes::of_group(groups, id))).await?;
+    let Some((smallest, to)) = all.into_iter().zip(ids()).min() else { return Ok(()) };
+    let Some(slot) = choose(&slots, smallest) else { return Ok(()) };
+    let number = known.number + 1;
+    let operation = OperationId::of_node(env, &[b"balance", &number.to_be_bytes()]);
+    let begun = moves::begin(groups, operation, number, slot, to).await;
+    begun.map_err(|error| error.to_string())?.map_err(|rejection| rejection.to_string())
+}
+
+/// The slot to give to a group of `smallest` bytes.
+fn choose(slots: &[(Slot, u64)], smallest: u64) -> Option<Slot> {
+    let bytes: u64 = slots.iter().map(|(_, bytes)| bytes).sum();
+    let excess = bytes.checked_sub(smallest).filter(|excess| *excess > smallest / 2)?;
+    let fitting = slots.iter().filter(|(_, bytes)| (1..=excess / 2).contains(bytes));
+    fitting.max_by_key(|(_, bytes)| bytes).map(|(slot, _)| *slot)
+}
+
+#[test]
+fn the_largest_slot_moves_that_leaves_the_target_no_larger() {
+    for (sizes, smallest, expected) in [
+        (&[10, 30, 60][..], 0, Some(1)),
+        (&[10, 30, 60], 50, Some(0)),
+        (&[10, 30, 60], 70, None),
+        (&[0, 100], 0, None),
+        (&[10], 20, None),
+    ] {
+        let slots: Vec<_> = Slot::all().zip(sizes.iter().copied()).collect();
+        assert_eq!(choose(&slots, smallest).map(Slot::get), expected, "{sizes:?}, {smallest}");
+    }
+}

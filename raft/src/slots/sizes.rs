@@ -1,0 +1,41 @@
+//! Estimates of the bytes that slots and groups take on disk.
+
+use store::Reader;
+use types::{GroupId, Slot};
+
+use crate::disk::run_blocking;
+use crate::node::env::Env;
+use crate::node::group::Group;
+use crate::node::groups::Groups;
+use crate::transport::messages::ControlKind;
+
+/// The slots of this node's replica. A group has no size during a restore, so that no slot moves then.
+pub(super) async fn of_slots(env: &Env, group: &Group) -> Result<Vec<(Slot, u64)>, String> {
+    let (engine, id) = (env.engine.clone(), group.id);
+    let read = run_blocking(engine.blocks(), move || {
+        let reader = Reader::open(&*engine, id)?;
+        (!reader.restoring()?).then(|| reader.slot_sizes()).transpose()
+    });
+    let sizes = group.pinned(read.await.map_err(|error| error.to_string())?);
+    sizes.map_err(|error| error.to_string())?.ok_or_else(|| format!("group {id} is being restored"))
+}
+
+pub(crate) async fn of_replica(env: &Env, group: &Group) -> Result<u64, String> {
+    group.reads.barrier().await.map_err(|error| error.to_string())?;
+    Ok(of_slots(env, group).await?.iter().map(|(_, bytes)| bytes).sum())
+}
+
+/// Any group, from this node's replica or else from the leader.
+pub(super) async fn of_group(groups: &Groups, id: GroupId) -> Result<u64, String> {
+    if let Some(group) = groups.local(id) {
+        return of_replica(&groups.env, &group).await;
+    }
+    let leader =
+        groups.remote.leader(id).await.ok_or_else(|| format!("group {id} has no leader"))?;
+    let deadline = groups.env.config.timing.read_deadline();
+    groups
+        .peers
+        .ask(leader, id, ControlKind::Size, deadline)
+        .await
+        .map_err(|error| error.to_string())
+}

@@ -1,0 +1,148 @@
+//! Takes the steps of the running move, on the leader of its source group.
+//!
+//! Pushes to the slot pause only for the last changes and five log entries. Any failure before the release starts a new
+//! attempt, which lets them continue.
+
+use std::error::Error;
+use std::sync::Arc;
+
+use store::Reader;
+use store::command::{Attempt, MoveStep, SystemCommand, SystemReply, TransferStep};
+use store::read::SlotCopy;
+use store::rows::{SlotMove, Stage};
+use tokio::time::{sleep, timeout};
+use types::GroupId;
+
+use crate::disk::run_blocking;
+use crate::error::chain;
+use crate::membership::request::OperationId;
+use crate::node::Inner;
+use crate::node::group::Group;
+use crate::node::groups::Groups;
+
+/// The most rounds of copying before the slot is frozen, however fast it changes.
+const ROUNDS: usize = 8;
+
+type Outcome<T = ()> = Result<T, Box<dyn Error + Send + Sync>>;
+
+pub(super) fn start(node: &Arc<Inner>) {
+    let own = node.clone();
+    node.env.tasks.spawn(async move {
+        let Inner { env, groups, .. } = &*own;
+        let (mut metadata, mut ended) = (env.cluster.metadata.subscribe(), 0);
+        loop {
+            let next = metadata.wait_for(|known| known.moves.running.is_some() && known.moves.number > ended);
+            let Ok(moves) = next.await.map(|known| known.moves) else { return };
+            let Some(running) = moves.running else { continue };
+            let Some(group) = groups.get(running.from).filter(|group| group.raft.is_leader()) else {
+                let _ = timeout(env.config.timing.heartbeat(), metadata.changed()).await;
+                continue;
+            };
+            let (mut report, SlotMove { slot, from, to }) = (group.report(), running);
+            let transfer = Transfer { groups, group, number: moves.number, running };
+            let outcome = tokio::select! {
+                outcome = transfer.run() => outcome,
+                _ = report.until(|seen| !seen.state.is_leader()) => Err("another node leads the source".into()),
+            };
+            if let Err(error) = outcome {
+                tracing::info!(%slot, %from, %to, reason = chain(&*error), "slot move interrupted");
+                sleep(env.config.timing.heartbeat()).await;
+            } else {
+                tracing::info!(%slot, %from, %to, "slot moved");
+                ended = moves.number;
+            }
+        }
+    });
+}
+
+struct Transfer<'a> {
+    groups: &'a Groups,
+    /// The source.
+    group: Arc<Group>,
+    number: u64,
+    running: SlotMove,
+}
+
+impl Transfer<'_> {
+    async fn run(&self) -> Outcome {
+        let (number, SlotMove { slot, from, to }) = (self.number, self.running);
+        let last = self.read().await?.transfer()?.filter(|row| row.attempt.number == number);
+        let attempt = match last {
+            Some(row) if !matches!(row.stage, Stage::Sending | Stage::Frozen) => row.attempt,
+            _ => {
+                let count = last.map_or(0, |row| row.attempt.count.saturating_add(1));
+                let attempt = Attempt { number, count, nonce: rand::random(), slot };
+                self.copy(attempt).await?;
+                attempt
+            }
+        };
+        // If the source has deleted some of these, the target has accepted already and ignores them.
+        let reader = self.read().await?;
+        let wallets = run_blocking(self.blocks(), move || reader.moved_wallets(slot)).await??;
+        self.step(to, attempt, TransferStep::Accept(wallets)).await?;
+        self.submit(GroupId::SYSTEM, SystemCommand::Move(MoveStep::Switch { number })).await?;
+        self.step(from, attempt, TransferStep::Delete).await?;
+        self.submit(GroupId::SYSTEM, SystemCommand::Move(MoveStep::End { number })).await.map(drop)
+    }
+
+    /// Copies the slot, and releases it.
+    async fn copy(&self, attempt: Attempt) -> Outcome {
+        let SlotMove { slot, from, to } = self.running;
+        self.step(from, attempt, TransferStep::Start).await?;
+        self.step(to, attempt, TransferStep::Clear).await?;
+        let (mut copy, mut batch) = (SlotCopy::new(self.read().await?, slot), 0);
+        for round in 1.. {
+            let before = batch;
+            copy = self.send(attempt, copy, &mut batch).await?;
+            if batch - before <= 1 || round == ROUNDS {
+                break;
+            }
+            copy = self.advance(copy).await?;
+        }
+        self.step(from, attempt, TransferStep::Freeze).await?;
+        self.send(attempt, self.advance(copy).await?, &mut batch).await?;
+        self.step(from, attempt, TransferStep::Release).await
+    }
+
+    async fn advance(&self, mut copy: SlotCopy) -> Outcome<SlotCopy> {
+        let reader = self.read().await?;
+        Ok(run_blocking(self.blocks(), move || copy.advance(reader).map(|()| copy)).await??)
+    }
+
+    /// Sends the rows of one round.
+    async fn send(
+        &self,
+        attempt: Attempt,
+        mut copy: SlotCopy,
+        batch: &mut u64,
+    ) -> Outcome<SlotCopy> {
+        loop {
+            let rows;
+            (rows, copy) = run_blocking(self.blocks(), move || (copy.next_batch(), copy)).await?;
+            let Some(rows) = rows? else { return Ok(copy) };
+            self.step(self.running.to, attempt, TransferStep::Rows { batch: *batch, rows }).await?;
+            *batch += 1;
+        }
+    }
+
+    async fn step(&self, group: GroupId, attempt: Attempt, step: TransferStep) -> Outcome {
+        let command = SystemCommand::Transfer(attempt, step);
+        while self.submit(group, command.clone()).await? == SystemReply::Unfinished {}
+        Ok(())
+    }
+
+    async fn submit(&self, group: GroupId, command: SystemCommand) -> Outcome<SystemReply> {
+        let operation = OperationId::of_node(&self.groups.env, &[&rand::random::<[u8; 16]>()]);
+        Ok(self.groups.submit_or_refuse(group, operation, command).await?)
+    }
+
+    /// The linearizable state of the source.
+    async fn read(&self) -> Outcome<Reader> {
+        self.group.reads.barrier().await?;
+        Ok(self.group.pinned(Reader::open(&*self.groups.env.engine, self.group.id))?)
+    }
+
+    fn blocks(&self) -> bool {
+        self.groups.env.engine.blocks()
+    }
+}
