@@ -109,6 +109,8 @@ pub(super) fn rows(view: &mut View<'_>, backup: [u8; 32], first: u64, bytes: &[u
         }
     }
     for row in rows {
+        // The backup may be of a cluster that was restored itself.
+        restore.min_memberships += u64::from(matches!(row.key, Key::MinMembership(_)));
         view.put_encoded(&row.key, row.row.1, row.hash);
     }
     view.put(&Key::Restore, &restore);
