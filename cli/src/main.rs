@@ -51,10 +51,9 @@ enum Command {
 fn main() -> ExitCode {
     let args = Args::parse();
     let output = Output::new(args.json);
-    match run(args.command, &output) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(failure) => output.failure(&failure),
-    }
+    let is_node = matches!(args.command, Command::Node(_));
+    let code = run(args.command, &output).map_or_else(|failure| output.failure(&failure), |()| 0);
+    if is_node { node::signals::exit(code) } else { code.into() }
 }
 
 fn run(command: Command, output: &Output) -> Result<(), Failure> {

@@ -6,7 +6,6 @@ use serde_json::json;
 use std::{
     fmt::Display,
     io::{self, IsTerminal, Write},
-    process::ExitCode,
 };
 
 /// The output format.
@@ -77,14 +76,14 @@ impl Output {
     }
 
     /// Reports a failure, unless that has already happened, and returns its exit code.
-    pub(crate) fn failure(&self, failure: &Failure) -> ExitCode {
+    pub(crate) fn failure(&self, failure: &Failure) -> u8 {
         let (message, exit) = (failure.message(), failure.exit_code());
         match (failure.is_reported, self.json) {
             (true, _) => {}
             (false, true) => self.note(json!({ "error": message, "exit": exit })),
             (false, false) => self.note(format!("error: {message}")),
         }
-        ExitCode::from(exit)
+        exit
     }
 }
 

@@ -15,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 /// Exit code 128 + SIGTERM, as shells report a process that was ended by this signal.
-const TERMINATED: i32 = 128 + 15;
+const TERMINATED: u8 = 128 + 15;
 
 /// Signals received since [`Signals::catch`].
 pub struct Signals {
@@ -47,13 +47,13 @@ impl Signals {
             let signal = next().await;
             if !has_started.load(Ordering::Acquire) {
                 info!(signal, "ended while starting: there is nothing to drain");
-                low_level::exit(0);
+                exit(0);
             }
             info!(signal, "draining; a second signal ends this process at once");
             first.cancel();
             let signal = next().await;
             warn!(signal, "second signal: ending at once");
-            exit_at_once();
+            exit(TERMINATED);
         });
         Ok(Signals { drain, reload, started })
     }
@@ -74,11 +74,12 @@ pub fn end_with_parent() {
         // The result does not matter: after an error, the parent cannot be watched any more.
         let _ = io::copy(&mut io::stdin(), &mut io::sink());
         warn!("the parent process has ended: ending at once");
-        exit_at_once();
+        exit(TERMINATED);
     });
 }
 
-/// Exits without running destructors, because the engine's threads are still working.
-fn exit_at_once() -> ! {
-    low_level::exit(TERMINATED)
+/// Ends the process of a node without static destructors. Threads may still use the engine or close it, and RocksDB
+/// would abort them.
+pub fn exit(code: u8) -> ! {
+    low_level::exit(code.into())
 }

@@ -27,5 +27,6 @@ async fn main() -> Result<(), Box<dyn Error>> {
     node::signals::end_with_parent();
     let ended = run::run_with(config, Levels { known: LEVEL + 1, since }).await;
     telemetry.end().await;
-    Ok(ended?)
+    ended?;
+    node::signals::exit(0)
 }
