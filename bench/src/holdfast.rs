@@ -5,6 +5,7 @@ use anyhow::{Context, ensure};
 use bench::{load::Figures, processes::cpu_of_all};
 use ops::cluster::{Cluster, Options, Scratch};
 use serde::Serialize;
+use serde_json::Value;
 use std::{
     fs, io,
     os::unix::fs::MetadataExt,
@@ -45,7 +46,7 @@ pub(crate) struct Alone {
     pub(crate) idle_18_percent: f64,
     /// One client restores wallets of 100 credentials.
     pub(crate) restore: Figures,
-    /// Pushes to wallets with 10 records.
+    /// Pushes to wallets with 10 records, in the round with the median ratio to the next figure.
     pub(crate) push_wallet_10: Figures,
     /// Pushes to wallets with 10,000 records.
     pub(crate) push_wallet_10000: Figures,
@@ -55,18 +56,18 @@ pub(crate) struct Alone {
     pub(crate) memory_mib: f64,
     /// Disk use of the node with most of it.
     pub(crate) disk_mib: f64,
+    /// Size of all rows then.
+    pub(crate) live_mib: f64,
 }
 
 impl Alone {
     /// Label, value and target of each figure.
     pub(crate) fn rows(&self) -> [(String, Option<f64>, &'static str); 6] {
-        let cpu = |figures: &Figures| Some(figures.cpu_us_nodes? + figures.cpu_us_client?);
-        let growth = cpu(&self.push_wallet_10000).zip(cpu(&self.push_wallet_10));
         let pushes = self.pushes;
         [
             (
                 "CPU of a push to a wallet with 10,000 records, relative to one with 10".into(),
-                growth.map(|(full, small)| full / small),
+                growth(&self.push_wallet_10, &self.push_wallet_10000),
                 "at most 1.3",
             ),
             (
@@ -82,7 +83,7 @@ impl Alone {
                 "at most 200",
             ),
             (
-                format!("disk of a node after {pushes} pushes, MiB"),
+                format!("disk of a node then, with {:.1} MiB of live data, MiB", self.live_mib),
                 Some(self.disk_mib),
                 "3 × the live data, and the log",
             ),
@@ -90,13 +91,24 @@ impl Alone {
     }
 }
 
+/// CPU time of client and nodes for a push to a full wallet, relative to a small one.
+fn growth(small: &Figures, full: &Figures) -> Option<f64> {
+    let cpu = |figures: &Figures| Some(figures.cpu_us_nodes? + figures.cpu_us_client?);
+    Some(cpu(full)? / cpu(small)?)
+}
+
 pub(crate) async fn measure_alone(program: &Path, plan: &Plan) -> anyhow::Result<Alone> {
     let system = Holdfast::start(program, WALLET_GROUPS).await?;
     let idle_6_percent = system.idle_percent(plan).await?;
     let restore = system.bench(plan, "restore", 1, &[]).await?;
-    let push_wallet_10 = system.bench(plan, "push", 4, &["--stored=10"]).await?;
-    let stored = format!("--stored={FULL}");
-    let push_wallet_10000 = system.bench(plan, "push", 4, &[&stored]).await?;
+    let mut pairs = Vec::new();
+    for _ in 0..plan.rounds {
+        let small = system.bench(plan, "push", 4, &["--stored=10"]).await?;
+        let full = system.bench(plan, "push", 4, &[&format!("--stored={FULL}")]).await?;
+        pairs.push((growth(&small, &full).unwrap_or_default(), small, full));
+    }
+    pairs.sort_by(|one, other| one.0.total_cmp(&other.0));
+    let (_, push_wallet_10, push_wallet_10000) = pairs.swap_remove(pairs.len() / 2);
     drop(system);
 
     let system = Holdfast::start(program, WALLET_GROUPS).await?;
@@ -107,7 +119,7 @@ pub(crate) async fn measure_alone(program: &Path, plan: &Plan) -> anyhow::Result
         let nodes = figures.memory_mib_nodes.context("the memory of the nodes is not known")?;
         memory_mib = nodes.into_iter().fold(0.0, f64::max);
     }
-    let disk_mib = system.disk_mib()?;
+    let (disk_mib, live_mib) = (system.disk_mib()?, system.live_mib().await?);
     drop(system);
 
     let system = Holdfast::start(program, 16).await?;
@@ -121,6 +133,7 @@ pub(crate) async fn measure_alone(program: &Path, plan: &Plan) -> anyhow::Result
         pushes,
         memory_mib,
         disk_mib,
+        live_mib,
     })
 }
 
@@ -164,6 +177,28 @@ impl Holdfast {
         let error = String::from_utf8_lossy(&output.stderr);
         ensure!(output.status.success(), "holdfast bench {workload}: {error}");
         serde_json::from_slice(&output.stdout).context("read the output of holdfast bench")
+    }
+
+    /// Runs `holdfast admin`, and returns its result.
+    pub(crate) async fn admin(&self, verb: &str, arguments: &[String]) -> anyhow::Result<Value> {
+        let (mut command, operator) = (Command::new(&self.program), self.cluster.operator());
+        command.args(["--json", "admin", "--endpoints", &self.cluster.nodes()[0].endpoint]);
+        command.arg("--ca").arg(operator.ca).arg("--cert").arg(operator.cert);
+        command.arg("--key").arg(operator.key).arg(verb).args(arguments);
+        let output = command.kill_on_drop(true).output().await?;
+        ensure!(
+            output.status.success(),
+            "admin {verb}: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
+        serde_json::from_slice(&output.stdout).context("read the output of holdfast admin")
+    }
+
+    /// The size of all rows, which is that of a backup.
+    async fn live_mib(&self) -> anyhow::Result<f64> {
+        let archive = self.cluster.dir().join("archive");
+        let taken = self.admin("backup", &[format!("--to={}", archive.display())]).await?;
+        Ok(taken["written_bytes"].as_f64().context("the backup has no size")? / f64::from(1 << 20))
     }
 
     /// CPU time of all nodes without clients, in percent of one core.

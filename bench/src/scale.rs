@@ -10,7 +10,6 @@ use std::{
     path::PathBuf,
     time::{Duration, Instant},
 };
-use tokio::process::Command;
 
 /// Time limit for a start, and for moving the replicas.
 const WITHIN: Duration = Duration::from_secs(1_800);
@@ -30,7 +29,7 @@ pub(crate) async fn measure(program: PathBuf, plan: &Plan, wallets: u32) -> anyh
     for n in 0..3 {
         peers.push(start(&mut system.cluster, n).await?);
     }
-    admin(&system, "bootstrap", &peers).await?;
+    system.admin("bootstrap", &peers).await?;
     println!(
         "| nodes | wallets | pushes/s | µs per push and node | pulls/s | µs per pull and node | idle, % of a core per node \
          | memory, MiB | disk, MiB | start, s |\n|{}",
@@ -46,7 +45,7 @@ pub(crate) async fn measure(program: PathBuf, plan: &Plan, wallets: u32) -> anyh
     let since = Instant::now();
     for n in 3..9 {
         let peer = start(&mut system.cluster, n).await?;
-        admin(&system, "join", &[peer]).await?;
+        system.admin("join", &[peer]).await?;
     }
     while !is_spread(&system.cluster).await? {
         ensure!(since.elapsed() < WITHIN, "the replicas did not move within {WITHIN:?}");
@@ -63,21 +62,6 @@ async fn start(cluster: &mut Cluster, n: usize) -> anyhow::Result<String> {
     cluster.start_node(n)?;
     cluster.wait_answering(n, WITHIN).await?;
     Ok(cluster.nodes()[n].peer.clone())
-}
-
-async fn admin(system: &Holdfast, verb: &str, peers: &[String]) -> anyhow::Result<()> {
-    let (mut command, operator) = (Command::new(&system.program), system.cluster.operator());
-    command.args(["admin", "--endpoints", &system.cluster.nodes()[0].endpoint]);
-    command
-        .arg("--ca")
-        .arg(operator.ca)
-        .arg("--cert")
-        .arg(operator.cert)
-        .arg("--key")
-        .arg(operator.key);
-    let output = command.arg(verb).args(peers).kill_on_drop(true).output().await?;
-    ensure!(output.status.success(), "admin {verb}: {}", String::from_utf8_lossy(&output.stderr));
-    Ok(())
 }
 
 /// Whether every node has the state of a third of the wallet groups, and of groups 0 and 1.
