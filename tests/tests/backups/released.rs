@@ -1,8 +1,8 @@
 //! This version opens data of released versions: a cluster's directory, the profiles of two devices, and a backup
 //! with its journal.
 //!
-//! `tests/released/FORMAT-COMMIT.tar.gz` has the files that `holdfast dev --dir`, two `wallet` profiles and `admin
-//! backup` of that commit left. `expected.json` has the SHA-256 of each file in the wallet, and the recovery code.
+//! `tests/released/FORMAT-COMMIT.tar.gz` has the files that the nodes of that commit, two `wallet` profiles and `admin
+//! backup` left. `expected.json` has the SHA-256 of each file in the wallet, and the recovery code.
 //! Before the start, certificates are renewed and ports replaced, as an operator would do. The data is unchanged.
 
 use client::Wallet;
@@ -17,10 +17,11 @@ use std::{
     path::{Path, PathBuf},
     process::Command,
 };
+use store::formats::{FIRST_LEVEL, LEVEL};
 use tests::{GROUP, TestCluster, binary, push_record};
 
 const FORMAT_1: &str = "format1-c073768.tar.gz";
-/// Records that have no hash in `expected.json`.
+/// Records of that archive that have no hash in `expected.json`.
 const UNLISTED: [&str; 3] = ["cmw-mdl.b64url", "cmw-sd-jwt-arrays.holder.jwk", "eu-pid-python.txt"];
 
 /// An unpacked archive, with a running cluster on its data.
@@ -28,6 +29,7 @@ struct Released {
     cluster: TestCluster,
     dir: PathBuf,
     expected: Value,
+    unlisted: &'static [&'static str],
 }
 
 impl Released {
@@ -44,7 +46,8 @@ impl Released {
         let opened = opened.unwrap_or_else(|error| panic!("{archive}: {error}"));
         let cluster = TestCluster::new(opened, scratch, Vec::new());
         let expected = serde_json::from_slice(&fs::read(dir.join("expected.json")).unwrap());
-        Released { cluster, dir, expected: expected.unwrap() }
+        let unlisted = if archive == FORMAT_1 { &UNLISTED[..] } else { &[] };
+        Released { cluster, dir, expected: expected.unwrap(), unlisted }
     }
 
     /// A device whose profile is in the archive, connected to the cluster's new ports.
@@ -66,7 +69,7 @@ impl Released {
         let records = wallet.list().unwrap().into_iter().map(|info| info.record.unwrap());
         let files: BTreeMap<_, _> =
             records.map(|record| (record.name, record.body.to_vec())).collect();
-        let mut names: Vec<&str> = [&UNLISTED[..], added].concat();
+        let mut names: Vec<&str> = [self.unlisted, added].concat();
         for (name, hash) in self.expected["records"].as_object().unwrap() {
             let file = files.get(name).unwrap_or_else(|| panic!("{name} is missing"));
             assert_eq!(hex::encode(Sha256::digest(file)), hash.as_str().unwrap(), "{name}");
@@ -104,8 +107,19 @@ fn move_to(dir: &Path) -> Vec<ReservedPort> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn data_and_backups_of_format_1_are_read() {
-    let released = Released::start(FORMAT_1).await;
+async fn data_and_backups_of_every_format_level_are_read() {
+    let files =
+        testkit::files_below(&Path::new(env!("CARGO_MANIFEST_DIR")).join("released")).unwrap();
+    for level in FIRST_LEVEL..=LEVEL {
+        let mut names = files.iter().filter_map(|file| file.file_name()?.to_str());
+        let archive = names.find(|name| name.starts_with(&format!("format{level}-")));
+        read(archive.unwrap_or_else(|| panic!("tests/released has no archive of level {level}")))
+            .await;
+    }
+}
+
+async fn read(archive: &str) {
+    let released = Released::start(archive).await;
     let (mut phone, mut tablet) = (released.device("phone"), released.device("tablet"));
     phone.pull().await.unwrap();
     released.check(&phone, &[]);

@@ -1,0 +1,53 @@
+//! Writes an archive for `tests/released`. The arguments are the `holdfast` that the nodes run, and the file.
+//!
+//! It has six nodes that lack groups, and a wallet that has moved if the program can move it.
+
+#![allow(clippy::unwrap_used, clippy::expect_used, reason = "tests")]
+
+use client::{Keep, Protection, RecoverOptions, Storage, Wallet};
+use serde_json::json;
+use sha2::{Digest, Sha256};
+use std::{env, fs, process::Command};
+use store::formats::MOVE_LEVEL;
+use tests::{ClusterPlan, push_record};
+
+#[tokio::main]
+async fn main() {
+    let [program, archive] = [1, 2].map(|at| env::args().nth(at).expect("a program and a file"));
+    let mut plan = ClusterPlan::in_dcs(&["a", "b", "c", "a", "b", "c"]).wallet_groups(2);
+    let dir = plan.scratch().to_owned();
+    (plan.options.dir, plan.options.program) = (dir.join("D"), program.into());
+    let mut cluster = plan.start().await;
+    for node in 0..6 {
+        cluster.await_log(node, "replica deleted").await;
+    }
+    let (mut first, code) = cluster.create_wallet("first").await;
+    push_record(&mut first, "licence", "to drive").await;
+    if cluster.status(0).await.unwrap().format_level >= MOVE_LEVEL.into() {
+        cluster.move_wallet(first.id()).await;
+    }
+    for name in ["phone", "tablet"] {
+        let options = RecoverOptions {
+            device_name: name.into(),
+            protection: Protection::FileMode,
+            keep: Keep::All,
+            wallet: None,
+        };
+        Wallet::recover(Storage::Directory(dir.join(name)), cluster.settings(), &code, options)
+            .await
+            .unwrap();
+    }
+    for command in ["backup", "journal"] {
+        cluster
+            .run_admin(&[command, "--to", dir.join("backup").to_str().unwrap()])
+            .await
+            .succeeded();
+    }
+    cluster.stop().await;
+    let records = json!({ "licence": hex::encode(Sha256::digest("to drive")) });
+    let expected = json!({ "recovery_code": code.reveal().as_str(), "records": records });
+    fs::write(dir.join("expected.json"), expected.to_string()).unwrap();
+    let mut tar = Command::new("tar");
+    tar.args(["czf", &archive, "--exclude=node.log", "--exclude=LOG*", "-C"]).arg(&dir).arg(".");
+    assert!(tar.status().unwrap().success());
+}

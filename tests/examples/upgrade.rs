@@ -1,0 +1,41 @@
+//! Upgrades three nodes under load, from the `holdfast` of an earlier format level, which is the argument.
+//!
+//! Building that program takes too long for every run of the tests.
+
+#![allow(clippy::unwrap_used, clippy::expect_used, reason = "tests")]
+
+use std::path::PathBuf;
+use tests::{ClusterPlan, Writers, binary};
+
+#[tokio::main]
+async fn main() {
+    let earlier = PathBuf::from(std::env::args().nth(1).expect("the earlier program"));
+    let mut plan = ClusterPlan::of(3).wallet_groups(2).setting("raft.snapshot_entries", 100);
+    plan.options.program = earlier.clone();
+    let mut cluster = plan.start().await;
+    let (writers, archive) =
+        (Writers::start_with(&cluster, 4, 300, 50).await, cluster.scratch().join("archive"));
+
+    // The first node also goes back once.
+    for (node, program) in
+        [(0, binary()), (0, earlier), (0, binary()), (1, binary()), (2, binary())]
+    {
+        if node == 2 {
+            cluster.run_admin(&["move-slots", "0", "--to", "3"]).await.failed(1, "still older: n3");
+        }
+        cluster.stop_node(node).await;
+        // So many that it catches up by a snapshot.
+        writers.await_pushes(700).await;
+        cluster.install(node, program);
+        cluster.start_node(node).await;
+        cluster.await_leaders().await;
+        for (group, to) in ["n1", "n2", "n3"].into_iter().flat_map(|to| [("2", to), ("3", to)]) {
+            cluster.run_admin(&["transfer", "--group", group, "--to", to]).await.succeeded();
+            writers.await_pushes(10).await;
+        }
+        cluster.run_admin(&["backup", "--to", archive.to_str().unwrap()]).await.succeeded();
+    }
+
+    cluster.move_wallet(writers.wallets[0]).await;
+    writers.stop_and_verify(&cluster).await;
+}
