@@ -5,7 +5,7 @@
 
 use super::{
     BenchOptions,
-    target::{Access, Measured, Target, prepare},
+    target::{Access, CLIENTS_AT_ONCE, Measured, Target, prepare},
     workloads::Content,
 };
 use crate::failure::Failure;
@@ -25,7 +25,7 @@ const LINKS: u32 = 2;
 pub(super) async fn changes(target: &Target, options: &BenchOptions) -> Result<Measured, Failure> {
     let content = Content::of(options);
     let reader = |n| Reader::new(target.access.clone(), content, n);
-    let readers = prepare(options.clients as usize, reader).await?;
+    let readers = prepare(CLIENTS_AT_ONCE, options.clients as usize, reader).await?;
     let pull = |mut reader: Reader| async move {
         reader.pull().await?;
         Ok(reader)

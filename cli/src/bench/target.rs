@@ -69,7 +69,7 @@ impl Target {
             let Settings { endpoints, ca_pem } = target.access.settings.clone();
             let client = Client::builder().endpoints(endpoints).ca_pem(ca_pem).build()?;
             let create = |n| target.access.clone().create_unused(client.clone(), n);
-            prepare_at_once(256, options.wallets as usize, create).await?;
+            prepare(UNUSED_AT_ONCE, options.wallets as usize, create).await?;
         }
         Ok(target)
     }
@@ -171,19 +171,13 @@ fn node_at(url: &str) -> Option<u32> {
     command.split(|byte| *byte == 0).any(|argument| argument == b"node").then_some(pid)
 }
 
+/// Number of clients that are prepared in parallel.
+pub(super) const CLIENTS_AT_ONCE: usize = 16;
+/// The same for unused wallets, which share connections.
+const UNUSED_AT_ONCE: usize = 256;
+
 /// Creates `count` values, several in parallel.
 pub(super) async fn prepare<T, Making>(
-    count: usize,
-    make: impl Fn(usize) -> Making,
-) -> Result<Vec<T>, Failure>
-where
-    T: Send + 'static,
-    Making: Future<Output = Result<T, Failure>> + Send + 'static,
-{
-    prepare_at_once(16, count, make).await
-}
-
-async fn prepare_at_once<T, Making>(
     parallel: usize,
     count: usize,
     make: impl Fn(usize) -> Making,

@@ -2,7 +2,7 @@
 
 use super::{
     BenchOptions,
-    target::{Access, Measured, Target, prepare},
+    target::{Access, CLIENTS_AT_ONCE, Measured, Target, prepare},
 };
 use crate::failure::Failure;
 use anyhow::{Context, anyhow};
@@ -73,7 +73,7 @@ fn record(name: &str, size: usize) -> Record {
 pub(super) async fn push(target: &Target, options: &BenchOptions) -> Result<Measured, Failure> {
     let content = Content::of(options);
     let wallet = |n| content.wallet(target.access.clone(), n);
-    let wallets = prepare(options.clients as usize, wallet).await?;
+    let wallets = prepare(CLIENTS_AT_ONCE, options.clients as usize, wallet).await?;
     let push = move |mut wallet: Wallet| async move {
         content.push_changes(&mut wallet).await?;
         Ok(wallet)
@@ -94,7 +94,7 @@ pub(super) async fn pull(target: &Target, options: &BenchOptions) -> Result<Meas
             Ok(wallet)
         }
     };
-    let wallets = prepare(options.clients as usize, wallet).await?;
+    let wallets = prepare(CLIENTS_AT_ONCE, options.clients as usize, wallet).await?;
     let pull = |mut wallet: Wallet| async move {
         match wallet.pull().await?.unchanged {
             true => Ok(wallet),
@@ -117,7 +117,7 @@ struct Lost {
 /// through more wallets than there are clients, which keeps all chains short.
 pub(super) async fn restore(target: &Target, options: &BenchOptions) -> Result<Measured, Failure> {
     let (clients, size) = (options.clients as usize, options.size as usize);
-    let wallets = prepare(clients + SPARE, |n| {
+    let wallets = prepare(CLIENTS_AT_ONCE, clients + SPARE, |n| {
         let access = target.access.clone();
         async move {
             let settings = access.settings.clone();
