@@ -168,7 +168,7 @@ async fn only_challenges_are_answered_without_credentials() {
             count += 1;
         }
     }
-    assert_eq!(count, 23);
+    assert_eq!(count, 26);
 }
 
 #[tokio::test(flavor = "multi_thread")]
