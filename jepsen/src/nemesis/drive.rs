@@ -35,7 +35,9 @@ pub async fn drive(
         if let Some(due) = active.iter().position(|(_, _, until)| *until <= now) {
             let (step, fault, _) = active.remove(due);
             remove(cluster, step, fault, recorder)?;
-        } else if let Some((number, step)) = waiting.next_if(|(_, step)| step.at <= now) {
+        } else if let Some((number, step)) =
+            waiting.next_if(|(_, step)| is_due(step, now, active.iter().map(|(step, ..)| *step)))
+        {
             if let Some(fault) = start(cluster, step, number, recorder).await? {
                 let until = (began.elapsed() + LASTS_MIN).max(step.at + step.lasts);
                 active.push((step, fault, until));
@@ -46,6 +48,11 @@ pub async fn drive(
             tokio::time::sleep(POLL).await;
         }
     }
+}
+
+/// Whether a step may begin. Even in a run that is late, only faults that the plan lets overlap are active together.
+fn is_due<'a>(step: &Step, now: Duration, mut active: impl Iterator<Item = &'a Step>) -> bool {
+    step.at <= now && active.all(|earlier| earlier.at + earlier.lasts > step.at)
 }
 
 async fn start(
@@ -91,4 +98,23 @@ fn remove(
     let (targets, event) = (fault.targets, FaultEvent::new(Phase::Stop));
     recorder.fault(&step.kind.name(), &FaultEvent { targets, felt, refused, wrong, ..event });
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::plan::{FaultKind, Target};
+    use super::*;
+
+    #[test]
+    fn a_late_step_waits_for_the_faults_that_were_planned_to_end_before_it() {
+        let step = |at, lasts| {
+            let [at, lasts] = [at, lasts].map(Duration::from_secs);
+            Step { at, lasts, kind: FaultKind::Kill, target: Target::One, seed: 0 }
+        };
+        let (next, late) = (step(10, 3), Duration::from_secs(60));
+
+        assert!(!is_due(&next, late, [step(2, 5)].iter()));
+        assert!(is_due(&next, late, [step(8, 5)].iter()));
+        assert!(!is_due(&next, Duration::from_secs(9), [].iter()));
+    }
 }
