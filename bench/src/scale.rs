@@ -15,21 +15,7 @@ use std::{
 const WITHIN: Duration = Duration::from_secs(1_800);
 
 pub(crate) async fn measure(program: PathBuf, plan: &Plan, wallets: u32) -> anyhow::Result<()> {
-    let scratch = Scratch::new("holdfast-bench")?;
-    let mut options = Options::dev(3, program.clone(), scratch.path().join("cluster"))?;
-    for n in 3..9 {
-        options.nodes.push(NodePlan::new(
-            &format!("n{}", n + 1),
-            &format!("dc{}", n % 3 + 1),
-            "127.0.0.1",
-        )?);
-    }
-    let mut system = Holdfast { program, cluster: Cluster::create(&options)?, _scratch: scratch };
-    let mut peers = Vec::new();
-    for n in 0..3 {
-        peers.push(start(&mut system.cluster, n).await?);
-    }
-    system.admin("bootstrap", &peers).await?;
+    let mut system = bootstrap(program.clone()).await?;
     println!(
         "| nodes | wallets | pushes/s | µs per push and node | pulls/s | µs per pull and node | idle, % of a core per node \
          | memory, MiB | disk, MiB | start, s |\n|{}",
@@ -40,6 +26,9 @@ pub(crate) async fn measure(program: PathBuf, plan: &Plan, wallets: u32) -> anyh
     system
         .bench(&Plan { seconds: 1, ..*plan }, "push", 1, &[&format!("--wallets={wallets}")])
         .await?;
+    eprintln!("{wallets} wallets are stored");
+    let [pushes, pulls] = compare(&system, &bootstrap(program).await?, plan).await?;
+    eprintln!("relative to an empty cluster: {pushes:.2} × the pushes, {pulls:.2} × the pulls");
     print_row(&mut system, plan, wallets).await?;
 
     let since = Instant::now();
@@ -55,6 +44,42 @@ pub(crate) async fn measure(program: PathBuf, plan: &Plan, wallets: u32) -> anyh
     print_row(&mut system, plan, wallets).await?;
     println!("\nThe replicas moved within {moved:.0?}.");
     Ok(())
+}
+
+/// A cluster of three nodes, with files for six more.
+async fn bootstrap(program: PathBuf) -> anyhow::Result<Holdfast> {
+    let scratch = Scratch::new("holdfast-bench")?;
+    let mut options = Options::dev(3, program.clone(), scratch.path().join("cluster"))?;
+    for n in 3..9 {
+        options.nodes.push(NodePlan::new(
+            &format!("n{}", n + 1),
+            &format!("dc{}", n % 3 + 1),
+            "127.0.0.1",
+        )?);
+    }
+    let mut system = Holdfast { program, cluster: Cluster::create(&options)?, _scratch: scratch };
+    let mut peers = Vec::new();
+    for n in 0..3 {
+        peers.push(start(&mut system.cluster, n).await?);
+    }
+    system.admin("bootstrap", &peers).await?;
+    Ok(system)
+}
+
+/// Rates of pushes and pulls relative to an empty cluster: the medians of paired rounds.
+async fn compare(full: &Holdfast, empty: &Holdfast, plan: &Plan) -> anyhow::Result<[f64; 2]> {
+    empty.cluster.wait_settled(WITHIN).await?;
+    let mut medians = [0.0; 2];
+    for (workload, median) in ["push", "changes"].into_iter().zip(&mut medians) {
+        let mut ratios = Vec::new();
+        for _ in 0..plan.rounds {
+            let rate = full.bench(plan, workload, 64, &[]).await?.per_second;
+            ratios.push(rate / empty.bench(plan, workload, 64, &[]).await?.per_second);
+        }
+        ratios.sort_by(f64::total_cmp);
+        *median = ratios[ratios.len() / 2];
+    }
+    Ok(medians)
 }
 
 /// Starts a node, and returns its peer address.
