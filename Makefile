@@ -6,7 +6,7 @@ SHELL := /bin/bash
 CARGO ?= cargo
 export CARGO_TERM_COLOR ?= auto
 
-.PHONY: help setup build demo test format clippy docs tidy unit jepsen-slice fix bench fuzz jepsen mutants
+.PHONY: help setup build demo test format clippy docs tidy unit jepsen-slice fix bench bindings fuzz jepsen mutants
 
 help: ## lists the targets
 	@awk -F ':.*## ' '/^[a-z]+:.*## / { printf "%-8s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -66,6 +66,10 @@ mutants: ## shows that chaos and repair tests catch planted mistakes; MUTANTS="N
 fix: ## formats, and applies the suggestions of clippy
 	$(CARGO) fmt --all
 	$(CARGO) clippy --release --workspace --all-targets --fix --allow-dirty
+
+bindings: setup ## the packages for Python, Kotlin, Swift and TypeScript, in target/packages
+	$(CARGO) build --release --locked --package ffi --package bindings
+	for language in python kotlin swift typescript; do bash bindings/build.sh $$language target/release target/packages/$$language; done
 
 bench: ## compares Holdfast with etcd, about 12 minutes; ARGS="--rounds 3 --seconds 5 --ratios-only" for a short run
 	@bash xtask/setup.sh bench

@@ -3,12 +3,22 @@
 use prost::Message;
 use std::{env, error::Error, fs, path::PathBuf};
 
-const PUBLIC: [&str; 4] = ["wallets.proto", "devices.proto", "recovery.proto", "errors.proto"];
+const PUBLIC: [&str; 8] = [
+    "approvals.proto",
+    "healing.proto",
+    "passphrases.proto",
+    "status.proto",
+    "wallets.proto",
+    "devices.proto",
+    "recovery.proto",
+    "errors.proto",
+];
 const ADMIN: &str = "admin.proto";
 const PEER: &str = "peer.proto";
 
 /// Messages that carry a secret: `src/secret.rs` says how they are shown.
-const SECRET: [&str; 4] = [
+const SECRET: [&str; 5] = [
+    ".holdfast.v1.HealRequest",
     ".holdfast.peer.v1.ReadRequest",
     ".holdfast.v1.Session",
     ".holdfast.v1.CreateRequest",

@@ -56,6 +56,10 @@ if [ "${1:-}" = test ] && ! compgen -G "/usr/lib/*/faketime/libfaketime.so.1" >/
     apt_install faketime || say "libfaketime is missing, which tests with changed clocks need"
 fi
 
+if [ "${1:-}" = test ] && [ ! -e /usr/share/java/jna.jar ]; then
+    apt_install libjna-java || say "JNA is missing, with which the Kotlin binding is compiled"
+fi
+
 promtool=$cache/promtool
 nginx=$cache/nginx
 etcd=$cache/etcd

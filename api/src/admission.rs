@@ -35,6 +35,8 @@ use pool::{Permit, Pool};
 
 /// Memory for one batch of stream frames, in KiB: one part and one more object.
 const FRAMES_KIB: u32 = 512;
+/// The same with a record above 256 KiB.
+const LARGE_FRAMES_KIB: u32 = 9 << 10;
 /// Concurrent gRPC probes. Any client may send them, and a health watch has no end.
 const PROBES: usize = 256;
 /// Concurrent gRPC probes per address.
@@ -54,6 +56,8 @@ pub(crate) struct Permits {
     pub(crate) watches: StreamPools,
     by_member: KeyedPool<(WalletId, MemberId)>,
     frames: Arc<Semaphore>,
+    /// As much again for large records, so that a few slow readers of those delay no others.
+    large_frames: Arc<Semaphore>,
 }
 
 /// Limits on one kind of response streams.
@@ -117,6 +121,9 @@ impl Permits {
             },
             by_member: KeyedPool::new("reads of this member", limits.reads_per_member),
             frames: Arc::new(Semaphore::new(frames_kib.min(Semaphore::MAX_PERMITS))),
+            large_frames: Arc::new(Semaphore::new(
+                frames_kib.clamp(LARGE_FRAMES_KIB as usize, Semaphore::MAX_PERMITS),
+            )),
         }
     }
 
@@ -158,9 +165,14 @@ impl Permits {
     }
 
     /// Waits for memory to prepare a batch of frames.
-    pub(crate) async fn frames(&self) -> FramePermit {
+    pub(crate) async fn frames(&self, is_large: bool) -> FramePermit {
+        let (memory, kib) = if is_large {
+            (&self.large_frames, LARGE_FRAMES_KIB)
+        } else {
+            (&self.frames, FRAMES_KIB)
+        };
         // Cannot fail, because the semaphore is never closed.
-        Arc::new(Arc::clone(&self.frames).acquire_many_owned(FRAMES_KIB).await.ok())
+        Arc::new(Arc::clone(memory).acquire_many_owned(kib).await.ok())
     }
 }
 

@@ -122,6 +122,14 @@ pub(crate) enum ServiceError {
     NoSuchGroup(GroupId),
     #[error("the passphrase does not open this node's epoch key")]
     Passphrase,
+    #[error(
+        "the code was used before, or is older than ten minutes; start again on the new device"
+    )]
+    Mailbox,
+    #[error("a wallet has {limit} {what} per hour; try again later")]
+    TooOften { what: &'static str, limit: usize },
+    #[error("the status list was not fetched: {0}")]
+    StatusList(String),
     /// An internal fault of this node.
     #[error("this node has a fault, which its log names; try another node")]
     Broken,
@@ -194,6 +202,9 @@ impl ServiceError {
             Self::NoSuchNode(_) => Code::NoSuchNode,
             Self::NoSuchGroup(_) => Code::NoSuchGroup,
             Self::Passphrase => Code::Passphrase,
+            Self::Mailbox => Code::Mailbox,
+            Self::TooOften { .. } => Code::TooOften,
+            Self::StatusList(_) => Code::StatusList,
             Self::Broken => Code::Internal,
         }
     }

@@ -9,11 +9,13 @@ use crate::admission::Permits;
 use crate::admission::limits::RequestLimits;
 use crate::error::{Result, ServiceError};
 use crate::metrics::Metrics;
+use crate::status_lists::StatusCache;
 use crate::wallets::WalletService;
 
 mod admin;
 mod commit_size;
 pub(crate) mod deadline;
+mod devices;
 mod forward;
 pub(crate) mod gate;
 pub(crate) mod peer;
@@ -27,6 +29,7 @@ mod wallets;
 pub(crate) struct Handlers {
     pub(crate) wallets: Arc<WalletService>,
     pub(crate) admin: Arc<AdminService>,
+    pub(crate) status_lists: Arc<StatusCache>,
     pub(crate) permits: Arc<Permits>,
     pub(crate) limits: RequestLimits,
     pub(crate) metrics: Arc<Metrics>,

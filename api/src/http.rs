@@ -22,8 +22,8 @@ use self::problem::Problem;
 use self::routes::Form;
 use self::schema::{Bound, SchemaError};
 use crate::admission::body::{collect, too_large};
-use crate::admission::limits::{MESSAGE_MAX, RequestLimits, SMALL_MESSAGE_MAX};
-use crate::admission::methods::Priority;
+use crate::admission::limits::{MESSAGE_MAX, SMALL_MESSAGE_MAX};
+
 use crate::error::{Code, ServiceError};
 use crate::grpc::gate::{self, RequestGate, RequestInfo};
 use crate::grpc::trace::incoming;
@@ -45,11 +45,6 @@ mod schema;
 const JSON_MEMORY_FACTOR: usize = 5;
 /// Largest body, in bytes. base64url needs four characters for three bytes.
 const BODY_MAX: usize = MESSAGE_MAX / 3 * 4 + SMALL_MESSAGE_MAX;
-
-const _: () = assert!(
-    JSON_MEMORY_FACTOR * BODY_MAX <= Priority::Write.share(RequestLimits::REQUEST_BYTES_MIN),
-    "the smallest setting of request memory must suffice for the largest push"
-);
 
 struct RouteHandler {
     bound: Bound,

@@ -23,6 +23,7 @@ mod grpc;
 mod http;
 mod metrics;
 mod service;
+mod status_lists;
 mod wallets;
 
 pub use admin::key_source::{KeySource, KeySourceError};
@@ -32,6 +33,7 @@ pub use admission::rate::Rate;
 pub use auth::registration::Registration;
 pub use metrics::Metrics;
 pub use service::{Parts, Policy, Service};
+pub use status_lists::StatusPolicy;
 pub use wallets::clock::Clock;
 
 /// Fuzz targets for the parsers of this crate.

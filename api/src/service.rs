@@ -10,8 +10,12 @@ use futures::future::BoxFuture;
 use net::metrics::Registry;
 use proto::admin::admin_server::AdminServer;
 use proto::peer::forward_server::ForwardServer;
+use proto::v1::approvals_server::ApprovalsServer;
 use proto::v1::devices_server::DevicesServer;
+use proto::v1::healing_server::HealingServer;
+use proto::v1::passphrases_server::PassphrasesServer;
 use proto::v1::recovery_server::RecoveryServer;
+use proto::v1::status_lists_server::StatusListsServer;
 use proto::v1::wallets_server::WalletsServer;
 use raft::Node;
 use seal::ServerKeyring;
@@ -20,16 +24,18 @@ use tonic::service::Routes;
 use tonic_health::pb::health_server::HealthServer;
 use tonic_health::server::{HealthReporter, HealthService};
 use tonic_reflection::server::Builder as Reflection;
+use types::limits::MAIL_MAX;
 
 use crate::admin::AdminService;
 use crate::admin::key_source::KeySource;
 use crate::admission::Permits;
-use crate::admission::limits::{MESSAGE_MAX, RequestLimits, SMALL_MESSAGE_MAX};
+use crate::admission::limits::{HEALING_MAX, MESSAGE_MAX, RequestLimits, SMALL_MESSAGE_MAX};
 use crate::auth::registration::Registration;
 use crate::grpc::gate::RequestGate;
 use crate::grpc::{Handlers, peer};
 use crate::http::{self, probes};
 use crate::metrics::Metrics;
+use crate::status_lists::{StatusCache, StatusPolicy};
 use crate::wallets::WalletService;
 use crate::wallets::clock::Clock;
 
@@ -60,6 +66,8 @@ pub struct Policy {
     pub limits: RequestLimits,
     /// Whether gRPC reflection shows the public services.
     pub reflection: bool,
+    /// The status lists that this node fetches.
+    pub status: StatusPolicy,
 }
 
 impl Default for Policy {
@@ -69,6 +77,7 @@ impl Default for Policy {
             registration: Registration::tokens([]),
             limits: RequestLimits::default(),
             reflection: true,
+            status: StatusPolicy::default(),
         }
     }
 }
@@ -86,7 +95,7 @@ impl Service {
     /// Builds the service. The caller serves its routes and runs [`Service::run_background`] beside them.
     pub fn new(parts: Parts) -> Self {
         let Parts { node, keyring, keys, trust_domain, policy, clock, mut registry } = parts;
-        let Policy { registration, limits, reflection } = policy;
+        let Policy { registration, limits, reflection, status } = policy;
         let metrics = Arc::new(Metrics::register(&mut registry));
         let wallets =
             WalletService::new(node, keyring, clock, registration, &limits, Arc::clone(&metrics));
@@ -94,6 +103,7 @@ impl Service {
         let handlers = Handlers {
             admin: Arc::new(AdminService::new(Arc::clone(&wallets), keys, trust_domain)),
             wallets,
+            status_lists: Arc::new(StatusCache::new(status)),
             permits: Arc::new(Permits::new(&limits)),
             limits,
             metrics,
@@ -109,6 +119,17 @@ impl Service {
             WalletsServer::new(handlers())
                 .max_decoding_message_size(MESSAGE_MAX)
                 .max_encoding_message_size(MESSAGE_MAX),
+        )
+        .add_service(HealingServer::new(handlers()).max_decoding_message_size(HEALING_MAX))
+        .add_service(
+            ApprovalsServer::new(handlers())
+                .max_decoding_message_size(MAIL_MAX + SMALL_MESSAGE_MAX),
+        )
+        .add_service(
+            PassphrasesServer::new(handlers()).max_decoding_message_size(SMALL_MESSAGE_MAX),
+        )
+        .add_service(
+            StatusListsServer::new(handlers()).max_decoding_message_size(SMALL_MESSAGE_MAX),
         )
         .add_service(DevicesServer::new(handlers()).max_decoding_message_size(SMALL_MESSAGE_MAX))
         .add_service(RecoveryServer::new(handlers()).max_decoding_message_size(SMALL_MESSAGE_MAX))
@@ -138,7 +159,7 @@ impl Service {
     /// Routes of the peer port besides those of `raft`: requests that other nodes forward.
     pub fn peer_routes(&self) -> Router {
         let forward = ForwardServer::new(self.handlers.clone())
-            .max_decoding_message_size(MESSAGE_MAX + SMALL_MESSAGE_MAX)
+            .max_decoding_message_size(HEALING_MAX + SMALL_MESSAGE_MAX)
             .max_encoding_message_size(MESSAGE_MAX);
         // Without a fallback, so that it can be merged with other routes.
         Routes::from(Router::new())

@@ -23,11 +23,15 @@ use crate::metrics::Metrics;
 mod cipher;
 pub(crate) mod clock;
 mod head_cache;
+mod heal;
+mod mailbox;
 mod members;
 mod nonce;
+mod passphrase;
 pub(crate) mod pull;
 mod push;
 mod recover;
+mod registers;
 mod session;
 mod validate;
 pub(crate) mod watch;
@@ -46,6 +50,8 @@ pub(crate) struct WalletService {
     nonces: Nonces,
     heads: HeadCache,
     recoveries: KeyedRate<Locator>,
+    /// Attempts at passphrases.
+    attempts: KeyedRate<Locator>,
     /// Pushes being replicated.
     pushes: KeyedPool<WalletId>,
     /// Limits CPU-bound work to the number of processors.
@@ -70,6 +76,7 @@ impl WalletService {
             nonces: Nonces::new(limits.challenges),
             heads: HeadCache::default(),
             recoveries: KeyedRate::new(limits.recovery, limits.recovery_per_locator),
+            attempts: KeyedRate::new(limits.recovery, limits.recovery_per_locator),
             pushes: KeyedPool::new("pushes of this wallet", limits.pushes_per_wallet),
             processors: Semaphore::new(available_parallelism().map_or(1, usize::from)),
         }

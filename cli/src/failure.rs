@@ -1,6 +1,6 @@
 //! Errors of commands and their exit codes.
 
-use client::{Class, ClientError};
+use client::{AccessError, Class, ClientError};
 use node::error::{FileError, with_causes};
 use ops::{
     backup::BackupError,
@@ -59,6 +59,12 @@ impl Failure {
 
 impl From<ClientError> for Failure {
     fn from(error: ClientError) -> Failure {
+        Failure::of(error.class(), error)
+    }
+}
+
+impl From<AccessError> for Failure {
+    fn from(error: AccessError) -> Failure {
         Failure::of(error.class(), error)
     }
 }

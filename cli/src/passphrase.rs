@@ -62,9 +62,14 @@ pub(crate) fn confirm(question: &str) -> Result<bool, Failure> {
 
 /// Reads a recovery or revoker code.
 pub(crate) fn code(file: Option<&Path>, prompt: &str) -> Result<Code, Failure> {
+    text(file, prompt, "--code-file")
+}
+
+/// Reads another secret text. `option` is the one that names its file.
+pub(crate) fn text(file: Option<&Path>, prompt: &str, option: &str) -> Result<Code, Failure> {
     Ok(Code(match file {
         Some(file) => read_secret(file)?,
-        None => from_terminal(prompt, "--code-file")?,
+        None => from_terminal(prompt, option)?,
     }))
 }
 
@@ -74,7 +79,10 @@ pub(crate) struct Code(Secret);
 impl Code {
     /// The code as text; empty if it is not UTF-8.
     pub(crate) fn as_str(&self) -> &str {
-        std::str::from_utf8(self.0.expose()).unwrap_or_default().trim()
+        std::str::from_utf8(self.0.expose())
+            .unwrap_or_default()
+            .trim_start_matches('\u{feff}')
+            .trim()
     }
 }
 

@@ -7,17 +7,21 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use http::uri::PathAndQuery;
+use prost::Message;
 use proto::{convert::detail_of, v1};
 use tokio::time;
-use tonic::Status;
+use tonic::{Request, Status, client::Grpc};
+use tonic_prost::ProstCodec;
 use types::ids::WalletId;
 
 use crate::clock;
 use crate::endpoint::{Endpoint, Leaders, NodeIndex};
 use crate::error::{Result, Unavailable, Usage};
 use crate::retry::{Failure, backoff, never_connected};
+use crate::session::Session;
 use crate::tls::SetupError;
-use crate::transport::{Attempt, Transport};
+use crate::transport::{Attempt, Transport, grpc::RESPONSE_MAX};
 
 /// Timeouts of a client. Every call ends within `overall`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -106,6 +110,36 @@ impl Client {
             self.transport.push(node, commit.clone(), token)
         });
         push.await.map(drop)
+    }
+
+    /// Calls a method that may be repeated, with a session if it needs one.
+    pub(crate) async fn ask<R: Reply + Message + Default + 'static>(
+        &self,
+        path: &'static str,
+        message: impl Message + Clone + 'static,
+        session: Option<&Session>,
+    ) -> Result<R> {
+        let attempt = |node| -> Attempt<R> {
+            let request = match session {
+                Some(session) => {
+                    session.authorize(path, message.clone(), self.clock_offset_s(node))
+                }
+                None => Ok(Request::new(message.clone())),
+            };
+            let (channel, timeout) = (self.transport.channel(node), self.deadlines.attempt);
+            Box::pin(async move {
+                let (mut request, channel) =
+                    (request?, channel.ok_or_else(|| Status::unimplemented(path))?);
+                request.set_timeout(timeout);
+                let mut grpc = Grpc::new(channel).max_decoding_message_size(RESPONSE_MAX);
+                grpc.ready().await.map_err(|error| Status::from_error(error.into()))?;
+                Ok(grpc
+                    .unary(request, PathAndQuery::from_static(path), ProstCodec::default())
+                    .await?
+                    .into_inner())
+            })
+        };
+        self.call(self.deadlines, None, attempt).await
     }
 
     /// Tries nodes until one succeeds or refuses for good, or the overall deadline passes.
@@ -209,6 +243,11 @@ impl Reply for v1::PushReply {
         &self.leader
     }
 }
+
+impl Reply for v1::Delivered {}
+impl Reply for v1::ReceiveReply {}
+impl Reply for v1::PassphraseReply {}
+impl Reply for v1::StatusListReply {}
 
 #[cfg(test)]
 mod tests;

@@ -3,17 +3,12 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use time::OffsetDateTime;
-use time::format_description::well_known::{Rfc2822, Rfc3339};
+use time::format_description::well_known::Rfc2822;
 use tonic::metadata::MetadataMap;
 
 /// Unix time in seconds; 0 before 1970.
 pub(crate) fn now_s() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs())
-}
-
-/// Formats a Unix time as RFC 3339; `None` outside the years 0 to 9999.
-pub(crate) fn rfc3339(unix_s: i64) -> Option<String> {
-    OffsetDateTime::from_unix_timestamp(unix_s).ok()?.format(&Rfc3339).ok()
 }
 
 /// Returns how many seconds the node's clock is ahead of this one, from the `Date` header of its response. `None`

@@ -3,16 +3,16 @@
 //! A file that is recognizably a credential is parsed strictly and completely, or rejected with the part, the byte
 //! offset and the reason. No input panics or exhausts the stack, and the work is proportional to the file size. The
 //! wallet stores the original bytes.
+//! [`Item`] reads all formats in the forms in which users have them. [`Credential`] reads SD-JWT VC and mdoc strictly.
 //!
-//! Checked: the format, the digest of every claim, and the issuer's ES256 signature with the embedded certificate or
-//! a key from the caller. Not checked: trust in that key, and revocation status. An expired credential is reported as
-//! expired.
+//! Checked: the format, the digest of every claim, and the issuer's signature if its key is at hand. Not checked:
+//! trust in that key. [`status`] tells whether a credential is expired or revoked.
 //!
 //! These parsers are our own: the crates of November 2026 (`sd-jwt-payload`, `identity-kit`, `isomdl` and others)
 //! report no file offsets, and most bring OpenSSL, ring or a second generation of RustCrypto.
 
-mod certificate;
 pub mod claim;
+mod compact;
 pub mod details;
 mod encoding;
 pub mod error;
@@ -20,21 +20,28 @@ pub mod filing;
 #[cfg(test)]
 pub(crate) mod forge;
 pub mod holder_key;
+mod import;
 mod json;
+mod jws;
 pub mod key;
 pub mod mdoc;
 pub mod moment;
 pub mod portability;
 pub mod sd_jwt;
+mod signer;
+pub mod status;
+pub(crate) mod text;
+mod w3c;
 
 use error::Result;
-use types::limits::RECORD_DATA_MAX;
+use types::limits::BODY_MAX;
 
 pub use claim::{Claim, ClaimValue};
 pub use details::{Binding, Checked, Details, Standing};
 pub use error::{CredentialError, Part, Problem};
 pub use filing::{Filed, Filing, Refiled};
 pub use holder_key::HolderKey;
+pub use import::Item;
 pub use key::Thumbprint;
 pub use mdoc::Mdoc;
 pub use moment::Moment;
@@ -46,7 +53,7 @@ pub use sd_jwt::SdJwtVc;
 pub enum Format {
     /// An SD-JWT VC in compact serialization.
     SdJwtVc,
-    /// `IssuerSigned` of an mdoc, as CBOR or in base64url.
+    /// An mdoc, as CBOR, hex or base64.
     Mdoc,
     /// A holder's private key as a JWK.
     HolderKey,
@@ -109,9 +116,9 @@ impl Credential {
     /// Parses a file in the given format. [`Format::Opaque`] accepts any file that fits into a record. Fails with
     /// [`CredentialError`] if the file is damaged, has another format, or exceeds the record size limit.
     pub fn read_as(format: Format, file: &[u8]) -> Result<Self> {
-        if file.len() > RECORD_DATA_MAX {
-            let end = Part::File.at(RECORD_DATA_MAX);
-            return Err(end.refused(Problem::TooLarge(RECORD_DATA_MAX)));
+        if file.len() > BODY_MAX {
+            let end = Part::File.at(BODY_MAX);
+            return Err(end.refused(Problem::TooLarge(BODY_MAX)));
         }
         Ok(match format {
             Format::SdJwtVc => Self::SdJwtVc(SdJwtVc::read(file, None)?),

@@ -1,15 +1,12 @@
 //! Errors of the SDK, grouped by how the caller reacts: see [`Class`].
 
 use seal::SealError;
-use types::LinkRefused;
-use types::ids::{HeadHash, MemberId, WalletId};
+use sync::error::SyncError;
 
 use crate::local::LocalError;
 use crate::profile::ProfileError;
 
-mod violation;
-
-pub use violation::Violation;
+pub use sync::error::{Found, Refusal, Usage, Violation};
 
 const UNAUTHENTICATED: &str = "unauthenticated";
 
@@ -106,123 +103,68 @@ impl ClientError {
     }
 }
 
-/// Why the cluster or the SDK refuses an operation. A retry is refused again.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
-    /// The cluster refused the request.
-    #[error("the cluster refused: {message} ({code})")]
-    Cluster {
-        /// Stable error code, listed in docs/errors.md.
-        code: String,
-        /// Text for the user, without control characters and truncated to 300 characters.
-        message: String,
-        /// For `conflict`: the head that the cluster holds.
-        found: Option<Found>,
-    },
-    /// The wallet has no record with this name.
-    #[error("no record is named {0:?}; `list` shows the names")]
-    NoSuchRecord(String),
-    /// The record has no conflicting value with this number.
-    #[error("record {name:?} has no conflict number {number}")]
-    NoSuchConflict {
-        /// The record's name.
-        name: String,
-        /// The requested number, counted from 1.
-        number: usize,
-    },
-    /// The passphrase does not decrypt the device's keys.
-    #[error("the passphrase does not open the device keys of this profile")]
-    WrongPassphrase,
-    /// The recovery code belongs to no wallet on this cluster.
-    #[error("this recovery code opens no wallet: check it, and the cluster's address")]
-    NoWalletForCode,
-    /// The member was revoked or never belonged to the wallet.
-    #[error("{0} is not an active member of this wallet")]
-    NotActive(MemberId),
-    /// The wallet's membership rules forbid the change.
-    #[error("the wallet's rules forbid this: {0}")]
-    Link(#[source] LinkRefused),
-    /// The wallet was erased and accepts no more changes.
-    #[error("this wallet was erased")]
-    Erased,
-}
-
-impl Refusal {
-    pub(crate) fn unauthenticated(message: String) -> Self {
-        Self::Cluster { code: UNAUTHENTICATED.to_owned(), message, found: None }
+impl From<SyncError> for ClientError {
+    fn from(error: SyncError) -> Self {
+        match error {
+            SyncError::Refused(error) => error.into(),
+            SyncError::Integrity(error) => error.into(),
+            SyncError::Keys(error) => error.into(),
+        }
     }
 }
 
-/// The head that the cluster reported with a conflict. Its signature is not verified.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Found {
-    /// Sequence number of the head.
-    pub seq: u64,
-    /// Hash of the head.
-    pub head: HeadHash,
+pub(crate) fn unauthenticated(message: String) -> Refusal {
+    Refusal::Cluster { code: UNAUTHENTICATED.to_owned(), message, found: None }
 }
 
-/// An invalid call, argument or setting.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Usage {
-    /// The string is not a valid node address.
-    #[error("{url:?} is not an endpoint: {problem}; write https://HOST:PORT")]
-    Endpoint {
-        /// The string, truncated to 200 characters.
-        url: String,
-        /// Why it is invalid.
-        problem: &'static str,
-    },
-    /// No connection can succeed with the current settings.
-    #[error("{endpoint} cannot be used: {problem}")]
-    Connection {
-        /// The node's endpoint.
-        endpoint: String,
-        /// The cause, and the setting to change.
-        problem: String,
-    },
-    /// No endpoint is configured.
-    #[error("no endpoint is configured: give at least one as https://HOST:PORT")]
-    NoEndpoint,
-    /// The CA certificates are invalid.
-    #[error("the CA file {0}: give the cluster's CA certificate in PEM")]
-    Authority(&'static str),
-    /// The operator's client certificate or key is invalid.
-    #[error("the client certificate {0}: give certificate chain and private key in PEM")]
-    Identity(&'static str),
-    /// The recovery or revoker code contains a typing error.
-    #[error("the code is mistyped: {0}")]
-    Code(&'static str),
-    /// The record is invalid and was not stored.
-    #[error("record {name:?} {problem}")]
-    Record {
-        /// The record's name.
-        name: String,
-        /// Why it is invalid.
-        problem: &'static str,
-    },
-    /// Names that begin with `holdfast/` are reserved for the SDK.
-    #[error("the name {0:?} is reserved: names must not begin with \"holdfast/\"")]
-    ReservedName(String),
-    /// The code opens several wallets, and the caller selected none.
-    #[error("the recovery code opens {} wallets: choose one of {}", .0.len(), list(.0))]
-    SeveralWallets(Vec<WalletId>),
-    /// The file was not written by `holdfast wallet session`.
-    #[error("this is not a session file: `holdfast wallet session` writes one")]
-    SessionFile,
-    /// A device cannot revoke itself.
-    #[error("a device cannot revoke itself: do it on another device, or by `recover`")]
-    RevokesItself,
-    /// The wallet contains data of a newer Holdfast version.
-    #[error("this wallet uses {0} of a newer version; update this program to change it")]
-    Update(&'static str),
-    /// An earlier operation in this profile is incomplete and must finish first.
-    #[error("{0} in this profile is incomplete: repeat it first")]
-    Unfinished(&'static str),
+/// Error of an approval, a passphrase, or the import of a wallet.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "the messages describe the variants")]
+pub enum AccessError {
+    #[error(transparent)]
+    Client(ClientError),
+    #[error("the other device did not answer in time; start again on the new device")]
+    NoAnswer,
+    #[error("the approval was cancelled on the other device")]
+    Declined,
+    #[error("a message was changed between the two devices; start again on the new device")]
+    Tampered,
+    #[error(
+        "this device has tried three approvals without a camera within an hour; use the QR code or its text"
+    )]
+    TooManyApprovals,
+    #[error("the passphrase has about {bits} bits of strength and needs 50; take six random words")]
+    WeakPassphrase { bits: u32 },
+    #[error(
+        "the wallet stays closed: the passphrase or its handle is wrong, or the attempt came too early. From the third failure on, wait 1 minute, 10 minutes, 1 hour, then 1 day each time. After ten failures, use the recovery code or another device"
+    )]
+    WrongPassphrase,
+    #[error("the file cannot be imported: {0}")]
+    Import(String),
+    #[error("this wallet has records already; import into a new one")]
+    NotEmpty,
 }
 
-fn list(wallets: &[WalletId]) -> String {
-    wallets.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
+impl<E: Into<ClientError>> From<E> for AccessError {
+    fn from(error: E) -> Self {
+        Self::Client(error.into())
+    }
+}
+
+impl AccessError {
+    /// The class of this error, which tells how to react.
+    pub fn class(&self) -> Class {
+        match self {
+            Self::Client(error) => error.class(),
+            Self::NoAnswer => Class::Unavailable,
+            Self::Tampered => Class::Integrity,
+            Self::WeakPassphrase { .. } | Self::NotEmpty => Class::Usage,
+            Self::Declined | Self::TooManyApprovals | Self::WrongPassphrase | Self::Import(_) => {
+                Class::Refused
+            }
+        }
+    }
 }
 
 /// No usable response within the deadline.

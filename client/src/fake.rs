@@ -277,6 +277,10 @@ impl Transport for Fake {
         .boxed()
     }
 
+    fn channel(&self, _: NodeIndex) -> Option<tonic::transport::Channel> {
+        None
+    }
+
     fn challenge(&self, _: NodeIndex, _: ChallengeUse) -> Attempt<v1::ChallengeReply> {
         let (nonce, cluster) = (vec![7; 32].into(), vec![9; 16].into());
         ready(Ok(v1::ChallengeReply { nonce, cluster, expires: clock::now_s() + 60 })).boxed()

@@ -11,8 +11,12 @@ use crate::client::{Client, Deadlines, Reply};
 use crate::error::Result;
 use crate::local::Known;
 use crate::session::Session;
-use crate::sync::received::{Assembler, Received};
 use crate::transport::{Frames, Read};
+use sync::verify::Received;
+
+mod assembler;
+
+use assembler::Assembler;
 
 /// Maximum silence on a watch stream. A longer silence means that the connection is broken.
 const WATCH_SILENCE: Duration = Duration::from_secs(120);
@@ -40,7 +44,7 @@ pub(crate) async fn pull(
     let deadlines = Deadlines { attempt: overall, ..client.deadlines };
     let pull = client.call(deadlines, Some(&session.wallet), |node| {
         let offset_s = client.clock_offset_s(node);
-        let request = session.authorize(Read::Pull, request.clone(), offset_s);
+        let request = session.authorize(Read::Pull.path(), request.clone(), offset_s);
         let frames = request.map(|request| client.transport.read(node, Read::Pull, request));
         Box::pin(async move {
             let mut frames = time::timeout(attempt, frames?).await.map_err(|_| timeout())??;
@@ -60,7 +64,7 @@ pub(crate) async fn watch(
     let mut corrected_dates = 0;
     loop {
         let offset_s = client.clock_offset_s(node);
-        let request = session.authorize(Read::Watch, request.clone(), offset_s)?;
+        let request = session.authorize(Read::Watch.path(), request.clone(), offset_s)?;
         let frames = client.transport.read(node, Read::Watch, request);
         match time::timeout(client.deadlines.attempt, frames).await.map_err(|_| timeout())? {
             Err(status) if client.correct_date(node, &status, &mut corrected_dates) => {}

@@ -13,10 +13,11 @@
 //! | module | contents |
 //! |---|---|
 //! | [`Wallet`] | records, devices, push, pull, watch, recovery |
+//! | [`Joining`], [`PassphraseAccess`] | a new device, by approval or by passphrase |
 //! | [`Client`] | connection to the cluster: leader cache, retries, deadlines |
 //! | [`Record`] | plaintext of one record: a credential with its name and fields |
 //! | [`ClientError`] | errors, grouped by how the caller reacts |
-//! | [`credential`] | parsers for SD-JWT VC and mdoc |
+//! | [`credential`] | parsers for SD-JWT VC, mdoc and W3C credentials; their status |
 //! | [`tls`] | TLS connections to the cluster, also for operator tools |
 //!
 //! Guarantees: all wallet data is encrypted on the device before it is sent. Data from the cluster is stored only if
@@ -25,7 +26,6 @@
 //! The `cli` crate holds the user interface.
 
 mod builder;
-mod cbor;
 mod client;
 mod clock;
 pub mod credential;
@@ -35,12 +35,10 @@ mod error;
 mod fake;
 mod fetch;
 mod local;
+mod mailbox;
 mod profile;
-mod random;
-mod record;
 mod retry;
 mod session;
-mod sync;
 pub mod tls;
 mod transport;
 mod wallet;
@@ -48,16 +46,20 @@ mod wallet;
 pub use builder::ClientBuilder;
 pub use client::{Client, Deadlines};
 pub use endpoint::Endpoint;
-pub use error::{Class, ClientError, Found, Refusal, Unavailable, Usage, Violation};
+pub use error::{AccessError, Class, ClientError, Found, Refusal, Unavailable, Usage, Violation};
 pub use local::{LocalError, MergeReport, RecordInfo};
 pub use profile::{ProfileError, Settings};
-pub use record::{Conflict, DATA_MAX, NAME_MAX, Record, RecordError};
 pub use seal::{CodeError, CodeText, RecoveryCode, RevokerCode};
+pub use seal::{export::Password, opaque::Handle};
 pub use session::export::ExportedSession;
+pub use sync::record::{Conflict, DATA_MAX, NAME_MAX, Record, RecordError};
+pub use sync::sharing::{Scope, Sharing, SyncPolicy};
 pub use types::Secret;
 /// Former name of [`Storage`].
 pub use wallet::Storage as Place;
 pub use wallet::{
-    Codes, CreateOptions, Device, Freshness, Keep, OverQuota, PartialPush, Protection, PullReport,
-    PushReport, RecoverOptions, RecoveryReport, Revoker, Snapshot, Storage, Summary, Wallet,
+    ApprovalRequest, Codes, Comparison, CreateOptions, Device, Exposure, Freshness, Healed,
+    Imported, JoinOptions, Joining, Keep, OverQuota, PartialPush, PassphraseAccess, Protection,
+    PullReport, PushReport, RecoverOptions, RecoveryReport, Revoker, Snapshot, Storage, Summary,
+    Wallet, propose_passphrase,
 };

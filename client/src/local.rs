@@ -14,16 +14,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use redb::{Durability, StorageBackend, TableDefinition};
 use seal::{LocalKey, Secret32};
 use serde::{Deserialize, Serialize};
+use sync::random::rng;
 use types::hash::tagged_16;
 use types::ids::{BodyHash, HeadHash, RecordId, WalletId};
 use types::padding::{PADDED_MAX, padded_size};
-use types::{
-    Entries, Entry, Envelope, Frontier, Membership, Secret, SignedHead, SignedLink, Stored,
-};
+use types::{Entries, Entry, Envelope, Frontier, Membership, Secret, SignedHead, SignedLink};
 
-use crate::random::rng;
-
-mod change;
 mod device_files;
 mod file;
 mod meta;
@@ -33,10 +29,11 @@ mod update;
 
 use store::{Batch, Store};
 
-pub(crate) use change::{AtHead, Change, ChangeInfo, ChangeUpdates, Changes, LocalChange};
-pub use change::{MergeReport, RecordInfo};
 pub(crate) use meta::{PENDING, REVOCATION};
-pub(crate) use update::{Fresh, Update};
+pub(crate) use sync::change::{AtHead, Change, ChangeInfo, ChangeUpdates, Changes, LocalChange};
+pub use sync::change::{MergeReport, RecordInfo};
+pub(crate) use sync::known::{Fresh, Known};
+pub(crate) use update::Update;
 
 type Bytes16 = &'static [u8; 16];
 const META: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("meta");
@@ -45,6 +42,7 @@ const HEADS: TableDefinition<'_, u64, &[u8; 32]> = TableDefinition::new("heads")
 const ENTRIES: TableDefinition<'_, Bytes16, &[u8; 40]> = TableDefinition::new("entries");
 const BASE: TableDefinition<'_, Bytes16, &[u8]> = TableDefinition::new("base");
 const WORK: TableDefinition<'_, Bytes16, &[u8]> = TableDefinition::new("work");
+const PRIVATE: TableDefinition<'_, Bytes16, &[u8]> = TableDefinition::new("private");
 const HERE: TableDefinition<'_, Bytes16, &[u8]> = TableDefinition::new("here");
 const HERE_NAMES: TableDefinition<'_, Bytes16, &[u8]> = TableDefinition::new("here names");
 const NAMES: TableDefinition<'_, &[u8; 32], ()> = TableDefinition::new("names");
@@ -79,16 +77,6 @@ impl<E: Into<redb::Error>> From<E> for LocalError {
             error => LocalError::Disk(Box::new(error)),
         }
     }
-}
-
-/// The verified state of the wallet, except for the contents of records.
-#[derive(Clone)]
-pub(crate) struct Known {
-    pub(crate) head: SignedHead,
-    /// Covers the head hashes from 1 to the current head.
-    pub(crate) frontier: Frontier,
-    pub(crate) membership: Membership,
-    pub(crate) entries: Entries,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -249,8 +237,15 @@ impl Local {
         let seq = known.head.head().seq;
         let hash = store.get(HEADS, seq, |hash| HeadHash::from_bytes(*hash))?;
         let is_last = store.get(HEADS, seq.saturating_add(1), |_| ())?.is_none();
-        known.check(hash.filter(|_| is_last))?;
+        check(&known, hash.filter(|_| is_last))?;
         Ok(Some(known))
+    }
+
+    /// Hash of a head up to the known one.
+    pub(crate) fn head_hash(&self, seq: u64) -> Result<HeadHash> {
+        self.store()?
+            .get(HEADS, seq, |hash| HeadHash::from_bytes(*hash))?
+            .ok_or(LocalError::Damaged("the history of heads"))
     }
 
     /// Returns all membership links from the genesis on.
@@ -272,34 +267,6 @@ impl Local {
     /// Blinds a name for the index, which can then be searched but not read.
     fn blind(&self, name: &str) -> [u8; 16] {
         tagged_16("holdfast/1 name", &[self.name_key.expose(), name.as_bytes()])
-    }
-}
-
-impl Known {
-    /// Converts the state for the validation rules in `types`.
-    pub(crate) fn stored(&self) -> Stored<'_> {
-        Stored {
-            head: self.head.head(),
-            head_hash: self.head.hash(),
-            history: &self.frontier,
-            membership: &self.membership,
-            entries: &self.entries,
-        }
-    }
-
-    /// Checks that the parts match the head. `last` is the stored hash of the last head.
-    fn check(&self, last: Option<HeadHash>) -> Result<()> {
-        let head = self.head.head();
-        if last != Some(self.head.hash()) || self.frontier.size() != head.seq {
-            return Err(LocalError::Damaged("the history of heads"));
-        }
-        if self.membership.links() != head.links || self.membership.last_link() != head.link {
-            return Err(LocalError::Damaged("the links"));
-        }
-        if self.entries.root() != head.root {
-            return Err(LocalError::Damaged("the list of records"));
-        }
-        Ok(())
     }
 }
 
@@ -349,6 +316,21 @@ impl Cipher {
             None => RecordId::from_bytes([0; 16]),
         }
     }
+}
+
+/// Checks that the parts match the head. `last` is the stored hash of the last head.
+fn check(known: &Known, last: Option<HeadHash>) -> Result<()> {
+    let head = known.head.head();
+    if last != Some(known.head.hash()) || known.frontier.size() != head.seq {
+        return Err(LocalError::Damaged("the history of heads"));
+    }
+    if known.membership.links() != head.links || known.membership.last_link() != head.link {
+        return Err(LocalError::Damaged("the links"));
+    }
+    if known.entries.root() != head.root {
+        return Err(LocalError::Damaged("the list of records"));
+    }
+    Ok(())
 }
 
 fn link_row(n: u32) -> String {

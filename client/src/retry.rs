@@ -15,11 +15,11 @@ use std::time::Duration;
 use proto::convert::detail_of;
 use proto::v1::error_detail::Retry;
 use rand::RngExt;
+use sync::random::rng;
 use tonic::{Code, Status};
 use types::ids::HeadHash;
 
-use crate::error::{Found, Refusal};
-use crate::random::rng;
+use crate::error::{Found, Refusal, unauthenticated};
 
 /// Error codes that reject the session, challenge or proof. A new one may be accepted.
 const SESSION_CODES: [&str; 3] = ["session", "proof", "challenge"];
@@ -51,7 +51,7 @@ impl Failure {
         let message = printable(&detail.message);
         let in_doubt = match detail.retry() {
             _ if SESSION_CODES.contains(&detail.code.as_str()) => {
-                return Err(Refusal::unauthenticated(message));
+                return Err(unauthenticated(message));
             }
             Retry::Safe => false,
             Retry::SameRequest | Retry::Unspecified => true,
@@ -69,7 +69,7 @@ impl Failure {
     fn without_detail(status: &Status) -> Result<Self, Refusal> {
         let why = printable(&with_causes(status));
         match status.code() {
-            Code::Unauthenticated => Err(Refusal::unauthenticated(why)),
+            Code::Unauthenticated => Err(unauthenticated(why)),
             Code::Unavailable if never_connected(status) => Ok(Self { why, ..Self::default() }),
             Code::InvalidArgument
             | Code::NotFound

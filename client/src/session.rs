@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use proto::v1;
 use seal::{MemberKeys, dpop, es256::SoftwareKey, sign_challenge};
+use sync::random::rng;
 use tokio::time;
 use tonic::{Request, Response, Status};
 use types::ids::{ClusterId, WalletId};
@@ -20,9 +21,7 @@ use types::{Challenge, ChallengeUse, Suite};
 use crate::client::{Client, Deadlines, Reply};
 use crate::clock;
 use crate::error::{ClientError, Refusal, Result, Unavailable};
-use crate::random::rng;
 use crate::retry::backoff;
-use crate::transport::Read;
 
 pub(crate) mod export;
 
@@ -114,11 +113,11 @@ impl Session {
     /// Adds the token and a proof to a request. `clock_offset_s` is the offset of the target node, if known.
     pub(crate) fn authorize<T>(
         &self,
-        method: Read,
+        path: &str,
         message: T,
         clock_offset_s: Option<i64>,
     ) -> Result<Request<T>, Status> {
-        let subject = dpop::Request { method: "POST", uri: method.path(), token: &self.token };
+        let subject = dpop::Request { method: "POST", uri: path, token: &self.token };
         let offset_s = clock_offset_s.unwrap_or(self.clock_offset_s);
         let now_s = clock::now_s().saturating_add_signed(offset_s);
         let proof = dpop::build(&mut rng(), &self.key, &subject, now_s)

@@ -41,6 +41,9 @@ pub(crate) trait Transport: Send + Sync {
         commit: v1::Commit,
         registration_token: Option<String>,
     ) -> Attempt<v1::PushReply>;
+    /// The connection, for the services beside the wallet methods.
+    fn channel(&self, node: NodeIndex) -> Option<tonic::transport::Channel>;
+
     fn challenge(&self, node: NodeIndex, usage: ChallengeUse) -> Attempt<v1::ChallengeReply>;
     /// Opens sessions for the wallets of a code, or for the wallet of a device if the request has no locator. The
     /// response headers contain the node's time.

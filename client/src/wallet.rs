@@ -9,6 +9,7 @@
 use std::path::{Path, PathBuf};
 
 use seal::{DeviceKeys, LocalKey, MemberKeys, SealError, SoftwareMember};
+use sync::random::rng;
 use types::ids::{HeadHash, MemberId, WalletId};
 use types::{Argon2Cost, Envelope, PassphraseFront, Secret};
 
@@ -16,27 +17,43 @@ use crate::client::Client;
 use crate::error::{ClientError, Refusal, Result, Usage};
 use crate::local::{Known, Local, LocalError};
 use crate::profile::{KEYS, Profile, ProfileError, Settings};
-use crate::random::rng;
 use crate::session::Session;
 
+mod approve;
 mod codes;
 mod commit;
+mod compare;
 mod connection;
 mod create;
 mod devices;
+mod export;
 mod files;
+mod heal;
+mod join;
+mod lost;
+mod migration;
+mod passphrase;
 mod pull;
 mod push;
 mod quota;
 mod records;
 mod recover;
 mod revoker;
+mod sharing;
 mod snapshot;
+mod status;
 mod watch;
 
+pub use approve::ApprovalRequest;
 pub use codes::Codes;
+pub use compare::Comparison;
 pub use create::CreateOptions;
 pub use devices::Device;
+pub use export::Imported;
+pub use heal::Healed;
+pub use join::{JoinOptions, Joining};
+pub use lost::Exposure;
+pub use passphrase::{PassphraseAccess, propose_passphrase};
 pub use pull::PullReport;
 pub use push::PushReport;
 pub use quota::{OverQuota, PartialPush};

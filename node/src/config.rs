@@ -78,6 +78,13 @@ impl Config {
         }
     }
 
+    /// Settings of the cache of status lists, which were checked with the file.
+    pub fn status_policy(&self) -> api::StatusPolicy {
+        let status = &self.settings.status;
+        api::StatusPolicy::new(&status.issuers, Duration::from_secs(status.cache_s))
+            .unwrap_or_default()
+    }
+
     /// Request limits of the API.
     pub fn request_limits(&self) -> RequestLimits {
         let limits = &self.settings.limits;
@@ -169,6 +176,13 @@ impl Checker<'_> {
         self.advertise(&mut settings.advertise, public, peer)?;
         if !settings.seeds.iter().all(|seed| is_host_and_port(seed)) {
             return Err(self.is("seeds", &settings.seeds, "a list of \"HOST:PORT\""));
+        }
+        if let Err(issuer) = api::StatusPolicy::new(&settings.status.issuers, Duration::ZERO) {
+            return Err(self.is(
+                "status.issuers",
+                issuer,
+                "a list of origins such as \"https://issuer.example\"",
+            ));
         }
         settings.data_dir = self.absolute(&settings.data_dir);
         self.existing("tls.ca", &mut settings.tls.ca)?;

@@ -208,5 +208,10 @@ fn policy(config: &Config) -> Result<Policy, FileError> {
         }
     };
     let limits = config.request_limits();
-    Ok(Policy { registration, limits, reflection: config.settings.listen.reflection })
+    Ok(Policy {
+        registration,
+        limits,
+        status: config.status_policy(),
+        reflection: config.settings.listen.reflection,
+    })
 }

@@ -23,7 +23,7 @@ const YEAR_S: u64 = 31_536_000;
 const MANY: u64 = 1_000_000;
 /// Upper limit of memory sizes in MiB: 1 TiB.
 const TIB: u64 = 1 << 20;
-/// Minimum memory for forwarded requests, proposals and streams, in MiB. A push is a message of up to 6.25 MiB,
+/// Minimum memory for forwarded requests, proposals and streams, in MiB. A push is a message of up to 11.25 MiB,
 /// held twice if it was forwarded, and one group may use half of the memory for pending proposals.
 const PUSH_MIB: u64 = 32;
 /// Minimum memory for client requests, in MiB.
@@ -131,6 +131,10 @@ settings! {
     registration: RegistrationSettings {
         mode: RegistrationMode = RegistrationMode::Token;
         token_file: PathBuf = "/etc/holdfast/registration.token".into();
+    }
+    status: Status {
+        issuers: Vec<String> = Vec::new();
+        cache_s: u64 = 300, 0..=YEAR_S;
     }
     // `raft::Timing` checks the ranges of those without one, which depend on each other.
     raft: Raft {

@@ -4,7 +4,7 @@ use std::fmt;
 
 use crate::admin::UnlockRequest;
 use crate::peer::ReadRequest;
-use crate::v1::{CreateRequest, Session};
+use crate::v1::{CreateRequest, HealRequest, Session};
 
 impl fmt::Debug for Session {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -32,6 +32,17 @@ impl fmt::Debug for UnlockRequest {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { passphrase: _ } = self;
         formatter.debug_struct("UnlockRequest").finish_non_exhaustive()
+    }
+}
+
+impl fmt::Debug for HealRequest {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { commit, whole, registration_token: _ } = self;
+        formatter
+            .debug_struct("HealRequest")
+            .field("commit", commit)
+            .field("whole", whole)
+            .finish_non_exhaustive()
     }
 }
 

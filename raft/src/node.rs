@@ -109,6 +109,11 @@ impl Node {
         self.inner.env.cluster.level()
     }
 
+    /// Waits a moment for a format level. The error names the nodes with older programs.
+    pub async fn require_level(&self, level: u8) -> Result<(), ClusterError> {
+        crate::membership::level::require(&self.inner.env, level).await
+    }
+
     /// Whether the disk is below its reserve. This node then refuses pushes.
     pub fn disk_is_low(&self) -> bool {
         self.inner.health.is_low.load(Ordering::Relaxed)

@@ -1,4 +1,4 @@
-//! HPKE (RFC 9180) in the only variant of the format: base mode, DHKEM(P-256, HKDF-SHA256), HKDF-SHA256,
+//! HPKE (RFC 9180) in the only suite of the format: base or PSK mode, DHKEM(P-256, HKDF-SHA256), HKDF-SHA256,
 //! AES-256-GCM, one message per encapsulation.
 //!
 //! No library is used, because opening goes through the `agree` of [`MemberKeys`](crate::MemberKeys): a key
@@ -17,7 +17,9 @@ const KEM: &[u8] = b"KEM\x00\x10";
 /// `"HPKE" ‖ KEM 0x0010 ‖ KDF 0x0001 HKDF-SHA256 ‖ AEAD 0x0002 AES-256-GCM`.
 const SUITE: &[u8] = b"HPKE\x00\x10\x00\x01\x00\x02";
 const VERSION: &[u8] = b"HPKE-v1";
-const MODE_BASE: &[u8] = &[0x00];
+
+/// A pre-shared key and its id.
+pub(crate) type Psk<'a> = (&'a Secret32, &'a [u8]);
 
 /// `DeriveKeyPair` (RFC 9180, 7.1.3): returns the private scalar and its key.
 pub(crate) fn derive_key_pair(ikm: &Secret32) -> (Secret32, AgreementKey) {
@@ -32,9 +34,10 @@ pub(crate) fn derive_key_pair(ikm: &Secret32) -> (Secret32, AgreementKey) {
     unreachable!("256 hashes in a row beyond the order of P-256")
 }
 
-/// `SealBase`: encapsulates to `recipient` and encrypts. Returns `enc` and the ciphertext, or `None` if
+/// `SealBase` or `SealPSK`: encapsulates to `recipient` and encrypts. Returns `enc` and the ciphertext, or `None` if
 /// `recipient` is not a point.
-pub(crate) fn seal_base(
+pub(crate) fn seal(
+    psk: Option<Psk<'_>>,
     rng: &mut dyn CryptoRng,
     recipient: &[u8; POINT_LEN],
     info: &[u8],
@@ -44,15 +47,16 @@ pub(crate) fn seal_base(
     let (_, ephemeral) = derive_key_pair(&Secret32::random(rng));
     let enc = ephemeral.public();
     let shared = shared_secret(&ephemeral.agree(recipient)?, &enc, recipient);
-    let (key, nonce) = key_schedule(&shared, info);
+    let (key, nonce) = key_schedule(psk, &shared, info);
     let mut text = plaintext.to_vec();
     let tag = hazmat::seal_gcm(key.expose(), nonce.expose(), aad, &mut text);
     text.extend_from_slice(&tag);
     Some((enc, text))
 }
 
-/// `OpenBase`. The caller's `agree(enc)` does the key agreement.
-pub(crate) fn open_base(
+/// `OpenBase` or `OpenPSK`. The caller's `agree(enc)` does the key agreement.
+pub(crate) fn open(
+    psk: Option<Psk<'_>>,
     agree: impl FnOnce(&[u8; POINT_LEN]) -> Result<Secret32, SealError>,
     recipient: &[u8; POINT_LEN],
     enc: &[u8; POINT_LEN],
@@ -61,7 +65,7 @@ pub(crate) fn open_base(
     ciphertext: &[u8],
 ) -> Result<Secret, SealError> {
     let shared = shared_secret(&agree(enc)?, enc, recipient);
-    let (key, nonce) = key_schedule(&shared, info);
+    let (key, nonce) = key_schedule(psk, &shared, info);
     hazmat::open_gcm(key.expose(), nonce.expose(), aad, ciphertext).ok_or(SealError::DoesNotOpen)
 }
 
@@ -71,13 +75,19 @@ fn shared_secret(dh: &Secret32, enc: &[u8; POINT_LEN], recipient: &[u8; POINT_LE
     labeled_expand(KEM, &prk, b"shared_secret", &[enc, recipient])
 }
 
-/// `KeySchedule` in base mode without a pre-shared key: returns key and base nonce. The only message has
+/// `KeySchedule`: returns key and base nonce. The only message has
 /// sequence number 0, so the base nonce is its nonce.
-fn key_schedule(shared: &Secret32, info: &[u8]) -> (Secret32, SecretArray<NONCE_LEN>) {
-    let psk_id_hash = labeled_extract(SUITE, b"", b"psk_id_hash", b"");
+fn key_schedule(
+    psk: Option<Psk<'_>>,
+    shared: &Secret32,
+    info: &[u8],
+) -> (Secret32, SecretArray<NONCE_LEN>) {
+    let mode = [u8::from(psk.is_some())];
+    let (psk, psk_id) = psk.map(|(key, id)| (key.expose().as_slice(), id)).unwrap_or_default();
+    let psk_id_hash = labeled_extract(SUITE, b"", b"psk_id_hash", psk_id);
     let info_hash = labeled_extract(SUITE, b"", b"info_hash", info);
-    let context: &[&[u8]] = &[MODE_BASE, psk_id_hash.expose(), info_hash.expose()];
-    let secret = labeled_extract(SUITE, shared.expose(), b"secret", b"");
+    let context: &[&[u8]] = &[&mode, psk_id_hash.expose(), info_hash.expose()];
+    let secret = labeled_extract(SUITE, shared.expose(), b"secret", psk);
     (
         labeled_expand(SUITE, &secret, b"key", context),
         labeled_expand(SUITE, &secret, b"base_nonce", context),

@@ -7,6 +7,9 @@
 //! device    MemberKeys ─ sign ──► links, heads, challenges                            signing
 //!               └─ agree ─► Seal ─► WalletKey of a generation ─► records, history     wallet_key
 //!           RecoveryCode, RevokerCode: a member on paper                              recovery
+//!           Handle and passphrase: a member whose keys need the cluster               opaque
+//!           Pairing: a channel to a new device                                        approval
+//!           exports, Migration Objects, signatures of issuers                         export, jwe, issuer
 //!           DeviceKeys, LocalKey: at rest                                             device_keys, local
 //! server    EpochKey ─► DataKey of a wallet ─► outer envelopes, audit tokens          server
 //!               └─► session tokens, whose requests carry DPoP proofs                  session, dpop
@@ -19,20 +22,29 @@
 //! `types::Membership` decides who may do what. Callers read and write the files. [`json`] parses proofs, and the JSON
 //! that nodes and clients receive.
 
+pub mod approval;
 pub mod archive;
+mod code;
 mod device_keys;
 pub mod dpop;
 mod envelope;
 mod error;
 pub mod es256;
+pub mod export;
 #[cfg(test)]
 mod frozen;
 mod hazmat;
 mod hpke;
+#[cfg(not(target_family = "wasm"))]
+pub mod issuer;
 pub mod json;
+#[cfg(not(target_family = "wasm"))]
+pub mod jwe;
 mod kdf;
 mod local;
 mod member_keys;
+#[cfg(not(target_family = "wasm"))]
+pub mod opaque;
 mod padding;
 mod passphrase;
 mod recovery;
@@ -44,11 +56,12 @@ mod signing;
 mod vectors;
 mod wallet_key;
 
+pub use code::{CodeError, CodeText};
 pub use device_keys::DeviceKeys;
 pub use error::SealError;
 pub use local::LocalKey;
 pub use member_keys::{MemberKeys, SoftwareMember, check_member};
-pub use recovery::{CodeError, CodeText, RecoveryCode, RevokerCode};
+pub use recovery::{RecoveryCode, RevokerCode};
 pub use secret::{Secret32, SecretArray};
 pub use server::{DataKey, EpochKey, KeyringError, OuterPlace, ServerKeyring};
 pub use session::{Session, SessionRefused};

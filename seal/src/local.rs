@@ -27,7 +27,7 @@ impl LocalKey {
     /// Pads a value and seals it under a record's id and version.
     ///
     /// # Errors
-    /// [`SealError::TooLong`] above 256 KiB less four bytes.
+    /// [`SealError::TooLong`] above [`types::limits::RECORD_DATA_MAX`].
     pub fn seal(
         &self,
         rng: &mut dyn CryptoRng,

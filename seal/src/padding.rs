@@ -1,4 +1,4 @@
-//! Padding: `len u32 ‖ data ‖ zeros`, to one of the nine lengths of `types::padding`.
+//! Padding: `len u32 ‖ data ‖ zeros`, to one of the lengths of `types::padding`.
 
 use types::Secret;
 use types::limits::RECORD_DATA_MAX;
@@ -49,11 +49,11 @@ mod tests {
     fn unpadding_returns_the_data() {
         for length in [0, 1, 1020, 1021, 2044, 2045, RECORD_DATA_MAX] {
             let padded = pad(&vec![7; length]).unwrap();
-            assert!(padded.len().is_power_of_two());
+            assert!(padded.len().is_power_of_two() || length == RECORD_DATA_MAX);
             assert_eq!(unpad(&padded).unwrap().expose(), vec![7; length]);
         }
         let error = pad(&vec![7; RECORD_DATA_MAX + 1]).map(drop);
-        assert_eq!(error, Err(SealError::TooLong { found: 262_141, max: 262_140 }));
+        assert_eq!(error, Err(SealError::TooLong { found: 8_650_749, max: 8_650_748 }));
     }
 
     #[test]

@@ -65,7 +65,7 @@ impl WalletKey {
     /// Pads and seals one version of a record (purpose 1).
     ///
     /// # Errors
-    /// [`SealError::TooLong`] above 256 KiB less four bytes.
+    /// [`SealError::TooLong`] above [`types::limits::RECORD_DATA_MAX`].
     pub fn seal_record(
         &self,
         rng: &mut dyn CryptoRng,
@@ -130,8 +130,8 @@ impl WalletKey {
         let recipient = member.seal().ok_or_else(|| bad.clone())?;
         let id = member.id();
         let info = seal_info(Suite::P256, &self.wallet, self.generation, id.as_bytes());
-        let (enc, ct) =
-            hpke::seal_base(rng, recipient.as_bytes(), &info, b"", self.key.expose()).ok_or(bad)?;
+        let (enc, ct) = hpke::seal(None, rng, recipient.as_bytes(), &info, b"", self.key.expose())
+            .ok_or(bad)?;
         let ct = ct.try_into().expect("a key and a tag are 48 bytes long");
         Ok(WrappedSeal { member: id, suite: Suite::P256, enc, ct })
     }
@@ -155,7 +155,7 @@ impl WalletKey {
         }
         let info = seal_info(seal.suite, &wallet, generation, id.as_bytes());
         let agree = |enc: &[u8; 65]| keys.agree(&types::PublicKey::parse(enc)?);
-        let key = hpke::open_base(agree, recipient.as_bytes(), &seal.enc, &info, b"", &seal.ct)?;
+        let key = hpke::open(None, agree, recipient.as_bytes(), &seal.enc, &info, b"", &seal.ct)?;
         Self::checked(wallet, generation, &key, wk_commit)
     }
 

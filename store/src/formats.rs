@@ -8,6 +8,7 @@
 //! | snapshot frames | [`crate::snapshot::format`] | `tests/formats/v001_snapshot.hex` |
 //! | minimum memberships, progress of a restore | [`crate::rows`] | `tests/formats/v001_restore.hex` |
 //! | moves of slots | [`crate::command`], [`crate::rows`] | `tests/formats/v003_slots.hex` |
+//! | registers | [`crate::rows`] | `tests/formats/v004_registers.hex` |
 //! | audit leaves | [`crate::audit`] | `tests/formats/v001_audit.hex` |
 //! | chunks, manifests, journal segments | [`crate::backup`] | `tests/formats/v001_backup.hex` |
 //!
@@ -16,7 +17,11 @@
 //! own frozen file; existing frozen files are never edited. A new command is proposed only once every node of the cluster
 //! can read it.
 
+use types::{Envelope, layout::Reader, padding::PADDED_STEP};
+
 use crate::command::{Command, SystemCommand};
+use crate::keys::Key;
+use crate::snapshot::format::read_rows;
 
 /// The format level of a new cluster.
 pub const FIRST_LEVEL: u8 = 1;
@@ -24,9 +29,11 @@ pub const FIRST_LEVEL: u8 = 1;
 pub const SPREAD_LEVEL: u8 = 2;
 /// From this level on, slots may move. It adds commands and tables, and changes none.
 pub const MOVE_LEVEL: u8 = 3;
+/// From this level on, group 1 has registers, and records may be larger than 256 KiB.
+pub const REGISTER_LEVEL: u8 = 4;
 
 /// The newest format level that this release knows. It reads and writes all formats up to this level.
-pub const LEVEL: u8 = MOVE_LEVEL;
+pub const LEVEL: u8 = REGISTER_LEVEL;
 
 /// The format levels that a program knows. A cluster begins a level when all its nodes run programs that know
 /// it, and never goes back. Commands that need a level are not proposed before.
@@ -42,16 +49,37 @@ impl Levels {
     pub const OF_THIS_RELEASE: Levels = Levels { known: LEVEL, since };
 }
 
-/// A command that needs a later level gets its own arm here.
 fn since(command: &Command) -> u8 {
     match command {
-        Command::System(_, command)
-            if matches!(**command, SystemCommand::Move(_) | SystemCommand::Transfer(..)) =>
-        {
-            MOVE_LEVEL
+        Command::Push(push) if push.records.iter().any(|record| is_large(record.size as usize)) => {
+            REGISTER_LEVEL
         }
-        Command::Push(_) | Command::System(..) => FIRST_LEVEL,
+        Command::Push(_) => FIRST_LEVEL,
+        Command::System(_, command) => level_of(command),
     }
+}
+
+/// The first level at which a command may be proposed.
+pub fn level_of(command: &SystemCommand) -> u8 {
+    let is_new = |(key, value): &(&[u8], &[u8])| match Key::decode_bare(key) {
+        Ok(Key::Body(..)) => is_large(value.len()),
+        key => matches!(key, Ok(Key::Register(_))),
+    };
+    match command {
+        SystemCommand::Move(_) | SystemCommand::Transfer(..) => MOVE_LEVEL,
+        SystemCommand::Swap(..) | SystemCommand::RestoreRegisters { .. } => REGISTER_LEVEL,
+        SystemCommand::RestoreRows { rows, .. }
+            if read_rows(Reader::new("rows", rows)).is_ok_and(|rows| rows.iter().any(is_new)) =>
+        {
+            REGISTER_LEVEL
+        }
+        _ => FIRST_LEVEL,
+    }
+}
+
+/// Whether a record of so many bytes, with one or both layers of encryption, needs [`REGISTER_LEVEL`].
+pub const fn is_large(bytes: usize) -> bool {
+    bytes > PADDED_STEP + 3 * Envelope::OVERHEAD
 }
 
 /// The version that a change of the formats introduced, its date as year-month-day, and one line about it.

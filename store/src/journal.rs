@@ -14,7 +14,7 @@ use types::membership::Membership;
 use types::sealed::Sealed;
 
 use crate::codec::{self, DecodeError};
-use crate::rows::LinkRow;
+use crate::rows::{LinkRow, Register};
 
 /// New links of a wallet, and the members after them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,6 +34,8 @@ pub struct MembershipDelta {
 pub struct JournalPage {
     /// One delta for each wallet whose links grew, up to its current members.
     pub deltas: Vec<MembershipDelta>,
+    /// In group 1: the current version of each register that changed.
+    pub registers: Vec<Register>,
     /// The journal offset of the next page.
     pub next: u64,
     /// Whether the journal already has more entries.

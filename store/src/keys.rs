@@ -12,7 +12,9 @@
 
 use serde::de::DeserializeOwned;
 use types::head::SignedHead;
-use types::ids::{GroupId, Locator, NodeId, RecordId, RequestId, Slot, TreeHash, WalletId};
+use types::ids::{
+    GroupId, Locator, NodeId, RecordId, RegisterId, RequestId, Slot, TreeHash, WalletId,
+};
 use types::layout::{FormatError, Problem, Reader, Writer};
 use types::membership::Membership;
 use types::node::NodeInfo;
@@ -109,6 +111,8 @@ tables! {
     41 Journal(offset: u64) = JournalRow, "an entry of the journal";
     42 JournalEnd = u64, "the end of the journal";
     43 Restore = RestoreRow, "the progress of a restore";
+    44 Register(id: RegisterId) = Register, "a register";
+    45 RegisterJournal(offset: u64) = RegisterId, "an entry of the registers' journal";
     48 Cluster = ClusterRow, "the cluster's identity";
 
     // Rows of group 0.
@@ -123,6 +127,10 @@ tables! {
 
     // A row of wallet groups that is not restored.
     57 Transfer = TransferRow, "the transfer of a slot";
+    // Rows of group 1 that are not restored.
+    58 Temporary(id: RegisterId) = Register, "a temporary register";
+    59 Expiry(number: u64) = ExpiryRow, "an expiry";
+    60 Expiries = Ring, "the queue of expiries";
 }
 
 impl Key {
@@ -302,6 +310,7 @@ fields! {
     GroupId: |bytes| GroupId(u32::from_be_bytes(bytes)), group => group.0.to_be_bytes();
     NodeId: |bytes| NodeId(u64::from_be_bytes(bytes)), node => node.0.to_be_bytes();
     RecordId: RecordId::from_bytes, id => *id;
+    RegisterId: RegisterId::from_bytes, id => *id;
     RequestId: RequestId::from_bytes, id => *id;
     Locator: Locator::from_bytes, locator => *locator;
     Caller: Caller::from_bytes, caller => *caller.as_bytes();

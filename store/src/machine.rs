@@ -36,6 +36,7 @@ mod nodes;
 mod placement;
 mod push;
 mod receipts;
+mod registers;
 mod restore;
 mod row_cache;
 mod settings;

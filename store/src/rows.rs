@@ -10,6 +10,7 @@ use types::Membership;
 use crate::codec::{self, DecodeError, count};
 
 mod group;
+mod register;
 mod slots;
 mod system;
 mod wallet;
@@ -21,6 +22,7 @@ pub use group::{
     AppliedRow, AuditLeafRow, GroupCountersRow, JournalRow, LocatorRow, MembershipAt, ReceiptRow,
     RestoreRow, RowSequence,
 };
+pub use register::{ExpiryRow, Register, Retention};
 pub use slots::{MovesRow, SlotMapRow, SlotMove, SlotSpan, SlotsRow, Stage, TransferRow};
 pub use system::{BackupRow, ClusterRow, EpochRow, EpochState, LevelRow, PlacementRow};
 pub use wallet::{

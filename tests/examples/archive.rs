@@ -1,6 +1,6 @@
 //! Writes an archive for `tests/released`. The arguments are the `holdfast` that the nodes run, and the file.
 //!
-//! It has six nodes that lack groups, and a wallet that has moved if the program can move it.
+//! It has six nodes that lack groups, and a wallet that uses everything that the program can do.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "tests")]
 
@@ -8,7 +8,7 @@ use client::{Keep, Protection, RecoverOptions, Storage, Wallet};
 use serde_json::json;
 use sha2::{Digest, Sha256};
 use std::{env, fs, process::Command};
-use store::formats::MOVE_LEVEL;
+use store::formats::{MOVE_LEVEL, REGISTER_LEVEL};
 use tests::{ClusterPlan, push_record};
 
 #[tokio::main]
@@ -25,6 +25,16 @@ async fn main() {
     push_record(&mut first, "licence", "to drive").await;
     if cluster.status(0).await.unwrap().format_level >= MOVE_LEVEL.into() {
         cluster.move_wallet(first.id()).await;
+    }
+    let mut expected = json!({ "recovery_code": code.reveal().as_str() });
+    if cluster.status(0).await.unwrap().format_level >= REGISTER_LEVEL.into() {
+        let words = client::propose_passphrase();
+        let note = |handle: &client::Handle| {
+            expected["passphrase"] = json!([handle.reveal().as_str(), *words])
+        };
+        first.set_passphrase(&code, &words, note).await.unwrap();
+        let (export, password) = first.export().await.unwrap();
+        expected["export"] = json!([hex::encode(export), password.reveal().as_str()]);
     }
     for name in ["phone", "tablet"] {
         let options = RecoverOptions {
@@ -44,8 +54,8 @@ async fn main() {
             .succeeded();
     }
     cluster.stop().await;
-    let records = json!({ "licence": hex::encode(Sha256::digest("to drive")) });
-    let expected = json!({ "recovery_code": code.reveal().as_str(), "records": records });
+    expected["records"] = json!({ "licence": hex::encode(Sha256::digest("to drive")) });
+
     fs::write(dir.join("expected.json"), expected.to_string()).unwrap();
     let mut tar = Command::new("tar");
     tar.args(["czf", &archive, "--exclude=node.log", "--exclude=LOG*", "-C"]).arg(&dir).arg(".");

@@ -16,12 +16,15 @@ async fn main() {
     let (writers, archive) =
         (Writers::start_with(&cluster, 4, 300, 50).await, cluster.scratch().join("archive"));
 
+    let (mut phone, _) = cluster.create_wallet("phone").await;
+    phone.put(client::Record::new("opaque", "photo", vec![7; 1 << 20])).unwrap();
     // The first node also goes back once.
     for (node, program) in
         [(0, binary()), (0, earlier), (0, binary()), (1, binary()), (2, binary())]
     {
         if node == 2 {
-            cluster.run_admin(&["move-slots", "0", "--to", "3"]).await.failed(1, "still older: n3");
+            let refusal = phone.push().await.unwrap_err().to_string();
+            assert!(refusal.contains("still older: n3"), "{refusal}");
         }
         cluster.stop_node(node).await;
         // So many that it catches up by a snapshot.
@@ -29,13 +32,14 @@ async fn main() {
         cluster.install(node, program);
         cluster.start_node(node).await;
         cluster.await_leaders().await;
-        for (group, to) in ["n1", "n2", "n3"].into_iter().flat_map(|to| [("2", to), ("3", to)]) {
+        for (group, to) in ["n3", "n2", "n1"].into_iter().flat_map(|to| [("2", to), ("3", to)]) {
             cluster.run_admin(&["transfer", "--group", group, "--to", to]).await.succeeded();
             writers.await_pushes(10).await;
         }
         cluster.run_admin(&["backup", "--to", archive.to_str().unwrap()]).await.succeeded();
     }
 
+    phone.push().await.unwrap();
     cluster.move_wallet(writers.wallets[0]).await;
     writers.stop_and_verify(&cluster).await;
 }

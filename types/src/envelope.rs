@@ -133,7 +133,8 @@ impl<'a> Envelope<'a> {
         let ciphertext = reader.bytes("ciphertext", reader.remaining().max(Self::TAG_LEN))?;
         let len = ciphertext.len() - Self::TAG_LEN;
         if header.purpose.is_padded() {
-            let allowed = "of a padded length: 1, 2, 4, … or 256 KiB";
+            let allowed =
+                "of a padded length: 1, 2, 4, …, 256 KiB, or a multiple of that up to 8448 KiB";
             reader.require(is_padded_size(len), "ciphertext", allowed)?;
         }
         let is_key = header.purpose != Purpose::History || len == 32;

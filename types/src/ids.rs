@@ -99,6 +99,8 @@ ids! {
     Locator 16 "locator";
     /// Id of a client's request, so that a retry has no second effect. A push uses the hash of its head.
     RequestId 32 "request id";
+    /// Id of a register: the hash of its purpose and subject.
+    RegisterId 32 "register id";
     /// Cluster id, which never changes.
     ClusterId 16 "cluster id";
     /// Random id of a node's data directory, created at its first start. A wiped directory gets a new one.
@@ -171,7 +173,7 @@ numbers! {
 impl GroupId {
     /// Group of the nodes, placement, slots and policies. User requests never write to it.
     pub const SYSTEM: Self = Self(0);
-    /// Group of the public data: trust anchors, status lists.
+    /// Group of the registers: mailboxes and passphrases, whose users do not know their wallet yet.
     pub const PUBLIC: Self = Self(1);
     /// The first group that holds wallets.
     pub const FIRST_WALLET: Self = Self(2);

@@ -53,7 +53,7 @@ pub use hash::tagged;
 pub use head::{Head, SignedHead};
 pub use ids::{
     BodyHash, ClusterId, GroupId, HeadHash, Incarnation, LinkHash, Locator, MemberId, NodeId,
-    RecordId, RequestId, Root, Slot, TreeHash, WalletId,
+    RecordId, RegisterId, RequestId, Root, Slot, TreeHash, WalletId,
 };
 pub use layout::{FormatError, Problem};
 pub use link::{Add, Genesis, Link, LinkKind, LinkPayload, Revoke, Rotate, SignedLink};

@@ -8,15 +8,23 @@ use crate::member::Member;
 use crate::padding::PADDED_MAX;
 use crate::wrapped::WrappedSeal;
 
-/// Maximum content of a record in bytes, padding included (256 KiB).
+/// Maximum size of a record's body in bytes (8 MiB).
+pub const BODY_MAX: usize = 8 << 20;
+/// Maximum size of a message in a mailbox, in bytes.
+pub const MAIL_MAX: usize = 512 << 10;
+/// Time for which an invitation and its mailbox can be used, in seconds.
+pub const INVITATION_S: u64 = 600;
+/// Approvals with six digits per hour. Each lets an attacker succeed with a chance of one in a million.
+pub const DIGIT_APPROVALS_PER_HOUR: usize = 3;
+/// Maximum content of a record in bytes, padding included.
 pub const RECORD_MAX: usize = PADDED_MAX;
 /// Maximum data of a record in bytes: the content without its length field.
 pub const RECORD_DATA_MAX: usize = RECORD_MAX - 4;
 /// Maximum size of a sealed record in bytes.
 pub const RECORD_ENVELOPE_MAX: usize = RECORD_MAX + Envelope::OVERHEAD;
 
-/// Maximum bytes of links, signatures and envelopes in a push (4 MiB). Healing commits are exempt.
-pub const PUSH_MAX: usize = 4 << 20;
+/// Maximum bytes of links, signatures and envelopes in a push (9 MiB). Healing commits are exempt.
+pub const PUSH_MAX: usize = 9 << 20;
 /// Maximum number of written and removed records in a push. Healing commits are exempt.
 pub const PUSH_RECORDS_MAX: usize = 1024;
 /// Maximum number of links in a push, enough to revoke and replace every member. Healing commits are exempt.

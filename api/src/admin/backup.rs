@@ -10,6 +10,7 @@ use proto::admin::{JournalReply, NoteBackupRequest, RestoreReply, RestoreRequest
 use raft::OperationId;
 use store::command::{SystemCommand, SystemReply};
 use store::{MembershipDelta, Reader, SnapshotSource, StateDigest};
+use store::{formats::level_of, rows::Register};
 use tokio::sync::OwnedSemaphorePermit;
 use types::GroupId;
 
@@ -53,7 +54,12 @@ impl AdminService {
         let page = page.map_err(|error| ServiceError::broken("read a journal", &error))??;
         Ok(JournalReply {
             cluster: place.cluster.as_bytes().to_vec(),
-            facts: page.deltas.iter().map(MembershipDelta::encode).collect(),
+            facts: page
+                .deltas
+                .iter()
+                .map(MembershipDelta::encode)
+                .chain(page.registers.iter().map(Register::encode))
+                .collect(),
             next: page.next,
             more: page.more,
             moved: page.moved,
@@ -90,13 +96,14 @@ impl AdminService {
             Step::Rows(step) => {
                 SystemCommand::RestoreRows { backup, first: step.first, rows: step.rows }
             }
-            Step::Facts(step) => {
-                let deltas = step.facts.iter().map(|fact| MembershipDelta::decode(fact));
-                let deltas = deltas.collect::<Result<_, _>>();
-                let deltas =
-                    deltas.map_err(|error| ServiceError::Malformed(format!("a fact: {error}")))?;
-                SystemCommand::RestoreDeltas { backup, deltas }
-            }
+            Step::Facts(step) if group == GroupId::PUBLIC => SystemCommand::RestoreRegisters {
+                backup,
+                registers: decode_facts(&step.facts, Register::decode)?,
+            },
+            Step::Facts(step) => SystemCommand::RestoreDeltas {
+                backup,
+                deltas: decode_facts(&step.facts, MembershipDelta::decode)?,
+            },
             Step::Finish(step) => {
                 let digest = StateDigest::from_bytes(parse_hash("the digest", &step.digest)?);
                 SystemCommand::FinishRestore { backup, rows: step.rows, digest }
@@ -129,6 +136,7 @@ impl AdminService {
         command: SystemCommand,
     ) -> Result<SystemReply> {
         let node = &self.wallets.node;
+        node.require_level(level_of(&command)).await?;
         // An admin command carries the number of admin commands that the group has applied. A restore changes it
         // at once, so bring this replica up to date first.
         if !node.is_remote(group) {
@@ -153,4 +161,16 @@ fn parse_hash(name: &str, bytes: &[u8]) -> Result<[u8; 32]> {
     bytes.try_into().map_err(|_| {
         ServiceError::Malformed(format!("{name} is named by 32 bytes, not by {}", bytes.len()))
     })
+}
+
+fn decode_facts<T>(
+    facts: &[Vec<u8>],
+    decode: fn(&[u8]) -> Result<T, store::DecodeError>,
+) -> Result<Vec<T>> {
+    facts
+        .iter()
+        .map(|fact| {
+            decode(fact).map_err(|error| ServiceError::Malformed(format!("a fact: {error}")))
+        })
+        .collect()
 }

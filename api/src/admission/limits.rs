@@ -8,6 +8,8 @@ use super::rate::Rate;
 
 /// Largest message with a commit, in bytes: the commit, the head hashes of a healing one, and protobuf's overhead.
 pub(crate) const MESSAGE_MAX: usize = limits::PUSH_MAX + limits::BETWEEN_MAX * 34 + (128 << 10);
+/// Largest message that heals a wallet, in bytes.
+pub(crate) const HEALING_MAX: usize = limits::WALLET_BYTES as usize + (4 << 20);
 /// Largest other message, in bytes.
 pub(crate) const SMALL_MESSAGE_MAX: usize = 16 << 10;
 /// Parts of the largest commit: the heads between, and fewer than eight per link and record.
@@ -70,8 +72,8 @@ pub struct RequestLimits {
 }
 
 impl RequestLimits {
-    /// Smallest [`Self::request_bytes`] with which an idle node admits every request. The largest one, a push by
-    /// HTTP, needs 42 MiB, and pushes may take 14/16.
+    /// Smallest [`Self::request_bytes`] with which an idle node admits every push by gRPC. By HTTP, a record of
+    /// 8 MiB needs 64 MiB. Healing needs 3.5 times its size.
     pub const REQUEST_BYTES_MIN: usize = 48 << 20;
 }
 

@@ -62,6 +62,15 @@ pub const METHODS: &[Method] = &[
     method("/holdfast.v1.Devices/Links", Access::Session, false, Priority::Read),
     method("/holdfast.v1.Recovery/Challenge", Access::Anyone, false, Priority::Urgent),
     method("/holdfast.v1.Recovery/Open", Access::Signed, false, Priority::Urgent),
+    method("/holdfast.v1.Healing/Heal", Access::Signed, true, Priority::Write),
+    method("/holdfast.v1.Approvals/Open", Access::Session, true, Priority::Read),
+    method("/holdfast.v1.Approvals/Send", Access::Anyone, true, Priority::Read),
+    method("/holdfast.v1.Approvals/Receive", Access::Anyone, false, Priority::Read),
+    method("/holdfast.v1.Passphrases/BeginRegistration", Access::Session, true, Priority::Read),
+    method("/holdfast.v1.Passphrases/FinishRegistration", Access::Session, true, Priority::Read),
+    method("/holdfast.v1.Passphrases/BeginAttempt", Access::Anyone, true, Priority::Urgent),
+    method("/holdfast.v1.Passphrases/FinishAttempt", Access::Anyone, true, Priority::Urgent),
+    method("/holdfast.v1.StatusLists/Fetch", Access::Anyone, false, Priority::Read),
     method("/holdfast.admin.v1.Admin/Bootstrap", Access::Operator, true, Priority::Urgent),
     method("/holdfast.admin.v1.Admin/Join", Access::Operator, true, Priority::Urgent),
     method("/holdfast.admin.v1.Admin/Remove", Access::Operator, true, Priority::Urgent),
@@ -132,11 +141,19 @@ mod tests {
     fn access_and_priority_follow_from_the_service() {
         for method in METHODS {
             let Method { path, access, priority, .. } = *method;
-            let is_open = method.is_probe || path.ends_with("/Challenge");
+            let open = [
+                "/Challenge",
+                "Approvals/Send",
+                "Approvals/Receive",
+                "Attempt",
+                "StatusLists/Fetch",
+            ];
+            let is_open = method.is_probe || open.iter().any(|end| path.ends_with(end));
             assert_eq!(access == Access::Anyone, is_open, "{path}");
             let is_admin = path.starts_with("/holdfast.admin.");
             assert_eq!(access == Access::Operator, is_admin, "{path}");
-            let is_urgent = is_admin || path.starts_with("/holdfast.v1.Recovery/");
+            let is_urgent =
+                is_admin || path.starts_with("/holdfast.v1.Recovery/") || path.ends_with("Attempt");
             assert_eq!(priority == Priority::Urgent, is_urgent, "{path}");
         }
         assert!(Priority::Urgent > Priority::Write && Priority::Write > Priority::Read);

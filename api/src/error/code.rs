@@ -112,6 +112,14 @@ codes! {
     WrongGroup "wrong_group" Unavailable SERVICE_UNAVAILABLE Safe
         "The wallet is moving to, or lives in, another group: ask again."
 
+    // Approvals, passphrases and status lists.
+    Mailbox "mailbox" FailedPrecondition GONE Never
+        "The mailbox is not open, has another message with this number, or is older than ten minutes."
+    TooOften "too_often" FailedPrecondition CONFLICT Never
+        "The wallet has used up its approvals or new passphrases of this hour."
+    StatusList "status_list" FailedPrecondition FAILED_DEPENDENCY Never
+        "The node may not fetch this status list, or its issuer did not deliver it."
+
     // State of the servers.
     NotLeader "not_leader" Unavailable SERVICE_UNAVAILABLE Safe
         "The node asked does not lead the wallet's group; the detail names the leader if it is known."

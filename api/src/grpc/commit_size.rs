@@ -8,7 +8,7 @@ use axum::extract::Request;
 use tonic::Status;
 
 use crate::admission::body::collect;
-use crate::admission::limits::{COMMIT_PARTS_MAX, MESSAGE_MAX};
+use crate::admission::limits::{COMMIT_PARTS_MAX, HEALING_MAX, MESSAGE_MAX};
 use crate::error::ServiceError;
 
 /// Length of the prefix of a message: compression flag and message length (gRPC over HTTP/2).
@@ -19,7 +19,8 @@ const PATH: [u64; 2] = [1, 3];
 /// Reads the whole message, and rejects it if it is too large or has more parts than a commit can have.
 pub(super) async fn check(request: Request) -> Result<Request, Status> {
     let (head, body) = request.into_parts();
-    let body = collect(body, PREFIX + MESSAGE_MAX).await?;
+    let bytes_max = if head.uri.path() == super::forward::HEAL { HEALING_MAX } else { MESSAGE_MAX };
+    let body = collect(body, PREFIX + bytes_max).await?;
     if count_fields(body.get(PREFIX..).unwrap_or_default(), &PATH) > COMMIT_PARTS_MAX {
         let problem = format!("a commit has at most {COMMIT_PARTS_MAX} parts");
         return Err(ServiceError::TooLarge(problem).into());

@@ -22,13 +22,14 @@ use types::{NodeId, NodeInfo};
 use super::Handlers;
 use super::deadline::Deadline;
 use super::trace::outgoing;
-use crate::admission::limits::MESSAGE_MAX;
+use crate::admission::limits::{HEALING_MAX, MESSAGE_MAX};
 use crate::admission::methods::Method;
 use crate::error::{NO_ANSWER, Result, ServiceError};
 
 /// Paths of the methods that nodes forward.
 pub(super) const CREATE: &str = "/holdfast.v1.Wallets/Create";
 pub(super) const PUSH: &str = "/holdfast.v1.Wallets/Push";
+pub(super) const HEAL: &str = "/holdfast.v1.Healing/Heal";
 pub(super) const OPEN_SESSION: &str = "/holdfast.v1.Devices/OpenSession";
 pub(super) const OPEN: &str = "/holdfast.v1.Recovery/Open";
 pub(super) const PULL: &str = "/holdfast.v1.Wallets/Pull";
@@ -100,7 +101,7 @@ impl Handlers {
         proto::trace::inject(request.metadata_mut());
         let mut client = ForwardClient::new(channel)
             .max_decoding_message_size(MESSAGE_MAX)
-            .max_encoding_message_size(MESSAGE_MAX + 1024);
+            .max_encoding_message_size(HEALING_MAX + 1024);
         match timeout(left, client.call(request)).await {
             Ok(Ok(reply)) => Ok(reply.into_inner()),
             Ok(Err(status)) => {

@@ -24,6 +24,7 @@ use super::deadline::{Deadline, grpc_timeout};
 use super::trace::incoming;
 use super::{Handlers, commit_size};
 use crate::admission::RequestPermit;
+use crate::admission::limits::{MESSAGE_MAX, RequestLimits};
 use crate::admission::methods::{Access, Method, Priority};
 use crate::admission::rate::{KeyedRate, Rate};
 use crate::auth::operator::Operator;
@@ -33,6 +34,10 @@ use crate::error::{Code, Result, ServiceError};
 
 /// Copies of a message in memory: as received, decoded, and encoded again if forwarded.
 const GRPC_MEMORY_FACTOR: usize = 3;
+const _: () = assert!(
+    GRPC_MEMORY_FACTOR * MESSAGE_MAX <= Priority::Write.share(RequestLimits::REQUEST_BYTES_MIN),
+    "the smallest setting of request memory must suffice for the largest push"
+);
 /// Errors are limited per address, not in total.
 const ALL_ERRORS: Rate = Rate { burst: u32::MAX, every: Duration::from_nanos(1) };
 

@@ -25,7 +25,7 @@ use tracing::{Instrument, Span};
 use types::{GroupId, NodeInfo, Role};
 
 use super::deadline::Deadline;
-use super::forward::{CREATE, EXPORT, JOURNAL, LINKS, OPEN, OPEN_SESSION, PULL, PUSH, WATCH};
+use super::forward::{CREATE, EXPORT, HEAL, JOURNAL, LINKS, OPEN, OPEN_SESSION, PULL, PUSH, WATCH};
 use super::stream::Frames;
 use super::trace::incoming;
 use super::{Handlers, Reply};
@@ -57,6 +57,7 @@ impl Handlers {
         let reply = match method {
             CREATE => self.create_here(&decode(body)?, admission).await?.encode_to_vec(),
             PUSH => self.push_here(&decode(body)?, admission).await?.encode_to_vec(),
+            HEAL => self.heal_here(&decode(body)?, admission).await?.encode_to_vec(),
             OPEN_SESSION => self.wallets.open_session(&decode(body)?).await?.encode_to_vec(),
             OPEN => self.wallets.open_by_locator(&decode(body)?).await?.encode_to_vec(),
             JOURNAL => {

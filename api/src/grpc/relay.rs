@@ -61,7 +61,9 @@ impl Handlers {
                     let mut frame = T::decode(frame.body).map_err(|_| NO_ANSWER)?;
                     amend(&mut frame, &to.endpoint);
                     sender.drained().await?;
-                    sender.send(frame, Some(&permits.frames().await)).await?;
+                    let permit =
+                        permits.frames(store::formats::is_large(frame.encoded_len())).await;
+                    sender.send(frame, Some(&permit)).await?;
                 }
                 Ok(())
             },

@@ -1,8 +1,9 @@
-//! `holdfast.v1`: the services `Wallets`, `Devices` and `Recovery`.
+//! `holdfast.v1`: the services `Wallets`, `Devices`, `Recovery` and `Healing`.
 
 use std::time::Duration;
 
 use proto::v1::devices_server::Devices;
+use proto::v1::healing_server::Healing;
 use proto::v1::pull_reply::Part;
 use proto::v1::recovery_server::Recovery;
 use proto::v1::wallets_server::Wallets;
@@ -13,7 +14,7 @@ use tonic::{Request, Response};
 use types::Commit;
 
 use super::deadline::Deadline;
-use super::forward::{CREATE, LINKS, OPEN, OPEN_SESSION, PULL, PUSH, WATCH};
+use super::forward::{CREATE, HEAL, LINKS, OPEN, OPEN_SESSION, PULL, PUSH, WATCH};
 use super::stream::{self, Ended, Frames, Sender};
 use super::{Handlers, Reply, from_gate};
 use crate::admission::{Admission, StreamPermit};
@@ -103,7 +104,25 @@ impl Recovery for Handlers {
     }
 }
 
+#[tonic::async_trait]
+impl Healing for Handlers {
+    async fn heal(&self, request: Request<v1::HealRequest>) -> Reply<PushReply> {
+        let local = self.heal_here(request.get_ref(), from_gate(&request)?).await;
+        let (reply, leader) =
+            self.or_forward(HEAL, request.get_ref(), from_gate(&request)?, local).await?;
+        Ok(Response::new(PushReply { leader, ..reply }))
+    }
+}
+
 impl Handlers {
+    pub(super) async fn heal_here(
+        &self,
+        request: &v1::HealRequest,
+        admission: Admission,
+    ) -> Result<PushReply> {
+        self.wallets.heal(parse(request.commit.as_ref(), admission)?, request).await
+    }
+
     /// Creates a wallet, if this node leads its group.
     pub(super) async fn create_here(
         &self,
@@ -189,7 +208,7 @@ impl Handlers {
         let mut left = Some(pull);
         while let Some(pull) = left {
             sender.drained().await?;
-            let permit = self.permits.frames().await;
+            let permit = self.permits.frames(pull.is_at_large_record).await;
             let (parts, rest) = self.wallets.more(pull).await?;
             for frame in parts.into_iter().filter_map(to_frame) {
                 sender.send(frame, Some(&permit)).await?;

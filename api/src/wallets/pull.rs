@@ -12,6 +12,7 @@ use proto::v1::pull_reply::Part;
 use proto::v1::{HeadTrail, LinksRequest, PullEnd, PullRequest, PullStart};
 use seal::{ServerKeyring, Session};
 use store::Reader;
+use store::formats::is_large;
 use store::read::Changes;
 use types::{Entry, HeadHash, MemberId, RecordId, Rejection, SignedHead, WalletId};
 
@@ -47,6 +48,8 @@ pub(crate) struct Pull {
     /// The head that the pull shows.
     pub(super) head: SignedHead,
     steps: VecDeque<Step>,
+    /// Whether the next batch is a record above 256 KiB, which needs more memory.
+    pub(crate) is_at_large_record: bool,
 }
 
 /// Remaining work, in order.
@@ -135,7 +138,7 @@ impl WalletService {
 
     /// The next parts of a pull, and the pull itself unless it is complete.
     pub(crate) async fn more(&self, mut pull: Pull) -> Result<(Vec<Part>, Option<Pull>)> {
-        let is_light = pull.rows_left() <= LIGHT_ROWS;
+        let is_light = pull.rows_left() <= LIGHT_ROWS && !pull.is_at_large_record;
         let more = move || {
             let parts = pull.next_parts()?;
             Ok((parts, (!pull.steps.is_empty()).then_some(pull)))
@@ -161,7 +164,7 @@ impl Pull {
         check_reader(reader.membership(held.wallet)?, member)?;
         let head = head.ok_or(Rejection::NotFound)?;
         let cipher = open_data_key(&reader, keyring, held.wallet)?;
-        Ok(Self { reader, cipher, held, head, steps: VecDeque::new() })
+        Ok(Self { reader, cipher, held, head, steps: VecDeque::new(), is_at_large_record: false })
     }
 
     fn plan(&mut self, has_trail: bool) -> Result<()> {
@@ -240,6 +243,8 @@ impl Pull {
             if let Some(part) = self.do_step(step)? {
                 bytes += part.encoded_len();
                 parts.push(part);
+            } else if self.is_at_large_record {
+                break;
             }
         }
         Ok(parts)
@@ -268,6 +273,14 @@ impl Pull {
             Step::Envelopes(mut changed) => {
                 let Some((id, version)) = changed.pop_front() else { return Ok(None) };
                 let sealed = self.reader.body(wallet, id)?.ok_or_else(|| missing("a body"))?;
+                self.is_at_large_record =
+                    is_large(sealed.as_bytes().len()) && !self.is_at_large_record;
+                if self.is_at_large_record {
+                    // The caller reserves memory first.
+                    changed.push_front((id, version));
+                    self.steps.push_front(Step::Envelopes(changed));
+                    return Ok(None);
+                }
                 let envelope = self.cipher.open_record(&id, version, &sealed)?;
                 self.steps.push_front(Step::Envelopes(changed));
                 Ok(Some(Part::Envelope(envelope.into())))

@@ -1,6 +1,6 @@
 //! Creates wallets and moves their heads.
 //!
-//! Only `Create` makes a wallet that is missing here, even from a healing commit. Otherwise a push could bypass
+//! Only `Create` and `Heal` make a wallet that is missing here, even from a healing commit. Otherwise a push could bypass
 //! the registration policy.
 //!
 //! The leader validates a commit, then proposes it. A rejection that depends on the stored state is only final
@@ -11,9 +11,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use proto::v1::PushReply;
+use store::formats::{REGISTER_LEVEL, is_large};
 use store::{Command, Reader, Reply};
 use types::link::LinkPayload;
-use types::{CheckedCommit, Commit, CommitRefused, GroupId, Rejection};
+use types::{CheckedCommit, Commit, CommitRefused, GroupId, Rejection, WalletId};
 
 use super::validate::{Verdict, validate};
 use super::{WalletService, check_owner};
@@ -49,11 +50,20 @@ impl WalletService {
         self.commit(commit, false).await
     }
 
-    async fn commit(&self, commit: Commit, may_create: bool) -> Result<PushReply> {
-        let (wallet, seq) = (commit.head.head().wallet, commit.head.head().seq);
-        let group = self.group_of(&wallet)?;
+    /// The group of a wallet, if this node leads it.
+    pub(super) async fn led_group(&self, wallet: &WalletId) -> Result<GroupId> {
+        let group = self.group_of(wallet)?;
         if !self.node.is_leader(group) {
             return Err(ServiceError::NotLeader(self.node.find_leader(group).await.map(Box::new)));
+        }
+        Ok(group)
+    }
+
+    pub(super) async fn commit(&self, commit: Commit, may_create: bool) -> Result<PushReply> {
+        let (wallet, seq) = (commit.head.head().wallet, commit.head.head().seq);
+        let group = self.led_group(&wallet).await?;
+        if commit.envelopes.iter().any(|envelope| is_large(envelope.len())) {
+            self.node.require_level(REGISTER_LEVEL).await?;
         }
         let is_light = body_bytes(&commit) <= LIGHT_BYTES;
         let check = move || Ok(CheckedCommit::new(commit).map_err(CommitRefused::from)?);

@@ -120,11 +120,16 @@ pub(super) async fn pad_denial_latency<T>(work: impl Future<Output = Result<T>>)
     let began = Instant::now();
     let result = work.await;
     if matches!(result, Err(ServiceError::Denied)) {
-        let steps = began.elapsed().as_millis() / DENIAL_STEP.as_millis() + 1;
-        let steps = u32::try_from(steps).unwrap_or(u32::MAX);
-        sleep_until(began + DENIAL_STEP.saturating_mul(steps)).await;
+        sleep_to_multiple(began, DENIAL_STEP).await;
     }
     result
+}
+
+/// Waits until the time since `began` is the next multiple of `step`.
+pub(super) async fn sleep_to_multiple(began: Instant, step: Duration) {
+    let steps =
+        u32::try_from(began.elapsed().as_millis() / step.as_millis() + 1).unwrap_or(u32::MAX);
+    sleep_until(began + step.saturating_mul(steps)).await;
 }
 
 impl SignedChallenge {

@@ -168,7 +168,7 @@ async fn only_challenges_are_answered_without_credentials() {
             count += 1;
         }
     }
-    assert_eq!(count, 26);
+    assert_eq!(count, 35);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -235,7 +235,7 @@ async fn only_the_exact_path_and_method_of_a_route_is_served() {
     assert_eq!(cluster.send(empty(disguised)).await.error(), (403, "operator"));
 }
 
-/// Attacks 24, 26 and 80: a body is one JSON object of the schema, sent as JSON.
+/// Attacks 24, 35 and 80: a body is one JSON object of the schema, sent as JSON.
 #[tokio::test(flavor = "multi_thread")]
 async fn only_a_json_object_of_the_schema_is_accepted() {
     let cluster = Cluster::single().await;

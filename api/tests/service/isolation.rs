@@ -50,8 +50,12 @@ async fn a_session_reads_only_its_own_wallet_by_every_method() {
     let mut unknown = own;
     unknown[31] ^= 1;
     let longer = [&own[..], &[0]].concat();
-    let methods: Vec<_> =
-        METHODS.iter().filter(|method| method.access == Access::Session).collect();
+    // These name no wallet: they count against that of the session.
+    let is_read = |path: &str| !path.ends_with("Approvals/Open") && !path.ends_with("Registration");
+    let methods: Vec<_> = METHODS
+        .iter()
+        .filter(|method| method.access == Access::Session && is_read(method.path))
+        .collect();
     assert_eq!(methods.len(), 3);
     for method in methods {
         for (wallet, expected) in [

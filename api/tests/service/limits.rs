@@ -117,7 +117,7 @@ async fn request_bodies_use_limited_memory() {
     }
     let mut announced = grpc_endless("/v1/sessions", "60S");
     announced.headers_mut().insert("content-type", "application/json".parse().unwrap());
-    announced.headers_mut().insert("content-length", "14000000".parse().unwrap());
+    announced.headers_mut().insert("content-length", "20000000".parse().unwrap());
     assert_eq!(cluster.send(announced).await.error(), (413, "too_large"), "before it arrives");
 }
 
@@ -279,7 +279,7 @@ async fn requests_that_are_too_large_are_rejected_before_replication() {
     let applied = || *cluster.node.applied(group).unwrap().borrow();
     let before = applied();
     assert!(Policy::default().wallet_records >= 1_025, "so the limit of the commit applies");
-    for (count, bytes) in [(1_025, 1), (17, 260_000)] {
+    for (count, bytes) in [(1_025, 1), (37, 260_000)] {
         let change = owner.new_records(count, bytes);
         assert_eq!(code(cluster.push(&owner.draft(change)).await), "too_large");
     }

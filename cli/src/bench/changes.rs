@@ -108,5 +108,5 @@ fn connect(settings: &Settings, endpoint: &str) -> Result<WalletsClient<Channel>
     let trust = Trust::from_pem(settings.ca_pem.as_bytes()).map_err(ClientError::from)?;
     let endpoint = Endpoint::parse(endpoint).map_err(ClientError::from)?;
     let channel = trust.channel(&endpoint, CONNECT_WITHIN).map_err(ClientError::from)?;
-    Ok(WalletsClient::new(channel).max_decoding_message_size(2 << 20))
+    Ok(WalletsClient::new(channel).max_decoding_message_size(types::limits::PUSH_MAX))
 }

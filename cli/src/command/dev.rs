@@ -20,6 +20,9 @@ pub(crate) struct DevArgs {
     /// TMPDIR, which is removed at the end.
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
+    /// Let a new cluster fetch status lists from this origin, such as `https://issuer.example`.
+    #[arg(long, value_name = "ORIGIN")]
+    status_issuer: Vec<String>,
 }
 
 pub(crate) async fn run(args: DevArgs, output: &Output) -> Result<(), Failure> {
@@ -37,7 +40,7 @@ pub(crate) async fn run(args: DevArgs, output: &Output) -> Result<(), Failure> {
     };
 
     let mut cluster = tokio::select! {
-        started = start(nodes, program, dir) => started?,
+        started = start(nodes, program, dir, args.status_issuer) => started?,
         _ = terminate.recv() => return Ok(()),
         _ = interrupt.recv() => return Ok(()),
     };
@@ -64,11 +67,20 @@ pub(crate) async fn run(args: DevArgs, output: &Output) -> Result<(), Failure> {
     stopped
 }
 
-async fn start(nodes: usize, program: PathBuf, dir: PathBuf) -> Result<Cluster, Failure> {
+async fn start(
+    nodes: usize,
+    program: PathBuf,
+    dir: PathBuf,
+    issuers: Vec<String>,
+) -> Result<Cluster, Failure> {
     if Description::load(&dir).is_ok() {
         return Ok(Cluster::reopen(&dir, program).await?);
     }
-    Ok(Cluster::start(&Options::dev(nodes, program, dir)?).await?)
+    let mut options = Options::dev(nodes, program, dir)?;
+    if !issuers.is_empty() {
+        options.overrides.insert("status.issuers".into(), issuers.into());
+    }
+    Ok(Cluster::start(&options).await?)
 }
 
 fn show(cluster: &Description, output: &Output) {

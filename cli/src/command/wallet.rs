@@ -1,14 +1,19 @@
 //! `holdfast wallet`: commands for the wallet on this device.
 
 mod access;
+mod approval;
 mod create;
 mod devices;
+mod edit;
 mod export;
+mod history;
 mod import;
 mod list;
+mod migration;
 mod records;
 mod recover;
 mod session;
+mod set_passphrase;
 mod sync;
 
 use crate::{failure::Failure, output::Output};
@@ -34,8 +39,16 @@ enum WalletCommand {
     Put(records::PutArgs),
     /// Write a stored file to standard output.
     Get(records::GetArgs),
-    /// List the records: type, issuer, validity, and whether a new phone will have them.
+    /// List the records: type, issuer, status, and whether a new phone will have them.
     List,
+    /// Ask whether credentials are suspended or revoked, and list the records. Issuers do not see who asks.
+    Status,
+    /// Change fields of a record. Changes of different fields on different devices merge.
+    Set(edit::SetArgs),
+    /// Choose where a record is stored: on all devices, as a backup only, or on this device only.
+    Policy(edit::PolicyArgs),
+    /// Choose which records this device stores.
+    Scope(edit::ScopeArgs),
     /// Delete a record. `push` sends the deletion.
     Delete(records::NameArgs),
     /// Resolve the conflicts of a record: keep its value, or take one that was set aside.
@@ -48,11 +61,24 @@ enum WalletCommand {
     Watch,
     /// List all active and revoked members of the wallet.
     Devices,
-    /// Revoke a device and change the wallet key.
+    /// Lock a lost device out, change the wallet key, and show what the device could read.
+    #[command(visible_alias = "lost")]
     Revoke(devices::RevokeArgs),
+    /// Encrypt all records with the current wallet key.
+    Reseal,
+    /// On a new device: show a code, and wait until one of your devices approves it.
+    Join(approval::JoinArgs),
+    /// Add the device that shows a code after `join`.
+    Approve(approval::ApproveArgs),
+    /// Set a passphrase with which `recover --handle` restores the wallet.
+    SetPassphrase(set_passphrase::SetPassphraseArgs),
+    /// Check that two devices see the same wallet.
+    Compare(history::CompareArgs),
+    /// Return the changes that the servers have lost, after their operator restored an old backup.
+    Heal(history::HealArgs),
     /// Add this device to a wallet with the recovery code. No other device is revoked.
     AddDevice(recover::AddDeviceArgs),
-    /// Restore a wallet after a loss with the recovery code. The other devices are revoked.
+    /// Restore a wallet after a loss, with the recovery code or the passphrase. The other devices are revoked.
     Recover(recover::RecoverArgs),
     /// Open a session for other tools, such as curl.
     Session(session::SessionArgs),
@@ -60,17 +86,39 @@ enum WalletCommand {
     Import(import::ImportArgs),
     /// Write the stored files to a directory, byte for byte.
     Export(export::ExportArgs),
+    /// Write the whole wallet, or a Migration Object for another wallet app, to one encrypted file.
+    ExportWallet(migration::ExportArgs),
+    /// Fill an empty wallet from such a file.
+    ImportWallet(migration::ImportArgs),
 }
 
 pub(crate) async fn run(args: WalletArgs, output: &Output) -> Result<(), Failure> {
     let profile = args.profile;
     match args.command {
         WalletCommand::Create(args) => create::run(&profile, args, output).await,
-        WalletCommand::Put(args) => records::put(&mut profile.open()?, &args, output),
+        WalletCommand::Put(args) => profile.change(records::put, &args, output),
         WalletCommand::Get(args) => records::get(&profile, &args, output),
         WalletCommand::List => list::run(&*profile.open_to_read()?, output),
-        WalletCommand::Delete(args) => records::delete(&mut profile.open()?, &args, output),
-        WalletCommand::Settle(args) => records::settle(&mut profile.open()?, &args, output),
+        WalletCommand::Delete(args) => profile.change(records::delete, &args, output),
+        WalletCommand::Settle(args) => profile.change(records::settle, &args, output),
+        WalletCommand::Status => list::refresh(&mut profile.open()?, output).await,
+        WalletCommand::Set(args) => profile.change(edit::set, &args, output),
+        WalletCommand::Policy(args) => profile.change(edit::policy, &args, output),
+        WalletCommand::Scope(args) => edit::scope(&mut profile.open()?, &args, output).await,
+        WalletCommand::Reseal => devices::reseal(&mut profile.open()?, output).await,
+        WalletCommand::Join(args) => approval::join(&profile, args, output).await,
+        WalletCommand::Approve(args) => {
+            approval::approve(&mut profile.open()?, &args, output).await
+        }
+        WalletCommand::SetPassphrase(args) => {
+            set_passphrase::run(&mut profile.open()?, &args, output).await
+        }
+        WalletCommand::Compare(args) => history::compare(&profile, &args, output).await,
+        WalletCommand::Heal(args) => history::heal(&mut profile.open()?, args, output).await,
+        WalletCommand::ExportWallet(args) => {
+            migration::export(&mut profile.open()?, &args, output).await
+        }
+        WalletCommand::ImportWallet(args) => profile.change(migration::import, &args, output),
         WalletCommand::Push => sync::push(&mut profile.open()?, output).await,
         WalletCommand::Pull => sync::pull(&mut profile.open()?, output).await,
         WalletCommand::Watch => sync::watch(&mut profile.open()?, output).await,
@@ -79,7 +127,7 @@ pub(crate) async fn run(args: WalletArgs, output: &Output) -> Result<(), Failure
         WalletCommand::AddDevice(args) => recover::add_device(&profile, args, output).await,
         WalletCommand::Recover(args) => recover::run(&profile, args, output).await,
         WalletCommand::Session(args) => session::run(&profile, args, output).await,
-        WalletCommand::Import(args) => import::run(&mut profile.open()?, &args, output),
+        WalletCommand::Import(args) => profile.change(import::run, &args, output),
         WalletCommand::Export(args) => export::run(&*profile.open_to_read()?, &args, output),
     }
 }

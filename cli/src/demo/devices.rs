@@ -78,7 +78,11 @@ impl Demo {
     }
 
     /// Tries a push and a pull at a single node. The node must refuse both.
-    async fn refused_by(&self, n: usize, device: &mut Wallet) -> Result<String, Failure> {
+    pub(super) async fn refused_by(
+        &self,
+        n: usize,
+        device: &mut Wallet,
+    ) -> Result<String, Failure> {
         let node = &self.cluster.nodes()[n];
         let (name, endpoints) = (&node.plan.name, vec![node.endpoint.clone()]);
         device.reconnect(Settings { endpoints, ca_pem: self.settings.ca_pem.clone() })?;
@@ -117,10 +121,10 @@ fn refusal(node: &str, action: &str, outcome: Result<(), ClientError>) -> Result
     match outcome {
         Err(error) if error.class() == Class::Refused => Ok(error.to_string()),
         Err(error) => {
-            Err(Failure::from(error).context(format!("{action} of device one at {node}")))
+            Err(Failure::from(error).context(format!("{action} of a revoked device at {node}")))
         }
         Ok(()) => {
-            Err(Failure::integrity(anyhow!("{node} accepted a {action} of the revoked device one")))
+            Err(Failure::integrity(anyhow!("{node} accepted a {action} of a revoked device")))
         }
     }
 }

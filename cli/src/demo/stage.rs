@@ -9,7 +9,7 @@ use std::{
 };
 
 /// Number of steps in the demo.
-const STEPS: u64 = 11;
+const STEPS: u64 = 14;
 /// Refresh interval of the progress bar.
 const TICK: Duration = Duration::from_millis(100);
 

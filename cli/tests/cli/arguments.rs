@@ -3,7 +3,7 @@
 use crate::program::{compare_with_recorded, holdfast, holdfast_with};
 
 /// Every command that has a help page.
-const COMMANDS: [&str; 47] = [
+const COMMANDS: [&str; 59] = [
     "",
     "demo",
     "dev",
@@ -31,6 +31,18 @@ const COMMANDS: [&str; 47] = [
     "wallet session proof",
     "wallet import",
     "wallet export",
+    "wallet status",
+    "wallet set",
+    "wallet policy",
+    "wallet scope",
+    "wallet reseal",
+    "wallet join",
+    "wallet approve",
+    "wallet set-passphrase",
+    "wallet compare",
+    "wallet heal",
+    "wallet export-wallet",
+    "wallet import-wallet",
     "admin",
     "admin bootstrap",
     "admin join",

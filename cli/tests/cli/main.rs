@@ -10,6 +10,7 @@ mod changes;
 mod connection;
 mod device;
 mod files;
+mod journey;
 mod onboarding;
 mod operator;
 mod profile;

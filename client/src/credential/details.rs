@@ -65,7 +65,7 @@ pub enum Binding {
 /// The key that verified the issuer's signature. Trust in that key is not checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Checked {
-    /// The key that the caller supplied.
+    /// The key that the caller supplied, or that the issuer's `did:key` or `did:jwk` contains.
     SuppliedKey,
     /// The key of the certificate in the credential.
     EmbeddedCertificate,

@@ -19,10 +19,30 @@ pub(super) fn base64url(location: &Location, text: &[u8]) -> Result<Vec<u8>> {
 
 /// Decodes a certificate in the `x5c` header, in base64 with padding. `at` is the file offset of the header.
 pub(super) fn certificate(at: usize, text: &str) -> Result<Vec<u8>> {
-    STANDARD.decode(text).map_err(|error| {
+    // Some issuers put in the whole PEM text.
+    let text: String = text.lines().filter(|line| !line.starts_with("-----")).collect();
+    STANDARD.decode(&text).map_err(|error| {
         // Offsets inside the decoded header do not map to file offsets.
         Part::Certificate.at(at).refused(problem("base64", text.len(), &error).1)
     })
+}
+
+/// Converts base64 of either alphabet, with or without padding and line breaks, to plain base64url.
+pub(super) fn plain_base64url(text: &[u8]) -> Vec<u8> {
+    let letters = text.iter().filter(|letter| !letter.is_ascii_whitespace());
+    let mut plain: Vec<u8> = letters
+        .map(|letter| match letter {
+            b'+' => b'-',
+            b'/' => b'_',
+            other => *other,
+        })
+        .collect();
+    while plain.pop_if(|last| *last == b'=').is_some() {}
+    plain
+}
+
+pub(super) fn any_base64(text: &[u8]) -> Option<Vec<u8>> {
+    URL_SAFE_NO_PAD.decode(plain_base64url(text)).ok()
 }
 
 /// Encodes as base64url without padding.
@@ -53,7 +73,7 @@ pub(super) enum HashAlgorithm {
 impl HashAlgorithm {
     /// Finds an algorithm by the `names` that a format gives SHA-256, SHA-384 and SHA-512.
     pub(super) fn find(names: [&str; 3], name: &str) -> Option<Self> {
-        let at = names.iter().position(|known| *known == name)?;
+        let at = names.iter().position(|known| known.eq_ignore_ascii_case(name))?;
         Some([Self::Sha256, Self::Sha384, Self::Sha512][at])
     }
 

@@ -2,7 +2,7 @@
 //!
 //! | file | `kind` | `policy` | `body` |
 //! |---|---|---|---|
-//! | portable credential | `dc+sd-jwt`, `mso_mdoc` | `portable` | the file, byte for byte |
+//! | portable credential | `dc+sd-jwt`, `mso_mdoc`, `jwt_vc_json`, `vc+jwt`, `vc+sd-jwt`, `ldp_vc` | `portable` | the file, byte for byte |
 //! | device-bound credential | the same | `re-issue` | a [`Pointer`](super::portability::Pointer) as JSON |
 //! | holder's key | `holder-key` | `portable` | the file |
 //! | any other file | `opaque` | empty | the file |
@@ -14,12 +14,13 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use sync::record::Record;
+
 use super::claim::one_line;
 use super::details::{Binding, Details};
 use super::key::Thumbprint;
 use super::portability::Portability;
 use super::{Credential, Format};
-use crate::record::Record;
 
 /// Field with the credential's type.
 pub const FIELD_TYPE: &str = "type";
@@ -93,19 +94,33 @@ impl Filing {
         holds: impl Fn(&Thumbprint) -> bool,
     ) -> Self {
         let format = credential.format();
+        if let Some(details) = credential.details() {
+            return Self::of_credential(name, file, format.kind(), details, holds);
+        }
         let mut filing = Self { record: Record::new(format.kind(), name, file), kept_here: None };
         let record = &mut filing.record;
         if let Credential::HolderKey(key) = credential {
             record.policy = PORTABLE.to_owned();
             record.fields.insert(FIELD_HOLDER_KEY.to_owned(), key.thumbprint().to_string());
         }
-        let Some(details) = credential.details() else { return filing };
+        filing
+    }
+
+    pub(super) fn of_credential(
+        name: &str,
+        file: &[u8],
+        kind: &str,
+        details: &Details,
+        holds: impl Fn(&Thumbprint) -> bool,
+    ) -> Self {
+        let mut filing = Self { record: Record::new(kind, name, file), kept_here: None };
+        let record = &mut filing.record;
         record.fields = fields(details);
-        match Portability::of(format, details, holds) {
+        match Portability::of(Format::Opaque, details, holds) {
             Portability::Portable => record.policy = PORTABLE.to_owned(),
             Portability::ReissueNeeded(pointer) => {
                 record.policy = REISSUE.to_owned();
-                record.body = pointer.to_json().into_bytes().into();
+                record.body = pointer.to_json_as(kind).into_bytes().into();
                 filing.kept_here = Some(file.to_vec());
             }
         }

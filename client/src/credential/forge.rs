@@ -4,10 +4,10 @@ use ciborium::Value as Cbor;
 use seal::{Secret32, es256::SoftwareKey};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
+use sync::random::rng;
 use types::PublicKey;
 
 use super::encoding::to_base64url;
-use crate::random::rng;
 
 /// The holder's key of the examples in RFC 9901.
 pub(crate) const HOLDER_JWK: &str = r#"{"kty":"EC","crv":"P-256","d":"5K5SCos8zf9zRemGGUl6yfok-_NiiryNZsvANWMhF-I","x":"TCAER19Zvu3OHF4j4W4vfSVoHIP1ILilDls7vCeGemc","y":"ZxjiWWbZMQGHVWKVQ4hbSIirsVfuecCE6t4jT9F2HZQ"}"#;
@@ -100,6 +100,8 @@ pub(super) struct MdocForge {
     pub(super) sign_with: [u8; 32],
     /// Whether the `COSE_Sign1` has a tag.
     pub(super) tagged: bool,
+    /// Whether the byte string around the MSO is missing.
+    pub(super) bare: bool,
     /// Whether the outer maps have indefinite length.
     pub(super) indefinite: bool,
     /// Whether the item lengths use four bytes.
@@ -120,6 +122,7 @@ impl Default for MdocForge {
             certificate: Some(certificate(&issuer_key())),
             sign_with: [7; 32],
             tagged: false,
+            bare: false,
             indefinite: false,
             long_lengths: false,
         }
@@ -162,7 +165,12 @@ impl MdocForge {
         let chain = self.certificate.iter().map(|der| (33.into(), Cbor::Bytes(der.clone())));
         unprotected.extend(chain);
         let protected = Cbor::Bytes(cbor(&Cbor::Map(protected)));
-        let payload = Cbor::Bytes(embedded(cbor(&Cbor::Map(self.mso(items)))));
+        let mso = cbor(&Cbor::Map(self.mso(items)));
+        let payload = if self.bare {
+            Cbor::Tag(24, Box::new(Cbor::Bytes(mso)))
+        } else {
+            Cbor::Bytes(embedded(mso))
+        };
         let nothing = Cbor::Bytes(Vec::new());
         let signed = vec!["Signature1".into(), protected.clone(), nothing, payload.clone()];
         let key = SoftwareKey::from_bytes(Secret32::new(&self.sign_with)).unwrap();

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use coset::{AsCborValue, CoseKey, iana};
-use seal::es256;
+
 use serde_json::{Map, Value, json};
 use sha2::{Digest, Sha256};
 use types::PublicKey;
@@ -68,10 +68,4 @@ pub(super) fn thumbprint_of_cose(value: ciborium::Value) -> Option<Thumbprint> {
     let x = parameter(iana::Ec2KeyParameter::X)?.as_bytes()?;
     let y = parameter(iana::Ec2KeyParameter::Y)?.as_bytes()?;
     p256(x, y).map(|key| Thumbprint::of(&key))
-}
-
-/// Whether `signature` is a valid ES256 signature of `message`. Accepts high and low `s`.
-pub(super) fn verifies(key: &PublicKey, message: &[u8], signature: &[u8]) -> bool {
-    let Ok(signature) = signature.try_into() else { return false };
-    es256::verify_foreign(key, message, &signature).is_ok()
 }

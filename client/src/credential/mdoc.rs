@@ -1,9 +1,9 @@
-//! mdoc parser: `IssuerSigned` of ISO/IEC 18013-5, 8.3.2.1.2.2, in CBOR or in base64url as OpenID4VCI delivers it.
+//! mdoc parser: `IssuerSigned` of ISO/IEC 18013-5, 8.3.2.1.2.2, alone or in a `Document`, as CBOR, hex or base64.
 //!
 //! Every item must match its digest in the mobile security object (MSO), computed over the original bytes, and the
-//! key of the certificate in `x5chain` must have signed the MSO. ES256 only.
+//! key of the certificate in `x5chain` must have signed the MSO.
 //!
-//! Not checked: trust in the certificate, status, device authentication. The issuer's signature does not cover the
+//! Not checked: trust in the certificate, device authentication. The issuer's signature does not cover the
 //! certificate, so changes to parts of it other than the key go unnoticed.
 
 mod cbor;
@@ -13,11 +13,14 @@ mod mso;
 use std::collections::{BTreeMap, HashSet};
 use std::ops::Range;
 
+use super::Format;
 use super::claim::Claim;
-use super::details::{Checked, Details};
-use super::encoding::base64url;
+use super::details::{Binding, Checked, Details};
+use super::encoding::{any_base64, base64url, plain_base64url};
 use super::error::{CredentialError, Part, Problem, Result, shown};
-use super::key::verifies;
+use super::import::Parsed;
+use super::signer::Signer;
+
 use cbor::Cursor;
 use issuer_auth::IssuerAuth;
 use mso::Mso;
@@ -25,49 +28,44 @@ use mso::Mso;
 const NAME_SPACES: &str = "nameSpaces";
 const ISSUER_AUTH: &str = "issuerAuth";
 
-/// Prefixes of an `IssuerSigned` in base64url: a map of two members, in either order.
-const BASE64URL_STARTS: [&[u8]; 2] = [b"ompuYW1lU3BhY2Vz", b"omppc3N1ZXJBdXRo"];
+/// Characters of an encoded mdoc that suffice to recognize it.
+const START: usize = 256;
 
 /// A parsed and verified mdoc.
 #[derive(Debug)]
-pub struct Mdoc {
-    details: Details,
-}
+pub struct Mdoc(pub(super) Parsed);
 
 impl Mdoc {
     /// Whether the file looks like an mdoc, damaged or not.
     pub(super) fn resembles(file: &[u8]) -> bool {
-        let has =
-            |text: &[u8], within: &[u8]| within.windows(text.len()).any(|window| window == text);
-        // Looks for a member name after the CBOR head of a ten-byte text: either name at the beginning of the file,
-        // or `issuerAuth` anywhere in a file that begins with a map.
-        let start = &file[..file.len().min(64)];
-        let is_map = file.first().is_some_and(|head| (0xa0..=0xbf).contains(head));
-        has(b"jnameSpaces", start)
-            || has(b"jissuerAuth", if is_map { file } else { start })
-            || is_base64url(file)
+        resembles_cbor(file) || is_hex(file) || is_base64(file)
     }
 
-    /// Parses and verifies a file. Fails for any violation of the format, for signatures other than ES256 with P-256,
+    /// Parses and verifies a file. Fails for damage, for signatures other than ES256, ES384 and EdDSA,
     /// and for digests other than SHA-2.
     pub fn read(file: &[u8]) -> Result<Self> {
-        if !is_base64url(file) {
-            return Self::read_cbor(file);
-        }
+        let bytes = decode(file)?;
         let start = file.len() - file.trim_ascii_start().len();
-        let bytes = base64url(&Part::File.at(start), file.trim_ascii())?;
-        // Convert the offset of the byte to the offset of its base64url character.
-        Self::read_cbor(&bytes)
-            .map_err(|error| CredentialError { at: start + error.at * 4 / 3, ..error })
+        // Converts the offset of a byte to that of its character. Line breaks are not counted.
+        let offset = |at| {
+            if is_hex(file) {
+                start + at * 2
+            } else if is_base64(file) {
+                start + at * 4 / 3
+            } else {
+                at
+            }
+        };
+        Self::read_cbor(&bytes).map_err(|error| CredentialError { at: offset(error.at), ..error })
     }
 
     /// The decoded content.
     pub fn details(&self) -> &Details {
-        &self.details
+        &self.0.details
     }
 
     fn read_cbor(file: &[u8]) -> Result<Self> {
-        let mut cursor = Cursor::new(file, 0..file.len(), Part::IssuerSigned);
+        let mut cursor = Cursor::new(file, issuer_signed(file)?, Part::IssuerSigned);
         let outer = cursor.members("IssuerSigned")?;
         // The standard allows no other members, so an unknown name means damage.
         if let Some((name, at)) = outer.unknown(&[NAME_SPACES, ISSUER_AUTH]) {
@@ -75,19 +73,22 @@ impl Mdoc {
             return Err(cursor.refused(at, problem));
         }
         cursor.finish()?;
-        let auth = IssuerAuth::read(file, outer.get(ISSUER_AUTH)?.skip()?)?;
-        if !verifies(&auth.certificate.key, &auth.signed, &file[auth.signature.clone()]) {
-            return Err(Part::IssuerAuth.at(auth.signature.start).refused(Problem::BadSignature));
-        }
+        let auth = IssuerAuth::read(file, outer.get(ISSUER_AUTH)?.skip()?, None)?;
         let mso = Mso::read(Cursor::new(file, auth.mso, Part::Mso))?;
         let mut claims = Vec::new();
         for (space, items) in name_spaces(outer.find(NAME_SPACES))? {
             claims.extend(read_items(file, space, items, &mso)?);
         }
         let signed: usize = mso.digests.values().map(BTreeMap::len).sum();
+        let deviations = [
+            auth.is_bare.then_some("the payload of issuerAuth is not a byte string"),
+            (mso.binding == Binding::None).then_some("deviceKeyInfo is missing"),
+        ];
+        let notes =
+            deviations.iter().flatten().map(|what| format!("verifiers may refuse it: {what}"));
         let details = Details {
             credential_type: mso.doc_type,
-            issuer: Some(auth.certificate.name),
+            issuer: auth.signer.name.clone(),
             valid_from: Some(mso.valid_from),
             valid_until: Some(mso.valid_until),
             withheld: signed - claims.len(),
@@ -95,12 +96,79 @@ impl Mdoc {
             binding: mso.binding,
             checked: Checked::EmbeddedCertificate,
         };
-        Ok(Self { details })
+        Ok(Self(Parsed {
+            kind: Format::Mdoc.kind(),
+            details,
+            notes: notes.collect(),
+            status: mso.status,
+            signer: Some(auth.signer),
+        }))
     }
 }
 
-fn is_base64url(file: &[u8]) -> bool {
-    BASE64URL_STARTS.iter().any(|start| file.trim_ascii_start().starts_with(start))
+/// Looks for a member name after the CBOR head of its text: at the beginning of the file, or anywhere in a map.
+fn resembles_cbor(file: &[u8]) -> bool {
+    let is_map = file.first().is_some_and(|head| (0xa0..=0xbf).contains(head));
+    let start = &file[..file.len().min(64)];
+    let has = |name: &[u8], within: &[u8]| within.windows(name.len()).any(|window| window == name);
+    has(b"jnameSpaces", start)
+        || has(b"jissuerAuth", if is_map { file } else { start })
+        || (is_map && has(b"lissuerSigned", file))
+}
+
+/// The first groups of four characters, as far as they belong to an alphabet.
+fn start(file: &[u8], belongs: fn(&u8) -> bool) -> Vec<u8> {
+    let mut start: Vec<u8> = letters(file).take(START).take_while(belongs).collect();
+    start.truncate(start.len() / 4 * 4);
+    start
+}
+
+fn letters(file: &[u8]) -> impl Iterator<Item = u8> {
+    file.iter().copied().filter(|letter| !letter.is_ascii_whitespace())
+}
+
+fn is_hex(file: &[u8]) -> bool {
+    hex::decode(start(file, u8::is_ascii_hexdigit)).is_ok_and(|start| resembles_cbor(&start))
+}
+
+fn is_base64(file: &[u8]) -> bool {
+    any_base64(&start(file, |letter| letter.is_ascii_alphanumeric() || b"+/-_".contains(letter)))
+        .is_some_and(|start| resembles_cbor(&start))
+}
+
+/// The CBOR in a file.
+pub(super) fn decode(file: &[u8]) -> Result<Vec<u8>> {
+    let location = Part::File.at(file.len() - file.trim_ascii_start().len());
+    if is_hex(file) {
+        hex::decode(letters(file).collect::<Vec<_>>()).map_err(|_| {
+            location.refused(Problem::Wrong {
+                what: "the text",
+                expected: "hex with two digits for each byte",
+            })
+        })
+    } else if is_base64(file) {
+        base64url(&location, &plain_base64url(file))
+    } else {
+        Ok(file.to_vec())
+    }
+}
+
+/// Finds `IssuerSigned`: the whole CBOR, or a member of a `Document`.
+pub(super) fn issuer_signed(file: &[u8]) -> Result<Range<usize>> {
+    let mut cursor = Cursor::new(file, 0..file.len(), Part::IssuerSigned);
+    let members = cursor.members("IssuerSigned")?;
+    if members.find("documents").is_some() {
+        return Err(Part::File.at(0).refused(Problem::Presentation));
+    }
+    let Some(mut inner) = members.find("issuerSigned") else { return Ok(0..file.len()) };
+    cursor.finish()?;
+    inner.skip()
+}
+
+/// Verifies a CWT (RFC 8392) with its certificate, or else with `known`. Returns signer and claims.
+pub(super) fn read_cwt(file: &[u8], known: Option<&Signer>) -> Result<(Signer, ciborium::Value)> {
+    let IssuerAuth { signer, mso, .. } = IssuerAuth::read(file, 0..file.len(), known)?;
+    Ok((signer, Cursor::new(file, mso, Part::File).value()?))
 }
 
 /// File ranges of the `IssuerSignedItemBytes` in a name space.

@@ -4,7 +4,7 @@ use std::fmt;
 
 use time::{OffsetDateTime, format_description::well_known::Rfc3339};
 
-use crate::clock::rfc3339;
+use sync::rfc3339;
 
 /// Seconds since 1970-01-01T00:00:00Z, within the years 1 to 9999, which RFC 3339 can express.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

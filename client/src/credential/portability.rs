@@ -52,13 +52,19 @@ pub struct Pointer {
 impl Pointer {
     /// Encodes the pointer as JSON on one line.
     pub fn to_json(&self) -> String {
-        let type_name = match self.format {
-            Format::Mdoc => "doctype",
-            _ => "vct",
+        self.to_json_as(self.format.kind())
+    }
+
+    /// As [`Pointer::to_json`], for a record of any kind.
+    pub(crate) fn to_json_as(&self, kind: &str) -> String {
+        let type_name = match kind {
+            "mso_mdoc" => "doctype",
+            "dc+sd-jwt" => "vct",
+            _ => "type",
         };
         let mut members = Map::new();
         let mut add = |name: &str, text: &str| members.insert(name.to_owned(), Value::from(text));
-        add("format", self.format.kind());
+        add("format", kind);
         add(type_name, &self.credential_type);
         if let Some(issuer) = &self.issuer {
             add("credential_issuer", issuer);

@@ -1,31 +1,36 @@
-//! SD-JWT VC parser: RFC 9901 with the rules of draft-ietf-oauth-sd-jwt-vc, in compact serialization, with ES256.
+//! SD-JWT VC parser: RFC 9901 with the rules of draft-ietf-oauth-sd-jwt-vc, in compact serialization.
 //!
 //! The signed part must name every disclosure exactly once. Without a key the signature stays unchecked
-//! ([`Checked`]).
+//! ([`super::Checked`]).
 //!
-//! Not checked: trust in the issuer, key discovery by `iss`, type metadata, status lists. A file that was truncated
+//! Not checked: trust in the issuer, key discovery by `iss`, type metadata. A file that was truncated
 //! right after a `~` is a valid SD-JWT with fewer disclosures (RFC 9901, 7.1). [`Details::withheld`] counts the
 //! digests without a disclosure.
 
-mod compact;
 mod disclosure;
 mod payload;
 mod resemblance;
 
 use std::fmt;
 
+use seal::issuer::Algorithm;
 use serde_json::{Map, Value};
 use types::PublicKey;
 
-use super::certificate::Certificate;
 use super::claim::Claim;
-use super::details::{Binding, Checked, Details};
-use super::encoding::{self, HashAlgorithm};
+use super::compact::Compact;
+use super::details::{Binding, Details};
+use super::encoding::HashAlgorithm;
 use super::error::{CredentialError, Problem, Result, shown};
-use super::json;
-use super::key::{Thumbprint, verifies};
+use super::import::Parsed;
+use super::jws::Jws;
+use super::signer::Signer;
+use super::status::Reference;
+use super::{Format, w3c};
+
+use super::key::Thumbprint;
 use super::moment::Moment;
-use compact::{Compact, Segment};
+
 use disclosure::Disclosure;
 use payload::Expanded;
 
@@ -52,12 +57,16 @@ impl SdJwtVc {
     }
 
     /// Parses and verifies a file. The signature must match `issuer_key` if given, or else the certificate in the
-    /// `x5c` header if there is one. Fails for any violation of the format, and for algorithms other than ES256 with
+    /// `x5c` header if there is one. Fails for any violation of the format, and for algorithms other than ES256, ES384 and EdDSA with
     /// SHA-2 digests.
     pub fn read(file: &[u8], issuer_key: Option<&PublicKey>) -> Result<Self> {
         let token = SdJwt::read(file, issuer_key)?;
-        token.require_type()?;
-        let details = token.details()?;
+        if let Some(problem) = token.jws.unsupported.clone().or(token.other_type()) {
+            return Err(token.compact.header.location.refused(problem));
+        }
+        token.require_signed_claims()?;
+        let details =
+            token.details(token.text("vct")?.ok_or(token.refused(Problem::Missing("vct")))?)?;
         Ok(Self { payload: token.expanded.payload, details })
     }
 
@@ -79,45 +88,80 @@ impl fmt::Debug for SdJwtVc {
     }
 }
 
+/// Reads a credential of any data model in an SD-JWT, and notes where it departs from the specification.
+///
+/// A plain JWT is an SD-JWT without disclosures here: the caller appends a `~`.
+pub(super) fn read_any(file: &[u8], is_plain: bool) -> Result<Parsed> {
+    let token = SdJwt::read(file, None)?;
+    token.require_signed_claims()?;
+    let (payload, mut notes) = (&token.expanded.payload, Vec::new());
+    let vct = token.text("vct")?;
+    let model = w3c::model(payload).filter(|_| vct.is_none());
+    let kind = match model {
+        None => Format::SdJwtVc.kind(),
+        Some(_) if !is_plain => w3c::SD_JWT,
+        Some(_) if payload.contains_key("vc") => w3c::JWT_1,
+        Some(_) => w3c::JWT_2,
+    };
+    if model.is_none() {
+        let problems =
+            token.other_type().into_iter().chain(vct.is_none().then_some(Problem::Missing("vct")));
+        notes.extend(problems.map(|problem| format!("verifiers may refuse it: {problem}")));
+    }
+    let named = || payload.get("type").and_then(Value::as_str).unwrap_or("unknown").to_owned();
+    let mut details = token.details(vct.unwrap_or_else(named))?;
+    if let Some(model) = model {
+        w3c::describe(model, &mut details, &mut notes);
+    }
+    if token.jws.signer.is_none() {
+        let reason = token
+            .jws
+            .unsupported
+            .map_or("the issuer's key is not in the file".into(), |problem| problem.to_string());
+        notes.push(format!("the signature was not checked: {reason}"));
+    }
+    let status = payload.get("status").or(model.and_then(|model| model.get("credentialStatus")));
+    Ok(Parsed { kind, details, notes, status: status.map(Reference::of), signer: token.jws.signer })
+}
+
 /// An SD-JWT of any type, checked by RFC 9901 only.
 struct SdJwt<'f> {
-    header: Map<String, Value>,
+    /// Its payload has moved to `expanded`.
+    jws: Jws,
     compact: Compact<'f>,
     expanded: Expanded,
-    issuer_name: Option<String>,
-    checked: Checked,
 }
 
 impl<'f> SdJwt<'f> {
     /// Follows the steps of RFC 9901, 7.1, except for the validity period, which is reported and not enforced.
     fn read(file: &'f [u8], issuer_key: Option<&PublicKey>) -> Result<Self> {
         let compact = Compact::split(file)?;
-        let object = |segment: &Segment<'_>| json::object(&segment.location, &segment.decode()?);
-        let header = object(&compact.header)?;
-        require_algorithm(&header).map_err(|problem| compact.header.location.refused(problem))?;
-        let payload = object(&compact.payload)?;
-        let (checked, issuer_name) = check_signature(&compact, &header, issuer_key)?;
+        let mut jws = Jws::read(
+            &compact,
+            issuer_key.map(|key| Signer::of_key(Algorithm::Es256, key.as_bytes())),
+        )?;
+        let payload = std::mem::take(&mut jws.payload);
         let algorithm = hash_algorithm(&payload);
         let algorithm = algorithm.map_err(|problem| compact.payload.location.refused(problem))?;
         let disclosures =
             compact.disclosures.iter().map(|segment| Disclosure::new(segment, algorithm));
         let disclosures = disclosures.collect::<Result<Vec<_>, _>>()?;
         let expanded = payload::expand(payload, &compact.payload.location, &disclosures)?;
-        Ok(Self { header, compact, expanded, issuer_name, checked })
+        Ok(Self { jws, compact, expanded })
     }
 
-    fn require_type(&self) -> Result<()> {
-        let problem = match self.header.get("typ").map(Value::as_str) {
+    fn other_type(&self) -> Option<Problem> {
+        match self.jws.header.get("typ").map(Value::as_str) {
             None => Some(Problem::Missing("typ")),
             Some(Some(name)) if TYPES.contains(&name) => None,
             Some(name) => {
                 let found = shown(name.unwrap_or("(not text)"));
                 Some(Problem::Unsupported { what: "typ", found })
             }
-        };
-        if let Some(problem) = problem {
-            return Err(self.compact.header.location.refused(problem));
         }
+    }
+
+    fn require_signed_claims(&self) -> Result<()> {
         for (name, location) in &self.expanded.disclosed {
             if let Some(name) = SIGNED_ONLY.iter().find(|reserved| *reserved == name) {
                 return Err(location.refused(Problem::NotDisclosable(name)));
@@ -126,9 +170,8 @@ impl<'f> SdJwt<'f> {
         Ok(())
     }
 
-    fn details(&self) -> Result<Details> {
+    fn details(&self, credential_type: String) -> Result<Details> {
         let payload = &self.expanded.payload;
-        let credential_type = self.text("vct")?.ok_or(self.refused(Problem::Missing("vct")))?;
         let issued = self.moment("iat")?;
         let shown = payload.iter().filter(|(name, _)| !ABOUT_ITSELF.contains(&name.as_str()));
         let claims = shown.map(|(name, value)| Claim {
@@ -139,13 +182,13 @@ impl<'f> SdJwt<'f> {
         });
         Ok(Details {
             credential_type,
-            issuer: self.text("iss")?.or_else(|| self.issuer_name.clone()),
+            issuer: self.text("iss")?.or_else(|| self.jws.signer.as_ref()?.name.clone()),
             valid_from: self.moment("nbf")?.or(issued),
             valid_until: self.moment("exp")?,
             claims: claims.collect(),
             withheld: self.expanded.withheld,
             binding: self.binding()?,
-            checked: self.checked,
+            checked: self.jws.checked,
         })
     }
 
@@ -182,19 +225,6 @@ impl<'f> SdJwt<'f> {
     }
 }
 
-fn require_algorithm(header: &Map<String, Value>) -> Result<(), Problem> {
-    if let Some(critical) = header.get("crit") {
-        // Unknown critical headers must not be ignored (RFC 7515, 4.1.11).
-        return Err(Problem::Unsupported { what: "crit", found: shown(&critical.to_string()) });
-    }
-    match header.get("alg").map(Value::as_str) {
-        Some(Some("ES256")) => Ok(()),
-        Some(Some(found)) => Err(Problem::Unsupported { what: "alg", found: shown(found) }),
-        Some(None) => Err(Problem::Wrong { what: "alg", expected: "text" }),
-        None => Err(Problem::Missing("alg")),
-    }
-}
-
 /// The algorithm of the digests, or SHA-256 if the payload names none (RFC 9901, 4.1.1).
 fn hash_algorithm(payload: &Map<String, Value>) -> Result<HashAlgorithm, Problem> {
     let what = "_sd_alg";
@@ -202,40 +232,6 @@ fn hash_algorithm(payload: &Map<String, Value>) -> Result<HashAlgorithm, Problem
     let name = name.as_str().ok_or(Problem::Wrong { what, expected: "text" })?;
     let algorithm = HashAlgorithm::find(["sha-256", "sha-384", "sha-512"], name);
     algorithm.ok_or_else(|| Problem::Unsupported { what, found: shown(name) })
-}
-
-/// Verifies the signature with the supplied or embedded key. Also returns the subject name of the certificate, if
-/// there is one.
-fn check_signature(
-    compact: &Compact<'_>,
-    header: &Map<String, Value>,
-    supplied: Option<&PublicKey>,
-) -> Result<(Checked, Option<String>)> {
-    let signature = compact.signature.decode()?;
-    if signature.len() != 64 {
-        let wrong = Problem::Wrong { what: "the signature", expected: "64 bytes long" };
-        return Err(compact.signature.location.refused(wrong));
-    }
-    let certificate = leaf(header, &compact.header)?;
-    let (key, checked) = match (supplied, &certificate) {
-        (Some(key), _) => (key, Checked::SuppliedKey),
-        (None, Some(certificate)) => (&certificate.key, Checked::EmbeddedCertificate),
-        (None, None) => return Ok((Checked::NoKey, None)),
-    };
-    if !verifies(key, compact.signed, &signature) {
-        return Err(compact.signature.location.refused(Problem::BadSignature));
-    }
-    Ok((checked, certificate.map(|certificate| certificate.name)))
-}
-
-/// Returns the signer's certificate: the first one of the `x5c` header (RFC 7515, 4.1.6).
-fn leaf(header: &Map<String, Value>, segment: &Segment<'_>) -> Result<Option<Certificate>> {
-    let Some(chain) = header.get("x5c") else { return Ok(None) };
-    let leaf = chain.get(0).and_then(Value::as_str);
-    let wrong = Problem::Wrong { what: "x5c", expected: "a list of certificates in base64" };
-    let leaf = leaf.ok_or_else(|| segment.location.refused(wrong))?;
-    Certificate::parse(segment.location.at, &encoding::certificate(segment.location.at, leaf)?)
-        .map(Some)
 }
 
 #[cfg(test)]

@@ -32,7 +32,7 @@ fn other_files_are_opaque_and_large_ones_are_refused() {
         // CBOR: {"name": 1}
         b"\xa1\x64name\x01",
         &archive,
-        &[b'x'; RECORD_DATA_MAX],
+        &[b'x'; BODY_MAX],
     ] {
         assert_eq!(
             Format::detect(file),
@@ -42,8 +42,8 @@ fn other_files_are_opaque_and_large_ones_are_refused() {
         );
         assert!(matches!(Credential::read(file).unwrap(), Credential::Opaque));
     }
-    let refused = Credential::read_as(Format::Opaque, &[b'x'; RECORD_DATA_MAX + 1]).unwrap_err();
-    assert_eq!(refused.problem, Problem::TooLarge(RECORD_DATA_MAX));
+    let refused = Credential::read_as(Format::Opaque, &[b'x'; BODY_MAX + 1]).unwrap_err();
+    assert_eq!(refused.problem, Problem::TooLarge(BODY_MAX));
 }
 
 /// Files that are stored as they are, because every device can use them.

@@ -1,6 +1,7 @@
 //! Rows of the table `meta` that change on their own: commits in progress, the standing of this device, and reports
 //! that the caller has not received yet.
 
+use serde::{Serialize, de::DeserializeOwned};
 use std::collections::BTreeSet;
 
 use types::ids::RecordId;
@@ -34,6 +35,25 @@ impl Local {
             Some(value) => batch.insert(META, name, value),
             None => batch.remove(META, name),
         })
+    }
+
+    /// Returns a setting or a result that only this device keeps. Name and value are private.
+    pub(crate) fn note<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>> {
+        let row = self.note_row(name);
+        let open = |sealed: Vec<u8>| {
+            serde_json::from_slice(self.cipher.open_row(&row, &sealed)?.expose()).ok()
+        };
+        self.row(&row)?.map(|sealed| open(sealed).ok_or(LocalError::Damaged("a note"))).transpose()
+    }
+
+    pub(crate) fn set_note(&self, name: &str, value: &impl Serialize) -> Result<()> {
+        let (row, value) =
+            (self.note_row(name), serde_json::to_vec(value).map_err(std::io::Error::from)?);
+        self.set_row(&row, Some(&self.cipher.seal_row(&row, types::Secret::new(value).expose())?))
+    }
+
+    fn note_row(&self, name: &str) -> String {
+        format!("note/{}", hex::encode(self.blind(name)))
     }
 
     /// Whether the cluster refused this device as a member and has not accepted it since.

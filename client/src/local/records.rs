@@ -2,14 +2,16 @@
 
 use std::collections::BTreeSet;
 
+use seal::WalletKey;
+use sync::record::Record;
+use sync::{draft::RecordChanges, sharing::SyncPolicy};
 use types::{Secret, ids::RecordId};
 use zeroize::Zeroizing;
 
 use super::{
-    AtHead, BASE, Batch, Change, ChangeInfo, ChangeUpdates, Changes, ENTRIES, Local, LocalChange,
-    LocalError, NAMES, RecordInfo, Result, WORK, entry_of,
+    AtHead, BASE, Batch, Change, ChangeInfo, ChangeUpdates, Changes, ENTRIES, Known, Local,
+    LocalChange, LocalError, NAMES, PRIVATE, RecordInfo, Result, WORK, entry_of,
 };
-use crate::record::Record;
 
 const PUT: u8 = 1;
 const DELETE: u8 = 2;
@@ -26,6 +28,7 @@ impl Local {
             Ok(())
         })?;
         ids.extend(self.changed_ids()?);
+        ids.extend(self.private_ids()?);
         Ok(ids)
     }
 
@@ -37,14 +40,64 @@ impl Local {
             Some(Change::Delete) => return Ok(None),
             Some(Change::Put(record)) => (true, Some(record)),
             None => match base {
+                Some(AtHead { record: None, .. }) if self.is_omitted(id)? => return Ok(None),
                 Some(base) => (false, base.record),
-                None => return Ok(None),
+                None => match self
+                    .store()?
+                    .get(PRIVATE, id.as_bytes(), |row| self.open_change(id, row))?
+                {
+                    Some(Some(LocalChange { change: Change::Put(record), .. })) => {
+                        (false, Some(record))
+                    }
+                    Some(_) => return Err(DAMAGED_CHANGE),
+                    None => return Ok(None),
+                },
             },
         };
         Ok(Some(RecordInfo { id: *id, version, changed, record }))
     }
 
     pub(crate) fn at_head(&self, id: &RecordId) -> Result<Option<AtHead>> {
+        Ok(self
+            .data_at_head(id)?
+            .map(|(version, data)| AtHead { version, record: Record::decode(data.expose()).ok() }))
+    }
+
+    /// Whether the head has a record that is outside the scope of this device.
+    pub(crate) fn is_omitted(&self, id: &RecordId) -> Result<bool> {
+        Ok(self.data_at_head(id)?.is_some_and(|(_, data)| data.is_empty()))
+    }
+
+    /// Ids of the records that are for this device only.
+    pub(crate) fn private_ids(&self) -> Result<Vec<RecordId>> {
+        let mut ids = Vec::new();
+        self.store()?.scan(PRIVATE, None, |id, _| {
+            ids.push(RecordId::from_bytes(*id));
+            Ok(())
+        })?;
+        Ok(ids)
+    }
+
+    /// Encrypts local changes in the given order, as far as they fit into one push.
+    pub(crate) fn seal_changes(
+        &self,
+        ids: &[RecordId],
+        known: Option<&Known>,
+        key: &WalletKey,
+    ) -> crate::error::Result<RecordChanges> {
+        let mut changes = RecordChanges::default();
+        for id in ids {
+            let data = self.changed_data(id)?;
+            if !changes.has_room(data.as_ref().map_or(0, Secret::len)) {
+                break;
+            }
+            changes.add(id, data, known, key)?;
+        }
+        Ok(changes)
+    }
+
+    /// Version and encoding of a record at the head. An omitted record is empty.
+    pub(crate) fn data_at_head(&self, id: &RecordId) -> Result<Option<(u64, Secret)>> {
         let store = self.store()?;
         let version = store.get(ENTRIES, id.as_bytes(), |row| entry_of(*id, row).version)?;
         let Some(version) = version else { return Ok(None) };
@@ -52,7 +105,7 @@ impl Local {
             .get(BASE, id.as_bytes(), |sealed| self.cipher.open(id, version, sealed))?
             .ok_or(LocalError::Damaged("a record is missing"))?
             .ok_or(LocalError::Damaged("a record"))?;
-        Ok(Some(AtHead { version, record: Record::decode(data.expose()).ok() }))
+        Ok(Some((version, data)))
     }
 
     /// Returns the local change of a record.
@@ -181,6 +234,7 @@ impl Local {
         change: Option<&LocalChange>,
     ) -> Result<()> {
         let Some(LocalChange { base, change }) = change else {
+            batch.remove(PRIVATE, id.as_bytes())?;
             return batch.remove(WORK, id.as_bytes());
         };
         let version = base.to_be_bytes();
@@ -193,7 +247,12 @@ impl Local {
                 [&[PUT][..], &version, &sealed].concat()
             }
         };
-        batch.insert(WORK, id.as_bytes(), Zeroizing::new(row).as_slice())
+        let is_private = matches!(change, Change::Put(record) if *base == 0 && record.sharing.policy == SyncPolicy::DeviceOnly);
+        batch.insert(
+            if is_private { PRIVATE } else { WORK },
+            id.as_bytes(),
+            Zeroizing::new(row).as_slice(),
+        )
     }
 
     /// Key of the name index: blinded name and record id.

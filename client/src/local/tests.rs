@@ -4,9 +4,9 @@ use std::{io, thread};
 
 use rand::{SeedableRng, rngs::StdRng};
 use redb::BackendError;
+use sync::record::Record;
 
 use super::*;
-use crate::record::Record;
 
 /// In-memory disk that keeps an image of its contents at each sync.
 #[derive(Clone, Debug, Default)]

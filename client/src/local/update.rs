@@ -1,26 +1,12 @@
 //! Atomic update of the local copy: applies a verified pull or an accepted commit in one transaction.
 
+use types::SignedLink;
 use types::ids::{HeadHash, RecordId};
-use types::{Entry, Secret, SignedLink};
 
 use super::{
-    AtHead, BASE, ChangeUpdates, ENTRIES, HEADS, Known, LINKS, Local, META, NAMES, PENDING,
+    BASE, ChangeUpdates, ENTRIES, Fresh, HEADS, Known, LINKS, Local, META, NAMES, PENDING,
     REVOCATION, Result, STATE_ROW, State, WORK, link_row,
 };
-use crate::record::Record;
-
-/// A verified and decrypted record whose value at the head is new to this device.
-pub(crate) struct Fresh {
-    pub(crate) entry: Entry,
-    pub(crate) data: Secret,
-}
-
-impl Fresh {
-    pub(crate) fn at_head(&self) -> AtHead {
-        let record = Record::decode(self.data.expose()).ok();
-        AtHead { version: self.entry.version, record }
-    }
-}
 
 /// All changes of one update.
 pub(crate) struct Update<'a> {
@@ -72,6 +58,8 @@ impl Local {
                 batch.insert(LINKS, n, &*self.cipher.seal_row(&link_row(n), &link)?)?;
             }
             let last = update.known.head.head().seq;
+            // The history ends here, also if this device has left a longer one.
+            batch.remove(HEADS, last.saturating_add(1))?;
             for (hash, seq) in update.head_hashes.iter().rev().zip((1..=last).rev()) {
                 batch.insert(HEADS, seq, hash.as_bytes())?;
             }

@@ -3,12 +3,13 @@
 use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD};
 use seal::{Secret32, dpop, es256::SoftwareKey};
 use serde::{Deserialize, Serialize};
+use sync::random::rng;
 use types::{Secret, ids::WalletId};
 use zeroize::{Zeroize, Zeroizing};
 
 use super::Session;
+use crate::clock;
 use crate::error::{Result, Usage};
-use crate::{clock, random::rng};
 
 /// A session for use outside of a wallet. Store it in a file with mode 0600, as `holdfast wallet session` does.
 pub struct ExportedSession {

@@ -17,8 +17,8 @@ use crate::endpoint::{Endpoint, NodeIndex};
 use crate::error::Usage;
 use crate::tls::Trust;
 
-/// Maximum response size. Holdfast nodes send frames below 1 MiB.
-const RESPONSE_MAX: usize = 2 << 20;
+/// Maximum response size: a frame with the largest record.
+pub(crate) const RESPONSE_MAX: usize = types::limits::PUSH_MAX;
 
 /// Channels to all configured nodes.
 pub(crate) struct Grpc {
@@ -75,6 +75,10 @@ impl Transport for Grpc {
         let (span, request) = self.unary("Wallets/Create", request);
         let reply = async move { wallets.create(request).await.map(Response::into_inner) };
         reply.instrument(span).boxed()
+    }
+
+    fn channel(&self, node: NodeIndex) -> Option<Channel> {
+        self.channels.get(node).cloned()
     }
 
     fn challenge(&self, node: NodeIndex, usage: ChallengeUse) -> Attempt<v1::ChallengeReply> {

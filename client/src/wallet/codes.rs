@@ -3,12 +3,12 @@
 
 use futures::future::BoxFuture;
 use seal::{CodeText, MemberKeys, RecoveryCode, RevokerCode, SoftwareMember};
+use sync::draft::{Chain, RecordChanges};
+use sync::random::rng;
 use types::{MemberKind, Secret};
 
 use super::Wallet;
 use crate::error::{Refusal, Result};
-use crate::random::rng;
-use crate::sync::draft::{Chain, RecordChanges};
 
 /// Codes that the user must write down now. The SDK deletes them once the cluster has confirmed the wallet.
 pub struct Codes {
@@ -48,37 +48,45 @@ impl Wallet {
         announce: impl FnOnce(&RecoveryCode),
     ) -> Result<()> {
         let old = old.member_keys();
-        let new = self.prepare_replacement(&old).await?;
+        self.check_code(&old).await?;
+        let new = RecoveryCode::generate(&mut rng());
         announce(&new);
         self.replace(old, new.member_keys()).await
     }
 
-    /// Checks that the old code is active, and generates another one.
-    fn prepare_replacement<'a>(
+    /// Checks that a recovery code is active.
+    pub(super) fn check_code<'a>(
         &'a mut self,
         old: &'a SoftwareMember,
-    ) -> BoxFuture<'a, Result<RecoveryCode>> {
+    ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             self.finish_revocation().await?;
             self.refresh().await?;
             if self.known()?.membership.active(&old.id()).is_none() {
                 return Err(Refusal::NotActive(old.id()).into());
             }
-            Ok(RecoveryCode::generate(&mut rng()))
+            Ok(())
         })
     }
 
-    fn replace(&mut self, old: SoftwareMember, new: SoftwareMember) -> BoxFuture<'_, Result<()>> {
+    /// Adds a code or a passphrase with the authority of the code `old`, and revokes the others of its kind.
+    pub(super) fn replace(
+        &mut self,
+        old: SoftwareMember,
+        new: SoftwareMember,
+    ) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
             let next = |wallet: &mut Self| {
                 let mut chain = Chain::of(wallet.known()?);
                 let key = wallet.wallet_key()?;
                 chain.add(&[&old, &new], new.member(), &key)?;
                 let mut codes: Vec<_> = chain.membership.active_members().cloned().collect();
-                codes.retain(|state| state.member.kind() == MemberKind::RecoveryCode);
+                codes.retain(|state| state.member.kind() == new.member().kind());
+                // A new code, a member by now, signs the revocation, because a code cannot revoke itself.
+                let signer =
+                    if new.member().kind() == MemberKind::RecoveryCode { &new } else { &old };
                 for code in codes.iter().filter(|state| state.id != new.id()) {
-                    // The new code, a member by now, signs the revocation, because a code cannot revoke itself.
-                    chain.revoke(&new, code.id)?;
+                    chain.revoke(signer, code.id)?;
                 }
                 chain.rotate(&wallet.member, Some(&key))?;
                 wallet.draft(chain, RecordChanges::default()).map(Some)

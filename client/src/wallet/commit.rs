@@ -13,6 +13,9 @@ use bytes::Bytes;
 use prost::Message;
 use proto::v1;
 use seal::WalletKey;
+use sync::draft::{self, Chain, Draft, RecordChanges};
+use sync::keyring::Keyring;
+use sync::record::Record;
 use tokio::time;
 use types::commit::RecordHeader;
 use types::ids::RecordId;
@@ -23,10 +26,7 @@ use crate::error::{ClientError, Result, Unavailable};
 use crate::local::{
     AtHead, Change, Changes, Fresh, Known, LocalChange, LocalError, PENDING, REVOCATION, Update,
 };
-use crate::record::Record;
 use crate::retry::backoff;
-use crate::sync::draft::{self, Chain, Draft, RecordChanges};
-use crate::sync::keyring::Keyring;
 
 /// Maximum idle time of a decrypted wallet key in memory.
 const KEY_IDLE: Duration = Duration::from_secs(5 * 60);
@@ -93,8 +93,13 @@ impl Wallet {
 
     /// Builds a commit on top of the known head and stores it. After a restart the same bytes are sent again.
     pub(super) fn draft(&mut self, chain: Chain, changes: RecordChanges) -> Result<Pending> {
-        let Draft { commit, after, fresh } =
-            draft::commit(self.known.as_ref(), chain, changes, &self.member)?;
+        let Draft { commit, after, fresh } = draft::commit(
+            self.known.as_ref(),
+            chain,
+            changes,
+            &self.member,
+            crate::clock::now_s(),
+        )?;
         let message = v1::Commit::from(&commit);
         let pending = Pending { commit, message, after: Some((after, fresh)) };
         let row = if pending.is_revocation() { REVOCATION } else { PENDING };

@@ -2,13 +2,13 @@
 
 use futures::future::BoxFuture;
 use seal::{MemberKeys, Secret32, SoftwareMember, es256::SoftwareKey};
+use sync::random::rng;
 
 use super::Wallet;
 use crate::builder::ClientBuilder;
 use crate::client::{Client, Deadlines};
 use crate::error::{ClientError, Refusal, Result};
 use crate::profile::Settings;
-use crate::random::rng;
 use crate::session::{Session, export::ExportedSession};
 
 impl Wallet {

@@ -8,6 +8,8 @@ use std::fmt;
 use futures::future::BoxFuture;
 use rand::Rng;
 use seal::{DeviceKeys, MemberKeys, RecoveryCode, RevokerCode};
+use sync::draft::Chain;
+use sync::random::rng;
 use types::Genesis;
 
 use super::{Codes, Env, Loaded, Protection, Storage, Wallet};
@@ -15,8 +17,6 @@ use crate::client::Client;
 use crate::error::{ClientError, Refusal, Result, Unavailable};
 use crate::local::PENDING;
 use crate::profile::{self, Settings};
-use crate::random::rng;
-use crate::sync::draft::{Chain, RecordChanges};
 
 /// Row name under which the codes are encrypted.
 const CODES: &str = "codes";
@@ -199,7 +199,7 @@ impl Wallet {
             let lines = codes.to_lines();
             profile.write(profile::CODES, &wallet.local.cipher.seal_row(CODES, lines.expose())?)?;
         }
-        let changes = RecordChanges::seal(&wallet.local, &wallet.push_order()?, None, &key)?;
+        let changes = wallet.local.seal_changes(&wallet.push_order()?, None, &key)?;
         wallet.draft(chain, changes)?;
         Ok((wallet, Some(codes)))
     }

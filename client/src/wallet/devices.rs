@@ -5,15 +5,12 @@
 
 use futures::future::BoxFuture;
 use seal::MemberKeys;
+use sync::draft::{Chain, RecordChanges};
+use sync::record::Record;
 use types::{MemberKind, MemberState, ids::MemberId};
 
 use super::Wallet;
 use crate::error::{Refusal, Result, Usage};
-use crate::record::Record;
-use crate::sync::draft::{Chain, RecordChanges};
-
-const KIND: &str = "holdfast/device";
-const NAME_FIELD: &str = "name";
 
 /// A member of the wallet.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,8 +44,9 @@ impl Wallet {
     pub fn devices(&self) -> Result<Vec<Device>> {
         let mut devices = Vec::new();
         for state in self.known()?.membership.members() {
-            let record = self.find(&record_name(&state.id))?.and_then(|found| found.record);
-            let name = record.and_then(|mut record| record.fields.remove(NAME_FIELD));
+            let record =
+                self.find(&Record::of_device(&state.id, "").name)?.and_then(|found| found.record);
+            let name = record.and_then(|mut record| record.fields.remove("name"));
             let this = state.id == self.member.id();
             let mut device = Device::new(state, name, this);
             device.active &= !(this && self.local.is_refused()?);
@@ -60,9 +58,7 @@ impl Wallet {
     /// Names this device. The name is encrypted, and the next push sends it to the other devices. Fails with
     /// [`Usage::Record`] if the name is too long.
     pub fn name_device(&mut self, name: &str) -> Result<()> {
-        let mut record = Record::new(KIND, record_name(&self.member.id()), Vec::new());
-        record.fields.insert(NAME_FIELD.to_owned(), name.to_owned());
-        self.put_any(record)
+        self.put_any(Record::of_device(&self.device(), name))
     }
 
     /// Revokes a device and changes the wallet key in a single commit. Once this returns, every node refuses the
@@ -102,8 +98,4 @@ impl Wallet {
         };
         self.commit(true, next).await.map(drop)
     }
-}
-
-fn record_name(device: &MemberId) -> String {
-    format!("{KIND}/{device}")
 }

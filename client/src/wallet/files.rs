@@ -6,13 +6,13 @@
 
 use std::collections::BTreeSet;
 
+use sync::record::Record;
 use types::Secret;
 
-use super::{Wallet, records::check_unreserved};
+use super::Wallet;
 use crate::credential::filing::{FIELD_HOLDER_KEY, FIELD_ISSUER, FIELD_TYPE, REISSUE, with_remark};
-use crate::credential::{Credential, Filed, Filing, Format, Refiled, Thumbprint};
+use crate::credential::{Filed, Filing, Format, Item, Refiled};
 use crate::error::{ClientError, Result};
-use crate::record::Record;
 
 impl Wallet {
     /// Stores a parsed file and replaces any record with the same name. Stores the record, and also the file itself
@@ -20,10 +20,10 @@ impl Wallet {
     pub fn file(&mut self, filing: Filing) -> Result<()> {
         let Filing { record, kept_here } = filing;
         let name = record.name.clone();
-        check_unreserved(&name)?;
-        let (id, change) = self.change_to(record)?;
-        let file = (name.as_str(), kept_here.as_deref());
-        Ok(self.local.set_change_and_file((&id, Some(&change)), file)?)
+        self.batch(|wallet| {
+            wallet.put(record)?;
+            Ok(wallet.local.set_device_file(&name, kept_here.as_deref())?)
+        })?
     }
 
     /// Stores a parsed file without replacing another one. If other content has the same name, `card.txt` becomes
@@ -32,6 +32,10 @@ impl Wallet {
         let wanted = filing.record.name.clone();
         for number in 2_u64.. {
             let name = filing.record.name.clone();
+            if self.is_elsewhere(&name)? {
+                filing.record.name = with_remark(&wanted, &number.to_string());
+                continue;
+            }
             let Some(present) = self.find(&name)?.and_then(|found| found.record) else { break };
             let file = filing.kept_here.as_deref().unwrap_or(&filing.record.body);
             match self.content(&present)? {
@@ -85,7 +89,7 @@ impl Wallet {
     /// Whether the content under this name exists only on this device: it was never pushed, or it is device-bound.
     pub fn is_only_here(&self, name: &str) -> Result<bool> {
         let Some(found) = self.find(name)? else { return Ok(false) };
-        Ok(found.changed || self.local.device_file(name)?.is_some())
+        Ok(found.changed || found.version == 0 || self.local.device_file(name)?.is_some())
     }
 
     /// Thumbprints of the holders' private keys in this wallet. Credentials bound to one of them are portable.
@@ -165,9 +169,7 @@ impl Wallet {
 
 /// Parses a device-bound file again. `None` if it is no longer valid; the file is kept all the same.
 fn parse(name: &str, file: &Secret, holder_keys: &BTreeSet<String>) -> Option<Filing> {
-    let credential = Credential::read_as(Format::of(name, file.expose()), file.expose()).ok()?;
-    let holds = |key: &Thumbprint| holder_keys.contains(&key.to_string());
-    Some(Filing::new(name, file.expose(), &credential, holds))
+    Some(Item::of_stored(name, file.expose())?.filing(|key| holder_keys.contains(&key.to_string())))
 }
 
 /// Whether a record only references this credential for a new issuance: same type, same issuer.

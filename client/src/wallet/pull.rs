@@ -5,16 +5,16 @@ use std::collections::BTreeMap;
 use futures::future::BoxFuture;
 use proto::v1;
 use seal::MemberKeys;
+use sync::merge::{Heads, merge};
+use sync::record::{ConflictOrigin, RESERVED_PREFIX};
+use sync::verify::Received;
+use sync::verify::{Verified, verify};
 use types::ids::{HeadHash, RecordId};
 use types::{Commit, Entries};
 
 use super::{Wallet, commit::SentRecords};
 use crate::error::Result;
 use crate::local::{AtHead, Local, MergeReport, Update};
-use crate::record::{ConflictOrigin, RESERVED_PREFIX};
-use crate::sync::merge::{Heads, merge};
-use crate::sync::received::Received;
-use crate::sync::verify::{Verified, verify};
 use crate::{clock, fetch};
 
 /// Result of a pull.
@@ -63,10 +63,32 @@ impl Wallet {
     }
 
     pub(super) async fn fetch(&mut self, at_least: bool) -> Result<Received> {
+        self.fetch_since(true, at_least).await
+    }
+
+    /// Fetches the whole wallet, unverified.
+    pub(super) async fn fetch_whole(&mut self) -> Result<Received> {
+        self.fetch_since(false, false).await
+    }
+
+    /// Pulls, and returns the whole wallet at that head, with the records that this device does not store.
+    pub(super) async fn read_whole(&mut self) -> Result<(Verified, Received)> {
+        const ATTEMPTS: u32 = 5;
+        for _ in 0..ATTEMPTS {
+            let received = self.fetch_whole().await?;
+            self.refresh().await?;
+            if received.head.hash() == self.known()?.head.hash() {
+                return Ok((verify(self.id(), None, &[], &self.member, &received)?, received));
+            }
+        }
+        Err(crate::Unavailable::Contended { attempts: ATTEMPTS }.into())
+    }
+
+    async fn fetch_since(&mut self, since_known: bool, at_least: bool) -> Result<Received> {
         let mut may_retry = true;
         loop {
             let session = self.take_session().await?;
-            let known = self.known.as_ref();
+            let known = self.known.as_ref().filter(|_| since_known);
             let request = v1::PullRequest { at_least, ..fetch::request(&session, known) };
             match fetch::pull(&self.client, &session, &request).await {
                 Ok(received) => {
@@ -82,6 +104,7 @@ impl Wallet {
     /// Verifies and stores a pull. Reports all merges since the last report.
     pub(super) fn store_pull(&mut self, received: Received) -> Result<PullReport> {
         let report = self.verify_and_store(&received)?;
+        self.try_update_migration_file();
         Ok(PullReport { merged: self.local.take_merged()?, ..report })
     }
 
@@ -94,14 +117,14 @@ impl Wallet {
         }
         let (wallet, links) = (self.local.wallet(), self.local.links()?);
         let verified = verify(wallet, self.known.as_ref(), &links, self.reader(), received);
-        let verified = verified.map_err(|error| self.explain_refusal(error))?;
+        let verified = verified.map_err(|error| self.explain_refusal(error.into()))?;
         self.advance(verified)
     }
 
     /// Stores a verified pull, merges local changes, and settles the commit in progress. The merge results stay
     /// stored until they are reported.
     pub(super) fn advance(&mut self, verified: Verified) -> Result<PullReport> {
-        let Verified { known, links, head_hashes, fresh, removed } = verified;
+        let Verified { known, links, head_hashes, mut fresh, removed } = verified;
         let pending = self.pending_records()?.map(|pending| pending.commit);
         let accepted = pending.as_ref().and_then(|commit| self.was_accepted(commit, &head_hashes));
         let mut changes = self.local.changes()?;
@@ -121,14 +144,26 @@ impl Wallet {
         let origin = ConflictOrigin { device: self.member.id(), time_s: clock::now_s() };
         let (changes, mut merged) = merge(changes, &heads, origin)?;
         merged.kept.extend(self.restored_records(&heads.fresh)?);
-        let records = heads.fresh.values().filter_map(|at_head| at_head.record.as_ref());
-        let mut changed: Vec<_> = records.map(|record| record.name.clone()).collect();
+        let (scope, mut changed) = (self.scope()?, Vec::new());
+        for fresh in &mut fresh {
+            let id = &fresh.entry.id;
+            match heads.fresh.get(id).and_then(|at_head| at_head.record.as_ref()) {
+                Some(record)
+                    if scope.covers(&self.device(), record) || changes.contains_key(id) =>
+                {
+                    changed.push(record.name.clone())
+                }
+                Some(_) => fresh.data = types::Secret::new(Vec::new()),
+                None => {}
+            }
+        }
         let name_row = |(id, at_head): (&RecordId, &AtHead)| {
             Some(self.local.name_row(&at_head.record.as_ref()?.name, id))
         };
         let name_rows: Vec<_> = heads.fresh.iter().filter_map(name_row).collect();
         changed.retain(|name| !name.starts_with(RESERVED_PREFIX));
         changed.sort_unstable();
+        self.rename_private(&changed)?;
         // Store the results before the update. After a kill between the two, the next pull repeats the merge.
         self.local.note_merged(&merged)?;
         self.local.apply(&Update {
@@ -178,7 +213,7 @@ struct PulledHeads<'a> {
     entries: &'a Entries,
 }
 
-impl Heads for PulledHeads<'_> {
+impl Heads<crate::ClientError> for PulledHeads<'_> {
     fn before(&self, id: &RecordId) -> Result<Option<AtHead>> {
         match self.sent.as_ref().and_then(|sent| sent.at_head(id)) {
             Some(sent) => Ok(Some(sent)),

@@ -2,12 +2,12 @@
 
 use futures::future::BoxFuture;
 use seal::MemberKeys;
+use sync::draft::{self, Chain, RecordChanges};
 use types::ids::{HeadHash, RecordId};
 
 use super::{PartialPush, Wallet, commit::Pending};
 use crate::error::{ClientError, Refusal, Result};
-use crate::local::MergeReport;
-use crate::sync::draft::{Chain, RecordChanges};
+use crate::local::{Known, MergeReport};
 
 /// Result of a push.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -84,6 +84,33 @@ impl Wallet {
         Ok(self.local.discard()?)
     }
 
+    /// Sends a commit that has no local changes, and pulls it. Builds it again after a conflict.
+    ///
+    /// It is not stored before. If its response is lost, the next pull brings it like that of another device.
+    pub(super) async fn commit_directly(
+        &mut self,
+        build: impl Fn(&Known) -> Result<(Chain, RecordChanges)>,
+    ) -> Result<()> {
+        const ATTEMPTS: u32 = 20;
+        for _ in 0..ATTEMPTS {
+            let (chain, changes) = build(self.known()?)?;
+            let commit = draft::commit(
+                self.known.as_ref(),
+                chain,
+                changes,
+                &self.member,
+                crate::clock::now_s(),
+            )?
+            .commit;
+            match self.client.push(&self.id(), &(&commit).into(), None).await {
+                Ok(()) => return self.refresh().await,
+                Err(error) if error.is_conflict() => self.refresh().await?,
+                Err(error) => return Err(self.explain_refusal(error)),
+            }
+        }
+        Err(crate::Unavailable::Contended { attempts: ATTEMPTS }.into())
+    }
+
     /// Sends commits until the head contains every local change, and counts the accepted ones.
     async fn send_changes(&mut self, report: &mut PushReport, merges: bool) -> Result<()> {
         let mut unsent = Unsent::default();
@@ -97,6 +124,7 @@ impl Wallet {
             report.removed += commit.removed.len();
         }
         report.seq = self.known()?.head.head().seq;
+        self.try_update_migration_file();
         Ok(())
     }
 
@@ -123,8 +151,8 @@ impl Wallet {
             key = chain.rotate(&self.member, Some(&key))?.into();
         }
         let known = self.known.as_ref();
-        let changes = RecordChanges::seal(&self.local, &unsent.ids, known, &key)?;
-        unsent.ids.drain(..changes.len());
+        let changes = self.local.seal_changes(&unsent.ids, known, &key)?;
+        unsent.ids.drain(..changes.count());
         let pending = self.draft(chain, changes)?;
         unsent.head = Some(pending.commit.head.hash());
         Ok(Some(pending))

@@ -5,12 +5,12 @@
 
 use std::fmt;
 
+use sync::record::RESERVED_PREFIX;
 use types::ids::RecordId;
 
 use super::{PushReport, Wallet};
 use crate::error::{ClientError, Refusal, Result};
 use crate::local::{Change, ChangeInfo};
-use crate::record::RESERVED_PREFIX;
 
 /// A failed push. The cluster may have accepted a part of it.
 #[derive(thiserror::Error)]
@@ -110,6 +110,10 @@ impl Wallet {
     /// Returns the ids of all records with a local change, in push order.
     pub(super) fn push_order(&self) -> Result<Vec<RecordId>> {
         let mut changes = self.local.change_infos()?;
+        // These records were deleted while their first commit was on its way, and the cluster has refused it.
+        for change in changes.extract_if(.., |change| change.is_deletion && change.base == 0) {
+            self.local.set_change(&change.id, None)?;
+        }
         changes.sort_by_key(|change| (!change.is_deletion, change.growth));
         Ok(changes.into_iter().map(|change| change.id).collect())
     }

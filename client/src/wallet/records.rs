@@ -1,45 +1,85 @@
 //! Local record operations: put, get, list, delete. `push` sends the changes.
 
-use rand::Rng;
+use rand::RngExt;
+use sync::random::rng;
+use sync::record::{RESERVED_PREFIX, Record};
+use sync::sharing::{Sharing, SyncPolicy};
 use types::ids::RecordId;
 
 use super::Wallet;
 use crate::error::{ClientError, Refusal, Result, Usage};
 use crate::local::{Change, LocalChange, RecordInfo};
-use crate::random::rng;
-use crate::record::{RESERVED_PREFIX, Record};
 
 impl Wallet {
     /// Stores a record and replaces any record with the same name. Keeps the conflicts of the old record;
-    /// [`Wallet::settle`] resolves them. Fails with [`Usage`] if the record is invalid.
+    /// [`Wallet::settle`] resolves them. Keeps its sharing, unless the new record has its own. Fails with [`Usage`] if the record is invalid.
     pub fn put(&mut self, record: Record) -> Result<()> {
         check_unreserved(&record.name)?;
         self.put_any(record)
     }
 
     /// Like [`Wallet::put`], also for reserved names.
-    pub(super) fn put_any(&mut self, record: Record) -> Result<()> {
-        let (id, change) = self.change_to(record)?;
-        Ok(self.local.set_change(&id, Some(&change))?)
+    pub(super) fn put_any(&mut self, mut record: Record) -> Result<()> {
+        let present = self.find(&record.name)?;
+        if let Some(before) = present.as_ref().and_then(|present| present.record.as_ref()) {
+            let kept: Vec<_> = before
+                .conflicts
+                .iter()
+                .filter(|conflict| !record.conflicts.contains(conflict))
+                .cloned()
+                .collect();
+            record.conflicts.extend(kept);
+            if record.sharing == Sharing::default() {
+                record.sharing = before.sharing.clone();
+            }
+        }
+        self.replace_record(present, record)
     }
 
-    /// Builds the change that stores a record under its name.
-    pub(super) fn change_to(&mut self, mut record: Record) -> Result<(RecordId, LocalChange)> {
-        let (id, base) = match self.find(&record.name)? {
-            Some(RecordInfo { id, version, record: before, .. }) => {
-                let mut kept = before.map_or_else(Vec::new, |before| before.conflicts);
-                kept.retain(|conflict| !record.conflicts.contains(conflict));
-                record.conflicts.extend(kept);
-                (id, version)
-            }
-            None => self.deleted_here(&record.name)?.unwrap_or_else(|| {
-                let mut id = [0; RecordId::LEN];
-                rng().fill_bytes(&mut id);
-                (RecordId::from_bytes(id), 0)
-            }),
-        };
+    /// Stores a record in place of the `present` one with its name.
+    pub(super) fn replace_record(
+        &mut self,
+        present: Option<RecordInfo>,
+        mut record: Record,
+    ) -> Result<()> {
+        if !is_private(&record) && !self.scope()?.covers(&self.device(), &record) {
+            record.sharing.devices.insert(self.device());
+        }
         record.check()?;
-        Ok((id, LocalChange { base, change: Change::Put(record) }))
+        let place = match present {
+            // For the other devices, it is deleted or new.
+            Some(present)
+                if present.record.as_ref().is_some_and(is_private) != is_private(&record) =>
+            {
+                return self.batch(|wallet| {
+                    wallet.replace_record(None, record)?;
+                    Ok(wallet.local.set_change(&present.id, wallet.deletion(&present)?.as_ref())?)
+                })?;
+            }
+            Some(present) => Some((present.id, present.version)),
+            None if self.is_elsewhere(&record.name)? => {
+                return Err(Usage::Record {
+                    name: record.name,
+                    problem: "exists on other devices only; choose another name",
+                }
+                .into());
+            }
+            None => self.deleted_here(&record.name)?.filter(|_| !is_private(&record)),
+        };
+        let (id, base) = place.unwrap_or_else(|| (new_id(), 0));
+        Ok(self.local.set_change(&id, Some(&LocalChange { base, change: Change::Put(record) }))?)
+    }
+
+    /// The change that deletes a record. `None` if the cluster cannot have it.
+    fn deletion(&self, record: &RecordInfo) -> Result<Option<LocalChange>> {
+        let is_it = |envelope: &bytes::Bytes| {
+            types::Envelope::parse(envelope).is_ok_and(|parsed| parsed.header.id == record.id)
+        };
+        let was_sent = record.version != 0
+            || self
+                .pending_records()?
+                .is_some_and(|pending| pending.commit.envelopes.iter().any(is_it));
+        Ok(was_sent.then_some(LocalChange { base: record.version, change: Change::Delete }))
     }
 
     /// Returns the record with this name. Fails with [`Refusal::NoSuchRecord`].
@@ -70,9 +110,8 @@ impl Wallet {
     pub fn delete(&mut self, name: &str) -> Result<()> {
         check_unreserved(name)?;
         let found = self.find(name)?.ok_or_else(|| Refusal::NoSuchRecord(name.to_owned()))?;
-        let deletion = LocalChange { base: found.version, change: Change::Delete };
-        let change = Some(&deletion).filter(|deletion| deletion.base != 0);
-        Ok(self.local.set_change_and_file((&found.id, change), (name, None))?)
+        let change = self.deletion(&found)?;
+        Ok(self.local.set_change_and_file((&found.id, change.as_ref()), (name, None))?)
     }
 
     /// Resolves the conflicts of a record. `None` keeps the current value; `Some(n)` replaces it with the `n`th
@@ -88,7 +127,7 @@ impl Wallet {
             Some(number) => {
                 let conflict = number.checked_sub(1).and_then(|at| present.conflicts.get(at));
                 conflict
-                    .and_then(|conflict| conflict.record())
+                    .and_then(|conflict| conflict.applied_to(&present))
                     .ok_or_else(|| Refusal::NoSuchConflict { name: name.to_owned(), number })?
             }
         };
@@ -155,4 +194,12 @@ pub(super) fn check_unreserved(name: &str) -> Result<(), Usage> {
         true => Err(Usage::ReservedName(name.to_owned())),
         false => Ok(()),
     }
+}
+
+pub(super) fn new_id() -> RecordId {
+    RecordId::from_bytes(rng().random())
+}
+
+pub(super) fn is_private(record: &Record) -> bool {
+    record.sharing.policy == SyncPolicy::DeviceOnly
 }

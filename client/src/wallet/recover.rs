@@ -9,6 +9,9 @@
 
 use futures::future::BoxFuture;
 use seal::{DeviceKeys, MemberKeys, RecoveryCode, SoftwareMember, es256::SoftwareKey};
+use sync::draft::Chain;
+use sync::random::rng;
+use sync::verify::{Verified, verify};
 use types::ids::{MemberId, WalletId};
 use types::{LinkPayload, Member, MemberKind, SignedLink};
 
@@ -18,10 +21,7 @@ use crate::error::{Refusal, Result, Usage, Violation};
 use crate::fetch;
 use crate::local::PENDING;
 use crate::profile::Settings;
-use crate::random::rng;
 use crate::session::Session;
-use crate::sync::draft::{Chain, RecordChanges};
-use crate::sync::verify::{Verified, verify};
 
 /// Which existing devices stay members.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -102,6 +102,15 @@ impl Wallet {
         code: &RecoveryCode,
         options: &RecoverOptions,
     ) -> Result<RecoveryReport> {
+        Self::plan_recovery_as(storage, env, &code.member_keys(), options).await
+    }
+
+    pub(super) async fn plan_recovery_as(
+        storage: Storage,
+        env: Env,
+        code: &SoftwareMember,
+        options: &RecoverOptions,
+    ) -> Result<RecoveryReport> {
         let found = match Self::interrupted_recovery(storage, env, &options.protection)? {
             Loaded::Wallet(wallet) => *wallet,
             Loaded::Nothing(mut env) => {
@@ -135,13 +144,23 @@ impl Wallet {
         code: &RecoveryCode,
         options: RecoverOptions,
     ) -> Result<(Self, RecoveryReport)> {
+        Self::recover_as(storage, env, code.member_keys(), options).await
+    }
+
+    /// Recovers with the keys of a recovery code or a passphrase.
+    pub(super) async fn recover_as(
+        storage: Storage,
+        env: Env,
+        code: SoftwareMember,
+        options: RecoverOptions,
+    ) -> Result<(Self, RecoveryReport)> {
         let mut wallet = match Self::interrupted_recovery(storage, env, &options.protection)? {
             Loaded::Wallet(wallet) => *wallet,
-            Loaded::Nothing(env) => Self::find_wallet(env, code, &options).await?,
+            Loaded::Nothing(env) => Self::find_wallet(env, &code, &options).await?,
         };
         let mut report = wallet.recovery_report(&options.keep)?;
         wallet.forget_other_choice(&report.revoked)?;
-        wallet.join(code.member_keys(), &options.keep).await?;
+        wallet.join(code, &options.keep).await?;
         let now = &wallet.known()?.membership;
         let were_active = report.devices.iter().filter(|device| device.active);
         let devices = were_active.filter(|device| device.kind == MemberKind::Device);
@@ -151,7 +170,11 @@ impl Wallet {
     }
 
     /// Returns an interrupted recovery in this location, if there is one.
-    fn interrupted_recovery(storage: Storage, env: Env, protection: &Protection) -> Result<Loaded> {
+    pub(super) fn interrupted_recovery(
+        storage: Storage,
+        env: Env,
+        protection: &Protection,
+    ) -> Result<Loaded> {
         match Self::load_from(storage, env, protection)? {
             Loaded::Wallet(wallet) if !wallet.is_unfinished() => Err(wallet.taken()),
             Loaded::Wallet(wallet) if wallet.known.is_some() => Ok(Loaded::Wallet(wallet)),
@@ -176,11 +199,18 @@ impl Wallet {
     }
 
     /// Prepares the local storage for the wallet of the code. This device is not a member yet.
-    async fn find_wallet(env: Env, code: &RecoveryCode, options: &RecoverOptions) -> Result<Self> {
-        let found = open_by_code(&env.client, &code.member_keys(), options.wallet).await?;
+    async fn find_wallet(
+        env: Env,
+        code: &SoftwareMember,
+        options: &RecoverOptions,
+    ) -> Result<Self> {
+        let found = open_by_code(&env.client, code, options.wallet).await?;
         let keys = DeviceKeys::generate(&mut rng());
         let id = found.known.membership.wallet();
         let mut wallet = Self::prepare(env, &options.protection, keys, id)?;
+        if options.keep != Keep::All {
+            wallet.note_scope(crate::Scope::All)?;
+        }
         wallet.advance(found)?;
         wallet.name_device(&options.device_name)?;
         Ok(wallet)
@@ -233,11 +263,14 @@ impl Wallet {
         let mut chain = Chain::of(self.known()?);
         let code = self.code.as_ref().ok_or(Refusal::NoWalletForCode)?;
         chain.add(&[code, &self.member], self.member.member(), &before)?;
+        // A passphrase may not revoke, and the device that it has added may.
+        let revoker =
+            if code.member().kind() == MemberKind::Passphrase { &self.member } else { code };
         for member in leaving {
-            chain.revoke(code, member)?;
+            chain.revoke(revoker, member)?;
         }
         let key = chain.rotate(code, Some(&before))?;
-        let changes = RecordChanges::seal(&self.local, &changes, self.known.as_ref(), &key)?;
+        let changes = self.local.seal_changes(&changes, self.known.as_ref(), &key)?;
         self.draft(chain, changes).map(Some)
     }
 }

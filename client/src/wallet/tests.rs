@@ -1,13 +1,13 @@
 use std::{fs, ops::ControlFlow, os::unix::fs::PermissionsExt, path::Path};
 
 use seal::RecoveryCode;
+use sync::record::Record;
 use tempfile::TempDir;
 
 use super::*;
 use crate::error::Unavailable;
 use crate::fake::{Fake, Fault};
 use crate::local::{MergeReport, RecordInfo};
-use crate::record::Record;
 
 /// Asserts that a result is an error of this pattern.
 macro_rules! assert_error {
@@ -18,12 +18,14 @@ macro_rules! assert_error {
 }
 pub(crate) use assert_error;
 
+mod convergence;
 mod formats;
 mod hostile;
 pub(super) mod kill;
 mod recovery;
 mod reports;
 mod revocation;
+mod sharing;
 
 /// Dependencies of a wallet on the fake cluster.
 pub(super) fn env(fake: &Fake) -> Env {
@@ -299,7 +301,7 @@ async fn invalid_records_are_refused_and_device_names_are_not_listed() {
     let (_, mut phone, _) = create().await;
     let long = "n".repeat(1025);
     for (name, body) in
-        [("holdfast/device/x", 1), ("", 1), ("a\nb", 1), (&*long, 1), ("big", 262_100)]
+        [("holdfast/device/x", 1), ("", 1), ("a\nb", 1), (&*long, 1), ("big", 8_650_749)]
     {
         let refused = phone.put(record(name, &"x".repeat(body))).unwrap_err();
         assert_eq!(refused.exit_code(), 2, "{name}");

@@ -6,6 +6,7 @@
 use std::{mem, ops::ControlFlow, time::Duration};
 
 use futures::future::BoxFuture;
+use sync::verify::Received;
 use tokio::time;
 use tonic::Status;
 
@@ -15,7 +16,6 @@ use crate::fetch;
 use crate::local::{Known, LocalError, MergeReport};
 use crate::profile::ProfileError;
 use crate::retry::{Failure, backoff};
-use crate::sync::received::Received;
 use crate::transport::Frames;
 
 /// Interval of attempts to take the profile back from another process.

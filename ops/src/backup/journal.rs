@@ -130,13 +130,13 @@ impl JournalWriter {
         Ok(reply.more)
     }
 
-    /// Reads the end of the journal of each wallet group. The segment named in the reach file must exist. Later segments
+    /// Reads the end of the journal of each group. The segment named in the reach file must exist. Later segments
     /// may exist if a writer was killed before it wrote the reach file.
     async fn read_ends(&self) -> Result<Vec<GroupReach>, BackupError> {
         let (archive, trust, cluster) = (&self.archive, &self.trust, self.shape.cluster);
         let reach = open_reach(archive, trust, cluster).await?;
         let mut ends = Vec::new();
-        for group in wallet_groups(self.shape.groups) {
+        for group in journaled_groups(self.shape.groups) {
             let known = reach.iter().flat_map(|reach| &reach.groups).find(|at| at.group == group);
             let known = known.copied().unwrap_or(GroupReach { group, next: 0, last: [0; 32] });
             let Some(&(from, next)) = segments(archive, cluster, group).await?.last() else {
@@ -158,9 +158,9 @@ impl JournalWriter {
     }
 }
 
-/// The groups that have a journal: all wallet groups.
-fn wallet_groups(groups: u32) -> impl Iterator<Item = GroupId> {
-    (GroupId::FIRST_WALLET.0..groups).map(GroupId)
+/// The groups that have a journal: all but group 0.
+fn journaled_groups(groups: u32) -> impl Iterator<Item = GroupId> {
+    (GroupId::PUBLIC.0..groups).map(GroupId)
 }
 
 /// Reads and verifies the reach file of a cluster; `None` if there is no journal.

@@ -98,7 +98,8 @@ impl<'a> VerifiedBackup<'a> {
         if matches!(journal, Journal::Unspecified) {
             return Err(BackupError::Refused(format!(
                 "without the journal, changes after {} are lost: devices that were revoked since would be let in again, \
-                 erased wallets would return, and older key generations would count as the latest; name the journal \
+                 erased wallets would return, failed attempts at passphrases would be forgotten, \
+                 and older key generations would count as the latest; name the journal \
                  with --journal, or accept this with --without-journal",
                 time_text(manifest.created_ms)
             )));

@@ -1,13 +1,13 @@
 //! A node's announcements to group 0: its addresses, and the format level of its program.
 
 use store::command::SystemCommand;
-use store::formats::{FIRST_LEVEL, MOVE_LEVEL};
+use store::formats::FIRST_LEVEL;
 use types::{GroupId, NodeId, NodeState};
 
 use crate::error::ClusterError;
 use crate::membership::metadata::ClusterMetadata;
 use crate::membership::request::OperationId;
-use crate::membership::spread;
+
 use crate::node::groups::Groups;
 
 /// Updates this node's addresses in the registry if they were changed in its configuration. `run` identifies
@@ -35,13 +35,7 @@ pub(crate) async fn announce_address(groups: &Groups, run: u64) {
 pub(crate) async fn announce_level(groups: &Groups, metadata: &ClusterMetadata, run: u64) {
     let (cluster, known) = (&groups.env.cluster, groups.env.config.levels.known);
     let Some(own) = cluster.id() else { return };
-    // Small clusters need no level until a slot moves. Without one, their nodes can return to the first release.
-    if known == MOVE_LEVEL
-        && metadata.levels.is_empty()
-        && !spread::is_large(cluster.registry.load().nodes())
-    {
-        return;
-    }
+
     let is_removed = cluster.node(own).is_none_or(|node| node.state == NodeState::Removed);
     // A node that has announced nothing runs the first release.
     let level_of = |node: &NodeId| metadata.levels.get(node).copied().unwrap_or(FIRST_LEVEL);

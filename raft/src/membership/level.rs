@@ -10,16 +10,35 @@
 //! The level says which commands all nodes can read. The version byte of a value only says how that value is
 //! encoded.
 
+use std::time::Duration;
+
 use store::formats::FIRST_LEVEL;
 use store::{Command, Reader};
+use tokio::time::timeout;
 use types::{GroupId, NodeState};
 
-use crate::error::StartError;
+use crate::error::{ClusterError, StartError};
 use crate::node::env::Env;
+
+/// Time for all nodes to announce their levels. Clients wait longer for a response.
+const BEGINS_WITHIN: Duration = Duration::from_secs(3);
 
 /// Checks that every node can read a command. The error names the nodes with older programs.
 pub(crate) fn check_command(env: &Env, command: &Command) -> Result<(), String> {
-    let (needed, present) = ((env.config.levels.since)(command), env.cluster.level());
+    check(env, (env.config.levels.since)(command))
+}
+
+/// As [`check_command`], but gives a new cluster time to begin the level.
+pub(crate) async fn require(env: &Env, needed: u8) -> Result<(), ClusterError> {
+    if env.cluster.level() < needed {
+        let mut metadata = env.cluster.metadata.subscribe();
+        let _ = timeout(BEGINS_WITHIN, metadata.wait_for(|known| known.level >= needed)).await;
+    }
+    check(env, needed).map_err(ClusterError::Refused)
+}
+
+fn check(env: &Env, needed: u8) -> Result<(), String> {
+    let present = env.cluster.level();
     if needed <= present {
         return Ok(());
     }

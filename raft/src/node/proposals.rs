@@ -88,7 +88,9 @@ impl Budget {
 /// Whether a command may use the reserved part of the budget.
 pub(crate) fn is_urgent(command: &Command) -> bool {
     match command {
-        Command::System(..) => true,
+        Command::System(_, command) => {
+            !matches!(**command, store::command::SystemCommand::Swap(..))
+        }
         Command::Push(push) => push.base.is_some() && !push.links.is_empty(),
     }
 }

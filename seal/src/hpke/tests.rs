@@ -17,6 +17,7 @@ proptest! {
     #[test]
     fn the_hpke_crate_agrees(
         seed in any::<u64>(),
+        has_psk in any::<bool>(),
         info in prop::collection::vec(any::<u8>(), 0..100),
         aad in prop::collection::vec(any::<u8>(), 0..100),
         text in prop::collection::vec(any::<u8>(), 0..100),
@@ -27,19 +28,22 @@ proptest! {
         let (_, ours) = derive_key_pair(&ikm);
         prop_assert_eq!(&public.to_bytes()[..], &ours.public()[..]);
 
-        let (enc, ct) = seal_base(&mut rng, &ours.public(), &info, &aad, &text).unwrap();
+        let key = Secret32::random(&mut rng);
+        let psk = has_psk.then_some((&key, &b"id"[..]));
+        let bundle = psk.map(|(key, id)| hpke::PskBundle::new(key.expose(), id).unwrap());
+        let (enc, ct) = seal(psk, &mut rng, &ours.public(), &info, &aad, &text).unwrap();
         let theirs = <DhP256HkdfSha256 as Kem>::EncappedKey::from_bytes(&enc).unwrap();
         let opened = hpke::single_shot_open::<AesGcm256, HkdfSha256, DhP256HkdfSha256>(
-            &OpModeR::Base, &private, &theirs, &info, &ct, &aad,
+            &bundle.map_or(OpModeR::Base, OpModeR::Psk), &private, &theirs, &info, &ct, &aad,
         );
         prop_assert_eq!(opened.unwrap(), text.clone());
 
         let (enc, ct) = hpke::single_shot_seal_with_rng::<AesGcm256, HkdfSha256, DhP256HkdfSha256>(
-            &OpModeS::Base, &public, &info, &text, &aad, &mut rng,
+            &bundle.map_or(OpModeS::Base, OpModeS::Psk), &public, &info, &text, &aad, &mut rng,
         ).unwrap();
         let enc: [u8; POINT_LEN] = enc.to_bytes().as_slice().try_into().unwrap();
         let agree = |enc: &[u8; POINT_LEN]| ours.agree(enc).ok_or(SealError::DoesNotOpen);
-        let opened = open_base(agree, &ours.public(), &enc, &info, &aad, &ct).unwrap();
+        let opened = open(psk, agree, &ours.public(), &enc, &info, &aad, &ct).unwrap();
         prop_assert_eq!(opened.expose(), &text[..]);
     }
 }
@@ -49,5 +53,5 @@ fn a_recipient_off_the_curve_is_refused() {
     let mut rng = StdRng::seed_from_u64(1);
     let mut point = [1; POINT_LEN];
     point[0] = 4;
-    assert!(seal_base(&mut rng, &point, b"", b"", b"text").is_none());
+    assert!(seal(None, &mut rng, &point, b"", b"", b"text").is_none());
 }

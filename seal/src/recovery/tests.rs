@@ -1,3 +1,4 @@
+use crate::code::{ALPHABET, CodeError};
 use proptest::prelude::*;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
@@ -24,7 +25,7 @@ fn errors_say_where() {
 #[test]
 fn a_wrong_character_is_noticed() {
     let text = code(1).reveal().as_str().replace('-', "");
-    for at in 0..CHARACTERS {
+    for at in 0..28 {
         for letter in ALPHABET {
             let mut wrong = text.clone();
             wrong.replace_range(at..=at, &char::from(*letter).to_string());

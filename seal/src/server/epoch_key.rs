@@ -138,6 +138,11 @@ impl EpochKey {
         self.opened.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// The key of registers and tickets.
+    pub(super) fn register_key(&self) -> Secret32 {
+        derive(&self.key, &[b"register"])
+    }
+
     /// HMAC-SHA-256 for session tokens.
     pub(crate) fn session_mac(&self, message: &[u8]) -> Secret32 {
         hazmat::hmac(self.session.expose(), &[message])

@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use rand::CryptoRng;
-use types::{Envelope, Sealed, WalletId};
+use types::{Envelope, EnvelopeHeader, Purpose, RegisterId, Sealed, Secret, WalletId};
 
 use super::{DataKey, EpochKey};
+use crate::envelope;
 use crate::error::SealError;
 use crate::secret::Secret32;
 
@@ -75,6 +76,31 @@ impl ServerKeyring {
         Ok(self.of(envelope.header.generation)?.open(wallet, wrapped)?)
     }
 
+    /// Seals one version of a register: `epoch u32 ‖ Envelope`.
+    pub fn seal_register(
+        &self,
+        rng: &mut dyn CryptoRng,
+        id: RegisterId,
+        version: u64,
+        value: &[u8],
+    ) -> Result<Vec<u8>, KeyringError> {
+        let key = self.current()?;
+        let sealed = envelope::seal(rng, &key.register_key(), &register_header(id, version), value);
+        Ok([&key.epoch().to_be_bytes()[..], &sealed].concat())
+    }
+
+    /// Opens a value that was sealed for this register and version.
+    pub fn open_register(
+        &self,
+        id: RegisterId,
+        version: u64,
+        sealed: &[u8],
+    ) -> Result<Secret, KeyringError> {
+        let (epoch, sealed) = sealed.split_first_chunk().ok_or(SealError::DoesNotOpen)?;
+        let key = self.of(u32::from_be_bytes(*epoch))?.register_key();
+        Ok(envelope::open(&key, &register_header(id, version), sealed)?)
+    }
+
     /// MAC of a session token of this epoch.
     pub(crate) fn session_mac(&self, epoch: u32, message: &[u8]) -> Result<Secret32, KeyringError> {
         Ok(self.of(epoch)?.session_mac(message))
@@ -95,5 +121,12 @@ impl ServerKeyring {
     // A panic under the lock cannot leave the map half-changed, because every change is one call.
     fn keys(&self) -> MutexGuard<'_, BTreeMap<u32, Arc<EpochKey>>> {
         self.keys.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn register_header(id: RegisterId, version: u64) -> EnvelopeHeader {
+    EnvelopeHeader {
+        version,
+        ..EnvelopeHeader::new(Purpose::Outer, WalletId::from_bytes(*id.as_bytes()))
     }
 }

@@ -9,6 +9,7 @@ use crate::codec::{self, blob};
 use crate::digest::StateDigest;
 use crate::journal::MembershipDelta;
 use crate::policy::Policy;
+use crate::rows::{Register, Retention};
 
 /// An admin request. The order of the variants is part of the format: new ones are appended.
 ///
@@ -64,6 +65,10 @@ pub enum SystemCommand {
     Move(MoveStep),
     /// Takes a step of a move in its source or its target, which are wallet groups.
     Transfer(Attempt, TransferStep),
+    /// Stores the next version of a register. It leaves no receipt and no audit leaf, because strangers can cause it.
+    Swap(Register, Retention),
+    /// As `RestoreDeltas`, for the journal of group 1.
+    RestoreRegisters { backup: [u8; 32], registers: Vec<Register> },
 }
 
 /// The initial configuration of a cluster.

@@ -3,7 +3,9 @@
 use super::bookkeeping;
 use super::error::{ApplyError, Outcome};
 use super::view::View;
-use super::{bootstrap, moves, nodes, placement, push, receipts, restore, settings, transfer};
+use super::{
+    bootstrap, moves, nodes, placement, push, receipts, registers, restore, settings, transfer,
+};
 use crate::admin_request::AdminRequest;
 use crate::audit::AuditKind;
 use crate::command::{Command, Reply, SystemCommand, SystemReply};
@@ -29,6 +31,13 @@ fn admin(view: &mut View<'_>, request: &AdminRequest, command: &SystemCommand) -
         BeginRestore { backup } => return restore::begin(view, *backup),
         RestoreRows { backup, first, rows } => return restore::rows(view, *backup, *first, rows),
         RestoreDeltas { backup, deltas } => return restore::deltas(view, *backup, deltas),
+        RestoreRegisters { backup, registers } => {
+            return restore::registers(view, *backup, registers);
+        }
+        Swap(register, retention) => {
+            restore::check_open(view)?;
+            return registers::swap(view, register, *retention, request.time_ms);
+        }
         // Group 0 records the move.
         Transfer(attempt, step) => return transfer::apply(view, *attempt, step),
         FinishRestore { .. } => {}
@@ -58,9 +67,12 @@ fn admin(view: &mut View<'_>, request: &AdminRequest, command: &SystemCommand) -
         BeginLevel { level } => settings::begin_level(view, *level),
         Move(step) => moves::apply(view, *step, request.time_ms),
         // Handled above.
-        BeginRestore { .. } | RestoreRows { .. } | RestoreDeltas { .. } | Transfer(..) => {
-            Ok(SystemReply::Done)
-        }
+        BeginRestore { .. }
+        | RestoreRows { .. }
+        | RestoreDeltas { .. }
+        | RestoreRegisters { .. }
+        | Swap(..)
+        | Transfer(..) => Ok(SystemReply::Done),
     }?;
     receipts::keep(view, &mut counters, request, content, &reply)?;
     bookkeeping::record(view, &mut counters, AuditKind::AdminRequest, &request.leaf)?;

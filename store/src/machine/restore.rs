@@ -16,7 +16,7 @@ use crate::command::SystemReply;
 use crate::digest::StateDigest;
 use crate::journal::MembershipDelta;
 use crate::keys::{Key, WalletRef};
-use crate::rows::{ClusterRow, RestoreRow, RowSequence, SlotsRow};
+use crate::rows::{ClusterRow, Register, RestoreRow, RowSequence, SlotsRow};
 use crate::snapshot::format;
 
 /// A group with more audit leaves than this is not fresh.
@@ -131,6 +131,13 @@ pub(super) fn deltas(view: &mut View<'_>, backup: [u8; 32], deltas: &[Membership
     for delta in deltas {
         min_membership::raise(view, &mut restore, delta)?;
     }
+    Ok(progress(&restore))
+}
+
+/// Applies versions of registers from the journal that are newer than the rows.
+pub(super) fn registers(view: &mut View<'_>, backup: [u8; 32], registers: &[Register]) -> Outcome {
+    let restore = in_progress(view, backup)?;
+    registers.iter().try_for_each(|register| super::registers::raise(view, register))?;
     Ok(progress(&restore))
 }
 

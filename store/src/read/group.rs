@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
-use types::ids::{Locator, Slot, TreeHash, WalletId};
+use types::ids::{Locator, RegisterId, Slot, TreeHash, WalletId};
 use types::tree::{consistency_proof, inclusion_proof, leaf_hash, tree_hash};
 
 use super::Reader;
@@ -12,7 +12,9 @@ use crate::fault::Fault;
 use crate::journal::{JournalPage, MembershipDelta};
 use crate::keys::{Key, WalletRef};
 use crate::policy::Policy;
-use crate::rows::{AuditLeafRow, GroupCountersRow, JournalRow, LocatorRow, RestoreRow, Stage};
+use crate::rows::{
+    AuditLeafRow, GroupCountersRow, JournalRow, LocatorRow, Register, RestoreRow, Stage,
+};
 
 /// Maximum number of journal entries per page.
 const PAGE: u64 = 1_024;
@@ -45,6 +47,14 @@ impl Reader {
     /// The wallets that ever had a member with this locator, oldest first.
     pub fn locator(&self, locator: Locator) -> Result<Vec<WalletId>, Fault> {
         Ok(self.get::<LocatorRow>(&Key::Locator(locator))?.unwrap_or_default().wallets)
+    }
+
+    pub fn register(&self, id: RegisterId) -> Result<Option<Register>, Fault> {
+        self.get(&Key::Register(id))
+    }
+
+    pub fn temporary_register(&self, id: RegisterId) -> Result<Option<Register>, Fault> {
+        self.get(&Key::Temporary(id))
     }
 
     pub fn audit_size(&self) -> Result<u64, Fault> {
@@ -96,7 +106,12 @@ impl Reader {
         let end = self.journal_end()?;
         let next = end.min(from.saturating_add(PAGE)).max(from);
         let mut first_of: BTreeMap<WalletId, u32> = BTreeMap::new();
+        let mut changed = Vec::new();
         if next > from {
+            changed = self.collect(
+                (Key::RegisterJournal(from), Key::RegisterJournal(next - 1)),
+                |_, id| Key::Register(id),
+            )?;
             let page = (Key::Journal(from), Key::Journal(next - 1));
             self.each(page, Direction::Forward, |_, row: JournalRow| {
                 let first = first_of.entry(row.wallet).or_insert(row.first);
@@ -112,7 +127,14 @@ impl Reader {
         });
         let moved = first_of.len() < wallets;
         let deltas = first_of.into_iter().map(|(wallet, first)| self.delta(wallet, first));
-        Ok(JournalPage { deltas: deltas.collect::<Result<_, _>>()?, next, more: next < end, moved })
+        let registers = changed.iter().map(|key| self.expect(key)).collect::<Result<_, _>>()?;
+        Ok(JournalPage {
+            deltas: deltas.collect::<Result<_, _>>()?,
+            registers,
+            next,
+            more: next < end,
+            moved,
+        })
     }
 
     fn delta(&self, id: WalletId, first: u32) -> Result<MembershipDelta, Fault> {

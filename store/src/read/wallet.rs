@@ -120,7 +120,10 @@ impl Reader {
     pub fn changes_since(&self, id: WalletId, seq: u64) -> Result<Changes, Fault> {
         let wallet = WalletRef::of(id);
         let row = self.wallet(id)?;
-        if row.as_ref().is_some_and(|row| seq < row.forgotten) {
+        // A head that a healing commit only named may have had records that never arrived here.
+        let was_lost = row.as_ref().is_some_and(|row| (1..row.head.head().seq).contains(&seq))
+            && self.head_hash(id, seq)?.is_some_and(|head| head.content.is_none());
+        if was_lost || row.as_ref().is_some_and(|row| seq < row.forgotten) {
             return Ok(Changes::All(self.entries(id)?));
         }
         let (changed, mut removed) = (self.entries_since(wallet, seq)?, Vec::new());

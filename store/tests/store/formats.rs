@@ -192,6 +192,17 @@ fn moves_of_slots_are_written_as_ever() {
 }
 
 #[test]
+fn registers_are_read_and_written_as_ever() {
+    let (mut replica, mut today) = (Replica::in_memory(GroupId::PUBLIC), Vec::new());
+    for command in crate::registers::commands() {
+        today.push(("command".to_owned(), admin::request(1, 0, command.clone()).encode().unwrap()));
+        replica.admin(command);
+    }
+    today.extend(rows(&replica, |key| !matches!(key, Key::Applied)));
+    check("v004_registers.hex", &today);
+}
+
+#[test]
 fn snapshots_are_read_and_written_as_ever() {
     let groups = groups();
     let frames = groups.iter().flat_map(Replica::frames);

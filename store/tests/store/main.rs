@@ -11,6 +11,7 @@ mod formats;
 mod levels;
 mod model;
 mod receipts;
+mod registers;
 mod replicas;
 mod restore;
 mod scripts;

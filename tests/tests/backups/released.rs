@@ -120,6 +120,29 @@ async fn data_and_backups_of_every_format_level_are_read() {
 
 async fn read(archive: &str) {
     let released = Released::start(archive).await;
+    let pair =
+        |name: &str| released.expected[name][0].as_str().zip(released.expected[name][1].as_str());
+    if let Some((handle, words)) = pair("passphrase") {
+        let access = client::PassphraseAccess::open(
+            released.cluster.settings(),
+            &client::Handle::parse(handle).unwrap(),
+            words,
+        )
+        .await
+        .unwrap();
+        let options = client::RecoverOptions {
+            device_name: "new".into(),
+            protection: client::Protection::FileMode,
+            keep: client::Keep::All,
+            wallet: None,
+        };
+        access.plan(client::Storage::Memory, &options).await.unwrap();
+    }
+    if let Some((file, password)) = pair("export") {
+        let (mut empty, _) = released.cluster.create_wallet("empty").await;
+        empty.import(&hex::decode(file).unwrap(), password).unwrap();
+        released.check(&empty, &[]);
+    }
     let (mut phone, mut tablet) = (released.device("phone"), released.device("tablet"));
     phone.pull().await.unwrap();
     released.check(&phone, &[]);

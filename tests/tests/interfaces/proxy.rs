@@ -175,7 +175,7 @@ async fn clients_work_through_nginx_as_documented() {
 
     // A client reads why a large body is refused although it is still sending, also through nginx.
     let body = cluster.scratch().join("body");
-    fs::write(&body, vec![b'x'; 14_000_000]).unwrap();
+    fs::write(&body, vec![b'x'; 20_000_000]).unwrap();
     for endpoint in [&endpoint, &cluster.endpoints()[0]].repeat(5) {
         let mut large = Command::new("curl");
         large.args(["--silent", "--show-error", "--cacert"]).arg(&ca);

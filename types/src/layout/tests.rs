@@ -248,7 +248,7 @@ fn every_purpose_has_its_rules() {
         let error = Envelope::parse(&sealed(wrong)).unwrap_err().to_string();
         assert!(error.contains(rule), "{wrong:?}: {error}");
     }
-    for (purpose, len) in [(Record, 1000), (Local, 0), (Export, 512 << 10), (History, 31)] {
+    for (purpose, len) in [(Record, 1000), (Local, 0), (Export, 16 << 20), (History, 31)] {
         let error = Envelope::parse(&envelope(header(purpose), len, 0)).unwrap_err().to_string();
         assert!(error.contains("the ciphertext must be"), "{purpose}: {error}");
     }

@@ -6,7 +6,7 @@ use std::{path::Path, process::Command};
 
 /// Workspace crates that each crate may depend on, dev-dependencies included. `tests` may use every
 /// product crate, and the tests of all crates `testkit`.
-const MAY_USE: [(&str, &[&str]); 17] = [
+const MAY_USE: [(&str, &[&str]); 21] = [
     ("types", &[]),
     ("seal", &["types"]),
     ("proto", &["types"]),
@@ -16,15 +16,19 @@ const MAY_USE: [(&str, &[&str]); 17] = [
     ("api", &["types", "seal", "proto", "store", "net", "raft"]),
     ("node", &["types", "seal", "proto", "store", "net", "raft", "api"]),
     ("ops", &["types", "seal", "proto", "store", "net", "node"]),
-    ("client", &["types", "seal", "proto"]),
+    ("sync", &["types", "seal"]),
+    ("client", &["types", "seal", "proto", "sync"]),
+    ("ffi", &["client"]),
+    ("wasm", &["types", "seal", "sync"]),
+    ("bindings", &["ffi", "client", "tests"]),
     ("bench", &["ops", "client"]),
     ("cli", &["types", "proto", "node", "ops", "client", "bench"]),
     ("jepsen", &["types", "proto", "ops", "client", "testkit"]),
     (
         "tests",
         &[
-            "types", "seal", "proto", "store", "net", "raft", "api", "node", "ops", "client",
-            "cli", "jepsen", "testkit",
+            "types", "seal", "proto", "store", "net", "raft", "api", "node", "ops", "sync",
+            "client", "cli", "jepsen", "testkit",
         ],
     ),
     ("fuzz", &["types", "seal", "proto", "store", "raft", "api", "node", "client"]),
@@ -33,7 +37,8 @@ const MAY_USE: [(&str, &[&str]); 17] = [
 ];
 
 /// Libraries that only these crates may depend on, so that their types and risks do not spread.
-const CONFINED: [(&str, &[&str]); 6] = [
+const CONFINED: [(&str, &[&str]); 7] = [
+    ("opaque-ke", &["seal"]),
     ("openraft", &["raft"]),
     ("rocksdb", &["store"]),
     ("bincode", &["store"]),

@@ -1,6 +1,6 @@
 //! Opens the wallet profile and selects its cluster.
 
-use crate::{failure::Failure, passphrase};
+use crate::{failure::Failure, output::Output, passphrase};
 use anyhow::{Context, anyhow};
 use client::{ClientError, ProfileError, Protection, Secret, Settings, Snapshot, Storage, Wallet};
 use std::{
@@ -65,6 +65,19 @@ impl ProfileArgs {
         }
         wallet.share_while_watching();
         Ok(wallet)
+    }
+
+    /// Runs a command that changes records, and keeps the Migration Object current.
+    pub(super) fn change<A>(
+        &self,
+        command: fn(&mut Wallet, &A, &Output) -> Result<(), Failure>,
+        args: &A,
+        output: &Output,
+    ) -> Result<(), Failure> {
+        let mut wallet = self.open()?;
+        let result = command(&mut wallet, args, output);
+        super::migration::update(&mut wallet, output);
+        result
     }
 
     /// Opens a read-only snapshot of the wallet. Works while another process uses the profile, on read-only

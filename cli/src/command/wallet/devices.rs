@@ -1,6 +1,10 @@
 //! `wallet devices` and `wallet revoke`.
 
-use super::{ProfileArgs, list::quote_invisible, sync::aside::Aside};
+use super::{
+    ProfileArgs,
+    list::{names_text, quote_invisible},
+    sync::aside::Aside,
+};
 use crate::{failure::Failure, output::Output, passphrase};
 use anyhow::anyhow;
 use client::{Device, Revoker, RevokerCode, Wallet};
@@ -17,6 +21,9 @@ pub(super) struct RevokeArgs {
     /// id of the device.
     #[arg(long)]
     by_code: bool,
+    /// Also encrypt all records with the new wallet key.
+    #[arg(long, conflicts_with = "by_code")]
+    reseal: bool,
     /// Read the revoker code from this file (mode 0600), not from the terminal.
     #[arg(long, value_name = "FILE", requires = "by_code")]
     code_file: Option<PathBuf>,
@@ -50,28 +57,71 @@ pub(super) async fn revoke(
     args: RevokeArgs,
     output: &Output,
 ) -> Result<(), Failure> {
-    let id = if args.by_code {
+    if args.by_code {
         let text = passphrase::code(args.code_file.as_deref(), "Revoker code: ")?;
         let code = RevokerCode::parse(text.as_str()).map_err(Failure::usage)?;
         let mut revoker = Revoker::open(profile.settings(None)?, &code).await?;
         let id = find(&revoker.devices(), &args.device)?;
         revoker.revoke(id).await?;
-        id
-    } else {
-        let mut wallet = profile.open()?;
-        let id = find(&wallet.devices()?, &args.device)?;
-        wallet.revoke(id).await?;
-        id
-    };
-    output.result(
-        format!("{id} is revoked; every node refuses it from now on"),
-        &json!({ "revoked": id.to_string() }),
+        output.result(
+            format!("{id} {REVOKED}. It may still read the records that it had"),
+            &json!({ "revoked": id.to_string() }),
+        );
+        return Ok(());
+    }
+    let mut wallet = profile.open()?;
+    // The device may have joined since the last pull.
+    if find(&wallet.devices()?, &args.device).is_err() {
+        let _ = wallet.pull().await;
+    }
+    let id = find(&wallet.devices()?, &args.device)?;
+    wallet.revoke(id).await?;
+    let exposure = wallet.exposure(id)?;
+    let approved: Vec<_> = exposure
+        .approved
+        .iter()
+        .map(|device| device.name.clone().unwrap_or(device.id.to_string()))
+        .collect();
+    let mut readable = exposure.records.clone();
+    readable.extend(
+        (exposure.further_records > 0)
+            .then(|| format!("{} records of other devices", exposure.further_records)),
     );
+    let mut text = format!(
+        "{:?} {REVOKED}, and it cannot read later changes.\nA person who can unlock it may still read: {}",
+        args.device,
+        names_text(&readable)
+    );
+    for (what, names) in [
+        ("If these were on it, ask their issuers to revoke them", &exposure.bound_elsewhere),
+        ("It has approved these devices; revoke those that are not yours", &approved),
+    ] {
+        if !names.is_empty() {
+            text += &format!("\n{what}: {}", names_text(names));
+        }
+    }
+    output.result(text, &json!({
+        "revoked": id.to_string(), "could_read": exposure.records, "further_records": exposure.further_records,
+        "bound_elsewhere": exposure.bound_elsewhere, "approved": approved,
+    }));
+    if args.reseal {
+        reseal(&mut wallet, output)
+            .await
+            .map_err(|failure| failure.context("the device is revoked; run `reseal` to finish"))?;
+    }
+    Ok(())
+}
+
+const REVOKED: &str = "is revoked: the servers refuse it from now on";
+
+pub(super) async fn reseal(wallet: &mut Wallet, output: &Output) -> Result<(), Failure> {
+    let records = wallet.reseal().await?;
+    output.result(format!("{records} records are encrypted again; the keys of revoked devices open none on the servers"), &json!({ "resealed": records }));
     Ok(())
 }
 
 /// Finds the only active member with this name, id or id prefix.
-fn find(devices: &[Device], text: &str) -> Result<MemberId, Failure> {
+pub(super) fn find(devices: &[Device], text: &str) -> Result<MemberId, Failure> {
     let named = |device: &&Device| {
         let id = device.id.to_string();
         device.name.as_deref() == Some(text) || (text.len() >= 4 && id.starts_with(text))

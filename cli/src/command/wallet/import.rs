@@ -8,7 +8,7 @@ use crate::{failure::Failure, output::Output};
 use anyhow::anyhow;
 use client::{
     Class, Wallet,
-    credential::{Credential, Filing, Format, Thumbprint},
+    credential::{Item, Thumbprint},
 };
 use serde_json::json;
 use std::path::{Path, PathBuf};
@@ -25,38 +25,27 @@ pub(super) struct ImportArgs {
     opaque: bool,
 }
 
-/// A file that was read and passed its checks.
-struct VerifiedFile<'a> {
-    file: &'a Path,
-    name: &'a str,
-    bytes: Vec<u8>,
-    credential: Credential,
-}
-
 pub(super) fn run(wallet: &mut Wallet, args: &ImportArgs, output: &Output) -> Result<(), Failure> {
     refile(wallet, output)?;
     let mut refused = Incomplete::default();
     let mut files = Vec::new();
     for file in &args.files {
         match read_file(file, args.opaque) {
-            Ok(file) => files.push(file),
+            Ok(items) => files.extend(items.into_iter().map(|item| (file, item))),
             Err(failure) => refused.add(failure),
         }
     }
     // Credentials are portable if their key is in the wallet or part of this import.
     let mut held = wallet.holder_keys()?;
-    held.extend(files.iter().filter_map(|file| match &file.credential {
-        Credential::HolderKey(key) => Some(key.thumbprint().to_string()),
-        _ => None,
-    }));
+    held.extend(files.iter().filter_map(|(_, item)| Some(item.holder_key()?.to_string())));
     let stored = wallet.batch(|wallet| {
         let mut stored = Vec::new();
-        for file in &files {
+        for (file, item) in &files {
             let holds = |key: &Thumbprint| held.contains(&key.to_string());
-            match wallet.add_file(Filing::new(file.name, &file.bytes, &file.credential, holds)) {
-                Ok(filed) => stored.push((file, filed)),
+            match wallet.add_file(item.filing(holds)) {
+                Ok(filed) => stored.push((file, item, filed)),
                 Err(error) if matches!(error.class(), Class::Usage | Class::Refused) => {
-                    refused.add(Failure::from(error).context(file.file.display().to_string()));
+                    refused.add(Failure::from(error).context(file.display().to_string()));
                 }
                 Err(error) => return Err(error),
             }
@@ -65,35 +54,47 @@ pub(super) fn run(wallet: &mut Wallet, args: &ImportArgs, output: &Output) -> Re
     })??;
     // An imported key makes credentials portable that were stored before it.
     refile(wallet, output)?;
-    for (file, filed) in stored {
+    for (file, item, filed) in stored {
         let record = wallet.get(&filed.name)?;
         let mut text = format!("{}: {}", quote_invisible(&filed.name), record.kind);
         if filed.stored_before {
             text.push_str(", stored already");
-        } else if filed.name != file.name {
-            text.push_str(&format!(", beside other content named {}", quote_invisible(file.name)));
+        } else if filed.name != item.name {
+            text.push_str(&format!(", beside other content named {}", quote_invisible(&item.name)));
         }
         output.result(
-            format!("{text}; {}", portability_text(&record.policy)),
+            format!(
+                "{text}; {}",
+                if record.sharing.policy == client::SyncPolicy::DeviceOnly {
+                    "this device only"
+                } else {
+                    portability_text(&record.policy)
+                }
+            ),
             &json!({
                 "name": filed.name, "kind": record.kind, "policy": record.policy,
-                "file": file.file, "stored_before": filed.stored_before,
+                "file": file,
+                "notes": item.notes(), "stored_before": filed.stored_before,
             }),
         );
+        item.notes().iter().for_each(|note| output.text(format!("    {note}")));
     }
     output.text(waiting_text(wallet.summary()?.changes));
     refused.end(args.files.len(), "imported")
 }
 
-fn read_file(file: &Path, opaque: bool) -> Result<VerifiedFile<'_>, Failure> {
+fn read_file(file: &Path, opaque: bool) -> Result<Vec<Item>, Failure> {
     let name = file.file_name().and_then(|name| name.to_str()).ok_or_else(|| {
         Failure::usage(anyhow!("{} has no name that can be stored", file.display()))
     })?;
     let bytes = read(file)?;
-    let format = if opaque { Format::Opaque } else { Format::of(name, &bytes) };
-    let credential = Credential::read_as(format, &bytes).map_err(|error| {
+    let items = if opaque {
+        Item::unread(name, &bytes).map(|item| vec![item])
+    } else {
+        Item::read_all(name, &bytes)
+    };
+    items.map_err(|error| {
         let advice = error.advice();
         Failure::refused(anyhow!("{}: {error}; {advice}", file.display()))
-    })?;
-    Ok(VerifiedFile { file, name, bytes, credential })
+    })
 }

@@ -4,10 +4,11 @@
 use super::sync::aside::Aside;
 use crate::{failure::Failure, output::Output};
 use client::{
-    ClientError, Device, RecordInfo, Wallet,
+    ClientError, Device, RecordInfo, SyncPolicy, Wallet,
     credential::{
         Moment,
         filing::{FIELD_ISSUER, FIELD_TYPE, FIELD_VALID_UNTIL, REISSUE},
+        status::Check,
     },
 };
 use serde::Serialize;
@@ -19,11 +20,18 @@ use std::{
 
 /// Maximum number of names per line.
 const NAMES_MAX: usize = 20;
-const COLUMNS: [&str; 7] = ["NAME", "KIND", "TYPE", "ISSUER", "VALID UNTIL", "NEW PHONE", "NOTES"];
+const COLUMNS: [&str; 8] =
+    ["NAME", "KIND", "TYPE", "ISSUER", "VALID UNTIL", "STATUS", "NEW PHONE", "NOTES"];
+
+pub(super) async fn refresh(wallet: &mut Wallet, output: &Output) -> Result<(), Failure> {
+    wallet.refresh_status().await?;
+    run(wallet, output)
+}
 
 pub(super) fn run(wallet: &Wallet, output: &Output) -> Result<(), Failure> {
     let (records, devices) = (wallet.list()?, wallet.devices()?);
-    let here = records.iter().map(|info| is_here(wallet, info)).collect::<Result<Vec<_>, _>>()?;
+    let here =
+        records.iter().map(|info| LocalState::of(wallet, info)).collect::<Result<Vec<_>, _>>()?;
     if output.is_json() {
         let mut new_phone = NewPhone::default();
         records.iter().for_each(|info| new_phone.add(info));
@@ -58,15 +66,47 @@ fn set_aside(info: &RecordInfo, devices: &[Device]) -> Vec<Aside> {
     info.record.as_ref().map_or_else(Vec::new, |record| Aside::of(record, devices))
 }
 
-/// Whether this device has the record's file.
-fn is_here(wallet: &Wallet, info: &RecordInfo) -> Result<bool, Failure> {
-    Ok(match &info.record {
-        Some(record) if record.policy == REISSUE => wallet.content(record)?.is_some(),
-        record => record.is_some(),
-    })
+/// The facts about a record that differ between devices.
+struct LocalState {
+    /// Whether this device has the record's file.
+    here: bool,
+    check: Option<Check>,
 }
 
-fn as_row(info: &RecordInfo, here: bool, now: Option<Moment>) -> [String; COLUMNS.len()] {
+impl LocalState {
+    fn of(wallet: &Wallet, info: &RecordInfo) -> Result<Self, Failure> {
+        let Some(record) = &info.record else { return Ok(Self { here: false, check: None }) };
+        Ok(Self {
+            here: record.policy != REISSUE || wallet.content(record)?.is_some(),
+            check: wallet.status(record)?,
+        })
+    }
+}
+
+fn checked_at(check: &Check) -> Option<String> {
+    Some(Moment::from_unix_s(check.time_s?.try_into().ok()?)?.to_string())
+}
+
+/// The first names of a list.
+pub(super) fn names_text(names: &[String]) -> String {
+    let first = names
+        .iter()
+        .take(NAMES_MAX)
+        .map(|name| quote_invisible(name))
+        .collect::<Vec<_>>()
+        .join(", ");
+    match names.len() {
+        0 => "nothing".to_owned(),
+        1..=NAMES_MAX => first,
+        all => format!("{first} and {} more, see `list`", all - NAMES_MAX),
+    }
+}
+
+fn as_row(
+    info: &RecordInfo,
+    LocalState { here, check }: LocalState,
+    now: Option<Moment>,
+) -> [String; COLUMNS.len()] {
     let Some(record) = &info.record else {
         let mut row = COLUMNS.map(|_| String::new());
         row[0] = info.id.to_string();
@@ -90,7 +130,16 @@ fn as_row(info: &RecordInfo, here: bool, now: Option<Moment>) -> [String; COLUMN
     if !here {
         notes.push("not on this device".to_owned());
     }
+    if record.sharing.policy != SyncPolicy::Synced {
+        notes.push(record.sharing.policy.name().to_owned());
+    }
+    notes.extend(check.as_ref().and_then(|check| check.note.clone()).filter(|_| here));
+    let status = check.map(|check| match checked_at(&check) {
+        Some(time) => format!("{}, checked {time}", check.status),
+        None => check.status.to_string(),
+    });
     let new_phone = match (record.policy.as_str(), info.changed) {
+        _ if record.sharing.policy == SyncPolicy::DeviceOnly => "will not have it",
         (REISSUE, _) => "issuer must reissue",
         (_, true) => "after push",
         (_, false) => "will have it",
@@ -101,12 +150,17 @@ fn as_row(info: &RecordInfo, here: bool, now: Option<Moment>) -> [String; COLUMN
         quote_invisible(field(FIELD_TYPE)),
         quote_invisible(field(FIELD_ISSUER)),
         quote_invisible(until),
+        status.unwrap_or_default(),
         new_phone.to_owned(),
         notes.join(", "),
     ]
 }
 
-fn as_json(info: &RecordInfo, here: bool, devices: &[Device]) -> serde_json::Value {
+fn as_json(
+    info: &RecordInfo,
+    LocalState { here, check }: LocalState,
+    devices: &[Device],
+) -> serde_json::Value {
     let record = info.record.as_ref();
     json!({
         "id": info.id.to_string(),
@@ -120,6 +174,11 @@ fn as_json(info: &RecordInfo, here: bool, devices: &[Device]) -> serde_json::Val
         "policy": record.map(|record| &record.policy),
         "portable": record.map(|record| record.policy != REISSUE),
         "here": here,
+        "status": check.as_ref().map(|check| check.status),
+        "status_checked": check.as_ref().and_then(checked_at),
+        "status_note": check.and_then(|check| check.note),
+        "sync": record.map(|record| record.sharing.policy.name()),
+        "marked_for": record.map(|record| &record.sharing.devices),
         "fields": record.map(|record| &record.fields),
         "bytes": record.map(|record| record.body.len()),
     })
@@ -161,6 +220,7 @@ impl NewPhone {
     fn add(&mut self, info: &RecordInfo) {
         let Some(record) = &info.record else { return };
         let names = match (record.policy.as_str(), info.changed) {
+            _ if record.sharing.policy == SyncPolicy::DeviceOnly => return,
             (REISSUE, _) => &mut self.reissue,
             (_, true) => &mut self.after_push,
             (_, false) => &mut self.restored,
@@ -181,12 +241,7 @@ impl fmt::Display for NewPhone {
         }
         let mut line_end = "";
         for (what, names) in lines.into_iter().filter(|(_, names)| !names.is_empty()) {
-            let first: Vec<String> =
-                names.iter().take(NAMES_MAX).map(|name| quote_invisible(name)).collect();
-            write!(f, "{line_end}{what}: {}", first.join(", "))?;
-            if names.len() > NAMES_MAX {
-                write!(f, " and {} more, see `list`", names.len() - NAMES_MAX)?;
-            }
+            write!(f, "{line_end}{what}: {}", names_text(names))?;
             line_end = "\n";
         }
         Ok(())

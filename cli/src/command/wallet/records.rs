@@ -65,8 +65,13 @@ pub(super) struct SettleArgs {
 
 pub(super) fn put(wallet: &mut Wallet, args: &PutArgs, output: &Output) -> Result<(), Failure> {
     refile(wallet, output)?;
-    let record = Record::new(Format::Opaque.kind(), &args.name, read(&args.file)?);
+    let mut record = Record::new(Format::Opaque.kind(), &args.name, read(&args.file)?);
     let present = wallet.get(&record.name);
+    if let Ok(present) = &present
+        && present.kind == record.kind
+    {
+        record.fields = present.fields.clone();
+    }
     if present.is_ok_and(|present| (&present.kind, &present.body) == (&record.kind, &record.body)) {
         wallet.put(record)?;
     } else {
@@ -182,7 +187,12 @@ pub(super) fn settle(
     stored(wallet, &args.name, "settled", output)
 }
 
-fn stored(wallet: &Wallet, name: &str, what: &str, output: &Output) -> Result<(), Failure> {
+pub(super) fn stored(
+    wallet: &Wallet,
+    name: &str,
+    what: &str,
+    output: &Output,
+) -> Result<(), Failure> {
     let waiting = wallet.summary()?.changes;
     output.result(
         format!("{name} {what}; {}", waiting_text(waiting)),

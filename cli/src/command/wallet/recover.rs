@@ -4,7 +4,10 @@
 use super::{ProfileArgs, access::ProtectionArgs, create, devices};
 use crate::{failure::Failure, output::Output, passphrase};
 use anyhow::anyhow;
-use client::{Codes, Device, Keep, RecoverOptions, RecoveryCode, RecoveryReport, Wallet};
+use client::{
+    Codes, Device, Handle, Keep, PassphraseAccess, RecoverOptions, RecoveryCode, RecoveryReport,
+    Wallet,
+};
 use serde_json::json;
 use std::{
     io::{self, IsTerminal},
@@ -52,6 +55,17 @@ pub(super) struct RecoverArgs {
     /// Also replace the recovery code, since it was typed in. The old code becomes invalid.
     #[arg(long)]
     new_code: bool,
+    /// Recover with the passphrase that has this handle, not with the recovery code.
+    #[arg(long, conflicts_with_all = ["code_file", "new_code"])]
+    handle: Option<String>,
+    /// Read that passphrase from this file (mode 0600), not from the terminal.
+    #[arg(long, value_name = "FILE", requires = "handle")]
+    recovery_passphrase_file: Option<PathBuf>,
+}
+
+enum RecoverySecret {
+    Code(RecoveryCode),
+    Passphrase(Handle, passphrase::Code),
 }
 
 pub(super) async fn add_device(
@@ -78,9 +92,18 @@ pub(super) async fn run(
     output: &Output,
 ) -> Result<(), Failure> {
     // A code that was typed proves a terminal. With a code file, check for one.
-    let at_terminal = args.code_file.is_none() || (io::stdin().is_terminal() && !output.is_json());
-    let text = passphrase::code(args.code_file.as_deref(), "Recovery code: ")?;
-    let code = RecoveryCode::parse(text.as_str()).map_err(Failure::usage)?;
+    let file = args.code_file.as_deref().or(args.recovery_passphrase_file.as_deref());
+    let at_terminal = file.is_none() || (io::stdin().is_terminal() && !output.is_json());
+    let secret = match &args.handle {
+        Some(handle) => RecoverySecret::Passphrase(
+            Handle::parse(handle).map_err(|error| Failure::usage(error).context("--handle"))?,
+            passphrase::text(file, "Recovery passphrase: ", super::set_passphrase::FILE_OPTION)?,
+        ),
+        None => RecoverySecret::Code(
+            RecoveryCode::parse(passphrase::code(file, "Recovery code: ")?.as_str())
+                .map_err(Failure::usage)?,
+        ),
+    };
     let by_default = args.keep.is_none();
     let options = RecoverOptions {
         device_name: args.name,
@@ -89,16 +112,30 @@ pub(super) async fn run(
         wallet: args.wallet,
     };
     let (location, settings) = (profile.location()?, profile.settings(None)?);
-    if at_terminal && !args.yes && options.keep != Keep::All {
-        let plan =
-            Wallet::plan_recovery(location.clone(), settings.clone(), &code, &options).await?;
-        confirm(&plan)?;
-    }
-    let (mut wallet, report) = Wallet::recover(location, settings, &code, options).await?;
+    let asks = at_terminal && !args.yes && options.keep != Keep::All;
+    let (mut wallet, report) = match &secret {
+        RecoverySecret::Code(code) => {
+            if asks {
+                confirm(
+                    &Wallet::plan_recovery(location.clone(), settings.clone(), code, &options)
+                        .await?,
+                )?;
+            }
+            Wallet::recover(location, settings, code, options).await?
+        }
+        RecoverySecret::Passphrase(handle, text) => {
+            let access = PassphraseAccess::open(settings, handle, text.as_str()).await?;
+            if asks {
+                confirm(&access.plan(location.clone(), &options).await?)?;
+            }
+            access.recover(location, options).await?
+        }
+    };
     if by_default && !at_terminal && !args.yes && !report.revoked.is_empty() {
         warn(&report, output);
     }
     show(&wallet, &report, output)?;
+    let RecoverySecret::Code(code) = secret else { return Ok(()) };
     if args.new_code {
         let mut shown = false;
         let announce = |fresh: &RecoveryCode| {
@@ -176,8 +213,8 @@ fn show(wallet: &Wallet, report: &RecoveryReport, output: &Output) -> Result<(),
     output.line(format!("wallet {}", report.wallet));
     output.line(format!("{records} records after {} changes, every byte verified", report.changes));
     output.line(
-        "freshness: unproven (a code alone cannot tell the latest state from an older one; compare \
-         the number of changes with another device)",
+        "freshness: unproven (a code alone cannot tell the latest state from an older one; `compare` \
+         checks that with another device)",
     );
     for device in &report.devices {
         output.line(devices::as_text(device));

@@ -69,6 +69,7 @@ fn show_pushed(
 pub(super) async fn pull(wallet: &mut Wallet, output: &Output) -> Result<(), Failure> {
     refile(wallet, output)?;
     let report = wallet.pull().await?;
+    super::migration::update(wallet, output);
     show_pulled(wallet, &report, output)?;
     // The pulled records may contain the key of a credential that is kept here, or may have replaced its
     // record.

@@ -5,27 +5,26 @@ use std::ops::Range;
 
 use ciborium_ll::Header;
 use coset::{ProtectedHeader, SignatureContext, iana, sig_structure_data};
+use seal::issuer::Algorithm;
 
 use super::cbor::Cursor;
-use crate::credential::certificate::Certificate;
 use crate::credential::error::{Part, Problem, Result};
+use crate::credential::signer::{self, Signer};
 
 /// Optional tag of a `COSE_Sign1`. ISO 18013-5 omits it.
 const COSE_SIGN1: u64 = 18;
 
 pub(super) struct IssuerAuth {
-    pub(super) certificate: Certificate,
-    /// The signed bytes: the `Sig_structure`.
-    pub(super) signed: Vec<u8>,
-    /// File range of the signature.
-    pub(super) signature: Range<usize>,
+    pub(super) signer: Signer,
     /// File range of the encoded mobile security object, including its tag.
     pub(super) mso: Range<usize>,
+    /// Whether the byte string around it is missing, as in the example of OpenID4VCI.
+    pub(super) is_bare: bool,
 }
 
 impl IssuerAuth {
-    /// Parses the item in `range`.
-    pub(super) fn read(file: &[u8], range: Range<usize>) -> Result<Self> {
+    /// Parses the item in `range`, and verifies it with its certificate, or else with `known`.
+    pub(super) fn read(file: &[u8], range: Range<usize>, known: Option<&Signer>) -> Result<Self> {
         let mut cursor = Cursor::new(file, range, Part::IssuerAuth);
         cursor.skip_head(|head| head == Header::Tag(COSE_SIGN1))?;
         let wrong = Problem::Wrong { what: "issuerAuth", expected: "an array of four" };
@@ -34,27 +33,38 @@ impl IssuerAuth {
         cursor.finish()?;
         let [protected, unprotected, mso, signature] = elements.try_into().map_err(|_| wrong)?;
         let protected = cursor.item(protected).bytes("the protected header")?;
-        let mso = cursor.item(mso).bytes("the payload of issuerAuth")?;
+        let what = "the payload of issuerAuth";
+        let is_bare = cursor.item(mso.clone()).embedded(what).is_ok();
+        let mso = if is_bare { mso } else { cursor.item(mso).bytes(what)? };
         let signature = cursor.item(signature).bytes("the signature")?;
-        if signature.len() != 64 {
-            let wrong = Problem::Wrong { what: "the signature", expected: "64 bytes long" };
-            return Err(cursor.refused(signature.start, wrong));
-        }
+
         let signed_headers = Headers::read(cursor.item(protected.clone()))?;
         let headers = Headers::read(cursor.item(unprotected.clone()))?;
-        signed_headers.require_es256(&cursor.item(protected.clone()))?;
+        let algorithm = signed_headers.algorithm(&cursor.item(protected.clone()))?;
+        let refused = |problem| cursor.refused(signature.start, problem);
+        signer::check_length(algorithm, &file[signature.clone()]).map_err(refused)?;
         let missing = Problem::Missing("the header x5chain");
-        let certificate = headers.certificate.or(signed_headers.certificate);
-        let certificate = certificate.ok_or_else(|| cursor.refused(unprotected.start, missing))?;
+        let signer = match headers.chain.or(signed_headers.chain) {
+            Some(chain) => Signer::of_chain(
+                chain[0].start,
+                chain.into_iter().map(|range| file[range].to_vec()).collect(),
+            )?,
+            None => known.cloned().ok_or_else(|| cursor.refused(unprotected.start, missing))?,
+        };
         let original_data = Some(file[protected].to_vec());
         let protected = ProtectedHeader { original_data, header: coset::Header::default() };
         let (context, payload) = (SignatureContext::CoseSign1, &file[mso.clone()]);
-        Ok(Self {
-            certificate: Certificate::parse(certificate.start, &file[certificate])?,
-            signed: sig_structure_data(context, protected, None, &[], payload),
-            signature,
-            mso,
-        })
+        let mut signed =
+            sig_structure_data(context, protected, None, &[], if is_bare { &[] } else { payload });
+        if is_bare {
+            // The item takes the place of the empty byte string at the end.
+            signed.pop();
+            signed.extend(payload);
+        }
+        if !signer.key.verifies(algorithm, &signed, &file[signature.clone()]) {
+            return Err(refused(Problem::BadSignature));
+        }
+        Ok(Self { signer, mso, is_bare })
     }
 }
 
@@ -63,7 +73,8 @@ impl IssuerAuth {
 struct Headers {
     algorithm: Option<String>,
     is_critical: bool,
-    certificate: Option<Range<usize>>,
+    /// Never empty.
+    chain: Option<Vec<Range<usize>>>,
 }
 
 impl Headers {
@@ -85,7 +96,7 @@ impl Headers {
             match label {
                 Ok(ALG) => headers.algorithm = Some(algorithm(cursor.item(range))?),
                 Ok(CRIT) => headers.is_critical = true,
-                Ok(X5CHAIN) => headers.certificate = Some(leaf(&cursor, range)?),
+                Ok(X5CHAIN) => headers.chain = Some(certificates(&cursor, range)?),
                 _ => {}
             }
         }
@@ -93,15 +104,14 @@ impl Headers {
         Ok(headers)
     }
 
-    fn require_es256(&self, cursor: &Cursor<'_>) -> Result<()> {
-        let es256 = (iana::Algorithm::ES256 as i64).to_string();
+    fn algorithm(&self, cursor: &Cursor<'_>) -> Result<Algorithm> {
         let problem = match &self.algorithm {
             // Unknown critical headers must not be ignored (RFC 9052, 3.1).
             _ if self.is_critical => {
                 Problem::Unsupported { what: "crit", found: "in issuerAuth".into() }
             }
             None => Problem::Missing("the protected header alg"),
-            Some(found) if *found == es256 => return Ok(()),
+            Some(found) if let Some(algorithm) = signer::algorithm(found) => return Ok(algorithm),
             Some(found) => Problem::Unsupported { what: "alg", found: found.clone() },
         };
         Err(cursor.refused(cursor.at, problem))
@@ -114,15 +124,15 @@ fn algorithm(mut cursor: Cursor<'_>) -> Result<String> {
     Ok(number.unwrap_or_else(|| "(not a number)".to_owned()))
 }
 
-/// Returns the range of the signer's certificate: the only one, or the first of several (RFC 9360, 2).
-fn leaf(cursor: &Cursor<'_>, chain: Range<usize>) -> Result<Range<usize>> {
+/// Returns the ranges of the certificates, the signer's first (RFC 9360, 2).
+fn certificates(cursor: &Cursor<'_>, chain: Range<usize>) -> Result<Vec<Range<usize>>> {
     if !cursor.item(chain.clone()).skip_head(|head| matches!(head, Header::Array(_)))? {
-        return cursor.item(chain).bytes("x5chain");
+        return Ok(vec![cursor.item(chain).bytes("x5chain")?]);
     }
     let missing = cursor.refused(chain.start, Problem::Missing("a certificate"));
     let mut certificates = Vec::new();
     for certificate in cursor.item(chain).array("x5chain")? {
         certificates.push(cursor.item(certificate).bytes("a certificate of x5chain")?);
     }
-    certificates.into_iter().next().ok_or(missing)
+    if certificates.is_empty() { Err(missing) } else { Ok(certificates) }
 }

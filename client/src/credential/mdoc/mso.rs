@@ -9,6 +9,7 @@ use crate::credential::encoding::HashAlgorithm;
 use crate::credential::error::{Problem, Result, shown};
 use crate::credential::key::thumbprint_of_cose;
 use crate::credential::moment::Moment;
+use crate::credential::status::Reference;
 
 /// Tag of an RFC 3339 date and time (RFC 8949, 3.4.1).
 const DATE_TIME: u64 = 0;
@@ -22,25 +23,34 @@ pub(super) struct Mso {
     pub(super) digests: Digests,
     pub(super) binding: Binding,
     pub(super) doc_type: String,
+    pub(super) status: Option<Reference>,
     pub(super) valid_from: Moment,
     pub(super) valid_until: Moment,
 }
 
 impl Mso {
     pub(super) fn read(cursor: Cursor<'_>) -> Result<Self> {
-        // Other members are allowed: `status`, and members of later editions.
+        // Other members are allowed: those of later editions.
         let members = cursor.embedded_members("MobileSecurityObjectBytes")?;
         // Version 1 with any minor version.
         supported(members.get("version")?, "version", |text| text.starts_with("1.").then_some(()))?;
         let hash = |text: &str| HashAlgorithm::find(HASH_ALGORITHMS, text);
         let validity = members.get("validityInfo")?.members("validityInfo")?;
-        let device_key = members.get("deviceKeyInfo")?.members("deviceKeyInfo")?;
-        // Only P-256 keys have a thumbprint here. A credential with another key is device-bound too.
-        let device_key = thumbprint_of_cose(device_key.get("deviceKey")?.value()?);
+        let binding = match members.find("deviceKeyInfo") {
+            // Only P-256 keys have a thumbprint here. A credential with another key is device-bound too.
+            Some(mut info) => {
+                thumbprint_of_cose(info.members("deviceKeyInfo")?.get("deviceKey")?.value()?)
+                    .map_or(Binding::Unnamed, Binding::Key)
+            }
+            None => Binding::None,
+        };
         Ok(Self {
             hash: supported(members.get("digestAlgorithm")?, "digestAlgorithm", hash)?,
             digests: value_digests(members.get("valueDigests")?)?,
-            binding: device_key.map_or(Binding::Unnamed, Binding::Key),
+            binding,
+            status: members
+                .find("status")
+                .map(|mut status| Reference::of_cbor(status.value().ok())),
             doc_type: members.get("docType")?.text("docType")?.to_owned(),
             valid_from: date_time(validity.get("validFrom")?, "validFrom")?,
             valid_until: date_time(validity.get("validUntil")?, "validUntil")?,

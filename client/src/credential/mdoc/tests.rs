@@ -59,3 +59,15 @@ fn base64url_is_read_like_the_bytes_it_encodes() {
     let (in_cbor, in_text) = (refusal(&damaged), refusal(to_base64url(&damaged).as_bytes()));
     assert_eq!((in_text.at, &in_text.problem), (in_cbor.at * 4 / 3, &in_cbor.problem));
 }
+
+#[test]
+fn signed_deviations_from_the_standard_are_noted() {
+    let forge =
+        MdocForge { bare: true, mso: vec![("deviceKeyInfo", None)], ..MdocForge::default() };
+    let Mdoc(read) = Mdoc::read(&forge.issue()).unwrap();
+    assert_eq!((read.notes.len(), read.details.binding), (2, Binding::None));
+    assert_eq!(
+        refusal(&MdocForge { sign_with: [8; 32], ..forge }.issue()).problem,
+        Problem::BadSignature
+    );
+}

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::compact::Segment;
+use crate::credential::compact::Segment;
 use crate::credential::encoding::{HashAlgorithm, to_base64url};
 use crate::credential::error::{Location, Problem, Result};
 use crate::credential::json;

@@ -5,7 +5,7 @@ use super::super::forge::{
     digest, disclosure, header, holder_jwk, issuer_key, rfc_9901_key, sd_jwt, sd_jwt_of_text,
 };
 use super::*;
-use crate::credential::{Format, Standing};
+use crate::credential::{Checked, Standing, encoding};
 
 mod refused;
 mod vectors;

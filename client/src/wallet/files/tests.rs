@@ -1,3 +1,4 @@
+use crate::credential::Credential;
 use serde_json::json;
 
 use super::*;

@@ -1,6 +1,8 @@
 //! Attacks of a hostile cluster on a device. The device reports each one by name and leaves its local copy unchanged.
 
 use seal::{SoftwareMember, WalletKey, sign_head, sign_link};
+use sync::draft::{self, Chain};
+use sync::keyring::Keyring;
 use types::{
     Add, Entry, FollowRefused, Head, Link, LinkPayload, LinkRefused, MemberSignature, RecordHeader,
     SignedHead, SignedLink, Suite,
@@ -9,8 +11,6 @@ use types::{
 use super::*;
 use crate::error::Violation::{self, Follow};
 use crate::fake::{PullContents, WalletState};
-use crate::sync::draft::{self, Chain, RecordChanges};
-use crate::sync::keyring::Keyring;
 
 /// A phone and a tablet with the same wallet. The phone is two commits behind.
 async fn phone_behind_tablet() -> (Fake, Wallet, Wallet) {
@@ -188,9 +188,9 @@ async fn a_missing_link_is_refused() {
 /// Pushes the tablet's changes on top of `known`, without validation by the cluster.
 fn force_push(fake: &Fake, tablet: &mut Wallet, known: &Known, key: &WalletKey) {
     let ids = tablet.push_order().unwrap();
-    let changes = RecordChanges::seal(&tablet.local, &ids, Some(known), key).unwrap();
+    let changes = tablet.local.seal_changes(&ids, Some(known), key).unwrap();
     let chain = Chain::of(known);
-    let draft = draft::commit(Some(known), chain, changes, &tablet.member).unwrap();
+    let draft = draft::commit(Some(known), chain, changes, &tablet.member, 0).unwrap();
     fake.force(&draft.commit);
 }
 

@@ -3,6 +3,7 @@
 use std::sync::Mutex;
 
 use seal::{RevokerCode, SoftwareMember, sign_link};
+use sync::draft::{self, Chain, RecordChanges};
 use types::{
     Genesis, Link, LinkHash, LinkPayload, MemberSignature, SignedLink, Suite, WalletId, accept,
 };
@@ -10,7 +11,6 @@ use types::{
 use super::*;
 use crate::error::Violation;
 use crate::fake::WalletState;
-use crate::sync::draft::{self, Chain, RecordChanges};
 
 #[tokio::test]
 async fn a_code_recovers_the_wallet_and_revokes_the_lost_device() {
@@ -104,7 +104,7 @@ fn forged_wallet(code: &SoftwareMember) -> WalletState {
     let mut chain = Chain::after(genesis).unwrap();
     chain.rotate(&stranger, None).unwrap();
     let nothing = RecordChanges::default();
-    let commit = draft::commit(None, chain, nothing, &stranger).unwrap().commit;
+    let commit = draft::commit(None, chain, nothing, &stranger, 0).unwrap().commit;
     WalletState::after(None, &commit, accept(None, &commit).unwrap())
 }
 

@@ -10,7 +10,7 @@ use store::journal::MembershipDelta;
 use store::rows::SlotMapRow;
 use types::{ClusterId, GroupId, Slot};
 
-use super::{open_reach, open_segment, reach_file, segment_file, segments, wallet_groups};
+use super::{journaled_groups, open_reach, open_segment, reach_file, segment_file, segments};
 use crate::backup::archive::Archive;
 use crate::backup::error::BackupError;
 use crate::backup::manifests::time_text;
@@ -74,11 +74,15 @@ impl VerifiedJournal {
             segments: Vec::new(),
             reach: JournalReach { reaches_ms: reach.created_ms, deltas: 0 },
         };
-        for group in wallet_groups(manifest.groups.len() as u32) {
+        for group in journaled_groups(manifest.groups.len() as u32) {
             report(Progress::Group(Phase::CheckJournal, group));
             let backup = manifest.groups.iter().find(|backup| backup.meta.group == group);
             let start = backup.map_or(0, |backup| backup.summary.journal_next);
             let end = reach.groups.iter().find(|end| end.group == group && end.next >= start);
+            // Programs before format level 4 do not follow group 1.
+            if end.is_none() && (group, start) == (GroupId::PUBLIC, 0) {
+                continue;
+            }
             let end =
                 end.ok_or_else(|| too_short(&format!("ends before the backup in group {group}")))?;
             journal.read_group(trust, group, start, (end.next, end.last)).await?;
@@ -110,8 +114,11 @@ impl VerifiedJournal {
                     "it does not follow the segment before it, which is missing or was exchanged";
                 return Err(BackupError::damaged(&file, damage));
             }
-            let slots =
-                segment.deltas.iter().map(|delta| Ok(Slot::of(&decode(&file, delta)?.wallet())));
+            let slots = segment
+                .deltas
+                .iter()
+                .filter(|_| group.holds_wallets())
+                .map(|delta| Ok(Slot::of(&decode(&file, delta)?.wallet())));
             let slots = slots.collect::<Result<_, BackupError>>()?;
             is_complete |= (segment.next, hash) == end;
             if segment.next > start {
@@ -136,7 +143,11 @@ impl VerifiedJournal {
     ) -> Result<Vec<Vec<u8>>, BackupError> {
         let is_owned = |slot: &Slot| slots.group(*slot) == Some(owner);
         let mut deltas = Vec::new();
-        for segment in self.segments.iter().filter(|segment| segment.slots.iter().any(is_owned)) {
+        for segment in self
+            .segments
+            .iter()
+            .filter(|segment| segment.group == owner || segment.slots.iter().any(is_owned))
+        {
             let &SegmentRef { group, range, .. } = segment;
             let (hash, found) =
                 open_segment(&self.archive, trust, self.cluster, group, range).await?;
@@ -145,6 +156,10 @@ impl VerifiedJournal {
                 return Err(BackupError::damaged(&file, "it was exchanged after its verification"));
             }
             for bytes in found.deltas {
+                if owner == GroupId::PUBLIC {
+                    deltas.push((0, bytes));
+                    continue;
+                }
                 let delta = decode(&file, &bytes)?;
                 if is_owned(&Slot::of(&delta.wallet())) {
                     deltas.push((delta.first, bytes));

@@ -143,6 +143,10 @@ pub(super) fn row(key: &Key) -> Shape {
             Fields(&[ATTEMPT, Choice(&[NONE, NONE, NONE, Bytes, NONE, Bytes, Number, NONE])])
         }
         Key::Epoch(_) => Fields(&[Raw(32), Choice(&[NONE; 3]), Number]),
+        Key::Register(_) | Key::Temporary(_) => Fields(&[Bytes, Number, Bytes]),
+        Key::RegisterJournal(_) => Bytes,
+        Key::Expiry(_) => Fields(&[Bytes, Number, Number]),
+        Key::Expiries => RING,
     }
 }
 

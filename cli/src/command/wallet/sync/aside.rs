@@ -2,7 +2,7 @@
 
 use client::{ClientError, Conflict, Device, MergeReport, Record, Wallet, credential::Moment};
 use serde::Serialize;
-use std::fmt;
+use std::{collections::BTreeMap, fmt};
 use types::MemberId;
 
 /// A value that was set aside, for display and JSON.
@@ -19,6 +19,9 @@ pub(in crate::command::wallet) struct Aside {
     device_name: Option<String>,
     /// When that device set it aside.
     time: Option<String>,
+    /// Its fields that differ; `None` for one that it removed.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    fields: BTreeMap<String, Option<String>>,
 }
 
 impl Aside {
@@ -32,6 +35,15 @@ impl Aside {
             device: conflict.device().map(|id| id.to_string()),
             device_name: conflict.device().as_ref().and_then(name),
             time: time(conflict),
+            fields: conflict
+                .fields()
+                .map(|name| {
+                    (
+                        name.to_owned(),
+                        conflict.record().and_then(|mut value| value.fields.remove(name)),
+                    )
+                })
+                .collect(),
         };
         let field = |name: &str| record.fields.get(name).cloned();
         let itself = field(Record::FIELD_ASIDE_FROM).map(|from| Aside {
@@ -41,6 +53,7 @@ impl Aside {
             device: field(Record::FIELD_ASIDE_DEVICE),
             device_name: field(Record::FIELD_ASIDE_DEVICE).and_then(|id| name(&id.parse().ok()?)),
             time: field(Record::FIELD_ASIDE_TIME),
+            fields: BTreeMap::new(),
         });
         itself.into_iter().chain(record.conflicts.iter().enumerate().map(conflict)).collect()
     }
@@ -85,6 +98,9 @@ impl fmt::Display for Aside {
         }
         let device = self.device_name.as_ref().or(self.device.as_ref());
         write!(f, ": from {}", device.map_or("a device that is not known", String::as_str))?;
+        for (name, value) in &self.fields {
+            write!(f, ", {name:?} = {:?}", value.as_deref().unwrap_or_default())?;
+        }
         self.time.iter().try_for_each(|time| write!(f, ", set aside at {time}"))
     }
 }

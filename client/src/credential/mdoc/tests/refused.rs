@@ -13,8 +13,8 @@ fn invalid_signatures_algorithms_and_certificates_are_refused() {
     let critical = (2.into(), Cbor::Array(vec![33.into()]));
     for (forge, problem) in [
         (MdocForge { sign_with: [9; 32], ..forge() }, Problem::BadSignature),
-        (MdocForge { algorithm: Some(-35), ..forge() }, unsupported("alg", "-35")),
-        (MdocForge { algorithm: Some(-8), ..forge() }, unsupported("alg", "-8")),
+        (MdocForge { algorithm: Some(-36), ..forge() }, unsupported("alg", "-36")),
+        (MdocForge { algorithm: Some(-8), ..forge() }, Problem::BadSignature),
         (MdocForge { algorithm: Some(5), ..forge() }, unsupported("alg", "5")),
         (MdocForge { algorithm: None, ..forge() }, Problem::Missing("the protected header alg")),
         (MdocForge { protected: vec![critical], ..forge() }, unsupported("crit", "in issuerAuth")),
@@ -53,8 +53,7 @@ fn missing_and_unsupported_members_of_the_mso_are_refused() {
         assert_eq!(refused.part, Part::Mso);
         refused.problem
     };
-    let members =
-        ["version", "digestAlgorithm", "valueDigests", "deviceKeyInfo", "docType", "validityInfo"];
+    let members = ["version", "digestAlgorithm", "valueDigests", "docType", "validityInfo"];
     for member in members {
         assert_eq!(replace(member, None), Problem::Missing(member));
     }
@@ -109,7 +108,7 @@ fn the_outer_map_has_two_known_members_of_the_right_type() {
 
     assert!(matches!(refusal(&[0x80]).problem, Problem::Wrong { what: "IssuerSigned", .. }));
     let (empty, headers) = (bytes(&[]), Cbor::Map(vec![]));
-    let short = vec![empty.clone(), headers.clone(), empty.clone(), bytes(&[0; 63])];
+    let short = vec![bytes(&[0xa1, 1, 0x26]), headers.clone(), empty.clone(), bytes(&[0; 63])];
     for (auth, wrong) in [
         (Cbor::Null, "issuerAuth"),
         (Cbor::Array(vec![empty.clone(), headers, empty]), "issuerAuth"),

@@ -1,0 +1,139 @@
+//! A cache of Token Status Lists, so that issuers see the cluster and not the holders of their credentials.
+//!
+//! A node connects only to the origins in its settings, also after a redirect, and passes on nothing of the client's
+//! request but the URI. Requests for the same list share one fetch. Clients verify the lists.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use http_body_util::{BodyExt, Limited};
+use proto::v1::StatusListReply;
+use reqwest::{Client, Url, redirect};
+use tokio::sync::{OnceCell, Semaphore};
+
+use crate::admission::rate::{KeyedRate, Rate};
+use crate::error::{Result, ServiceError};
+
+const LIST_MAX: usize = 4 << 20;
+/// A cache above either size is emptied.
+const BYTES_MAX: usize = 32 << 20;
+const LISTS_MAX: usize = 1024;
+const FETCHES_AT_ONCE: usize = 8;
+/// Keeps clients from flooding issuers through this node.
+const FETCHES: Rate = Rate { burst: 100, every: Duration::from_millis(100) };
+/// Shorter than the time for which clients wait.
+const TIMEOUT: Duration = Duration::from_secs(4);
+/// Time for which a failure is remembered.
+const FAILURE_KEPT: Duration = Duration::from_secs(10);
+
+/// Settings of the cache of status lists. By default it fetches none.
+#[derive(Clone, Debug, Default)]
+pub struct StatusPolicy {
+    issuers: Vec<Url>,
+    kept: Duration,
+}
+
+impl StatusPolicy {
+    /// Allows these origins, and keeps lists for this time. The error is the first text that is no origin.
+    pub fn new(issuers: &[String], kept: Duration) -> Result<Self, &String> {
+        let is_origin = |url: &Url| {
+            matches!(url.scheme(), "https" | "http")
+                && url.as_str() == url.origin().ascii_serialization() + "/"
+        };
+        let issuers =
+            issuers.iter().map(|text| Url::parse(text).ok().filter(is_origin).ok_or(text));
+        Ok(Self { issuers: issuers.collect::<Result<_, _>>()?, kept })
+    }
+
+    fn allows(&self, url: &Url) -> bool {
+        url.username().is_empty()
+            && url.password().is_none()
+            && self.issuers.iter().any(|issuer| issuer.origin() == url.origin())
+    }
+}
+
+/// The time of a fetch, and the token or the reason why there is none.
+type Fetched = OnceCell<(Instant, Result<Bytes, String>)>;
+
+pub(crate) struct StatusCache {
+    policy: StatusPolicy,
+    /// Built on first use, because it loads the system's certificates.
+    client: OnceLock<reqwest::Result<Client>>,
+    lists: Mutex<HashMap<Url, Arc<Fetched>>>,
+    rate: KeyedRate<()>,
+    fetches: Semaphore,
+}
+
+impl StatusCache {
+    pub(crate) fn new(policy: StatusPolicy) -> Self {
+        let (rate, fetches) = (KeyedRate::new(FETCHES, FETCHES), Semaphore::new(FETCHES_AT_ONCE));
+        Self { policy, client: OnceLock::new(), lists: Mutex::default(), rate, fetches }
+    }
+
+    pub(crate) async fn get(&self, uri: &str) -> Result<StatusListReply> {
+        let url =
+            Url::parse(uri).map_err(|error| ServiceError::Malformed(format!("uri: {error}")))?;
+        if !self.policy.allows(&url) {
+            let origin = url.origin().ascii_serialization();
+            return Err(ServiceError::StatusList(format!(
+                "ask the operator to add {origin} to the setting status.issuers"
+            )));
+        }
+        let entry = self.entry(&url)?;
+        let fetch =
+            async || (Instant::now(), self.fetch(url).await.map_err(|error| error.to_string()));
+        let (time, token) = entry.get_or_init(fetch).await;
+        Ok(StatusListReply {
+            token: token.clone().map_err(ServiceError::StatusList)?,
+            age: time.elapsed().as_secs(),
+        })
+    }
+
+    fn entry(&self, url: &Url) -> Result<Arc<Fetched>> {
+        let is_fresh = |entry: &Fetched| {
+            entry.get().is_none_or(|(time, token)| {
+                time.elapsed() < self.policy.kept
+                    && (token.is_ok() || time.elapsed() < FAILURE_KEPT)
+            })
+        };
+        let mut lists = self.lists.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(entry) = lists.get(url).filter(|entry| is_fresh(entry)) {
+            return Ok(Arc::clone(entry));
+        }
+        self.rate
+            .take((), Instant::now())
+            .map_err(|wait| ServiceError::too_fast("requests to issuers", wait))?;
+        lists.retain(|_, entry| is_fresh(entry));
+        let tokens = lists.values().filter_map(|entry| entry.get()?.1.as_ref().ok());
+        if lists.len() >= LISTS_MAX || tokens.map(Bytes::len).sum::<usize>() > BYTES_MAX {
+            lists.clear();
+        }
+        Ok(Arc::clone(lists.entry(url.clone()).or_default()))
+    }
+
+    async fn fetch(&self, url: Url) -> Result<Bytes, axum::BoxError> {
+        let _permit = self.fetches.acquire().await;
+        let client = self.client.get_or_init(|| {
+            let policy = self.policy.clone();
+            let redirects = redirect::Policy::custom(move |next| {
+                if next.previous().len() <= 3 && policy.allows(next.url()) {
+                    next.follow()
+                } else {
+                    next.stop()
+                }
+            });
+            Client::builder().no_proxy().redirect(redirects).timeout(TIMEOUT).build()
+        });
+        let request = client.as_ref().map_err(ToString::to_string)?.get(url);
+        let response = request
+            .header("accept", "application/statuslist+jwt, application/statuslist+cwt")
+            .send()
+            .await?;
+        if !response.status().is_success() {
+            return Err(format!("the issuer answered {}", response.status()).into());
+        }
+        Ok(Limited::new(reqwest::Body::from(response), LIST_MAX).collect().await?.to_bytes())
+    }
+}

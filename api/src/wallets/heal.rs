@@ -1,0 +1,51 @@
+//! Accepts the changes that a restored cluster has lost. They pass the same validation as a push.
+
+use std::collections::BTreeSet;
+
+use proto::v1::{HealRequest, PushReply};
+use types::{Commit, Envelope, FormatError, Rejection};
+
+use super::{WalletService, check_owner};
+use crate::error::{Result, ServiceError};
+
+impl WalletService {
+    pub(crate) async fn heal(
+        &self,
+        mut commit: Commit,
+        request: &HealRequest,
+    ) -> Result<PushReply> {
+        let (head, hash) = (*commit.head.head(), commit.head.hash());
+        let reader = self.read(self.led_group(&head.wallet).await?).await?;
+        check_owner(&reader, &head.wallet)?;
+        if reader.head_hash(head.wallet, head.seq)?.is_some_and(|stored| stored.hash == hash) {
+            return Ok(PushReply {
+                seq: head.seq,
+                head: hash.as_bytes().to_vec().into(),
+                leader: String::new(),
+            });
+        }
+        // A wallet in the journal was registered before.
+        let may_create = self.registration.admits(&request.registration_token)
+            || reader.min_membership(head.wallet)?.is_some();
+        if request.whole
+            && let Some(stored) = self.run_blocking(move || Ok(reader.stored(head.wallet)?)).await?
+        {
+            let lost = head.seq.saturating_sub(stored.row.head.head().seq).saturating_sub(1);
+            commit.between.drain(..commit.between.len().saturating_sub(lost as usize));
+            commit.links.retain(|link| link.link().n >= stored.membership.links());
+            let ids =
+                commit.envelopes.iter().map(|envelope| Ok(Envelope::parse(envelope)?.header.id));
+            let ids = ids.collect::<Result<BTreeSet<_>, FormatError>>()?;
+            commit.removed = stored
+                .entries
+                .iter()
+                .map(|entry| entry.id)
+                .filter(|id| !ids.contains(id))
+                .collect();
+        }
+        match self.commit(commit, may_create).await {
+            Err(ServiceError::Rejected(Rejection::NotFound)) => Err(ServiceError::Registration),
+            result => result,
+        }
+    }
+}

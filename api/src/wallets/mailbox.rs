@@ -1,0 +1,102 @@
+//! Mailboxes for the approval of devices.
+//!
+//! Only a member of a wallet opens one, so strangers store nothing. Each message is a temporary register that is
+//! written once: the time at which the mailbox closes, and bytes that only the two devices can read.
+
+use proto::v1::{Delivered, OpenMailboxRequest, ReceiveReply, ReceiveRequest, SendRequest};
+use seal::Session;
+use store::rows::Retention;
+use types::limits::{DIGIT_APPROVALS_PER_HOUR, INVITATION_S, MAIL_MAX};
+
+use super::WalletService;
+use super::registers::{Loaded, register_id};
+use crate::error::{Result, ServiceError};
+
+const MESSAGES_MAX: u32 = 8;
+const APPROVALS_PER_HOUR: usize = 20;
+
+impl WalletService {
+    pub(crate) async fn open_mailbox(
+        &self,
+        session: &Session,
+        request: &OpenMailboxRequest,
+    ) -> Result<Delivered> {
+        let (mailbox, message) = (parse_id(&request.mailbox)?, check_size(&request.message)?);
+        let (what, limit) = match request.by_digits {
+            true => ("approvals without a camera", DIGIT_APPROVALS_PER_HOUR),
+            false => ("approvals", APPROVALS_PER_HOUR),
+        };
+        self.count_action(session, what, mailbox, limit).await?;
+        self.deliver(mailbox, 0, self.clock.now_s().saturating_add(INVITATION_S), message).await
+    }
+
+    pub(crate) async fn send_mail(&self, request: &SendRequest) -> Result<Delivered> {
+        let (mailbox, message) = (parse_id(&request.mailbox)?, check_size(&request.message)?);
+        if !(1..MESSAGES_MAX).contains(&request.number) {
+            return Err(ServiceError::malformed(
+                "messages after the first have the numbers 1 to 7",
+            ));
+        }
+        let previous = self.load_mail(mailbox, request.number - 1).await?;
+        let (closes_s, _) = self.read_mail(&previous)?.ok_or(ServiceError::Mailbox)?;
+        self.deliver(mailbox, request.number, closes_s, message).await
+    }
+
+    pub(crate) async fn receive_mail(&self, request: &ReceiveRequest) -> Result<ReceiveReply> {
+        let stored = self.load_mail(parse_id(&request.mailbox)?, request.number).await?;
+        let (_, message) = self.read_mail(&stored)?.unwrap_or_default();
+        Ok(ReceiveReply { message: message.to_vec().into() })
+    }
+
+    async fn deliver(
+        &self,
+        mailbox: &[u8; 16],
+        number: u32,
+        closes_s: u64,
+        message: &[u8],
+    ) -> Result<Delivered> {
+        loop {
+            let old = self.load_mail(mailbox, number).await?;
+            if let Some((_, stored)) = self.read_mail(&old)? {
+                return if stored == message {
+                    Ok(Delivered {})
+                } else {
+                    Err(ServiceError::Mailbox)
+                };
+            }
+            if self
+                .swap(&old, &[&closes_s.to_be_bytes(), message].concat(), Retention::Temporary)
+                .await?
+            {
+                return Ok(Delivered {});
+            }
+        }
+    }
+
+    async fn load_mail(&self, mailbox: &[u8; 16], number: u32) -> Result<Loaded> {
+        self.load(register_id("mail", &[&mailbox[..], &number.to_be_bytes()].concat())).await
+    }
+
+    /// The closing time and the message, if there is one. Fails after that time.
+    fn read_mail<'a>(&self, stored: &'a Loaded) -> Result<Option<(u64, &'a [u8])>> {
+        match stored
+            .value
+            .expose()
+            .split_first_chunk()
+            .map(|(time, message)| (u64::from_be_bytes(*time), message))
+        {
+            Some((closes_s, _)) if closes_s <= self.clock.now_s() => Err(ServiceError::Mailbox),
+            mail => Ok(mail),
+        }
+    }
+}
+
+fn parse_id(mailbox: &[u8]) -> Result<&[u8; 16]> {
+    mailbox.try_into().map_err(|_| ServiceError::malformed("the id of a mailbox has 16 bytes"))
+}
+
+fn check_size(message: &[u8]) -> Result<&[u8]> {
+    let fits = (1..=MAIL_MAX).contains(&message.len());
+    fits.then_some(message)
+        .ok_or_else(|| ServiceError::malformed("a message has 1 byte to 512 KiB"))
+}

@@ -1,0 +1,167 @@
+//! Registers passphrases, and evaluates attempts at them.
+//!
+//! An attempt is committed as a failure before it is evaluated. Unknown locators get a temporary register with the
+//! same rules, and refused attempts commit too and get a fake response. So all attempts do the same work.
+//!
+//! Between two steps, the client carries the server's state as a sealed ticket, and may go to any node.
+
+use std::time::Duration;
+
+use proto::v1::{PassphraseReply, PassphraseRequest};
+use seal::opaque::{VERIFIER_LEN, Verifier};
+use seal::{SealError, Session};
+use store::rows::Retention;
+use tokio::time::Instant;
+use types::layout::{Reader, Writer};
+use types::{Locator, Rejection, Secret, tagged};
+
+use super::WalletService;
+use super::registers::{Loaded, register_id};
+use super::session::sleep_to_multiple;
+use crate::error::{Result, ServiceError};
+
+mod attempts;
+
+use attempts::Attempts;
+
+const REGISTRATIONS_PER_HOUR: usize = 3;
+const TICKET_S: u64 = 300;
+/// Attempts are answered at multiples of this time.
+const RESPONSE_STEP: Duration = Duration::from_millis(250);
+/// Purposes of tickets.
+const REGISTRATION: &str = "registration ticket";
+const ATTEMPT: &str = "attempt ticket";
+
+impl WalletService {
+    pub(crate) async fn begin_registration(
+        &self,
+        session: &Session,
+        request: &PassphraseRequest,
+    ) -> Result<PassphraseReply> {
+        let (locator, verifier) =
+            (Locator::parse(&request.locator)?, Verifier::generate(&mut rand::rng()));
+        let message = verifier.register(&locator, &request.message).map_err(invalid)?;
+        self.count_action(session, "new passphrases", locator.as_bytes(), REGISTRATIONS_PER_HOUR)
+            .await?;
+        self.reply(REGISTRATION, locator, &verifier.0, message)
+    }
+
+    pub(crate) async fn finish_registration(
+        &self,
+        request: &PassphraseRequest,
+    ) -> Result<PassphraseReply> {
+        let (locator, ticket) = self.open_ticket(REGISTRATION, request)?;
+        let value =
+            Attempts::new(Verifier(ticket).complete(&request.message).map_err(invalid)?).encode();
+        loop {
+            let old = self.load_attempts(locator).await?;
+            let is_stored =
+                bool::from(subtle::ConstantTimeEq::ct_eq(old.value.expose(), value.expose()));
+            if !is_stored && !old.value.is_empty() {
+                return Err(Rejection::RequestReused.into());
+            }
+            if is_stored || self.swap(&old, value.expose(), Retention::Journaled).await? {
+                return Ok(PassphraseReply::default());
+            }
+        }
+    }
+
+    pub(crate) async fn begin_attempt(
+        &self,
+        request: &PassphraseRequest,
+    ) -> Result<PassphraseReply> {
+        let (began, locator) = (Instant::now(), Locator::parse(&request.locator)?);
+        if !Verifier::is_attempt(&request.message) {
+            return Err(invalid(SealError::DoesNotOpen));
+        }
+        let limited = self.attempts.take(locator, began.into_std());
+        limited.map_err(|wait| ServiceError::too_fast("recoveries", wait))?;
+        let hash = tagged("holdfast/1 attempt", &[&request.message]);
+        let (number, verifier) = loop {
+            let old = self.load_attempts(locator).await?;
+            let [unknown, refused] = [(); 2].map(|()| Verifier::generate(&mut rand::rng()));
+            let mut attempts =
+                if old.value.is_empty() { Attempts::new(unknown) } else { parse(&old)? };
+            let (before, verifier) = (attempts.count, attempts.admit(hash, self.clock.now_s()));
+            let retention = match old.is_permanent {
+                false => Retention::Temporary,
+                true if attempts.count == before => Retention::Permanent,
+                true => Retention::Journaled,
+            };
+            if self.swap(&old, attempts.encode().expose(), retention).await? {
+                break (attempts.count, verifier.unwrap_or(refused));
+            }
+        };
+        let (state, message) = verifier.evaluate(&mut rand::rng(), &locator, &request.message)?;
+        let padding = vec![0; VERIFIER_LEN.saturating_sub(verifier.0.len())];
+        let ticket = Secret::new(
+            [&number.to_be_bytes(), verifier.0.expose(), &padding, state.expose()].concat(),
+        );
+        let reply = self.reply(ATTEMPT, locator, &ticket, message);
+        sleep_to_multiple(began, RESPONSE_STEP).await;
+        reply
+    }
+
+    pub(crate) async fn finish_attempt(
+        &self,
+        request: &PassphraseRequest,
+    ) -> Result<PassphraseReply> {
+        let (began, (locator, ticket)) = (Instant::now(), self.open_ticket(ATTEMPT, request)?);
+        let mut ticket = Reader::new("ticket", ticket.expose());
+        let (number, verifier) = (ticket.u64("attempt")?, ticket.bytes("verifier", VERIFIER_LEN)?);
+        let mut is_settled = !Verifier::has_succeeded(ticket.rest(), &request.message);
+        while !is_settled {
+            let old = self.load_attempts(locator).await?;
+            let mut attempts = parse(&old)?;
+            is_settled = !(old.is_permanent && attempts.succeed(number, verifier))
+                || self.swap(&old, attempts.encode().expose(), Retention::Journaled).await?;
+        }
+        sleep_to_multiple(began, RESPONSE_STEP).await;
+        Ok(PassphraseReply::default())
+    }
+
+    async fn load_attempts(&self, locator: Locator) -> Result<Loaded> {
+        self.load(register_id("passphrase", locator.as_bytes())).await
+    }
+
+    /// A ticket is its expiry, and the state, sealed like a register with the expiry as its version.
+    fn reply(
+        &self,
+        purpose: &str,
+        locator: Locator,
+        state: &Secret,
+        message: Vec<u8>,
+    ) -> Result<PassphraseReply> {
+        let (id, expires_s) =
+            (register_id(purpose, locator.as_bytes()), self.clock.now_s().saturating_add(TICKET_S));
+        let sealed = self.keyring.seal_register(&mut rand::rng(), id, expires_s, state.expose())?;
+        Ok(PassphraseReply {
+            message: message.into(),
+            ticket: Writer::default().u64(expires_s).bytes(sealed).finish().into(),
+        })
+    }
+
+    fn open_ticket(&self, purpose: &str, request: &PassphraseRequest) -> Result<(Locator, Secret)> {
+        self.check_serving()?;
+        let (locator, mut ticket) =
+            (Locator::parse(&request.locator)?, Reader::new("ticket", &request.ticket));
+        let expires_s = ticket.u64("expiry")?;
+        match self.keyring.open_register(
+            register_id(purpose, locator.as_bytes()),
+            expires_s,
+            ticket.rest(),
+        ) {
+            Ok(state) if self.clock.now_s() < expires_s => Ok((locator, state)),
+            _ => Err(ServiceError::Challenge),
+        }
+    }
+}
+
+fn parse(register: &Loaded) -> Result<Attempts> {
+    Attempts::parse(&register.value)
+        .map_err(|error| ServiceError::broken("read a passphrase's register", &error))
+}
+
+fn invalid(_: SealError) -> ServiceError {
+    ServiceError::malformed("the message is not the one that RFC 9807 specifies for this step")
+}

@@ -1,0 +1,71 @@
+#!/usr/bin/env bash
+# Builds the package of one language: build.sh python|kotlin|swift|typescript BUILD_DIRECTORY OUT
+#
+# BUILD_DIRECTORY is target/release or target/debug, with the crates `ffi` and `bindings`. Compilers that are missing
+# come from rustup, or from conda-forge with micromamba. Without one, Kotlin and Swift are generated only.
+set -euo pipefail
+language=$1 build=$(realpath "$2")
+mkdir -p "$3"
+out=$(realpath "$3")
+cd "$(dirname "$0")"
+cp "$language"/* "$out"
+cache="${XDG_CACHE_HOME:-$HOME/.cache}/holdfast"
+
+say() { printf 'bindings: %s\n' "$*" >&2; }
+
+# Puts the programs of conda-forge packages on the path.
+from_conda() {
+    local prefix="$cache/conda-$1"
+    if [ ! -e "$prefix/complete" ]; then
+        command -v micromamba >/dev/null || return 1
+        flock "$cache/conda.lock" micromamba create -q -y -p "$prefix" -c conda-forge "${@:2}" >&2 || return 1
+        touch "$prefix/complete"
+    fi
+    PATH="$prefix/bin:$PATH"
+}
+
+generate() {
+    "$build/bindings" generate "$build/deps/libholdfast_ffi.so" --language "$language" --no-format --out-dir "$1"
+    strip -o "$1/libholdfast_ffi.so" "$build/deps/libholdfast_ffi.so"
+}
+
+case $language in
+    python)
+        generate "$out/holdfast"
+        mv "$out/holdfast/holdfast.py" "$out/holdfast/__init__.py"
+        python3 -m pip wheel --quiet --disable-pip-version-check --use-pep517 --wheel-dir "$out" "$out"
+        ;;
+    kotlin)
+        generate "$out"
+        jna=${JNA_JAR:-/usr/share/java/jna.jar}
+        if [ -e "$jna" ] && command -v java >/dev/null &&
+            { command -v kotlinc >/dev/null || from_conda kotlin --no-deps kotlin=2.3; }; then
+            cp "$jna" "$out/jna.jar"
+            kotlinc -nowarn -include-runtime -cp "$jna" "$out/uniffi" "$out/Example.kt" -d "$out/holdfast.jar"
+        else
+            say "Kotlin is generated and not compiled: java, kotlinc or $jna is missing"
+        fi
+        ;;
+    swift)
+        generate "$out"
+        if command -v swiftc >/dev/null; then
+            swiftc "$out"/*.swift -Xcc -fmodule-map-file="$out/holdfastFFI.modulemap" -L "$out" -lholdfast_ffi \
+                -Xlinker -rpath -Xlinker "$out" -o "$out/example"
+        else
+            say "Swift is generated and not compiled: swiftc is missing"
+        fi
+        ;;
+    typescript)
+        target=wasm32-unknown-unknown kind=$(basename "$build")
+        [ -d "$(rustc --print target-libdir --target $target)" ] ||
+            from_conda wasm --no-deps rust=1.96 "rust-std-$target=1.96" "rust-std-$(rustc --print host-tuple)=1.96" ||
+            rustup target add $target
+        env -u LD_LIBRARY_PATH cargo build --quiet --locked --package wasm --target $target --profile "${kind/debug/dev}" \
+            --target-dir "$cache/wasm"
+        "$build/bindings" wasm "$cache/wasm/$target/$kind/holdfast_wasm.wasm" "$out"
+        cd "$out"
+        npx --yes --package typescript@5.9.3 tsc --strict --declaration --target es2022 --module nodenext \
+            --lib esnext,dom index.ts
+        npm pack --silent >/dev/null
+        ;;
+esac

@@ -1,0 +1,113 @@
+//! `wallet set`, `policy` and `scope`: the fields of a record, and the devices that store it.
+
+use super::{devices, records::stored};
+use crate::{failure::Failure, output::Output};
+use anyhow::anyhow;
+use client::{Scope, Sharing, SyncPolicy, Wallet, credential::filing};
+use serde_json::json;
+
+/// Fields that are read from a credential.
+const DERIVED: [&str; 6] = [
+    filing::FIELD_TYPE,
+    filing::FIELD_ISSUER,
+    filing::FIELD_VALID_FROM,
+    filing::FIELD_VALID_UNTIL,
+    filing::FIELD_HOLDER_KEY,
+    filing::FIELD_SIGNATURE,
+];
+
+/// Arguments of `holdfast wallet set`.
+#[derive(Debug, clap::Args)]
+pub(super) struct SetArgs {
+    /// The record's name.
+    name: String,
+    /// The fields. An empty value removes one.
+    #[arg(required = true, value_name = "FIELD=VALUE", value_parser = parse_field)]
+    fields: Vec<(String, String)>,
+}
+
+/// Arguments of `holdfast wallet policy`.
+#[derive(Debug, clap::Args)]
+pub(super) struct PolicyArgs {
+    /// The record's name.
+    name: String,
+    /// `synced`: on all devices. `backup-only`: here, and on a device that recovers the wallet. `device-only`: here,
+    /// and lost with this device.
+    #[arg(value_parser = parse_policy)]
+    policy: SyncPolicy,
+    /// Mark the record for these devices, such as a watch. Earlier marks are removed.
+    #[arg(long = "for", value_name = "DEVICE", value_delimiter = ',')]
+    devices: Vec<String>,
+}
+
+/// Arguments of `holdfast wallet scope`.
+#[derive(Debug, clap::Args)]
+pub(super) struct ScopeArgs {
+    /// `synced`, `all` with the records that are backup only, or those `marked` for this device. Default: show it.
+    #[arg(value_parser = parse_scope)]
+    scope: Option<Scope>,
+}
+
+pub(super) fn set(wallet: &mut Wallet, args: &SetArgs, output: &Output) -> Result<(), Failure> {
+    let mut record = wallet.get(&args.name)?;
+    for (field, value) in &args.fields {
+        if !record.policy.is_empty() && DERIVED.contains(&field.as_str()) {
+            return Err(Failure::usage(anyhow!(
+                "the field {field:?} comes from the credential; choose another name"
+            )));
+        }
+        match value.is_empty() {
+            true => record.fields.remove(field),
+            false => record.fields.insert(field.clone(), value.clone()),
+        };
+    }
+    wallet.put(record)?;
+    stored(wallet, &args.name, "changed", output)
+}
+
+pub(super) fn policy(
+    wallet: &mut Wallet,
+    args: &PolicyArgs,
+    output: &Output,
+) -> Result<(), Failure> {
+    if args.policy == SyncPolicy::DeviceOnly && !args.devices.is_empty() {
+        return Err(Failure::usage(anyhow!(
+            "a record for this device only cannot be marked for others; leave out --for"
+        )));
+    }
+    let all = wallet.devices()?;
+    let devices =
+        args.devices.iter().map(|name| devices::find(&all, name)).collect::<Result<_, _>>()?;
+    wallet.share(&args.name, Sharing { policy: args.policy, devices })?;
+    stored(wallet, &args.name, &format!("is {}", args.policy.name()), output)
+}
+
+pub(super) async fn scope(
+    wallet: &mut Wallet,
+    args: &ScopeArgs,
+    output: &Output,
+) -> Result<(), Failure> {
+    if let Some(scope) = args.scope {
+        wallet.set_scope(scope).await?;
+    }
+    let (scope, records) = (wallet.scope()?.name(), wallet.records()?.count());
+    output.result(
+        format!("this device stores {scope} records: {records}"),
+        &json!({ "scope": scope, "records": records }),
+    );
+    Ok(())
+}
+
+fn parse_field(text: &str) -> Result<(String, String), &'static str> {
+    let (field, value) =
+        text.split_once('=').filter(|(field, _)| !field.is_empty()).ok_or("write FIELD=VALUE")?;
+    Ok((field.to_owned(), value.to_owned()))
+}
+
+fn parse_policy(text: &str) -> Result<SyncPolicy, &'static str> {
+    SyncPolicy::named(text).ok_or("choose synced, backup-only or device-only")
+}
+
+pub(super) fn parse_scope(text: &str) -> Result<Scope, &'static str> {
+    Scope::named(text).ok_or("choose synced, all or marked")
+}

@@ -1,0 +1,82 @@
+//! `wallet compare` and `wallet heal`: find and repair differences between the histories of devices and servers.
+
+use super::{ProfileArgs, registration_token, sync};
+use crate::{failure::Failure, output::Output};
+use anyhow::anyhow;
+use client::{Comparison, Healed, Wallet};
+use serde_json::json;
+use std::path::PathBuf;
+
+/// Arguments of `holdfast wallet compare`.
+#[derive(Debug, clap::Args)]
+pub(super) struct CompareArgs {
+    /// The code that this command shows on the other device.
+    code: Option<String>,
+}
+
+/// Arguments of `holdfast wallet heal`.
+#[derive(Debug, clap::Args)]
+pub(super) struct HealArgs {
+    /// If another device has continued from the old backup, keep the values of both. Deleted records may return.
+    #[arg(long)]
+    merge: bool,
+    /// File with the registration token (mode 0600), if the servers have lost the whole wallet and need one.
+    #[arg(long, value_name = "FILE")]
+    registration_token_file: Option<PathBuf>,
+}
+
+pub(super) async fn compare(
+    profile: &ProfileArgs,
+    args: &CompareArgs,
+    output: &Output,
+) -> Result<(), Failure> {
+    let Some(code) = &args.code else {
+        let code = profile.read(Wallet::comparison_code)??;
+        output.result(
+            format!("on your other device, run: holdfast wallet compare {code}"),
+            &json!({ "code": code }),
+        );
+        return Ok(());
+    };
+    let mut wallet = profile.open()?;
+    if let Comparison::Behind(_) = wallet.compare(code)? {
+        wallet.pull().await?;
+    }
+    let (text, ahead) = match wallet.compare(code)? {
+        Comparison::Same => ("both devices see the same wallet".to_owned(), 0),
+        Comparison::Ahead(more) => (
+            format!(
+                "both devices agree so far, and this one has {more} later changes; `pull` on the other one, and compare again"
+            ),
+            more,
+        ),
+        Comparison::Behind(more) => {
+            return Err(Failure::integrity(anyhow!(
+                "the servers lack or withhold {more} changes that the other device has; if it has this wallet, run `heal` there"
+            )));
+        }
+        Comparison::Forked => {
+            return Err(Failure::integrity(anyhow!(
+                "the devices have different wallets, or the servers show them different versions of one; ask the operator whether a backup was restored, and if so run `heal --merge` on both"
+            )));
+        }
+    };
+    output.result(text, &json!({ "same": ahead == 0, "ahead": ahead }));
+    Ok(())
+}
+
+pub(super) async fn heal(
+    wallet: &mut Wallet,
+    args: HealArgs,
+    output: &Output,
+) -> Result<(), Failure> {
+    match wallet.heal(&registration_token(args.registration_token_file)?, args.merge).await? {
+        Healed::Nothing => output.result("the servers have lost nothing that this device has", &json!({ "healed": "nothing" })),
+        Healed::Returned(records) => output.result(format!("the servers have your changes again, in {records} records; your other devices can `pull`"), &json!({ "healed": "returned", "records": records })),
+        Healed::Merged => {
+            output.result("both versions of the wallet are merged", &json!({ "healed": "merged" }));
+            sync::push(wallet, output).await?;
+        }
+    }
+    Ok(())
+}

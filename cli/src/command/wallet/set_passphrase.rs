@@ -1,0 +1,52 @@
+//! `wallet set-passphrase`: a second way to recover the wallet.
+
+use crate::{failure::Failure, output::Output, passphrase};
+use anyhow::anyhow;
+use client::{Handle, RecoveryCode, Wallet, propose_passphrase};
+use serde_json::json;
+use std::path::PathBuf;
+
+pub(super) const FILE_OPTION: &str = "--recovery-passphrase-file";
+
+/// Arguments of `holdfast wallet set-passphrase`.
+#[derive(Debug, clap::Args)]
+pub(super) struct SetPassphraseArgs {
+    /// Read the recovery code, which permits this, from this file (mode 0600), not from the terminal.
+    #[arg(long, value_name = "FILE")]
+    code_file: Option<PathBuf>,
+    /// Type your own passphrase. Default: six random words.
+    #[arg(long)]
+    own: bool,
+    /// Read your own passphrase from this file (mode 0600).
+    #[arg(long, value_name = "FILE")]
+    recovery_passphrase_file: Option<PathBuf>,
+}
+
+pub(super) async fn run(
+    wallet: &mut Wallet,
+    args: &SetPassphraseArgs,
+    output: &Output,
+) -> Result<(), Failure> {
+    let code = passphrase::code(args.code_file.as_deref(), "Recovery code: ")?;
+    let code = RecoveryCode::parse(code.as_str()).map_err(Failure::usage)?;
+    let (file, proposal) = (args.recovery_passphrase_file.as_deref(), propose_passphrase());
+    let ask = |prompt| passphrase::text(file, prompt, FILE_OPTION);
+    let own = (args.own || file.is_some()).then(|| ask("New recovery passphrase: ")).transpose()?;
+    if let (Some(own), None) = (&own, file)
+        && own.as_str() != ask("The same again: ")?.as_str()
+    {
+        return Err(Failure::usage(anyhow!("the two passphrases differ; nothing was done")));
+    }
+    let announce = |handle: &Handle| {
+        let (handle, proposed) = (handle.reveal(), own.is_none().then_some(proposal.as_str()));
+        output.result(
+            format!("passphrase: {}\nhandle:     {}\nRemember the passphrase. Keep the handle where you find it without this device; it does not open the wallet.", proposed.unwrap_or("your own"), handle.as_str()),
+            &json!({ "passphrase": proposed, "handle": handle.as_str() }),
+        );
+    };
+    wallet
+        .set_passphrase(&code, own.as_ref().map_or(&proposal, |own| own.as_str()), announce)
+        .await?;
+    output.text("the passphrase is set, and an earlier one no longer works");
+    Ok(())
+}

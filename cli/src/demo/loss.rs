@@ -1,0 +1,85 @@
+//! A phone approves a tablet, the phone is lost, and a passphrase restores the wallet after the loss of both.
+
+use super::{
+    cluster::{Demo, passphrase},
+    stage::Shown,
+};
+use crate::failure::Failure;
+use anyhow::anyhow;
+use client::{
+    AccessError, Handle, JoinOptions, Joining, Keep, PassphraseAccess, Record, RecoverOptions,
+    RecoveryCode, Scope, Wallet, propose_passphrase,
+};
+use serde_json::json;
+
+impl Demo {
+    pub(super) async fn approve_tablet(
+        &self,
+        phone: &mut Wallet,
+    ) -> Result<Shown<Wallet>, Failure> {
+        let options = JoinOptions {
+            device_name: "tablet".into(),
+            protection: passphrase(),
+            scope: Scope::Synced,
+            by_digits: false,
+        };
+        let mut joining = Joining::begin(self.device("tablet"), self.settings.clone(), options)?;
+        let (scanned, fingerprint) = (joining.invitation().to_owned(), joining.fingerprint());
+        let (request, _) = tokio::try_join!(phone.approval_request(&scanned), joining.connect())?;
+        if request.fingerprint != fingerprint {
+            return Err(AccessError::Tampered.into());
+        }
+        let (_, tablet) = tokio::try_join!(phone.approve(request), joining.finish())?;
+        let bytes = self.compare(&tablet)?;
+        let text = format!(
+            "device two, a phone, reads the code of a tablet and approves its fingerprint {fingerprint}; the tablet has all {bytes} bytes"
+        );
+        Ok(Shown::new(tablet, text, json!({ "fingerprint": fingerprint, "bytes": bytes })))
+    }
+
+    pub(super) async fn lose_phone(
+        &self,
+        mut phone: Wallet,
+        tablet: &mut Wallet,
+    ) -> Result<Shown<()>, Failure> {
+        tablet.revoke(phone.device()).await?;
+        let (readable, resealed) =
+            (tablet.exposure(phone.device())?.records.len(), tablet.reseal().await?);
+        phone.put(Record::new("opaque", "from-the-finder", "too late"))?;
+        for n in self.cluster.running() {
+            self.refused_by(n, &mut phone).await?;
+        }
+        let text = format!(
+            "the tablet locks the lost phone out and encrypts the wallet again; the phone keeps {readable} records and gets no more"
+        );
+        Ok(Shown::new((), text, json!({ "could_read": readable, "resealed": resealed })))
+    }
+
+    pub(super) async fn recover_by_passphrase(
+        &self,
+        mut tablet: Wallet,
+        code: &RecoveryCode,
+    ) -> Result<Shown<()>, Failure> {
+        let (words, mut noted) = (propose_passphrase(), String::new());
+        tablet
+            .set_passphrase(code, &words, |handle| noted.push_str(handle.reveal().as_str()))
+            .await?;
+        let handle = Handle::parse(&noted).map_err(Failure::integrity)?;
+        let attempt = |words| PassphraseAccess::open(self.settings.clone(), &handle, words);
+        if !matches!(attempt("a guess").await, Err(AccessError::WrongPassphrase)) {
+            return Err(Failure::integrity(anyhow!("a wrong passphrase was not refused as such")));
+        }
+        let options = RecoverOptions {
+            device_name: "new phone".into(),
+            protection: passphrase(),
+            keep: Keep::None,
+            wallet: None,
+        };
+        let (phone, _) = attempt(&words).await?.recover(self.device("new-phone"), options).await?;
+        let bytes = self.compare(&phone)?;
+        let text = format!(
+            "all devices are lost: a guess fails, and six words with their handle bring all {bytes} bytes to a new phone"
+        );
+        Ok(Shown::new((), text, json!({ "bytes": bytes })))
+    }
+}

@@ -1,0 +1,292 @@
+//! Finds the credentials in a file as users have it.
+//!
+//! A file with one credential is stored byte for byte. Of an OpenID4VCI response or a list, each credential is
+//! stored by itself, without the tokens around it. A departure from a specification that leaves signature and digests
+//! intact becomes a note.
+
+use serde_json::Value;
+use types::limits::BODY_MAX;
+
+use super::encoding::{any_base64, to_base64url};
+use super::error::{Part, Problem, Result};
+use super::filing::with_remark;
+use super::signer::Signer;
+use super::status::Reference;
+use super::{
+    Credential, Details, Filing, Format, HolderKey, Mdoc, SdJwtVc, Thumbprint, mdoc, sd_jwt, text,
+    w3c,
+};
+
+/// A credential in any format.
+#[derive(Debug)]
+pub(super) struct Parsed {
+    pub(super) kind: &'static str,
+    pub(super) details: Details,
+    pub(super) notes: Vec<String>,
+    pub(super) status: Option<Reference>,
+    pub(super) signer: Option<Signer>,
+}
+
+pub(super) enum Content {
+    /// With its text as OpenID4VCI delivers it.
+    Credential(Box<Parsed>, String),
+    Key(HolderKey),
+    /// With the reason.
+    Opaque(String),
+}
+
+/// A credential, a holder's key, or another file.
+pub struct Item {
+    /// The file's name, numbered from its second credential on.
+    pub name: String,
+    bytes: Vec<u8>,
+    pub(super) content: Content,
+}
+
+impl Item {
+    /// Reads a file, and returns at least one item. Fails if a credential in it is damaged, or if it exceeds 8 MiB.
+    pub fn read_all(name: &str, file: &[u8]) -> Result<Vec<Self>> {
+        let whole = Self::unread(name, file)?;
+        let format = Format::of(name, file);
+        let found = match text::decode(file) {
+            Some(text) => read_text(file, &text::unwrap(&text)),
+            None => Ok(Found::Whole(opaque("it is neither text nor an mdoc"))),
+        };
+        let content = match found {
+            Ok(Found::Parts(parts)) => {
+                let item = |(number, (bytes, content)): (u32, _)| {
+                    let name = if number == 1 {
+                        name.to_owned()
+                    } else {
+                        with_remark(name, &number.to_string())
+                    };
+                    Self { name, bytes, content }
+                };
+                return Ok((1..).zip(parts).map(item).collect());
+            }
+            // CBOR, or a credential whose beginning is damaged.
+            Ok(Found::Whole(Content::Opaque(_))) if format == Format::Mdoc => read_mdoc(file)?,
+            Ok(Found::Whole(Content::Opaque(_))) if format == Format::SdJwtVc && !is_json(file) => {
+                read_jwt(file)?
+            }
+            Ok(Found::Whole(content)) => content,
+            Err(error)
+                if format == Format::Opaque
+                    && matches!(error.problem, Problem::Unsupported { .. }) =>
+            {
+                opaque(error)
+            }
+            Err(error) => return Err(error),
+        };
+        Ok(vec![Self { content, ..whole }])
+    }
+
+    /// Takes a file without reading it. Fails if it exceeds 8 MiB.
+    pub fn unread(name: &str, file: &[u8]) -> Result<Self> {
+        if file.len() > BODY_MAX {
+            return Err(Part::File.at(BODY_MAX).refused(Problem::TooLarge(BODY_MAX)));
+        }
+        Ok(Self {
+            name: name.to_owned(),
+            bytes: file.to_vec(),
+            content: opaque("that was asked for"),
+        })
+    }
+
+    /// Reads the content of a record again.
+    pub(crate) fn of_stored(name: &str, file: &[u8]) -> Option<Self> {
+        Self::read_all(name, file).ok().filter(|items| items.len() == 1)?.pop()
+    }
+
+    /// Type, issuer, validity and claims of a credential.
+    pub fn details(&self) -> Option<&Details> {
+        if let Content::Credential(parsed, _) = &self.content {
+            Some(&parsed.details)
+        } else {
+            None
+        }
+    }
+
+    /// A credential as OpenID4VCI delivers it, without anything that its file adds.
+    pub fn token(&self) -> Option<&str> {
+        if let Content::Credential(_, token) = &self.content { Some(token) } else { None }
+    }
+
+    /// The thumbprint, if this is a holder's private key.
+    pub fn holder_key(&self) -> Option<&Thumbprint> {
+        if let Content::Key(key) = &self.content { Some(key.thumbprint()) } else { None }
+    }
+
+    /// Remarks for the user: checks that were not possible, and why a file is opaque.
+    pub fn notes(&self) -> &[String] {
+        match &self.content {
+            Content::Credential(parsed, _) => &parsed.notes,
+            Content::Key(_) => &[],
+            Content::Opaque(reason) => std::slice::from_ref(reason),
+        }
+    }
+
+    /// Converts the item for [`crate::Wallet::add_file`]. `holds` is as in [`Filing::new`].
+    pub fn filing(&self, holds: impl Fn(&Thumbprint) -> bool) -> Filing {
+        let Self { name, bytes, content } = self;
+        match content {
+            Content::Credential(parsed, _) => {
+                Filing::of_credential(name, bytes, parsed.kind, &parsed.details, holds)
+            }
+            Content::Key(key) => Filing::new(name, bytes, &Credential::HolderKey(*key), holds),
+            Content::Opaque(_) => Filing::new(name, bytes, &Credential::Opaque, holds),
+        }
+    }
+}
+
+enum Found {
+    Whole(Content),
+    Parts(Vec<(Vec<u8>, Content)>),
+}
+
+fn opaque(reason: impl std::fmt::Display) -> Content {
+    Content::Opaque(format!("stored unread: {reason}"))
+}
+
+fn is_json(file: &[u8]) -> bool {
+    matches!(file.trim_ascii_start().first(), Some(b'{' | b'['))
+}
+
+fn read_text(file: &[u8], text: &str) -> Result<Found> {
+    if is_json(text.as_bytes()) {
+        return read_json(text);
+    }
+    let token = text.replace(text::is_blank, "");
+    // Errors have exact offsets if nothing was removed.
+    let whole =
+        read_token(if token.as_bytes() == file.trim_ascii() { file } else { token.as_bytes() });
+    if matches!(whole, Ok(Content::Credential(..))) || text::cells(text).nth(1).is_none() {
+        return whole.map(Found::Whole);
+    }
+    let (mut parts, mut surroundings) = (Vec::new(), 0);
+    for cell in text::cells(text) {
+        match read_token(cell.as_bytes()) {
+            Ok(content @ Content::Credential(..)) => parts.push((cell.into(), content)),
+            Ok(_) if !cell.contains('~') && surroundings + cell.len() <= text::SURROUNDINGS_MAX => {
+                surroundings += cell.len()
+            }
+            Err(error) if !parts.is_empty() || whole.is_ok() => return Err(error),
+            _ => return whole.map(Found::Whole),
+        }
+    }
+    match parts.len() {
+        0 | 1 => parts.pop().map_or(whole, |(_, content)| Ok(content)).map(Found::Whole),
+        _ => Ok(Found::Parts(parts)),
+    }
+}
+
+fn read_json(text: &str) -> Result<Found> {
+    // Specifications and mails break lines inside strings. Web pages use no-break spaces.
+    let joined: String =
+        text.lines().map(|line| line.trim().replace(text::is_blank, " ")).collect();
+    let json = match seal::json::parse(text.as_bytes())
+        .or_else(|error| seal::json::parse(joined.as_bytes()).map_err(|_| error))
+    {
+        Ok(json) if json["kty"].is_null() || json["d"].is_null() => json,
+        Err(error) if !HolderKey::resembles(text.as_bytes()) => {
+            return Ok(Found::Whole(opaque(format!("it is not valid JSON: {error}"))));
+        }
+        _ => return Ok(Found::Whole(Content::Key(HolderKey::read(text.as_bytes())?))),
+    };
+    // OpenID4VCI 1.0, and the batches and single responses of its drafts.
+    let list = json["credentials"]
+        .as_array()
+        .or(json["credential_responses"].as_array())
+        .or(json.as_array());
+    let Some(list) = list.map(Vec::as_slice).or(json.get("credential").map(std::slice::from_ref))
+    else {
+        return read_value(&json).map(Found::Whole);
+    };
+    let mut parts = Vec::new();
+    for value in list.iter().filter(|value| value["transaction_id"].is_null()) {
+        let content = read_value(value.get("credential").unwrap_or(value))?;
+        let Content::Credential(_, token) = &content else {
+            return Ok(Found::Whole(opaque(format!(
+                "entry {} of its list is no credential of a known format",
+                parts.len() + 1
+            ))));
+        };
+        parts.push((token.clone().into(), content));
+    }
+    Ok(if parts.is_empty() {
+        Found::Whole(opaque("its list has no credential"))
+    } else {
+        Found::Parts(parts)
+    })
+}
+
+fn read_value(value: &Value) -> Result<Content> {
+    let enveloped =
+        value["id"].as_str().filter(|_| value["type"] == "EnvelopedVerifiableCredential");
+    if let Some(token) = value.as_str().or_else(|| Some(enveloped?.split_once(',')?.1)) {
+        return read_token(token.replace(text::is_blank, "").as_bytes());
+    }
+    Ok(match value.as_object().and_then(w3c::model) {
+        Some(model) => Content::Credential(w3c::read(model).into(), value.to_string()),
+        None if value["transaction_id"].is_string() => {
+            opaque("the issuer has deferred the credential")
+        }
+        None => opaque("its JSON is no credential, credential response or private key"),
+    })
+}
+
+fn read_token(token: &[u8]) -> Result<Content> {
+    let segments = || token.trim_ascii().split(|letter| *letter == b'.');
+    let object = |number| {
+        seal::json::parse(&any_base64(segments().nth(number)?)?).ok().filter(Value::is_object)
+    };
+    let is_w3c =
+        || object(1).is_some_and(|payload| payload.as_object().and_then(w3c::model).is_some());
+    match object(0) {
+        _ if Mdoc::resembles(token) => read_mdoc(token),
+        None if token.is_empty() => Ok(opaque("it is empty")),
+        None => Ok(opaque("its text is no JWT, mdoc or JSON")),
+        Some(_) if SdJwtVc::resembles(token) || is_w3c() => read_jwt(token),
+        Some(header) if header["enc"].is_string() => {
+            Ok(opaque("it is encrypted; a Migration Object needs `import-wallet`"))
+        }
+        Some(_) => Ok(opaque("it is a JWT without a credential")),
+    }
+}
+
+fn read_mdoc(file: &[u8]) -> Result<Content> {
+    let (parsed, cbor) = (Mdoc::read(file)?.0, mdoc::decode(file)?);
+    Ok(Content::Credential(parsed.into(), to_base64url(&cbor[mdoc::issuer_signed(&cbor)?])))
+}
+
+fn read_jwt(file: &[u8]) -> Result<Content> {
+    let is_plain = !file.contains(&b'~');
+    let parsed = match sd_jwt::read_any(file, false) {
+        Err(cut) if cut.problem == Problem::Cut => {
+            match sd_jwt::read_any(&[file.trim_ascii_end(), b"~"].concat(), is_plain) {
+                Ok(parsed) if [w3c::JWT_1, w3c::JWT_2].contains(&parsed.kind) => parsed,
+                Ok(mut parsed) => {
+                    parsed.notes.push(
+                        "the last '~' is missing: its issuer omits it, or disclosures were cut off"
+                            .into(),
+                    );
+                    parsed
+                }
+                Err(error)
+                    if matches!(
+                        error.problem,
+                        Problem::BadSignature | Problem::Unsupported { .. }
+                    ) =>
+                {
+                    return Err(error);
+                }
+                Err(_) => return Err(cut),
+            }
+        }
+        parsed => parsed?,
+    };
+    Ok(Content::Credential(parsed.into(), String::from_utf8_lossy(file.trim_ascii()).into()))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,116 @@
+//! The key that signed a credential or a status list, from its certificates or from a DID that contains it.
+//!
+//! Trust is not checked: no trust anchor, no validity period and no revocation.
+
+use seal::issuer::{Algorithm, IssuerKey};
+use x509_parser::oid_registry::{OID_EC_P256, OID_NIST_EC_P384, OID_SIG_ED25519};
+use x509_parser::prelude::{FromDer, X509Certificate};
+
+use super::encoding::any_base64;
+use super::error::{Part, Problem, Result, shown};
+
+/// Each algorithm with its names in JOSE and its numbers in COSE, also those of RFC 9864.
+const ALGORITHMS: [(Algorithm, &[&str]); 3] = [
+    (Algorithm::Es256, &["ES256", "-7", "-9"]),
+    (Algorithm::Es384, &["ES384", "-35", "-51"]),
+    (Algorithm::EdDsa, &["EdDSA", "Ed25519", "-8", "-19"]),
+];
+/// Certificates of a chain that are searched for an authority.
+const CHAIN_MAX: usize = 4;
+
+pub(super) fn algorithm(name: &str) -> Option<Algorithm> {
+    ALGORITHMS.iter().find(|(_, names)| names.contains(&name)).map(|(algorithm, _)| *algorithm)
+}
+
+/// Checks the length of a signature, which reveals a truncated one even without a key.
+pub(super) fn check_length(algorithm: Algorithm, signature: &[u8]) -> Result<(), Problem> {
+    let (length, expected) =
+        if algorithm == Algorithm::Es384 { (96, "96 bytes long") } else { (64, "64 bytes long") };
+    if signature.len() == length {
+        Ok(())
+    } else {
+        Err(Problem::Wrong { what: "the signature", expected })
+    }
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Signer {
+    pub(super) key: IssuerKey,
+    /// Common name of the certificate's subject, or the whole subject if it has none.
+    pub(super) name: Option<String>,
+    /// Certificates in DER, the signer's first.
+    chain: Vec<Vec<u8>>,
+}
+
+impl Signer {
+    pub(super) fn of_key(algorithm: Algorithm, point: &[u8]) -> Self {
+        Self { key: IssuerKey { algorithm, point: point.to_vec() }, name: None, chain: Vec::new() }
+    }
+
+    /// Reads the first certificate. `at` is the file offset of the chain or of its container, for error messages.
+    pub(super) fn of_chain(at: usize, chain: Vec<Vec<u8>>) -> Result<Self> {
+        let refused = |problem| Part::Certificate.at(at).refused(problem);
+        let leaf = chain.first().ok_or_else(|| refused(Problem::Missing("a certificate")))?;
+        let (rest, certificate) =
+            X509Certificate::from_der(leaf).map_err(|_| refused(Problem::NotACertificate))?;
+        if !rest.is_empty() {
+            return Err(refused(Problem::Excess));
+        }
+        let (subject, info) = (certificate.subject(), certificate.public_key());
+        let name = subject.iter_common_name().next().and_then(|name| name.as_str().ok());
+        let name = Some(name.map_or_else(|| subject.to_string(), str::to_owned));
+        let curve = info.algorithm.parameters.as_ref().and_then(|curve| curve.as_oid().ok());
+        let algorithm = match curve.as_ref().unwrap_or(&info.algorithm.algorithm) {
+            kind if *kind == OID_EC_P256 => Algorithm::Es256,
+            kind if *kind == OID_NIST_EC_P384 => Algorithm::Es384,
+            kind if *kind == OID_SIG_ED25519 => Algorithm::EdDsa,
+            kind => {
+                return Err(refused(Problem::Unsupported {
+                    what: "the certificate's kind of key,",
+                    found: shown(&kind.to_id_string()),
+                }));
+            }
+        };
+        let key = IssuerKey { algorithm, point: info.subject_public_key.data.to_vec() };
+        Ok(Self { key, name, chain })
+    }
+
+    /// Reads the key in a `did:jwk` or a `did:key`.
+    pub(super) fn of_did(did: &str) -> Option<Self> {
+        let did = did.split('#').next()?;
+        if let Some(jwk) = did.strip_prefix("did:jwk:") {
+            let jwk = seal::json::parse(&any_base64(jwk.as_bytes())?).ok()?;
+            let part = |name: &str| any_base64(jwk[name].as_str()?.as_bytes());
+            let point = || Some([vec![4], part("x")?, part("y")?].concat());
+            return match jwk["crv"].as_str()? {
+                "P-256" => Some(Self::of_key(Algorithm::Es256, &point()?)),
+                "P-384" => Some(Self::of_key(Algorithm::Es384, &point()?)),
+                "Ed25519" => Some(Self::of_key(Algorithm::EdDsa, &part("x")?)),
+                _ => None,
+            };
+        }
+        // Decoding takes quadratic time. The first two bytes are the key's multicodec.
+        let text = did.strip_prefix("did:key:z").filter(|text| text.len() < 200)?;
+        match bs58::decode(text).into_vec().ok()?.as_slice() {
+            [0x80, 0x24, point @ ..] => Some(Self::of_key(Algorithm::Es256, point)),
+            [0x81, 0x24, point @ ..] => Some(Self::of_key(Algorithm::Es384, point)),
+            [0xed, 0x01, point @ ..] => Some(Self::of_key(Algorithm::EdDsa, point)),
+            _ => None,
+        }
+    }
+
+    /// Whether both have the same key, or certificates of an authority that is in one of their chains.
+    pub(super) fn is_related_to(&self, other: &Self) -> bool {
+        let [mine, theirs] = [self, other].map(|signer| {
+            let chain = signer.chain.iter().take(CHAIN_MAX);
+            chain.map_while(|der| Some(X509Certificate::from_der(der).ok()?.1)).collect::<Vec<_>>()
+        });
+        let issued_both = |authority: &X509Certificate<'_>| {
+            let issued = |leaf: &X509Certificate<'_>| {
+                leaf.verify_signature(Some(authority.public_key())).is_ok()
+            };
+            mine.first().is_some_and(issued) && theirs.first().is_some_and(issued)
+        };
+        self.key == other.key || mine.iter().chain(&theirs).any(issued_both)
+    }
+}

@@ -1,0 +1,207 @@
+//! The status of a credential: its validity period, and its entry in a Token Status List (draft 21), as JWT or CWT.
+//!
+//! A list must be signed by the key of the credential, or under the same certificate authority. So the cluster can
+//! withhold a list, or serve an old one until it expires, and cannot change one. If the credential's key is not at
+//! hand, the result has a note.
+
+use std::fmt;
+use std::io::{self, Read};
+
+use ciborium::Value as Cbor;
+use flate2::read::ZlibDecoder;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::compact::Compact;
+use super::encoding::any_base64;
+use super::import::Content;
+use super::jws::Jws;
+use super::signer::Signer;
+use super::{Item, mdoc};
+
+/// Largest list after decompression, in bytes.
+const LIST_MAX: u64 = 128 << 20;
+
+/// Whether a credential can be used.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Status {
+    /// Within its validity period, and not withdrawn.
+    Valid,
+    /// After its validity period.
+    Expired,
+    /// Withdrawn for now.
+    Suspended,
+    /// Withdrawn for good.
+    Revoked,
+    /// The note of the check says why.
+    Unknown,
+}
+
+impl fmt::Display for Status {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&format!("{self:?}").to_lowercase())
+    }
+}
+
+/// The result of a check.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Check {
+    /// The status.
+    pub status: Status,
+    /// When the issuer was asked, in Unix seconds. `None` if no list was read.
+    pub time_s: Option<u64>,
+    /// Why the status is unknown or uncertain.
+    pub note: Option<String>,
+}
+
+impl Check {
+    pub(crate) fn unknown(reason: impl fmt::Display) -> Self {
+        Self { status: Status::Unknown, time_s: None, note: Some(reason.to_string()) }
+    }
+}
+
+/// The place where an issuer publishes the status of a credential.
+#[derive(Debug)]
+pub(crate) enum Reference {
+    List { uri: String, index: u64 },
+    Unsupported,
+}
+
+impl Reference {
+    pub(super) fn of(status: &Value) -> Self {
+        Self::of_cbor(Cbor::serialized(status).ok())
+    }
+
+    pub(super) fn of_cbor(status: Option<Cbor>) -> Self {
+        let list = || {
+            let list = member(status.as_ref()?, "status_list")?;
+            Some(Self::List {
+                uri: member(list, "uri")?.as_text()?.to_owned(),
+                index: number(member(list, "idx")?)?,
+            })
+        };
+        list().unwrap_or(Self::Unsupported)
+    }
+}
+
+impl Item {
+    pub(crate) fn status_reference(&self) -> Option<&Reference> {
+        if let Content::Credential(parsed, _) = &self.content {
+            parsed.status.as_ref()
+        } else {
+            None
+        }
+    }
+
+    /// Looks the credential up in the token of its list. The error is for the user.
+    pub(crate) fn look_up(&self, token: &[u8], now_s: u64) -> Result<Check, String> {
+        let (Content::Credential(parsed, _), Some(Reference::List { uri, index })) =
+            (&self.content, self.status_reference())
+        else {
+            return Err("the credential names no status list".into());
+        };
+        let issuer = parsed.signer.as_ref();
+        let list = if token.is_ascii() {
+            List::of_jwt(token, issuer)
+        } else {
+            List::of_cwt(token, issuer)
+        };
+        let list = list
+            .map_err(|error| format!("the status list is invalid: {error}"))?
+            .ok_or("the issuer sent no status list")?;
+        if issuer.is_some_and(|issuer| {
+            list.signer.as_ref().is_none_or(|signer| !signer.is_related_to(issuer))
+        }) {
+            return Err(
+                "the status list is signed by a key that cannot be tied to the issuer".into()
+            );
+        }
+        if list.subject != *uri {
+            return Err("the status list is another one than the credential names".into());
+        }
+        if list.expires_s.is_some_and(|expires_s| expires_s <= now_s) {
+            return Err("the status list has expired".into());
+        }
+        let note = issuer
+            .is_none()
+            .then(|| "the list was not verified: the issuer's key is not in the file".into());
+        let status = match list
+            .entry(*index)
+            .ok_or("the status list has no entry for the credential")?
+        {
+            0 => Status::Valid,
+            1 => Status::Revoked,
+            2 => Status::Suspended,
+            other => return Ok(Check::unknown(format!("the issuer gives it the status {other}"))),
+        };
+        Ok(Check { status, time_s: None, note })
+    }
+}
+
+struct List {
+    signer: Option<Signer>,
+    subject: String,
+    expires_s: Option<u64>,
+    bits: u64,
+    compressed: Vec<u8>,
+}
+
+impl List {
+    fn of_jwt(token: &[u8], issuer: Option<&Signer>) -> super::Result<Option<Self>> {
+        let token = [token.trim_ascii(), b"~"].concat();
+        let compact = Compact::split(&token)?;
+        let Jws { header, payload, signer, .. } =
+            Jws::read(&compact, issuer.cloned()).or_else(|_| Jws::read(&compact, None))?;
+        let claims = Value::Object(payload);
+        let list = || {
+            header.get("typ").filter(|kind| *kind == "statuslist+jwt")?;
+            Some(Self {
+                signer,
+                subject: claims["sub"].as_str()?.to_owned(),
+                expires_s: claims["exp"].as_f64().map(|seconds| seconds as u64),
+                bits: claims["status_list"]["bits"].as_u64()?,
+                compressed: any_base64(claims["status_list"]["lst"].as_str()?.as_bytes())?,
+            })
+        };
+        Ok(list())
+    }
+
+    fn of_cwt(token: &[u8], issuer: Option<&Signer>) -> super::Result<Option<Self>> {
+        const SUBJECT: u16 = 2;
+        const EXPIRY: u16 = 4;
+        const STATUS_LIST: u16 = 65_533;
+        let (signer, claims) = mdoc::read_cwt(token, issuer)?;
+        Ok(member(&claims, STATUS_LIST).and_then(|list| {
+            Some(Self {
+                signer: Some(signer),
+                subject: member(&claims, SUBJECT)?.as_text()?.to_owned(),
+                expires_s: member(&claims, EXPIRY)
+                    .map(|time| number(time).unwrap_or(time.as_float().unwrap_or(0.0) as u64)),
+                bits: number(member(list, "bits")?)?,
+                compressed: member(list, "lst")?.as_bytes()?.clone(),
+            })
+        }))
+    }
+
+    /// Decompresses up to the entry, and keeps nothing else.
+    fn entry(&self, index: u64) -> Option<u8> {
+        let bit = index
+            .checked_mul(self.bits)
+            .filter(|bit| [1, 2, 4, 8].contains(&self.bits) && bit / 8 < LIST_MAX)?;
+        let (mut list, mut byte) = (ZlibDecoder::new(&self.compressed[..]), [0]);
+        io::copy(&mut list.by_ref().take(bit / 8), &mut io::sink()).ok()?;
+        list.read_exact(&mut byte).ok()?;
+        Some(byte[0] >> (bit % 8) & u8::MAX >> (8 - self.bits))
+    }
+}
+
+fn member(map: &Cbor, key: impl Into<Cbor>) -> Option<&Cbor> {
+    let key = key.into();
+    map.as_map()?.iter().find(|(found, _)| *found == key).map(|(_, value)| value)
+}
+
+fn number(value: &Cbor) -> Option<u64> {
+    value.as_integer()?.try_into().ok()
+}

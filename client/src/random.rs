@@ -1,8 +1,0 @@
-//! Random numbers of the operating system.
-
-use rand::{rand_core::UnwrapErr, rngs::SysRng};
-
-/// Returns the operating system's generator. It panics if it fails, because no safe fallback exists.
-pub(crate) fn rng() -> UnwrapErr<SysRng> {
-    UnwrapErr(SysRng)
-}

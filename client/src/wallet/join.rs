@@ -1,0 +1,145 @@
+//! Approval of a new device, on that device.
+//!
+//! It learns the wallet and its head from the approving device, and accepts from the cluster only a state that
+//! continues this head. So the cluster can neither substitute a wallet nor roll it back.
+
+use seal::approval::{Exchange, Pairing, PairingNumber, PairingSecret};
+use seal::{CodeText, DeviceKeys, MemberKeys};
+use sync::random::rng;
+use sync::verify::verify;
+use types::layout::{Reader, Writer};
+use types::{FollowRefused, Membership, SignedHead, SignedLink};
+
+use super::approve::{fingerprint, sign_link};
+use super::heal::continues;
+use super::{Env, Loaded, Protection, Storage, Wallet};
+use crate::mailbox::{Mailbox, tampered};
+use crate::{AccessError, Scope, Settings, Usage, Violation};
+
+type Result<T> = std::result::Result<T, AccessError>;
+
+/// Options for a device that asks for approval.
+#[derive(Debug)]
+pub struct JoinOptions {
+    /// Name of this device, chosen by the user.
+    pub device_name: String,
+    /// Protection of the device's keys.
+    pub protection: Protection,
+    /// The records that it stores.
+    pub scope: Scope,
+    /// Whether the user types a short code and compares six digits, for lack of a camera.
+    pub by_digits: bool,
+}
+
+/// A device that waits for its approval: show the invitation, [`connect`](Self::connect), [`finish`](Self::finish).
+pub struct Joining {
+    env: Env,
+    options: JoinOptions,
+    keys: DeviceKeys,
+    invitation: CodeText,
+    mailbox: Mailbox,
+    /// Set once both devices are connected.
+    pairing: Option<Pairing>,
+    has_begun: bool,
+}
+
+impl Joining {
+    /// Generates the keys of the device and an invitation. Sends nothing.
+    pub fn begin(storage: Storage, settings: Settings, options: JoinOptions) -> Result<Self> {
+        let Loaded::Nothing(env) =
+            Wallet::interrupted_recovery(storage, Env::new(settings, None)?, &options.protection)?
+        else {
+            return Err(Usage::Unfinished("a recovery").into());
+        };
+        let (invitation, id) = if options.by_digits {
+            let number = PairingNumber::generate(&mut rng());
+            (number.reveal(), number.mailbox())
+        } else {
+            let secret = PairingSecret::generate(&mut rng());
+            (secret.reveal(), secret.pairing().mailbox)
+        };
+        let (mailbox, keys) = (Mailbox::new(&env.client, id), DeviceKeys::generate(&mut rng()));
+        Ok(Self { env, options, keys, invitation, mailbox, pairing: None, has_begun: false })
+    }
+
+    /// The text to show, also as a QR code. It works once, for ten minutes.
+    pub fn invitation(&self) -> &str {
+        self.invitation.as_str()
+    }
+
+    /// The fingerprint that the approving device shows too.
+    pub fn fingerprint(&self) -> String {
+        fingerprint(self.keys.member.member())
+    }
+
+    /// Waits for the other device, once. If this returns six digits, finish only if the user sees the same ones there.
+    pub async fn connect(&mut self) -> Result<Option<String>> {
+        // A second exchange would be a second chance for an attacker.
+        if std::mem::replace(&mut self.has_begun, true) {
+            return Err(AccessError::NoAnswer);
+        }
+        let first = self.mailbox.receive().await?;
+        let (pairing, digits) = match PairingSecret::parse(self.invitation()) {
+            Ok(secret) => (secret.pairing(), None),
+            Err(_) => {
+                let exchange = Exchange::new(&mut rng(), self.mailbox.id);
+                self.mailbox.send(exchange.public()).await?;
+                let other = self.mailbox.receive().await?;
+                if first[..] != Exchange::commitment(&other) {
+                    return Err(AccessError::Tampered);
+                }
+                let (pairing, digits) = exchange.finish(&other).map_err(tampered)?;
+                (pairing, Some(digits))
+            }
+        };
+        let request = Writer::default()
+            .text(&self.options.device_name)
+            .bytes(self.keys.member.member().encode());
+        self.mailbox.send_sealed(&pairing, &request.finish()).await?;
+        self.pairing = Some(pairing);
+        Ok(digits)
+    }
+
+    /// Waits for the user's confirmation on the other device, and loads the wallet.
+    pub async fn finish(self) -> Result<Wallet> {
+        let Self { env, options, keys, mut mailbox, pairing, .. } = self;
+        let pairing = pairing.ok_or(Usage::Unfinished("the connection to the other device"))?;
+        let grant = pairing
+            .open_grant(&keys.member, mailbox.receive_sealed(&pairing).await?.expose())
+            .map_err(tampered)?;
+        let (head, signature) = accept(&keys.member, grant.expose()).map_err(tampered)?;
+        let mut wallet = Wallet::prepare(env, &options.protection, keys, head.head().wallet)?;
+        wallet.note_scope(options.scope)?;
+        mailbox.send_sealed(&pairing, &signature).await?;
+        mailbox.receive_sealed(&pairing).await?;
+
+        let received = wallet.fetch_whole().await?;
+        let verified = verify(wallet.id(), None, &[], &wallet.member, &received)?;
+        if !continues(&verified.head_hashes, &head) {
+            return Err(Violation::from(FollowRefused::Fork).into());
+        }
+        wallet.advance(verified)?;
+        Ok(wallet)
+    }
+}
+
+/// Verifies link, chain and head of a grant. Returns the head, and this device's signature of the link.
+fn accept(
+    keys: &dyn MemberKeys,
+    grant: &[u8],
+) -> std::result::Result<(SignedHead, Vec<u8>), Box<dyn std::error::Error>> {
+    let mut grant = Reader::new("grant", grant);
+    let link = grant.sized("link")?;
+    let signature = sign_link(keys, link)?;
+    // Only a link that adds this device takes its signature as the second.
+    let link = SignedLink::parse(link, &[grant.sized("signature")?, &signature].concat())?;
+    let (head, mut chain) = (SignedHead::from_stored(grant.sized("head")?)?, Vec::new());
+    while grant.remaining() > 0 {
+        chain.push(SignedLink::from_stored(grant.sized("chain")?)?);
+    }
+    chain.push(link);
+    let members = Membership::after(None, &chain).map_err(|(_, why)| why)?;
+    chain.iter().try_for_each(|link| seal::verify_link(&members, link))?;
+    seal::verify_head(&members, &head)?;
+    Ok((head, signature))
+}

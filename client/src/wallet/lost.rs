@@ -1,0 +1,104 @@
+//! After the revocation of a lost device: the data that it may have, and new encryption for all records.
+
+use std::collections::BTreeSet;
+
+use sync::draft::{Chain, RecordChanges};
+use types::{Envelope, LinkPayload, MemberId, Secret};
+
+use super::{Device, Wallet};
+use crate::credential::filing::REISSUE;
+use crate::error::Result;
+
+/// The data that the finder of a device may have, if they can unlock it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Exposure {
+    /// Names of the records for which it had the key.
+    pub records: Vec<String>,
+    /// Number of further such records, which this device does not store.
+    pub further_records: usize,
+    /// Credentials that are bound to another device than this one, perhaps the lost one.
+    pub bound_elsewhere: Vec<String>,
+    /// Active devices that it has approved, or that those have approved.
+    pub approved: Vec<Device>,
+}
+
+impl Wallet {
+    /// Reports the data that a device can read. Call it right after [`Wallet::revoke`].
+    pub fn exposure(&self, device: MemberId) -> Result<Exposure> {
+        let mut exposure = Exposure::default();
+        for entry in self.known()?.entries.iter() {
+            match self.local.at_head(&entry.id)?.and_then(|at_head| at_head.record) {
+                None => exposure.further_records += 1,
+                Some(record) if record.is_reserved() => {}
+                Some(record) if record.policy != REISSUE => exposure.records.push(record.name),
+                Some(record) if self.content(&record)?.is_none() => {
+                    exposure.bound_elsewhere.push(record.name)
+                }
+                Some(_) => {}
+            }
+        }
+        exposure.records.sort_unstable();
+        exposure.bound_elsewhere.sort_unstable();
+        let mut suspects = vec![device];
+        for link in self.local.links()? {
+            if let LinkPayload::Add(add) = &link.link().payload
+                && suspects.contains(&link.link().signer)
+                && add.member.id() != self.device()
+            {
+                suspects.push(add.member.id());
+            }
+        }
+        exposure.approved = self.devices()?;
+        exposure
+            .approved
+            .retain(|other| other.active && other.id != device && suspects.contains(&other.id));
+        Ok(exposure)
+    }
+
+    /// Encrypts all records with the current wallet key, so that the keys of revoked devices open none of them.
+    /// Returns the number of records that had an older key. After an interruption, call it again.
+    pub async fn reseal(&mut self) -> Result<usize> {
+        self.finish_revocation().await?;
+        let (whole, received) = self.read_whole().await?;
+        let members = &whole.known.membership;
+        let headers = received
+            .envelopes
+            .iter()
+            .filter_map(|envelope| Some(Envelope::parse(envelope).ok()?.header));
+        let old: BTreeSet<_> = headers
+            .filter(|header| members.rotation_due() || header.generation < members.generation())
+            .map(|header| header.id)
+            .collect();
+        let mut left: Vec<_> =
+            whole.fresh.iter().filter(|record| old.contains(&record.entry.id)).collect();
+        while !left.is_empty() {
+            if self.known()?.membership.rotation_due() {
+                self.push().await?;
+            }
+            let key = self.wallet_key()?;
+            let sent = self.commit_directly(|known| {
+                let mut changes = RecordChanges::default();
+                // A record that has changed meanwhile has the new key already.
+                for record in left
+                    .iter()
+                    .filter(|record| known.entries.get(&record.entry.id) == Some(&record.entry))
+                {
+                    if changes.has_room(record.data.len()) {
+                        changes.add(
+                            &record.entry.id,
+                            Some(Secret::new(record.data.expose().to_vec())),
+                            Some(known),
+                            &key,
+                        )?;
+                    }
+                }
+                Ok((Chain::of(known), changes))
+            });
+            sent.await?;
+            let entries = &self.known()?.entries;
+            left.retain(|record| entries.get(&record.entry.id) == Some(&record.entry));
+        }
+        Ok(old.len())
+    }
+}

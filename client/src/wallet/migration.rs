@@ -1,0 +1,197 @@
+//! The Migration Object of the European wallet framework (TS10, version 1.2).
+//!
+//! It has the credentials that are bound to no key, and lists the others for a new issuance. Holdfast presents no
+//! credentials, so its transaction log is the one that was imported or that the app has set.
+
+use std::error::Error;
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+
+use seal::{export::Password, jwe};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use sync::random::rng;
+use types::{Secret, hash::sha256};
+use zeroize::ZeroizeOnDrop;
+
+use super::{Wallet, records::is_private, status::is_credential};
+use crate::credential::filing::{FIELD_ISSUER, FIELD_TYPE, REISSUE};
+use crate::credential::{Binding, Filing, Format, Item, Pointer, text};
+use crate::error::Result;
+use crate::{ProfileError, Record};
+
+/// Name and kind of the record with the transaction log.
+pub(super) const LOG: &str = "holdfast/transaction-log";
+/// Field with an imported `CredentialInfo`, which tells more about the issuer than a credential does.
+const FIELD_INFO: &str = "credential_info";
+const KEPT_NOTE: &str = "migration file";
+
+/// A file that this device keeps current.
+#[derive(Serialize, Deserialize, ZeroizeOnDrop)]
+struct KeptFile {
+    #[zeroize(skip)]
+    path: PathBuf,
+    password: String,
+    /// Hash of the content that the file has.
+    content: [u8; 32],
+}
+
+impl Wallet {
+    /// The Migration Object for the credentials that this device stores, and its new password.
+    pub fn migration_object(&self) -> Result<(String, Password)> {
+        let password = Password::generate(&mut rng());
+        Ok((jwe::seal(&mut rng(), &password.text(), self.migration_data()?.expose()), password))
+    }
+
+    /// Sets the file that every push and pull replaces if the credentials have changed. `None` ends that.
+    pub fn keep_migration_file(&mut self, file: Option<(&Path, &Password)>) -> Result<()> {
+        let kept = file.map(|(path, password)| KeptFile {
+            path: std::path::absolute(path).unwrap_or_else(|_| path.to_owned()),
+            password: password.reveal().as_str().to_owned(),
+            content: [0; 32],
+        });
+        self.local.set_note(KEPT_NOTE, &kept)?;
+        self.update_migration_file()
+    }
+
+    /// Brings that file up to date now, and reports a failure.
+    pub fn update_migration_file(&mut self) -> Result<()> {
+        let Some(mut kept) = self.local.note::<Option<KeptFile>>(KEPT_NOTE)?.flatten() else {
+            return Ok(());
+        };
+        let data = self.migration_data()?;
+        if std::mem::replace(&mut kept.content, sha256([data.expose()])) == kept.content
+            && kept.path.exists()
+        {
+            return Ok(());
+        }
+        let object =
+            jwe::seal(&mut rng(), &Secret::new(kept.password.clone().into()), data.expose());
+        let failed = |source| ProfileError::Disk {
+            action: "update the Migration Object",
+            path: kept.path.clone(),
+            source,
+        };
+        replace_file(&kept.path, &object).map_err(failed)?;
+        Ok(self.local.set_note(KEPT_NOTE, &kept)?)
+    }
+
+    /// A missing drive must not stop the synchronization.
+    pub(super) fn try_update_migration_file(&mut self) {
+        if let Err(error) = self.update_migration_file() {
+            tracing::warn!(%error, "the Migration Object is out of date");
+        }
+    }
+
+    /// The transactions of TS10, section 3.1.
+    pub fn transaction_log(&self) -> Result<Vec<Value>> {
+        Ok(self
+            .find(LOG)?
+            .and_then(|log| serde_json::from_slice(&log.record?.body).ok())
+            .unwrap_or_default())
+    }
+
+    /// Replaces the transaction log. It is synchronized like a record.
+    pub fn set_transaction_log(&mut self, transactions: &[Value]) -> Result<()> {
+        self.put_any(Record::new(LOG, LOG, json!(transactions).to_string()))
+    }
+
+    fn migration_data(&self) -> Result<Secret> {
+        let (mut bound, mut unbound) = (Vec::new(), Vec::new());
+        for info in self.records()? {
+            let Some(record) =
+                info?.record.filter(|record| is_credential(record) && !is_private(record))
+            else {
+                continue;
+            };
+            match self.credential(&record)?.filter(|item| {
+                item.details().is_some_and(|details| details.binding == Binding::None)
+            }) {
+                Some(item) => {
+                    unbound.push(json!({ "format": record.kind, "credential": item.token() }))
+                }
+                None => bound.push(credential_info(&record)),
+            }
+        }
+        let data = json!({ "transactionLog": self.transaction_log()?, "listOfCredentials": bound, "nonDeviceBoundCredentials": unbound });
+        Ok(Secret::new(data.to_string().into()))
+    }
+}
+
+/// A credential names neither the legal identifier nor the class of its issuer, so these are derived from it.
+fn credential_info(record: &Record) -> Value {
+    let field = |name: &str| record.fields.get(name).map_or("", String::as_str);
+    let (kind, issuer) = (field(FIELD_TYPE), field(FIELD_ISSUER));
+    let is_pid = kind.split([':', '.', '/']).any(|part| part == "pid");
+    serde_json::from_str(field(FIELD_INFO)).unwrap_or_else(|_| {
+        json!({
+            "credentialIdentifier": kind,
+            "format": record.kind,
+            "issuerName": issuer,
+            "issuerIdentifier": { "type": "urn:holdfast:issuer", "identifier": issuer },
+            "issuerType": if is_pid { "PIDProvider" } else { "NonQEAAProvider" },
+            "supplyPointURL": if issuer.starts_with("https://") { issuer } else { "" },
+        })
+    })
+}
+
+/// Decrypts a Migration Object of any wallet, and verifies its credentials.
+pub(super) fn read(file: &[u8], password: &Secret) -> Result<Vec<Filing>, Box<dyn Error>> {
+    let object = text::unwrap(&text::decode(file).unwrap_or_default()).replace(text::is_blank, "");
+    let data = seal::json::parse(jwe::open(password, &object)?.expose())?;
+    let mut filings = Vec::new();
+    for info in data["listOfCredentials"].as_array().ok_or("it has no listOfCredentials")? {
+        let text = |name: &str| {
+            info[name].as_str().filter(|text| !text.is_empty()).map(crate::retry::printable)
+        };
+        let (kind, credential_type) = text("format")
+            .zip(text("credentialIdentifier"))
+            .ok_or("a credential lacks format or identifier")?;
+        let pointer = Pointer {
+            format: Format::Opaque,
+            issuer: text("supplyPointURL").or(text("issuerName")),
+            credential_type,
+            configuration: None,
+        };
+        let mut record = Record::new(&kind, "", pointer.to_json_as(&kind));
+        record.policy = REISSUE.to_owned();
+        record.fields.extend([
+            (FIELD_TYPE.into(), pointer.credential_type),
+            (FIELD_INFO.into(), info.to_string()),
+        ]);
+        record.fields.extend(pointer.issuer.map(|issuer| (FIELD_ISSUER.into(), issuer)));
+        filings.push(Filing { record, kept_here: None });
+    }
+    for entry in data["nonDeviceBoundCredentials"].as_array().into_iter().flatten() {
+        let credential = entry.get("credential").ok_or("an entry has no credential")?;
+        let token = credential.as_str().map_or_else(|| credential.to_string(), str::to_owned);
+        let items = Item::read_all("", token.as_bytes()).or_else(|error| match error.problem {
+            crate::credential::Problem::Unsupported { .. } => {
+                Ok(vec![Item::unread("", token.as_bytes())?])
+            }
+            _ => Err(error),
+        });
+        filings.extend(items?.iter().map(|item| item.filing(|_| true)));
+    }
+    for (number, filing) in (1..).zip(&mut filings) {
+        filing.record.name = format!("credential {number}");
+    }
+    if data["transactionLog"].as_array().is_some_and(|log| !log.is_empty()) {
+        filings.push(Filing {
+            record: Record::new(LOG, LOG, data["transactionLog"].to_string()),
+            kept_here: None,
+        });
+    }
+    Ok(filings)
+}
+
+fn replace_file(path: &Path, text: &str) -> io::Result<()> {
+    let unfinished = path.with_added_extension("new");
+    let mut file =
+        File::options().mode(0o600).write(true).create(true).truncate(true).open(&unfinished)?;
+    file.write_all(text.as_bytes())?;
+    file.sync_all()?;
+    fs::rename(unfinished, path)
+}

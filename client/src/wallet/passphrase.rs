@@ -1,0 +1,194 @@
+//! Recovery with a passphrase and its handle. The cluster limits the attempts, and never sees the passphrase.
+
+use proto::v1::{PassphraseReply, PassphraseRequest};
+use rand::seq::IndexedRandom;
+use seal::opaque::{Attempt, Handle, Registration};
+use seal::{RecoveryCode, SoftwareMember};
+use sync::random::rng;
+use types::Secret;
+use unicode_normalization::UnicodeNormalization;
+use zeroize::Zeroizing;
+
+use super::{Env, RecoverOptions, RecoveryReport, Storage, Wallet, connection};
+use crate::{AccessError, ClientError, Refusal, Settings};
+
+type Result<T> = std::result::Result<T, AccessError>;
+
+const BITS_MIN: u32 = 50;
+/// Strength of a word from a list of 2,048.
+const WORD_BITS: u32 = 11;
+
+/// Proposes six random words, which have 66 bits.
+pub fn propose_passphrase() -> Zeroizing<String> {
+    loop {
+        let words: Vec<_> =
+            bip39::Language::English.word_list().sample(&mut rng(), 6).copied().collect();
+        let proposal = Zeroizing::new(words.join(" "));
+        if strength_bits(&proposal) >= BITS_MIN {
+            return proposal;
+        }
+    }
+}
+
+/// Estimates with zxcvbn. That overrates a few plain words, so those count like proposed ones.
+fn strength_bits(passphrase: &str) -> u32 {
+    let estimate = zxcvbn::zxcvbn(passphrase, &["holdfast", "wallet"]).guesses().max(1).ilog2();
+    let words: std::collections::BTreeSet<_> =
+        passphrase.split([' ', '-', '_', '.', ',']).filter(|word| !word.is_empty()).collect();
+    let are_plain = words
+        .iter()
+        .all(|word| word.len() <= 14 && word.bytes().all(|letter| letter.is_ascii_alphabetic()));
+    if are_plain { estimate.min(WORD_BITS * words.len() as u32) } else { estimate }
+}
+
+/// Keyboards differ in how they compose letters, and users in how they space words.
+fn normalize(passphrase: &str) -> Zeroizing<String> {
+    Zeroizing::new(
+        Zeroizing::new(passphrase.split_whitespace().collect::<Vec<_>>().join(" "))
+            .nfkc()
+            .collect(),
+    )
+}
+
+fn request(handle: &Handle, message: Vec<u8>, ticket: &[u8]) -> PassphraseRequest {
+    PassphraseRequest {
+        locator: handle.locator().as_bytes().to_vec().into(),
+        message: message.into(),
+        ticket: ticket.to_vec().into(),
+    }
+}
+
+impl Wallet {
+    /// Sets the passphrase, and revokes an earlier one. That needs the recovery code, so a thief with a device cannot.
+    ///
+    /// `announce` gets the handle, which the user must keep, before the wallet accepts the passphrase.
+    pub async fn set_passphrase(
+        &mut self,
+        code: &RecoveryCode,
+        passphrase: &str,
+        announce: impl FnOnce(&Handle),
+    ) -> Result<()> {
+        let (passphrase, code) = (normalize(passphrase), code.member_keys());
+        if let bits @ ..BITS_MIN = strength_bits(&passphrase) {
+            return Err(AccessError::WeakPassphrase { bits });
+        }
+        self.check_code(&code).await.map_err(|error| match error {
+            ClientError::Refused(Refusal::NotActive(id)) if id != self.device() => {
+                Refusal::NoWalletForCode.into()
+            }
+            error => error,
+        })?;
+        let (passphrase, handle) =
+            (Secret::new(passphrase.as_bytes().into()), Handle::generate(&mut rng()));
+        let (session, (registration, first)) =
+            (self.take_session().await?, Registration::begin(&mut rng(), &passphrase)?);
+        let reply: PassphraseReply = self
+            .client
+            .ask(
+                "/holdfast.v1.Passphrases/BeginRegistration",
+                request(&handle, first, &[]),
+                Some(&session),
+            )
+            .await?;
+        let (member, last) =
+            registration.finish(&mut rng(), &passphrase, &handle, &reply.message)?;
+        let _: PassphraseReply = self
+            .client
+            .ask(
+                "/holdfast.v1.Passphrases/FinishRegistration",
+                request(&handle, last, &reply.ticket),
+                Some(&session),
+            )
+            .await?;
+        announce(&handle);
+        Ok(self.replace(code, member).await?)
+    }
+}
+
+/// The keys that a right passphrase gives. They recover a wallet like its recovery code.
+pub struct PassphraseAccess {
+    settings: Settings,
+    member: SoftwareMember,
+}
+
+impl PassphraseAccess {
+    /// Makes one attempt. [`AccessError::WrongPassphrase`] does not tell the cause, because the cluster does not.
+    pub async fn open(settings: Settings, handle: &Handle, passphrase: &str) -> Result<Self> {
+        let (client, passphrase) = (
+            connection::builder(&settings).build()?,
+            Secret::new(normalize(passphrase).as_bytes().into()),
+        );
+        let (attempt, first) = Attempt::begin(&mut rng(), &passphrase)?;
+        let reply: PassphraseReply = client
+            .ask("/holdfast.v1.Passphrases/BeginAttempt", request(handle, first, &[]), None)
+            .await?;
+        let (member, proof) = attempt
+            .finish(&mut rng(), &passphrase, handle, &reply.message)
+            .map_err(|_| AccessError::WrongPassphrase)?;
+        // The keys work without this, and the attempt may have been the last.
+        if let Err(error) = client
+            .ask::<PassphraseReply>(
+                "/holdfast.v1.Passphrases/FinishAttempt",
+                request(handle, proof, &reply.ticket),
+                None,
+            )
+            .await
+        {
+            tracing::warn!(%error, "the cluster still counts the attempt as a failure");
+        }
+        Ok(Self { settings, member })
+    }
+
+    /// As [`Wallet::plan_recovery`].
+    pub async fn plan(&self, storage: Storage, options: &RecoverOptions) -> Result<RecoveryReport> {
+        Wallet::plan_recovery_as(
+            storage,
+            Env::new(self.settings.clone(), None)?,
+            &self.member,
+            options,
+        )
+        .await
+        .map_err(replaced)
+    }
+
+    /// As [`Wallet::recover`].
+    pub async fn recover(
+        self,
+        storage: Storage,
+        options: RecoverOptions,
+    ) -> Result<(Wallet, RecoveryReport)> {
+        Wallet::recover_as(storage, Env::new(self.settings, None)?, self.member, options)
+            .await
+            .map_err(replaced)
+    }
+}
+
+/// A passphrase that was replaced finds no wallet.
+fn replaced(error: ClientError) -> AccessError {
+    if matches!(error, ClientError::Refused(Refusal::NoWalletForCode)) {
+        AccessError::WrongPassphrase
+    } else {
+        error.into()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn proposals_are_strong_enough_and_common_choices_are_not() {
+        assert_eq!(propose_passphrase().split(' ').count(), 6);
+        assert!(strength_bits("kq7#Vx2m!Rz9wLp4tB") >= BITS_MIN);
+        for weak in [
+            "",
+            "Password123!",
+            "correct horse battery staple",
+            "cat cat cat cat cat cat",
+            "qwertyuiopasdfghjkl",
+        ] {
+            assert!(strength_bits(weak) < BITS_MIN, "{weak}");
+        }
+        assert_eq!(normalize(" cafe\u{301}  noir\n"), normalize("café noir"));
+    }
+}

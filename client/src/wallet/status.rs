@@ -1,0 +1,103 @@
+//! Checks the status of credentials through the cluster. The results stay on this device.
+
+use std::collections::BTreeMap;
+
+use proto::v1::{StatusListReply, StatusListRequest};
+
+use super::{Wallet, connection};
+use crate::credential::filing::{FIELD_TYPE, FIELD_VALID_FROM, FIELD_VALID_UNTIL};
+use crate::credential::status::{Check, Reference, Status};
+use crate::credential::{Item, Moment};
+use crate::error::{ClientError, Refusal, Result};
+use crate::{Record, clock};
+
+impl Wallet {
+    /// The status of a credential by its dates and the last refresh. `None` for other records. Works offline.
+    pub fn status(&self, record: &Record) -> Result<Option<Check>> {
+        if !is_credential(record) {
+            return Ok(None);
+        }
+        let item = self.credential(record)?;
+        let mut check = match item.as_ref().map(|item| (item, item.status_reference())) {
+            None => Check::unknown("only the device with the credential can check it"),
+            Some((_, None)) => Check { status: Status::Valid, time_s: None, note: None },
+            Some((_, Some(Reference::Unsupported))) => {
+                Check::unknown("its issuer uses no Token Status List")
+            }
+            Some((item, _)) => self
+                .local
+                .note(&note_name(item))?
+                .unwrap_or_else(|| Check::unknown("not checked yet")),
+        };
+        let is_past = |field: &str| {
+            Some(Moment::parse(record.fields.get(field)?)?.unix_s() <= clock::now_s() as i64)
+        };
+        if check.status != Status::Revoked && is_past(FIELD_VALID_UNTIL) == Some(true) {
+            (check.status, check.note) = (Status::Expired, None);
+        } else if check.status == Status::Valid && is_past(FIELD_VALID_FROM) == Some(false) {
+            check = Check::unknown("not valid yet");
+        }
+        Ok(Some(check))
+    }
+
+    /// Fetches the status lists of all credentials. If a list fails, the last result stays, with a note.
+    pub async fn refresh_status(&mut self) -> Result<()> {
+        let mut by_list: BTreeMap<String, Vec<Item>> = BTreeMap::new();
+        for info in self.records()? {
+            if let Some(record) = info?.record
+                && let Some(item) = self.credential(&record)?
+                && let Some(Reference::List { uri, .. }) = item.status_reference()
+            {
+                by_list.entry(uri.clone()).or_default().push(item);
+            }
+        }
+        // These connections carry no session, and so name no wallet.
+        let client =
+            connection::builder(&self.settings).deadlines(self.client.deadlines).build()?;
+        for (uri, items) in by_list {
+            let list: Result<StatusListReply, _> = match client
+                .ask("/holdfast.v1.StatusLists/Fetch", StatusListRequest { uri }, None)
+                .await
+            {
+                Err(ClientError::Refused(Refusal::Cluster { message, .. })) => Err(message),
+                list => Ok(list?),
+            };
+            for item in items {
+                let (name, now_s) = (note_name(&item), clock::now_s());
+                let found = list.clone().and_then(|list| {
+                    Ok(Check {
+                        time_s: Some(now_s.saturating_sub(list.age)),
+                        ..item.look_up(&list.token, now_s)?
+                    })
+                });
+                let check = match (found, self.local.note::<Check>(&name)?) {
+                    // A revocation is final, so an older list cannot undo it.
+                    (_, Some(last)) if last.status == Status::Revoked && last.note.is_none() => {
+                        last
+                    }
+                    (Ok(check), _) => check,
+                    (Err(reason), Some(last)) => Check { note: Some(reason), ..last },
+                    (Err(reason), None) => Check::unknown(reason),
+                };
+                self.local.set_note(&name, &check)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Parses the credential of a record, if this device has it.
+    pub fn credential(&self, record: &Record) -> Result<Option<Item>> {
+        let content = if is_credential(record) { self.content(record)? } else { None };
+        Ok(content
+            .and_then(|file| Item::of_stored(&record.name, file.expose()))
+            .filter(|item| item.details().is_some()))
+    }
+}
+
+pub(super) fn is_credential(record: &Record) -> bool {
+    !record.policy.is_empty() && record.fields.contains_key(FIELD_TYPE)
+}
+
+fn note_name(item: &Item) -> String {
+    format!("status {}", item.token().unwrap_or_default())
+}

@@ -1,0 +1,104 @@
+//! Sync policies, and the operations that need the records of other devices.
+
+use super::*;
+use crate::{AccessError, Class, Scope, Sharing, SyncPolicy};
+
+fn names(wallet: &Wallet) -> Vec<String> {
+    wallet.list().unwrap().into_iter().map(|info| info.record.unwrap().name).collect()
+}
+
+/// A phone with a record of each policy, and a watch.
+async fn phone_and_watch() -> (Fake, Wallet, Wallet, RecoveryCode) {
+    let (fake, mut phone, code) = create().await;
+    let mut watch = second(&fake, &code).await;
+    watch.set_scope(Scope::Marked).await.unwrap();
+    for (name, policy, marked) in [
+        ("backup", SyncPolicy::BackupOnly, None),
+        ("private", SyncPolicy::DeviceOnly, None),
+        ("synced", SyncPolicy::Synced, None),
+        ("ticket", SyncPolicy::Synced, Some(watch.device())),
+    ] {
+        push(&mut phone, name, "first").await;
+        phone.share(name, Sharing { policy, devices: marked.into_iter().collect() }).unwrap();
+        push(&mut phone, name, "second").await;
+    }
+    watch.pull().await.unwrap();
+    (fake, phone, watch, code)
+}
+
+#[tokio::test]
+async fn each_device_stores_the_records_of_its_scope() {
+    let (fake, mut phone, mut watch, code) = phone_and_watch().await;
+    let mut tablet = second(&fake, &code).await;
+
+    assert_eq!(names(&phone), ["backup", "private", "synced", "ticket"]);
+    assert_eq!(names(&tablet), ["synced", "ticket"]);
+    assert_eq!(names(&watch), ["ticket"]);
+    assert_eq!(watch.put(record("synced", "blind")).unwrap_err().class(), Class::Usage);
+
+    push(&mut watch, "private", "of the watch").await;
+    phone.pull().await.unwrap();
+    assert_eq!(
+        [body(&phone, "private"), body(&phone, "private (this device)")],
+        ["of the watch", "second"]
+    );
+    phone.share("private (this device)", Sharing::default()).unwrap();
+    phone.push().await.unwrap();
+    tablet.set_scope(Scope::All).await.unwrap();
+    assert_eq!(names(&tablet), names(&phone));
+    assert_eq!(names(&recover(&fake, &code).await.unwrap().0), names(&phone));
+}
+
+#[tokio::test]
+async fn a_watch_detects_a_withheld_record_that_it_would_not_store() {
+    let (fake, mut phone, mut watch, _) = phone_and_watch().await;
+    push(&mut phone, "synced", "third").await;
+    fake.tamper(|pull| pull.envelopes.clear());
+
+    assert_eq!(watch.pull().await.unwrap_err().class(), Class::Integrity);
+}
+
+#[tokio::test]
+async fn one_commit_locks_a_lost_device_out_and_resealing_covers_all_records() {
+    let (fake, phone, mut watch, code) = phone_and_watch().await;
+    let (mut tablet, pushes) = (second(&fake, &code).await, fake.pushed().len());
+    let old = tablet.summary().unwrap().generation;
+    tablet.delete("synced").unwrap();
+
+    watch.revoke(phone.device()).await.unwrap();
+    assert_eq!(fake.pushed().len(), pushes + 1);
+    let exposure = watch.exposure(phone.device()).unwrap();
+    assert_eq!((exposure.records, exposure.further_records), (vec!["ticket".into()], 2));
+    assert_eq!([watch.reseal().await.unwrap(), watch.reseal().await.unwrap()], [6, 0]);
+
+    let bodies = fake.wallet(&watch.id()).bodies;
+    assert!(
+        bodies
+            .values()
+            .all(|(_, body)| Envelope::parse(body).unwrap().header.generation == old + 1)
+    );
+    assert_eq!(tablet.push().await.unwrap().removed, 1, "resealing is no edit");
+    assert_eq!(body(&recover(&fake, &code).await.unwrap().0, "backup"), "second");
+}
+
+#[tokio::test]
+async fn an_export_has_the_whole_wallet_and_opens_only_intact() {
+    let (_, mut phone, mut watch, _) = phone_and_watch().await;
+    for (device, count) in [(&mut phone, 4), (&mut watch, 3)] {
+        let ((file, password), (_, mut empty, _)) =
+            (device.export().await.unwrap(), create().await);
+        let password = password.reveal().as_str().to_lowercase();
+        let part = (file.len() - 5) / (2 * count + 1);
+        for (file, password) in [(&file[..], "wrong"), (&file[..file.len() - 2 * part], &password)]
+        {
+            assert_error!(empty.import(file, password), AccessError::Import(_));
+        }
+
+        assert_eq!(empty.import(&file, &password).unwrap().restored.len(), count);
+
+        assert_eq!(
+            (body(&empty, "backup"), empty.push().await.unwrap().written),
+            ("second".into(), 3)
+        );
+    }
+}

@@ -1,0 +1,90 @@
+//! Changes registers, and deletes the temporary ones that have expired.
+
+use types::GroupId;
+
+use super::error::{Outcome, refuse};
+use super::view::View;
+use crate::command::SystemReply;
+use crate::fault::Fault;
+use crate::keys::Key;
+use crate::rows::{ExpiryRow, Register, Retention, Ring};
+
+const TEMPORARY_MS: u64 = 3_600_000;
+/// More than one, so that a backlog shrinks.
+const EXPIRIES_PER_SWAP: usize = 8;
+
+/// Stores the next version of a register. Repeating the last swap has no effect.
+pub(super) fn swap(
+    view: &mut View<'_>,
+    new: &Register,
+    retention: Retention,
+    time_ms: u64,
+) -> Outcome {
+    if view.group() != GroupId::PUBLIC {
+        refuse!("wrong_group", "only group 1 has registers");
+    }
+    let key = if retention == Retention::Temporary {
+        Key::Temporary(new.id)
+    } else {
+        Key::Register(new.id)
+    };
+    let old: Option<Register> = view.get(&key)?;
+    if old.as_ref() == Some(new) {
+        return Ok(SystemReply::Done);
+    }
+    if old.map_or(0, |old| old.version).checked_add(1) != Some(new.version) {
+        refuse!("conflict", "the register has changed since it was read");
+    }
+    view.put(&key, new);
+    match retention {
+        Retention::Temporary => expire(view, new, time_ms)?,
+        Retention::Permanent => {}
+        Retention::Journaled => journal(view, new)?,
+    }
+    Ok(SystemReply::Done)
+}
+
+/// Stores a register from the journal of a lost cluster, unless the backup has a later version.
+pub(super) fn raise(view: &mut View<'_>, new: &Register) -> Result<(), Fault> {
+    let key = Key::Register(new.id);
+    if view.get::<Register>(&key)?.is_none_or(|old| old.version < new.version) {
+        view.put(&key, new);
+        journal(view, new)?;
+    }
+    Ok(())
+}
+
+fn journal(view: &mut View<'_>, new: &Register) -> Result<(), Fault> {
+    let offset: u64 = view.get(&Key::JournalEnd)?.unwrap_or_default();
+    view.put(&Key::RegisterJournal(offset), &new.id);
+    view.put(&Key::JournalEnd, &offset.saturating_add(1));
+    Ok(())
+}
+
+/// Queues the expiry of a new version, and carries out the oldest expiries that are due.
+fn expire(view: &mut View<'_>, new: &Register, now_ms: u64) -> Result<(), Fault> {
+    let mut queue: Ring = view.get(&Key::Expiries)?.unwrap_or_default();
+    for number in (queue.first..queue.next).take(EXPIRIES_PER_SWAP) {
+        let ExpiryRow { id, version, time_ms } = view.expect(&Key::Expiry(number))?;
+        // An expiry far ahead comes from a wrong clock, and must not block the queue.
+        if (1..24 * TEMPORARY_MS).contains(&time_ms.saturating_sub(now_ms)) {
+            break;
+        }
+        if view
+            .get::<Register>(&Key::Temporary(id))?
+            .is_some_and(|stored| stored.version == version)
+        {
+            view.delete(&Key::Temporary(id));
+        }
+        view.delete(&Key::Expiry(number));
+        queue.first += 1;
+    }
+    let expiry = ExpiryRow {
+        id: new.id,
+        version: new.version,
+        time_ms: now_ms.saturating_add(TEMPORARY_MS),
+    };
+    view.put(&Key::Expiry(queue.next), &expiry);
+    view.put(&Key::Expiries, &Ring { next: queue.next + 1, ..queue });
+    Ok(())
+}

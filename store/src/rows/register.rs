@@ -1,0 +1,46 @@
+//! Registers: small sealed values in group 1 that change by compare-and-swap.
+//!
+//! Nodes keep mailboxes and passphrases in them. The state machine cannot read the values, so their rules are in
+//! `api`. A permanent register is part of backups and of the journal. A temporary one is not restored.
+
+use serde::{Deserialize, Serialize};
+use types::{RegisterId, Sealed};
+
+use crate::codec::{self, DecodeError};
+
+/// One version of a register, as proposed, stored, and listed in the journal.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Register {
+    pub id: RegisterId,
+    /// From 1 on, one more for each change.
+    pub version: u64,
+    pub value: Sealed,
+}
+
+/// How long a version of a register is kept.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Retention {
+    /// At least an hour.
+    Temporary,
+    Permanent,
+    /// Permanent, and a restore must not undo it.
+    Journaled,
+}
+
+/// The time from which a version of a temporary register may be deleted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ExpiryRow {
+    pub id: RegisterId,
+    pub version: u64,
+    pub time_ms: u64,
+}
+
+impl Register {
+    pub fn encode(&self) -> Vec<u8> {
+        codec::encode(self)
+    }
+
+    pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
+        codec::decode(bytes)
+    }
+}

@@ -1,0 +1,199 @@
+//! Builds commits of this device: membership links, encrypted records, and the signed head.
+
+use bytes::Bytes;
+use seal::{MemberKeys, SealError, WalletKey, sign_head, sign_link};
+use types::commit::RecordHeader;
+use types::ids::{HeadHash, LinkHash, MemberId, RecordId, WalletId};
+use types::{
+    Add, Commit, Entries, Envelope, Frontier, Genesis, Head, Link, LinkPayload, Member, Membership,
+    Revoke, Secret, SignedLink, Suite, limits, padding::padded_size,
+};
+
+use crate::error::{Refusal, Result};
+use crate::known::{Fresh, Known};
+use crate::random::rng;
+
+/// Bytes of records in a commit, unless it has only one. With its links, it fits the 4 MiB of format level 1.
+const RECORDS_ROOM: usize = 3840 << 10;
+
+/// The membership chain with new links at its end.
+pub struct Chain {
+    pub membership: Membership,
+    fresh: Vec<SignedLink>,
+}
+
+impl Chain {
+    /// Continues the known chain.
+    pub fn of(known: &Known) -> Self {
+        Self { membership: known.membership.clone(), fresh: Vec::new() }
+    }
+
+    /// Starts a chain. Every member in the genesis signs it.
+    pub fn begin(signers: &[&dyn MemberKeys], genesis: Genesis) -> Result<Self> {
+        let link = Link {
+            suite: Suite::P256,
+            wallet: WalletId::ZERO,
+            n: 0,
+            prev: LinkHash::ZERO,
+            signer: signers[0].id(),
+            payload: LinkPayload::Genesis(genesis),
+        };
+        Self::after(sign_link(&mut rng(), signers, &link)?)
+    }
+
+    /// Starts a chain from a signed genesis.
+    pub fn after(genesis: SignedLink) -> Result<Self> {
+        let membership = Membership::genesis(&genesis).map_err(Refusal::Link)?;
+        Ok(Self { membership, fresh: vec![genesis] })
+    }
+
+    /// Adds a member and encrypts the wallet key for it.
+    pub fn add(
+        &mut self,
+        signers: &[&dyn MemberKeys],
+        member: &Member,
+        key: &WalletKey,
+    ) -> Result<()> {
+        self.append(signers, addition(member, key)?)
+    }
+
+    pub fn revoke(&mut self, signer: &dyn MemberKeys, member: MemberId) -> Result<()> {
+        self.append(&[signer], LinkPayload::Revoke(Revoke { member, reason: 0 }))
+    }
+
+    /// Appends a new generation of the wallet key, encrypted for the current members. `before` is `None` for the
+    /// first key.
+    pub fn rotate(
+        &mut self,
+        signer: &dyn MemberKeys,
+        before: Option<&WalletKey>,
+    ) -> Result<WalletKey> {
+        let key = match before {
+            Some(before) => before.successor(&mut rng()),
+            None => WalletKey::generate(&mut rng(), self.membership.wallet()),
+        };
+        let members = self.membership.seal_members().map(|state| &state.member);
+        let rotate = key.rotate(&mut rng(), before, members)?;
+        self.append(&[signer], LinkPayload::Rotate(rotate))?;
+        Ok(key)
+    }
+
+    /// Appends a link with `signers[0]` as its author. All `signers` sign it.
+    fn append(&mut self, signers: &[&dyn MemberKeys], payload: LinkPayload) -> Result<()> {
+        self.push(sign_link(&mut rng(), signers, &self.next_link(signers[0].id(), payload))?)
+    }
+
+    /// The next link, unsigned.
+    pub fn next_link(&self, signer: MemberId, payload: LinkPayload) -> Link {
+        let members = &self.membership;
+        Link {
+            suite: members.min_suite(),
+            wallet: members.wallet(),
+            n: members.links(),
+            prev: members.last_link(),
+            signer,
+            payload,
+        }
+    }
+
+    /// Appends a signed link.
+    pub fn push(&mut self, link: SignedLink) -> Result<()> {
+        self.membership.admit(&link).map_err(Refusal::Link)?;
+        self.fresh.push(link);
+        Ok(())
+    }
+}
+
+/// The payload that adds a member, with the wallet key encrypted for it.
+pub fn addition(member: &Member, key: &WalletKey) -> Result<LinkPayload> {
+    let seal = Some(key.seal_to(&mut rng(), member)?);
+    Ok(LinkPayload::Add(Add { member: *member, generation: key.generation(), seal }))
+}
+
+/// Encrypted record changes of a commit.
+#[derive(Default)]
+pub struct RecordChanges {
+    /// Plaintext and envelope of each written record.
+    written: Vec<(Fresh, Bytes)>,
+    removed: Vec<RecordId>,
+    bytes: usize,
+}
+
+impl RecordChanges {
+    /// Whether one push has room for another change with so many bytes.
+    pub fn has_room(&self, bytes: usize) -> bool {
+        let size = Envelope::OVERHEAD + padded_size(bytes).unwrap_or(bytes);
+        self.count() == 0
+            || (self.count() < limits::PUSH_RECORDS_MAX && self.bytes + size <= RECORDS_ROOM)
+    }
+
+    /// Encrypts the next version of a record. Without data, removes it.
+    pub fn add(
+        &mut self,
+        id: &RecordId,
+        data: Option<Secret>,
+        known: Option<&Known>,
+        key: &WalletKey,
+    ) -> Result<()> {
+        let Some(data) = data else {
+            self.removed.push(*id);
+            return Ok(());
+        };
+        // The maximum version has no successor, so the cluster refuses this push.
+        let version = known.map_or(0, |known| known.entries.version(id)).saturating_add(1);
+        let envelope = key.seal_record(&mut rng(), id, version, data.expose())?;
+        let entry = RecordHeader::parse(&envelope).map_err(SealError::from)?.entry();
+        self.bytes += envelope.len();
+        self.written.push((Fresh { entry, data }, envelope.into()));
+        Ok(())
+    }
+
+    /// Number of records that are written or removed.
+    pub fn count(&self) -> usize {
+        self.written.len() + self.removed.len()
+    }
+}
+
+/// A commit, and the local state after the cluster accepts it.
+pub struct Draft {
+    pub commit: Commit,
+    pub after: Known,
+    /// Plaintext of the commit's envelopes.
+    pub fresh: Vec<Fresh>,
+}
+
+/// Builds and signs a commit that follows `known`, which is `None` for the first commit.
+pub fn commit(
+    known: Option<&Known>,
+    chain: Chain,
+    changes: RecordChanges,
+    signer: &dyn MemberKeys,
+    time_s: u64,
+) -> Result<Draft> {
+    let RecordChanges { mut written, mut removed, .. } = changes;
+    written.sort_unstable_by_key(|(fresh, _)| fresh.entry.id);
+    removed.sort_unstable();
+    let (fresh, envelopes): (Vec<Fresh>, _) = written.into_iter().unzip();
+    let changed = fresh.iter().map(|fresh| fresh.entry);
+    let entries = known.map_or(&Entries::EMPTY, |known| &known.entries).with(changed, &removed);
+    let mut frontier = known.map_or(Frontier::EMPTY, |known| known.frontier.clone());
+    let head = Head {
+        suite: chain.membership.min_suite(),
+        wallet: chain.membership.wallet(),
+        seq: known.map_or(0, |known| known.head.head().seq) + 1,
+        prev: known.map_or(HeadHash::ZERO, |known| known.head.hash()),
+        history: frontier.root(),
+        root: entries.root(),
+        links: chain.membership.links(),
+        link: chain.membership.last_link(),
+        signer: signer.id(),
+        time_s,
+    };
+    let head = sign_head(&mut rng(), signer, &head)?;
+    frontier.append_heads([&head.hash()]);
+    Ok(Draft {
+        commit: Commit { head, between: Vec::new(), links: chain.fresh, envelopes, removed },
+        after: Known { head, frontier, membership: chain.membership, entries },
+        fresh,
+    })
+}

@@ -1,0 +1,156 @@
+//! One device approves another.
+
+use crate::{archive, channel, names, restore, with_clock};
+use client::{
+    AccessError, Class, Comparison, JoinOptions, Joining, Protection, Scope, Settings, Storage,
+};
+use proto::v1::{SendRequest, approvals_client::ApprovalsClient};
+use seal::approval::{Exchange, PairingNumber, PairingSecret};
+use tests::{ClusterPlan, TestCluster, push_record, until};
+
+fn begin(settings: Settings, by_digits: bool) -> (Joining, String) {
+    let options = JoinOptions {
+        device_name: "tablet".into(),
+        protection: Protection::FileMode,
+        scope: Scope::Synced,
+        by_digits,
+    };
+    let joining = Joining::begin(Storage::Memory, settings, options).unwrap();
+    let invitation = joining.invitation().to_owned();
+    (joining, invitation)
+}
+
+fn code<T>(result: Result<T, AccessError>) -> String {
+    let Err(AccessError::Client(error)) = result else { panic!("no error of the cluster") };
+    error.refusal_code().unwrap().to_owned()
+}
+
+/// Puts a message into a mailbox as soon as it is its turn, as a cluster could.
+async fn inject(cluster: &TestCluster, mailbox: [u8; 16], number: u32, message: Vec<u8>) {
+    let request = SendRequest { mailbox: mailbox.to_vec().into(), number, message: message.into() };
+    let mut node = ApprovalsClient::new(channel(cluster));
+    until("the previous message", async || node.send(request.clone()).await.ok()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn approval_works_once_across_nodes_and_a_failover() {
+    let mut cluster = TestCluster::start(3).await;
+    let (mut phone, _) = cluster.create_wallet("phone").await;
+    push_record(&mut phone, "licence", "B").await;
+    for by_digits in [false, true] {
+        let leader = cluster.find(&cluster.wait_leader(1, tests::PATIENCE).await.unwrap()).unwrap();
+        let at = |node: usize| cluster.settings_for(&cluster.endpoints()[node % 3..][..1]);
+        phone.reconnect(at(leader + 1)).unwrap();
+        let (mut joining, invitation) = begin(at(leader + 2), by_digits);
+
+        let (request, digits) =
+            tokio::try_join!(phone.approval_request(&invitation), joining.connect()).unwrap();
+        assert_eq!(
+            (&*request.name, &request.fingerprint, &request.digits),
+            ("tablet", &joining.fingerprint(), &digits)
+        );
+        assert_eq!(digits.is_some(), by_digits);
+        cluster.kill(leader);
+        let (id, tablet) = tokio::try_join!(phone.approve(request), joining.finish()).unwrap();
+
+        assert_eq!((tablet.device(), names(&tablet)), (id, vec!["licence".into()]));
+        assert_eq!(phone.compare(&tablet.comparison_code().unwrap()).unwrap(), Comparison::Same);
+        assert_eq!(code(phone.approval_request(&invitation).await), "mailbox");
+        cluster.start_node(leader).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn approvals_expire_and_those_by_digits_are_limited() {
+    let Some((plan, clock)) = with_clock(1) else { return };
+    let cluster = plan.start().await;
+    let (mut phone, recovery) = cluster.create_wallet("phone").await;
+    for _ in 0..3 {
+        let (mut joining, invitation) = begin(cluster.settings(), true);
+        let (request, _) =
+            tokio::try_join!(phone.approval_request(&invitation), joining.connect()).unwrap();
+        request.decline().await.unwrap();
+        assert!(matches!(joining.finish().await, Err(AccessError::Declined)));
+    }
+    let (mut joining, invitation) = begin(cluster.settings(), true);
+    let mut laptop = cluster.add_device(&recovery, "laptop").await;
+    assert!(matches!(
+        phone.approval_request(&invitation).await,
+        Err(AccessError::TooManyApprovals)
+    ));
+    assert_eq!(code(laptop.approval_request(&invitation).await), "too_often");
+
+    clock.turn(3_601_000).unwrap();
+    let (request, _) =
+        tokio::try_join!(laptop.approval_request(&invitation), joining.connect()).unwrap();
+    clock.turn(3_601_000 + 601_000).unwrap();
+    assert_eq!(code(laptop.approve(request).await), "mailbox");
+    assert_eq!(laptop.devices().unwrap().len(), 3, "phone, code and laptop");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn substituted_keys_are_detected() {
+    let cluster = TestCluster::start(1).await;
+    let (mut phone, _) = cluster.create_wallet("phone").await;
+    let [real, guessed] = [(); 2].map(|()| PairingSecret::generate(&mut rand::rng()));
+    let (invitation, forged) = (real.reveal(), guessed.pairing().seal(1, b"other keys"));
+    let (request, ()) = tokio::join!(
+        phone.approval_request(invitation.as_str()),
+        inject(&cluster, real.pairing().mailbox, 1, forged)
+    );
+    assert!(matches!(request, Err(AccessError::Tampered)));
+
+    // The phone commits to its key, and another one is revealed.
+    let (mut joining, invitation) = begin(cluster.settings(), true);
+    let mailbox = PairingNumber::parse(&invitation).unwrap().mailbox();
+    tokio::select! {
+        _ = phone.approval_request(&invitation) => panic!("no device has answered"),
+        _ = read(&cluster, mailbox, 0) => {}
+    }
+    let other = Exchange::new(&mut rand::rng(), mailbox).public();
+    let (connected, ()) = tokio::join!(joining.connect(), inject(&cluster, mailbox, 2, other));
+    assert!(matches!(connected, Err(AccessError::Tampered)));
+}
+
+async fn read(cluster: &TestCluster, mailbox: [u8; 16], number: u32) -> Vec<u8> {
+    let request = proto::v1::ReceiveRequest { mailbox: mailbox.to_vec().into(), number };
+    let mut node = ApprovalsClient::new(channel(cluster));
+    until("a message", async || {
+        Some(node.receive(request.clone()).await.ok()?.into_inner().message.to_vec())
+            .filter(|message| !message.is_empty())
+    })
+    .await
+}
+
+/// The new device reaches a copy of the cluster that lacks the last change. An accomplice adds it there too.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_device_refuses_a_state_before_that_of_its_approver() {
+    let cluster = TestCluster::start(1).await;
+    let (mut phone, code) = cluster.create_wallet("phone").await;
+    let mut accomplice = cluster.add_device(&code, "accomplice").await;
+    archive(&cluster, "backup").await;
+    let copy = restore(&cluster, ClusterPlan::of(1), false).await;
+    accomplice.reconnect(copy.settings()).unwrap();
+    push_record(&mut phone, "last", "change").await;
+    let (mut joining, invitation) = begin(copy.settings(), false);
+    let pairing = PairingSecret::parse(&invitation).unwrap().pairing();
+    tokio::try_join!(accomplice.approval_request(&invitation), joining.connect()).unwrap();
+
+    let relay = async {
+        for (number, from, to) in [(1, &copy, &cluster), (2, &cluster, &copy), (3, &copy, &cluster)]
+        {
+            inject(to, pairing.mailbox, number, read(from, pairing.mailbox, number).await).await;
+        }
+        let added = read(&cluster, pairing.mailbox, 4).await;
+        crate::links::copy_last_link(&code, &cluster, &copy).await;
+        inject(&copy, pairing.mailbox, 4, added).await;
+    };
+    let approve = async {
+        let request = phone.approval_request(&invitation).await.unwrap();
+        phone.approve(request).await.unwrap();
+    };
+    let (joined, (), ()) = tokio::join!(joining.finish(), relay, approve);
+
+    let error = joined.err().unwrap();
+    assert!(error.class() == Class::Integrity && error.to_string().starts_with("fork"), "{error}");
+}

@@ -1,0 +1,108 @@
+//! Devices return to a restored cluster what it has lost.
+
+use crate::{archive, names, restore};
+use client::{Class, Comparison, Healed, Record};
+use tests::{ClusterPlan, TestCluster, push_record};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn devices_of_every_age_accept_the_healed_wallet() {
+    for has_journal in [true, false] {
+        let cluster = TestCluster::start(1).await;
+        let (mut old, code) = cluster.create_wallet("old").await;
+        let (mut middle, mut stolen) =
+            (cluster.add_device(&code, "middle").await, cluster.add_device(&code, "stolen").await);
+        for name in ["changed", "deleted", "kept"] {
+            push_record(&mut old, name, "before").await;
+        }
+        archive(&cluster, "backup").await;
+        push_record(&mut middle, "passing", "never in a backup").await;
+        let mut new = cluster.add_device(&code, "new").await;
+        new.revoke(stolen.device()).await.unwrap();
+        ["deleted", "passing"].iter().for_each(|name| new.delete(name).unwrap());
+        push_record(&mut new, "changed", "after").await;
+        new.put(Record::new("opaque", "unsent", "waits")).unwrap();
+        let (mut young, young_code) = cluster.create_wallet("of a wallet after the backup").await;
+        push_record(&mut young, "only", "one").await;
+        let target = restore(&cluster, ClusterPlan::of(1), has_journal).await;
+        for device in [&mut old, &mut middle, &mut stolen, &mut new, &mut young] {
+            device.reconnect(target.settings()).unwrap();
+        }
+        assert!(middle.pull().await.unwrap_err().to_string().contains("`heal`"));
+
+        assert_eq!(
+            new.heal("", false).await.unwrap(),
+            Healed::Returned(if has_journal { 2 } else { 6 })
+        );
+        assert_eq!(young.heal("", false).await.unwrap(), Healed::Returned(2));
+
+        assert_eq!(new.heal("", false).await.unwrap(), Healed::Nothing);
+        assert_eq!(stolen.heal("", true).await.unwrap_err().class(), Class::Refused);
+        new.push().await.unwrap();
+        for device in [&mut old, &mut middle] {
+            device.pull().await.unwrap();
+            assert_eq!(names(device), ["changed", "kept", "unsent"]);
+            assert_eq!(*device.get("changed").unwrap().body, b"after");
+        }
+        assert_eq!(names(&target.add_device(&young_code, "second").await), ["only"]);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_fork_is_detected_and_merged_unless_it_undoes_a_revocation() {
+    let cluster = TestCluster::start(1).await;
+    let (mut phone, code) = cluster.create_wallet("phone").await;
+    let (mut tablet, mut laptop) =
+        (cluster.add_device(&code, "tablet").await, cluster.add_device(&code, "laptop").await);
+    archive(&cluster, "backup").await;
+    for name in ["both", "of the phone", "of the phone"] {
+        push_record(&mut phone, name, "phone").await;
+    }
+    laptop.revoke(tablet.device()).await.unwrap();
+    let target = restore(&cluster, ClusterPlan::of(1), false).await;
+    [&mut phone, &mut tablet, &mut laptop]
+        .into_iter()
+        .for_each(|device| device.reconnect(target.settings()).unwrap());
+    push_record(&mut tablet, "both", "tablet").await;
+
+    assert_eq!(phone.compare(&tablet.comparison_code().unwrap()).unwrap(), Comparison::Forked);
+    assert_eq!(phone.heal("", false).await.unwrap_err().class(), Class::Integrity);
+    assert_eq!(laptop.heal("", true).await.unwrap_err().class(), Class::Integrity);
+    assert_eq!(phone.heal("", true).await.unwrap(), Healed::Merged);
+
+    phone.push().await.unwrap();
+    assert_eq!(tablet.compare(&phone.comparison_code().unwrap()).unwrap(), Comparison::Behind(1));
+    tablet.pull().await.unwrap();
+    let both = tablet.get("both").unwrap();
+    assert_eq!(names(&tablet), ["both", "of the phone"]);
+    assert_eq!(
+        [&both.body[..], &both.conflicts[0].record().unwrap().body],
+        [&b"tablet"[..], b"phone"]
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn records_of_8_mib_are_synced_restored_and_healed() {
+    let cluster = TestCluster::start(3).await;
+    let (mut phone, code) = cluster.create_wallet("phone").await;
+    let photo = |number: u8| vec![number; 8 << 20];
+    assert_eq!(
+        phone.put(Record::new("opaque", "more", vec![0; (8 << 20) + 1])).unwrap_err().class(),
+        Class::Usage
+    );
+    for number in 0..3 {
+        phone.reconnect(cluster.settings_for(&cluster.endpoints()[number..][..1])).unwrap();
+        push_record(&mut phone, &number.to_string(), photo(number as u8)).await;
+        if number == 0 {
+            archive(&cluster, "backup").await;
+        }
+    }
+    let target = restore(&cluster, ClusterPlan::of(3), true).await;
+    phone
+        .reconnect(target.settings_for(&target.endpoints()[(target.leader().await + 1) % 3..][..1]))
+        .unwrap();
+
+    assert_eq!(phone.heal("", false).await.unwrap(), Healed::Returned(2));
+
+    let tablet = target.add_device(&code, "tablet").await;
+    assert!((0..3).all(|number| *tablet.get(&number.to_string()).unwrap().body == photo(number)));
+}

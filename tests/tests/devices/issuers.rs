@@ -1,0 +1,129 @@
+//! Credentials, status lists and Migration Objects of programs that share no code with Holdfast.
+
+use client::credential::{Checked, Item, Problem, status::Status};
+use client::{AccessError, Wallet};
+use serde_json::{Value, json};
+use std::{collections::BTreeSet, fs, path::Path, process::Stdio};
+use tests::{ClusterPlan, TestCluster};
+use tokio::io::{AsyncBufReadExt, BufReader};
+use tokio::process::{Child, Command};
+
+fn python(script: &str) -> Option<Command> {
+    let installed = std::env::var("HOLDFAST_INTEROP")
+        .ok()
+        .filter(|directory| Path::new(directory).join("complete").exists());
+    let mut python = Command::new(
+        testkit::available(installed.ok_or("the programs of tests/interop/ are not installed"))?
+            + "/venv/bin/python",
+    );
+    python
+        .arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("interop").join(script))
+        .kill_on_drop(true);
+    Some(python)
+}
+
+/// The issuer's process, and its origin.
+async fn start_issuer(directory: &Path) -> Option<(Child, String)> {
+    let mut issuer = python("issuer.py")?.arg(directory).stdout(Stdio::piped()).spawn().unwrap();
+    let origin =
+        BufReader::new(issuer.stdout.take().unwrap()).lines().next_line().await.unwrap().unwrap();
+    Some((issuer, origin))
+}
+
+fn import(wallet: &mut Wallet, file: &Path) {
+    let name = file.file_name().unwrap().to_str().unwrap();
+    let items = Item::read_all(name, &fs::read(file).unwrap());
+    if name.starts_with("forged") {
+        return assert_eq!(items.err().unwrap().problem, Problem::BadSignature);
+    }
+    let item = items.unwrap().remove(0);
+    assert_ne!(item.details().unwrap().checked, Checked::NoKey, "{name}");
+    wallet.add_file(item.filing(|_| false)).unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_status_comes_through_the_cache_and_is_verified() {
+    let directory = tempfile::tempdir().unwrap();
+    let Some((_issuer, origin)) = start_issuer(directory.path()).await else { return };
+    let mut cluster = ClusterPlan::of(1).setting("status.issuers", vec![origin]).start().await;
+    let (mut wallet, _) = cluster.create_wallet("phone").await;
+    testkit::files_below(directory.path())
+        .unwrap()
+        .iter()
+        .for_each(|file| import(&mut wallet, file));
+    let check =
+        |wallet: &Wallet, name: &str| wallet.status(&wallet.get(name).unwrap()).unwrap().unwrap();
+    assert_eq!(check(&wallet, "valid ES256 0").status, Status::Unknown);
+
+    for _ in 0..2 {
+        wallet.refresh_status().await.unwrap();
+    }
+
+    for name in crate::names(&wallet) {
+        let check = check(&wallet, &name);
+        assert!(name.starts_with(&check.status.to_string()), "{name}: {check:?}");
+        assert!(if check.status == Status::Unknown {
+            check.note.is_some()
+        } else {
+            check.time_s.is_some()
+        });
+    }
+    let requests = fs::read_to_string(directory.path().join("requests")).unwrap();
+    let requests: Vec<_> = requests.lines().filter(|line| !line.starts_with("/moved")).collect();
+    assert_eq!((requests.len(), BTreeSet::from_iter(&requests).len()), (10, 10), "{requests:?}");
+    assert!(requests.iter().all(|request| request.ends_with(" accept host")), "{requests:?}");
+
+    // The issuer revokes, and then the cluster serves the older list again.
+    let revoke = directory.path().join("revoke");
+    for change in [|file| fs::write(file, ""), fs::remove_file] {
+        change(&revoke).unwrap();
+        cluster.kill(0);
+        cluster.start_node(0).await;
+        wallet.refresh_status().await.unwrap();
+        assert_eq!(check(&wallet, "valid ES256 0").status, Status::Revoked);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_migration_object_stays_current_and_moves_between_wallet_apps() {
+    let directory = tempfile::tempdir().unwrap();
+    let Some(_issuer) = start_issuer(directory.path()).await else { return };
+    let (cluster, file) = (TestCluster::start(1).await, directory.path().join("object.jwe"));
+    let (mut phone, code) = cluster.create_wallet("phone").await;
+    let (_, password) = phone.migration_object().unwrap();
+    phone.keep_migration_file(Some((&file, &password))).unwrap();
+    let mut tablet = cluster.add_device(&code, "tablet").await;
+    ["valid ES256 0", "valid ES256 0 mdoc"]
+        .iter()
+        .for_each(|name| import(&mut tablet, &directory.path().join(name)));
+    tablet.push().await.unwrap();
+    phone.pull().await.unwrap();
+
+    let output = python("other_wallet.py")
+        .unwrap()
+        .arg(&file)
+        .arg(password.reveal().as_str())
+        .output()
+        .await
+        .unwrap();
+
+    assert!(output.status.success(), "{output:?}");
+    let (read, token): (Value, _) =
+        (serde_json::from_slice(&output.stdout).unwrap(), phone.get("valid ES256 0").unwrap().body);
+    assert_eq!(
+        json!([read["alg"], read["enc"], read["p2c"]]),
+        json!(["PBES2-HS256+A128KW", "A128GCM", 600_000])
+    );
+    assert_eq!(
+        read["nonDeviceBoundCredentials"],
+        json!([{"format": "dc+sd-jwt", "credential": str::from_utf8(&token).unwrap()}])
+    );
+    assert_eq!(read["listOfCredentials"][0]["format"], "mso_mdoc");
+    let ((mut empty, _), theirs) = (cluster.create_wallet("new").await, fs::read(file).unwrap());
+    assert!(matches!(phone.import(&theirs, "their own"), Err(AccessError::NotEmpty)));
+    assert!(matches!(empty.import(&theirs, "wrong"), Err(AccessError::Import(_))));
+    let imported = empty.import(&theirs, "their own").unwrap();
+    assert_eq!(empty.get(&imported.restored[0]).unwrap().body, token);
+    assert_eq!(empty.get(&imported.reissue[0]).unwrap().fields["type"], "test");
+    assert_eq!(empty.transaction_log().unwrap().len(), 1);
+}

@@ -1,0 +1,154 @@
+//! Recovery with a passphrase, and the limit on attempts.
+
+use crate::{archive, channel, names, restore, with_clock};
+use client::{
+    AccessError, Handle, Keep, PassphraseAccess, Protection, RecoverOptions, RecoveryCode, Secret,
+    Storage, Wallet,
+};
+use proto::v1::{PassphraseRequest, passphrases_client::PassphrasesClient};
+use seal::opaque::Attempt;
+use std::time::{Duration, Instant};
+use tests::{PATIENCE, TestCluster, push_record};
+
+const RIGHT: &str = "orbit velvet canyon pepper ladder mimic";
+const DAY_S: i64 = 86_400;
+
+async fn set(wallet: &mut Wallet, code: &RecoveryCode) -> Handle {
+    let mut noted = None;
+    wallet
+        .set_passphrase(code, RIGHT, |handle| noted = Handle::parse(handle.reveal().as_str()).ok())
+        .await
+        .unwrap();
+    noted.unwrap()
+}
+
+async fn create(cluster: &TestCluster) -> (Handle, RecoveryCode) {
+    let (mut wallet, code) = cluster.create_wallet("phone").await;
+    (set(&mut wallet, &code).await, code)
+}
+
+async fn opens(cluster: &TestCluster, node: usize, handle: &Handle, passphrase: &str) -> bool {
+    match PassphraseAccess::open(
+        cluster.settings_for(&cluster.endpoints()[node..][..1]),
+        handle,
+        passphrase,
+    )
+    .await
+    {
+        Err(AccessError::WrongPassphrase) => false,
+        opened => opened.map(|_| true).unwrap(),
+    }
+}
+
+fn first_message(handle: &Handle, passphrase: &str) -> PassphraseRequest {
+    let message =
+        Attempt::begin(&mut rand::rng(), &Secret::new(passphrase.into())).unwrap().1.into();
+    PassphraseRequest {
+        locator: handle.locator().as_ref().to_vec().into(),
+        message,
+        ticket: Default::default(),
+    }
+}
+
+/// The lengths of a response. It comes no earlier than the step to which all are delayed.
+async fn response(cluster: &TestCluster, request: PassphraseRequest) -> [usize; 2] {
+    let began = Instant::now();
+    let reply =
+        PassphrasesClient::new(channel(cluster)).begin_attempt(request).await.unwrap().into_inner();
+    assert!(began.elapsed() >= Duration::from_millis(250));
+    [reply.message.len(), reply.ticket.len()]
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_newest_passphrase_recovers_the_wallet_and_revokes_its_devices() {
+    let cluster =
+        tests::ClusterPlan::of(1).setting("limits.recoveries_per_code", 1000).start().await;
+    let (mut phone, code) = cluster.create_wallet("phone").await;
+    push_record(&mut phone, "licence", "B").await;
+    assert!(matches!(
+        phone.set_passphrase(&code, "summer2026", |_| {}).await,
+        Err(AccessError::WeakPassphrase { .. })
+    ));
+    let (old, new) = (set(&mut phone, &code).await, set(&mut phone, &code).await);
+    // Repeating a first message is one failure.
+    for request in std::iter::repeat_n(first_message(&new, "wrong"), 4) {
+        response(&cluster, request).await;
+    }
+    let recover = async |handle| {
+        let options = RecoverOptions {
+            device_name: "new".into(),
+            protection: Protection::FileMode,
+            keep: Keep::None,
+            wallet: None,
+        };
+        PassphraseAccess::open(cluster.settings(), handle, RIGHT)
+            .await?
+            .recover(Storage::Memory, options)
+            .await
+    };
+
+    assert!(matches!(recover(&old).await, Err(AccessError::WrongPassphrase)));
+    let (recovered, report) = recover(&new).await.unwrap();
+
+    assert_eq!((names(&recovered), report.revoked), (vec!["licence".into()], vec![phone.device()]));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_limit_holds_on_every_node_after_a_failover_and_after_a_restore() {
+    let (Some((plan, clock)), Some((target, its_clock))) = (with_clock(3), with_clock(1)) else {
+        return;
+    };
+    let mut cluster = plan.start().await;
+    let (attacked, code) = create(&cluster).await;
+    archive(&cluster, "backup").await;
+    let ((forgetful, _), mut now_s) = (create(&cluster).await, 0);
+
+    for (failure, delay_s) in
+        [0, 0, 60, 600, 3600, DAY_S, DAY_S, DAY_S, DAY_S].into_iter().enumerate()
+    {
+        let node = failure % 3;
+        assert_eq!(
+            tokio::join!(
+                opens(&cluster, node, &attacked, "wrong"),
+                opens(&cluster, node, &forgetful, "wrong")
+            ),
+            (false, false)
+        );
+        if failure == 4 {
+            let leader = cluster.find(&cluster.wait_leader(1, PATIENCE).await.unwrap()).unwrap();
+            cluster.kill(leader);
+            cluster.start_node(leader).await;
+        }
+        if delay_s > 0 {
+            clock.turn((now_s + delay_s - 50) * 1000).unwrap();
+            assert!(
+                !opens(&cluster, (node + 1) % 3, &forgetful, RIGHT).await,
+                "early after failure {}",
+                failure + 1
+            );
+        }
+        now_s += delay_s;
+        clock.turn(now_s * 1000).unwrap();
+    }
+    assert!(!opens(&cluster, 0, &attacked, "wrong").await);
+    for _ in 0..2 {
+        assert!(
+            opens(&cluster, 1, &forgetful, RIGHT).await,
+            "the tenth attempt, and the next at once"
+        );
+    }
+
+    [clock, its_clock].iter().for_each(|clock| clock.turn((now_s + 2 * DAY_S) * 1000).unwrap());
+    let restored = restore(&cluster, target, true).await;
+    for cluster in [&cluster, &restored] {
+        assert!(
+            !opens(cluster, 0, &attacked, RIGHT).await
+                && opens(cluster, 0, &forgetful, RIGHT).await
+        );
+        cluster.add_device(&code, "the wallet is intact").await;
+    }
+    let right = response(&cluster, first_message(&forgetful, RIGHT)).await;
+    for handle in [&forgetful, &attacked, &Handle::generate(&mut rand::rng())] {
+        assert_eq!(response(&cluster, first_message(handle, "wrong")).await, right);
+    }
+}
