@@ -21,7 +21,7 @@ from_conda() {
         flock "$cache/conda.lock" micromamba create -q -y -p "$prefix" -c conda-forge "${@:2}" >&2 || return 1
         touch "$prefix/complete"
     fi
-    PATH="$prefix/bin:$PATH"
+    export PATH="$prefix/bin:$PATH" CONDA_PREFIX="$prefix"
 }
 
 generate() {
