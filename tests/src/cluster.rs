@@ -17,6 +17,7 @@ use std::{
     path::{Path, PathBuf},
     time::{Duration, Instant},
 };
+use store::formats::LEVEL;
 use tokio::{sync::mpsc::UnboundedReceiver, task::JoinHandle};
 use tonic::{Status, transport::Channel};
 
@@ -63,6 +64,7 @@ impl TestCluster {
         let key = |cluster: &TestCluster| cluster.nodes()[0].dir.join("epoch.key");
         std::fs::copy(key(of), key(&target)).unwrap();
         target.form(&[0], wallet_groups).await;
+        target.await_newest_level().await;
         target
     }
 
@@ -235,6 +237,12 @@ impl TestCluster {
     /// Waits until a node reports a status with this property.
     pub async fn await_status(&self, node: usize, what: &str, met: impl Fn(&StatusReply) -> bool) {
         until(what, async || self.status(node).await.filter(&met).map(drop)).await;
+    }
+
+    /// Waits for the last change that a new cluster makes by itself.
+    pub async fn await_newest_level(&self) {
+        let is_newest = |status: &StatusReply| status.format_level == u32::from(LEVEL);
+        self.await_status(0, "the newest format level has begun", is_newest).await;
     }
 
     /// Waits until exactly these nodes vote in every group, and the cluster reports its guarantees as held.

@@ -67,11 +67,6 @@ async fn three_nodes_become_nine_under_load_and_each_keeps_a_third() {
         }
     }
     let all_bytes = u64::from(GROUPS) * PHOTOS * PHOTO_BYTES;
-    assert_eq!(
-        cluster.status(0).await.unwrap().format_level,
-        1,
-        "small clusters can be downgraded"
-    );
     let writers = Writers::start_with(&cluster, 3, 16, 50).await;
 
     for node in 3..9 {
