@@ -16,6 +16,8 @@ use tokio::process::Command;
 
 /// Wallet groups of the clusters, as in `holdfast dev`. Two more groups hold the cluster's own data.
 const WALLET_GROUPS: u32 = 4;
+/// The default of `admin bootstrap`, with which memory and disk are measured.
+const PRODUCTION_GROUPS: u32 = 64;
 /// Number of pushes after which memory and disk are measured.
 const PUSHES: u64 = 35_000;
 /// Records of a full wallet: the default limit of 10,000, less those that the benchmark and the device write.
@@ -78,7 +80,9 @@ impl Alone {
             ("the same with 18 groups".into(), Some(self.idle_18_percent), "at most 8"),
             ("restore of 100 credentials, p50, ms".into(), Some(self.restore.p50_ms), "at most 80"),
             (
-                format!("memory of a node after {pushes} pushes, MiB"),
+                format!(
+                    "memory of a node with {PRODUCTION_GROUPS} wallet groups after {pushes} pushes, MiB"
+                ),
                 Some(self.memory_mib),
                 "at most 200",
             ),
@@ -111,7 +115,7 @@ pub(crate) async fn measure_alone(program: &Path, plan: &Plan) -> anyhow::Result
     let (_, push_wallet_10, push_wallet_10000) = pairs.swap_remove(pairs.len() / 2);
     drop(system);
 
-    let system = Holdfast::start(program, WALLET_GROUPS).await?;
+    let system = Holdfast::start(program, PRODUCTION_GROUPS).await?;
     let (mut pushes, mut memory_mib) = (0, 0.0);
     while pushes < PUSHES {
         let figures = system.bench(plan, "push", 64, &[]).await?;
