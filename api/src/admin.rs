@@ -24,7 +24,8 @@ pub(crate) mod key_source;
 mod peers;
 mod promises;
 mod recovery;
-mod report;
+pub(crate) mod report;
+mod schedule;
 mod slots;
 
 use approvals::Approvals;

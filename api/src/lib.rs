@@ -15,6 +15,7 @@
 //! [`Service`] builds the routes; its caller serves them. Elsewhere: replication (`raft`), storage (`store`),
 //! settings and files (`node`).
 
+mod activity;
 mod admin;
 mod admission;
 mod auth;
@@ -27,6 +28,7 @@ mod status_lists;
 mod wallets;
 
 pub use admin::key_source::{KeySource, KeySourceError};
+pub use admin::report::median;
 pub use admission::limits::RequestLimits;
 pub use admission::methods::{Access, METHODS, Method, Priority};
 pub use admission::rate::Rate;

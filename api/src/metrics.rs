@@ -13,6 +13,8 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use types::GroupId;
 
+use crate::activity::Activity;
+
 type Label<T = &'static str> = (&'static str, T);
 type IntGauge = Gauge<i64, AtomicI64>;
 type FloatGauge = Gauge<f64, AtomicU64>;
@@ -37,6 +39,8 @@ pub struct Metrics {
     wallets: Family<[Label<u32>; 1], IntGauge>,
     backup_taken: FloatGauge,
     backup_verified: FloatGauge,
+    pub(crate) clock_offset: FloatGauge,
+    pub(crate) activity: Activity,
 }
 
 impl Metrics {
@@ -148,6 +152,14 @@ impl Metrics {
                 .alert("more than 8 days ago"),
                 Gauge::default(),
             ),
+            clock_offset: registry.show(
+                MetricInfo::new("clock_offset", "How far this node's clock is ahead of the median of all nodes")
+                    .in_unit(Unit::Seconds)
+                    .shows(&[SelfHealing])
+                    .alert("more than 2 s in either direction for 5 minutes"),
+                Gauge::default(),
+            ),
+            activity: Activity::default(),
         }
     }
 

@@ -46,7 +46,7 @@ pub(crate) struct WalletService {
     pub(crate) keyring: Arc<ServerKeyring>,
     pub(crate) clock: Clock,
     registration: Registration,
-    metrics: Arc<Metrics>,
+    pub(crate) metrics: Arc<Metrics>,
     nonces: Nonces,
     heads: HeadCache,
     recoveries: KeyedRate<Locator>,

@@ -44,6 +44,8 @@ enum Command {
     Wallet(command::wallet::WalletArgs),
     /// Operate a cluster, with an operator's certificate.
     Admin(command::admin::AdminArgs),
+    /// Check one machine or a whole cluster, and name a remedy for each problem.
+    Doctor(command::admin::support::DoctorArgs),
     /// Measure a cluster.
     Bench(bench::BenchArgs),
 }
@@ -72,6 +74,7 @@ fn run(command: Command, output: &Output) -> Result<(), Failure> {
             Command::Node(args) => command::node::run(args).await,
             Command::Wallet(args) => command::wallet::run(args, output).await,
             Command::Admin(args) => command::admin::run(args, output).await,
+            Command::Doctor(args) => command::admin::support::doctor(args, output).await,
             Command::Bench(args) => bench::run(args, output).await,
         }
     })

@@ -64,6 +64,12 @@ impl Config {
         Checker { file: &file, text }.check(settings)
     }
 
+    /// The node's own peer address, and its seeds.
+    pub fn known_addresses(&self) -> Vec<String> {
+        let own = &self.settings.advertise.peer;
+        self.settings.seeds.iter().filter(|seed| *seed != own).chain([own]).cloned().collect()
+    }
+
     /// Connection limits of the public port.
     pub fn connection_limits(&self) -> ConnectionLimits {
         let limits = &self.settings.limits;
@@ -185,6 +191,8 @@ impl Checker<'_> {
             ));
         }
         settings.data_dir = self.absolute(&settings.data_dir);
+        self.archive("backup.to", &mut settings.backup.to)?;
+        self.archive("backup.journal_to", &mut settings.backup.journal_to)?;
         self.existing("tls.ca", &mut settings.tls.ca)?;
         self.existing("tls.cert", &mut settings.tls.cert)?;
         self.secret("tls.key", &mut settings.tls.key)?;
@@ -221,6 +229,17 @@ impl Checker<'_> {
     /// Relative paths start at the configuration file's directory, so the whole directory can be moved.
     fn absolute(&self, path: &Path) -> PathBuf {
         self.file.parent().unwrap_or(Path::new("/")).join(path)
+    }
+
+    /// Makes the directory of an archive absolute, and leaves a bucket as it is.
+    fn archive(&self, key: &str, location: &mut String) -> Result<(), FileError> {
+        match location.split_once("://") {
+            Some(("s3", bucket)) if !bucket.is_empty() => {}
+            Some(_) => return Err(self.is(key, location, "a directory, or s3://BUCKET/PREFIX")),
+            None if location.is_empty() => {}
+            None => *location = self.absolute(Path::new(location)).display().to_string(),
+        }
+        Ok(())
     }
 
     /// Makes the path of a file absolute and checks that the file exists.

@@ -5,7 +5,11 @@ use rustls_pki_types::{
     CertificateDer, PrivateKeyDer,
     pem::{self, PemObject},
 };
-use std::{fs, os::unix::fs::PermissionsExt, path::Path};
+use std::{
+    fs,
+    os::unix::fs::{MetadataExt, PermissionsExt},
+    path::Path,
+};
 use types::Secret;
 
 /// Maximum size of a secret file, in bytes. A larger file is the wrong one.
@@ -13,12 +17,15 @@ const SECRET_MAX: u64 = 64 * 1024;
 
 /// Checks that only the owner has access to a file, and that it is not too large.
 ///
+/// Kubernetes mounts secrets as root's, readable for the pod's group. So that is allowed for processes of other users.
+///
 /// # Errors
 /// The file is missing, gives group or others access, or is too large.
 pub fn check_secret(file: &Path) -> Result<(), FileError> {
     let found = fs::metadata(file).map_err(FileError::unreadable(file))?;
     let mode = found.permissions().mode() & 0o7777;
-    if mode & 0o077 != 0 {
+    let is_provided_by_root = found.uid() == 0 && !rustix::process::geteuid().is_root();
+    if mode & if is_provided_by_root { 0o037 } else { 0o077 } != 0 {
         let path = file.display();
         let problem = format!("mode {mode:04o} gives other users access; run `chmod 0600 {path}`");
         return Err(FileError::new(file, problem));

@@ -2,7 +2,7 @@
 //! Shutdown goes in reverse order.
 
 mod error;
-mod open_files;
+pub(crate) mod open_files;
 
 pub use error::{Ending, RunError};
 
@@ -11,14 +11,17 @@ use crate::{
     epoch_key::{self, KeyFile},
     error::FileError,
     files::read_secret,
+    local::Local,
     metrics::ProgramMetrics,
     reload::{self, Stamp},
     sd_notify::{Notifier, READY, STOPPING},
     settings::RegistrationMode,
     signals::Signals,
+    support,
     tls::Certificates,
 };
 use api::{Clock, Parts, Policy, Registration, Service};
+use axum::Router;
 use futures::future::{BoxFuture, FutureExt};
 use net::{
     listener::{self, ConnectionLimits},
@@ -30,16 +33,23 @@ use std::{
 };
 use store::formats::Levels;
 use tokio::{net::TcpListener, task::JoinSet};
-use tokio_util::sync::CancellationToken;
+use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use tracing::{info, warn};
+
+/// Starts the services that share a node's process, and returns their routes for the public port.
+pub type Services = fn(&Local) -> Router;
 
 /// Runs a node until a signal ends it. The caller installs the signal handlers first, so that no signal is lost while
 /// the configuration is read.
 ///
 /// # Errors
 /// The node did not start or had to stop. [`RunError::ending`] tells how to react.
-pub fn run(config: Config, signals: Signals) -> BoxFuture<'static, Result<(), RunError>> {
-    serve(config, Levels::OF_THIS_RELEASE, signals).boxed()
+pub fn run(
+    config: Config,
+    signals: Signals,
+    services: Services,
+) -> BoxFuture<'static, Result<(), RunError>> {
+    serve(config, Levels::OF_THIS_RELEASE, signals, services).boxed()
 }
 
 /// Runs a node with these format levels until a signal ends it, as a different release would.
@@ -47,10 +57,15 @@ pub fn run(config: Config, signals: Signals) -> BoxFuture<'static, Result<(), Ru
 /// # Errors
 /// As [`run`].
 pub async fn run_with(config: Config, levels: Levels) -> Result<(), RunError> {
-    serve(config, levels, Signals::catch().map_err(RunError::Signals)?).await
+    serve(config, levels, Signals::catch().map_err(RunError::Signals)?, |_| Router::new()).await
 }
 
-async fn serve(config: Config, levels: Levels, signals: Signals) -> Result<(), RunError> {
+async fn serve(
+    config: Config,
+    levels: Levels,
+    signals: Signals,
+    services: Services,
+) -> Result<(), RunError> {
     let notifier = Arc::new(Notifier::from_environment());
     let stamp = Stamp::of(&config.settings.tls);
     let certificates = Certificates::load(&config)?;
@@ -83,11 +98,19 @@ async fn serve(config: Config, levels: Levels, signals: Signals) -> Result<(), R
     });
 
     let (closed, ended) = (CancellationToken::new(), CancellationToken::new());
+    let (api, tasks) = (service.public_routes(), TaskTracker::new());
+    let local = Local {
+        config: Arc::new(config.clone()),
+        node: node.clone(),
+        api,
+        tasks,
+        draining: closed.clone(),
+    };
     let mut listeners = JoinSet::new();
     listeners.spawn(listener::serve(
         ports.public,
         certificates.public.clone(),
-        service.public_routes(),
+        local.api.clone().merge(support::routes(local.clone())).merge(services(&local)),
         closed.clone(),
         open_files::limit_connections(config.connection_limits()),
     ));
@@ -137,6 +160,9 @@ async fn serve(config: Config, levels: Levels, signals: Signals) -> Result<(), R
     ended.cancel();
     while listeners.join_next().await.is_some() {}
     while background.join_next().await.is_some() {}
+    // A drill removes its temporary cluster now. A task that hangs on a dead mount is left behind.
+    local.tasks.close();
+    let _ = tokio::time::timeout(drain_timeout, local.tasks.wait()).await;
     info!(node = config.identity.name, "ended");
     outcome
 }

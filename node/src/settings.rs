@@ -136,6 +136,13 @@ settings! {
         issuers: Vec<String> = Vec::new();
         cache_s: u64 = 300, 0..=YEAR_S;
     }
+    status_page: StatusPage {
+        probe_s: u64 = 0, 0..=3_600;
+    }
+    backup: Backup {
+        to: String = String::new();
+        journal_to: String = String::new();
+    }
     // `raft::Timing` checks the ranges of those without one, which depend on each other.
     raft: Raft {
         heartbeat_ms: u64 = 100;

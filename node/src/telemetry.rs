@@ -7,12 +7,12 @@
 //! carries its trace id.
 
 mod ecs;
+pub(crate) mod recent;
 mod traces;
 
 use crate::{config::Config, error::FileError, settings::LogFormat};
 use opentelemetry_sdk::trace::SdkTracerProvider;
 use proto::trace::TARGET;
-use std::io;
 use tracing_subscriber::{
     EnvFilter, Layer, filter::Targets, fmt, layer::SubscriberExt, util::SubscriberInitExt,
 };
@@ -40,7 +40,7 @@ pub fn init(config: &Config) -> Result<Telemetry, FileError> {
     let openraft = if log.filter.contains("openraft") { "" } else { ",openraft=warn" };
     // The configuration check has already parsed this filter.
     let filter = EnvFilter::new(format!("{}{openraft},{TARGET}=off", log.filter));
-    let lines = fmt::layer().with_writer(io::stderr).with_ansi(false);
+    let lines = fmt::layer().with_writer(|| recent::Tee).with_ansi(false);
     let lines = match log.format {
         LogFormat::Plain => lines.boxed(),
         LogFormat::Json => {

@@ -1,4 +1,4 @@
-//! Takes, verifies and restores backups of a whole cluster, from an operator's machine.
+//! Takes, verifies and restores backups of a whole cluster, from an operator's machine or by the cluster's [`schedule`].
 //!
 //! ```text
 //! nodes ── Export ──► take ──► rows/*, backups/*.manifest ──► check ──► restore ──► another cluster
@@ -10,8 +10,8 @@
 //! stay encrypted as they are stored. A restore verifies the operator's signature, all hashes and all rows before its
 //! first write to the target cluster.
 //!
-//! The archive is a directory or a bucket ([`Archive`]); docs/formats/backup.md shows its layout. Nodes do not access the
-//! archive: they only answer an operator's requests, and never open a location that a caller names.
+//! The archive is a directory or a bucket ([`Archive`]); docs/formats/backup.md shows its layout. A node opens only the
+//! archives in its own settings, and never a location that a caller names.
 //!
 //! `store::backup` defines rows and chunks, `api` and `raft` handle the requests on a node.
 
@@ -23,6 +23,8 @@ mod hold;
 mod journal;
 mod manifests;
 mod restore;
+mod retention;
+pub mod schedule;
 mod shape;
 mod signatures;
 mod take;
@@ -72,7 +74,7 @@ pub enum Progress {
 pub type Report<'a> = &'a (dyn Fn(Progress) + Sync);
 
 /// The current time in Unix milliseconds, by this machine's clock.
-fn now_ms() -> u64 {
+pub fn now_ms() -> u64 {
     let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
     since.map_or(0, |since| since.as_millis() as u64)
 }

@@ -9,6 +9,7 @@
 //! | minimum memberships, progress of a restore | [`crate::rows`] | `tests/formats/v001_restore.hex` |
 //! | moves of slots | [`crate::command`], [`crate::rows`] | `tests/formats/v003_slots.hex` |
 //! | registers | [`crate::rows`] | `tests/formats/v004_registers.hex` |
+//! | schedule of backups | [`crate::rows`] | `tests/formats/v005_schedule.hex` |
 //! | audit leaves | [`crate::audit`] | `tests/formats/v001_audit.hex` |
 //! | chunks, manifests, journal segments | [`crate::backup`] | `tests/formats/v001_backup.hex` |
 //!
@@ -31,9 +32,11 @@ pub const SPREAD_LEVEL: u8 = 2;
 pub const MOVE_LEVEL: u8 = 3;
 /// From this level on, group 1 has registers, and records may be larger than 256 KiB.
 pub const REGISTER_LEVEL: u8 = 4;
+/// From this level on, group 0 has the schedule of backups.
+pub const SCHEDULE_LEVEL: u8 = 5;
 
 /// The newest format level that this release knows. It reads and writes all formats up to this level.
-pub const LEVEL: u8 = REGISTER_LEVEL;
+pub const LEVEL: u8 = SCHEDULE_LEVEL;
 
 /// The format levels that a program knows. A cluster begins a level when all its nodes run programs that know
 /// it, and never goes back. Commands that need a level are not proposed before.
@@ -68,6 +71,7 @@ pub fn level_of(command: &SystemCommand) -> u8 {
     match command {
         SystemCommand::Move(_) | SystemCommand::Transfer(..) => MOVE_LEVEL,
         SystemCommand::Swap(..) | SystemCommand::RestoreRegisters { .. } => REGISTER_LEVEL,
+        SystemCommand::Schedule(_) => SCHEDULE_LEVEL,
         SystemCommand::RestoreRows { rows, .. }
             if read_rows(Reader::new("rows", rows)).is_ok_and(|rows| rows.iter().any(is_new)) =>
         {

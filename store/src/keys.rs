@@ -131,6 +131,8 @@ tables! {
     58 Temporary(id: RegisterId) = Register, "a temporary register";
     59 Expiry(number: u64) = ExpiryRow, "an expiry";
     60 Expiries = Ring, "the queue of expiries";
+    // A row of group 0.
+    61 Schedule = ScheduleRow, "the schedule of backups";
 }
 
 impl Key {

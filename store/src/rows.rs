@@ -11,6 +11,7 @@ use crate::codec::{self, DecodeError, count};
 
 mod group;
 mod register;
+mod schedule;
 mod slots;
 mod system;
 mod wallet;
@@ -23,6 +24,7 @@ pub use group::{
     RestoreRow, RowSequence,
 };
 pub use register::{ExpiryRow, Register, Retention};
+pub use schedule::{Schedule, ScheduleChange, ScheduleRow, TaskRun};
 pub use slots::{MovesRow, SlotMapRow, SlotMove, SlotSpan, SlotsRow, Stage, TransferRow};
 pub use system::{BackupRow, ClusterRow, EpochRow, EpochState, LevelRow, PlacementRow};
 pub use wallet::{

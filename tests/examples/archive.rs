@@ -8,7 +8,7 @@ use client::{Keep, Protection, RecoverOptions, Storage, Wallet};
 use serde_json::json;
 use sha2::{Digest, Sha256};
 use std::{env, fs, process::Command};
-use store::formats::{MOVE_LEVEL, REGISTER_LEVEL};
+use store::formats::{MOVE_LEVEL, REGISTER_LEVEL, SCHEDULE_LEVEL};
 use tests::{ClusterPlan, push_record};
 
 #[tokio::main]
@@ -17,6 +17,12 @@ async fn main() {
     let mut plan = ClusterPlan::in_dcs(&["a", "b", "c", "a", "b", "c"]).wallet_groups(2);
     let dir = plan.scratch().to_owned();
     (plan.options.dir, plan.options.program) = (dir.join("D"), program.into());
+    // Older programs have no such setting.
+    let help =
+        Command::new(&plan.options.program).args(["admin", "backup", "--help"]).output().unwrap();
+    if String::from_utf8_lossy(&help.stdout).contains("schedule") {
+        plan = plan.setting("backup.to", "../../scheduled");
+    }
     let mut cluster = plan.start().await;
     for node in 0..6 {
         cluster.await_log(node, "replica deleted").await;
@@ -52,6 +58,23 @@ async fn main() {
             .run_admin(&[command, "--to", dir.join("backup").to_str().unwrap()])
             .await
             .succeeded();
+    }
+    if cluster.status(0).await.unwrap().format_level >= SCHEDULE_LEVEL.into() {
+        expected["schedule"] = cluster
+            .run_admin(&[
+                "backup",
+                "schedule",
+                "--every",
+                "36000d",
+                "--keep",
+                "0",
+                "--drill-every",
+                "0",
+            ])
+            .await
+            .succeeded();
+        cluster.run_admin(&["backup", "now"]).await.succeeded();
+        cluster.await_status(0, "the scheduled backup", |status| !status.backup_requested).await;
     }
     cluster.stop().await;
     expected["records"] = json!({ "licence": hex::encode(Sha256::digest("to drive")) });

@@ -64,8 +64,10 @@ impl AdminService {
                     metrics.remove_group(group);
                 }
             }
-            let is_self_healing = self.report(false).await.self_healing().held;
-            metrics.self_healing.set(is_self_healing.into());
+            let report = self.report(false).await;
+            metrics.self_healing.set(report.self_healing().held.into());
+            metrics.clock_offset.set(report.clock_offset_s);
+            metrics.activity.collect(self.wallets.clock.now_ms(), report.pushes());
         }
     }
 

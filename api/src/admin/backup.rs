@@ -1,7 +1,6 @@
 //! Backup and restore: exports a group's rows and journal, and applies the steps of a restore.
 //!
-//! Nodes do not access backup storage. An operator's tool carries the data, so no request can make a node open an
-//! address.
+//! The caller carries the data to and from the archive, so no request can make a node open an address.
 
 use std::sync::Arc;
 
@@ -129,7 +128,7 @@ impl AdminService {
         self.submit(GroupId::SYSTEM, operation, command).await.map(drop)
     }
 
-    async fn submit(
+    pub(super) async fn submit(
         &self,
         group: GroupId,
         operation: OperationId,

@@ -43,6 +43,8 @@ impl AdminService {
             opens_unattended: self.keys.opens_unattended(),
             digests: node.groups().into_iter().filter_map(digest).collect(),
             certificates: Some(node.certificates()),
+            time_ms: self.wallets.clock.now_ms(),
+            pushes: self.wallets.metrics.activity.own(),
         }
     }
 }

@@ -6,10 +6,10 @@ use futures::future::join_all;
 use proto::admin;
 use proto::peer::DescribeReply;
 use raft::{GroupStatus, NodeStatus, ReplicaStatus};
-use store::rows::BackupRow;
+use store::rows::{BackupRow, MovesRow, ScheduleRow};
 use types::{GroupId, NodeId, NodeInfo, NodeState};
 
-use super::{AdminService, promises};
+use super::{AdminService, promises, schedule, slots};
 
 /// Status of all nodes, collected from this node and from those that answered.
 pub(crate) struct Report {
@@ -17,6 +17,11 @@ pub(crate) struct Report {
     status: NodeStatus,
     /// The last backup taken, and the last one verified.
     backups: [Option<BackupRow>; 2],
+    schedule: ScheduleRow,
+    moves: MovesRow,
+    minutes: Vec<admin::Minute>,
+    /// How far this node's clock is ahead of the median of all that answered.
+    pub(super) clock_offset_s: f64,
     level: u8,
     locked: bool,
     described: BTreeMap<NodeId, DescribeReply>,
@@ -30,9 +35,15 @@ impl AdminService {
         let (node, own) = (&self.wallets.node, self.wallets.own_id());
         let nodes = node.nodes().into_iter();
         let others = nodes.filter(|node| !local && Some(node.id) != own && node.state.counts());
-        let replies =
-            others.map(|node| async move { Some((node.id, self.describe_peer(node.id).await?)) });
+        let clock = &self.wallets.clock;
+        let replies = others.map(|node| async move {
+            let (sent_ms, reply) = (clock.now_ms(), self.describe_peer(node.id).await?);
+            let offset_ms = sent_ms.midpoint(clock.now_ms()) as f64 - reply.time_ms as f64;
+            Some(((reply.time_ms > 0).then_some(offset_ms), (node.id, reply)))
+        });
         let (status, replies) = tokio::join!(node.status(), join_all(replies));
+        let (offsets_ms, replies): (Vec<_>, Vec<_>) = replies.into_iter().flatten().unzip();
+        let system = node.replica(GroupId::SYSTEM).ok();
         let own_reply = own.map(|own| (own, self.describe()));
         let voters_without = |known: &NodeInfo| {
             let voters = node.voters_without(known.id)?;
@@ -43,9 +54,14 @@ impl AdminService {
             voters_without: status.nodes.iter().filter_map(voters_without).collect(),
             status,
             backups: self.last_backups(),
+            schedule: system.as_ref().and_then(|system| system.schedule().ok()).unwrap_or_default(),
+            moves: system.and_then(|system| system.moves().ok()).unwrap_or_default(),
+            minutes: self.wallets.metrics.activity.minutes(),
+            clock_offset_s: median(offsets_ms.into_iter().flatten().chain([0.0]).collect())
+                / 1000.0,
             level: node.level(),
             locked: self.wallets.keyring.is_locked(),
-            described: replies.into_iter().flatten().chain(own_reply).collect(),
+            described: replies.into_iter().chain(own_reply).collect(),
         }
     }
 
@@ -56,13 +72,26 @@ impl AdminService {
     }
 }
 
+/// The middle value, or the mean of the two in the middle; 0 without values.
+pub fn median(mut values: Vec<f64>) -> f64 {
+    values.sort_by(f64::total_cmp);
+    let at = |index: usize| values.get(index).copied().unwrap_or_default();
+    at(values.len() / 2).midpoint(at(values.len().saturating_sub(1) / 2))
+}
+
 impl Report {
+    /// The pushes of each node that answered, by latency.
+    pub(super) fn pushes(&self) -> BTreeMap<NodeId, Vec<u64>> {
+        self.described.iter().map(|(node, reply)| (*node, reply.pushes.clone())).collect()
+    }
+
     pub(crate) fn to_reply(&self) -> admin::StatusReply {
         let note = |backup: BackupRow| admin::BackupNote {
             backup: backup.backup.to_vec(),
             time_ms: backup.time_ms,
         };
         let cluster = self.status.cluster;
+        let (backup_schedule, backup_task) = schedule::to_messages(&self.schedule);
         admin::StatusReply {
             cluster: cluster.map_or_else(Vec::new, |cluster| cluster.as_bytes().to_vec()),
             node: self.status.name.clone(),
@@ -79,6 +108,11 @@ impl Report {
             repair: self.status.repair.clone().unwrap_or_default(),
             disk_low: self.status.disk_is_low,
             repairs: self.repairs(),
+            backup_schedule: Some(backup_schedule),
+            backup_requested: self.schedule.is_requested,
+            backup_task,
+            slot_move: slots::to_message(self.moves).running,
+            minutes: self.minutes.clone(),
         }
     }
 

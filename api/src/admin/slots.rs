@@ -46,7 +46,7 @@ impl AdminService {
     }
 }
 
-fn to_message(moves: MovesRow) -> Moves {
+pub(super) fn to_message(moves: MovesRow) -> Moves {
     let running = moves.running.map(|running| SlotMove {
         slot: running.slot.get().into(),
         from: running.from.0,

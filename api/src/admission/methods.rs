@@ -87,6 +87,7 @@ pub const METHODS: &[Method] = &[
     method("/holdfast.admin.v1.Admin/Journal", Access::Operator, false, Priority::Urgent),
     method("/holdfast.admin.v1.Admin/Restore", Access::Operator, true, Priority::Urgent),
     method("/holdfast.admin.v1.Admin/NoteBackup", Access::Operator, true, Priority::Urgent),
+    method("/holdfast.admin.v1.Admin/ScheduleBackups", Access::Operator, true, Priority::Urgent),
     method("/holdfast.admin.v1.Admin/Recover", Access::Operator, true, Priority::Urgent),
     probe("/grpc.health.v1.Health/Check"),
     probe("/grpc.health.v1.Health/Watch"),

@@ -8,8 +8,8 @@ use proto::admin::{
     BootstrapReply, BootstrapRequest, Done, ExportFrame, ExportRequest, GroupsReply, GroupsRequest,
     HoldSlotsRequest, JoinReply, JoinRequest, JournalReply, JournalRequest, MoveSlotReply,
     MoveSlotRequest, Moves, NodeRequest, NodesReply, NodesRequest, NoteBackupRequest, RecoverReply,
-    RecoverRequest, RestoreReply, RestoreRequest, SlotsReply, SlotsRequest, StatusReply,
-    StatusRequest, TransferRequest, UnlockRequest,
+    RecoverRequest, RestoreReply, RestoreRequest, ScheduleBackupsRequest, SlotsReply, SlotsRequest,
+    StatusReply, StatusRequest, TransferRequest, UnlockRequest,
 };
 use raft::{NewCluster, OperationId};
 use store::SnapshotSource;
@@ -138,6 +138,11 @@ impl Admin for Handlers {
 
     async fn note_backup(&self, request: Request<NoteBackupRequest>) -> Reply<Done> {
         self.admin.note_backup(&from_gate(&request)?, request.get_ref()).await?;
+        Ok(Response::new(Done {}))
+    }
+
+    async fn schedule_backups(&self, request: Request<ScheduleBackupsRequest>) -> Reply<Done> {
+        self.admin.schedule_backups(&from_gate(&request)?, request.into_inner()).await?;
         Ok(Response::new(Done {}))
     }
 

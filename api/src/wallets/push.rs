@@ -8,6 +8,7 @@
 //! that it was deposed. A valid commit needs no such confirmation: the state machine compares the states again.
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use bytes::Bytes;
 use proto::v1::PushReply;
@@ -61,7 +62,7 @@ impl WalletService {
 
     pub(super) async fn commit(&self, commit: Commit, may_create: bool) -> Result<PushReply> {
         let (wallet, seq) = (commit.head.head().wallet, commit.head.head().seq);
-        let group = self.led_group(&wallet).await?;
+        let (group, began) = (self.led_group(&wallet).await?, Instant::now());
         if commit.envelopes.iter().any(|envelope| is_large(envelope.len())) {
             self.node.require_level(REGISTER_LEVEL).await?;
         }
@@ -91,6 +92,7 @@ impl WalletService {
         let _permit = push.links.is_empty().then(|| self.pushes.take(wallet)).transpose()?;
         let reply = self.propose(group, Command::Push(push)).await?;
         self.heads.add(wallet, covered);
+        self.metrics.activity.count_push(began.elapsed());
         Ok(reply)
     }
 

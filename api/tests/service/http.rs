@@ -168,7 +168,7 @@ async fn only_challenges_are_answered_without_credentials() {
             count += 1;
         }
     }
-    assert_eq!(count, 35);
+    assert_eq!(count, 36);
 }
 
 #[tokio::test(flavor = "multi_thread")]

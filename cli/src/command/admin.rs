@@ -2,9 +2,12 @@
 
 mod backup;
 mod connection;
+mod form;
 mod recover;
+mod schedule;
 mod show;
 mod slots;
+pub(crate) mod support;
 mod warnings;
 
 use crate::{failure::Failure, output::Output, passphrase::passphrase};
@@ -12,8 +15,8 @@ use clap::Subcommand;
 use connection::{Connection, OperatorArgs};
 use ops::cluster::nodes::new_request_id;
 use proto::admin::{
-    BootstrapRequest, GroupsRequest, JoinRequest, NodeRequest, NodesRequest, StatusRequest,
-    TransferRequest, UnlockRequest,
+    BootstrapRequest, GroupsRequest, JoinRequest, NodeRequest, NodesRequest, TransferRequest,
+    UnlockRequest,
 };
 use serde_json::json;
 use std::path::PathBuf;
@@ -27,24 +30,37 @@ pub(crate) struct AdminArgs {
     command: AdminCommand,
 }
 
+#[derive(Debug, clap::Args)]
+struct BootstrapArgs {
+    /// Peer addresses of all nodes, including the one that gets this request.
+    #[arg(value_name = "HOST:PORT", required = true)]
+    peers: Vec<String>,
+    /// Number of groups that share the wallets.
+    #[arg(long, value_name = "N", default_value_t = 64, value_parser = clap::value_parser!(u32).range(1..=4096))]
+    wallet_groups: u32,
+    /// Accept that the loss of one data centre can stop the cluster and lose acknowledged
+    /// writes.
+    #[arg(long)]
+    allow_single_dc: bool,
+    /// Residency region of the wallets, part of their ids.
+    #[arg(long, value_name = "N", default_value_t = 0, value_parser = clap::value_parser!(u32).range(0..=255))]
+    region: u32,
+}
+
+impl From<BootstrapArgs> for BootstrapRequest {
+    fn from(
+        BootstrapArgs { peers, wallet_groups, allow_single_dc, region }: BootstrapArgs,
+    ) -> Self {
+        BootstrapRequest { peers, wallet_groups, allow_single_dc, region }
+    }
+}
+
 #[derive(Debug, Subcommand)]
 enum AdminCommand {
     /// Form a cluster of new nodes, once.
-    Bootstrap {
-        /// Peer addresses of all nodes, including the one that gets this request.
-        #[arg(value_name = "HOST:PORT", required = true)]
-        peers: Vec<String>,
-        /// Number of groups that share the wallets.
-        #[arg(long, value_name = "N", default_value_t = 64, value_parser = clap::value_parser!(u32).range(1..=4096))]
-        wallet_groups: u32,
-        /// Accept that the loss of one data centre can stop the cluster and lose acknowledged
-        /// writes.
-        #[arg(long)]
-        allow_single_dc: bool,
-        /// Residency region of the wallets, part of their ids.
-        #[arg(long, value_name = "N", default_value_t = 0, value_parser = clap::value_parser!(u32).range(0..=255))]
-        region: u32,
-    },
+    Bootstrap(BootstrapArgs),
+    /// Bootstrap a cluster of these nodes, or let the missing ones join. Can be repeated.
+    Form(form::FormArgs),
     /// Add a new node to the cluster.
     Join {
         /// Its peer address.
@@ -94,6 +110,14 @@ enum AdminCommand {
     Recover(recover::RecoverArgs),
     /// Restore a backup and the journal into a new cluster.
     Restore(backup::RestoreArgs),
+    /// Write an archive for a support ticket: status, logs, metrics and settings, without secrets.
+    Report {
+        /// The new file. Default: holdfast-report-TIME.tar.gz.
+        #[arg(long, value_name = "FILE")]
+        to: Option<PathBuf>,
+    },
+    /// Send a report to a ticket system whenever Alertmanager calls, until the command is stopped.
+    Webhook(support::WebhookArgs),
 }
 
 pub(crate) async fn run(args: AdminArgs, output: &Output) -> Result<(), Failure> {
@@ -103,11 +127,12 @@ pub(crate) async fn run(args: AdminArgs, output: &Output) -> Result<(), Failure>
     let connection = Connection::new(&args.operator)?;
     let nodes = &connection.nodes;
     match args.command {
-        AdminCommand::Bootstrap { peers, wallet_groups, allow_single_dc, region } => {
-            let request = BootstrapRequest { peers, wallet_groups, allow_single_dc, region };
+        AdminCommand::Bootstrap(cluster) => {
+            let request = BootstrapRequest::from(cluster);
             let call = async |mut node: Client, request| node.bootstrap(request).await;
             show::bootstrapped(&nodes.ask(request, call).await?, output);
         }
+        AdminCommand::Form(args) => form::run(args, nodes, output).await?,
         AdminCommand::Join { peer } => {
             let request = JoinRequest { peer, request_id: new_request_id() };
             let call = async |mut node: Client, request| node.join(request).await;
@@ -144,8 +169,7 @@ pub(crate) async fn run(args: AdminArgs, output: &Output) -> Result<(), Failure>
         }
         AdminCommand::Status => {
             let mut warnings = warnings::of_files(&connection.files);
-            let call = async |mut node: Client, request| node.status(request).await;
-            let status = nodes.ask(StatusRequest { local: false }, call).await;
+            let status = nodes.status().await;
             // An expired certificate may be the cause of an error: nodes refuse it.
             let status =
                 status.inspect_err(|_| warnings.iter().for_each(|text| output.warning(text)))?;
@@ -166,6 +190,8 @@ pub(crate) async fn run(args: AdminArgs, output: &Output) -> Result<(), Failure>
         AdminCommand::Journal(args) => backup::journal(args, &connection, output).await?,
         AdminCommand::Recover(args) => recover::run(args, nodes, output).await?,
         AdminCommand::Restore(args) => backup::restore(args, &connection, output).await?,
+        AdminCommand::Report { to } => support::report(to, nodes, output).await?,
+        AdminCommand::Webhook(args) => support::webhook(args, nodes, output).await?,
     }
     Ok(())
 }

@@ -57,6 +57,9 @@ pub(crate) struct NewArgs {
     /// The cluster's name, part of all its certificates.
     #[arg(long, default_value = "holdfast")]
     name: String,
+    /// A further host in the certificates of all nodes, such as that of a load balancer.
+    #[arg(long = "alias", value_name = "HOST")]
+    aliases: Vec<String>,
     /// Accept that the loss of one data centre can stop the cluster and lose acknowledged writes.
     #[arg(long)]
     allow_single_dc: bool,
@@ -126,6 +129,7 @@ fn new(args: NewArgs, output: &Output) -> Result<(), Failure> {
     let hosts = RealHosts {
         cluster: &args.name,
         nodes: &args.nodes,
+        aliases: &args.aliases,
         allow_single_dc: args.allow_single_dc,
         public_port: args.public_port,
         peer_port: args.peer_port,

@@ -23,6 +23,9 @@ pub(crate) struct DevArgs {
     /// Let a new cluster fetch status lists from this origin, such as `https://issuer.example`.
     #[arg(long, value_name = "ORIGIN")]
     status_issuer: Vec<String>,
+    /// Let the nodes of a new cluster probe for the page /status at this interval, in seconds.
+    #[arg(long, value_name = "S", value_parser = clap::value_parser!(u32).range(1..=3600))]
+    probe_every: Option<u32>,
 }
 
 pub(crate) async fn run(args: DevArgs, output: &Output) -> Result<(), Failure> {
@@ -40,7 +43,7 @@ pub(crate) async fn run(args: DevArgs, output: &Output) -> Result<(), Failure> {
     };
 
     let mut cluster = tokio::select! {
-        started = start(nodes, program, dir, args.status_issuer) => started?,
+        started = start(nodes, program, dir, &args) => started?,
         _ = terminate.recv() => return Ok(()),
         _ = interrupt.recv() => return Ok(()),
     };
@@ -71,14 +74,17 @@ async fn start(
     nodes: usize,
     program: PathBuf,
     dir: PathBuf,
-    issuers: Vec<String>,
+    args: &DevArgs,
 ) -> Result<Cluster, Failure> {
     if Description::load(&dir).is_ok() {
         return Ok(Cluster::reopen(&dir, program).await?);
     }
     let mut options = Options::dev(nodes, program, dir)?;
-    if !issuers.is_empty() {
-        options.overrides.insert("status.issuers".into(), issuers.into());
+    if !args.status_issuer.is_empty() {
+        options.overrides.insert("status.issuers".into(), args.status_issuer.clone().into());
+    }
+    if let Some(probe_s) = args.probe_every {
+        options.overrides.insert("status_page.probe_s".into(), probe_s.into());
     }
     Ok(Cluster::start(&options).await?)
 }

@@ -64,7 +64,11 @@ async fn serve(
     if args.with_parent {
         signals::end_with_parent();
     }
-    let ended = run::run(config, signals).await;
+    let ended = run::run(config, signals, |local| {
+        local.spawn(ops::backup::schedule::run);
+        web::start(local)
+    })
+    .await;
     telemetry.end().await;
     ended.map_err(|error| match error.ending() {
         Ending::Restart => restart(error),

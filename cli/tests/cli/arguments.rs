@@ -3,7 +3,7 @@
 use crate::program::{compare_with_recorded, holdfast, holdfast_with};
 
 /// Every command that has a help page.
-const COMMANDS: [&str; 59] = [
+const COMMANDS: &[&str] = &[
     "",
     "demo",
     "dev",
@@ -61,13 +61,19 @@ const COMMANDS: [&str; 59] = [
     "admin journal",
     "admin recover",
     "admin restore",
+    "admin form",
+    "admin backup schedule",
+    "admin backup now",
+    "admin report",
+    "admin webhook",
+    "doctor",
     "bench",
     "bench push",
 ];
 
 #[test]
 fn the_help_of_every_command_is_as_recorded() {
-    for command in COMMANDS {
+    for &command in COMMANDS {
         let run = holdfast(command.split_ascii_whitespace().chain(["--help"])).done();
         let name = if command.is_empty() { "holdfast" } else { command };
         compare_with_recorded(&format!("help/{}.txt", name.replace(' ', "-")), &run.out);
@@ -110,6 +116,10 @@ fn a_wrong_call_ends_with_2_and_an_explanation() {
         "admin backup --to /tmp/x verify --from /tmp/x",
         "admin backup verify --from /nonexistent/archive",
         "admin backup list --from /nonexistent/archive --ca /nonexistent/ca.pem",
+        "admin backup schedule --every 5",
+        "admin backup schedule --off --keep 1d",
+        "doctor",
+        "doctor --config /nonexistent/config.toml",
         "admin journal --to /tmp/x --every 9",
         "admin restore --from /tmp/x --journal /tmp/y --without-journal",
         "bench push --clients 0",

@@ -6,7 +6,7 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tracing::{info, warn};
 
 /// Files reserved for the database, the log and peer connections.
-const RESERVED: usize = 512;
+pub(crate) const RESERVED: usize = 512;
 
 /// Raises the limit of open files to the maximum and bounds the number of connections by it.
 pub(super) fn limit_connections(limits: ConnectionLimits) -> ConnectionLimits {

@@ -122,10 +122,26 @@ impl Archive {
         found.ok_or_else(|| BackupError::damaged(file, "it is missing"))
     }
 
-    /// Writes a file and replaces an existing one.
+    /// Writes a file and replaces an existing one. The library does not retry a conflict (409), which S3 reports
+    /// while an earlier attempt is still running.
     pub(super) async fn put(&self, file: &str, bytes: Vec<u8>) -> Result<(), BackupError> {
-        let put = self.store.put(&self.path(file), PutPayload::from(bytes)).await;
-        put.map(drop).map_err(self.failed("write", file))
+        let (payload, begun) = (PutPayload::from(bytes), Instant::now());
+        loop {
+            match self.store.put(&self.path(file), payload.clone()).await {
+                Err(error) if may_have_been_written(&error) && begun.elapsed() < RETRY_FOR => {
+                    sleep(PAUSE).await;
+                }
+                put => return put.map(drop).map_err(self.failed("write", file)),
+            }
+        }
+    }
+
+    /// Deletes a file, if it exists.
+    pub(super) async fn delete(&self, file: &str) -> Result<(), BackupError> {
+        match self.store.delete(&self.path(file)).await {
+            Ok(()) | Err(object_store::Error::NotFound { .. }) => Ok(()),
+            Err(error) => Err(self.failed("delete", file)(error)),
+        }
     }
 
     /// Writes a new file.

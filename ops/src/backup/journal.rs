@@ -4,6 +4,9 @@
 //! A [`JournalWriter`] reads new membership deltas from each wallet group and appends them as signed segments. Each segment
 //! contains the hash of the one before it. Then it writes a signed reach file with the end position of every group. A
 //! restore reads and verifies the whole journal before its first write.
+//!
+//! A deposed leader may write a last segment beside that of its successor. Each segment continues an unbroken chain, and
+//! the chain that reaches furthest counts.
 
 use proto::admin::{JournalReply, JournalRequest};
 use store::backup::{GroupReach, Reach, Segment, SignedFile, SignedKind, file_hash};
@@ -139,20 +142,27 @@ impl JournalWriter {
         for group in journaled_groups(self.shape.groups) {
             let known = reach.iter().flat_map(|reach| &reach.groups).find(|at| at.group == group);
             let known = known.copied().unwrap_or(GroupReach { group, next: 0, last: [0; 32] });
-            let Some(&(from, next)) = segments(archive, cluster, group).await?.last() else {
+            let ranges = segments(archive, cluster, group).await?;
+            let Some(&(from, next)) = ranges.iter().max_by_key(|(_, next)| next) else {
                 if known.next > 0 {
                     return Err(BackupError::damaged(&folder(cluster, group), "it is missing"));
                 }
                 ends.push(known);
                 continue;
             };
-            let (last, _) = open_segment(archive, trust, cluster, group, (from, next)).await?;
-            if next < known.next || (next == known.next && last != known.last) {
-                let file = segment_file(cluster, group, from, next);
-                let damage = format!("the reach file names another end, at {}", known.next);
-                return Err(BackupError::damaged(&file, damage));
+            let mut furthest = Vec::new();
+            for range in ranges.iter().filter(|range| range.1 == next) {
+                let (last, _) = open_segment(archive, trust, cluster, group, *range).await?;
+                furthest.push(GroupReach { group, next, last });
             }
-            ends.push(GroupReach { group, next, last });
+            let end = furthest
+                .into_iter()
+                .find(|end| end.next > known.next || *end == known)
+                .ok_or_else(|| {
+                    let damage = format!("the reach file names another end, at {}", known.next);
+                    BackupError::damaged(&segment_file(cluster, group, from, next), damage)
+                });
+            ends.push(end?);
         }
         Ok(ends)
     }

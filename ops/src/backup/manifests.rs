@@ -2,10 +2,12 @@
 
 use store::backup::{Manifest, SignedFile, SignedKind, file_hash};
 use time::OffsetDateTime;
+use types::ClusterId;
 
 use super::archive::Archive;
 use super::error::{BackupError, Damage};
 use super::signatures::Trust;
+use super::{Progress, Report};
 
 /// Folder of the manifests.
 const FOLDER: &str = "backups";
@@ -52,6 +54,28 @@ pub async fn find(
     }
     let (hash, manifest) = open(archive, trust, name).await?;
     Ok(Backup { name: name.to_owned(), hash, manifest, newest: newest.clone() })
+}
+
+/// The newest backup of this cluster whose manifest is valid.
+pub(super) async fn newest_of(
+    archive: &Archive,
+    trust: &Trust,
+    cluster: ClusterId,
+    report: Report<'_>,
+) -> Result<Option<Backup>, BackupError> {
+    for name in names(archive).await?.into_iter().rev() {
+        match open(archive, trust, &name).await {
+            Ok((hash, manifest)) if manifest.cluster == cluster => {
+                return Ok(Some(Backup { newest: name.clone(), name, hash, manifest }));
+            }
+            Ok(_) => {}
+            Err(error @ BackupError::Damaged { .. }) => {
+                report(Progress::Note(format!("an earlier backup is unusable: {error}")));
+            }
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(None)
 }
 
 /// Lists all backups, oldest first.

@@ -3,6 +3,8 @@
 //! Operators sign with the key of their client certificate. Verification needs the cluster's CA and applies the same rules
 //! as a node: the CA signed the certificate for TLS client authentication, and it names an operator. It must have been
 //! valid when the file was signed, because backups outlive certificates.
+//!
+//! Nodes sign scheduled backups. Their keys are on the nodes' disks, so a reader has to ask for them: [`Trust::with_nodes`].
 
 use std::fmt::Display;
 use std::path::Path;
@@ -30,6 +32,7 @@ use crate::cluster::admin::OperatorFiles;
 #[derive(Clone)]
 pub struct Trust {
     verifier: Arc<dyn ClientCertVerifier>,
+    accepts_nodes: bool,
 }
 
 impl Trust {
@@ -44,7 +47,12 @@ impl Trust {
         let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider)
             .build()
             .map_err(|error| FileError::new(ca, format_args!("no CA certificate: {error}")))?;
-        Ok(Trust { verifier })
+        Ok(Trust { verifier, accepts_nodes: false })
+    }
+
+    /// Sets whether the signatures of the cluster's nodes count too.
+    pub fn with_nodes(self, accepts_nodes: bool) -> Trust {
+        Trust { accepts_nodes, ..self }
     }
 
     /// Verifies that an operator signed this file, with a certificate that was valid at `at_ms` (Unix milliseconds).
@@ -72,8 +80,10 @@ impl Trust {
             .verify_client_cert(certificate, intermediates, at)
             .map_err(|error| refused(&error))?;
         let identity = ConnectionIdentity::of(certificate).map_err(|error| refused(&error))?;
-        if identity.kind != IdentityKind::Operator {
-            return Err(refused(&"the certificate is a node's"));
+        if identity.kind != IdentityKind::Operator && !self.accepts_nodes {
+            return Err(refused(
+                &"the certificate is a node's; for scheduled backups, add --scheduled",
+            ));
         }
         let parsed = X509Certificate::from_der(certificate);
         parsed

@@ -73,7 +73,10 @@ pub fn take<'a>(
     async move {
         let shape = ClusterShape::of(nodes).await?;
         let created_ms = super::now_ms();
-        let before = latest(archive, trust, shape, report).await?;
+        let before =
+            manifests::newest_of(archive, &trust.clone().with_nodes(true), shape.cluster, report)
+                .await?
+                .map_or([0; 32], |newest| newest.hash);
         let mut writer =
             BackupWriter { archive, nodes, shape, report, counts: ChunkCounts::default() };
         let export_all = async || {
@@ -121,26 +124,6 @@ pub(super) async fn write_manifest(
         return Err(BackupError::damaged(&path, "the archive returns another manifest"));
     }
     Ok((name, hash))
-}
-
-/// Hash of the newest valid manifest of this cluster; zeros if there is none.
-async fn latest(
-    archive: &Archive,
-    trust: &Trust,
-    shape: ClusterShape,
-    report: Report<'_>,
-) -> Result<[u8; 32], BackupError> {
-    for name in manifests::names(archive).await?.iter().rev() {
-        match manifests::open(archive, trust, name).await {
-            Ok((hash, manifest)) if manifest.cluster == shape.cluster => return Ok(hash),
-            Ok(_) => {}
-            Err(error @ BackupError::Damaged { .. }) => {
-                report(Progress::Note(format!("an earlier backup is unusable: {error}")));
-            }
-            Err(error) => return Err(error),
-        }
-    }
-    Ok([0; 32])
 }
 
 /// A backup in progress.

@@ -20,6 +20,7 @@ use crate::cluster::authority::{Authority, Credential};
 use crate::cluster::files::write_credential;
 
 mod attacks;
+mod expiry;
 mod journals;
 
 /// An archive with the cluster's CA and one operator.

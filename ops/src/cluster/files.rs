@@ -4,6 +4,7 @@
 //! DIR/ca.pem  ca.key                    the CA; keep its key offline after the setup
 //! DIR/operator.pem  operator.key        credential for `holdfast admin`
 //! DIR/operator-NAME.pem, .key           the same for each further operator
+//! DIR/aliases                           further hosts in all node certificates, one per line; optional
 //! DIR/NAME/config.toml                  configuration for `holdfast node --config`
 //! DIR/NAME/ca.pem  node.pem  node.key   trusted CA, and the node's credential
 //! DIR/NAME/epoch.key                    the same on every node
@@ -29,6 +30,8 @@ use std::{
 };
 use toml::{Table, Value};
 use types::Secret;
+
+pub(super) const ALIASES: &str = "aliases";
 
 /// Files and addresses of one node.
 #[derive(Clone, Debug, Serialize)]
@@ -104,7 +107,8 @@ impl Shared<'_> {
     ) -> Result<PreparedNode, ClusterError> {
         let dir = self.dir.join(&node.name);
         make_dir(&dir)?;
-        let credential = self.authority.node(&node.name, &node.dc, &hosts_of(&node.host))?;
+        let credential =
+            self.authority.node(&node.name, &node.dc, &hosts_of(self.dir, &node.host)?)?;
         write_public(&dir.join("ca.pem"), self.authority.certificate())?;
         write_credential(&dir.join("node"), &credential)?;
         write_secret(&dir.join("epoch.key"), self.epoch_key.expose())?;
@@ -158,11 +162,19 @@ impl Shared<'_> {
     }
 }
 
-/// Subject alternative names of a node's certificate for this host.
-pub(super) fn hosts_of(host: &str) -> Vec<String> {
+/// Subject alternative names of a node's certificate for this host, in the cluster of `dir`.
+pub(super) fn hosts_of(dir: &Path, host: &str) -> Result<Vec<String>, FileError> {
+    let aliases = match fs::read_to_string(dir.join(ALIASES)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
+        read => read.map_err(FileError::unreadable(&dir.join(ALIASES)))?,
+    };
     let is_loopback = host.parse::<IpAddr>().is_ok_and(|host| host.is_loopback());
-    let local = is_loopback.then(|| "localhost".to_owned());
-    std::iter::once(host.to_owned()).chain(local).collect()
+    let local = is_loopback.then_some("localhost");
+    Ok(std::iter::once(host)
+        .chain(local)
+        .chain(aliases.split_whitespace())
+        .map(str::to_owned)
+        .collect())
 }
 
 /// Sets the value of a dotted key.

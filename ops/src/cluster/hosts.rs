@@ -27,6 +27,8 @@ pub struct RealHosts<'a> {
     pub cluster: &'a str,
     /// The nodes.
     pub nodes: &'a [NodePlan],
+    /// Further hosts under which clients reach any node, such as that of a load balancer.
+    pub aliases: &'a [String],
     /// Accept that the loss of one data centre can stop the cluster and lose acknowledged writes.
     pub allow_single_dc: bool,
     /// The public port of every node.
@@ -49,6 +51,7 @@ pub struct RealHosts<'a> {
 pub fn prepare(dir: &Path, hosts: &RealHosts<'_>) -> Result<Vec<PreparedNode>, ClusterError> {
     plan::check_name("the cluster name", hosts.cluster)?;
     plan::check(hosts.nodes, hosts.allow_single_dc)?;
+    hosts.aliases.iter().try_for_each(|alias| plan::check_host(alias))?;
     if hosts.public_port == hosts.peer_port {
         let problem =
             format!("port {} cannot be both the public and the peer port", hosts.peer_port);
@@ -60,6 +63,9 @@ pub fn prepare(dir: &Path, hosts: &RealHosts<'_>) -> Result<Vec<PreparedNode>, C
 fn write_cluster(dir: &Path, hosts: &RealHosts<'_>) -> Result<Vec<PreparedNode>, ClusterError> {
     let authority = Authority::new(hosts.cluster)?;
     files::write_authority(dir, &authority)?;
+    if !hosts.aliases.is_empty() {
+        files::write_public(&dir.join(files::ALIASES), &(hosts.aliases.join("\n") + "\n"))?;
+    }
     // 32 random bytes cannot be guessed, and in hex they are one word to copy.
     let token = (!hosts.open_registration).then(|| hex::encode(rand::random::<[u8; 32]>()));
     let shared = Shared {
@@ -190,7 +196,7 @@ pub fn renew(dir: &Path, names: &[String], operator: bool) -> Result<Vec<Renewed
         if names.is_empty() || names.contains(&identity.name) {
             let peer = &node.settings.advertise.peer;
             let host = peer.rsplit_once(':').map_or(peer.as_str(), |(host, _)| host);
-            let hosts = files::hosts_of(host.trim_start_matches('[').trim_end_matches(']'));
+            let hosts = files::hosts_of(dir, host.trim_start_matches('[').trim_end_matches(']'))?;
             let credential = authority.node(&identity.name, &identity.dc, &hosts)?;
             renewed.push(replace(&identity.name, &files.cert, &files.key, &credential)?);
         }

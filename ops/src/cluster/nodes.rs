@@ -1,9 +1,10 @@
 //! Sends an operator's requests to the nodes of a cluster.
 
-use super::admin::{ConnectError, connect};
-use node::error::FileError;
+use super::admin::{ConnectError, channel};
+use bytes::Bytes;
+use node::error::{FileError, with_causes};
 use proto::{
-    admin::{MoveSlotRequest, admin_client::AdminClient},
+    admin::{MoveSlotRequest, Node, StatusReply, StatusRequest, admin_client::AdminClient},
     convert::detail_of,
 };
 use rustls::ClientConfig;
@@ -14,11 +15,14 @@ use std::{
 };
 use store::snapshot::format::FRAME_MAX;
 use tonic::{Code, Response, Status, transport::Channel};
+use tower::ServiceExt;
 
 /// How long [`Nodes::ask_patiently`] repeats a request. An election takes less.
 const PATIENCE: Duration = Duration::from_secs(30);
 /// Pause between two rounds through all endpoints.
 const PAUSE: Duration = Duration::from_millis(200);
+/// Largest file that [`Nodes::get`] accepts, in bytes.
+const FILE_MAX: usize = 64 << 20;
 
 /// Why a request failed.
 #[derive(Debug, thiserror::Error)]
@@ -71,19 +75,35 @@ impl RequestError {
 /// Public endpoints of one cluster, with the operator's TLS configuration.
 pub struct Nodes {
     endpoints: Vec<String>,
-    tls: Arc<ClientConfig>,
-    clients: Mutex<HashMap<String, AdminClient<Channel>>>,
+    transport: Transport,
+    channels: Mutex<HashMap<String, Channel>>,
+}
+
+#[derive(Clone)]
+enum Transport {
+    Tls(Arc<ClientConfig>),
+    /// To the node of this process.
+    Local(Channel),
 }
 
 impl Nodes {
     /// Creates a client for these endpoints.
     pub fn new(endpoints: Vec<String>, tls: Arc<ClientConfig>) -> Nodes {
-        Nodes { endpoints, tls, clients: Mutex::default() }
+        Nodes { endpoints, transport: Transport::Tls(tls), channels: Mutex::default() }
+    }
+
+    /// A client of the node of this process.
+    pub fn local(channel: Channel) -> Nodes {
+        Nodes {
+            endpoints: vec!["this node".into()],
+            transport: Transport::Local(channel),
+            channels: Mutex::default(),
+        }
     }
 
     /// The same operator's client for other endpoints.
     pub fn at(&self, endpoints: Vec<String>) -> Nodes {
-        Nodes::new(endpoints, self.tls.clone())
+        Nodes { endpoints, transport: self.transport.clone(), channels: Mutex::default() }
     }
 
     /// The endpoints, in the order in which requests are tried.
@@ -173,29 +193,95 @@ impl Nodes {
         request: Request,
         call: impl AsyncFn(AdminClient<Channel>, Request) -> Result<Response<Reply>, Status>,
     ) -> Result<Reply, RequestError> {
-        let client = self.client(endpoint).await?;
-        call(client, request).await.map(Response::into_inner).map_err(|status| {
-            // The connection may be broken.
-            self.clients().remove(endpoint);
-            RequestError::Status { endpoint: endpoint.to_owned(), status: status.into() }
+        let client = AdminClient::new(self.channel(endpoint).await?)
+            .max_decoding_message_size(FRAME_MAX + (1 << 20));
+        call(client, request)
+            .await
+            .map(Response::into_inner)
+            .map_err(|status| self.failed(endpoint, status))
+    }
+
+    /// The status of the cluster, from the first node that answers.
+    ///
+    /// # Errors
+    /// As [`Nodes::ask`].
+    pub async fn status(&self) -> Result<StatusReply, RequestError> {
+        self.ask(StatusRequest { local: false }, async |mut node, request| {
+            node.status(request).await
         })
+        .await
+    }
+
+    /// Fetches a file from this endpoint by HTTP.
+    ///
+    /// # Errors
+    /// As [`Nodes::ask_at`].
+    pub async fn get(&self, endpoint: &str, path: &str) -> Result<Bytes, RequestError> {
+        let channel = self.channel(endpoint).await?;
+        let exchange = async {
+            let response = channel
+                .oneshot(axum::http::Request::get(path).body(tonic::body::Body::empty())?)
+                .await?;
+            let code = response.status();
+            Ok::<_, axum::BoxError>((
+                code,
+                axum::body::to_bytes(axum::body::Body::new(response.into_body()), FILE_MAX).await?,
+            ))
+        };
+        let status = match tokio::time::timeout(PATIENCE, exchange).await {
+            Ok(Ok((code, body))) if code.is_success() => return Ok(body),
+            Ok(Ok((code, _))) if code == 404 => {
+                Status::unimplemented(format!("its program has no {path}"))
+            }
+            Ok(Ok((code, body))) => Status::failed_precondition(format!(
+                "{code}: {}",
+                String::from_utf8_lossy(&body).trim()
+            )),
+            Ok(Err(error)) => Status::unavailable(with_causes(&*error)),
+            Err(_) => Status::deadline_exceeded(format!("{path} did not arrive in time")),
+        };
+        Err(self.failed(endpoint, status))
+    }
+
+    fn failed(&self, endpoint: &str, status: Status) -> RequestError {
+        // The connection may be broken.
+        self.channels().remove(endpoint);
+        RequestError::Status { endpoint: endpoint.to_owned(), status: status.into() }
     }
 
     /// Returns the cached connection to an endpoint, or opens one.
-    async fn client(&self, endpoint: &str) -> Result<AdminClient<Channel>, ConnectError> {
-        let cached = self.clients().get(endpoint).cloned();
-        if let Some(client) = cached {
-            return Ok(client);
-        }
-        let client = connect(endpoint, self.tls.clone()).await?;
-        let client = client.max_decoding_message_size(FRAME_MAX + (1 << 20));
-        self.clients().insert(endpoint.to_owned(), client.clone());
-        Ok(client)
+    async fn channel(&self, endpoint: &str) -> Result<Channel, ConnectError> {
+        let cached = self.channels().get(endpoint).cloned();
+        let channel = match (cached, &self.transport) {
+            (Some(cached), _) => return Ok(cached),
+            (None, Transport::Local(channel)) => channel.clone(),
+            (None, Transport::Tls(tls)) => channel(endpoint, tls.clone()).await?,
+        };
+        self.channels().insert(endpoint.to_owned(), channel.clone());
+        Ok(channel)
     }
 
-    fn clients(&self) -> MutexGuard<'_, HashMap<String, AdminClient<Channel>>> {
-        self.clients.lock().unwrap_or_else(PoisonError::into_inner)
+    fn channels(&self) -> MutexGuard<'_, HashMap<String, Channel>> {
+        self.channels.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// The nodes that were not removed.
+pub fn in_service(nodes: &[Node]) -> impl Iterator<Item = &Node> {
+    nodes.iter().filter(|node| node.state != "removed")
+}
+
+/// A warning if the cluster could not survive the loss of another node once this one is drained or removed.
+pub fn warning_before_leaving(name: &str, nodes: &[Node]) -> Option<String> {
+    let effect = match in_service(nodes).find(|node| node.name == name)?.voters_without? {
+        1 => "1 voter: the loss of that node loses all data",
+        2 => "2 voters: the loss of one node stops writes until it is back",
+        _ => return None,
+    };
+    Some(format!(
+        "without {name}, each group has {effect}. To add a node first: `holdfast cluster add`, start it on its machine, \
+         then `holdfast admin join HOST:PORT`"
+    ))
 }
 
 /// Generates a request id, which makes retries idempotent on every node.

@@ -53,9 +53,7 @@ impl NodePlan {
     pub fn new(name: &str, dc: &str, host: &str) -> Result<NodePlan, PlanError> {
         check_name("the node name", name)?;
         check_name("the data centre", dc)?;
-        if host.parse::<IpAddr>().is_err() {
-            check_name("the host", host)?;
-        }
+        check_host(host)?;
         let [name, dc, host] = [name, dc, host].map(str::to_owned);
         Ok(NodePlan { name, dc, host, overrides: Overrides::new() })
     }
@@ -94,6 +92,18 @@ pub(super) fn check(nodes: &[NodePlan], allow_single_dc: bool) -> Result<(), Pla
         )));
     }
     Ok(())
+}
+
+/// Checks that a text is an IP address or a DNS name.
+pub(super) fn check_host(host: &str) -> Result<(), PlanError> {
+    // A DNS name may be longer than each of its labels.
+    let is_long_name =
+        host.len() <= 253 && host.split('.').all(|label| check_name("", label).is_ok());
+    if is_long_name || host.parse::<IpAddr>().is_ok() {
+        Ok(())
+    } else {
+        check_name("the host", host)
+    }
 }
 
 /// Checks that a name is safe in certificates, URLs and paths.

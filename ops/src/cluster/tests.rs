@@ -25,6 +25,7 @@ fn node(text: &str) -> NodePlan {
 
 fn hosts(nodes: &[NodePlan]) -> RealHosts<'_> {
     RealHosts {
+        aliases: &[],
         cluster: "test.example",
         nodes,
         allow_single_dc: nodes.len() == 1,

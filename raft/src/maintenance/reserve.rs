@@ -22,9 +22,11 @@ fn bytes(found: &StatVfs) -> (u64, u64) {
     (bytes(found.f_bavail), bytes(found.f_blocks))
 }
 
-/// The number of `total` bytes that must stay free.
-fn reserve(maintenance: &MaintenanceConfig, total: u64) -> u64 {
-    maintenance.reserve_bytes.min((total / 100).saturating_mul(maintenance.reserve_percent))
+impl MaintenanceConfig {
+    /// The number of `total` bytes that must stay free.
+    pub fn reserve(&self, total: u64) -> u64 {
+        self.reserve_bytes.min((total / 100).saturating_mul(self.reserve_percent))
+    }
 }
 
 pub(super) fn start(env: &Arc<Env>, health: &Arc<Health>) {
@@ -35,7 +37,7 @@ pub(super) fn start(env: &Arc<Env>, health: &Arc<Health>) {
             let directory = env.config.directory.clone();
             let look = move || -> io::Result<_> { Ok(bytes(&statvfs(&directory)?)) };
             if let Some((free, total)) = measure(env.engine.blocks(), look).await {
-                note(&env, &health, free, reserve(&env.config.maintenance, total));
+                note(&env, &health, free, env.config.maintenance.reserve(total));
             }
         }
     });
@@ -82,9 +84,9 @@ mod tests {
     #[test]
     fn the_reserve_is_the_lesser_of_both() {
         let maintenance = MaintenanceConfig::default();
-        assert_eq!(reserve(&maintenance, 1 << 40), 1 << 30);
-        assert_eq!(reserve(&maintenance, 100 << 20), 5 << 20);
-        assert_eq!(reserve(&MaintenanceConfig { reserve_bytes: 0, ..maintenance }, 1 << 40), 0);
+        assert_eq!(maintenance.reserve(1 << 40), 1 << 30);
+        assert_eq!(maintenance.reserve(100 << 20), 5 << 20);
+        assert_eq!(MaintenanceConfig { reserve_bytes: 0, ..maintenance }.reserve(1 << 40), 0);
     }
 
     #[test]
@@ -94,10 +96,10 @@ mod tests {
         let (free, total) = bytes(&found);
         let maintenance = MaintenanceConfig::default();
         assert!(
-            free > reserve(&MaintenanceConfig { reserve_bytes: u64::MAX, ..maintenance }, total)
+            free > MaintenanceConfig { reserve_bytes: u64::MAX, ..maintenance }.reserve(total)
                 / 100
         );
-        assert_eq!(reserve(&maintenance, total), maintenance.reserve_bytes);
+        assert_eq!(maintenance.reserve(total), maintenance.reserve_bytes);
     }
 
     /// A failed check must not end the task.

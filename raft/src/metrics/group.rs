@@ -83,7 +83,7 @@ impl GroupFamilies {
                 )
                 .by(&["group", "node"])
                 .shows(&[ZeroLoss, SelfHealing])
-                .alert("above 10,000 for 10 minutes: a replica does not catch up"),
+                .alert("above 1,000 for 10 minutes: a replica does not catch up"),
             ),
             snapshots_built: registry
                 .add(MetricInfo::new("raft_snapshots_built", "Snapshots built").by(&["group"])),

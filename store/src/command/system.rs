@@ -9,7 +9,7 @@ use crate::codec::{self, blob};
 use crate::digest::StateDigest;
 use crate::journal::MembershipDelta;
 use crate::policy::Policy;
-use crate::rows::{Register, Retention};
+use crate::rows::{Register, Retention, ScheduleChange};
 
 /// An admin request. The order of the variants is part of the format: new ones are appended.
 ///
@@ -69,6 +69,8 @@ pub enum SystemCommand {
     Swap(Register, Retention),
     /// As `RestoreDeltas`, for the journal of group 1.
     RestoreRegisters { backup: [u8; 32], registers: Vec<Register> },
+    /// Changes the schedule of backups, or reports its progress.
+    Schedule(ScheduleChange),
 }
 
 /// The initial configuration of a cluster.

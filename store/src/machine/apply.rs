@@ -66,6 +66,7 @@ fn admin(view: &mut View<'_>, request: &AdminRequest, command: &SystemCommand) -
         AnnounceLevel { node, level } => settings::announce_level(view, *node, *level),
         BeginLevel { level } => settings::begin_level(view, *level),
         Move(step) => moves::apply(view, *step, request.time_ms),
+        Schedule(change) => settings::change_schedule(view, change, time_ms),
         // Handled above.
         BeginRestore { .. }
         | RestoreRows { .. }

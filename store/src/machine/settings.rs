@@ -1,4 +1,4 @@
-//! Settings of the cluster and its groups: policies, key epochs, format level, and the last backups.
+//! Settings of the cluster and its groups: policies, key epochs, format level, and backups.
 
 use types::ids::NodeId;
 use types::node::NodeState;
@@ -10,7 +10,9 @@ use crate::command::SystemReply;
 use crate::formats::FIRST_LEVEL;
 use crate::keys::Key;
 use crate::policy::Policy;
-use crate::rows::{BackupRow, ClusterRow, EpochRow, EpochState, LevelRow};
+use crate::rows::{
+    BackupRow, ClusterRow, EpochRow, EpochState, LevelRow, ScheduleChange, ScheduleRow,
+};
 
 pub(super) fn set_policy(view: &mut View<'_>, policy: &Policy) -> Outcome {
     check_policy(policy)?;
@@ -128,5 +130,17 @@ pub(super) fn note_backup(
     if view.get::<BackupRow>(&key)?.is_none_or(|earlier| earlier.time_ms < time_ms) {
         view.put(&key, &BackupRow { backup, time_ms });
     }
+    Ok(SystemReply::Done)
+}
+
+pub(super) fn change_schedule(
+    view: &mut View<'_>,
+    change: &ScheduleChange,
+    time_ms: u64,
+) -> Outcome {
+    cluster(view)?;
+    let mut row: ScheduleRow = view.get(&Key::Schedule)?.unwrap_or_default();
+    row.change(change, time_ms);
+    view.put(&Key::Schedule, &row);
     Ok(SystemReply::Done)
 }

@@ -7,7 +7,9 @@ use super::Reader;
 use crate::fault::Fault;
 use crate::formats::FIRST_LEVEL;
 use crate::keys::Key;
-use crate::rows::{BackupRow, ClusterRow, EpochRow, LevelRow, PlacementRow, SlotMapRow};
+use crate::rows::{
+    BackupRow, ClusterRow, EpochRow, LevelRow, PlacementRow, ScheduleRow, SlotMapRow,
+};
 
 impl Reader {
     /// The cluster's identity; `None` before the bootstrap.
@@ -42,6 +44,10 @@ impl Reader {
     /// The last backup that was taken, or with `verified` the last one that was compared.
     pub fn backup(&self, verified: bool) -> Result<Option<BackupRow>, Fault> {
         self.get(&Key::Backup(verified.into()))
+    }
+
+    pub fn schedule(&self) -> Result<ScheduleRow, Fault> {
+        Ok(self.get(&Key::Schedule)?.unwrap_or_default())
     }
 
     pub fn level(&self) -> Result<u8, Fault> {

@@ -203,6 +203,20 @@ fn registers_are_read_and_written_as_ever() {
 }
 
 #[test]
+fn the_schedule_is_read_and_written_as_ever() {
+    let (mut replica, mut today) =
+        (Replica::bootstrapped(GroupId::SYSTEM, Default::default()), Vec::new());
+    for command in crate::schedule::commands() {
+        let bytes = admin::request(1, 0, command.clone()).encode().unwrap();
+        independent::COMMAND.check("command", &bytes);
+        today.push(("command".to_owned(), bytes));
+        replica.admin(command);
+    }
+    today.extend(rows(&replica, |key| matches!(key, Key::Schedule)));
+    check("v005_schedule.hex", &today);
+}
+
+#[test]
 fn snapshots_are_read_and_written_as_ever() {
     let groups = groups();
     let frames = groups.iter().flat_map(Replica::frames);

@@ -14,6 +14,7 @@ mod receipts;
 mod registers;
 mod replicas;
 mod restore;
+mod schedule;
 mod scripts;
 mod slots;
 mod snapshots;

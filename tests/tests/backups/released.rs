@@ -143,6 +143,18 @@ async fn read(archive: &str) {
         empty.import(&hex::decode(file).unwrap(), password).unwrap();
         released.check(&empty, &[]);
     }
+    if let Some(schedule) = released.expected.get("schedule") {
+        assert_eq!(
+            released.cluster.run_admin(&["status"]).await.succeeded()["backup_schedule"],
+            *schedule
+        );
+        let scheduled = released.dir.join("scheduled");
+        released
+            .cluster
+            .run_admin(&["backup", "verify", "--scheduled", "--from", scheduled.to_str().unwrap()])
+            .await
+            .succeeded();
+    }
     let (mut phone, mut tablet) = (released.device("phone"), released.device("tablet"));
     phone.pull().await.unwrap();
     released.check(&phone, &[]);

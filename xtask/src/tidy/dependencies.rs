@@ -6,7 +6,7 @@ use std::{path::Path, process::Command};
 
 /// Workspace crates that each crate may depend on, dev-dependencies included. `tests` may use every
 /// product crate, and the tests of all crates `testkit`.
-const MAY_USE: [(&str, &[&str]); 21] = [
+const MAY_USE: [(&str, &[&str]); 22] = [
     ("types", &[]),
     ("seal", &["types"]),
     ("proto", &["types"]),
@@ -21,8 +21,9 @@ const MAY_USE: [(&str, &[&str]); 21] = [
     ("ffi", &["client"]),
     ("wasm", &["types", "seal", "sync"]),
     ("bindings", &["ffi", "client", "tests"]),
+    ("web", &["proto", "net", "node", "ops", "client"]),
     ("bench", &["ops", "client"]),
-    ("cli", &["types", "proto", "node", "ops", "client", "bench"]),
+    ("cli", &["types", "proto", "node", "ops", "client", "web", "bench"]),
     ("jepsen", &["types", "proto", "ops", "client", "testkit"]),
     (
         "tests",

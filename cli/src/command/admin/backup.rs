@@ -1,6 +1,9 @@
 //! `holdfast admin backup`, `journal` and `restore`: backups of a whole cluster.
 
-use super::connection::{Connection, OperatorArgs};
+use super::{
+    connection::{Connection, OperatorArgs},
+    schedule,
+};
 use crate::{failure::Failure, output::Output};
 use anyhow::anyhow;
 use clap::Subcommand;
@@ -34,10 +37,31 @@ enum BackupCommand {
         /// The archive: a directory, or s3://BUCKET/PREFIX.
         #[arg(long, value_name = "DIR|URL")]
         from: String,
-        /// CA certificate of the cluster that was backed up. Default: --ca.
-        #[arg(long, value_name = "FILE")]
-        backup_ca: Option<PathBuf>,
+        #[command(flatten)]
+        signers: SignerArgs,
     },
+    /// Let the cluster take, verify and delete backups itself, in the archive that the setting backup.to of its nodes
+    /// names. Replaces the whole schedule.
+    Schedule(schedule::ScheduleArgs),
+    /// Let the cluster take one backup now, into that archive.
+    Now,
+}
+
+/// Whose signatures count.
+#[derive(Debug, clap::Args)]
+struct SignerArgs {
+    /// CA certificate of the cluster that was backed up. Default: --ca.
+    #[arg(long, value_name = "FILE")]
+    backup_ca: Option<PathBuf>,
+    /// Also accept files that a node has signed, as it does for scheduled backups.
+    #[arg(long)]
+    scheduled: bool,
+}
+
+impl SignerArgs {
+    fn trust(self, own_ca: impl FnOnce() -> Result<PathBuf, Failure>) -> Result<Trust, Failure> {
+        Ok(Trust::load(&self.backup_ca.map_or_else(own_ca, Ok)?)?.with_nodes(self.scheduled))
+    }
 }
 
 /// Which backup.
@@ -49,9 +73,8 @@ struct SourceArgs {
     /// Name of the backup, as shown by `backup list`. Default: the newest.
     #[arg(long, value_name = "NAME")]
     backup: Option<String>,
-    /// CA certificate of the cluster that was backed up. Default: --ca.
-    #[arg(long, value_name = "FILE")]
-    backup_ca: Option<PathBuf>,
+    #[command(flatten)]
+    signers: SignerArgs,
 }
 
 /// Arguments of `holdfast admin journal`.
@@ -91,13 +114,19 @@ pub(super) async fn run(
     match (args.command, args.to) {
         (None, Some(to)) => take(&to, &Connection::new(operator)?, output).await,
         (Some(BackupCommand::Verify(source)), None) => verify(source, operator, output).await,
-        (Some(BackupCommand::List { from, backup_ca }), None) => {
-            let trust = Trust::load(&backup_ca.map_or_else(|| operator.ca(), Ok)?)?;
+        (Some(BackupCommand::List { from, signers }), None) => {
+            let trust = signers.trust(|| operator.ca())?;
             list(&Archive::open(&from)?, &trust, output).await
         }
-        _ => {
-            Err(Failure::usage(anyhow!("--to takes a backup; it does not go with verify or list")))
+        (Some(BackupCommand::Schedule(args)), None) => {
+            schedule::set(args, &Connection::new(operator)?.nodes, output).await
         }
+        (Some(BackupCommand::Now), None) => {
+            schedule::request(&Connection::new(operator)?.nodes, output).await
+        }
+        _ => Err(Failure::usage(anyhow!(
+            "--to takes a backup; it does not go with a further command"
+        ))),
     }
 }
 
@@ -140,7 +169,7 @@ async fn verify(
     output: &Output,
 ) -> Result<(), Failure> {
     let connection = operator.names_cluster().then(|| Connection::new(operator)).transpose()?;
-    let trust = Trust::load(&source.backup_ca.map_or_else(|| operator.ca(), Ok)?)?;
+    let trust = source.signers.trust(|| operator.ca())?;
     let archive = Archive::open(&source.from)?;
     let found = backup::find(&archive, &trust, source.backup.as_deref()).await?;
     let program = std::env::current_exe()?;
@@ -235,7 +264,7 @@ pub(super) async fn restore(
     output: &Output,
 ) -> Result<(), Failure> {
     let source = args.source;
-    let trust = Trust::load(source.backup_ca.as_ref().unwrap_or(&connection.files.ca))?;
+    let trust = source.signers.trust(|| Ok(connection.files.ca.clone()))?;
     let archive = Archive::open(&source.from)?;
     let journal = match (&args.journal, args.without_journal) {
         (Some(location), _) => Journal::In(Archive::open(location)?),

@@ -1,12 +1,11 @@
 //! Arguments and environment variables that name a cluster and its operator.
 
-use super::warnings;
 use crate::{failure::Failure, output::Output};
 use anyhow::anyhow;
 use ops::cluster::{
     Description,
     admin::{OperatorFiles, operator_tls},
-    nodes::Nodes,
+    nodes::{Nodes, warning_before_leaving},
 };
 use proto::admin::NodesRequest;
 use std::{env, path::PathBuf};
@@ -100,7 +99,9 @@ impl Connection {
         let reply =
             self.nodes.ask(NodesRequest {}, async |mut node, request| node.nodes(request).await);
         let nodes = reply.await?.nodes;
-        warnings::before_leaving(name, &nodes, output);
+        if let Some(warning) = warning_before_leaving(name, &nodes) {
+            output.warning(&warning);
+        }
         let given = self.nodes.endpoints();
         let others = nodes.into_iter().filter(|node| node.name != name && node.state != "removed");
         let mut endpoints: Vec<String> = others.map(|node| node.endpoint).collect();

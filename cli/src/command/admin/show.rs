@@ -2,6 +2,7 @@
 
 use crate::output::Output;
 use hex::encode as hex;
+use ops::backup::schedule;
 use proto::admin::{BackupNote, BootstrapReply, Group, JoinReply, Node, Promise, StatusReply};
 use serde_json::{Value, json};
 
@@ -40,6 +41,11 @@ pub(super) fn status(reply: &StatusReply, warnings: &[String], output: &Output) 
         "groups": groups_json(&reply.groups),
         "backup_taken": backup_json(reply.backup_taken.as_ref()),
         "backup_verified": backup_json(reply.backup_verified.as_ref()),
+        "backup_schedule": reply.backup_schedule.as_ref().map(super::schedule::to_json),
+        "backup_requested": reply.backup_requested,
+        "backup_task": reply.backup_task.as_ref().map(|task| {
+            json!({ "task": task.task, "node": task.node, "error": task.error, "time_ms": task.time_ms })
+        }),
         "repair": reply.repair,
         "disk_low": reply.disk_low,
         "repairs": reply.repairs,
@@ -70,6 +76,10 @@ fn status_text(reply: &StatusReply, warnings: &[String]) -> String {
     line("format_level", &reply.format_level.to_string());
     line("backup", &backup_text(reply.backup_taken.as_ref()));
     line("drill", &backup_text(reply.backup_verified.as_ref()));
+    line("schedule", &schedule::describe(&reply.backup_schedule.unwrap_or_default()));
+    if let Some(task) = schedule::describe_task(reply) {
+        line("task", &task);
+    }
     text + "\n\n" + &nodes_text(&reply.nodes) + "\n\n" + &groups_text(&reply.groups)
 }
 

@@ -1,6 +1,5 @@
-//! Warnings for operators: certificates that expire soon, and too few voters.
+//! Warnings about certificates that expire soon.
 
-use crate::output::Output;
 use node::expiry::{Holder, warning};
 use ops::cluster::admin::OperatorFiles;
 use proto::admin::Node;
@@ -17,20 +16,6 @@ pub(super) fn of_nodes(nodes: &[Node], files: &OperatorFiles) -> Vec<String> {
     serving
         .filter_map(|node| warning(Holder::Node(&node.name), node.certificate_ends_s?, &dir))
         .collect()
-}
-
-/// Warns before a node is drained or removed if the remaining cluster could not survive the loss of another node.
-pub(super) fn before_leaving(name: &str, nodes: &[Node], output: &Output) {
-    let node = nodes.iter().find(|node| node.name == name && node.state != "removed");
-    let effect = match node.and_then(|node| node.voters_without) {
-        Some(1) => "1 voter: the loss of that node loses all data",
-        Some(2) => "2 voters: the loss of one node stops writes until it is back",
-        _ => return,
-    };
-    output.warning(&format!(
-        "without {name}, each group has {effect}. To add a node first: `holdfast cluster add`, start it on its machine, \
-         then `holdfast admin join HOST:PORT`"
-    ));
 }
 
 /// The directory written by `holdfast cluster new`, if the operator's files are still in it.

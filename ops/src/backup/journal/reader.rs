@@ -3,6 +3,7 @@
 //! A wallet that moved after the backup has deltas in the journals of several groups. All of them go to the group that
 //! has its slot in the backup.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use store::backup::Manifest;
@@ -100,32 +101,36 @@ impl VerifiedJournal {
         end: (u64, [u8; 32]),
     ) -> Result<(), BackupError> {
         let (archive, cluster) = (&self.archive, self.cluster);
-        let mut before: Option<(u64, [u8; 32])> = None;
+        let mut ranges = segments(archive, cluster, group).await?;
+        let first = ranges.first().map_or(0, |range| range.0).min(start);
+        ranges.sort_by_key(|(_, next)| Reverse(*next));
+        // From the end backwards: the range of the last segment of the chain, and the hash of the one before it.
+        let mut earliest: Option<((u64, u64), [u8; 32])> = None;
         let mut is_complete = end.0 == 0;
-        for range in segments(archive, cluster, group).await? {
+        for range in ranges {
             let (hash, segment) = open_segment(archive, trust, cluster, group, range).await?;
-            let file = segment_file(cluster, group, range.0, range.1);
-            let follows = match before {
-                None => segment.from <= start,
-                Some(before) => (segment.from, segment.before) == before,
-            };
-            if !follows {
-                let damage =
-                    "it does not follow the segment before it, which is missing or was exchanged";
-                return Err(BackupError::damaged(&file, damage));
+            is_complete |= (segment.next, hash) == end;
+            if earliest.is_some_and(|((from, _), before)| (from, before) != (segment.next, hash)) {
+                continue;
             }
+            earliest = Some((range, segment.before));
+            let file = segment_file(cluster, group, range.0, range.1);
             let slots = segment
                 .deltas
                 .iter()
                 .filter(|_| group.holds_wallets())
                 .map(|delta| Ok(Slot::of(&decode(&file, delta)?.wallet())));
             let slots = slots.collect::<Result<_, BackupError>>()?;
-            is_complete |= (segment.next, hash) == end;
             if segment.next > start {
                 self.reach.deltas += segment.deltas.len() as u64;
                 self.segments.push(SegmentRef { group, range, hash, slots });
             }
-            before = Some((segment.next, hash));
+        }
+        self.segments.sort_by_key(|segment| (segment.group, segment.range));
+        if let Some(((from, next), _)) = earliest.filter(|((from, _), _)| *from > first) {
+            let damage =
+                "it does not follow the segment before it, which is missing or was exchanged";
+            return Err(BackupError::damaged(&segment_file(cluster, group, from, next), damage));
         }
         if is_complete {
             return Ok(());

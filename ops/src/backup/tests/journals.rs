@@ -126,3 +126,16 @@ async fn segments_after_the_reach_file_are_valid() {
     archive.append(end, &[9], later);
     archive.read(&manifest).await.unwrap();
 }
+
+#[tokio::test]
+async fn a_late_segment_of_a_deposed_leader_does_no_harm() {
+    for late in [7, 9, 12] {
+        let (archive, manifest, later) = archive_and_manifest().await;
+        let fork = archive.journal(&[3, 6], later);
+        archive.reach(archive.append(fork, &[8, 9], later), later);
+
+        archive.append(fork, &[late], later);
+
+        archive.read(&manifest).await.unwrap();
+    }
+}

@@ -143,10 +143,11 @@ pub(super) fn row(key: &Key) -> Shape {
             Fields(&[ATTEMPT, Choice(&[NONE, NONE, NONE, Bytes, NONE, Bytes, Number, NONE])])
         }
         Key::Epoch(_) => Fields(&[Raw(32), Choice(&[NONE; 3]), Number]),
-        Key::Register(_) | Key::Temporary(_) => Fields(&[Bytes, Number, Bytes]),
+        Key::Register(_) | Key::Temporary(_) => REGISTER,
         Key::RegisterJournal(_) => Bytes,
         Key::Expiry(_) => Fields(&[Bytes, Number, Number]),
         Key::Expiries => RING,
+        Key::Schedule => Fields(&[SCHEDULE, Byte, Maybe(&Fields(&[RUN, Number]))]),
     }
 }
 
@@ -167,6 +168,9 @@ const REQUEST: Shape = Fields(&[Raw(16), Bytes, Number, Number, Raw(32)]);
 const NEW_NODE: Shape = Fields(&[Bytes, Bytes, ROLE, Bytes, Bytes, Bytes]);
 const DELTA: Shape = Fields(&[Number, List(&LINK), MEMBERSHIP, Bytes]);
 const MOVED: Shape = Fields(&[Bytes, Number, Byte, Byte, List(&Bytes)]);
+const REGISTER: Shape = Fields(&[Bytes, Number, Bytes]);
+const SCHEDULE: Shape = Fields(&[Number; 4]);
+const RUN: Shape = Fields(&[Bytes; 3]);
 const SYSTEM: Shape = Choice(&[
     Fields(&[Bytes, List(&NEW_NODE), Number, List(&Byte), Byte, POLICY]),
     NEW_NODE,
@@ -189,6 +193,9 @@ const SYSTEM: Shape = Choice(&[
         ATTEMPT,
         Choice(&[NONE, NONE, Fields(&[Number, Bytes]), NONE, NONE, List(&MOVED), NONE]),
     ]),
+    Fields(&[REGISTER, Choice(&[NONE; 3])]),
+    Fields(&[Raw(32), List(&REGISTER)]),
+    Choice(&[SCHEDULE, NONE, RUN, Bytes]),
 ]);
 
 pub(super) const COMMAND: Shape = Choice(&[PUSH, Fields(&[REQUEST, SYSTEM])]);

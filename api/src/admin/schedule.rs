@@ -1,0 +1,64 @@
+//! Changes and shows the schedule of backups. `ops` carries it out.
+
+use proto::admin::schedule_backups_request::Change;
+use proto::admin::{BackupSchedule, BackupTask, ScheduleBackupsRequest};
+use store::command::SystemCommand;
+use store::rows::{Schedule, ScheduleChange, ScheduleRow, TaskRun};
+use types::GroupId;
+
+use super::AdminService;
+use crate::auth::operator::Operator;
+use crate::error::{Result, ServiceError};
+
+/// Longest time in a schedule: a hundred years.
+const TIME_MAX_S: u64 = 100 * 365 * 86_400;
+/// Most bytes of text in a report.
+const TEXT_MAX: usize = 4096;
+
+impl AdminService {
+    pub(crate) async fn schedule_backups(
+        &self,
+        operator: &Operator,
+        request: ScheduleBackupsRequest,
+    ) -> Result<()> {
+        let change = parse(request.change).map_err(ServiceError::malformed)?;
+        self.check_group(GroupId::SYSTEM)?;
+        let operation = self.operation(operator, &request.request_id)?;
+        self.submit(GroupId::SYSTEM, operation, SystemCommand::Schedule(change)).await.map(drop)
+    }
+}
+
+fn parse(change: Option<Change>) -> Result<ScheduleChange, &'static str> {
+    match change {
+        Some(Change::Set(BackupSchedule { every_s, offset_s, keep_s, drill_every_s })) => {
+            if every_s.max(keep_s).max(drill_every_s) > TIME_MAX_S {
+                Err("the times of a schedule are at most a hundred years")
+            } else if offset_s >= every_s.max(1) {
+                Err("the offset of a schedule must be shorter than its interval")
+            } else {
+                Ok(ScheduleChange::Set(Schedule { every_s, offset_s, keep_s, drill_every_s }))
+            }
+        }
+        Some(Change::Now(true)) => Ok(ScheduleChange::Request),
+        Some(Change::Report(BackupTask { task, node, error, .. }))
+            if task.len() + node.len() + error.len() <= TEXT_MAX =>
+        {
+            Ok(ScheduleChange::Report(TaskRun { task, node, error }))
+        }
+        Some(Change::Finish(task)) if task.len() <= TEXT_MAX => Ok(ScheduleChange::Finish(task)),
+        _ => Err(
+            "a change of the schedule is one of set, now, report and finish, with at most 4 KiB of text",
+        ),
+    }
+}
+
+pub(super) fn to_messages(row: &ScheduleRow) -> (BackupSchedule, Option<BackupTask>) {
+    let Schedule { every_s, offset_s, keep_s, drill_every_s } = row.schedule;
+    let task = row.run.clone().map(|(TaskRun { task, node, error }, time_ms)| BackupTask {
+        task,
+        node,
+        error,
+        time_ms,
+    });
+    (BackupSchedule { every_s, offset_s, keep_s, drill_every_s }, task)
+}

@@ -1,0 +1,101 @@
+//! `holdfast doctor`, `admin report` and `admin webhook`: diagnosis for operators and for support tickets.
+
+use super::connection::{Connection, OperatorArgs};
+use crate::{failure::Failure, output::Output};
+use anyhow::{Context, anyhow};
+use node::{config::Config, machine::Machine};
+use ops::{
+    cluster::{files::write_secret, nodes::Nodes},
+    doctor, report,
+    webhook::Webhook,
+};
+use serde_json::json;
+use std::{net::SocketAddr, path::PathBuf};
+use tokio::net::TcpListener;
+
+/// Arguments of `holdfast doctor`.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Ends with 1 if it finds a problem.")]
+pub(crate) struct DoctorArgs {
+    /// Check only this machine, by the configuration of its node, which need not run. Run it as the node's user.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["endpoints", "ca", "cert", "key", "dev"])]
+    config: Option<PathBuf>,
+    #[command(flatten)]
+    operator: OperatorArgs,
+}
+
+/// Arguments of `holdfast admin webhook`.
+#[derive(Debug, clap::Args)]
+pub(super) struct WebhookArgs {
+    /// IP address and port for Alertmanager, without TLS.
+    #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:7610")]
+    listen: SocketAddr,
+    /// The requests to the ticket system; `deploy/monitoring/ticket.toml` is an example.
+    #[arg(long, value_name = "FILE")]
+    template: PathBuf,
+    /// File with the bearer token that Alertmanager sends (mode 0600).
+    #[arg(long, value_name = "FILE")]
+    token_file: PathBuf,
+}
+
+pub(crate) async fn doctor(args: DoctorArgs, output: &Output) -> Result<(), Failure> {
+    let findings = match &args.config {
+        Some(file) => {
+            let config = Config::load(file)?;
+            doctor::of_machine(&Machine::measure(&config, config.known_addresses()).await?)
+        }
+        None => {
+            let Connection { nodes, files } = Connection::new(&args.operator)?;
+            super::warnings::of_files(&files).iter().for_each(|warning| output.warning(warning));
+            doctor::of_cluster(&nodes).await?
+        }
+    };
+    findings.iter().for_each(|finding| output.result(finding, finding));
+    match findings.iter().filter(|finding| finding.remedy.is_some()).count() {
+        0 => Ok(()),
+        problems => Err(Failure::refused(anyhow!(
+            "{problems} of {} checks found a problem",
+            findings.len()
+        ))),
+    }
+}
+
+pub(super) async fn report(
+    to: Option<PathBuf>,
+    nodes: &Nodes,
+    output: &Output,
+) -> Result<(), Failure> {
+    let report = report::collect(nodes).await?;
+    let file = to.unwrap_or_else(|| report.name.into());
+    write_secret(&file, &report.bytes)?;
+    if report.missing > 0 {
+        output.warning(&format!(
+            "{} files could not be fetched; the report has the errors in their place",
+            report.missing
+        ));
+    }
+    output.result(
+        format!("{} is written", file.display()),
+        &json!({ "report": file, "missing": report.missing }),
+    );
+    Ok(())
+}
+
+pub(super) async fn webhook(
+    args: WebhookArgs,
+    nodes: &Nodes,
+    output: &Output,
+) -> Result<(), Failure> {
+    let webhook = Webhook::load(&args.template, &args.token_file)?;
+    let listener = TcpListener::bind(args.listen)
+        .await
+        .with_context(|| format!("cannot listen on {}", args.listen));
+    let listener = listener.map_err(Failure::unavailable)?;
+    let url = format!("http://{}/", listener.local_addr()?);
+    output.result(format!("waiting for Alertmanager at {url}"), &json!({ "url": url }));
+    let done = |sent: &Result<String, String>| match sent {
+        Ok(name) => output.result(format!("{name} is sent"), &json!({ "sent": name })),
+        Err(error) => output.warning(error),
+    };
+    Ok(webhook.serve(listener, nodes, done).await?)
+}

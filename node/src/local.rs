@@ -1,0 +1,92 @@
+//! Access to a running node for the services that share its process: console, status page and scheduled backups.
+//!
+//! They use the admin API like any operator's tool, through a connection in memory. So their requests pass the same
+//! gate and leave the same audit leaves.
+
+use crate::config::Config;
+use axum::{Extension, Router};
+use hyper::server::conn::http2;
+use hyper_util::{
+    rt::{TokioExecutor, TokioIo},
+    service::TowerToHyperService,
+};
+use net::{ConnectionIdentity, IdentityKind};
+use raft::Node;
+use std::{io, sync::Arc};
+use store::Reader;
+use tokio::runtime::Handle;
+use tokio_util::{sync::CancellationToken, task::TaskTracker};
+use tonic::transport::{Channel, Endpoint};
+use types::{GroupId, NodeInfo};
+
+/// Bytes that each direction of a connection buffers.
+const BUFFER: usize = 256 << 10;
+
+/// The node of this process. Cheap to clone.
+#[derive(Clone)]
+pub struct Local {
+    /// Its configuration.
+    pub config: Arc<Config>,
+    pub(crate) node: Node,
+    pub(crate) api: Router,
+    pub(crate) tasks: TaskTracker,
+    pub(crate) draining: CancellationToken,
+}
+
+impl Local {
+    /// A connection on which every request is one of this operator. The caller has authenticated them.
+    pub fn channel(&self, operator: &str) -> Channel {
+        let (cluster, name) = (self.config.identity.cluster.clone(), operator.to_owned());
+        let identity =
+            ConnectionIdentity { cluster, kind: IdentityKind::Operator, name, dc: String::new() };
+        let service = TowerToHyperService::new(self.api.clone().layer(Extension(identity)));
+        let connect = tower::service_fn(move |_| {
+            let (client, server) = tokio::io::duplex(BUFFER);
+            tokio::spawn(
+                http2::Builder::new(TokioExecutor::new())
+                    .serve_connection(TokioIo::new(server), service.clone()),
+            );
+            std::future::ready(io::Result::Ok(TokioIo::new(client)))
+        });
+        Endpoint::from_static("http://local").connect_with_connector_lazy(connect)
+    }
+
+    /// The name of the operator that a connection's certificate names, if it is one of this cluster.
+    pub fn operator<'a>(&self, identity: Option<&'a ConnectionIdentity>) -> Option<&'a str> {
+        let identity =
+            identity.filter(|identity| identity.cluster == self.config.identity.cluster)?;
+        (identity.kind == IdentityKind::Operator).then_some(&identity.name)
+    }
+
+    /// Runs a task until the node begins to drain. It has a thread of its own, so it may block without delaying Raft.
+    pub fn spawn<Task: Future<Output = ()>>(
+        &self,
+        task: impl FnOnce(Local) -> Task + Send + 'static,
+    ) {
+        let (local, draining) = (self.clone(), self.draining.clone());
+        self.tasks.spawn_blocking(move || {
+            Handle::current().block_on(draining.run_until_cancelled(task(local)))
+        });
+    }
+
+    /// Whether this node leads group 0, as far as it knows.
+    pub fn leads_cluster(&self) -> bool {
+        self.node.is_leader(GroupId::SYSTEM)
+    }
+
+    /// This node's state of group 0, however old; `None` outside a cluster.
+    pub fn cluster_state(&self) -> Option<Reader> {
+        self.node.replica(GroupId::SYSTEM).ok()
+    }
+
+    /// The nodes in service.
+    pub fn nodes(&self) -> Vec<NodeInfo> {
+        self.node.nodes().into_iter().filter(|node| node.state.counts()).collect()
+    }
+
+    /// Whether a group on this node has a wallet.
+    pub fn has_wallets(&self) -> bool {
+        let wallets = |group| Some(self.node.replica(group).ok()?.counters().ok()?.wallets);
+        self.node.wallet_groups().into_iter().any(|group| wallets(group) > Some(0))
+    }
+}

@@ -1,0 +1,293 @@
+//! Carries out the cluster's schedule on the leader of group 0: backups, their expiry, restore drills, and the journal.
+//!
+//! The schedule is replicated state; the archives are settings of the node. A node drops its work when it loses the
+//! leadership. Its successor finds the last backup in the archive, and repeats what is missing. Tasks report their start
+//! and end to the cluster, so that every node shows them.
+
+use std::time::Duration;
+
+use node::error::{FileError, with_causes};
+use node::local::Local;
+use proto::admin::schedule_backups_request::Change;
+use proto::admin::{BackupSchedule, BackupTask, ScheduleBackupsRequest, StatusReply};
+use store::rows::{Schedule, ScheduleRow};
+use tokio::time::sleep;
+
+use super::shape::ClusterShape;
+use super::{
+    Archive, BackupError, JournalWriter, Progress, Signer, Trust, manifests, now_ms, retention,
+};
+use crate::cluster::admin::OperatorFiles;
+use crate::cluster::nodes::{Nodes, RequestError, new_request_id};
+
+/// Interval of checks for the leadership and for tasks that are due.
+const TICK: Duration = Duration::from_millis(500);
+const JOURNAL_EVERY: Duration = Duration::from_secs(5);
+/// The pause after a failure doubles up to this.
+const PAUSE_MAX: Duration = Duration::from_secs(900);
+
+/// Changes the schedule.
+///
+/// # Errors
+/// The change is invalid, or no node accepts it.
+pub async fn change(nodes: &Nodes, change: Change) -> Result<(), RequestError> {
+    let request = ScheduleBackupsRequest { request_id: new_request_id(), change: Some(change) };
+    nodes
+        .ask_patiently(request, async |mut node, request| node.schedule_backups(request).await)
+        .await
+        .map(drop)
+}
+
+/// The schedule in words.
+pub fn describe(schedule: &BackupSchedule) -> String {
+    let time = |seconds| humantime::format_duration(Duration::from_secs(seconds));
+    let mut text = match schedule.every_s {
+        0 => "none".to_owned(),
+        every_s => {
+            format!("every {}, at {} after midnight UTC", time(every_s), time(schedule.offset_s))
+        }
+    };
+    if schedule.keep_s > 0 {
+        text += &format!("; kept for {}", time(schedule.keep_s));
+    }
+    if schedule.drill_every_s > 0 {
+        text += &format!("; a drill every {}", time(schedule.drill_every_s));
+    }
+    text
+}
+
+/// The task that runs, has failed or waits, in words.
+pub fn describe_task(status: &StatusReply) -> Option<String> {
+    let Some(BackupTask { task, node, error, time_ms }) = &status.backup_task else {
+        return status.backup_requested.then(|| "a backup was requested".to_owned());
+    };
+    let time = super::time_text(*time_ms);
+    Some(match error.as_str() {
+        "" => format!("a {task} runs on {node} since {time}"),
+        error => format!("the {task} failed on {node} at {time}, and is repeated: {error}"),
+    })
+}
+
+/// Follows the schedule whenever this node leads group 0. Never returns.
+pub async fn run(local: Local) {
+    let until_leads = async |wanted| {
+        while local.leads_cluster() != wanted {
+            sleep(TICK).await;
+        }
+    };
+    // No certificate can have this name.
+    let nodes = Nodes::local(local.channel(&format!("schedule:{}", local.config.identity.name)));
+    let leader = Leader { local: &local, nodes };
+    loop {
+        until_leads(true).await;
+        tokio::select! {
+            () = leader.follow_schedule() => {}
+            () = leader.follow_journal() => {}
+            () = until_leads(false) => {}
+        }
+    }
+}
+
+struct Leader<'a> {
+    local: &'a Local,
+    nodes: Nodes,
+}
+
+/// Whether a backup is due, if the last one began at `last_ms`.
+fn is_due(schedule: &Schedule, last_ms: u64, now_ms: u64) -> bool {
+    let period = |time_ms: u64| {
+        (time_ms / 1000).saturating_sub(schedule.offset_s).checked_div(schedule.every_s)
+    };
+    period(last_ms) < period(now_ms)
+}
+
+fn log(progress: Progress) {
+    if let Progress::Note(note) = progress {
+        tracing::warn!(note, "a scheduled task met a problem");
+    }
+}
+
+impl Leader<'_> {
+    async fn follow_schedule(&self) {
+        // Start of the newest backup in the archive, 0 without one; `None` until it was looked up.
+        let mut last_ms = None;
+        let mut pause = TICK;
+        loop {
+            sleep(TICK).await;
+            let row = self.row();
+            let has_succeeded = self.run_due_tasks(&row, &mut last_ms).await.is_some();
+            pause = if has_succeeded { TICK } else { PAUSE_MAX.min(pause * 2) };
+            // An operator who changes the schedule or asks for a backup does not wait for the pause to end.
+            let is_unchanged = |now: ScheduleRow| {
+                (now.schedule, now.is_requested) == (row.schedule, row.is_requested)
+            };
+            let until = tokio::time::Instant::now() + pause - TICK;
+            while tokio::time::Instant::now() < until && is_unchanged(self.row()) {
+                sleep(TICK).await;
+            }
+        }
+    }
+
+    /// Returns `None` after a failure.
+    async fn run_due_tasks(&self, row: &ScheduleRow, last_ms: &mut Option<u64>) -> Option<()> {
+        let schedule = &row.schedule;
+        if !row.is_requested && schedule.every_s == 0 && schedule.drill_every_s == 0 {
+            return Some(());
+        }
+        let last_ms = match last_ms {
+            Some(last_ms) => last_ms,
+            None => last_ms.insert(
+                self.report_failure("backup", self.newest().await)
+                    .await?
+                    .map_or(0, |newest| newest.manifest.created_ms),
+            ),
+        };
+        // A task that a former leader has left, or that has failed, is repeated.
+        let is_unfinished = |task| row.run.as_ref().is_some_and(|(run, _)| run.task == task);
+        if row.is_requested || is_unfinished("backup") || is_due(schedule, *last_ms, now_ms()) {
+            self.run_task("backup", self.back_up(schedule, last_ms)).await?;
+        }
+        let drilled = self.local.cluster_state().and_then(|state| state.backup(true).ok()?);
+        let since_s = now_ms().saturating_sub(drilled.map_or(0, |drill| drill.time_ms)) / 1000;
+        if is_unfinished("drill")
+            || (*last_ms > 0 && (1..=since_s).contains(&schedule.drill_every_s))
+        {
+            self.run_task("drill", self.drill()).await?;
+        }
+        Some(())
+    }
+
+    async fn back_up(&self, schedule: &Schedule, last_ms: &mut u64) -> Result<(), BackupError> {
+        let (archive, trust) = (self.archive()?, self.trust()?);
+        let taken = super::take(&archive, &self.nodes, &self.signer()?, &trust, &log).await?;
+        let created_ms = taken.manifest.created_ms;
+        *last_ms = created_ms;
+        tracing::info!(backup = taken.name, "scheduled backup taken");
+        super::record(&self.nodes, taken.hash, false).await?;
+        if schedule.keep_s > 0 {
+            let since_ms = created_ms.saturating_sub(schedule.keep_s.saturating_mul(1000));
+            retention::expire(&archive, &trust, taken.manifest.cluster, since_ms).await?;
+        }
+        Ok(())
+    }
+
+    async fn drill(&self) -> Result<(), BackupError> {
+        let backup = self.newest().await?.ok_or_else(|| {
+            BackupError::Refused("the archive has no backup of this cluster".into())
+        })?;
+        let program =
+            std::env::current_exe().map_err(|error| FileError::at("this program", error))?;
+        super::drill(&self.archive()?, &backup, &self.trust()?, program, &log).await?;
+        tracing::info!(backup = backup.name, "restore drill passed");
+        super::record(&self.nodes, backup.hash, true).await
+    }
+
+    async fn newest(&self) -> Result<Option<super::Backup>, BackupError> {
+        let cluster = ClusterShape::of(&self.nodes).await?.cluster;
+        manifests::newest_of(&self.archive()?, &self.trust()?, cluster, &log).await
+    }
+
+    async fn follow_journal(&self) {
+        let (location, mut writer) = (&self.local.config.settings.backup.journal_to, None);
+        let mut pause = JOURNAL_EVERY;
+        loop {
+            sleep(pause).await;
+            let row = self.row();
+            if location.is_empty() || row.schedule.every_s == 0 {
+                continue;
+            }
+            let round = async {
+                let open = match writer.take() {
+                    Some(open) => open,
+                    None => {
+                        JournalWriter::open(
+                            &Archive::create(location)?,
+                            &self.nodes,
+                            &self.trust()?,
+                        )
+                        .await?
+                    }
+                };
+                writer.insert(open).advance(&self.nodes, &self.signer()?).await
+            };
+            let has_succeeded = self.report_failure("journal", round.await).await.is_some();
+            if has_succeeded && row.run.is_some_and(|(run, _)| run.task == "journal") {
+                self.report(Change::Finish("journal".into())).await;
+            }
+            pause = if has_succeeded { JOURNAL_EVERY } else { (12 * JOURNAL_EVERY).min(pause * 2) };
+        }
+    }
+
+    async fn run_task(
+        &self,
+        task: &str,
+        work: impl Future<Output = Result<(), BackupError>>,
+    ) -> Option<()> {
+        self.report(self.progress(task, String::new())).await?;
+        self.report_failure(task, work.await).await?;
+        self.report(Change::Finish(task.into())).await
+    }
+
+    async fn report_failure<T>(&self, task: &str, result: Result<T, BackupError>) -> Option<T> {
+        if let Err(error) = &result {
+            let error = with_causes(error);
+            tracing::error!(task, error, "a scheduled task failed");
+            self.report(self.progress(task, error.chars().take(900).collect())).await;
+        }
+        result.ok()
+    }
+
+    fn progress(&self, task: &str, error: String) -> Change {
+        Change::Report(BackupTask {
+            task: task.into(),
+            node: self.local.config.identity.name.clone(),
+            error,
+            time_ms: 0,
+        })
+    }
+
+    async fn report(&self, progress: Change) -> Option<()> {
+        change(&self.nodes, progress)
+            .await
+            .inspect_err(
+                |error| tracing::warn!(%error, "the progress of a scheduled task is not recorded"),
+            )
+            .ok()
+    }
+
+    fn row(&self) -> ScheduleRow {
+        self.local.cluster_state().and_then(|state| state.schedule().ok()).unwrap_or_default()
+    }
+
+    fn archive(&self) -> Result<Archive, FileError> {
+        match self.local.config.settings.backup.to.as_str() {
+            "" => Err(FileError::new(
+                &self.local.config.file,
+                "backup.to is empty; name the archive on every node",
+            )),
+            location => Archive::create(location),
+        }
+    }
+
+    /// Read for each task, like the key, because certificates are renewed.
+    fn trust(&self) -> Result<Trust, FileError> {
+        Ok(Trust::load(&self.local.config.settings.tls.ca)?.with_nodes(true))
+    }
+
+    fn signer(&self) -> Result<Signer, FileError> {
+        let node::settings::Tls { ca, cert, key } = self.local.config.settings.tls.clone();
+        Signer::load(&OperatorFiles { ca, cert, key }, &self.trust()?)
+    }
+}
+
+#[test]
+fn one_backup_is_due_after_each_planned_time() {
+    let hour_ms = 3_600_000;
+    let nightly = Schedule { every_s: 86_400, offset_s: 7_200, ..Schedule::default() };
+    let due = |last: u64, now: u64| is_due(&nightly, (240 + last) * hour_ms, (240 + now) * hour_ms);
+    assert_eq!(
+        [due(0, 1), due(1, 2), due(2, 25), due(2, 26), due(2, 99), due(30, 2)],
+        [false, true, false, true, true, false]
+    );
+    assert!(!is_due(&Schedule::default(), 0, 240 * hour_ms));
+}

@@ -1,0 +1,272 @@
+//! Judges the measurements of machines and the status of a cluster. Each problem has a remedy.
+
+use crate::{
+    backup::{now_ms, schedule, time_text},
+    cluster::nodes::{Nodes, RequestError, in_service},
+};
+use futures::future::join_all;
+use node::{
+    error::with_causes,
+    expiry::{self, Holder},
+    machine::{Disk, Machine, RouteProblem},
+};
+use proto::admin::{BackupNote, StatusReply};
+use serde::Serialize;
+use std::{
+    collections::BTreeMap,
+    fmt::{self, Display},
+};
+
+/// Nodes refuse proofs that are 10 s ahead.
+const CLOCK_OFFSET_MAX_S: f64 = 2.0;
+/// From here on, a leader hands over to peers with faster disks.
+const SYNC_MAX_MS: f64 = 50.0;
+/// The limits of the alerts in deploy/monitoring.
+const BACKUP_AGE_MAX_H: u64 = 26;
+const DRILL_AGE_MAX_H: u64 = 8 * 24;
+
+/// The result of one check.
+#[derive(Clone, Debug, Serialize)]
+pub struct Finding {
+    /// A node's name, or `cluster`.
+    pub subject: String,
+    /// The name of the check.
+    pub check: &'static str,
+    /// The observation.
+    pub found: String,
+    /// `None` if there is no problem.
+    pub remedy: Option<String>,
+}
+
+impl Display for Finding {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let verdict = if self.remedy.is_some() { "PROBLEM" } else { "ok" };
+        write!(f, "{verdict:<8} {:<12} {:<13} {}", self.subject, self.check, self.found)?;
+        self.remedy.iter().try_for_each(|remedy| write!(f, "\n{:<8} remedy: {remedy}", ""))
+    }
+}
+
+/// The findings about one subject.
+struct Findings<'a>(&'a str, Vec<Finding>);
+
+impl Findings<'_> {
+    fn add(&mut self, check: &'static str, found: impl Display, is_ok: bool, remedy: impl Display) {
+        let remedy = (!is_ok).then(|| remedy.to_string());
+        self.1.push(Finding {
+            subject: self.0.to_owned(),
+            check,
+            found: found.to_string(),
+            remedy,
+        });
+    }
+}
+
+/// Checks one machine.
+pub fn of_machine(machine: &Machine) -> Vec<Finding> {
+    let mut findings = Findings(&machine.name, Vec::new());
+    findings.add("version", &machine.version, true, "");
+    match machine.clock_offset_s {
+        Some(offset_s) => findings.add(
+            "clock",
+            format_args!("{offset_s:+.1} s from the other nodes, ± 0.5 s"),
+            offset_s.abs() <= CLOCK_OFFSET_MAX_S,
+            "synchronise the clock of this machine, as with `timedatectl set-ntp true`",
+        ),
+        None => findings.add(
+            "clock",
+            "no node answers, so it was not compared",
+            false,
+            "start the nodes, and check again",
+        ),
+    }
+    match &machine.disk {
+        Ok(disk) => check_disk(&mut findings, disk),
+        Err(error) => findings.add(
+            "disk",
+            error,
+            false,
+            "make data_dir writable for the node's user, or replace the disk",
+        ),
+    }
+    let Machine { open_files, open_files_max, open_files_needed, .. } = machine;
+    findings.add(
+        "open_files",
+        format_args!(
+            "{open_files} of at most {open_files_max}; limits.connections needs {open_files_needed}"
+        ),
+        open_files_max >= open_files_needed && *open_files < open_files_max / 10 * 9,
+        "raise the hard limit of the node's process, as with LimitNOFILE=1048576 in its unit",
+    );
+    for (holder, whose, ends_s) in [
+        (Holder::Node(&machine.name), "the node's", machine.certificate_ends_s),
+        (Holder::Authority, "the authority's", machine.authority_ends_s),
+    ] {
+        let warning = expiry::warning(holder, ends_s, "DIR");
+        let found = format!(
+            "{whose} is valid for {} more days",
+            ends_s.saturating_sub(now_ms() / 1000) / 86_400
+        );
+        findings.add("certificate", found, warning.is_none(), warning.unwrap_or_default());
+    }
+    check_routes(&mut findings, &machine.routes);
+    findings.1
+}
+
+fn check_disk(findings: &mut Findings<'_>, disk: &Disk) {
+    findings.add(
+        "fdatasync",
+        format_args!("{:.1} ms", disk.sync_ms),
+        disk.sync_ms <= SYNC_MAX_MS,
+        "move data_dir to a local SSD, or stop the other programs that write to this disk",
+    );
+    let [free_mib, total_mib] = [disk.free_bytes >> 20, disk.total_bytes >> 20];
+    findings.add(
+        "disk",
+        format_args!("{free_mib} of {total_mib} MiB are free"),
+        disk.free_bytes >= disk.reserve_bytes.saturating_mul(2).max(disk.total_bytes / 10),
+        format_args!(
+            "enlarge the disk or add nodes; below {} MiB the node refuses pushes",
+            disk.reserve_bytes >> 20
+        ),
+    );
+}
+
+fn check_routes(findings: &mut Findings<'_>, routes: &[(String, Option<RouteProblem>)]) {
+    if routes.iter().all(|(_, problem)| problem.is_none()) {
+        findings.add("network", format_args!("reaches all {} addresses", routes.len()), true, "");
+    }
+    for (address, problem) in routes {
+        let (check, error, remedy) = match problem {
+            None => continue,
+            Some(RouteProblem::Name(error)) => {
+                ("name", error, "add the name to DNS, or correct `advertise` and `seeds`")
+            }
+            Some(RouteProblem::Port(error)) => {
+                ("port", error, "start that node, or open the port in the firewalls between both")
+            }
+            Some(RouteProblem::Tls(error)) => (
+                "tls",
+                error,
+                "give both nodes valid certificates of one authority, with their hosts: `holdfast cluster renew`",
+            ),
+        };
+        findings.add(check, format_args!("{address}: {error}"), false, remedy);
+    }
+}
+
+/// The endpoints of all nodes in service, or those of `nodes` if there is no cluster.
+pub(crate) fn endpoints(nodes: &Nodes, status: &StatusReply) -> Vec<String> {
+    let known: Vec<_> = in_service(&status.nodes).map(|node| node.endpoint.clone()).collect();
+    if known.is_empty() { nodes.endpoints().to_vec() } else { known }
+}
+
+/// Checks the cluster, and has each node measure its machine. Needs no quorum.
+///
+/// # Errors
+/// No node answers.
+pub async fn of_cluster(nodes: &Nodes) -> Result<Vec<Finding>, RequestError> {
+    let status = nodes.status().await?;
+    let endpoints = endpoints(nodes, &status);
+    let machines = join_all(endpoints.iter().map(async |endpoint| {
+        let file = nodes
+            .get(endpoint, "/support/machine.json")
+            .await
+            .map_err(|error| with_causes(&error))?;
+        serde_json::from_slice::<Machine>(&file).map_err(|error| format!("{endpoint}: {error}"))
+    }));
+    let machines = machines.await;
+    let mut findings =
+        Findings("cluster", machines.iter().flatten().flat_map(of_machine).collect());
+    for error in machines.iter().filter_map(|machine| machine.as_ref().err()) {
+        let remedy =
+            "start or upgrade that node; on its machine, run `holdfast doctor --config FILE`";
+        findings.add("node", error, false, remedy);
+    }
+    check_versions(
+        &mut findings,
+        machines.iter().flatten().map(|machine| (&*machine.version, &*machine.name)),
+    );
+    check_status(&mut findings, &status);
+    Ok(findings.1)
+}
+
+fn check_versions<'a>(
+    findings: &mut Findings<'_>,
+    versions: impl Iterator<Item = (&'a str, &'a str)>,
+) {
+    let mut names = BTreeMap::<_, Vec<_>>::new();
+    versions.for_each(|(version, name)| names.entry(version).or_default().push(name));
+    let found: Vec<_> =
+        names.iter().map(|(version, names)| format!("{version} on {}", names.join(", "))).collect();
+    findings.add(
+        "versions",
+        found.join("; "),
+        names.len() <= 1,
+        "finish the upgrade, one node after the other",
+    );
+}
+
+fn check_status(findings: &mut Findings<'_>, status: &StatusReply) {
+    if !status.bootstrapped {
+        return findings.add(
+            "bootstrap",
+            "there is no cluster",
+            false,
+            "run `holdfast admin bootstrap`",
+        );
+    }
+    for (check, promise, remedy) in [
+        (
+            "zero_loss",
+            &status.zero_loss,
+            "add a node in another data centre: `holdfast cluster add`, `holdfast admin join`",
+        ),
+        (
+            "self_healing",
+            &status.self_healing,
+            "start or replace the nodes that are named; `holdfast admin status` shows the progress",
+        ),
+    ] {
+        promise
+            .iter()
+            .for_each(|promise| findings.add(check, &promise.reason, promise.held, remedy));
+    }
+    let mut check_age = |check, note: &Option<BackupNote>, max_h: u64, remedy| {
+        let is_recent = note
+            .as_ref()
+            .is_some_and(|note| now_ms().saturating_sub(note.time_ms) <= max_h * 3_600_000);
+        let found = note
+            .as_ref()
+            .map_or("never".into(), |note| format!("last at {}", time_text(note.time_ms)));
+        findings.add(check, found, is_recent, remedy);
+    };
+    check_age(
+        "backup",
+        &status.backup_taken,
+        BACKUP_AGE_MAX_H,
+        "run `holdfast admin backup schedule`, or `backup --to ARCHIVE`",
+    );
+    check_age(
+        "drill",
+        &status.backup_verified,
+        DRILL_AGE_MAX_H,
+        "run `holdfast admin backup schedule`, or `backup verify --from ARCHIVE`",
+    );
+    if let Some(task) = schedule::describe_task(status) {
+        let is_ok = status.backup_task.as_ref().is_none_or(|task| task.error.is_empty());
+        findings.add(
+            "schedule",
+            task,
+            is_ok,
+            "correct the archive, its credentials, or the table `backup` in the node's settings",
+        );
+    }
+}
+
+#[test]
+fn two_versions_are_a_problem_and_the_nodes_of_each_are_named() {
+    let mut findings = Findings("cluster", Vec::new());
+    check_versions(&mut findings, [("1.0", "a"), ("1.1", "b"), ("1.0", "c")].into_iter());
+    assert_eq!(findings.1[0].found, "1.0 on a, c; 1.1 on b");
+    assert!(findings.1[0].remedy.is_some());
+}
