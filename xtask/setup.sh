@@ -60,7 +60,12 @@ if [ "${1:-}" = test ] && [ ! -e /usr/share/java/jna.jar ]; then
     apt_install libjna-java || say "JNA is missing, with which the Kotlin binding is compiled"
 fi
 
-promtool=$cache/promtool
+tools=$cache/deploy-tools
+# shellcheck source=xtask/deploy-tools.sh
+. xtask/deploy-tools.sh
+[ "${1:-}" != test ] || install_deploy_tools
+
+promtool=$tools/debian/usr/bin/promtool
 nginx=$cache/nginx
 etcd=$cache/etcd
 
@@ -76,11 +81,6 @@ fetch_program() (
     dpkg-deb -x "$package"_*.deb . && mv "$program" "$to"
 )
 
-if [ "${1:-}" = test ] && [ ! -e "$promtool" ] && ! command -v promtool >/dev/null; then
-    fetch_program prometheus usr/bin/promtool "$promtool" ||
-        say "promtool is missing, which the tests of metrics need"
-fi
-
 if [ "${1:-}" = test ] && [ ! -e "$nginx" ] && ! command -v nginx >/dev/null; then
     fetch_program nginx usr/sbin/nginx "$nginx" ||
         say "nginx is missing, which the test of the page behind-a-proxy needs"
@@ -95,7 +95,8 @@ fi
 missing_tools() {
     local tool
     for tool in strace:strace ip:iproute2 nft:nftables mkfs.ext4:e2fsprogs unshare:util-linux mount:mount \
-        curl:curl openssl:openssl script:bsdutils systemd-analyze:systemd buildah:buildah; do
+        curl:curl openssl:openssl script:bsdutils systemd-analyze:systemd buildah:buildah \
+        chromium:chromium java:default-jre-headless; do
         PATH="$PATH:/usr/sbin:/sbin" command -v "${tool%:*}" >/dev/null || printf '%s\n' "${tool#*:}"
     done
 }
@@ -226,6 +227,7 @@ ROCKSDB_STATIC = "1"
 HOLDFAST_INTEROP = "$interop"
 HOLDFAST_PROMTOOL = "$promtool"
 HOLDFAST_NGINX = "$nginx"
+HOLDFAST_TOOLS = "$tools"
 EOF
 if cmp -s .cargo/config.toml.new .cargo/config.toml; then
     rm .cargo/config.toml.new

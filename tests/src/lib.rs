@@ -12,6 +12,7 @@ pub mod damage;
 pub mod http;
 mod operator;
 mod plan;
+pub mod tools;
 mod writers;
 
 pub use cluster::{

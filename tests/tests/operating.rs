@@ -1,4 +1,4 @@
-//! Runs every command on the pages of `docs/operating`, in the order of the page, against real nodes.
+//! Runs every command on the pages of `docs/operating` and `docs/runbooks`, in the order of the page, against real nodes.
 //!
 //! How a page is read:
 //!
@@ -11,6 +11,8 @@
 //! * `ssh`, `scp`, `systemctl`, `systemd-sysusers` and `chown` are those of `tests/operating/bin`: a machine is a
 //!   directory, and a node starts as its unit file says. All other programs are real.
 //! * The shell starts in a directory with `deploy` and `target/release/holdfast`, like a checkout.
+//!
+//! The pages with containers run in `operations/deploy.rs`.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
@@ -51,6 +53,23 @@ pages! {
     two_data_centres "two-data-centres.md",
     metrics "metrics.md",
     slots "slots.md",
+    console "console.md",
+    doctor "doctor.md",
+    monitoring "monitoring.md",
+    scheduled_backups "scheduled-backups.md",
+    sovereign_cloud_stack "sovereign-cloud-stack.md",
+    backup_old "../runbooks/backup-old.md",
+    certificate_expiring "../runbooks/certificate-expiring.md",
+    clock_offset "../runbooks/clock-offset.md",
+    disk_low "../runbooks/disk-low.md",
+    drill_old "../runbooks/drill-old.md",
+    error_budget_burns "../runbooks/error-budget-burns.md",
+    error_budget_burns_fast "../runbooks/error-budget-burns-fast.md",
+    node_down "../runbooks/node-down.md",
+    node_quarantined "../runbooks/node-quarantined.md",
+    replica_lagging "../runbooks/replica-lagging.md",
+    writes_failing "../runbooks/writes-failing.md",
+    zero_loss_violated "../runbooks/zero-loss-violated.md",
 }
 
 fn from_crate(path: &str) -> PathBuf {
@@ -63,21 +82,27 @@ fn read_page(page: &str) -> String {
 
 #[test]
 fn every_page_with_commands_is_run_and_every_link_works() {
-    let directory = from_crate("../docs/operating");
     let mut with_commands = BTreeSet::new();
-    for file in testkit::files_below(&directory).unwrap() {
-        let name = file.file_name().unwrap().to_str().unwrap();
-        let text = read_page(name);
-        for link in text.split("](").skip(1).filter_map(|rest| rest.split([')', '#']).next()) {
-            let is_elsewhere = link.is_empty() || link.contains("://");
-            assert!(is_elsewhere || directory.join(link).exists(), "{name} links to {link}");
-        }
-        if text.contains("```sh") {
-            with_commands.insert(name.to_owned());
+    for prefix in ["", "../runbooks/"] {
+        let directory = from_crate("../docs/operating").join(prefix);
+        for file in testkit::files_below(&directory)
+            .unwrap()
+            .into_iter()
+            .filter(|file| file.extension().unwrap() == "md")
+        {
+            let name = format!("{prefix}{}", file.file_name().unwrap().display());
+            let text = read_page(&name);
+            for link in text.split("](").skip(1).filter_map(|rest| rest.split([')', '#']).next()) {
+                let is_elsewhere = link.is_empty() || link.contains("://");
+                assert!(is_elsewhere || directory.join(link).exists(), "{name} links to {link}");
+            }
+            if text.contains("```sh") {
+                with_commands.insert(name);
+            }
         }
     }
-    let pages: BTreeSet<String> = PAGES.iter().map(|&page| page.to_owned()).collect();
-    assert_eq!(with_commands, pages);
+    let pages = PAGES.iter().chain(&["kubernetes.md", "compose.md"]).map(|&page| page.to_owned());
+    assert_eq!(with_commands, pages.collect());
 }
 
 /// A block of commands, and the lines that its output must contain.
@@ -150,13 +175,13 @@ impl Site {
         let text: String =
             commands.map(|commands| format!("echo '{}'\n{commands}", SEPARATOR.trim())).collect();
         fs::write(&script, text).unwrap();
-        let programs = [from_crate("operating/bin"), binary().parent().unwrap().to_owned()];
-        let system = std::env::var_os("PATH").unwrap_or_default();
-        let programs = programs.into_iter().chain(std::env::split_paths(&system));
+        let [(_, tools), libraries @ ..] = tests::tools::environment();
+        let programs =
+            [from_crate("operating/bin")].into_iter().chain(std::env::split_paths(&tools));
         let written = File::create(&output).unwrap();
         let mut shell = Command::new("timeout");
         shell.args([PAGE_MAX_S, "sh", "-eu"]).arg(&script);
-        shell.current_dir(directory.join("work")).env_clear();
+        shell.current_dir(directory.join("work")).env_clear().envs(libraries);
         shell.env("PATH", std::env::join_paths(programs).unwrap()).env("HOME", directory);
         shell.env("MACHINES", directory.join("machines")).stdin(Stdio::null());
         shell.stdout(written.try_clone().unwrap()).stderr(written);

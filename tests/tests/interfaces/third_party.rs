@@ -88,7 +88,7 @@ async fn schemathesis_finds_nothing() {
         let output = output.expect("schemathesis ends").unwrap();
         let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
         assert!(output.status.success(), "{text}");
-        assert!(text.contains("Selected: 35/35") && text.contains("Tested: 35"), "{text}");
+        assert!(text.contains("Selected: 36/36") && text.contains("Tested: 36"), "{text}");
     };
     tokio::join!(check(false), check(true));
 }

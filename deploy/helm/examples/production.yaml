@@ -1,0 +1,20 @@
+# Nine nodes with cert-manager, the Prometheus Operator, and backups in a bucket.
+dataCentres:
+  - {name: a, zone: zone-a, replicas: 3}
+  - {name: b, zone: zone-b, replicas: 3}
+  - {name: c, zone: zone-c, replicas: 3}
+certManager: {enabled: true}
+service: {type: LoadBalancer, hosts: [wallets.example.org]}
+storage: {size: 1500Gi, className: ssd}
+resources:
+  requests: {cpu: "4", memory: 8Gi}
+  limits: {memory: 8Gi}
+settings:
+  memory: {block_cache_mib: 4096, write_buffer_mib: 64}
+  backup: {to: "s3://wallet-backups/production", journal_to: "s3://wallet-journal/production"}
+envFrom:
+  - secretRef: {name: backup-bucket}
+networkPolicy:
+  egress:
+    - {to: [{ipBlock: {cidr: 192.0.2.0/24}}], ports: [{port: 443}]}
+monitoring: {serviceMonitor: true, alerts: true, dashboards: true, labels: {release: prometheus}}

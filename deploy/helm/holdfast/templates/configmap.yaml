@@ -1,0 +1,29 @@
+{{- include "holdfast.check" . }}
+{{- $nodes := include "holdfast.nodes" . | fromJsonArray -}}
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ .Release.Name }}
+  labels: {{- include "holdfast.labels" . | nindent 4 }}
+data:
+  {{- range $node := $nodes }}
+  {{- $seeds := list }}
+  {{- range $nodes }}{{ if ne .name $node.name }}{{ $seeds = append $seeds (print .host ":7601") }}{{ end }}{{ end }}
+  {{- $tls := print "/etc/holdfast/tls/" $node.name }}
+  {{- $own := dict
+    "listen" (dict "public" "0.0.0.0:7600" "peer" "0.0.0.0:7601" "metrics" "0.0.0.0:7602")
+    "advertise" (dict "public" (print "https://" $node.host ":7600") "peer" (print $node.host ":7601"))
+    "tls" (dict "ca" (print $tls "/ca.crt") "cert" (print $tls "/tls.crt") "key" (print $tls "/tls.key"))
+    "epoch_key" (dict "file" "/etc/holdfast/keys/epoch.key")
+    "registration" (dict "token_file" "/etc/holdfast/keys/registration.token") }}
+  {{ $node.name }}.toml: |
+    role = "{{ $node.role }}"
+    data_dir = "/var/lib/holdfast/data"
+    seeds = {{ toJson $seeds }}
+    {{- /* toToml would write whole numbers as floats. */}}
+    {{- range $table, $settings := mergeOverwrite (deepCopy $.Values.settings) $own }}
+    {{- range $key, $value := $settings }}
+    {{ $table }}.{{ $key }} = {{ toJson $value }}
+    {{- end }}
+    {{- end }}
+  {{- end }}

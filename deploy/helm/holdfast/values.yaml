@@ -1,0 +1,79 @@
+# docs/operating/kubernetes.md explains the installation.
+
+image:
+  # Build it with deploy/container/build.sh, and push it to your registry.
+  repository: holdfast
+  # Default: the version of the chart's application.
+  tag: ""
+  pullSecrets: []
+
+# One StatefulSet each, bound to the machines whose label `zoneLabel` has the value `zone`. Optional: `role: witness`.
+dataCentres:
+  - {name: a, zone: zone-a, replicas: 1}
+  - {name: b, zone: zone-b, replicas: 1}
+  - {name: c, zone: zone-c, replicas: 1}
+zoneLabel: topology.kubernetes.io/zone
+
+# Fixed at the first installation.
+cluster:
+  # The name in all certificates.
+  name: holdfast
+  walletGroups: 64
+  # Residency region of the wallets.
+  region: 0
+  # Accept that the loss of one data centre can stop the cluster and lose acknowledged writes.
+  allowSingleDc: false
+
+# Tables of deploy/config.example.toml, for all nodes. The chart sets addresses and paths.
+settings:
+  status_page:
+    probe_s: 60
+
+# The Secret RELEASE-keys must have epoch.key and registration.token. Without cert-manager, there must also be a Secret
+# RELEASE-operator-tls and one POD-tls for each pod, with ca.crt, tls.crt and tls.key.
+certManager:
+  enabled: false
+  # An issuer that adds ca.crt, as CA issuers do. Default: a new authority in the Secret RELEASE-ca.
+  issuerRef: {}
+
+# For clients and operators. It has to pass TLS through.
+service:
+  type: ClusterIP
+  annotations: {}
+  # Its public names, for the certificates from cert-manager.
+  hosts: []
+
+storage:
+  size: 100Gi
+  # Default: that of the Kubernetes cluster. Its volumes must stay within the zone of their pod.
+  className: ""
+
+resources:
+  requests: {cpu: "1", memory: 1Gi}
+  limits: {memory: 2Gi}
+tolerations: []
+# Sources of environment variables, such as a Secret with the credentials of the backup bucket.
+envFrom: []
+# For a backup directory that all pods share.
+extraVolumes: []
+extraVolumeMounts: []
+
+networkPolicy:
+  enabled: true
+  # Peers that may reach the public port. Default: all.
+  clients: []
+  # Peers that may read the metrics.
+  monitoring:
+    - namespaceSelector:
+        matchLabels: {kubernetes.io/metadata.name: monitoring}
+  # Further egress rules: for the backup bucket, the issuers of status lists and the collector of traces.
+  egress: []
+
+monitoring:
+  # These two need the Prometheus Operator.
+  serviceMonitor: false
+  alerts: false
+  # A ConfigMap for the sidecar of Grafana.
+  dashboards: false
+  # Labels by which Prometheus and Grafana select all three.
+  labels: {}

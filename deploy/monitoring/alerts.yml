@@ -1,0 +1,119 @@
+# Alerts of Holdfast, for Prometheus. The label `job` tells clusters apart, and must contain "holdfast".
+#
+# priority P1: respond within 30 minutes, recover within 4 hours. P2: the same working day. P3: this week.
+groups:
+  - name: holdfast-requests
+    rules:
+      # Requests of wallets, and those of them that failed by the cluster's fault.
+      - record: job_method:holdfast_requests:rate1m
+        expr: sum by (job, method) (rate(holdfast_requests_total{method!~"(Admin|Health|ServerReflection|StatusLists)/.*"}[1m]))
+      - record: job_method:holdfast_requests_failed:rate1m
+        expr: >-
+          sum by (job, method) (rate(holdfast_requests_total{method!~"(Admin|Health|ServerReflection|StatusLists)/.*",
+          code=~"not_leader|unavailable|restoring|locked|disk_full|deadline|unknown|internal|no_cluster"}[1m]))
+      - record: job:holdfast_requests_failed:ratio5m
+        expr: >-
+          sum by (job) (sum_over_time(job_method:holdfast_requests_failed:rate1m[5m]))
+          / sum by (job) (sum_over_time(job_method:holdfast_requests:rate1m[5m]))
+      - record: job:holdfast_requests_failed:ratio30m
+        expr: >-
+          sum by (job) (sum_over_time(job_method:holdfast_requests_failed:rate1m[30m]))
+          / sum by (job) (sum_over_time(job_method:holdfast_requests:rate1m[30m]))
+      - record: job:holdfast_requests_failed:ratio1h
+        expr: >-
+          sum by (job) (sum_over_time(job_method:holdfast_requests_failed:rate1m[1h]))
+          / sum by (job) (sum_over_time(job_method:holdfast_requests:rate1m[1h]))
+      - record: job:holdfast_requests_failed:ratio6h
+        expr: >-
+          sum by (job) (sum_over_time(job_method:holdfast_requests_failed:rate1m[6h]))
+          / sum by (job) (sum_over_time(job_method:holdfast_requests:rate1m[6h]))
+
+  - name: holdfast
+    rules:
+      - alert: HoldfastWritesFailing
+        expr: >-
+          max by (job) (job_method:holdfast_requests_failed:rate1m{method="Wallets/Push"} / job_method:holdfast_requests:rate1m) > 0.05
+          or count by (job) (max by (job, group) (holdfast_raft_leader) == 0) > 0
+          or max by (job) (up{job=~".*holdfast.*"}) == 0
+        for: 2m
+        labels: {service: holdfast, priority: P1}
+        annotations:
+          summary: "More than 5 % of the pushes fail, a group has no leader, or no node answers."
+          runbook: docs/runbooks/writes-failing.md
+      - alert: HoldfastErrorBudgetBurnsFast
+        expr: job:holdfast_requests_failed:ratio1h > 14.4 * 0.0005 and job:holdfast_requests_failed:ratio5m > 14.4 * 0.0005
+        for: 2m
+        labels: {service: holdfast, priority: P1}
+        annotations:
+          summary: "At this rate, the monthly budget of 99.95 % availability is gone in two days."
+          runbook: docs/runbooks/error-budget-burns-fast.md
+      - alert: HoldfastErrorBudgetBurns
+        expr: job:holdfast_requests_failed:ratio6h > 6 * 0.0005 and job:holdfast_requests_failed:ratio30m > 6 * 0.0005
+        for: 15m
+        labels: {service: holdfast, priority: P2}
+        annotations:
+          summary: "At this rate, the monthly budget of 99.95 % availability is gone in five days."
+          runbook: docs/runbooks/error-budget-burns.md
+      - alert: HoldfastZeroLossViolated
+        expr: min by (job) (holdfast_zero_loss and on (job, instance) holdfast_raft_committed_index > 0) == 0
+        for: 1m
+        labels: {service: holdfast, priority: P1}
+        annotations:
+          summary: "The loss of one data centre could lose acknowledged writes."
+          runbook: docs/runbooks/zero-loss-violated.md
+      - alert: HoldfastNodeDown
+        expr: up{job=~".*holdfast.*"} == 0
+        for: 5m
+        labels: {service: holdfast, priority: P2}
+        annotations:
+          summary: "{{ $labels.instance }} does not answer."
+          runbook: docs/runbooks/node-down.md
+      - alert: HoldfastReplicaLagging
+        expr: max by (job, node) (holdfast_raft_follower_lag) > 1000
+        for: 10m
+        labels: {service: holdfast, priority: P2}
+        annotations:
+          summary: "Node {{ $labels.node }} is more than 1,000 entries behind."
+          runbook: docs/runbooks/replica-lagging.md
+      - alert: HoldfastCertificateExpiring
+        expr: holdfast_certificate_expiry_timestamp_seconds - time() < 30 * 86400
+        for: 15m
+        labels: {service: holdfast, priority: P3}
+        annotations:
+          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires within 30 days."
+          runbook: docs/runbooks/certificate-expiring.md
+      - alert: HoldfastDiskLow
+        expr: holdfast_disk_low == 1 or predict_linear(holdfast_disk_free_bytes[6h], 86400) < 0 and holdfast_disk_free_bytes offset 1h
+        for: 5m
+        labels: {service: holdfast, priority: P2}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is below its reserve, or will be full within a day."
+          runbook: docs/runbooks/disk-low.md
+      - alert: HoldfastBackupOld
+        expr: time() - max by (job) (holdfast_backup_taken_timestamp_seconds) > 26 * 3600
+        for: 15m
+        labels: {service: holdfast, priority: P2}
+        annotations:
+          summary: "The last backup is older than 26 hours."
+          runbook: docs/runbooks/backup-old.md
+      - alert: HoldfastDrillOld
+        expr: time() - max by (job) (holdfast_backup_verified_timestamp_seconds) > 8 * 86400
+        for: 15m
+        labels: {service: holdfast, priority: P3}
+        annotations:
+          summary: "No backup was restored and compared for 8 days."
+          runbook: docs/runbooks/drill-old.md
+      - alert: HoldfastClockOffset
+        expr: abs(holdfast_clock_offset_seconds) > 2
+        for: 5m
+        labels: {service: holdfast, priority: P2}
+        annotations:
+          summary: "The clock of {{ $labels.instance }} is off by more than 2 seconds."
+          runbook: docs/runbooks/clock-offset.md
+      - alert: HoldfastNodeQuarantined
+        expr: holdfast_quarantined == 1
+        for: 10m
+        labels: {service: holdfast, priority: P2}
+        annotations:
+          summary: "{{ $labels.instance }} is in quarantine and gets no new id."
+          runbook: docs/runbooks/node-quarantined.md

@@ -1,0 +1,307 @@
+//! promtool fires and clears each alert with metrics that were recorded from a real cluster under its fault.
+//!
+//! Alerts wait for minutes or days, so a recording is stretched: its gauges keep their values, and its counters grow in
+//! each step as they did during the recording.
+
+use crate::give_clock;
+use client::{Deadlines, Record, Wallet};
+use jepsen::inject::disk::SmallDisk;
+use ops::cluster::{Scratch, Signal};
+use serde_json::{Value, json};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs,
+    time::Duration,
+};
+use tests::{ClusterPlan, TestCluster, Writers, certificates::Signed, run, tools, until};
+
+/// Values by series, with the labels that Prometheus adds.
+type Samples = BTreeMap<String, f64>;
+
+struct Recording {
+    time_s: f64,
+    before: Samples,
+    after: Samples,
+}
+
+fn rules() -> String {
+    fs::read_to_string(tools::repository("deploy/monitoring/alerts.yml")).unwrap()
+}
+
+async fn scrape(cluster: &TestCluster, paused: Option<usize>) -> Samples {
+    let (rules, mut samples) = (rules(), Samples::new());
+    for node in 0..cluster.nodes().len() {
+        let target = format!("job=\"holdfast\",instance=\"{node}\"");
+        let text = if paused == Some(node) { None } else { cluster.metrics(node).await };
+        samples.insert(format!("up{{{target}}}"), f64::from(u8::from(text.is_some())));
+        for line in text.unwrap_or_default().lines().filter(|line| !line.starts_with('#')) {
+            let (series, value) = line.rsplit_once(' ').unwrap();
+            let (name, labels) = series.split_once('{').unwrap_or((series, "}"));
+            if rules.contains(name) {
+                samples.insert(format!("{name}{{{target},{labels}"), value.parse().unwrap());
+            }
+        }
+    }
+    samples
+}
+
+/// Records while a device tries to push a few times.
+async fn record(cluster: &TestCluster, device: &mut Wallet, paused: Option<usize>) -> Recording {
+    let before = scrape(cluster, paused).await;
+    device
+        .set_deadlines(Deadlines { overall: Duration::from_secs(8), ..Deadlines::default() })
+        .unwrap();
+    for number in 0..3 {
+        device.put(Record::new("opaque", "load", [number])).unwrap();
+        if device.push().await.is_err() {
+            break;
+        }
+    }
+    Recording {
+        time_s: ops::backup::now_ms() as f64 / 1000.0,
+        before,
+        after: scrape(cluster, paused).await,
+    }
+}
+
+/// Records a cluster that serves, once nothing of a failover is left in its counters.
+async fn record_calm(cluster: &TestCluster, device: &mut Wallet) -> Recording {
+    cluster.await_leaders().await;
+    tests::push_record(device, "calm", rand::random::<[u8; 8]>()).await;
+    record(cluster, device, None).await
+}
+
+/// The values of each series in the notation of promtool, for phases of so many steps.
+fn stretch(phases: &[(&Recording, usize, bool)], step_s: usize) -> Vec<Value> {
+    let names: BTreeSet<_> =
+        phases.iter().flat_map(|(recording, ..)| recording.after.keys()).collect();
+    let values = |series: &String| {
+        let (mut values, mut count) = (Vec::new(), 0.0);
+        for (recording, steps, _) in phases {
+            let began_s = (values.len() * step_s) as f64;
+            values.extend((0..*steps).map(|_| match recording.after.get(series) {
+                None => "stale".to_owned(),
+                Some(value) if series.contains("_total{") => {
+                    count += value - recording.before.get(series).unwrap_or(&0.0);
+                    count.to_string()
+                }
+                Some(value) if series.contains("_timestamp_") => {
+                    (value - recording.time_s + began_s).to_string()
+                }
+                Some(value) => value.to_string(),
+            }));
+        }
+        values.join(" ")
+    };
+    names.into_iter().map(|series| json!({ "series": series, "values": values(series) })).collect()
+}
+
+/// Checks for each phase whether these alerts fire at its end. A step of the series lasts 30 s, or for `is_slow` 2 h.
+async fn check(alerts: &[&str], phases: &[(&Recording, usize, bool)], is_slow: bool) {
+    let Some(mut promtool) = tools::tool("promtool") else { return };
+    let (step_s, mut steps, mut expected) = (if is_slow { 7200 } else { 30 }, 0, Vec::new());
+    for (_, more, fires) in phases {
+        steps += more;
+        expected.extend(alerts.iter().map(|alert| {
+            json!({
+                "expr": format!("count(ALERTS{{alertname='Holdfast{alert}',alertstate='firing'}}) > bool 0 or vector(0)"),
+                "eval_time": format!("{}s", (steps - 1) * step_s),
+                "exp_samples": [{ "labels": "{}", "value": u8::from(*fires) }],
+            })
+        }));
+    }
+    let tests = json!({
+        "rule_files": [tools::repository("deploy/monitoring/alerts.yml")],
+        "evaluation_interval": format!("{step_s}s"),
+        "tests": [{ "interval": format!("{step_s}s"), "input_series": stretch(phases, step_s), "promql_expr_test": expected }],
+    });
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&file, tests.to_string()).unwrap();
+    promtool.args(["test", "rules"]).arg(file.path());
+    let done = run(promtool).await;
+    assert!(done.code == 0, "{}{}", done.out, done.err);
+}
+
+/// The alerts are silent for 20 minutes, fire after 20 under the fault, and have cleared after 35 without it.
+async fn fire_and_clear(alerts: &[&str], [healthy, fault, mended]: [&Recording; 3]) {
+    check(alerts, &[(healthy, 40, false), (fault, 40, true), (mended, 70, false)], false).await;
+}
+
+async fn await_metric(
+    cluster: &TestCluster,
+    node: usize,
+    name: &str,
+    is_met: impl Fn(f64) -> bool,
+) {
+    until(name, async || {
+        (cluster.metrics(node).await.is_some() && is_met(cluster.metric(node, name).await))
+            .then_some(())
+    })
+    .await;
+}
+
+async fn start(plan: ClusterPlan) -> (TestCluster, Wallet, Recording) {
+    let cluster = plan.with_metrics().start().await;
+    let (mut device, _) = cluster.create_wallet("phone").await;
+    let healthy = record_calm(&cluster, &mut device).await;
+    (cluster, device, healthy)
+}
+
+#[test]
+fn every_alert_has_a_runbook_and_a_test() {
+    let rules = rules();
+    for rule in rules.split("- alert: Holdfast").skip(1) {
+        let name = rule.lines().next().unwrap();
+        let field = |key: &str| rule.split(key).nth(1).unwrap().split(['\n', '}']).next().unwrap();
+        let page = fs::read_to_string(tools::repository(field("runbook: "))).unwrap();
+        let start =
+            format!("\n{}, after {}in.", field("priority: "), field("for: ").replace('m', " m"));
+        for part in [
+            name,
+            &start,
+            "## What users notice",
+            "## How to confirm",
+            "## What to type",
+            "## When to escalate",
+        ] {
+            assert!(page.contains(part), "{name}: no {part:?}");
+        }
+        assert!(include_str!("alerts.rs").contains(&format!("\"{name}\"")), "no test fires {name}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lost_quorum_and_a_quarantine_raise_their_alerts() {
+    let (mut cluster, mut device, healthy) = start(ClusterPlan::of(3)).await;
+    [1, 2].into_iter().for_each(|node| cluster.kill(node));
+    let no_quorum = record(&cluster, &mut device, None).await;
+    cluster.kill(0);
+    let all_down =
+        Recording { after: scrape(&cluster, None).await, before: Samples::new(), ..healthy };
+    testkit::flip_bit(&cluster.data(2).join("log-marks"), 400);
+    assert_eq!(cluster.run_node(2).await.0, 4);
+    cluster.start_node(2).await;
+    let quarantined =
+        Recording { after: scrape(&cluster, None).await, before: Samples::new(), ..healthy };
+    [0, 1].into_iter().for_each(|node| cluster.spawn_node(node));
+    await_metric(&cluster, 2, "holdfast_self_healing", |value| value == 1.0).await;
+    let mended = record_calm(&cluster, &mut device).await;
+
+    let alerts = ["WritesFailing", "NodeDown", "ErrorBudgetBurnsFast", "ErrorBudgetBurns"];
+    fire_and_clear(&alerts, [&healthy, &no_quorum, &mended]).await;
+    fire_and_clear(&alerts[..2], [&healthy, &all_down, &mended]).await;
+    fire_and_clear(&["NodeQuarantined"], [&healthy, &quarantined, &mended]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_paused_follower_raises_the_alert_on_lag() {
+    let (mut cluster, mut device, healthy) = start(ClusterPlan::of(3)).await;
+    let leader = cluster.leader().await;
+    let (follower, writers) = ((leader + 1) % 3, Writers::start_with(&cluster, 16, 16, 1).await);
+    cluster.signal(follower, Signal::STOP);
+    for _ in 0..11 {
+        writers.await_pushes(100).await;
+    }
+    writers.stop().await;
+    let lagging = record(&cluster, &mut device, Some(follower)).await;
+    cluster.signal(follower, Signal::CONT);
+    await_metric(&cluster, leader, "holdfast_raft_follower_lag", |lag| lag == 0.0).await;
+
+    fire_and_clear(
+        &["ReplicaLagging"],
+        [&healthy, &lagging, &record_calm(&cluster, &mut device).await],
+    )
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_data_centre_raises_the_alert_on_zero_loss_until_others_join() {
+    let mut cluster = ClusterPlan::of(3).with_metrics().create();
+    cluster.form(&[0], 1).await;
+    let (mut device, _) =
+        tests::create_wallet(cluster.settings_for(&cluster.endpoints()[..1]), "phone").await;
+    let alone = record_calm(&cluster, &mut device).await;
+    for node in 1..3 {
+        cluster.join(node).await;
+    }
+    for node in 0..3 {
+        await_metric(&cluster, node, "holdfast_zero_loss", |value| value == 1.0).await;
+    }
+    let spread = record_calm(&cluster, &mut device).await;
+
+    fire_and_clear(&["ZeroLossViolated"], [&spread, &alone, &spread]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_wrong_clock_an_old_certificate_and_old_backups_raise_their_alerts() {
+    let (mut cluster, mut device, healthy) = start(ClusterPlan::of(3)).await;
+    let Some(clock) = give_clock(&mut cluster, 2).await else { return };
+    let archive = cluster.scratch().join("archive").display().to_string();
+    let mut recordings = Vec::new();
+    for (offset_ms, days) in [(-5_000, 10), (0, 700)] {
+        clock.turn(offset_ms).unwrap();
+        Signed::for_node(&cluster, 0, days).write(&cluster.nodes()[0].dir, "node");
+        let expiries = cluster.metric(0, "holdfast_certificate_expiry_timestamp_seconds").await;
+        cluster.signal(0, Signal::HUP);
+        await_metric(&cluster, 0, "holdfast_certificate_expiry_timestamp_seconds", |now| {
+            now != expiries
+        })
+        .await;
+        await_metric(&cluster, 2, "holdfast_clock_offset_seconds", |found| {
+            (found - offset_ms as f64 / 1000.0).abs() < 1.0
+        })
+        .await;
+        assert!(
+            cluster.metric(0, "holdfast_clock_offset_seconds").await.abs() < 1.0,
+            "only the wrong clock is blamed"
+        );
+        recordings.push(record_calm(&cluster, &mut device).await);
+    }
+    cluster.run_admin(&["backup", "--to", &archive]).await.succeeded();
+    cluster.run_admin(&["backup", "verify", "--from", &archive]).await.succeeded();
+    await_metric(&cluster, 0, "holdfast_backup_verified_timestamp_seconds", |time| time > 0.0)
+        .await;
+    let backed_up = record_calm(&cluster, &mut device).await;
+
+    fire_and_clear(
+        &["ClockOffset", "CertificateExpiring"],
+        [&healthy, &recordings[0], &recordings[1]],
+    )
+    .await;
+    // Without any backup; a day after one; more than a day after one; after the next. Then the same for drills.
+    for (alert, steps) in [("BackupOld", 13), ("DrillOld", 96)] {
+        check(
+            &[alert],
+            &[
+                (&healthy, 2, true),
+                (&backed_up, steps, false),
+                (&backed_up, steps + 3, true),
+                (&backed_up, 2, false),
+            ],
+            true,
+        )
+        .await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_full_disk_raises_its_alert_and_that_on_writes() {
+    let mounts = Scratch::new("holdfast-test").unwrap();
+    let Some(disk) = testkit::available(SmallDisk::mount(mounts.path(), 256)) else { return };
+    let plan = ClusterPlan::of(1)
+        .setting("disk.reserve_percent", 25)
+        .setting("memory.write_buffer_mib", 4);
+    let (cluster, mut device, healthy) =
+        start(plan.setting("data_dir", disk.path().join("data").to_str().unwrap())).await;
+    disk.ballast().fill(200).unwrap();
+    await_metric(&cluster, 0, "holdfast_disk_low", |value| value == 1.0).await;
+    let full = record(&cluster, &mut device, None).await;
+    disk.ballast().fill(0).unwrap();
+    await_metric(&cluster, 0, "holdfast_disk_low", |value| value == 0.0).await;
+
+    fire_and_clear(
+        &["DiskLow", "WritesFailing"],
+        [&healthy, &full, &record_calm(&cluster, &mut device).await],
+    )
+    .await;
+}

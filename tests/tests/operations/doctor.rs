@@ -1,0 +1,104 @@
+//! `holdfast doctor` finds each fault, names a remedy, and finds nothing in a healthy cluster.
+
+use crate::{give_clock, restart_behind};
+use jepsen::inject::{
+    calls::{Injected, SYNCS},
+    disk::SmallDisk,
+};
+use ops::cluster::{Scratch, Signal};
+use serde_json::Value;
+use std::{collections::BTreeSet, ffi::OsStr, fs, process::Command};
+use tests::{ClusterPlan, TestCluster, binary, certificates::Signed, run, until};
+
+/// Subject and check of each problem. Leaves out those that depend on the machine of the test, unless `of` has them.
+async fn problems(arguments: [&OsStr; 2], of: &[&str]) -> BTreeSet<String> {
+    let mut doctor = Command::new(binary());
+    doctor.args(["--json", "doctor"]).args(arguments);
+    let done = run(doctor).await;
+    let findings = done.out.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
+    let problems = findings
+        .filter(|finding| finding["remedy"].as_str().is_some_and(|remedy| !remedy.is_empty()));
+    let problems: Vec<_> = problems
+        .map(|one| {
+            format!("{} {}", one["subject"].as_str().unwrap(), one["check"].as_str().unwrap())
+        })
+        .collect();
+    assert_eq!(done.code, i32::from(!problems.is_empty()), "{done:?}");
+    let varies = |problem: &str| {
+        ["fdatasync", "disk", "open_files"].iter().any(|check| problem.ends_with(check))
+    };
+    problems
+        .into_iter()
+        .filter(|problem| !varies(problem) || of.contains(&problem.as_str()))
+        .collect()
+}
+
+async fn await_problems(cluster: &TestCluster, expected: &[&str]) {
+    let wanted: BTreeSet<_> = expected.iter().map(|problem| (*problem).to_owned()).collect();
+    until(&format!("the problems are {expected:?}"), async || {
+        (problems(["--dev".as_ref(), cluster.dir().as_ref()], expected).await == wanted)
+            .then_some(())
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_faults_of_a_cluster_are_found_also_without_a_quorum() {
+    let mut cluster = ClusterPlan::of(3).start().await;
+    await_problems(&cluster, &["cluster backup", "cluster drill"]).await;
+    let archive = cluster.scratch().join("archive").display().to_string();
+    cluster.run_admin(&["backup", "--to", &archive]).await.succeeded();
+    cluster.run_admin(&["backup", "verify", "--from", &archive]).await.succeeded();
+    await_problems(&cluster, &[]).await;
+
+    let Some(clock) = give_clock(&mut cluster, 2).await else { return };
+    clock.turn(5_000).unwrap();
+    restart_behind(&mut cluster, 1, "ulimit -n 900; exec").await;
+    Signed::for_node(&cluster, 0, 10).write(&cluster.nodes()[0].dir, "node");
+    cluster.signal(0, Signal::HUP);
+    cluster.run_admin(&["backup", "now"]).await.succeeded();
+    await_problems(&cluster, &["n1 certificate", "n2 open_files", "n3 clock", "cluster schedule"])
+        .await;
+
+    [1, 2].into_iter().for_each(|node| cluster.kill(node));
+    let Some(_slow) = testkit::available(Injected::into(
+        cluster.nodes()[0].pid().unwrap(),
+        SYNCS,
+        "delay_enter=80000",
+    )) else {
+        return;
+    };
+    await_problems(
+        &cluster,
+        &[
+            "n1 certificate",
+            "n1 fdatasync",
+            "n1 port",
+            "cluster node",
+            "cluster self_healing",
+            "cluster schedule",
+        ],
+    )
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_machine_is_checked_while_its_node_is_down() {
+    let mounts = Scratch::new("holdfast-test").unwrap();
+    let Some(disk) = testkit::available(SmallDisk::mount(mounts.path(), 32)) else { return };
+    disk.ballast().fill(30).unwrap();
+    let stranger = TestCluster::start(1).await;
+    // No resolver is asked for a name with an empty label.
+    let seeds = vec![stranger.nodes()[0].peer.clone(), "no..name:7601".into()];
+    let data = disk.path().join("data");
+    let cluster = ClusterPlan::of(1)
+        .setting("seeds", seeds)
+        .setting("data_dir", data.to_str().unwrap())
+        .create();
+
+    let found =
+        problems(["--config".as_ref(), cluster.nodes()[0].config.as_ref()], &["n1 disk"]).await;
+
+    assert_eq!(Vec::from_iter(found), ["n1 clock", "n1 disk", "n1 name", "n1 port", "n1 tls"]);
+    assert_eq!(fs::read_dir(disk.path()).unwrap().count(), 1, "it leaves nothing behind");
+}

@@ -1,0 +1,266 @@
+//! The leader takes, verifies and deletes backups by the cluster's schedule: in a directory, and in MinIO with Object
+//! Lock behind a proxy that fails.
+
+use crate::free_port;
+use ops::cluster::Scratch;
+use std::{
+    net::SocketAddr,
+    path::Path,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering::Relaxed},
+    },
+};
+use tests::{ClusterPlan, PATIENCE, TestCluster, push_record, run, tools, until};
+use tokio::{
+    io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader},
+    net::{TcpListener, TcpStream},
+};
+
+/// Waits for a backup that begins after this call.
+async fn await_backup(cluster: &TestCluster, node: usize) {
+    for _ in 0..2 {
+        let last = cluster.status(node).await.unwrap().backup_taken;
+        cluster.await_status(node, "a further backup", |status| status.backup_taken != last).await;
+    }
+}
+
+fn manifests(archive: &Path) -> Vec<std::path::PathBuf> {
+    testkit::files_below(&archive.join("backups")).unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_schedule_outlives_its_leader_and_its_backups_restore_with_the_journal() {
+    let plan = ClusterPlan::of(3);
+    let archive = plan.scratch().join("archive");
+    let place = archive.to_str().unwrap();
+    let mut cluster =
+        plan.setting("backup.to", place).setting("backup.journal_to", place).start().await;
+    let (mut phone, code) = cluster.create_wallet("phone").await;
+    let mut stolen = cluster.add_device(&code, "stolen").await;
+    cluster.run_admin(&["backup", "--to", place]).await.succeeded();
+    cluster
+        .run_admin(&["backup", "schedule", "--every", "1s", "--keep", "2s", "--drill-every", "1h"])
+        .await
+        .succeeded();
+    cluster.await_status(0, "a drill", |status| status.backup_verified.is_some()).await;
+    let first = manifests(&archive);
+
+    let leader = cluster.find(&cluster.wait_leader(0, PATIENCE).await.unwrap()).unwrap();
+    cluster.kill(leader);
+    let other = (leader + 1) % 3;
+    push_record(&mut phone, "licence", "after the failover").await;
+    await_backup(&cluster, other).await;
+    until("the first scheduled backup expires", async || (!first[1].exists()).then_some(())).await;
+    assert!(first[0].exists(), "that of the operator stays");
+
+    // The journal goes on without further backups.
+    cluster.run_admin(&["backup", "schedule", "--every", "1000d"]).await.succeeded();
+    cluster.run_admin(&["backup", "now"]).await.succeeded();
+    cluster
+        .await_status(other, "no task is left", |status| {
+            !status.backup_requested && status.backup_task.is_none()
+        })
+        .await;
+    phone.revoke(stolen.device()).await.unwrap();
+    let reach = archive.join(format!(
+        "journal/{}/reach",
+        hex::encode(cluster.status(other).await.unwrap().cluster)
+    ));
+    for _ in 0..2 {
+        let last = std::fs::read(&reach).ok();
+        until("a round of the journal", async || {
+            (std::fs::read(&reach).ok() != last).then_some(())
+        })
+        .await;
+    }
+    cluster.kill_all();
+    let (target, ca) = (TestCluster::start_for_restore(&cluster, 1).await, cluster.ca());
+    let restore = [
+        "restore",
+        "--from",
+        place,
+        "--journal",
+        place,
+        "--backup-ca",
+        ca.to_str().unwrap(),
+        "--scheduled",
+    ];
+    target.run_admin(&restore[..7]).await.failed(4, "add --scheduled");
+    target.run_admin(&restore).await.succeeded();
+
+    stolen.reconnect(target.settings()).unwrap();
+    assert_eq!(stolen.pull().await.unwrap_err().class(), client::Class::Refused);
+    phone.reconnect(target.settings()).unwrap();
+    phone.heal("", false).await.unwrap();
+    assert_eq!(
+        *target.add_device(&code, "tablet").await.get("licence").unwrap().body,
+        b"after the failover"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_failure_shows_in_the_status_until_the_task_succeeds() {
+    let plan = ClusterPlan::of(1);
+    let archive = plan.scratch().join("archive");
+    std::fs::write(&archive, "a file is in the way").unwrap();
+    let cluster = plan.setting("backup.to", archive.to_str().unwrap()).start().await;
+    cluster.run_admin(&["backup", "schedule", "--every", "0"]).await.failed(2, "--off");
+    cluster.run_admin(&["backup", "schedule", "--keep", "200y"]).await.failed(1, "a hundred years");
+
+    cluster.run_admin(&["backup", "schedule", "--drill-every", "0"]).await.succeeded();
+    cluster
+        .await_status(0, "a failure", |status| {
+            status
+                .backup_task
+                .as_ref()
+                .is_some_and(|task| task.error.contains("cannot hold an archive"))
+        })
+        .await;
+    std::fs::remove_file(&archive).unwrap();
+
+    cluster
+        .await_status(0, "a backup", |status| {
+            status.backup_taken.is_some() && status.backup_task.is_none()
+        })
+        .await;
+    let off = cluster.run_admin(&["backup", "schedule", "--off"]).await.succeeded();
+    assert_eq!(cluster.run_admin(&["status"]).await.succeeded()["backup_schedule"], off);
+}
+
+/// Answers to writes, in turn. 0 drops the response; 409 refuses; 500 and 503 come after the server has stored.
+const FAULTS: [u16; 8] = [0, 200, 409, 200, 500, 200, 503, 200];
+
+/// Passes one request. Returns `None` if the connection breaks.
+async fn relay(client: TcpStream, server: SocketAddr, writes: &AtomicUsize) -> Option<()> {
+    let (mut client, mut head) = (BufReader::new(client), String::new());
+    while !head.ends_with("\r\n\r\n") {
+        client.read_line(&mut head).await.ok().filter(|length| *length > 0)?;
+    }
+    let length = head.lines().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
+    let mut body = vec![0; length.unwrap_or(0)];
+    client.read_exact(&mut body).await.ok()?;
+    let fault = if !head.starts_with("PUT") {
+        200
+    } else {
+        FAULTS[writes.fetch_add(1, Relaxed) % FAULTS.len()]
+    };
+    let mut response = Vec::new();
+    if fault != 409 {
+        let mut server = TcpStream::connect(server).await.ok()?;
+        server
+            .write_all(
+                &[head.replacen("\r\n", "\r\nconnection: close\r\n", 1).into_bytes(), body]
+                    .concat(),
+            )
+            .await
+            .ok()?;
+        server.read_to_end(&mut response).await.ok()?;
+    }
+    match fault {
+        0 => Some(()),
+        200 => client.write_all(&response).await.ok(),
+        _ => client
+            .write_all(
+                format!("HTTP/1.1 {fault} -\r\ncontent-length: 0\r\nconnection: close\r\n\r\n")
+                    .as_bytes(),
+            )
+            .await
+            .ok(),
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_locked_bucket_gets_backups_through_a_proxy_that_fails() {
+    let Some(mut minio) = tools::has_conda().then(|| tools::tool("minio")).flatten() else {
+        return;
+    };
+    let (files, port) = (Scratch::new("holdfast-test").unwrap(), free_port());
+    let server = port.address();
+    minio
+        .args(["server", "--address", &server.to_string(), "data"])
+        .current_dir(files.path())
+        .env("HOME", files.path());
+    minio.envs([
+        ("MINIO_ROOT_USER", "tester"),
+        ("MINIO_ROOT_PASSWORD", "for-the-test"),
+        ("MINIO_UPDATE", "off"),
+        ("MINIO_BROWSER", "off"),
+        ("MINIO_CI_CD", "on"),
+    ]);
+    let _minio = tools::serve(minio, &files.path().join("log"));
+    let is_ready = async || {
+        crate::http()
+            .get(format!("http://{server}/minio/health/cluster"))
+            .send()
+            .await
+            .ok()?
+            .error_for_status()
+            .ok()
+    };
+    until("MinIO is ready", is_ready).await;
+    let boto = async |statements: &str| {
+        let mut python = tools::tool("python3").unwrap();
+        let client = format!(
+            "s3 = boto3.client('s3', 'us-east-1', endpoint_url='http://{server}', aws_access_key_id='tester', aws_secret_access_key='for-the-test')"
+        );
+        python
+            .args(["-c", &format!("import boto3\n{client}\n{statements}")])
+            .env("NO_PROXY", "127.0.0.1");
+        run(python).await
+    };
+    let create = "s3.create_bucket(Bucket='locked', ObjectLockEnabledForBucket=True)\n\
+        rule = {'DefaultRetention': {'Mode': 'COMPLIANCE', 'Days': 1}}\n\
+        s3.put_object_lock_configuration(Bucket='locked', ObjectLockConfiguration={'ObjectLockEnabled': 'Enabled', 'Rule': rule})";
+    boto(create).await.succeeded();
+    let (proxy, writes) =
+        (TcpListener::bind("127.0.0.1:0").await.unwrap(), Arc::new(AtomicUsize::new(0)));
+    let variables = |endpoint: SocketAddr| {
+        format!(
+            "AWS_ENDPOINT=http://{endpoint} AWS_ALLOW_HTTP=true AWS_REGION=us-east-1 AWS_ACCESS_KEY_ID=tester AWS_SECRET_ACCESS_KEY=for-the-test NO_PROXY=127.0.0.1"
+        )
+    };
+    let plan = ClusterPlan::of(1)
+        .shell_prefix(&format!("exec env {}", variables(proxy.local_addr().unwrap())));
+    let counted = writes.clone();
+    tokio::spawn(async move {
+        while let Ok((client, _)) = proxy.accept().await {
+            let writes = counted.clone();
+            tokio::spawn(async move { relay(client, server, &writes).await });
+        }
+    });
+    let place = "s3://locked/wallets";
+    let mut cluster =
+        plan.setting("backup.to", place).setting("backup.journal_to", place).start().await;
+    let (mut phone, code) = cluster.create_wallet("phone").await;
+    push_record(&mut phone, "licence", "in a locked bucket").await;
+
+    cluster
+        .run_admin(&["backup", "schedule", "--every", "1s", "--keep", "1s", "--drill-every", "1h"])
+        .await
+        .succeeded();
+
+    cluster.await_log(0, "restore drill passed").await;
+    cluster.await_log(0, "expired backup deleted").await;
+    cluster.kill(0);
+    assert!(writes.load(Relaxed) >= 2 * FAULTS.len());
+    assert!(!cluster.log(0).contains("a scheduled task failed"), "{}", cluster.log(0));
+    let destroy = "versions = s3.list_object_versions(Bucket='locked', Prefix='wallets/backups/')\n\
+        expired = next(one for one in versions['Versions'] if one['Key'] == versions['DeleteMarkers'][0]['Key'])\n\
+        s3.delete_object(Bucket='locked', Key=expired['Key'], VersionId=expired['VersionId'])";
+    boto(destroy).await.failed(1, "WORM protected");
+    let (target, ca) = (TestCluster::start_for_restore(&cluster, 1).await, cluster.ca());
+    let mut restore = target.admin_command(
+        &target.operator(),
+        &["restore", "--from", place, "--without-journal", "--scheduled"],
+    );
+    restore
+        .arg("--backup-ca")
+        .arg(ca)
+        .envs(variables(server).split(' ').filter_map(|variable| variable.split_once('=')));
+    run(restore).await.succeeded();
+    assert_eq!(
+        *target.add_device(&code, "tablet").await.get("licence").unwrap().body,
+        b"in a locked bucket"
+    );
+}
