@@ -26,7 +26,9 @@ async fn await_backup(cluster: &TestCluster, node: usize) {
 }
 
 fn manifests(archive: &Path) -> Vec<std::path::PathBuf> {
-    testkit::files_below(&archive.join("backups")).unwrap()
+    let mut files = testkit::files_below(&archive.join("backups")).unwrap();
+    files.retain(|file| file.extension().is_some_and(|extension| extension == "manifest"));
+    files
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -44,15 +46,19 @@ async fn the_schedule_outlives_its_leader_and_its_backups_restore_with_the_journ
         .await
         .succeeded();
     cluster.await_status(0, "a drill", |status| status.backup_verified.is_some()).await;
-    let first = manifests(&archive);
+    await_backup(&cluster, 0).await;
 
     let leader = cluster.find(&cluster.wait_leader(0, PATIENCE).await.unwrap()).unwrap();
     cluster.kill(leader);
     let other = (leader + 1) % 3;
     push_record(&mut phone, "licence", "after the failover").await;
+    let newest = manifests(&archive).pop().unwrap();
     await_backup(&cluster, other).await;
-    until("the first scheduled backup expires", async || (!first[1].exists()).then_some(())).await;
-    assert!(first[0].exists(), "that of the operator stays");
+    until("the earlier backups expire", async || (!newest.exists()).then_some(())).await;
+    // That of the operator stays, with the chunks that it shared with them.
+    let oldest = manifests(&archive).remove(0);
+    let name = oldest.file_stem().unwrap().to_str().unwrap();
+    cluster.run_admin(&["backup", "verify", "--from", place, "--backup", name]).await.succeeded();
 
     // The journal goes on without further backups.
     cluster.run_admin(&["backup", "schedule", "--every", "1000d"]).await.succeeded();
