@@ -5,6 +5,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "tests")]
 
 use std::path::PathBuf;
+use store::formats::REGISTER_LEVEL;
 use tests::{ClusterPlan, Writers, binary};
 
 #[tokio::main]
@@ -16,6 +17,7 @@ async fn main() {
     let (writers, archive) =
         (Writers::start_with(&cluster, 4, 300, 50).await, cluster.scratch().join("archive"));
 
+    let level = cluster.status(0).await.unwrap().format_level;
     let (mut phone, _) = cluster.create_wallet("phone").await;
     phone.put(client::Record::new("opaque", "photo", vec![7; 1 << 20])).unwrap();
     // The first node also goes back once.
@@ -23,6 +25,9 @@ async fn main() {
         [(0, binary()), (0, earlier), (0, binary()), (1, binary()), (2, binary())]
     {
         if node == 2 {
+            cluster.run_admin(&["backup", "schedule"]).await.failed(1, "still older: n3");
+        }
+        if node == 2 && level < REGISTER_LEVEL.into() {
             let refusal = phone.push().await.unwrap_err().to_string();
             assert!(refusal.contains("still older: n3"), "{refusal}");
         }
@@ -40,6 +45,7 @@ async fn main() {
     }
 
     phone.push().await.unwrap();
+    cluster.run_admin(&["backup", "schedule"]).await.succeeded();
     cluster.move_wallet(writers.wallets[0]).await;
     writers.stop_and_verify(&cluster).await;
 }
