@@ -1,7 +1,7 @@
 //! The console: shows the cluster to operators, and takes their commands.
 //!
-//! The client certificate of the connection names the operator. Browsers send it with every request, whichever site
-//! causes that. So only a POST changes anything, and only if it comes from a page of the same origin.
+//! The client certificate of the connection names the operator. Browsers also send it with requests from other
+//! sites. So only a POST changes anything, and only if it comes from a page of the same origin.
 
 mod actions;
 mod chart;

@@ -1,4 +1,4 @@
-//! What all pages share: frame, style sheet, security headers, tables and times.
+//! Common parts of all pages: frame, style sheet, security headers, tables and times.
 
 use axum::{
     Router,

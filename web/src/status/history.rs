@@ -65,7 +65,7 @@ impl History {
         fs::rename(new, file)
     }
 
-    /// Adds a round: whether each operation has succeeded.
+    /// Records the results of one round of probes; `true` is a success.
     pub(super) fn add(&mut self, results: [bool; 3], now_s: u64) {
         let day = self.days.entry(now_s / DAY_S).or_default();
         day.rounds = day.rounds.saturating_add(1);
