@@ -1,4 +1,4 @@
-//! Private keys of a device at rest: sealed by a passphrase (purpose 6), or in clear for a file that only its
+//! Private keys of a device at rest: encrypted with a passphrase (purpose 6), or in clear for a file that only its
 //! owner can read.
 //!
 //! ```text
@@ -37,10 +37,15 @@ impl DeviceKeys {
         Self { member: SoftwareMember::generate_device(rng), local: LocalKey::generate(rng) }
     }
 
-    /// Seals the keys with a passphrase. `cost` determines the duration.
-    pub fn seal(&self, rng: &mut dyn CryptoRng, passphrase: &Secret, cost: Argon2Cost) -> Vec<u8> {
+    /// Encrypts the keys with a passphrase. `cost` determines the duration.
+    pub fn encrypt(
+        &self,
+        rng: &mut dyn CryptoRng,
+        passphrase: &Secret,
+        cost: Argon2Cost,
+    ) -> Vec<u8> {
         let (header, content) = (header(&self.member.id()), self.to_plain());
-        Stretched::fresh(rng, passphrase, cost, LABEL).seal(rng, &header, content.expose())
+        Stretched::fresh(rng, passphrase, cost, LABEL).encrypt(rng, &header, content.expose())
     }
 
     /// Opens the keys of `device` with any spelling of their passphrase. The cost in `bytes` determines the duration.
@@ -56,10 +61,10 @@ impl DeviceKeys {
 
     /// Encodes the keys in clear, for a file that only its owner can read.
     pub fn to_plain(&self) -> Secret {
-        let (sign, seal) = self.member.scalars();
-        let seal = seal.expect("a device has a seal key");
+        let (sign, encryption) = self.member.scalars();
+        let encryption = encryption.expect("a device has an encryption key");
         let writer = Writer::with_capacity(CONTENT_LEN).opening(MAGIC, Suite::P256);
-        let writer = writer.bytes(sign.expose()).bytes(seal.expose());
+        let writer = writer.bytes(sign.expose()).bytes(encryption.expose());
         Secret::new(writer.bytes(self.local.key().expose()).finish())
     }
 
@@ -71,10 +76,10 @@ impl DeviceKeys {
         let mut reader = Reader::new("device keys", plain.expose());
         reader.opening(MAGIC)?;
         let mut key = || reader.array("key").map(Secret32::new);
-        let (sign, seal, local) = (key()?, key()?, key()?);
+        let (sign, encryption, local) = (key()?, key()?, key()?);
         reader.finish()?;
         Ok(Self {
-            member: SoftwareMember::with_keys(sign, seal, Member::device)?,
+            member: SoftwareMember::with_keys(sign, encryption, Member::device)?,
             local: LocalKey::from_key(local),
         })
     }

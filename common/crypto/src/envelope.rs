@@ -23,18 +23,18 @@ use crate::secret::{Secret32, SecretArray};
 
 const INFO: &[u8] = b"holdfast/1 env\0";
 
-/// Seals `content` under `key`. The caller pads the content if the purpose requires it.
-pub(crate) fn seal(
+/// Encrypts `content` under `key`. The caller pads the content if the purpose requires it.
+pub(crate) fn encrypt(
     rng: &mut dyn CryptoRng,
     key: &Secret32,
     header: &EnvelopeHeader,
     content: &[u8],
 ) -> Vec<u8> {
-    seal_hashed(rng, key, header, content, &sha256([content]))
+    encrypt_hashed(rng, key, header, content, &sha256([content]))
 }
 
-/// As [`seal`], for content with a known hash. Any collision-resistant hash of the whole content will do.
-pub(crate) fn seal_hashed(
+/// As [`encrypt`], for content with a known hash. Any collision-resistant hash of the whole content will do.
+pub(crate) fn encrypt_hashed(
     rng: &mut dyn CryptoRng,
     key: &Secret32,
     header: &EnvelopeHeader,
@@ -51,7 +51,7 @@ pub(crate) fn seal_hashed(
     bytes.extend_from_slice(keys.commit());
     let text = bytes.len();
     bytes.extend_from_slice(content);
-    let tag = hazmat::seal_gcm(keys.key(), keys.nonce(), &header, &mut bytes[text..]);
+    let tag = hazmat::encrypt_gcm(keys.key(), keys.nonce(), &header, &mut bytes[text..]);
     bytes.extend_from_slice(&tag);
     bytes
 }

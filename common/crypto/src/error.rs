@@ -1,4 +1,4 @@
-//! Errors of sealing, opening, signing and verifying.
+//! Errors of encrypting, opening, signing and verifying.
 
 use types::FormatError;
 
@@ -12,13 +12,13 @@ pub enum CryptoError {
     #[error("does not open: wrong key or passphrase, wrong place, or altered bytes")]
     DoesNotOpen,
     /// The layout is invalid. This check uses no secret.
-    #[error("read sealed or signed bytes")]
+    #[error("read encrypted or signed bytes")]
     Format(#[from] FormatError),
     #[error("the signature does not verify")]
     BadSignature,
     #[error("{0} is not a valid P-256 key")]
     BadKey(&'static str),
-    #[error("{found} bytes are too many to seal: at most {max}")]
+    #[error("{found} bytes are too many to encrypt: at most {max}")]
     TooLong { found: usize, max: usize },
     /// A key outside this process (in hardware or another process) could not be used.
     #[error("use the key: {0}")]

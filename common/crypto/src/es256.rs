@@ -23,6 +23,8 @@ const HALF_ORDER: [u8; 32] = [
     0xde, 0x73, 0x7d, 0x56, 0xd3, 0x8b, 0xcf, 0x42, 0x79, 0xdc, 0xe5, 0x61, 0x7e, 0x31, 0x92, 0xa8,
 ];
 
+const BAD_KEY: CryptoError = CryptoError::BadKey("the private key");
+
 /// A signature, `r ‖ s`.
 pub type Signature = [u8; SIGNATURE_LEN];
 
@@ -69,7 +71,7 @@ impl SoftwareKey {
     pub fn generate(rng: &mut dyn CryptoRng) -> Self {
         loop {
             // One in 2^32 draws is not below the order of the group and is repeated.
-            if let Some(key) = Self::from_scalar(Secret32::random(rng)) {
+            if let Ok(key) = Self::from_bytes(Secret32::random(rng)) {
                 return key;
             }
         }
@@ -80,7 +82,9 @@ impl SoftwareKey {
     /// # Errors
     /// [`CryptoError::BadKey`] unless 0 < scalar < order.
     pub fn from_bytes(scalar: Secret32) -> Result<Self, CryptoError> {
-        Self::from_scalar(scalar).ok_or(CryptoError::BadKey("the private key"))
+        let key = hazmat::SigningKey::from_scalar(scalar.expose()).ok_or(BAD_KEY)?;
+        let public = PublicKey::parse(&key.public()).or(Err(BAD_KEY))?;
+        Ok(Self { scalar, key, public })
     }
 
     /// Reads a key in PKCS #8 (RFC 5208), DER, as in the key files of certificates.
@@ -88,14 +92,7 @@ impl SoftwareKey {
     /// # Errors
     /// [`CryptoError::BadKey`] unless it is a P-256 key.
     pub fn from_pkcs8(der: &[u8]) -> Result<Self, CryptoError> {
-        let scalar = hazmat::scalar_of_pkcs8(der);
-        scalar.and_then(Self::from_scalar).ok_or(CryptoError::BadKey("the private key"))
-    }
-
-    fn from_scalar(scalar: Secret32) -> Option<Self> {
-        let key = hazmat::SigningKey::from_scalar(scalar.expose())?;
-        let public = PublicKey::parse(&key.public()).ok()?;
-        Some(Self { scalar, key, public })
+        Self::from_bytes(hazmat::scalar_of_pkcs8(der).ok_or(BAD_KEY)?)
     }
 
     /// Public key.
@@ -116,7 +113,7 @@ impl SoftwareKey {
         Ok(lowered(signature))
     }
 
-    /// Private scalar, for sealing it to disk.
+    /// Private scalar, to be stored on disk.
     pub(crate) fn scalar(&self) -> &Secret32 {
         &self.scalar
     }

@@ -35,8 +35,11 @@ impl Password {
     }
 }
 
+#[doc(hidden)]
+pub use encrypt as seal;
+
 /// Encrypts parts, each no larger than a record.
-pub fn seal(
+pub fn encrypt(
     rng: &mut dyn CryptoRng,
     password: &Secret,
     wallet: WalletId,
@@ -52,7 +55,7 @@ pub fn seal(
     for (version, part) in
         (1..).zip([&manifest[..]].into_iter().chain(parts.iter().map(Secret::expose)))
     {
-        file = file.sized(key.seal(rng, &header(wallet, id, version), pad(part)?.expose()));
+        file = file.sized(key.encrypt(rng, &header(wallet, id, version), pad(part)?.expose()));
     }
     Ok(file.finish())
 }

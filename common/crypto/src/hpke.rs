@@ -36,7 +36,7 @@ pub(crate) fn derive_key_pair(ikm: &Secret32) -> (Secret32, AgreementKey) {
 
 /// `SealBase` or `SealPSK`: encapsulates to `recipient` and encrypts. Returns `enc` and the ciphertext, or `None` if
 /// `recipient` is not a point.
-pub(crate) fn seal(
+pub(crate) fn encrypt(
     psk: Option<Psk<'_>>,
     rng: &mut dyn CryptoRng,
     recipient: &[u8; POINT_LEN],
@@ -49,7 +49,7 @@ pub(crate) fn seal(
     let shared = shared_secret(&ephemeral.agree(recipient)?, &enc, recipient);
     let (key, nonce) = key_schedule(psk, &shared, info);
     let mut text = plaintext.to_vec();
-    let tag = hazmat::seal_gcm(key.expose(), nonce.expose(), aad, &mut text);
+    let tag = hazmat::encrypt_gcm(key.expose(), nonce.expose(), aad, &mut text);
     text.extend_from_slice(&tag);
     Some((enc, text))
 }

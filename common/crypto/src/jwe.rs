@@ -35,8 +35,11 @@ pub enum JweError {
     DoesNotOpen,
 }
 
+#[doc(hidden)]
+pub use encrypt as seal;
+
 /// Encrypts `content` with a new salt and a new key.
-pub fn seal(rng: &mut dyn CryptoRng, password: &Secret, content: &[u8]) -> String {
+pub fn encrypt(rng: &mut dyn CryptoRng, password: &Secret, content: &[u8]) -> String {
     let (salt, nonce): ([u8; 16], [u8; 12]) = (rng.random(), rng.random());
     let header =
         json!({ "alg": ALG, "enc": ENC, "p2s": BASE64URL.encode(salt), "p2c": ITERATIONS })

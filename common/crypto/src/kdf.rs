@@ -8,9 +8,7 @@ const PREFIX: &[u8] = b"holdfast/1 ";
 
 /// `KDF(k, label, N) = HKDF-Expand(k, "holdfast/1 " ‖ label, N)`; the label may come in parts.
 pub(crate) fn derive<const N: usize>(key: &Secret32, label: &[&[u8]]) -> SecretArray<N> {
-    let mut info = Vec::with_capacity(label.len() + 1);
-    info.push(PREFIX);
-    info.extend_from_slice(label);
+    let info = [&[PREFIX], label].concat();
     SecretArray::filled(|out| hazmat::expand(key.expose(), &info, out))
 }
 

@@ -1,14 +1,14 @@
 //! Keys, ciphers and signatures for devices and servers.
 //!
-//! Sealed data opens only under its own key and in its own context. Every failure that depends on a secret is
+//! Encrypted data opens only under its own key and in its own context. Every failure that depends on a secret is
 //! [`CryptoError::DoesNotOpen`]. Keys are wiped on drop and cannot be printed, compared or cloned by accident.
 //!
 //! ```text
 //! device    MemberKeys ─ sign ──► links, heads, challenges                            signing
-//!               └─ agree ─► Seal ─► WalletKey of a generation ─► records, history     wallet_key
+//!               └─ agree ─► KeyGrant ─► WalletKey of a generation ─► records, history wallet_key
 //!           RecoveryCode, RevokerCode: a member on paper                              recovery
 //!           Handle and passphrase: a member whose keys need the cluster               opaque
-//!           Pairing: a channel to a new device                                        approval
+//!           Pairing: a channel to a new device                                        pairing
 //!           exports, Migration Objects, signatures of issuers                         export, jwe, issuer
 //!           secrets and names as people type and save them                            typed
 //!           DeviceKeys, LocalKey: at rest                                             device_keys, local
@@ -25,7 +25,7 @@
 //! `types::Membership` decides who may do what. Callers read and write the files. [`json`] parses proofs, and the JSON
 //! that nodes and clients receive.
 
-pub mod approval;
+mod aliases;
 pub mod archive;
 mod code;
 mod device_keys;
@@ -54,6 +54,7 @@ pub mod note;
 #[cfg(not(target_family = "wasm"))]
 pub mod opaque;
 mod padding;
+pub mod pairing;
 mod passphrase;
 mod recovery;
 mod secret;
@@ -66,16 +67,17 @@ pub mod typed;
 mod vectors;
 mod wallet_key;
 
+pub use aliases::*;
 pub use code::{CodeError, CodeText};
 pub use device_keys::DeviceKeys;
-pub use error::{CryptoError, CryptoError as SealError};
+pub use error::CryptoError;
 pub use local::LocalKey;
 pub use member_keys::{MemberKeys, SoftwareMember, check_member};
 pub use recovery::{RecoveryCode, RevokerCode};
 pub use secret::{Secret32, SecretArray};
 #[cfg(not(target_family = "wasm"))]
 pub use server::RootKey;
-pub use server::{DataKey, EpochKey, FileSeal, KeyringError, OuterPlace, ServerKeyring};
+pub use server::{DataKey, EpochKey, FileCipher, KeyringError, OuterPlace, ServerKeyring};
 pub use session::{Session, SessionRefused};
 pub use signing::{
     SignatureRefused, sign_challenge, sign_head, sign_link, verify_challenge, verify_head,

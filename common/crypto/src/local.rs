@@ -1,4 +1,4 @@
-//! Local copy: the part of a wallet that a device stores, sealed value by value (purpose 4).
+//! Local copy: the part of a wallet that a device stores, encrypted value by value (purpose 4).
 
 use rand::CryptoRng;
 use types::{EnvelopeHeader, Purpose, RecordId, Secret, WalletId};
@@ -24,11 +24,11 @@ impl LocalKey {
         &self.0
     }
 
-    /// Pads a value and seals it under a record's id and version.
+    /// Pads a value and encrypts it under a record's id and version.
     ///
     /// # Errors
     /// [`CryptoError::TooLong`] above [`types::limits::RECORD_DATA_MAX`].
-    pub fn seal(
+    pub fn encrypt(
         &self,
         rng: &mut dyn CryptoRng,
         wallet: &WalletId,
@@ -37,10 +37,10 @@ impl LocalKey {
         data: &[u8],
     ) -> Result<Vec<u8>, CryptoError> {
         let padded = padding::pad(data)?;
-        Ok(envelope::seal(rng, &self.0, &header(wallet, id, version), padded.expose()))
+        Ok(envelope::encrypt(rng, &self.0, &header(wallet, id, version), padded.expose()))
     }
 
-    /// Opens a value that was sealed under this wallet, id and version.
+    /// Opens a value that was encrypted under this wallet, id and version.
     ///
     /// # Errors
     /// [`CryptoError::Format`] if the bytes are not an envelope, [`CryptoError::DoesNotOpen`] otherwise.

@@ -21,11 +21,11 @@ pub trait MemberKeys: Send + Sync {
     /// [`CryptoError::KeyUnavailable`] if the key cannot be used now.
     fn sign(&self, rng: &mut dyn CryptoRng, message: &[u8]) -> Result<Signature, CryptoError>;
 
-    /// ECDH of the member's sealing key with `peer`: returns the x coordinate.
+    /// ECDH of the member's encryption key with `peer`: returns the x coordinate.
     ///
     /// # Errors
     /// [`CryptoError::DoesNotOpen`] if `peer` is not a point of P-256; [`CryptoError::KeyUnavailable`] if the key
-    /// cannot be used now or the member has no sealing key.
+    /// cannot be used now or the member has no encryption key.
     fn agree(&self, peer: &PublicKey) -> Result<Secret32, CryptoError>;
 
     /// Member id.
@@ -42,8 +42,8 @@ pub fn check_member(member: &Member) -> Result<(), CryptoError> {
     if !hazmat::on_curve(member.sign().as_bytes()) {
         return Err(CryptoError::BadKey("the member's sign key"));
     }
-    if member.seal().is_some_and(|key| !hazmat::on_curve(key.as_bytes())) {
-        return Err(CryptoError::BadKey("the member's seal key"));
+    if member.encryption_key().is_some_and(|key| !hazmat::on_curve(key.as_bytes())) {
+        return Err(CryptoError::BadKey("the member's encryption key"));
     }
     Ok(())
 }
@@ -53,10 +53,10 @@ pub struct SoftwareMember {
     member: Member,
     id: MemberId,
     sign: SoftwareKey,
-    seal: Option<SealKey>,
+    encryption: Option<EncryptionKey>,
 }
 
-struct SealKey {
+struct EncryptionKey {
     scalar: Secret32,
     key: AgreementKey,
 }
@@ -66,8 +66,8 @@ impl SoftwareMember {
     pub fn generate_device(rng: &mut dyn CryptoRng) -> Self {
         loop {
             // One in 2^32 draws is not below the order of the group and is repeated.
-            let (sign, seal) = (Secret32::random(rng), Secret32::random(rng));
-            if let Ok(device) = Self::with_keys(sign, seal, Member::device) {
+            let (sign, encryption) = (Secret32::random(rng), Secret32::random(rng));
+            if let Ok(device) = Self::with_keys(sign, encryption, Member::device) {
                 return device;
             }
         }
@@ -79,28 +79,28 @@ impl SoftwareMember {
     /// [`CryptoError::BadKey`] unless 0 < scalar < order; [`CryptoError::Format`] if both are equal.
     pub(crate) fn with_keys(
         sign: Secret32,
-        seal: Secret32,
+        encryption: Secret32,
         describe: impl FnOnce(PublicKey, PublicKey) -> Result<Member, FormatError>,
     ) -> Result<Self, CryptoError> {
-        let (sign, seal) = (SoftwareKey::from_bytes(sign)?, SealKey::new(seal)?);
-        let member = describe(*sign.public(), seal.public())?;
-        Ok(Self { id: member.id(), member, sign, seal: Some(seal) })
+        let (sign, encryption) = (SoftwareKey::from_bytes(sign)?, EncryptionKey::new(encryption)?);
+        let member = describe(*sign.public(), encryption.public())?;
+        Ok(Self { id: member.id(), member, sign, encryption: Some(encryption) })
     }
 
     /// Creates a revoker from its private scalar. Errors as for [`SoftwareMember::with_keys`].
     pub(crate) fn revoker(sign: Secret32, locator: Locator) -> Result<Self, CryptoError> {
         let sign = SoftwareKey::from_bytes(sign)?;
         let member = Member::revoker(*sign.public(), locator);
-        Ok(Self { id: member.id(), member, sign, seal: None })
+        Ok(Self { id: member.id(), member, sign, encryption: None })
     }
 
-    /// Private scalars for signing and sealing, to be sealed to disk.
+    /// Private scalars of both keys, to be stored on disk.
     pub(crate) fn scalars(&self) -> (&Secret32, Option<&Secret32>) {
-        (self.sign.scalar(), self.seal.as_ref().map(|seal| &seal.scalar))
+        (self.sign.scalar(), self.encryption.as_ref().map(|encryption| &encryption.scalar))
     }
 }
 
-impl SealKey {
+impl EncryptionKey {
     fn new(scalar: Secret32) -> Result<Self, CryptoError> {
         let key = AgreementKey::from_scalar(scalar.expose())
             .ok_or(CryptoError::BadKey("the private key"))?;
@@ -122,9 +122,9 @@ impl MemberKeys for SoftwareMember {
     }
 
     fn agree(&self, peer: &PublicKey) -> Result<Secret32, CryptoError> {
-        let missing = || CryptoError::KeyUnavailable("this member has no seal key".into());
-        let seal = self.seal.as_ref().ok_or_else(missing)?;
-        seal.key.agree(peer.as_bytes()).ok_or(CryptoError::DoesNotOpen)
+        let missing = || CryptoError::KeyUnavailable("this member has no encryption key".into());
+        let encryption = self.encryption.as_ref().ok_or_else(missing)?;
+        encryption.key.agree(peer.as_bytes()).ok_or(CryptoError::DoesNotOpen)
     }
 
     fn id(&self) -> MemberId {

@@ -145,8 +145,6 @@ impl FromStr for Verifier {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
-
     use super::*;
 
     #[test]
@@ -156,7 +154,7 @@ mod tests {
         let verifier: Verifier = signer.verifier().to_string().parse().unwrap();
         let note = signer.sign("first\n\nthird\n");
 
-        assert_eq!(verifier.open(&format!("{note}— witness AAAA\n")), Ok("first\n\nthird\n"));
+        assert_eq!(verifier.open(&format!("{note}— cosigner AAAA\n")), Ok("first\n\nthird\n"));
         assert!(other.verifier().open(&note).is_err());
         for (at, letter) in note.char_indices() {
             let other = if letter == 'A' { "B" } else { "A" };

@@ -35,8 +35,9 @@ impl Handle {
 
     fn member(&self, export_key: &[u8]) -> Result<SoftwareMember, CryptoError> {
         let prk = extract(b"holdfast/1 pass", &[export_key]);
-        let describe =
-            |sign, seal| Member::passphrase(sign, seal, self.locator(), Argon2Cost::FLOOR);
+        let describe = |sign, encryption| {
+            Member::passphrase(sign, encryption, self.locator(), Argon2Cost::FLOOR)
+        };
         SoftwareMember::with_keys(derive_key(&prk, b"sign"), derive_key(&prk, b"seal"), describe)
     }
 }

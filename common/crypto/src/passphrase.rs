@@ -1,4 +1,4 @@
-//! Envelopes sealed by a passphrase, with the parameters of the key derivation in front.
+//! Envelopes encrypted with a passphrase, with the parameters of the key derivation in front.
 //!
 //! ```text
 //! salt 16 ‖ memory KiB u32 ‖ t u32 ‖ p u32 ‖ Envelope        K = KDF(Argon2id(passphrase), label, 32)
@@ -41,7 +41,7 @@ impl Stretched {
         Self { front, key }
     }
 
-    /// Opens a sealed file with any [form](typed::passphrase_forms) of its passphrase. Returns the key, too.
+    /// Opens an encrypted file with any [form](typed::passphrase_forms) of its passphrase. Returns the key, too.
     pub(crate) fn unlock(
         passphrase: &Secret,
         label: &[u8],
@@ -59,14 +59,14 @@ impl Stretched {
         Err(CryptoError::DoesNotOpen)
     }
 
-    /// Seals the content. Returns the parameters and the envelope.
-    pub(crate) fn seal(
+    /// Encrypts the content. Returns the parameters and the envelope.
+    pub(crate) fn encrypt(
         &self,
         rng: &mut dyn CryptoRng,
         header: &EnvelopeHeader,
         content: &[u8],
     ) -> Vec<u8> {
-        [self.front.encode(), envelope::seal(rng, &self.key, header, content)].concat()
+        [self.front.encode(), envelope::encrypt(rng, &self.key, header, content)].concat()
     }
 
     /// Opens an envelope with the same parameters.
@@ -75,11 +75,11 @@ impl Stretched {
         expected: &EnvelopeHeader,
         bytes: &[u8],
     ) -> Result<Secret, CryptoError> {
-        let (front, sealed) = PassphraseFront::split(bytes)?;
+        let (front, encrypted) = PassphraseFront::split(bytes)?;
         if front != self.front {
             return Err(CryptoError::DoesNotOpen);
         }
-        envelope::open(&self.key, expected, sealed)
+        envelope::open(&self.key, expected, encrypted)
     }
 }
 

@@ -27,9 +27,9 @@ impl RecoveryCode {
     /// Derives the member and its private keys.
     pub fn member_keys(&self) -> SoftwareMember {
         let prk = extract(RECOVERY_TAG.as_bytes(), &[self.0.expose()]);
-        let (sign, seal) = (derive_key(&prk, b"sign"), derive_key(&prk, b"seal"));
-        let describe = |sign, seal| Member::recovery_code(sign, seal, locator(&prk));
-        SoftwareMember::with_keys(sign, seal, describe)
+        let (sign, encryption) = (derive_key(&prk, b"sign"), derive_key(&prk, b"seal"));
+        let describe = |sign, encryption| Member::recovery_code(sign, encryption, locator(&prk));
+        SoftwareMember::with_keys(sign, encryption, describe)
             .expect("DeriveKeyPair gives keys in range, and not twice the same")
     }
 }

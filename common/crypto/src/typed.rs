@@ -51,9 +51,9 @@ pub fn spellings(text: &str) -> Vec<Zeroizing<String>> {
     all
 }
 
-/// The bytes with which a file may have been sealed if its owner enters `given`, beginning with `given` itself.
+/// The bytes with which a file may have been encrypted if its owner enters `given`, beginning with `given` itself.
 ///
-/// Sealing takes a passphrase byte for byte, so a byte-order mark of its file can be part of it.
+/// A file is encrypted with its passphrase byte for byte, so a byte-order mark of the passphrase can be part of it.
 pub fn passphrase_forms(given: &Secret) -> Vec<Secret> {
     let mut forms = vec![Secret::new(given.expose().to_vec())];
     let Some(text) = decode(given.expose()) else { return forms };

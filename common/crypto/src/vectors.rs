@@ -3,7 +3,7 @@
 //!
 //! The files are never edited: every reader of format 1 must accept and refuse exactly these inputs. Each file
 //! covers one object of the format and has two lists. An entry of `accept` is parsed, compared with the values
-//! beside it, and encoded again. An entry of `refuse` breaks one rule. It is correctly signed and sealed, unless the
+//! beside it, and encoded again. An entry of `refuse` breaks one rule. It is correctly signed and encrypted, unless the
 //! rule is about the signature or the key. Its `why` is `update` if a newer version might read it, else `refused`.
 
 use std::error::Error;
@@ -47,15 +47,23 @@ impl Vectors {
         Self { accept: list("accept"), refuse: list("refuse") }
     }
 
-    /// Checks that `read` refuses each entry of `refuse` for the reason beside it.
-    fn refuse<T>(&self, read: impl Fn(&Value) -> Read<T>) {
-        for entry in &self.refuse {
+    /// Checks that `read` refuses each entry of `refuse` for the reason beside it. Threads share the entries, because
+    /// each one with a passphrase costs up to two runs of Argon2id.
+    fn refuse<T>(&self, read: impl Fn(&Value) -> Read<T> + Sync) {
+        const THREADS: usize = 4;
+        let check = &|entry: &Value| {
             let Err(error) = read(entry) else { panic!("{} is accepted", entry["name"]) };
             let mut causes = std::iter::successors(Some(&*error), |&error| error.source());
             let format = causes.find_map(|error| error.downcast_ref::<FormatError>());
             let is_update = format.is_some_and(FormatError::is_update);
             assert_eq!(is_update, entry["why"] == "update", "{}: {error}", entry["name"]);
-        }
+        };
+        std::thread::scope(|scope| {
+            for first in 0..THREADS {
+                scope
+                    .spawn(move || self.refuse.iter().skip(first).step_by(THREADS).for_each(check));
+            }
+        });
     }
 }
 
@@ -113,9 +121,9 @@ fn codes() {
         assert_eq!(shown, entry["text"]);
         assert_eq!(keys.member().encode(), bytes(entry, "member"));
         assert_eq!(keys.member().locator().unwrap().as_bytes()[..], bytes(entry, "locator"));
-        let (sign, seal) = keys.scalars();
+        let (sign, encryption) = keys.scalars();
         assert_eq!(sign.expose()[..], bytes(entry, "sign"));
-        assert_eq!(json!(seal.map(|seal| hex::encode(seal.expose()))), entry["seal"]);
+        assert_eq!(json!(encryption.map(|key| hex::encode(key.expose()))), entry["seal"]);
     }
     vectors.refuse(|entry| read(entry, "text"));
 }
@@ -137,7 +145,7 @@ fn challenges() {
     vectors.refuse(read);
 }
 
-/// Member with only its sealing key, as if that key were in hardware.
+/// Member with only its encryption key, as if that key were in hardware.
 struct Opener {
     member: Member,
     scalar: [u8; 32],
@@ -157,21 +165,21 @@ impl MemberKeys for Opener {
 }
 
 #[test]
-fn seals() {
+fn key_grants() {
     let hash = "fe30f895bb51f3bbd924fe99a4a4f32d70f9b6c74c47821ae19a123003a7f53d";
     let vectors = Vectors::frozen("seals", hash);
     let read = |entry: &Value| -> Read<(KeyGrant, WalletKey)> {
         let member = Member::parse(&bytes(entry, "member"))?;
         let keys = Opener { member, scalar: array(entry, "scalar") };
-        let seal = KeyGrant::parse(&bytes(entry, "seal"))?;
+        let grant = KeyGrant::parse(&bytes(entry, "seal"))?;
         let wallet = WalletId::parse(&bytes(entry, "wallet"))?;
         let (generation, commit) = (number(entry, "generation"), array(entry, "wk_commit"));
-        let key = WalletKey::open_seal(&keys, wallet, generation as u32, &commit, &seal)?;
-        Ok((seal, key))
+        let key = WalletKey::open_grant(&keys, wallet, generation as u32, &commit, &grant)?;
+        Ok((grant, key))
     };
     for entry in &vectors.accept {
-        let (seal, opened) = read(entry).unwrap();
-        assert_eq!(seal.encode(), bytes(entry, "seal"));
+        let (grant, opened) = read(entry).unwrap();
+        assert_eq!(grant.encode(), bytes(entry, "seal"));
         let raw = Secret32::new(&array(entry, "wallet_key"));
         let expected = WalletKey::new(*opened.wallet(), opened.generation(), raw);
         assert_eq!(opened.commit(), expected.commit());
@@ -184,11 +192,11 @@ fn envelopes() {
     let hash = "0210fb9df042537e77aa5522f073e0dd5891724980e13aa4a1b0fc18eefa2f3c";
     let vectors = Vectors::frozen("envelopes", hash);
     for entry in &vectors.accept {
-        let sealed = bytes(entry, "bytes");
-        assert_eq!(open(entry, &sealed).unwrap(), bytes(entry, "content"), "{}", entry["name"]);
+        let encrypted = bytes(entry, "bytes");
+        assert_eq!(open(entry, &encrypted).unwrap(), bytes(entry, "content"), "{}", entry["name"]);
         let front = if entry["passphrase"].is_string() { PassphraseFront::LEN } else { 0 };
-        let header = Envelope::parse(&sealed[front..]).unwrap().header.encode();
-        assert!(sealed[front..].starts_with(&header));
+        let header = Envelope::parse(&encrypted[front..]).unwrap().header.encode();
+        assert!(encrypted[front..].starts_with(&header));
     }
     vectors.refuse(|entry| {
         let place = vectors.accept.iter().find(|place| place["name"] == entry["of"]);
@@ -196,50 +204,55 @@ fn envelopes() {
     });
 }
 
-/// Opens `sealed` in the context of the accepted envelope `entry` and returns the content.
-fn open(entry: &Value, sealed: &[u8]) -> Read<Vec<u8>> {
+/// Opens `encrypted` in the context of the accepted envelope `entry` and returns the content.
+fn open(entry: &Value, encrypted: &[u8]) -> Read<Vec<u8>> {
     let wallet = WalletId::parse(&bytes(entry, "wallet"))?;
     let id = RecordId::parse(&bytes(entry, "id"))?;
     let (version, generation) = (number(entry, "version"), number(entry, "generation") as u32);
     let key = || Secret32::new(&array(entry, "key"));
     let passphrase = || Secret::new(entry["passphrase"].as_str().unwrap().as_bytes().to_vec());
     let content = match number(entry, "purpose") {
-        1 => WalletKey::new(wallet, generation, key()).open_record(&id, version, sealed)?,
+        1 => WalletKey::new(wallet, generation, key()).open_record(&id, version, encrypted)?,
         2 => {
             let commit = array(entry, "wk_commit");
-            let opened = WalletKey::new(wallet, generation, key()).open_history(sealed, &commit)?;
+            let opened =
+                WalletKey::new(wallet, generation, key()).open_history(encrypted, &commit)?;
             assert_eq!(opened.generation(), generation - 1);
             return Ok(bytes(entry, "content"));
         }
         3 => {
             let inner = bytes(entry, "inner_key");
             let place = OuterPlace { table: number(entry, "table") as u8, key: &inner, version };
-            return Ok(DataKey::from_key(key()).open(&wallet, &place, &sealed.to_vec().into())?);
+            return Ok(DataKey::from_key(key()).open(
+                &wallet,
+                &place,
+                &encrypted.to_vec().into(),
+            )?);
         }
-        4 => LocalKey::from_key(key()).open(&wallet, &id, version, sealed)?,
+        4 => LocalKey::from_key(key()).open(&wallet, &id, version, encrypted)?,
         5 => {
-            let (front, _) = PassphraseFront::split(sealed)?;
+            let (front, _) = PassphraseFront::split(encrypted)?;
             let header = EnvelopeHeader::new(Purpose::Export, wallet);
             let stretched = Stretched::under(front, &passphrase(), b"export");
             let header = EnvelopeHeader { id, version, ..header };
-            let content = padding::unpad(&stretched.open(&header, sealed)?)?;
+            let content = padding::unpad(&stretched.open(&header, encrypted)?)?;
             let manifest = tagged_16("holdfast/1 export", &[content.expose()]);
             assert!(version > 1 || *id.as_bytes() == manifest);
             content
         }
         6 => {
             let device = types::MemberId::from_bytes(*id.as_bytes());
-            DeviceKeys::open(&passphrase(), &device, sealed)?.to_plain()
+            DeviceKeys::open(&passphrase(), &device, encrypted)?.to_plain()
         }
         7 => {
             let (epoch, key) = (generation.to_be_bytes(), key());
             let file = [&b"HFek\x01\x00\x01"[..], &epoch, key.expose()].concat();
             let opened = EpochKey::from_file(&Secret::new(file))?;
-            let opened = DataKey::from_key(opened.open(&wallet, sealed)?);
+            let opened = DataKey::from_key(opened.open(&wallet, encrypted)?);
             return Ok(opened.key().expose().to_vec());
         }
         _ => {
-            let opened = EpochKey::from_sealed_file(&passphrase(), sealed)?;
+            let opened = EpochKey::from_encrypted_file(&passphrase(), encrypted)?;
             assert_eq!(opened.epoch(), generation);
             return Ok(opened.to_file().expose()[11..].to_vec());
         }

@@ -1,10 +1,10 @@
 //! Wallet key: opens the records of a wallet. Each generation has its own key.
 //!
-//! A record opens only under its own wallet, id, version and generation. A key from a seal or from the
+//! A record opens only under its own wallet, id, version and generation. A key from a grant or from the
 //! history is checked against the commitment in its Rotate link before it is used.
 //!
-//! A Rotate link creates a new generation. It seals the new key to every active member, and the previous key
-//! under the new one, so the holder of the latest key can open all earlier ones.
+//! A Rotate link creates a new generation. It grants the new key to every active member, and encrypts the
+//! previous key under the new one, so the holder of the latest key can open all earlier ones.
 
 use rand::CryptoRng;
 use subtle::ConstantTimeEq;
@@ -16,8 +16,8 @@ use crate::member_keys::MemberKeys;
 use crate::secret::Secret32;
 use crate::{envelope, hpke, padding};
 
-/// Prefix of the `info` of every seal.
-const SEAL_INFO: &[u8] = b"holdfast/1 seal\0";
+/// Prefix of the `info` of every key grant.
+const GRANT_INFO: &[u8] = b"holdfast/1 seal\0";
 
 /// The key of one wallet in one generation, wiped on drop.
 pub struct WalletKey {
@@ -60,11 +60,11 @@ impl WalletKey {
         *derive(&self.key, &[b"wk", self.wallet.as_bytes(), &generation]).expose()
     }
 
-    /// Pads and seals one version of a record (purpose 1).
+    /// Pads and encrypts one version of a record (purpose 1).
     ///
     /// # Errors
     /// [`CryptoError::TooLong`] above [`types::limits::RECORD_DATA_MAX`].
-    pub fn seal_record(
+    pub fn encrypt_record(
         &self,
         rng: &mut dyn CryptoRng,
         id: &RecordId,
@@ -72,7 +72,7 @@ impl WalletKey {
         data: &[u8],
     ) -> Result<Vec<u8>, CryptoError> {
         let padded = padding::pad(data)?;
-        Ok(envelope::seal(rng, &self.record, &self.record_header(id, version), padded.expose()))
+        Ok(envelope::encrypt(rng, &self.record, &self.record_header(id, version), padded.expose()))
     }
 
     /// Opens a record with this id and version.
@@ -88,12 +88,12 @@ impl WalletKey {
         padding::unpad(&envelope::open(&self.record, &self.record_header(id, version), bytes)?)
     }
 
-    /// Builds the payload of the Rotate link for this key: the commitment, the `previous` key sealed under
-    /// this one (`None` for the first generation), and this key sealed to each of `members` with a sealing
-    /// key.
+    /// Builds the payload of the Rotate link for this key: the commitment, the `previous` key encrypted under
+    /// this one (`None` for the first generation), and this key encrypted for each of `members` that has an
+    /// encryption key.
     ///
     /// # Errors
-    /// [`CryptoError::BadKey`] if a member's sealing key is not a point.
+    /// [`CryptoError::BadKey`] if a member's encryption key is not a point.
     ///
     /// # Panics
     /// Unless `previous` is the wallet's key of the generation before, and `None` exactly in generation 1.
@@ -105,62 +105,64 @@ impl WalletKey {
     ) -> Result<Rotate, CryptoError> {
         let before = previous.map_or(0, |previous| previous.generation);
         assert_eq!(before + 1, self.generation, "rotate from another than the generation before");
-        let history = previous.map_or_else(Vec::new, |previous| self.seal_history(rng, previous));
-        let mut seals = members
+        let history =
+            previous.map_or_else(Vec::new, |previous| self.encrypt_history(rng, previous));
+        let mut grants = members
             .into_iter()
-            .filter(|member| member.seal().is_some())
-            .map(|member| self.seal_to(rng, member))
+            .filter(|member| member.encryption_key().is_some())
+            .map(|member| self.grant_to(rng, member))
             .collect::<Result<Vec<_>, _>>()?;
-        seals.sort_unstable_by_key(|seal| seal.member);
-        Ok(Rotate { generation: self.generation, wk_commit: self.commit(), history, seals })
+        grants.sort_unstable_by_key(|grant| grant.member);
+        Ok(Rotate { generation: self.generation, wk_commit: self.commit(), history, seals: grants })
     }
 
-    /// Seals this key to one member, for an Add or Rotate link.
+    /// Encrypts this key for one member, for an Add or Rotate link.
     ///
     /// # Errors
-    /// [`CryptoError::BadKey`] if the member has no sealing key, or one that is not a point.
-    pub fn seal_to(
+    /// [`CryptoError::BadKey`] if the member has no encryption key, or one that is not a point.
+    pub fn grant_to(
         &self,
         rng: &mut dyn CryptoRng,
         member: &Member,
     ) -> Result<KeyGrant, CryptoError> {
-        let bad = CryptoError::BadKey("the member's seal key");
-        let recipient = member.seal().ok_or_else(|| bad.clone())?;
+        let bad = CryptoError::BadKey("the member's encryption key");
+        let recipient = member.encryption_key().ok_or_else(|| bad.clone())?;
         let id = member.id();
-        let info = seal_info(Suite::P256, &self.wallet, self.generation, id.as_bytes());
-        let (enc, ct) = hpke::seal(None, rng, recipient.as_bytes(), &info, b"", self.key.expose())
-            .ok_or(bad)?;
+        let info = grant_info(Suite::P256, &self.wallet, self.generation, id.as_bytes());
+        let (enc, ct) =
+            hpke::encrypt(None, rng, recipient.as_bytes(), &info, b"", self.key.expose())
+                .ok_or(bad)?;
         let ct = ct.try_into().expect("a key and a tag are 48 bytes long");
         Ok(KeyGrant { member: id, suite: Suite::P256, enc, ct })
     }
 
-    /// Opens a seal from a verified link and checks the key against the `wk_commit` of its generation's
+    /// Opens a key grant from a verified link and checks the key against the `wk_commit` of its generation's
     /// Rotate link.
     ///
     /// # Errors
     /// [`CryptoError::DoesNotOpen`]; [`CryptoError::KeyUnavailable`] if the member's key cannot be used.
-    pub fn open_seal(
+    pub fn open_grant(
         keys: &dyn MemberKeys,
         wallet: WalletId,
         generation: u32,
         wk_commit: &[u8; 32],
-        seal: &KeyGrant,
+        grant: &KeyGrant,
     ) -> Result<Self, CryptoError> {
         let id = keys.id();
-        let recipient = keys.member().seal().ok_or(CryptoError::DoesNotOpen)?;
-        if seal.member != id {
+        let recipient = keys.member().encryption_key().ok_or(CryptoError::DoesNotOpen)?;
+        if grant.member != id {
             return Err(CryptoError::DoesNotOpen);
         }
-        let info = seal_info(seal.suite, &wallet, generation, id.as_bytes());
+        let info = grant_info(grant.suite, &wallet, generation, id.as_bytes());
         let agree = |enc: &[u8; 65]| keys.agree(&types::PublicKey::parse(enc)?);
-        let key = hpke::open(None, agree, recipient.as_bytes(), &seal.enc, &info, b"", &seal.ct)?;
+        let key = hpke::open(None, agree, recipient.as_bytes(), &grant.enc, &info, b"", &grant.ct)?;
         Self::checked(wallet, generation, &key, wk_commit)
     }
 
-    /// Seals the previous generation's key under this one (purpose 2).
-    fn seal_history(&self, rng: &mut dyn CryptoRng, previous: &Self) -> Vec<u8> {
+    /// Encrypts the previous generation's key under this one (purpose 2).
+    fn encrypt_history(&self, rng: &mut dyn CryptoRng, previous: &Self) -> Vec<u8> {
         assert_eq!(previous.wallet, self.wallet, "history of another wallet");
-        envelope::seal(
+        envelope::encrypt(
             rng,
             &self.history_key(),
             &self.header(Purpose::History),
@@ -209,7 +211,7 @@ impl WalletKey {
 }
 
 /// `"holdfast/1 seal" ‖ 00 ‖ suite ‖ wallet ‖ gen u32 ‖ MemberId`.
-fn seal_info(suite: Suite, wallet: &WalletId, generation: u32, member: &[u8; 16]) -> Vec<u8> {
+fn grant_info(suite: Suite, wallet: &WalletId, generation: u32, member: &[u8; 16]) -> Vec<u8> {
     let (suite, generation) = (suite.get().to_be_bytes(), generation.to_be_bytes());
-    [SEAL_INFO, &suite, wallet.as_bytes(), &generation, member].concat()
+    [GRANT_INFO, &suite, wallet.as_bytes(), &generation, member].concat()
 }

@@ -2,7 +2,7 @@
 //!
 //! [`accept`] reads nothing but its arguments, so a client can predict the server's answer. An accepted
 //! commit continues the chain of heads, the chain of links and every record's versions without a gap. Its
-//! records are sealed under the current generation of the wallet key; a healing commit may use older ones.
+//! records are encrypted under the current generation of the wallet key; a healing commit may use older ones.
 //!
 //! `crypto` checks the signatures, with the keys in [`Accepted::membership`]. Heads are drawn in
 //! docs/formats.md, Head.
@@ -78,12 +78,14 @@ pub enum CommitRefused {
     NoWalletKey,
     #[error("the suite is below the lowest that this wallet still admits")]
     SuiteTooLow,
-    #[error("record {id} is sealed for another wallet")]
+    #[error("record {id} is encrypted for another wallet")]
     RecordWallet { id: RecordId },
     /// `stored` is 0 if the record does not exist.
     #[error("record {id} has not the version that follows the stored one, which is {stored}")]
     RecordVersion { id: RecordId, stored: u64 },
-    #[error("record {id} is not sealed under generation {due} of the wallet key; seal it again")]
+    #[error(
+        "record {id} is not encrypted under generation {due} of the wallet key; encrypt it again"
+    )]
     RecordGeneration { id: RecordId, due: u32 },
     #[error("record {id} is removed but not stored")]
     RemovedAbsent { id: RecordId },

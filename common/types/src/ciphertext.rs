@@ -6,14 +6,12 @@ use bytes::Bytes;
 
 use crate::serial::serde_by_bytes;
 
-/// Opaque sealed bytes, cheap to clone. Only `crypto` creates or opens them. `Debug` prints the length.
+/// Opaque encrypted bytes, cheap to clone. Only `crypto` creates or opens them. `Debug` prints the length.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Ciphertext(Bytes);
 
-pub use Ciphertext as Sealed;
-
 impl Ciphertext {
-    /// Wraps bytes that are already sealed.
+    /// Wraps bytes that are already encrypted.
     pub fn new(bytes: impl Into<Vec<u8>>) -> Self {
         Self(Bytes::from(bytes.into()))
     }
@@ -36,4 +34,4 @@ impl From<Vec<u8>> for Ciphertext {
     }
 }
 
-serde_by_bytes!(Ciphertext, "sealed value", as_bytes, |bytes| Ok(Ciphertext::new(bytes)));
+serde_by_bytes!(Ciphertext, "ciphertext", as_bytes, |bytes| Ok(Ciphertext::new(bytes)));

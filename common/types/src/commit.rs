@@ -35,7 +35,7 @@ pub struct Commit {
     pub removed: Vec<RecordId>,
 }
 
-/// Metadata of a sealed record.
+/// Metadata of an encrypted record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RecordHeader {
     /// Envelope header, of purpose 1.

@@ -1,4 +1,4 @@
-//! Envelopes: the part of sealed data that is readable without a key.
+//! Envelopes: the part of encrypted data that is readable without a key.
 //!
 //! ```text
 //! Envelope = header ‖ salt 32 ‖ commit 32 ‖ ct ‖ tag 16

@@ -14,7 +14,7 @@ use crate::suite::Suite;
 
 mod wallet;
 
-pub(crate) use wallet::{Edit, Wallet, record_id};
+pub(crate) use wallet::{Edit, Wallet, record_id, wallet};
 
 /// 32 bytes derived from a number.
 pub(crate) fn bytes_of(number: u64) -> [u8; 32] {
@@ -29,13 +29,13 @@ pub(crate) fn key(number: u64) -> PublicKey {
 /// Member of this kind and number, with its own keys.
 pub(crate) fn member(kind: MemberKind, number: u64) -> Member {
     let number = number * 8 + kind as u64;
-    let (sign, seal) = (key(number), key(number + (1 << 32)));
+    let (sign, encryption) = (key(number), key(number + (1 << 32)));
     let locator = Locator::from_bytes([number as u8; 16]);
     match kind {
-        MemberKind::Device => Member::device(sign, seal).unwrap(),
-        MemberKind::RecoveryCode => Member::recovery_code(sign, seal, locator).unwrap(),
+        MemberKind::Device => Member::device(sign, encryption).unwrap(),
+        MemberKind::RecoveryCode => Member::recovery_code(sign, encryption, locator).unwrap(),
         MemberKind::Passphrase => {
-            Member::passphrase(sign, seal, locator, Argon2Cost::FLOOR).unwrap()
+            Member::passphrase(sign, encryption, locator, Argon2Cost::FLOOR).unwrap()
         }
         MemberKind::Revoker => Member::revoker(sign, locator),
     }
@@ -46,13 +46,18 @@ pub(crate) fn device(number: u64) -> Member {
     member(MemberKind::Device, number)
 }
 
+/// Id of the first device.
+pub(crate) fn phone() -> MemberId {
+    device(1).id()
+}
+
 /// A recovery code.
 pub(crate) fn recovery(number: u64) -> Member {
     member(MemberKind::RecoveryCode, number)
 }
 
-/// A seal to a member.
-pub(crate) fn seal_to(member: MemberId) -> KeyGrant {
+/// A key grant for a member.
+pub(crate) fn grant_to(member: MemberId) -> KeyGrant {
     KeyGrant { member, suite: Suite::P256, enc: *key(7).as_bytes(), ct: [9; 48] }
 }
 
@@ -149,8 +154,8 @@ impl Chain {
     pub(crate) fn rotate(&self) -> LinkPayload {
         let generation = self.membership.generation() + 1;
         let mut seals: Vec<_> =
-            self.membership.seal_members().map(|state| seal_to(state.id)).collect();
-        seals.sort_by_key(|seal| seal.member);
+            self.membership.grantees().map(|state| grant_to(state.id)).collect();
+        seals.sort_by_key(|grant| grant.member);
         let history = if generation == 1 {
             Vec::new()
         } else {
@@ -161,8 +166,8 @@ impl Chain {
 
     /// Payload that adds a member now.
     pub(crate) fn add(&self, member: Member) -> LinkPayload {
-        let seal = member.seal().map(|_| seal_to(member.id()));
-        LinkPayload::Add(Add { member, generation: self.membership.generation(), seal })
+        let grant = member.encryption_key().map(|_| grant_to(member.id()));
+        LinkPayload::Add(Add { member, generation: self.membership.generation(), seal: grant })
     }
 }
 

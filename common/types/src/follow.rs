@@ -4,7 +4,7 @@
 //! server. No record may return to an older version, change without a new version, or change under a signer
 //! that may not change records. Each refusal names the attack.
 //!
-//! `crypto` opens the sealed data and checks the signatures of links, head and trail, with the keys in
+//! `crypto` opens the encrypted data and checks the signatures of links, head and trail, with the keys in
 //! [`Followed::membership`]. Heads are drawn in docs/formats.md, Head.
 
 use thiserror::Error;
@@ -59,7 +59,7 @@ pub struct Followed {
     pub entries: Entries,
     /// Merkle tree over all head hashes, the current one included.
     pub history: Frontier,
-    /// Whether the current head directly follows the held one. Then every changed record is sealed under the
+    /// Whether the current head directly follows the held one. Then every changed record is encrypted under the
     /// current generation.
     adjacent: bool,
     /// Entries held before the pull, to find the new bodies.
@@ -117,7 +117,7 @@ pub enum FollowRefused {
     #[error("swapped body: the body of record {id} is not the one that its entry names")]
     Body { id: RecordId },
     #[error(
-        "stale key: record {id} is sealed under another generation of the wallet key than is due"
+        "stale key: record {id} is encrypted under another generation of the wallet key than is due"
     )]
     BodyGeneration { id: RecordId },
 }
@@ -289,7 +289,7 @@ impl Followed {
         self.entries.iter().filter(|entry| self.before.get(&entry.id) != Some(*entry))
     }
 
-    /// Checks that a record's body matches its entry and is sealed under an allowed generation.
+    /// Checks that a record's body matches its entry and is encrypted under an allowed generation.
     ///
     /// # Errors
     /// If the envelope is malformed, does not match the entry, or uses a generation that is not allowed.

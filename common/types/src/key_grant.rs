@@ -25,8 +25,6 @@ pub struct KeyGrant {
     pub ct: [u8; 48],
 }
 
-pub use KeyGrant as WrappedSeal;
-
 impl KeyGrant {
     /// Length in bytes.
     pub const LEN: usize = 133;
@@ -34,20 +32,17 @@ impl KeyGrant {
 
     /// Parses exactly one grant.
     pub fn parse(bytes: &[u8]) -> Result<Self, FormatError> {
-        let mut reader = Reader::new("seal", bytes);
-        let seal = Self::read(&mut reader)?;
-        reader.finish()?;
-        Ok(seal)
+        Reader::new("key grant", bytes).exactly(Self::read)
     }
 
     pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Self, FormatError> {
-        let member = MemberId::from_bytes(reader.fixed("seal's member")?);
-        let suite = reader.suite("seal's suite")?;
-        let len = reader.u16("seal's length")?;
-        reader.require(len == Self::BODY_LEN, "seal's length", "113")?;
+        let member = MemberId::from_bytes(reader.fixed("key grant's member")?);
+        let suite = reader.suite("key grant's suite")?;
+        let len = reader.u16("key grant's length")?;
+        reader.require(len == Self::BODY_LEN, "key grant's length", "113")?;
         let enc: [u8; 65] = reader.fixed("encapsulated key")?;
         reader.require(enc[0] == 4, "encapsulated key", "uncompressed, beginning with 04")?;
-        Ok(Self { member, suite, enc, ct: reader.fixed("sealed wallet key")? })
+        Ok(Self { member, suite, enc, ct: reader.fixed("encrypted wallet key")? })
     }
 
     pub(crate) fn write(&self, writer: Writer) -> Writer {
@@ -59,7 +54,7 @@ impl KeyGrant {
             .bytes(self.ct)
     }
 
-    /// Encodes the seal.
+    /// Encodes the grant.
     pub fn encode(&self) -> Vec<u8> {
         self.write(Writer::with_capacity(Self::LEN)).finish()
     }

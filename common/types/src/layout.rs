@@ -141,7 +141,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Reads the common start of signed and sealed objects: magic, format, suite.
+    /// Reads the common start of signed and encrypted objects: magic, format, suite.
     pub fn opening(&mut self, magic: &[u8; 4]) -> Result<Suite, FormatError> {
         self.magic(magic)?;
         self.suite("suite")
@@ -199,6 +199,15 @@ impl<'a> Reader<'a> {
         } else {
             Err(FormatError::new(self.what, self.offset, Problem::Trailing))
         }
+    }
+
+    /// Reads one object that must fill the rest.
+    pub(crate) fn exactly<T>(
+        mut self,
+        read: impl FnOnce(&mut Self) -> Result<T, FormatError>,
+    ) -> Result<T, FormatError> {
+        let object = read(&mut self)?;
+        self.finish().map(|()| object)
     }
 
     /// Error about the last field read.
@@ -333,14 +342,8 @@ pub fn strictly_ascending<T: Ord>(
     field: &'static str,
     keys: impl IntoIterator<Item = T>,
 ) -> Result<(), FormatError> {
-    let mut before: Option<T> = None;
-    for key in keys {
-        if before.is_some_and(|before| before >= key) {
-            return Err(FormatError::new(what, 0, Problem::Unsorted { field }));
-        }
-        before = Some(key);
-    }
-    Ok(())
+    let is_ascending = keys.into_iter().is_sorted_by(|one, next| one < next);
+    is_ascending.then_some(()).ok_or(FormatError::new(what, 0, Problem::Unsorted { field }))
 }
 
 #[cfg(test)]

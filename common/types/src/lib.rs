@@ -1,4 +1,4 @@
-//! Data model of Holdfast: ids, layouts of signed and sealed objects, the validation rules that need no key,
+//! Data model of Holdfast: ids, layouts of signed and encrypted objects, the validation rules that need no key,
 //! rejections and limits.
 //!
 //! Every parser is strict (one encoding per value, no trailing bytes, sorted lists), bounded, and never
@@ -7,11 +7,11 @@
 //! | module | contents |
 //! |---|---|
 //! | [`ids`], [`hash`], [`layout`], [`suite`] | ids, the tagged hash, reading and writing layouts |
-//! | [`member`], [`wrapped`], [`link`], [`membership`] | members of a wallet, and the links that define them |
+//! | [`member`], [`key_grant`], [`link`], [`membership`] | members of a wallet, and the links that define them |
 //! | [`head`], [`tree`], [`root`], [`commit`] | the signed state of a wallet, and the commits that change it |
 //! | [`mod@accept`], [`mod@follow`] | validation of a commit and of a pull |
-//! | [`envelope`], [`padding`], [`cost`], [`challenge`] | sealed data without its key, challenges |
-//! | [`audit`], [`rejection`], [`node`], [`limits`], [`secret`], [`sealed`], [`text`] | types that server and client share |
+//! | [`envelope`], [`padding`], [`cost`], [`challenge`] | encrypted data without its key, challenges |
+//! | [`audit`], [`rejection`], [`node`], [`limits`], [`secret`], [`ciphertext`], [`text`] | for server and client |
 //!
 //! Keys, ciphers, signatures and curve points are in `crypto`. This crate has no clock, no I/O and no async.
 
@@ -46,9 +46,12 @@ pub mod text;
 pub mod tree;
 mod wrapped_key;
 
+mod aliases;
+
 pub use accept::{Accepted, CommitRefused, Stored, accept, accept_checked, accept_restored};
+pub use aliases::*;
 pub use challenge::{Challenge, ChallengeUse};
-pub use ciphertext::{self as sealed, Ciphertext, Sealed};
+pub use ciphertext::Ciphertext;
 pub use commit::{CheckedCommit, Commit, CommitError, RecordHeader};
 pub use cost::{Argon2Cost, PassphraseFront};
 pub use envelope::{Envelope, EnvelopeHeader, Purpose};
@@ -59,7 +62,7 @@ pub use ids::{
     BodyHash, ClusterId, GroupId, HeadHash, Incarnation, LinkHash, Locator, MemberId, NodeId,
     RecordId, RegisterId, RequestId, Root, Slot, TreeHash, WalletId,
 };
-pub use key_grant::{self as wrapped, KeyGrant, WrappedSeal};
+pub use key_grant::KeyGrant;
 pub use layout::{FormatError, Problem};
 pub use link::{Add, Genesis, Link, LinkKind, LinkPayload, Revoke, Rotate, SignedLink};
 pub use member::{Member, MemberKind, PublicKey};

@@ -14,13 +14,13 @@ pub const BODY_MAX: usize = 8 << 20;
 pub const MAIL_MAX: usize = 512 << 10;
 /// Time for which an invitation and its mailbox can be used, in seconds.
 pub const INVITATION_S: u64 = 600;
-/// Approvals with six digits per hour. Each lets an attacker succeed with a chance of one in a million.
-pub const DIGIT_APPROVALS_PER_HOUR: usize = 3;
+/// Pairings with six digits per hour. Each lets an attacker succeed with a chance of one in a million.
+pub const DIGIT_PAIRINGS_PER_HOUR: usize = 3;
 /// Maximum content of a record in bytes, padding included.
 pub const RECORD_MAX: usize = PADDED_MAX;
 /// Maximum data of a record in bytes: the content without its length field.
 pub const RECORD_DATA_MAX: usize = RECORD_MAX - 4;
-/// Maximum size of a sealed record in bytes.
+/// Maximum size of an encrypted record in bytes.
 pub const RECORD_ENVELOPE_MAX: usize = RECORD_MAX + Envelope::OVERHEAD;
 
 /// Maximum bytes of links, signatures and envelopes in a push (9 MiB). Healing commits are exempt.
@@ -32,14 +32,14 @@ pub const PUSH_LINKS_MAX: usize = 1024;
 /// Maximum number of heads between the stored head and that of a healing commit.
 pub const BETWEEN_MAX: usize = 65_536;
 
-/// Maximum number of active members with a sealing key: a rotation counts its seals in one byte.
-pub const SEAL_MEMBERS_MAX: usize = 255;
+/// Maximum number of active members with an encryption key: a rotation counts its key grants in one byte.
+pub const GRANTEES_MAX: usize = 255;
 /// Maximum size of a link in bytes: a genesis, or a rotation, with the maximum number of members.
-pub const LINK_MAX: usize = Link::FIXED_LEN + 34 + SEAL_MEMBERS_MAX * Member::LEN_MAX;
+pub const LINK_MAX: usize = Link::FIXED_LEN + 34 + GRANTEES_MAX * Member::LEN_MAX;
 /// Maximum number of wallets per locator; the oldest are kept.
 pub const WALLETS_PER_LOCATOR: usize = 8;
 
-/// Default maximum for the total size of a wallet's sealed records (64 MiB).
+/// Default maximum for the total size of a wallet's encrypted records (64 MiB).
 pub const WALLET_BYTES: u64 = 64 << 20;
 /// Default maximum number of records in a wallet.
 pub const WALLET_RECORDS: u32 = 10_000;
@@ -51,16 +51,19 @@ pub const TOMBSTONES: u32 = 10_000;
 /// Default maximum number of receipts for requests other than pushes. An older retry gets `TooOld`.
 pub const RECEIPTS: u32 = 10_000;
 
+#[doc(hidden)]
+pub use {DIGIT_PAIRINGS_PER_HOUR as DIGIT_APPROVALS_PER_HOUR, GRANTEES_MAX as SEAL_MEMBERS_MAX};
+
 const _: () = {
     assert!(RECORD_ENVELOPE_MAX < PUSH_MAX, "every record fits a push");
     assert!(PUSH_MAX as u64 <= WALLET_BYTES, "a full push fits an empty wallet");
     assert!(PUSH_RECORDS_MAX as u32 <= WALLET_RECORDS);
     assert!(LINK_MAX < PUSH_MAX, "every link fits a push");
     assert!(
-        Link::FIXED_LEN + 39 + Envelope::HISTORY_LEN + SEAL_MEMBERS_MAX * KeyGrant::LEN <= LINK_MAX
+        Link::FIXED_LEN + 39 + Envelope::HISTORY_LEN + GRANTEES_MAX * KeyGrant::LEN <= LINK_MAX
     );
     assert!(
-        PUSH_LINKS_MAX > 2 * SEAL_MEMBERS_MAX + 1,
+        PUSH_LINKS_MAX > 2 * GRANTEES_MAX + 1,
         "all members can be revoked and replaced in one push"
     );
     assert!(PUSH_LINKS_MAX as u32 <= WALLET_LINKS);

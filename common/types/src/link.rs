@@ -75,8 +75,6 @@ impl Link {
     /// If a list has more elements than its count field can hold.
     pub fn encode(&self) -> Result<Vec<u8>, FormatError> {
         let payload = self.payload.encode()?;
-        // This cannot overflow: no field of a payload counts more than 2^16 bytes or 255 elements.
-        let len = payload.len() as u32;
         Ok(Writer::with_capacity(Self::FIXED_LEN + payload.len())
             .opening(Self::MAGIC, self.suite)
             .bytes(self.wallet)
@@ -84,8 +82,7 @@ impl Link {
             .bytes(self.prev)
             .u8(self.payload.kind() as u8)
             .bytes(self.signer)
-            .u32(len)
-            .bytes(payload)
+            .sized(payload)
             .finish())
     }
 
@@ -175,11 +172,8 @@ impl SignedLink {
 
     /// Encodes link and signatures together, for storage: `len u32 ‖ link ‖ signatures`.
     pub fn to_stored(&self) -> Vec<u8> {
-        // This cannot overflow: the layout counts the payload in 32 bits, and the parser bounds every list.
-        let len = self.bytes.len() as u32;
         Writer::with_capacity(4 + self.bytes.len() + self.signatures.len() * MemberSignature::LEN)
-            .u32(len)
-            .bytes(&self.bytes)
+            .sized(&self.bytes)
             .bytes(self.signature_bytes())
             .finish()
     }

@@ -1,11 +1,11 @@
-//! Members of a wallet: they sign for it, and the wallet key is sealed to them.
+//! Members of a wallet: they sign for it, and the wallet key is encrypted for them.
 //!
 //! ```text
 //! Member = kind u8 ‖ flags u8 = 0 ‖ nkeys u8 ‖ nkeys × (use u8 ‖ alg u16 ‖ len u16 ‖ key) ‖ ext_len u16 ‖ ext
 //! ```
 //!
-//! A member has one signing key and one different sealing key. A revoker has no sealing key. Device names are
-//! stored in a sealed record. `crypto` checks that the keys are points on the curve.
+//! A member has one signing key and one different encryption key. A revoker has no encryption key. Device names are
+//! stored in an encrypted record. `crypto` checks that the keys are points on the curve.
 
 use std::fmt;
 
@@ -16,7 +16,7 @@ use crate::layout::{FormatError, Reader, Writer, kinds};
 use crate::serial::serde_by_bytes;
 
 const USE_SIGN: u8 = 1;
-const USE_SEAL: u8 = 2;
+const USE_ENCRYPT: u8 = 2;
 const ALG_ES256: u16 = 0x0001;
 const ALG_DHKEM_P256: u16 = 0x0010;
 
@@ -30,10 +30,7 @@ impl PublicKey {
 
     /// Parses a key. Checks its form, not whether it is a point on the curve.
     pub fn parse(bytes: &[u8]) -> Result<Self, FormatError> {
-        let mut reader = Reader::new("public key", bytes);
-        let key = Self::read(&mut reader)?;
-        reader.finish()?;
-        Ok(key)
+        Reader::new("public key", bytes).exactly(Self::read)
     }
 
     pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Self, FormatError> {
@@ -81,7 +78,7 @@ kinds! {
 pub struct Member {
     kind: MemberKind,
     sign: PublicKey,
-    seal: Option<PublicKey>,
+    encryption: Option<PublicKey>,
     locator: Option<Locator>,
     cost: Option<Argon2Cost>,
 }
@@ -94,43 +91,49 @@ impl Member {
     ///
     /// # Errors
     /// If both keys are equal. This holds for every constructor with two keys.
-    pub fn device(sign: PublicKey, seal: PublicKey) -> Result<Self, FormatError> {
-        Self::with_seal_key(MemberKind::Device, sign, seal, None, None)
+    pub fn device(sign: PublicKey, encryption: PublicKey) -> Result<Self, FormatError> {
+        Self::with_keys(MemberKind::Device, sign, encryption, None, None)
     }
 
     /// Creates a recovery code.
     pub fn recovery_code(
         sign: PublicKey,
-        seal: PublicKey,
+        encryption: PublicKey,
         locator: Locator,
     ) -> Result<Self, FormatError> {
-        Self::with_seal_key(MemberKind::RecoveryCode, sign, seal, Some(locator), None)
+        Self::with_keys(MemberKind::RecoveryCode, sign, encryption, Some(locator), None)
     }
 
     /// Creates a passphrase.
     pub fn passphrase(
         sign: PublicKey,
-        seal: PublicKey,
+        encryption: PublicKey,
         locator: Locator,
         cost: Argon2Cost,
     ) -> Result<Self, FormatError> {
-        Self::with_seal_key(MemberKind::Passphrase, sign, seal, Some(locator), Some(cost))
+        Self::with_keys(MemberKind::Passphrase, sign, encryption, Some(locator), Some(cost))
     }
 
     /// Creates a revoker.
     pub const fn revoker(sign: PublicKey, locator: Locator) -> Self {
-        Self { kind: MemberKind::Revoker, sign, seal: None, locator: Some(locator), cost: None }
+        Self {
+            kind: MemberKind::Revoker,
+            sign,
+            encryption: None,
+            locator: Some(locator),
+            cost: None,
+        }
     }
 
-    fn with_seal_key(
+    fn with_keys(
         kind: MemberKind,
         sign: PublicKey,
-        seal: PublicKey,
+        encryption: PublicKey,
         locator: Option<Locator>,
         cost: Option<Argon2Cost>,
     ) -> Result<Self, FormatError> {
-        check_keys_differ(&Reader::new("member", &[]), &sign, &seal)?;
-        Ok(Self { kind, sign, seal: Some(seal), locator, cost })
+        check_keys_differ(&Reader::new("member", &[]), &sign, &encryption)?;
+        Ok(Self { kind, sign, encryption: Some(encryption), locator, cost })
     }
 
     /// Kind of the member.
@@ -143,9 +146,9 @@ impl Member {
         &self.sign
     }
 
-    /// Key to which the wallet key is sealed; a revoker has none.
-    pub const fn seal(&self) -> Option<&PublicKey> {
-        self.seal.as_ref()
+    /// Key for which the wallet key is encrypted; a revoker has none.
+    pub const fn encryption_key(&self) -> Option<&PublicKey> {
+        self.encryption.as_ref()
     }
 
     /// Locator of the wallet; a device has none.
@@ -165,17 +168,17 @@ impl Member {
 
     /// Whether the two members have a key in common, in any use.
     pub fn shares_key_with(&self, other: &Self) -> bool {
-        let theirs = [Some(other.sign), other.seal];
-        [Some(self.sign), self.seal].iter().any(|key| key.is_some() && theirs.contains(key))
+        let theirs = [Some(other.sign), other.encryption];
+        [Some(self.sign), self.encryption].iter().any(|key| key.is_some() && theirs.contains(key))
     }
 
     /// Encodes the member.
     pub fn encode(&self) -> Vec<u8> {
         let mut writer = Writer::with_capacity(Self::LEN_MAX).u8(self.kind as u8).u8(0);
-        writer = writer.u8(if self.seal.is_some() { 2 } else { 1 });
+        writer = writer.u8(if self.encryption.is_some() { 2 } else { 1 });
         writer = write_key(writer, USE_SIGN, ALG_ES256, &self.sign);
-        if let Some(seal) = &self.seal {
-            writer = write_key(writer, USE_SEAL, ALG_DHKEM_P256, seal);
+        if let Some(encryption) = &self.encryption {
+            writer = write_key(writer, USE_ENCRYPT, ALG_DHKEM_P256, encryption);
         }
         writer = writer.u16(ext_len(self.kind));
         if let Some(locator) = &self.locator {
@@ -189,10 +192,7 @@ impl Member {
 
     /// Parses exactly one member.
     pub fn parse(bytes: &[u8]) -> Result<Self, FormatError> {
-        let mut reader = Reader::new("member", bytes);
-        let member = Self::read(&mut reader)?;
-        reader.finish()?;
-        Ok(member)
+        Reader::new("member", bytes).exactly(Self::read)
     }
 
     /// Parses a member. Other bytes may follow.
@@ -201,15 +201,15 @@ impl Member {
         let flags = reader.u8("flags")?;
         reader.require(flags == 0, "flags", "0")?;
         let count = reader.u8("number of keys")?;
-        let has_seal_key = kind != MemberKind::Revoker;
+        let is_revoker = kind == MemberKind::Revoker;
         let allowed = "2, or 1 for a revoker";
-        reader.require(count == if has_seal_key { 2 } else { 1 }, "number of keys", allowed)?;
+        reader.require(count == if is_revoker { 1 } else { 2 }, "number of keys", allowed)?;
         let sign = read_key(reader, USE_SIGN, ALG_ES256)?;
-        let mut seal = None;
-        if has_seal_key {
-            let key = read_key(reader, USE_SEAL, ALG_DHKEM_P256)?;
+        let mut encryption = None;
+        if !is_revoker {
+            let key = read_key(reader, USE_ENCRYPT, ALG_DHKEM_P256)?;
             check_keys_differ(reader, &sign, &key)?;
-            seal = Some(key);
+            encryption = Some(key);
         }
         let len = reader.u16("extension length")?;
         reader.require(len == ext_len(kind), "extension length", "that of the member's kind")?;
@@ -220,7 +220,7 @@ impl Member {
         if kind == MemberKind::Passphrase {
             cost = Some(Argon2Cost::read(reader)?);
         }
-        Ok(Self { kind, sign, seal, locator, cost })
+        Ok(Self { kind, sign, encryption, locator, cost })
     }
 }
 
@@ -238,9 +238,9 @@ const fn ext_len(kind: MemberKind) -> u16 {
 fn check_keys_differ(
     reader: &Reader<'_>,
     sign: &PublicKey,
-    seal: &PublicKey,
+    encryption: &PublicKey,
 ) -> Result<(), FormatError> {
-    reader.require(seal != sign, "sealing key", "another than the signing key")
+    reader.require(encryption != sign, "encryption key", "another than the signing key")
 }
 
 fn write_key(writer: Writer, usage: u8, alg: u16, key: &PublicKey) -> Writer {
@@ -249,10 +249,10 @@ fn write_key(writer: Writer, usage: u8, alg: u16, key: &PublicKey) -> Writer {
 
 fn read_key(reader: &mut Reader<'_>, usage: u8, alg: u16) -> Result<PublicKey, FormatError> {
     let found = reader.u8("key use")?;
-    let allowed = "1 (sign) for the first key, 2 (seal) for the second";
+    let allowed = "1 (sign) for the first key, 2 (encrypt) for the second";
     reader.require(found == usage, "key use", allowed)?;
     let found = reader.u16("key algorithm")?;
-    reader.require(found == alg, "key algorithm", "0001 for signing, 0010 for sealing")?;
+    reader.require(found == alg, "key algorithm", "0001 for signing, 0010 for encryption")?;
     let len = reader.u16("key length")?;
     reader.require(usize::from(len) == PublicKey::LEN, "key length", "65")?;
     PublicKey::read(reader)

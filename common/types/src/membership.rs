@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::envelope::Envelope;
 use crate::ids::{LinkHash, MemberId, WalletId};
-use crate::limits::SEAL_MEMBERS_MAX;
+use crate::limits::GRANTEES_MAX;
 use crate::link::{Add, Genesis, Link, LinkPayload, Revoke, Rotate, SignedLink};
 use crate::member::{Member, MemberKind};
 use crate::suite::Suite;
@@ -131,7 +131,7 @@ impl Membership {
                 self.rotation_due = true;
             }
             LinkPayload::MinSuite(suite) => {
-                // Sealing keys need no check: all of them fit every suite that the parser knows.
+                // Encryption keys need no check: all of them fit every suite that the parser knows.
                 if *suite <= self.min_suite {
                     return Err(LinkRefused::SuiteNotRising);
                 }
@@ -221,12 +221,12 @@ impl Membership {
                 return Err(LinkRefused::History);
             }
         }
-        let mut expected: Vec<_> = self.seal_members().map(|state| state.id).collect();
+        let mut expected: Vec<_> = self.grantees().map(|state| state.id).collect();
         expected.sort_unstable();
-        if !rotate.seals.iter().map(|seal| seal.member).eq(expected) {
+        if !rotate.seals.iter().map(|grant| grant.member).eq(expected) {
             return Err(LinkRefused::Seals);
         }
-        if rotate.seals.iter().any(|seal| seal.suite < self.min_suite) {
+        if rotate.seals.iter().any(|grant| grant.suite < self.min_suite) {
             return Err(LinkRefused::SuiteTooLow);
         }
         Ok(())
@@ -236,13 +236,13 @@ impl Membership {
         if add.generation != self.generation {
             return Err(LinkRefused::Generation);
         }
-        if add.seal.as_ref().is_some_and(|seal| seal.suite < self.min_suite) {
+        if add.seal.as_ref().is_some_and(|grant| grant.suite < self.min_suite) {
             return Err(LinkRefused::SuiteTooLow);
         }
         if self.members.iter().any(|state| state.member.shares_key_with(&add.member)) {
             return Err(LinkRefused::KeyReused);
         }
-        if add.member.seal().is_some() && self.seal_members().count() >= SEAL_MEMBERS_MAX {
+        if add.member.encryption_key().is_some() && self.grantees().count() >= GRANTEES_MAX {
             return Err(LinkRefused::TooManyMembers);
         }
         Ok(())
@@ -278,7 +278,7 @@ impl Membership {
         self.erased
     }
 
-    /// Minimum suite of later links, heads, seals and envelopes.
+    /// Minimum suite of later links, heads, key grants and envelopes.
     pub const fn min_suite(&self) -> Suite {
         self.min_suite
     }
@@ -303,10 +303,10 @@ impl Membership {
         self.members.iter().filter(|state| state.is_active())
     }
 
-    /// Members to which a rotation seals the wallet key: active, with a sealing key. In the order of their
+    /// Members to which a rotation grants the wallet key: active, with an encryption key. In the order of their
     /// addition.
-    pub fn seal_members(&self) -> impl Iterator<Item = &MemberState> {
-        self.active_members().filter(|state| state.member.seal().is_some())
+    pub fn grantees(&self) -> impl Iterator<Item = &MemberState> {
+        self.active_members().filter(|state| state.member.encryption_key().is_some())
     }
 }
 

@@ -68,17 +68,12 @@ impl Entries {
     /// Creates the list, if it is strictly ascending by id and no version is 0.
     pub fn from_sorted(entries: Vec<Entry>) -> Result<Self, FormatError> {
         strictly_ascending("entries", "record ids", entries.iter().map(|entry| entry.id))?;
-        match entries.iter().position(|entry| entry.version == 0) {
-            Some(at) => Err(FormatError::new(
-                "entries",
-                at * Entry::LEN,
-                Problem::Zero { field: "version" },
-            )),
-            None => {
-                let buckets = entries.chunk_by(|one, next| number(&one.id) == number(&next.id));
-                Ok(Self { buckets: buckets.filter_map(Bucket::new).collect(), prefix: None })
-            }
+        if let Some(at) = entries.iter().position(|entry| entry.version == 0) {
+            let problem = Problem::Zero { field: "version" };
+            return Err(FormatError::new("entries", at * Entry::LEN, problem));
         }
+        let buckets = entries.chunk_by(|one, next| number(&one.id) == number(&next.id));
+        Ok(Self { buckets: buckets.filter_map(Bucket::new).collect(), prefix: None })
     }
 
     /// Entry of a record.

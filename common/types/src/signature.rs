@@ -22,10 +22,7 @@ impl MemberSignature {
 
     /// Parses exactly one signature.
     pub fn parse(bytes: &[u8]) -> Result<Self, FormatError> {
-        let mut reader = Reader::new(Self::WHAT, bytes);
-        let signature = Self::read(&mut reader)?;
-        reader.finish()?;
-        Ok(signature)
+        Reader::new(Self::WHAT, bytes).exactly(Self::read)
     }
 
     /// Parses one or more concatenated signatures.

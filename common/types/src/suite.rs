@@ -1,10 +1,10 @@
-//! Suites: the algorithms that sign and seal an object.
+//! Suites: the algorithms that sign and encrypt an object.
 
 use std::fmt;
 
 use serde::{Deserialize, Deserializer, Serialize};
 
-/// Suite that this version knows. Every signed and sealed object contains its number.
+/// Suite that this version knows. Every signed and encrypted object contains its number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(transparent)]
 pub struct Suite(u16);

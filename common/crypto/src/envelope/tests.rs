@@ -36,22 +36,22 @@ fn record() -> EnvelopeHeader {
 fn an_envelope_opens_in_no_other_context() {
     let key = Secret32::new(&[1; 32]);
     let mut contexts = 0;
-    for sealed in headers() {
-        let content = vec![7; if sealed.purpose == Purpose::History { 32 } else { 1024 }];
-        let bytes = seal(&mut rng(), &key, &sealed, &content);
+    for own in headers() {
+        let content = vec![7; if own.purpose == Purpose::History { 32 } else { 1024 }];
+        let bytes = encrypt(&mut rng(), &key, &own, &content);
         if Envelope::parse(&bytes).is_err() {
             continue; // Not well-formed for its purpose.
         }
         contexts += 1;
         for asked in headers() {
             let opened = open(&key, &asked, &bytes);
-            if sealed == asked {
+            if own == asked {
                 assert_eq!(opened.unwrap().expose(), content);
                 continue;
             }
-            assert_eq!(opened.map(drop), Err(CryptoError::DoesNotOpen), "{sealed:?} as {asked:?}");
+            assert_eq!(opened.map(drop), Err(CryptoError::DoesNotOpen), "{own:?} as {asked:?}");
             let moved = [&asked.encode()[..], &bytes[EnvelopeHeader::LEN..]].concat();
-            assert!(open(&key, &asked, &moved).is_err(), "{sealed:?} moved to {asked:?}");
+            assert!(open(&key, &asked, &moved).is_err(), "{own:?} moved to {asked:?}");
         }
     }
     assert!(contexts > 100, "only {contexts} contexts are well-formed");
@@ -63,7 +63,7 @@ fn an_envelope_opens_in_no_other_context() {
 fn a_cloned_random_source_repeats_only_identical_messages() {
     let salt = |key: u8, version: u64, content: u8| {
         let header = EnvelopeHeader { version, ..record() };
-        let bytes = seal(&mut rng(), &Secret32::new(&[key; 32]), &header, &[content; 1024]);
+        let bytes = encrypt(&mut rng(), &Secret32::new(&[key; 32]), &header, &[content; 1024]);
         let other_key = open(&Secret32::new(&[9; 32]), &header, &bytes).map(drop);
         assert_eq!(other_key, Err(CryptoError::DoesNotOpen));
         bytes[68..100].to_vec()
@@ -82,7 +82,7 @@ proptest! {
     #[test]
     fn no_byte_can_be_altered(at in 0..1172_usize, mask in 1..=u8::MAX) {
         let key = Secret32::new(&[1; 32]);
-        let mut bytes = seal(&mut rng(), &key, &record(), &[7; 1024]);
+        let mut bytes = encrypt(&mut rng(), &key, &record(), &[7; 1024]);
         prop_assert_eq!(bytes.len(), 1172);
         bytes[at] ^= mask;
         prop_assert!(open(&key, &record(), &bytes).is_err());
@@ -93,7 +93,7 @@ proptest! {
 #[test]
 fn every_flipped_bit_gives_one_error_and_no_cut_envelope_opens() {
     let key = Secret32::new(&[1; 32]);
-    let bytes = seal(&mut rng(), &key, &record(), &[7; 1024]);
+    let bytes = encrypt(&mut rng(), &key, &record(), &[7; 1024]);
 
     for bit in EnvelopeHeader::LEN * 8..bytes.len() * 8 {
         let mut flipped = bytes.clone();
@@ -113,7 +113,7 @@ fn every_flipped_bit_gives_one_error_and_no_cut_envelope_opens() {
 #[test]
 fn no_other_format_or_suite_is_parsed() {
     let key = Secret32::new(&[1; 32]);
-    let bytes = seal(&mut rng(), &key, &record(), &[7; 1024]);
+    let bytes = encrypt(&mut rng(), &key, &record(), &[7; 1024]);
 
     for (at, mask) in (4..7).flat_map(|at| (1..=u8::MAX).map(move |mask| (at, mask))) {
         let mut other = bytes.clone();

@@ -41,7 +41,7 @@ pub(crate) fn expand(prk: &[u8; 32], info: &[&[u8]], out: &mut [u8]) {
 /// AES-256-GCM (NIST SP 800-38D): encrypts `text` in place and returns the tag.
 ///
 /// The nonce must never have been used with this key. Panics above 64 GiB, which no caller reaches.
-pub(crate) fn seal_gcm(
+pub(crate) fn encrypt_gcm(
     key: &[u8; 32],
     nonce: &[u8; NONCE_LEN],
     aad: &[u8],
@@ -50,19 +50,17 @@ pub(crate) fn seal_gcm(
     let tag = gcm(key)
         .seal_in_place_separate_tag(Nonce::assume_unique_for_key(*nonce), Aad::from(aad), text)
         .expect("the text is shorter than 64 GiB");
-    let mut out = [0; TAG_LEN];
-    out.copy_from_slice(tag.as_ref());
-    out
+    tag.as_ref().try_into().expect("a tag is 16 bytes long")
 }
 
-/// AES-256-GCM (NIST SP 800-38D): checks the tag at the end of `sealed` and decrypts.
+/// AES-256-GCM (NIST SP 800-38D): checks the tag at the end of `encrypted` and decrypts.
 pub(crate) fn open_gcm(
     key: &[u8; 32],
     nonce: &[u8; NONCE_LEN],
     aad: &[u8],
-    sealed: &[u8],
+    encrypted: &[u8],
 ) -> Option<Secret> {
-    let (text, tag) = sealed.split_last_chunk::<TAG_LEN>()?;
+    let (text, tag) = encrypted.split_last_chunk::<TAG_LEN>()?;
     let mut text = text.to_vec();
     let nonce = Nonce::assume_unique_for_key(*nonce);
     let opened = gcm(key).open_in_place_separate_tag(nonce, Aad::from(aad), tag, &mut text).is_ok();
@@ -150,9 +148,6 @@ impl AgreementKey {
             return None;
         }
         let peer = agreement::UnparsedPublicKey::new(&agreement::ECDH_P256, peer);
-        agreement::agree(&self.0, peer, (), |x| {
-            (x.len() == 32).then(|| SecretArray::filled(|out| out.copy_from_slice(x))).ok_or(())
-        })
-        .ok()
+        agreement::agree(&self.0, peer, (), |x| Secret32::from_slice(x).ok_or(())).ok()
     }
 }

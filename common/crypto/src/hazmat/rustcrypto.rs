@@ -32,7 +32,7 @@ pub(crate) fn expand(prk: &[u8; 32], info: &[&[u8]], out: &mut [u8]) {
         .expect("the output is at most 255 hashes long");
 }
 
-pub(crate) fn seal_gcm(
+pub(crate) fn encrypt_gcm(
     key: &[u8; 32],
     nonce: &[u8; NONCE_LEN],
     aad: &[u8],
@@ -48,9 +48,9 @@ pub(crate) fn open_gcm(
     key: &[u8; 32],
     nonce: &[u8; NONCE_LEN],
     aad: &[u8],
-    sealed: &[u8],
+    encrypted: &[u8],
 ) -> Option<Secret> {
-    let (text, tag) = sealed.split_last_chunk::<TAG_LEN>()?;
+    let (text, tag) = encrypted.split_last_chunk::<TAG_LEN>()?;
     let mut text = text.to_vec();
     let opened = Aes256Gcm::new(key.into())
         .decrypt_inout_detached(nonce.into(), aad, text.as_mut_slice().into(), tag.into())

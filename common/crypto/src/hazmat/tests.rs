@@ -10,7 +10,7 @@ use rand::{CryptoRng, SeedableRng};
 use super::{NONCE_LEN, POINT_LEN, SIGNATURE_LEN, aws, rustcrypto};
 use crate::secret::Secret32;
 
-type Seal = fn(&[u8; 32], &[u8; NONCE_LEN], &[u8], &[u8]) -> Vec<u8>;
+type Encrypt = fn(&[u8; 32], &[u8; NONCE_LEN], &[u8], &[u8]) -> Vec<u8>;
 type Open = fn(&[u8; 32], &[u8; NONCE_LEN], &[u8], &[u8]) -> Option<Vec<u8>>;
 type Sign = fn(&[u8; 32], &mut dyn CryptoRng, &[u8]) -> Option<[u8; SIGNATURE_LEN]>;
 
@@ -19,7 +19,7 @@ struct Backend {
     name: &'static str,
     hmac: fn(&[u8], &[&[u8]]) -> Secret32,
     expand: fn(&[u8; 32], &[&[u8]], &mut [u8]),
-    seal: Seal,
+    encrypt: Encrypt,
     open: Open,
     on_curve: fn(&[u8; POINT_LEN]) -> bool,
     verify: fn(&[u8; POINT_LEN], &[u8], &[u8; SIGNATURE_LEN]) -> bool,
@@ -36,13 +36,13 @@ macro_rules! backend {
             name: stringify!($module),
             hmac: $module::hmac,
             expand: $module::expand,
-            seal: |key, nonce, aad, text| {
-                let mut sealed = text.to_vec();
-                let tag = $module::seal_gcm(key, nonce, aad, &mut sealed);
-                [sealed, tag.to_vec()].concat()
+            encrypt: |key, nonce, aad, text| {
+                let mut encrypted = text.to_vec();
+                let tag = $module::encrypt_gcm(key, nonce, aad, &mut encrypted);
+                [encrypted, tag.to_vec()].concat()
             },
-            open: |key, nonce, aad, sealed| {
-                $module::open_gcm(key, nonce, aad, sealed).map(|text| text.expose().to_vec())
+            open: |key, nonce, aad, encrypted| {
+                $module::open_gcm(key, nonce, aad, encrypted).map(|text| text.expose().to_vec())
             },
             on_curve: $module::on_curve,
             verify: $module::verify,
@@ -173,25 +173,25 @@ proptest! {
 
     /// Both back ends produce the same ciphertext and open it. Both refuse it if any part is damaged or cut.
     #[test]
-    fn sealing(
+    fn encryption(
         mut key in any::<[u8; 32]>(), mut nonce in any::<[u8; 12]>(),
         mut aad in prop::collection::vec(any::<u8>(), 1..100),
         text in prop::collection::vec(any::<u8>(), 0..3000), part in 0..4, damage in flips(),
     ) {
         let [one, other] = BACKENDS;
-        let mut sealed = (one.seal)(&key, &nonce, &aad, &text);
-        prop_assert_eq!(&sealed, &(other.seal)(&key, &nonce, &aad, &text));
-        let before = (key, nonce, aad.clone(), sealed.clone());
+        let mut encrypted = (one.encrypt)(&key, &nonce, &aad, &text);
+        prop_assert_eq!(&encrypted, &(other.encrypt)(&key, &nonce, &aad, &text));
+        let before = (key, nonce, aad.clone(), encrypted.clone());
         match part {
             0 => flip(&mut key, &damage),
             1 => flip(&mut nonce, &damage),
             2 => flip(&mut aad, &damage),
-            _ => flip(&mut sealed, &damage),
+            _ => flip(&mut encrypted, &damage),
         }
-        let expected = (before == (key, nonce, aad.clone(), sealed.clone())).then_some(text);
+        let expected = (before == (key, nonce, aad.clone(), encrypted.clone())).then_some(text);
         for Backend { open, .. } in BACKENDS {
-            prop_assert_eq!(&open(&key, &nonce, &aad, &sealed), &expected);
-            prop_assert_eq!(open(&key, &nonce, &aad, &sealed[..sealed.len().min(20) - 1]), None);
+            prop_assert_eq!(&open(&key, &nonce, &aad, &encrypted), &expected);
+            prop_assert_eq!(open(&key, &nonce, &aad, &encrypted[..encrypted.len().min(20) - 1]), None);
         }
     }
 }

@@ -31,7 +31,7 @@ proptest! {
         let key = Secret32::random(&mut rng);
         let psk = has_psk.then_some((&key, &b"id"[..]));
         let bundle = psk.map(|(key, id)| hpke::PskBundle::new(key.expose(), id).unwrap());
-        let (enc, ct) = seal(psk, &mut rng, &ours.public(), &info, &aad, &text).unwrap();
+        let (enc, ct) = encrypt(psk, &mut rng, &ours.public(), &info, &aad, &text).unwrap();
         let theirs = <DhP256HkdfSha256 as Kem>::EncappedKey::from_bytes(&enc).unwrap();
         let opened = hpke::single_shot_open::<AesGcm256, HkdfSha256, DhP256HkdfSha256>(
             &bundle.map_or(OpModeR::Base, OpModeR::Psk), &private, &theirs, &info, &ct, &aad,
@@ -53,5 +53,5 @@ fn a_recipient_off_the_curve_is_refused() {
     let mut rng = StdRng::seed_from_u64(1);
     let mut point = [1; POINT_LEN];
     point[0] = 4;
-    assert!(seal(None, &mut rng, &point, b"", b"", b"text").is_none());
+    assert!(encrypt(None, &mut rng, &point, b"", b"", b"text").is_none());
 }

@@ -1,5 +1,3 @@
-#![allow(clippy::unwrap_used)]
-
 use aws_lc_rs::rand::SystemRandom;
 use aws_lc_rs::rsa::{KeyPair as RsaPair, KeySize, PublicKeyComponents};
 use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair};

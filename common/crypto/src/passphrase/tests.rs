@@ -20,7 +20,7 @@ fn a_key_file_with_a_cost_out_of_bounds_is_refused_before_the_derivation() {
     ] {
         let file = [&[7; 16][..], cost.map(u32::to_be_bytes).as_flattened()].concat();
 
-        let opened = crate::EpochKey::from_sealed_file(&Secret::new(b"any".to_vec()), &file);
+        let opened = crate::EpochKey::from_encrypted_file(&Secret::new(b"any".to_vec()), &file);
 
         let Err(CryptoError::Format(error)) = opened else { panic!("{cost:?} is parsed") };
         assert!(error.to_string().contains(rule), "{error}");

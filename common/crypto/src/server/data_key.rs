@@ -1,4 +1,4 @@
-//! Data key of a wallet: seals the wallet's data on the servers.
+//! Data key of a wallet: encrypts the wallet's data on the servers.
 
 use rand::CryptoRng;
 use types::hash::tagged_16;
@@ -45,20 +45,20 @@ impl DataKey {
         &self.key
     }
 
-    /// Seals content for one location, without padding (purpose 3).
-    pub fn seal(
+    /// Encrypts content for one location, without padding (purpose 3).
+    pub fn encrypt(
         &self,
         rng: &mut dyn CryptoRng,
         wallet: &WalletId,
         place: &OuterPlace<'_>,
         content: &[u8],
     ) -> Ciphertext {
-        envelope::seal(rng, &self.outer, &header(wallet, place), content).into()
+        envelope::encrypt(rng, &self.outer, &header(wallet, place), content).into()
     }
 
-    /// As [`DataKey::seal`], for content with a known hash, so that it is not hashed again. Any collision-resistant
-    /// hash of the whole content will do.
-    pub fn seal_hashed(
+    /// As [`DataKey::encrypt`], for content with a known hash, so that it is not hashed again. Any
+    /// collision-resistant hash of the whole content will do.
+    pub fn encrypt_hashed(
         &self,
         rng: &mut dyn CryptoRng,
         wallet: &WalletId,
@@ -67,10 +67,10 @@ impl DataKey {
         content_hash: &[u8; 32],
     ) -> Ciphertext {
         let header = header(wallet, place);
-        envelope::seal_hashed(rng, &self.outer, &header, content, content_hash).into()
+        envelope::encrypt_hashed(rng, &self.outer, &header, content, content_hash).into()
     }
 
-    /// Opens data that was sealed for this wallet and location. The result is public data or ciphertext,
+    /// Opens data that was encrypted for this wallet and location. The result is public data or ciphertext,
     /// because servers hold no plaintext.
     ///
     /// # Errors
@@ -79,15 +79,15 @@ impl DataKey {
         &self,
         wallet: &WalletId,
         place: &OuterPlace<'_>,
-        sealed: &Ciphertext,
+        encrypted: &Ciphertext,
     ) -> Result<Vec<u8>, CryptoError> {
-        let content = envelope::open(&self.outer, &header(wallet, place), sealed.as_bytes())?;
+        let content = envelope::open(&self.outer, &header(wallet, place), encrypted.as_bytes())?;
         Ok(content.into_public())
     }
 
-    /// Seals the description of an action at the head `seq`: `nonce 16 ‖ ciphertext ‖ tag 16`. Also returns the
+    /// Encrypts the description of an action at the head `seq`: `nonce 16 ‖ ciphertext ‖ tag 16`. Also returns the
     /// salt with which its audit leaf hides it.
-    pub fn seal_activity(
+    pub fn encrypt_activity(
         &self,
         rng: &mut dyn CryptoRng,
         seq: u64,
@@ -97,10 +97,11 @@ impl DataKey {
         let hedged =
             hazmat::hmac(self.audit.expose(), &[&[0], Secret32::random(rng).expose(), content]);
         let nonce = &hedged.expose()[..16];
-        let ((key, salt), mut sealed) = (self.activity_keys(nonce, seq), [nonce, content].concat());
-        let tag = hazmat::seal_gcm(key.expose(), &[0; NONCE_LEN], &[], &mut sealed[16..]);
-        sealed.extend_from_slice(&tag);
-        (sealed.into(), salt)
+        let ((key, salt), mut encrypted) =
+            (self.activity_keys(nonce, seq), [nonce, content].concat());
+        let tag = hazmat::encrypt_gcm(key.expose(), &[0; NONCE_LEN], &[], &mut encrypted[16..]);
+        encrypted.extend_from_slice(&tag);
+        (encrypted.into(), salt)
     }
 
     /// Opens the description of an action, and returns it with its salt.
@@ -110,10 +111,10 @@ impl DataKey {
     pub fn open_activity(
         &self,
         seq: u64,
-        sealed: &Ciphertext,
+        encrypted: &Ciphertext,
     ) -> Result<(Vec<u8>, [u8; 16]), CryptoError> {
         let (nonce, rest) =
-            sealed.as_bytes().split_at_checked(16).ok_or(CryptoError::DoesNotOpen)?;
+            encrypted.as_bytes().split_at_checked(16).ok_or(CryptoError::DoesNotOpen)?;
         let (key, salt) = self.activity_keys(nonce, seq);
         let content = hazmat::open_gcm(key.expose(), &[0; NONCE_LEN], &[], rest)
             .ok_or(CryptoError::DoesNotOpen)?;

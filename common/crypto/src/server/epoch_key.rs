@@ -1,6 +1,6 @@
 //! Epoch keys: each wraps the data keys of all wallets for some weeks and is then destroyed.
 //!
-//! At rest an epoch key is a file that only the server can read, in clear or sealed by a passphrase
+//! At rest an epoch key is a file that only the server can read, in clear or encrypted with a passphrase
 //! (purpose 8). The server reads the file and sets its mode.
 //!
 //! The key of a file gives those of all later epochs, and none of an earlier one. So nodes need not exchange keys, and
@@ -61,13 +61,13 @@ impl EpochKey {
     }
 
     /// Encodes a key file that a passphrase opens. `cost` determines the duration.
-    pub fn to_sealed_file(
+    pub fn to_encrypted_file(
         &self,
         rng: &mut dyn CryptoRng,
         passphrase: &Secret,
         cost: Argon2Cost,
     ) -> Vec<u8> {
-        FileSeal(Stretched::fresh(rng, passphrase, cost, LABEL)).seal(rng, self)
+        FileCipher(Stretched::fresh(rng, passphrase, cost, LABEL)).encrypt(rng, self)
     }
 
     /// Opens a key file with its passphrase. The cost in the file determines the duration.
@@ -75,12 +75,12 @@ impl EpochKey {
     /// # Errors
     /// [`CryptoError::Format`] if the layout is invalid; [`CryptoError::DoesNotOpen`] for another passphrase or
     /// altered bytes.
-    pub fn from_sealed_file(passphrase: &Secret, file: &[u8]) -> Result<Self, CryptoError> {
-        FileSeal::new(passphrase, file)?.open(file)
+    pub fn from_encrypted_file(passphrase: &Secret, file: &[u8]) -> Result<Self, CryptoError> {
+        FileCipher::new(passphrase, file)?.open(file)
     }
 
     /// Whether a key file needs a passphrase.
-    pub fn is_sealed_file(file: &[u8]) -> bool {
+    pub fn is_encrypted_file(file: &[u8]) -> bool {
         !file.starts_with(MAGIC)
     }
 
@@ -114,7 +114,7 @@ impl EpochKey {
 
     /// Wraps a key for a wallet (purpose 7).
     pub fn wrap(&self, rng: &mut dyn CryptoRng, wallet: &WalletId, key: &Secret32) -> Vec<u8> {
-        envelope::seal(
+        envelope::encrypt(
             rng,
             &self.wrap,
             &header(Purpose::DataKey, *wallet, self.epoch),
@@ -144,14 +144,14 @@ impl EpochKey {
     }
 }
 
-/// The stretched passphrase of a sealed key file. It also seals the keys of later epochs.
-pub struct FileSeal(Stretched);
+/// The stretched passphrase of an encrypted key file. It also encrypts the keys of later epochs.
+pub struct FileCipher(Stretched);
 
-impl FileSeal {
+impl FileCipher {
     /// Stretches the spelling of a passphrase that opens a file, with the salt and cost of that file.
     ///
     /// # Errors
-    /// As [`EpochKey::from_sealed_file`].
+    /// As [`EpochKey::from_encrypted_file`].
     pub fn new(passphrase: &Secret, file: &[u8]) -> Result<Self, CryptoError> {
         let epoch = types::Envelope::parse(PassphraseFront::split(file)?.1)?.header.generation;
         let header = header(Purpose::EpochKey, WalletId::ZERO, epoch);
@@ -161,7 +161,7 @@ impl FileSeal {
     /// Opens a key file with the same salt.
     ///
     /// # Errors
-    /// As [`EpochKey::from_sealed_file`].
+    /// As [`EpochKey::from_encrypted_file`].
     pub fn open(&self, file: &[u8]) -> Result<EpochKey, CryptoError> {
         let epoch = types::Envelope::parse(PassphraseFront::split(file)?.1)?.header.generation;
         let key = self.0.open(&header(Purpose::EpochKey, WalletId::ZERO, epoch), file)?;
@@ -172,8 +172,8 @@ impl FileSeal {
     }
 
     /// Encodes a key file.
-    pub fn seal(&self, rng: &mut dyn CryptoRng, key: &EpochKey) -> Vec<u8> {
-        self.0.seal(rng, &header(Purpose::EpochKey, WalletId::ZERO, key.epoch), key.key.expose())
+    pub fn encrypt(&self, rng: &mut dyn CryptoRng, key: &EpochKey) -> Vec<u8> {
+        self.0.encrypt(rng, &header(Purpose::EpochKey, WalletId::ZERO, key.epoch), key.key.expose())
     }
 }
 

@@ -1,4 +1,4 @@
-//! Keyring: the key of each epoch with which a running server seals registers and signs session tokens.
+//! Keyring: the key of each epoch with which a running server encrypts registers and signs session tokens.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -36,7 +36,7 @@ impl ServerKeyring {
         Self::default()
     }
 
-    /// Adds a key. The key of the highest epoch seals.
+    /// Adds a key. The key of the highest epoch encrypts.
     pub fn unlock(&self, key: Arc<EpochKey>) {
         self.keys().insert(key.epoch(), key);
     }
@@ -51,7 +51,7 @@ impl ServerKeyring {
         self.keys().is_empty()
     }
 
-    /// Current epoch, whose key seals.
+    /// Current epoch, whose key encrypts.
     ///
     /// # Errors
     /// [`KeyringError::Locked`].
@@ -59,8 +59,8 @@ impl ServerKeyring {
         Ok(self.current()?.epoch())
     }
 
-    /// Seals one version of a register: `epoch u32 ‖ Envelope`.
-    pub fn seal_register(
+    /// Encrypts one version of a register: `epoch u32 ‖ Envelope`.
+    pub fn encrypt_register(
         &self,
         rng: &mut dyn CryptoRng,
         id: RegisterId,
@@ -68,20 +68,21 @@ impl ServerKeyring {
         value: &[u8],
     ) -> Result<Vec<u8>, KeyringError> {
         let key = self.current()?;
-        let sealed = envelope::seal(rng, &key.register_key(), &register_header(id, version), value);
-        Ok([&key.epoch().to_be_bytes()[..], &sealed].concat())
+        let encrypted =
+            envelope::encrypt(rng, &key.register_key(), &register_header(id, version), value);
+        Ok([&key.epoch().to_be_bytes()[..], &encrypted].concat())
     }
 
-    /// Opens a value that was sealed for this register and version.
+    /// Opens a value that was encrypted for this register and version.
     pub fn open_register(
         &self,
         id: RegisterId,
         version: u64,
-        sealed: &[u8],
+        encrypted: &[u8],
     ) -> Result<Secret, KeyringError> {
-        let (epoch, sealed) = sealed.split_first_chunk().ok_or(CryptoError::DoesNotOpen)?;
+        let (epoch, encrypted) = encrypted.split_first_chunk().ok_or(CryptoError::DoesNotOpen)?;
         let key = self.of(u32::from_be_bytes(*epoch))?.register_key();
-        Ok(envelope::open(&key, &register_header(id, version), sealed)?)
+        Ok(envelope::open(&key, &register_header(id, version), encrypted)?)
     }
 
     /// MAC of a session token of this epoch.

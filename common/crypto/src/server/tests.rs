@@ -24,16 +24,20 @@ fn unlocked(rng: &mut StdRng, epoch: u32) -> ServerKeyring {
 }
 
 #[test]
-fn an_epoch_key_opens_with_its_passphrase() {
+fn an_epoch_key_opens_with_every_spelling_of_its_passphrase_and_no_other() {
     let mut rng = rng();
     let key = EpochKey::generate(&mut rng, 3);
-    let passphrase = Secret::new(b"passphrase".to_vec());
-    let file = key.to_sealed_file(&mut rng, &passphrase, Argon2Cost::FLOOR);
-    assert!(EpochKey::is_sealed_file(&file) && !EpochKey::is_sealed_file(key.to_file().expose()));
-    let read = EpochKey::from_sealed_file(&passphrase, &file).unwrap();
-    assert_eq!(read.to_file().expose(), key.to_file().expose());
-    let wrong = Secret::new(b"Passphrase".to_vec());
-    let refused = EpochKey::from_sealed_file(&wrong, &file).map(drop);
+    let passphrase = Secret::new("schön".into());
+    let file = key.to_encrypted_file(&mut rng, &passphrase, Argon2Cost::FLOOR);
+    assert!(
+        EpochKey::is_encrypted_file(&file) && !EpochKey::is_encrypted_file(key.to_file().expose())
+    );
+    for spelling in [passphrase, Secret::new("\u{feff}scho\u{308}n".into())] {
+        let read = EpochKey::from_encrypted_file(&spelling, &file).unwrap();
+        assert_eq!(read.to_file().expose(), key.to_file().expose());
+    }
+    let wrong = Secret::new("schon".into());
+    let refused = EpochKey::from_encrypted_file(&wrong, &file).map(drop);
     assert_eq!(refused, Err(CryptoError::DoesNotOpen));
 }
 
@@ -62,12 +66,14 @@ fn a_key_gives_those_of_later_epochs_and_wraps_for_one_wallet_and_epoch() {
 fn an_activity_opens_with_its_key_at_its_head_and_has_its_own_salt() {
     let mut rng = rng();
     let (key, other) = (DataKey::generate(&mut rng), DataKey::generate(&mut rng));
-    let (sealed, salt) = key.seal_activity(&mut rng, 7, b"content");
+    let (encrypted, salt) = key.encrypt_activity(&mut rng, 7, b"content");
 
-    assert_eq!(key.open_activity(7, &sealed), Ok((b"content".to_vec(), salt)));
-    assert!(key.open_activity(8, &sealed).is_err() && other.open_activity(7, &sealed).is_err());
+    assert_eq!(key.open_activity(7, &encrypted), Ok((b"content".to_vec(), salt)));
+    assert!(
+        key.open_activity(8, &encrypted).is_err() && other.open_activity(7, &encrypted).is_err()
+    );
     assert!(key.open_activity(7, &Ciphertext::new([0; 15])).is_err());
-    assert_ne!(key.seal_activity(&mut rng, 7, b"content").1, salt);
+    assert_ne!(key.encrypt_activity(&mut rng, 7, b"content").1, salt);
 }
 
 /// Restarts, restores and cloned machines repeat a random generator.
@@ -75,7 +81,7 @@ fn an_activity_opens_with_its_key_at_its_head_and_has_its_own_salt() {
 fn a_repeated_random_generator_repeats_no_key_for_other_content() {
     let key = DataKey::generate(&mut rng());
     let nonce = |count: u32| {
-        key.seal_activity(&mut rng(), 1, &count.to_be_bytes()).0.as_bytes()[..16].to_vec()
+        key.encrypt_activity(&mut rng(), 1, &count.to_be_bytes()).0.as_bytes()[..16].to_vec()
     };
     assert_eq!((0..100_000).map(nonce).collect::<std::collections::HashSet<_>>().len(), 100_000);
 }

@@ -1,33 +1,15 @@
-//! Tests of signatures and sealed wallet keys, with private keys in memory and outside of it. The frozen vectors have
-//! the refused inputs.
+//! Tests of signatures and key grants. The frozen vectors have the refused inputs.
 
 use rand::SeedableRng;
 use rand::rngs::StdRng;
-use types::{
-    ClusterId, Genesis, HeadHash, LinkHash, PublicKey, RecordId, Root, Suite, TreeHash, WalletId,
-};
+use types::{ClusterId, Genesis, HeadHash, LinkHash, RecordId, Root, Suite, TreeHash, WalletId};
 
 use super::*;
-use crate::{DeviceKeys, RecoveryCode, Secret32, SoftwareMember, WalletKey};
-
-/// A device with external keys, which return only signatures and x coordinates.
-struct External(DeviceKeys);
-
-impl MemberKeys for External {
-    fn member(&self) -> &Member {
-        self.0.member.member()
-    }
-    fn sign(&self, rng: &mut dyn CryptoRng, message: &[u8]) -> Result<[u8; 64], CryptoError> {
-        self.0.member.sign(rng, message)
-    }
-    fn agree(&self, peer: &PublicKey) -> Result<Secret32, CryptoError> {
-        self.0.member.agree(peer)
-    }
-}
+use crate::{RecoveryCode, SoftwareMember, WalletKey};
 
 /// A wallet of one device and a recovery code.
-fn wallet(rng: &mut StdRng) -> (External, SoftwareMember, SignedLink, Membership) {
-    let device = External(DeviceKeys::generate(rng));
+fn wallet(rng: &mut StdRng) -> (SoftwareMember, SoftwareMember, SignedLink, Membership) {
+    let device = SoftwareMember::generate_device(rng);
     let code = RecoveryCode::generate(rng).member_keys();
     let members = vec![*device.member(), *code.member()];
     let link = Link {
@@ -67,7 +49,7 @@ fn links_and_heads_verify_with_the_signatures_of_their_members() {
     assert_eq!(verify_head(&members, &signed), Ok(()));
     let refused = sign_head(&mut rng, &code, &head).map(drop);
     assert!(matches!(refused, Err(CryptoError::Format(_))), "the head names another signer");
-    let stranger = DeviceKeys::generate(&mut rng).member;
+    let stranger = SoftwareMember::generate_device(&mut rng);
     head.signer = stranger.id();
     let signed = sign_head(&mut rng, &stranger, &head).unwrap();
     assert_eq!(verify_head(&members, &signed), Err(SignatureRefused::NotAMember(stranger.id())));
@@ -97,7 +79,7 @@ fn a_challenge_is_answered_by_the_member_and_for_the_use_that_it_names() {
 }
 
 #[test]
-fn wallet_keys_are_recovered_from_seals_and_history() {
+fn wallet_keys_open_from_grants_and_history() {
     let mut rng = StdRng::seed_from_u64(1);
     let (device, code, _, members) = wallet(&mut rng);
     let wallet = members.wallet();
@@ -109,12 +91,12 @@ fn wallet_keys_are_recovered_from_seals_and_history() {
     let rotate_2 = second.rotate(&mut rng, Some(&first), &members).unwrap();
     let id = RecordId::from_bytes([3; 16]);
     let largest = vec![1; types::limits::RECORD_DATA_MAX];
-    let record = first.seal_record(&mut rng, &id, 1, &largest).unwrap();
+    let record = first.encrypt_record(&mut rng, &id, 1, &largest).unwrap();
     assert_eq!(record.len(), types::limits::RECORD_ENVELOPE_MAX);
 
-    for keys in [&device as &dyn MemberKeys, &code] {
-        let seal = rotate_2.seals.iter().find(|seal| seal.member == keys.id()).unwrap();
-        let opened = WalletKey::open_seal(keys, wallet, 2, &rotate_2.wk_commit, seal).unwrap();
+    for keys in [&device, &code] {
+        let grant = rotate_2.seals.iter().find(|grant| grant.member == keys.id()).unwrap();
+        let opened = WalletKey::open_grant(keys, wallet, 2, &rotate_2.wk_commit, grant).unwrap();
         let before = opened.open_history(&rotate_2.history, &rotate_1.wk_commit).unwrap();
         assert_eq!(before.open_record(&id, 1, &record).unwrap().expose(), largest);
         let wrong_commitment = opened.open_history(&rotate_2.history, &rotate_2.wk_commit);

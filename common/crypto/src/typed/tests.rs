@@ -34,23 +34,11 @@ fn device_keys_open_with_every_spelling_of_their_passphrase() {
     let opens = |given: &[u8], file: &[u8]| {
         DeviceKeys::open(&Secret::new(given.to_vec()), &keys.member.id(), file).is_ok()
     };
-    let file = keys.seal(rng, &Secret::new("\u{feff}scho\u{308}n".into()), Argon2Cost::FLOOR);
+    let file = keys.encrypt(rng, &Secret::new("\u{feff}scho\u{308}n".into()), Argon2Cost::FLOOR);
 
     assert!(opens("\u{feff}scho\u{308}n".as_bytes(), &file));
     assert!(opens(&saved("schön")[0], &file));
     assert!(!opens(b"schon", &file));
-}
-
-#[test]
-fn an_epoch_key_opens_with_every_spelling_of_its_passphrase() {
-    let rng = &mut StdRng::seed_from_u64(1);
-    let key = crate::EpochKey::generate(rng, 1);
-    let file = key.to_sealed_file(rng, &Secret::new("schön".into()), Argon2Cost::FLOOR);
-
-    let opened =
-        crate::EpochKey::from_sealed_file(&Secret::new("\u{feff}scho\u{308}n".into()), &file);
-
-    assert_eq!(opened.unwrap().commitment(), key.commitment());
 }
 
 #[test]

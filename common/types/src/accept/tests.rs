@@ -2,31 +2,16 @@
 //! commits.
 
 use super::*;
-use crate::fixtures::{Edit, Wallet, device, member, record, recovery, revoke, sign};
+use crate::fixtures::{
+    Edit, Wallet, device, member, phone, record, recovery, revoke, sign, wallet,
+};
 use crate::ids::{LinkHash, MemberId, Root, TreeHash, WalletId};
 
 mod healing;
 mod histories;
 
-fn phone() -> MemberId {
-    device(1).id()
-}
-
 fn code() -> MemberId {
     recovery(1).id()
-}
-
-/// A wallet of two devices, a recovery code and a revoker, before and after it gets records 1 to 3.
-fn wallets() -> [Wallet; 2] {
-    let first = Wallet::new(&[device(1), device(2), recovery(1), member(MemberKind::Revoker, 1)]);
-    let mut wallet = first.clone();
-    wallet.commit(phone(), vec![], &[Edit::Write(1), Edit::Write(2), Edit::Write(3)]);
-    [first, wallet]
-}
-
-fn wallet() -> Wallet {
-    let [_, wallet] = wallets();
-    wallet
 }
 
 type Change<T> = fn(&mut T);
@@ -40,22 +25,21 @@ fn with_head(commit: &Commit, change: impl FnOnce(&mut Head)) -> Commit {
 
 #[test]
 fn a_wallet_begins_once_and_is_continued_only_where_it_is_stored() {
-    let [first, wallet] = wallets();
-    let accepted = accept(None, &first.first_commit()).unwrap();
-    assert_eq!(
-        (accepted.membership, accepted.entries),
-        (first.chain.membership.clone(), first.entries.clone())
-    );
+    let wallet = wallet();
+    let first = wallet.first_commit();
+    let accepted = accept(None, &first).unwrap();
+    assert_eq!(accepted.membership, wallet.chain.membership);
+    assert!(accepted.entries.is_empty());
     let next = wallet.clone().commit(phone(), vec![], &[Edit::Write(1)]);
     let other = Wallet::new(&[device(7)]);
     for (stored, commit, refused) in [
-        (Some(&wallet), &first.first_commit(), Rejection::Exists.into()),
+        (Some(&wallet), &first, Rejection::Exists.into()),
         (None, &next, Rejection::NotFound.into()),
         (Some(&other), &next, CommitRefused::OtherWallet),
     ] {
         assert_eq!(accept(stored.map(Wallet::stored).as_ref(), commit), Err(refused));
     }
-    let mut unkeyed = first.first_commit();
+    let mut unkeyed = first;
     unkeyed.links.pop();
     let genesis = unkeyed.links[0].hash();
     let unkeyed = with_head(&unkeyed, |head| (head.links, head.link) = (1, genesis));

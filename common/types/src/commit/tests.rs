@@ -1,14 +1,11 @@
 //! Tests of a commit's limits and of its content hash.
 
 use super::*;
-use crate::fixtures::{Edit, Wallet, device, record};
+use crate::fixtures::{Edit, Wallet, device, phone, record, wallet};
 
 fn commit() -> Commit {
-    let mut wallet = Wallet::new(&[device(1)]);
-    let edits = [Edit::Write(1), Edit::Write(2), Edit::Write(3)];
-    wallet.commit(device(1).id(), vec![], &edits);
     let edits = [Edit::Write(1), Edit::Write(4), Edit::Remove(2), Edit::Remove(3)];
-    wallet.commit(device(1).id(), vec![], &edits)
+    wallet().commit(phone(), vec![], &edits)
 }
 
 fn refusal(change: impl FnOnce(&mut Commit)) -> CommitError {

@@ -1,22 +1,13 @@
 //! Tests of pulls, named after the attack by the server.
 
 use super::*;
-use crate::fixtures::{Edit, Wallet, device, member, record, record_id, recovery, revoke, sign};
+use crate::fixtures::{
+    Edit, Wallet, device, member, phone, record, record_id, recovery, revoke, sign, wallet,
+};
 use crate::ids::{MemberId, WalletId};
-
-fn phone() -> MemberId {
-    device(1).id()
-}
 
 fn revoker() -> MemberId {
     member(MemberKind::Revoker, 1).id()
-}
-
-fn wallet() -> Wallet {
-    let mut wallet =
-        Wallet::new(&[device(1), device(2), recovery(1), member(MemberKind::Revoker, 1)]);
-    wallet.commit(phone(), vec![], &[Edit::Write(1), Edit::Write(2), Edit::Write(3)]);
-    wallet
 }
 
 /// A held wallet, and the same wallet two commits later.
@@ -162,11 +153,11 @@ fn a_body_matches_its_entry() {
     assert!(followed.check_body(&id, &now.bodies[&id]).is_ok());
     let mut altered = now.bodies[&id].clone();
     *altered.last_mut().unwrap() ^= 1;
-    let resealed = record(now.chain.membership.wallet(), id, 2, 2);
+    let reencrypted = record(now.chain.membership.wallet(), id, 2, 2);
     for (id, body) in [
         (id, &now.bodies[&new]),
         (id, &held.bodies[&id]),
-        (id, &resealed),
+        (id, &reencrypted),
         (id, &altered),
         (gone, &held.bodies[&gone]),
     ] {
@@ -176,13 +167,13 @@ fn a_body_matches_its_entry() {
 }
 
 #[test]
-fn a_change_between_adjacent_heads_is_sealed_under_the_current_generation() {
+fn a_change_between_adjacent_heads_is_encrypted_under_the_current_generation() {
     let id = record_id(1);
     let mut held = wallet();
     held.commit(phone(), vec![held.chain.rotate()], &[]);
     let mut now = held.clone();
     now.commit(phone(), vec![], &[Edit::Write(1)]);
-    let sealed_under = |now: &Wallet, generation| {
+    let encrypted_under = |now: &Wallet, generation| {
         let body = record(now.chain.membership.wallet(), id, now.entries.version(&id), generation);
         let entry = RecordHeader::parse(&body).unwrap().entry();
         let mut pulled = now.pull(Some(&held));
@@ -190,10 +181,10 @@ fn a_change_between_adjacent_heads_is_sealed_under_the_current_generation() {
         follow(Some(&held.stored()), &pulled).unwrap().check_body(&id, &body).map(drop)
     };
     let stale = Err(FollowRefused::BodyGeneration { id });
-    let adjacent = [1, 2, 3].map(|generation| sealed_under(&now, generation));
+    let adjacent = [1, 2, 3].map(|generation| encrypted_under(&now, generation));
     assert_eq!(adjacent, [stale.clone(), Ok(()), stale.clone()]);
     now.commit(phone(), vec![], &[]);
-    let distant = [1, 2, 3].map(|generation| sealed_under(&now, generation));
+    let distant = [1, 2, 3].map(|generation| encrypted_under(&now, generation));
     assert_eq!(distant, [Ok(()), Ok(()), stale]);
 }
 

@@ -5,7 +5,7 @@ use crate::challenge::{Challenge, ChallengeUse};
 use crate::cost::{Argon2Cost, PassphraseFront};
 use crate::envelope::{Envelope, EnvelopeHeader, Purpose};
 use crate::fixtures::{
-    Chain, device, envelope, genesis, history, key, member, recovery, revoke, seal_to, sign,
+    Chain, device, envelope, genesis, grant_to, history, key, member, recovery, revoke, sign,
     signature, signed,
 };
 use crate::head::{Head, SignedHead};
@@ -22,7 +22,7 @@ const CHALLENGE: Reencode = |bytes| Ok(Challenge::parse(bytes)?.encode());
 const HEAD: Reencode = |bytes| Ok(Head::parse(bytes)?.encode());
 const LINK: Reencode = |bytes| Link::parse(bytes)?.encode();
 const MEMBER: Reencode = |bytes| Ok(Member::parse(bytes)?.encode());
-const SEAL: Reencode = |bytes| Ok(KeyGrant::parse(bytes)?.encode());
+const GRANT: Reencode = |bytes| Ok(KeyGrant::parse(bytes)?.encode());
 const ENVELOPE: Reencode = |bytes| {
     let Envelope { header, header_bytes, salt, commit, ciphertext } = Envelope::parse(bytes)?;
     assert_eq!(header.encode(), header_bytes);
@@ -85,7 +85,7 @@ fn header(purpose: Purpose) -> EnvelopeHeader {
     }
 }
 
-fn sealed(header: EnvelopeHeader) -> Vec<u8> {
+fn envelope_of(header: EnvelopeHeader) -> Vec<u8> {
     envelope(header, if header.purpose.is_padded() { 1024 } else { 32 }, 7)
 }
 
@@ -127,14 +127,14 @@ fn every_value_has_one_encoding() {
         let stored: Reencode = |bytes| Ok(SignedLink::from_stored(bytes)?.to_stored());
         assert_strict(&signed(&link).to_stored(), stored);
     }
-    assert_strict(&seal_to(device(1).id()).encode(), SEAL);
+    assert_strict(&grant_to(device(1).id()).encode(), GRANT);
     let parsed: Reencode = |bytes| Ok(MemberSignature::parse(bytes)?.encode());
     assert_strict(&signature(device(1).id()).encode(), parsed);
     let front = PassphraseFront { salt: [3; 16], cost: Argon2Cost::FLOOR };
     let bytes = [front.encode(), vec![7; 9]].concat();
     assert_eq!(PassphraseFront::split(&bytes), Ok((front, &[7; 9][..])));
     for purpose in Purpose::ALL {
-        let bytes = sealed(header(purpose));
+        let bytes = envelope_of(header(purpose));
         if purpose.is_padded() || purpose == Purpose::History {
             assert_strict(&bytes, ENVELOPE);
         }
@@ -164,7 +164,7 @@ fn every_field_has_its_rule() {
     let [phone, passphrase] =
         [MemberKind::Device, MemberKind::Passphrase].map(|kind| member(kind, 1));
     let (phone, passphrase) = (phone.encode(), passphrase.encode());
-    let seal = seal_to(device(1).id()).encode();
+    let grant = grant_to(device(1).id()).encode();
     let cases: &[(Reencode, &[u8], usize, u8, &str)] = &[
         (HEAD, &first, 0, b'X', "head, byte 0: the magic is another object's"),
         (HEAD, &first, 4, 0, "byte 4: the format must not be 0"),
@@ -194,9 +194,9 @@ fn every_field_has_its_rule() {
         (MEMBER, &passphrase, 168, 2, "byte 165: the Argon2id passes must be 3 to 16"),
         (MEMBER, &passphrase, 168, 17, "byte 165: the Argon2id passes must be 3 to 16"),
         (MEMBER, &passphrase, 172, 3, "byte 169: the Argon2id lanes must be 4"),
-        (SEAL, &seal, 17, 2, "byte 16: seal's suite 2 is newer"),
-        (SEAL, &seal, 19, 112, "byte 18: the seal's length must be 113"),
-        (SEAL, &seal, 20, 2, "byte 20: the encapsulated key must be uncompressed"),
+        (GRANT, &grant, 17, 2, "byte 16: key grant's suite 2 is newer"),
+        (GRANT, &grant, 19, 112, "byte 18: the key grant's length must be 113"),
+        (GRANT, &grant, 20, 2, "byte 20: the encapsulated key must be uncompressed"),
         (LINK, &links[0], 7, 1, "byte 7: the wallet must be 0 in a genesis"),
         (LINK, &links[0], 42, 1, "byte 39: the number must be 0 for a genesis, and for it alone"),
         (LINK, &links[0], 43, 1, "byte 43: the previous hash must be 0 in a genesis"),
@@ -245,7 +245,7 @@ fn every_purpose_has_its_rules() {
         (EnvelopeHeader { wallet: none, ..header(Outer) }, "wallet must be set"),
         (EnvelopeHeader { wallet: none, ..header(DataKey) }, "wallet must be set"),
     ] {
-        let error = Envelope::parse(&sealed(wrong)).unwrap_err().to_string();
+        let error = Envelope::parse(&envelope_of(wrong)).unwrap_err().to_string();
         assert!(error.contains(rule), "{wrong:?}: {error}");
     }
     for (purpose, len) in [(Record, 1000), (Local, 0), (Export, 16 << 20), (History, 31)] {
@@ -253,14 +253,14 @@ fn every_purpose_has_its_rules() {
         assert!(error.contains("the ciphertext must be"), "{purpose}: {error}");
     }
     for (number, rule) in [(0, "purpose must not be 0"), (9, "purpose 9 is newer")] {
-        let mut bytes = sealed(header(Record));
+        let mut bytes = envelope_of(header(Record));
         bytes[7] = number;
         assert!(Envelope::parse(&bytes).unwrap_err().to_string().contains(rule));
     }
 }
 
 #[test]
-fn seals_belong_to_the_members_of_their_link() {
+fn key_grants_belong_to_the_members_of_their_link() {
     let refused = |at: usize, change: &dyn Fn(&mut LinkPayload)| {
         let mut link = links().swap_remove(at);
         change(&mut link.payload);
@@ -270,11 +270,11 @@ fn seals_belong_to_the_members_of_their_link() {
         let LinkPayload::Rotate(rotate) = payload else { unreachable!() };
         rotate.seals.swap(0, 1);
     });
-    assert!(unsorted.contains("the seals are not strictly ascending"), "{unsorted}");
-    for (at, rule) in [(2, "the seal must be to the member"), (5, "bytes follow the end")] {
+    assert!(unsorted.contains("the key grants are not strictly ascending"), "{unsorted}");
+    for (at, rule) in [(2, "the key grant must be to the member"), (5, "bytes follow the end")] {
         let error = refused(at, &|payload| {
             let LinkPayload::Add(add) = payload else { unreachable!() };
-            add.seal = Some(seal_to(device(8).id()));
+            add.seal = Some(grant_to(device(8).id()));
         });
         assert!(error.contains(rule), "{error}");
     }

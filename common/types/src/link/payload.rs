@@ -64,10 +64,10 @@ pub struct Rotate {
     pub generation: u32,
     /// Commitment to the new wallet key. Members check it when they open the key.
     pub wk_commit: [u8; 32],
-    /// Previous wallet key, sealed under the new one: an envelope of purpose 2. Empty for the
+    /// Previous wallet key, encrypted under the new one: an envelope of purpose 2. Empty for the
     /// first generation only.
     pub history: Vec<u8>,
-    /// New wallet key, sealed to each active member with a sealing key and to no other.
+    /// New wallet key, encrypted for each active member with an encryption key and to no other.
     pub seals: Vec<KeyGrant>,
 }
 
@@ -78,7 +78,7 @@ pub struct Add {
     pub member: Member,
     /// The current generation.
     pub generation: u32,
-    /// Current wallet key, sealed to the new member; `None` for a revoker.
+    /// Current wallet key, encrypted for the new member; `None` for a revoker.
     pub seal: Option<KeyGrant>,
 }
 
@@ -167,9 +167,9 @@ impl Rotate {
         if generation != 1 {
             check_history(reader, &history, generation)?;
         }
-        let count = reader.u8("number of seals")?;
+        let count = reader.u8("number of key grants")?;
         let seals: Vec<_> = (0..count).map(|_| KeyGrant::read(reader)).collect::<Result<_, _>>()?;
-        strictly_ascending(WHAT, "seals", seals.iter().map(|seal| seal.member))?;
+        strictly_ascending(WHAT, "key grants", seals.iter().map(|grant| grant.member))?;
         Ok(Self { generation, wk_commit, history, seals })
     }
 
@@ -183,8 +183,8 @@ impl Rotate {
                 .bytes(self.wk_commit)
                 .u16(len)
                 .bytes(&self.history)
-                .u8(count("seals", self.seals.len())?);
-        Ok(self.seals.iter().fold(writer, |writer, seal| seal.write(writer)).finish())
+                .u8(count("key grants", self.seals.len())?);
+        Ok(self.seals.iter().fold(writer, |writer, grant| grant.write(writer)).finish())
     }
 }
 
@@ -200,19 +200,21 @@ fn check_history(reader: &Reader<'_>, history: &[u8], generation: u32) -> Result
 impl Add {
     fn read(reader: &mut Reader<'_>) -> Result<Self, FormatError> {
         let len = reader.u16("member length")?;
-        let mut part = reader.part("member", usize::from(len))?;
-        let member = Member::read(&mut part)?;
-        part.finish()?;
+        let member = reader.part("member", usize::from(len))?.exactly(Member::read)?;
         let generation = reader.u32("generation")?;
         reader.require(generation != 0, "generation", "1 or more")?;
-        let seal = match member.kind() {
+        let grant = match member.kind() {
             MemberKind::Revoker => None,
             _ => Some(KeyGrant::read(reader)?),
         };
-        if let Some(seal) = &seal {
-            reader.require(seal.member == member.id(), "seal", "to the member that is added")?;
+        if let Some(grant) = &grant {
+            reader.require(
+                grant.member == member.id(),
+                "key grant",
+                "to the member that is added",
+            )?;
         }
-        Ok(Self { member, generation, seal })
+        Ok(Self { member, generation, seal: grant })
     }
 
     fn encode(&self) -> Vec<u8> {
@@ -222,7 +224,7 @@ impl Add {
             .bytes(member)
             .u32(self.generation);
         match &self.seal {
-            Some(seal) => seal.write(writer).finish(),
+            Some(grant) => grant.write(writer).finish(),
             None => writer.finish(),
         }
     }

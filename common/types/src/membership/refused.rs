@@ -39,11 +39,11 @@ pub enum LinkRefused {
     Generation,
     #[error("the history in the rotation is not this wallet's")]
     History,
-    #[error("a rotation seals to exactly the active members that have a sealing key")]
+    #[error("a rotation grants the key to exactly the active members that have an encryption key")]
     Seals,
     #[error("a former member or public key of this wallet cannot be added again")]
     KeyReused,
-    #[error("at most 255 active members may have a sealing key; revoke one first")]
+    #[error("at most 255 active members may have an encryption key; revoke one first")]
     TooManyMembers,
     #[error("only an active member can be revoked")]
     NotAMember,

@@ -3,7 +3,7 @@
 
 use super::*;
 use crate::fixtures::{
-    Chain, device, genesis, history, key, member, recovery, revoke, seal_to, signed,
+    Chain, device, genesis, grant_to, history, key, member, recovery, revoke, signed,
 };
 use crate::ids::Locator;
 use crate::link::LinkKind;
@@ -17,7 +17,7 @@ fn a_genesis_creates_a_wallet_without_a_key() {
     let membership = Membership::genesis(&link).unwrap();
     assert_eq!(membership.wallet(), WalletId::of_genesis(2, &link.hash()));
     assert_eq!((membership.links(), membership.generation()), (1, 0));
-    assert_eq!((membership.active_members().count(), membership.seal_members().count()), (4, 3));
+    assert_eq!((membership.active_members().count(), membership.grantees().count()), (4, 3));
     let mut by_other = genesis(&members);
     by_other.signer = device(2).id();
     assert_eq!(Membership::genesis(&signed(&by_other)), Err(LinkRefused::GenesisSigner));
@@ -75,8 +75,8 @@ fn a_rotation_makes_the_next_generation_for_exactly_the_active_members() {
     assert_eq!(result(&|rotate| rotate.seals.truncate(2)), Err(LinkRefused::Seals));
     for extra in [device(2).id(), revoker.id(), device(9).id()] {
         let with_extra = |rotate: &mut Rotate| {
-            rotate.seals.push(seal_to(extra));
-            rotate.seals.sort_by_key(|seal| seal.member);
+            rotate.seals.push(grant_to(extra));
+            rotate.seals.sort_by_key(|grant| grant.member);
         };
         assert_eq!(result(&with_extra), Err(LinkRefused::Seals));
     }
@@ -94,22 +94,22 @@ fn a_rotation_makes_the_next_generation_for_exactly_the_active_members() {
 fn no_key_is_used_again_in_a_wallet() {
     let mut chain = Chain::new(&[device(1), device(2), recovery(1)]);
     chain.admit(device(1).id(), revoke(device(2).id())).unwrap();
-    let seal_of_revoked = *device(2).seal().unwrap();
+    let key_of_revoked = *device(2).encryption_key().unwrap();
     for reused in [
         device(1),
         device(2),
         Member::device(*device(2).sign(), key(100)).unwrap(),
-        Member::device(key(100), seal_of_revoked).unwrap(),
-        Member::device(seal_of_revoked, key(100)).unwrap(),
+        Member::device(key(100), key_of_revoked).unwrap(),
+        Member::device(key_of_revoked, key(100)).unwrap(),
         Member::device(key(100), *recovery(1).sign()).unwrap(),
-        Member::revoker(seal_of_revoked, Locator::ZERO),
+        Member::revoker(key_of_revoked, Locator::ZERO),
     ] {
         assert_eq!(chain.admit(recovery(1).id(), chain.add(reused)), Err(LinkRefused::KeyReused));
     }
 }
 
 #[test]
-fn at_most_255_active_members_have_a_sealing_key() {
+fn at_most_255_active_members_have_an_encryption_key() {
     let members: Vec<_> = (1..=254).map(device).chain([recovery(1)]).collect();
     let mut chain = Chain::new(&members);
     let (phone, code) = (device(1).id(), recovery(1).id());

@@ -2,20 +2,11 @@
 
 use super::*;
 
-#[test]
-fn the_tested_layouts() {
-    assert!(!zero_loss(["a"]));
-    assert!(zero_loss(["a", "b", "c"]));
-    assert!(zero_loss(["a", "a", "b", "b", "c"]));
-    assert!(!zero_loss(["a", "a", "b"]));
-    assert!(!zero_loss(["a", "a", "a", "b", "c"]));
-    assert!(!zero_loss(Vec::<&str>::new()));
-}
-
 /// For every placement of up to seven voters in three data centres, the rule tells whether each majority
 /// spans at least two of them.
 #[test]
 fn g1_zero_loss_every_majority_spans_two_data_centres() {
+    assert!(!zero_loss(Vec::<u32>::new()));
     for voters in 1..=7_u32 {
         for placement in 0..3_u32.pow(voters) {
             let dcs: Vec<u32> = (0..voters).map(|voter| placement / 3_u32.pow(voter) % 3).collect();

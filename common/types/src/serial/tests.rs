@@ -3,7 +3,7 @@
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::fixtures::{Edit, Wallet, device, key, member, recovery};
+use crate::fixtures::{device, key, member, wallet};
 use crate::*;
 
 /// Checks that a value survives both codecs, and that no cut encoding is read. Returns its length.
@@ -21,8 +21,7 @@ fn survives<T: Serialize + DeserializeOwned + PartialEq + std::fmt::Debug>(value
 
 #[test]
 fn every_stored_value_survives() {
-    let mut wallet = Wallet::new(&[device(1), recovery(1), member(MemberKind::Revoker, 1)]);
-    wallet.commit(device(1).id(), vec![], &[Edit::Write(1), Edit::Write(2)]);
+    let wallet = wallet();
     assert_eq!(survives(&wallet.chain.membership.wallet()), 33);
     survives(&(Some(wallet.heads[0].hash()), NodeId(u64::MAX), GroupId(2), Slot::new(4095)));
     survives(&(Suite::P256, key(9), member(MemberKind::Passphrase, 1)));
@@ -31,7 +30,7 @@ fn every_stored_value_survives() {
     survives(&wallet.heads);
     survives(&wallet.history);
     survives(&wallet.entries);
-    survives(&Ciphertext::new(*b"sealed"));
+    survives(&Ciphertext::new(*b"encrypted"));
     survives(&NodeInfo {
         id: NodeId(3),
         name: "one".into(),

@@ -15,12 +15,12 @@ fn aes_256_gcm() {
     for case in cases {
         let key = case.key.as_ref().try_into().unwrap();
         let nonce = case.nonce.as_ref().try_into().unwrap();
-        let sealed = [case.ct.as_ref(), case.tag.as_ref()].concat();
-        for Backend { name, open, seal, .. } in BACKENDS {
-            let opened = open(key, nonce, &case.aad, &sealed);
+        let encrypted = [case.ct.as_ref(), case.tag.as_ref()].concat();
+        for Backend { name, open, encrypt, .. } in BACKENDS {
+            let opened = open(key, nonce, &case.aad, &encrypted);
             if case.result == TestResult::Valid {
                 assert_eq!(opened.as_deref(), Some(case.pt.as_ref()), "{name} {}", case.tc_id);
-                assert_eq!(seal(key, nonce, &case.aad, &case.pt), sealed);
+                assert_eq!(encrypt(key, nonce, &case.aad, &case.pt), encrypted);
             } else {
                 assert_eq!(opened, None, "{name} {}", case.tc_id);
             }

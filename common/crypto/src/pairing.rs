@@ -1,7 +1,7 @@
-//! The channel between a new device and the device that approves it (docs/formats/devices.md).
+//! The channel between a new device and the existing device that pairs with it (docs/formats/devices.md).
 //!
 //! Its keys come from a secret that the user carries from one device to the other, or from a key exchange whose
-//! six digits the user compares. In the exchange, the approving device commits to its key before it sees the other
+//! six digits the user compares. In the exchange, the existing device commits to its key before it sees the other
 //! one. So an attacker in the middle cannot search for keys that give equal digits.
 
 use rand::CryptoRng;
@@ -90,16 +90,20 @@ pub struct Pairing {
 impl Pairing {
     /// Authenticates and encrypts the message with this number. The nonce comes from the MAC, so two devices that
     /// scan the same secret repeat none.
-    pub fn seal(&self, number: u32, message: &[u8]) -> Vec<u8> {
+    pub fn encrypt(&self, number: u32, message: &[u8]) -> Vec<u8> {
         let (mac, mut text) = (self.mac(number, message), message.to_vec());
-        let tag =
-            hazmat::seal_gcm(self.key(b"message").expose(), &nonce(mac.expose()), &[], &mut text);
+        let tag = hazmat::encrypt_gcm(
+            self.key(b"message").expose(),
+            &nonce(mac.expose()),
+            &[],
+            &mut text,
+        );
         [&mac.expose()[..], &text, &tag].concat()
     }
 
-    /// Opens the output of [`Pairing::seal`].
-    pub fn open(&self, number: u32, sealed: &[u8]) -> Result<Secret, CryptoError> {
-        let (mac, text) = sealed.split_first_chunk().ok_or(CryptoError::DoesNotOpen)?;
+    /// Opens the output of [`Pairing::encrypt`].
+    pub fn open(&self, number: u32, encrypted: &[u8]) -> Result<Secret, CryptoError> {
+        let (mac, text) = encrypted.split_first_chunk().ok_or(CryptoError::DoesNotOpen)?;
         let message = hazmat::open_gcm(self.key(b"message").expose(), &nonce(mac), &[], text);
         let is_authentic =
             |message: &Secret| self.mac(number, message.expose()).expose().ct_eq(mac).into();
@@ -107,24 +111,30 @@ impl Pairing {
     }
 
     /// Encrypts the grant for the new device, with HPKE in PSK mode.
-    pub fn seal_grant(
+    pub fn encrypt_grant(
         &self,
         rng: &mut dyn CryptoRng,
         to: &Member,
         grant: &[u8],
     ) -> Result<Vec<u8>, CryptoError> {
         let psk = (&self.key(b"psk"), &self.mailbox[..]);
-        let sealed = to
-            .seal()
-            .and_then(|key| hpke::seal(Some(psk), rng, key.as_bytes(), TAG.as_bytes(), &[], grant));
-        let (enc, text) = sealed.ok_or(CryptoError::BadKey("the member's seal key"))?;
+        let encrypted = to.encryption_key().and_then(|key| {
+            hpke::encrypt(Some(psk), rng, key.as_bytes(), TAG.as_bytes(), &[], grant)
+        });
+        let (enc, text) = encrypted.ok_or(CryptoError::BadKey("the member's encryption key"))?;
         Ok([&enc[..], &text].concat())
     }
 
-    /// Opens the output of [`Pairing::seal_grant`].
-    pub fn open_grant(&self, keys: &dyn MemberKeys, sealed: &[u8]) -> Result<Secret, CryptoError> {
-        let ((enc, text), own) =
-            sealed.split_first_chunk().zip(keys.member().seal()).ok_or(CryptoError::DoesNotOpen)?;
+    /// Opens the output of [`Pairing::encrypt_grant`].
+    pub fn open_grant(
+        &self,
+        keys: &dyn MemberKeys,
+        encrypted: &[u8],
+    ) -> Result<Secret, CryptoError> {
+        let ((enc, text), own) = encrypted
+            .split_first_chunk()
+            .zip(keys.member().encryption_key())
+            .ok_or(CryptoError::DoesNotOpen)?;
         let agree = |enc: &[u8; POINT_LEN]| keys.agree(&PublicKey::parse(enc)?);
         hpke::open(
             Some((&self.key(b"psk"), &self.mailbox)),
@@ -163,8 +173,10 @@ mod tests {
         let [ours, other] = [(); 2].map(|()| PairingSecret::generate(rng).pairing());
         let [device, stranger] = [(); 2].map(|()| SoftwareMember::generate_device(rng));
 
-        let (message, grant) =
-            (ours.seal(1, b"tablet"), ours.seal_grant(rng, device.member(), b"link").unwrap());
+        let (message, grant) = (
+            ours.encrypt(1, b"tablet"),
+            ours.encrypt_grant(rng, device.member(), b"link").unwrap(),
+        );
 
         assert_eq!(ours.open(1, &message).unwrap().expose(), b"tablet");
         assert!(ours.open(3, &message).is_err() && other.open(1, &message).is_err());
