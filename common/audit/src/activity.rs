@@ -26,7 +26,7 @@ pub struct Activity {
 }
 
 impl Activity {
-    /// Encodes the activity, to be sealed.
+    /// Encodes the activity, to be encrypted.
     pub fn encode(&self) -> Vec<u8> {
         let writer = Writer::with_capacity(96).u32(self.group.0).u64(self.leaves).u64(self.time_ms);
         writer.text(&self.actor).bytes(&self.action).finish()

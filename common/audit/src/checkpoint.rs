@@ -22,12 +22,12 @@ pub struct Checkpoint {
 }
 
 impl Checkpoint {
-    /// The text that the log with this key and its cosigneres sign.
+    /// The text that the log with this key and its cosigners sign.
     pub fn text(&self, key: &Verifier) -> String {
         format!("{}\n{}\n{}\n", Self::origin(key, self.group), self.size, BASE64.encode(self.root))
     }
 
-    /// The name by which cosigneres know the log of a group.
+    /// The name by which cosigners know the log of a group.
     pub fn origin(key: &Verifier, group: GroupId) -> String {
         format!("{}/{group}", key.name())
     }
@@ -58,7 +58,7 @@ pub(crate) fn parse_hash(line: &str) -> Option<TreeHash> {
     TreeHash::parse(&BASE64.decode(line).ok()?).ok()
 }
 
-/// Hashes in base64, one per line, as proofs and requests to cosigneres have them.
+/// Hashes in base64, one per line, as proofs and requests to cosigners have them.
 pub fn hash_lines(hashes: &[TreeHash]) -> String {
     hashes.iter().map(|hash| BASE64.encode(hash) + "\n").collect()
 }

@@ -38,11 +38,11 @@ pub struct Evidence {
 }
 
 impl Evidence {
-    /// Verifies a file under the key of the log, and the cosignatures of all these cosigneres.
+    /// Verifies a file under the key of the log, and the cosignatures of all these cosigners.
     ///
     /// # Errors
     /// The first check that fails.
-    pub fn verify(file: &str, key: &Verifier, cosigneres: &[Verifier]) -> Result<Self, AuditError> {
+    pub fn verify(file: &str, key: &Verifier, cosigners: &[Verifier]) -> Result<Self, AuditError> {
         let malformed = AuditError::Malformed("receipt, erasure certificate or proof");
         let kind = match file.lines().next() {
             Some(RECEIPT) => "receipt",
@@ -61,7 +61,7 @@ impl Evidence {
             (lines, proofs.collect::<Result<_, _>>()?)
         };
         let leaves =
-            proofs.iter().map(|proof| proof.verify(key, cosigneres)).collect::<Result<_, _>>()?;
+            proofs.iter().map(|proof| proof.verify(key, cosigners)).collect::<Result<_, _>>()?;
         let lines = proofs.first().ok_or(malformed)?.opening.lines().chain(lines.lines().skip(1));
         let facts =
             lines.filter_map(|line| line.split_once(": ")).filter(|(name, _)| *name != "salt");

@@ -51,17 +51,17 @@ impl Proof {
         parse().ok_or(AuditError::Malformed("inclusion proof"))
     }
 
-    /// Verifies the proof under the key of the log, and the cosignatures of all these cosigneres.
+    /// Verifies the proof under the key of the log, and the cosignatures of all these cosigners.
     ///
     /// # Errors
     /// The first check that fails.
     pub fn verify(
         &self,
         key: &Verifier,
-        cosigneres: &[Verifier],
+        cosigners: &[Verifier],
     ) -> Result<AuditRecord, AuditError> {
         let checkpoint = Checkpoint::open(&self.checkpoint, key)?;
-        cosigneres.iter().try_for_each(|cosigner| cosigner.open(&self.checkpoint).map(drop))?;
+        cosigners.iter().try_for_each(|cosigner| cosigner.open(&self.checkpoint).map(drop))?;
         let is_included = verify_inclusion(
             &leaf_hash(&self.leaf),
             self.index,

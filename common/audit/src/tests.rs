@@ -1,5 +1,3 @@
-#![allow(clippy::unwrap_used)]
-
 use crypto::Secret32;
 use proptest::prelude::*;
 use types::tree::{leaf_hash, node_hash};

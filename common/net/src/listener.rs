@@ -66,7 +66,7 @@ pub fn serve(
     Box::pin(async move {
         let slots = ConnectionSlots::new(limits.connections, limits.connections_per_address);
         let mut rejected = RejectedConnections::default();
-        let graceful = Arc::new(CancellationToken::new());
+        let graceful = CancellationToken::new();
         let mut connections = JoinSet::new();
         loop {
             let accepted = tokio::select! {

@@ -76,11 +76,13 @@ impl Guarantee {
 #[derive(Clone, Debug)]
 pub struct MetricInfo {
     name: &'static str,
-    help: &'static str,
-    labels: &'static [&'static str],
-    unit: Option<Unit>,
-    shows: &'static [Guarantee],
-    alert: &'static str,
+    pub help: &'static str,
+    pub labels: &'static [&'static str],
+    pub unit: Option<Unit>,
+    /// The guarantees that the metric helps to monitor.
+    pub shows: &'static [Guarantee],
+    /// The alert condition; empty if the metric needs no alert.
+    pub alert: &'static str,
 }
 
 impl MetricInfo {
@@ -113,13 +115,19 @@ impl MetricInfo {
         self.alert = hint;
         self
     }
+
+    /// Registers a new metric with this description, and returns it.
+    pub fn register<M: Metric + Clone + Default>(self, registry: &mut Registry) -> M {
+        registry.show(self, M::default())
+    }
 }
 
 /// A registered metric.
 #[derive(Clone, Debug)]
 pub struct Known {
-    about: MetricInfo,
-    kind: &'static str,
+    pub about: MetricInfo,
+    /// `counter`, `gauge` or `histogram`.
+    pub kind: &'static str,
 }
 
 impl Known {
@@ -129,55 +137,16 @@ impl Known {
         if let Some(unit) = &self.about.unit {
             name = format!("{name}_{}", unit.as_str());
         }
-        match self.kind {
-            "counter" => name + "_total",
-            _ => name,
-        }
-    }
-
-    /// `counter`, `gauge` or `histogram`.
-    pub fn kind(&self) -> &'static str {
-        self.kind
-    }
-
-    pub fn help(&self) -> &'static str {
-        self.about.help
-    }
-
-    pub fn unit(&self) -> Option<&str> {
-        self.about.unit.as_ref().map(Unit::as_str)
-    }
-
-    pub fn labels(&self) -> &'static [&'static str] {
-        self.about.labels
-    }
-
-    /// The guarantees that the metric helps to monitor.
-    pub fn guarantees(&self) -> &'static [Guarantee] {
-        self.about.shows
-    }
-
-    /// The alert condition; empty if the metric needs no alert.
-    pub fn alert(&self) -> &'static str {
-        self.about.alert
+        name + suffix(self.kind)
     }
 }
 
 /// All metrics of one node.
-#[derive(Debug)]
 pub struct Registry {
     inner: Inner,
     known: Vec<Known>,
-    refresh: Vec<Refresh>,
-}
-
-/// Updates metrics that would otherwise be updated all the time.
-struct Refresh(Box<dyn Fn() + Send + Sync>);
-
-impl fmt::Debug for Refresh {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Refresh")
-    }
+    /// Update the metrics that would otherwise be updated all the time.
+    refresh: Vec<Box<dyn Fn() + Send + Sync>>,
 }
 
 impl Default for Registry {
@@ -212,7 +181,7 @@ impl Registry {
 
     /// Calls `refresh` whenever the metrics are read, before they are.
     pub fn refresh_with(&mut self, refresh: impl Fn() + Send + Sync + 'static) {
-        self.refresh.push(Refresh(Box::new(refresh)));
+        self.refresh.push(Box::new(refresh));
     }
 
     pub fn known(&self) -> &[Known] {
@@ -221,7 +190,7 @@ impl Registry {
 
     /// All metrics in the OpenMetrics 1.0 format.
     pub fn open_metrics(&self) -> Result<String, fmt::Error> {
-        self.refresh.iter().for_each(|refresh| refresh.0());
+        self.refresh.iter().for_each(|refresh| refresh());
         let mut text = String::new();
         text::encode(&mut text, &self.inner)?;
         Ok(text)

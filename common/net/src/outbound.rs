@@ -1,4 +1,4 @@
-//! All outbound HTTP: to buckets, identity providers, transit servers, witnesses, issuers and ticket systems.
+//! All outbound HTTP: to buckets, identity providers, transit servers, cosigners, issuers and ticket systems.
 //!
 //! Every client has the same rules, which docs/operating/outbound.md explains:
 //!

@@ -1,6 +1,6 @@
 //! The protobuf schema, its generated code, and conversions to `types`.
 //!
-//! This crate contains no logic. Signed and sealed objects are opaque bytes in the messages. `convert` parses
+//! This crate contains no logic. Signed and encrypted objects are opaque bytes in the messages. `convert` parses
 //! them on input and cannot fail on output.
 //!
 //! `api` authorises calls, and `raft` defines the opaque bodies of peer messages.

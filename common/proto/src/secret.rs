@@ -6,50 +6,31 @@ use crate::admin::{InviteReply, UnlockRequest, UnlockShareRequest};
 use crate::peer::{ReadRequest, RevokeTask};
 use crate::v1::{BindRequest, CreateRequest, HealRequest, Invitation, Session};
 
-impl fmt::Debug for Session {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { token: _, expires, wallet } = self;
-        let mut shown = formatter.debug_struct("Session");
-        shown.field("expires", expires).field("wallet", wallet).finish_non_exhaustive()
-    }
-}
-
-impl fmt::Debug for CreateRequest {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { commit, registration_token: _ } = self;
-        formatter.debug_struct("CreateRequest").field("commit", commit).finish_non_exhaustive()
-    }
-}
-
-impl fmt::Debug for ReadRequest {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { request, token: _ } = self;
-        formatter.debug_struct("ReadRequest").field("request", request).finish_non_exhaustive()
-    }
-}
-
-/// Shows only the names of these messages.
-macro_rules! hidden {
-    ($($message:ident),+) => {$(
+/// Shows the name of each message, and only the listed fields.
+macro_rules! debug_only {
+    ($($message:ident { $($field:ident),* })+) => {$(
         impl fmt::Debug for $message {
             fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-                formatter.debug_struct(stringify!($message)).finish_non_exhaustive()
+                formatter
+                    .debug_struct(stringify!($message))
+                    $(.field(stringify!($field), &self.$field))*
+                    .finish_non_exhaustive()
             }
         }
     )+};
 }
 
-hidden!(UnlockRequest, UnlockShareRequest, InviteReply, Invitation, BindRequest, RevokeTask);
-
-impl fmt::Debug for HealRequest {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { commit, whole, registration_token: _ } = self;
-        formatter
-            .debug_struct("HealRequest")
-            .field("commit", commit)
-            .field("whole", whole)
-            .finish_non_exhaustive()
-    }
+debug_only! {
+    BindRequest {}
+    CreateRequest { commit }
+    HealRequest { commit, whole }
+    Invitation {}
+    InviteReply {}
+    ReadRequest { request }
+    RevokeTask {}
+    Session { expires, wallet }
+    UnlockRequest {}
+    UnlockShareRequest {}
 }
 
 #[cfg(test)]
