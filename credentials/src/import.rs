@@ -15,10 +15,9 @@ use crate::holder_key::HolderKey;
 use crate::key::Thumbprint;
 use crate::mdoc::{self, Mdoc};
 use crate::parsed::Parsed;
-use crate::sd_jwt::{self, SdJwtVc};
-use crate::{text, w3c};
+use crate::{sd_jwt, text, w3c};
 
-pub(crate) enum Content {
+enum Content {
     /// With its text as OpenID4VCI delivers it.
     Credential(Box<Parsed>, String),
     Key(HolderKey),
@@ -29,7 +28,7 @@ pub(crate) enum Content {
 /// A credential, a holder's key, or another file.
 pub struct Item {
     bytes: Vec<u8>,
-    pub(crate) content: Content,
+    content: Content,
 }
 
 impl Item {
@@ -88,16 +87,16 @@ impl Item {
 
     /// Type, issuer, validity and claims of a credential.
     pub fn details(&self) -> Option<&Details> {
-        if let Content::Credential(parsed, _) = &self.content {
-            Some(&parsed.details)
-        } else {
-            None
-        }
+        Some(&self.parsed()?.details)
+    }
+
+    pub(crate) fn parsed(&self) -> Option<&Parsed> {
+        if let Content::Credential(parsed, _) = &self.content { Some(parsed) } else { None }
     }
 
     /// Whether the validity period has a date that cannot be read.
     pub fn has_unknown_date(&self) -> bool {
-        matches!(&self.content, Content::Credential(parsed, _) if parsed.has_unknown_date)
+        self.parsed().is_some_and(|parsed| parsed.has_unknown_date)
     }
 
     /// A credential as OpenID4VCI delivers it, without anything that its file adds.
@@ -262,7 +261,7 @@ fn read_token(token: &[u8]) -> Result<Content> {
         _ if Mdoc::resembles(token) => read_mdoc(token),
         None if token.is_empty() => Ok(opaque("it is empty")),
         None => Ok(opaque("its text is no JWT, mdoc or JSON")),
-        Some(_) if SdJwtVc::resembles(token) || is_w3c() => read_jwt(token),
+        Some(_) if sd_jwt::resembles(token) || is_w3c() => read_jwt(token),
         Some(header) if header["enc"].is_string() => {
             Ok(opaque("it is encrypted; a Migration Object needs `import-wallet`"))
         }

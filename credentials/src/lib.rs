@@ -61,7 +61,7 @@ impl Format {
     pub fn detect(file: &[u8]) -> Self {
         if Mdoc::resembles(file) {
             Self::Mdoc
-        } else if SdJwtVc::resembles(file) {
+        } else if sd_jwt::resembles(file) {
             Self::SdJwtVc
         } else if HolderKey::resembles(file) {
             Self::HolderKey

@@ -32,6 +32,7 @@ use crate::w3c;
 
 use disclosure::Disclosure;
 use payload::Expanded;
+pub(crate) use resemblance::resembles;
 
 /// Accepted values of `typ`: the current name, and the one of drafts before November 2024.
 pub(crate) const TYPES: [&str; 2] = ["dc+sd-jwt", "vc+sd-jwt"];
@@ -50,11 +51,6 @@ pub struct SdJwtVc {
 }
 
 impl SdJwtVc {
-    /// Whether the file looks like an SD-JWT VC, damaged or not.
-    pub(crate) fn resembles(file: &[u8]) -> bool {
-        resemblance::resembles(file)
-    }
-
     /// Parses and verifies a file. The signature must match `issuer_key` if given, or else the certificate in the
     /// `x5c` header if there is one. Fails for any violation of the format, and for algorithms other than ES256, ES384 and EdDSA with
     /// SHA-2 digests.

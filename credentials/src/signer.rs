@@ -104,9 +104,7 @@ impl Signer {
     /// Whether the chain leads to this certificate, through authorities only.
     pub(crate) fn descends_from(&self, anchor: &[u8]) -> bool {
         let Ok((_, anchor)) = X509Certificate::from_der(anchor) else { return false };
-        let chain = self.chain.iter().take(CHAIN_MAX);
-        let chain =
-            Vec::from_iter(chain.map_while(|der| Some(X509Certificate::from_der(der).ok()?.1)));
+        let chain = self.certificates();
         for (at, certificate) in chain.iter().enumerate() {
             let is_by = |issuer: &X509Certificate<'_>| {
                 certificate.verify_signature(Some(issuer.public_key())).is_ok()
@@ -123,10 +121,7 @@ impl Signer {
 
     /// Whether both have the same key, or certificates of an authority that is in one of their chains.
     pub(crate) fn is_related_to(&self, other: &Self) -> bool {
-        let [mine, theirs] = [self, other].map(|signer| {
-            let chain = signer.chain.iter().take(CHAIN_MAX);
-            chain.map_while(|der| Some(X509Certificate::from_der(der).ok()?.1)).collect::<Vec<_>>()
-        });
+        let (mine, theirs) = (self.certificates(), other.certificates());
         let issued_both = |authority: &X509Certificate<'_>| {
             let issued = |leaf: &X509Certificate<'_>| {
                 leaf.verify_signature(Some(authority.public_key())).is_ok()
@@ -134,5 +129,11 @@ impl Signer {
             mine.first().is_some_and(issued) && theirs.first().is_some_and(issued)
         };
         self.key == other.key || mine.iter().chain(&theirs).any(issued_both)
+    }
+
+    /// The beginning of the chain, up to the first certificate that cannot be parsed.
+    fn certificates(&self) -> Vec<X509Certificate<'_>> {
+        let chain = self.chain.iter().take(CHAIN_MAX);
+        chain.map_while(|der| Some(X509Certificate::from_der(der).ok()?.1)).collect()
     }
 }

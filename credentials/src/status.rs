@@ -14,7 +14,7 @@ use x509_parser::prelude::{FromDer, Pem, X509Certificate};
 
 use crate::compact::Compact;
 use crate::encoding::any_base64;
-use crate::import::{Content, Item};
+use crate::import::Item;
 use crate::jws::Jws;
 use crate::parsed::{member, number};
 use crate::signer::Signer;
@@ -74,11 +74,7 @@ impl Check {
 impl Item {
     /// Where the issuer publishes the status of the credential, if it does.
     pub fn status_reference(&self) -> Option<&Reference> {
-        if let Content::Credential(parsed, _) = &self.content {
-            parsed.status.as_ref()
-        } else {
-            None
-        }
+        self.parsed()?.status.as_ref()
     }
 
     /// Looks the credential up in the token of its list. The error is for the user.
@@ -88,12 +84,10 @@ impl Item {
         anchors: &TrustAnchors,
         now_s: u64,
     ) -> Result<Check, String> {
-        let (Content::Credential(parsed, _), Some(Reference::List { uri, index })) =
-            (&self.content, self.status_reference())
-        else {
+        let Some(Reference::List { uri, index }) = self.status_reference() else {
             return Err("the credential names no status list".into());
         };
-        let issuer = parsed.signer.as_ref();
+        let issuer = self.parsed().and_then(|parsed| parsed.signer.as_ref());
         let list = List::read(token, issuer)?;
         if list.subject != *uri {
             return Err("the status list is another one than the credential names".into());

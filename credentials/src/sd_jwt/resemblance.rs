@@ -15,7 +15,8 @@ const PERCENT_OF_ALPHABET: usize = 98;
 /// Minimum length, below that of any signed token, so that a word with a dot and a tilde does not match.
 const SHORTEST: usize = 128;
 
-pub(super) fn resembles(file: &[u8]) -> bool {
+/// Whether the file looks like an SD-JWT VC, damaged or not.
+pub(crate) fn resembles(file: &[u8]) -> bool {
     let token = file.trim_ascii();
     let jwt = token.split(|byte| *byte == b'~').next().unwrap_or_default();
     let header = jwt.split(|byte| *byte == b'.').next().unwrap_or_default();
