@@ -6,21 +6,20 @@ use crypto::dpop::Login;
 use prost::Message;
 use proto::v1;
 use sync::random::rng;
-use tonic::{Request, Status};
+use tonic::Status;
 use types::{MemberId, WalletId};
 
 use crate::client::{Client, Reply, unary};
 use crate::error::Result;
 use crate::profile::Settings;
+use crate::session::with_proof;
 use crate::transport::Attempt;
 use crate::{clock, wallet::connection::builder};
 
 /// Asks the cluster where and how owners log in.
 pub async fn identity_provider(settings: &Settings) -> Result<v1::ProviderReply> {
-    builder(settings)
-        .build()?
-        .ask("/holdfast.v1.Accounts/Provider", v1::ProviderRequest { for_staff: false }, None)
-        .await
+    let request = v1::ProviderRequest { for_staff: false };
+    builder(settings).build()?.ask("/holdfast.v1.Accounts/Provider", request, None).await
 }
 
 /// Fetches the signed certificate of an erased wallet. It says whether the erasure is final yet.
@@ -61,10 +60,9 @@ impl Account {
 
     /// Returns a registration token for one wallet.
     pub async fn registration_token(&self) -> Result<String> {
-        Ok(self
-            .ask::<v1::Invitation>("/holdfast.v1.Accounts/Register", v1::RegisterRequest {})
-            .await?
-            .token)
+        let invitation: v1::Invitation =
+            self.ask("/holdfast.v1.Accounts/Register", v1::RegisterRequest {}).await?;
+        Ok(invitation.token)
     }
 
     /// Lists the wallets that [`crate::Ownership::bind`] has bound to this account.
@@ -92,12 +90,8 @@ impl Account {
 
     /// Erases a bound wallet. This cannot be undone.
     pub async fn erase(&self, wallet: WalletId) -> Result<()> {
-        self.ask::<v1::BoundWallet>(
-            "/holdfast.v1.Accounts/Erase",
-            v1::EraseRequest { wallet: wallet.as_bytes().to_vec().into() },
-        )
-        .await
-        .map(drop)
+        let request = v1::EraseRequest { wallet: wallet.as_bytes().to_vec().into() };
+        self.ask::<v1::BoundWallet>("/holdfast.v1.Accounts/Erase", request).await.map(drop)
     }
 
     /// Each attempt first learns the node's nonce from its refusal.
@@ -116,27 +110,15 @@ impl Account {
                 let proof = login
                     .proof(&mut rng(), "POST", path, nonce, now_s)
                     .map_err(|error| Status::internal(error.to_string()))?;
-                let mut request = Request::new(message.clone());
-                for (name, value) in
-                    [("authorization", format!("DPoP {}", *login.token)), ("dpop", proof)]
-                {
-                    request.metadata_mut().insert(
-                        name,
-                        value
-                            .parse()
-                            .map_err(|_| Status::unauthenticated("the access token is damaged"))?,
-                    );
-                }
+                let request = with_proof(message.clone(), &login.token, &proof)
+                    .ok_or_else(|| Status::unauthenticated("the access token is damaged"))?;
                 Ok(unary(client.transport.channel(node), path, request, client.deadlines.attempt))
             };
             Box::pin(async move {
                 let first = send(None)?.await;
-                match first
-                    .as_ref()
-                    .err()
-                    .and_then(|status| status.metadata().get("dpop-nonce")?.to_str().ok())
-                    .map(str::to_owned)
-                {
+                let refusal = first.as_ref().err();
+                let nonce = refusal.and_then(|status| status.metadata().get("dpop-nonce"));
+                match nonce.and_then(|nonce| nonce.to_str().ok()).map(str::to_owned) {
                     Some(nonce) => send(Some(&nonce))?.await,
                     None => first,
                 }

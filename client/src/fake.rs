@@ -1,5 +1,5 @@
 //! In-process cluster for tests: correct by default, faulty or hostile on request. It validates commits with the same
-//! rules as a server (`types::accept`, signatures by `seal`).
+//! rules as a server (`types::accept`, signatures by `crypto`).
 
 use std::collections::{HashMap, VecDeque};
 use std::future::{pending, ready};
@@ -49,6 +49,7 @@ struct State {
     sessions: HashMap<String, (WalletId, MemberId)>,
     faults: VecDeque<Fault>,
     disks_full: bool,
+    is_down: bool,
     tamper: Option<Tamper>,
     sends_all_entries: bool,
     pushed: Vec<(NodeIndex, HeadHash)>,
@@ -89,6 +90,11 @@ impl Fake {
     /// Sets whether the disks are full. The nodes then accept only commits that revoke a member.
     pub(crate) fn fill_disks(&self, full: bool) {
         self.state().disks_full = full;
+    }
+
+    /// Makes every later pull fail, as without a network.
+    pub(crate) fn go_down(&self) {
+        self.state().is_down = true;
     }
 
     /// Modifies the contents of every later pull.
@@ -199,6 +205,9 @@ impl State {
         method: Read,
         request: &Request<v1::PullRequest>,
     ) -> Result<Vec<v1::PullReply>, Status> {
+        if self.is_down {
+            return Err(Status::unavailable("the connection broke"));
+        }
         let header = |name: &'static str| request.metadata().get(name).unwrap().to_str().unwrap();
         let token = header("authorization").strip_prefix("DPoP ").unwrap();
         let subject = dpop::Request { method: "POST", uri: method.path(), token };

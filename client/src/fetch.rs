@@ -66,7 +66,7 @@ pub(crate) async fn pull(
         let request = session.authorize(Read::Pull.path(), request.clone(), offset_s);
         let frames = request.map(|request| client.transport.read(node, Read::Pull, request));
         Box::pin(async move {
-            let mut frames = time::timeout(attempt, frames?).await.map_err(|_| timeout())??;
+            let mut frames = within(attempt, frames?).await??;
             receive(&mut frames, attempt).await
         })
     });
@@ -87,11 +87,9 @@ pub(crate) async fn links(
         let request = session.authorize("/holdfast.v1.Devices/Links", request.clone(), offset_s);
         let frames = request.map(|request| client.transport.links(node, request));
         Box::pin(async move {
-            let mut frames = time::timeout(attempt, frames?).await.map_err(|_| timeout())??;
+            let mut frames = within(attempt, frames?).await??;
             let mut links = Vec::new();
-            while let Some(frame) =
-                time::timeout(attempt, frames.next()).await.map_err(|_| timeout())?
-            {
+            while let Some(frame) = within(attempt, frames.next()).await? {
                 if let Err(error) = add_link(&mut links, &frame?) {
                     return Ok(Err(error));
                 }
@@ -120,7 +118,7 @@ pub(crate) async fn watch(
         let offset_s = client.clock_offset_s(node);
         let request = session.authorize(Read::Watch.path(), request.clone(), offset_s)?;
         let frames = client.transport.read(node, Read::Watch, request);
-        match time::timeout(client.deadlines.attempt, frames).await.map_err(|_| timeout())? {
+        match within(client.deadlines.attempt, frames).await? {
             Err(status) if client.correct_date(node, &status, &mut corrected_dates) => {}
             opened => return opened,
         }
@@ -136,7 +134,7 @@ pub(crate) async fn next(frames: &mut Frames) -> Result<Result<Received>, Status
 async fn receive(frames: &mut Frames, silence: Duration) -> Result<Result<Received>, Status> {
     let mut assembler = Assembler::default();
     loop {
-        let frame = time::timeout(silence, frames.next()).await.map_err(|_| timeout())?;
+        let frame = within(silence, frames.next()).await?;
         let frame = frame.ok_or_else(|| Status::unavailable("the response ended early"))??;
         if let Some(received) = assembler.add(frame).transpose() {
             return Ok(received);
@@ -144,8 +142,8 @@ async fn receive(frames: &mut Frames, silence: Duration) -> Result<Result<Receiv
     }
 }
 
-fn timeout() -> Status {
-    Status::deadline_exceeded("no answer in time")
+async fn within<T>(limit: Duration, answer: impl Future<Output = T>) -> Result<T, Status> {
+    time::timeout(limit, answer).await.map_err(|_| Status::deadline_exceeded("no answer in time"))
 }
 
 impl Reply for Result<Vec<SignedLink>> {}

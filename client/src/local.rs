@@ -166,7 +166,7 @@ impl Local {
             let name_key = Secret32::random(&mut rng());
             store.write(Durability::Immediate, |batch| {
                 batch.insert(META, WALLET_ROW, wallet.as_bytes().as_slice())?;
-                let row = cipher.seal_row(NAME_KEY_ROW, name_key.expose())?;
+                let row = cipher.encrypt_row(NAME_KEY_ROW, name_key.expose())?;
                 batch.insert(META, NAME_KEY_ROW, &*row)
             })?;
             return Ok(Some(Self::new(store, cipher, name_key)));
@@ -281,35 +281,35 @@ pub(crate) struct Cipher {
 }
 
 impl Cipher {
-    fn seal<'a>(&self, id: &RecordId, version: u64, data: &'a [u8]) -> Result<Cow<'a, [u8]>> {
+    fn encrypt<'a>(&self, id: &RecordId, version: u64, data: &'a [u8]) -> Result<Cow<'a, [u8]>> {
         let Some(key) = &self.key else { return Ok(Cow::Borrowed(data)) };
-        let sealed = key.seal(&mut rng(), &self.wallet, id, version, data);
-        Ok(Cow::Owned(sealed.map_err(|_| LocalError::Damaged("a value that is too large"))?))
+        let encrypted = key.encrypt(&mut rng(), &self.wallet, id, version, data);
+        Ok(Cow::Owned(encrypted.map_err(|_| LocalError::Damaged("a value that is too large"))?))
     }
 
-    fn open(&self, id: &RecordId, version: u64, sealed: &[u8]) -> Option<Secret> {
+    fn open(&self, id: &RecordId, version: u64, encrypted: &[u8]) -> Option<Secret> {
         match &self.key {
-            Some(key) => key.open(&self.wallet, id, version, sealed).ok(),
-            None => Some(Secret::new(sealed.to_vec())),
+            Some(key) => key.open(&self.wallet, id, version, encrypted).ok(),
+            None => Some(Secret::new(encrypted.to_vec())),
         }
     }
 
     /// Size in bytes that the cluster counts for a record. Devices and the cluster use the same padding and encryption
     /// overhead.
-    fn counted_size(&self, sealed: &[u8]) -> i64 {
+    fn counted_size(&self, encrypted: &[u8]) -> i64 {
         let size = match &self.key {
-            Some(_) => sealed.len(),
-            None => Envelope::OVERHEAD + padded_size(sealed.len()).unwrap_or(PADDED_MAX),
+            Some(_) => encrypted.len(),
+            None => Envelope::OVERHEAD + padded_size(encrypted.len()).unwrap_or(PADDED_MAX),
         };
         i64::try_from(size).unwrap_or(i64::MAX)
     }
 
-    pub(crate) fn seal_row<'a>(&self, name: &str, data: &'a [u8]) -> Result<Cow<'a, [u8]>> {
-        self.seal(&self.row_id(name), 0, data)
+    pub(crate) fn encrypt_row<'a>(&self, name: &str, data: &'a [u8]) -> Result<Cow<'a, [u8]>> {
+        self.encrypt(&self.row_id(name), 0, data)
     }
 
-    pub(crate) fn open_row(&self, name: &str, sealed: &[u8]) -> Option<Secret> {
-        self.open(&self.row_id(name), 0, sealed)
+    pub(crate) fn open_row(&self, name: &str, encrypted: &[u8]) -> Option<Secret> {
+        self.open(&self.row_id(name), 0, encrypted)
     }
 
     /// Derives the id to which a row that is not a record is bound.

@@ -1,13 +1,13 @@
 //! The mailbox in which two devices take turns during a pairing. Every node has it, so a failover only delays them.
 //!
-//! A device that gives up says so with an empty sealed message, also out of turn. A device that is killed cannot, so
+//! A device that gives up says so with an empty encrypted message, also out of turn. A device that is killed cannot, so
 //! every wait has a limit.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use crypto::approval::Pairing;
+use crypto::pairing::Pairing;
 use proto::v1::{Delivered, OpenMailboxRequest, ReceiveReply, ReceiveRequest, SendRequest};
 use types::Secret;
 use types::limits::INVITATION_S;
@@ -104,7 +104,7 @@ impl Channel {
 
     /// Fails with [`AccessError::Declined`] if the other device has cancelled in its place.
     pub(crate) async fn send(&mut self, message: &[u8]) -> Result<()> {
-        let sent = self.mailbox.send(self.pairing.seal(self.mailbox.next, message)).await;
+        let sent = self.mailbox.send(self.pairing.encrypt(self.mailbox.next, message)).await;
         if sent.as_ref().is_err_and(is_taken)
             && let Err(AccessError::Declined) = self.clone().receive(Duration::ZERO).await
         {
@@ -115,8 +115,8 @@ impl Channel {
 
     pub(crate) async fn receive(&mut self, patience: Duration) -> Result<Secret> {
         let number = self.mailbox.next;
-        let sealed = self.mailbox.receive(patience).await?;
-        let message = self.pairing.open(number, &sealed).map_err(tampered)?;
+        let encrypted = self.mailbox.receive(patience).await?;
+        let message = self.pairing.open(number, &encrypted).map_err(tampered)?;
         if message.is_empty() { Err(AccessError::Declined) } else { Ok(message) }
     }
 

@@ -63,7 +63,7 @@ pub enum ProfileError {
         /// The damage.
         problem: &'static str,
     },
-    /// The device keys are encrypted, and the caller gave no passphrase.
+    /// The device keys are encrypted, and the caller gave no profile passphrase.
     #[error("the device keys of this profile are encrypted: give the profile passphrase")]
     PassphraseNeeded,
     /// A file operation failed.

@@ -69,13 +69,17 @@ impl Session {
         let now_s = clock::now_s().saturating_add_signed(offset_s);
         let proof = dpop::build(&mut rng(), &self.key, &subject, now_s)
             .map_err(|error| Status::internal(error.to_string()))?;
-        let mut request = Request::new(message);
-        for (name, value) in [("authorization", format!("DPoP {}", self.token)), ("dpop", proof)] {
-            let invalid = |_| Status::internal("the session token is not a header");
-            request.metadata_mut().insert(name, value.parse().map_err(invalid)?);
-        }
-        Ok(request)
+        let request = with_proof(message, &self.token, &proof);
+        request.ok_or_else(|| Status::internal("the session token is not a header"))
     }
+}
+
+/// A request with a token and its proof. `None` if one of them is no valid header.
+pub(crate) fn with_proof<T>(message: T, token: &str, proof: &str) -> Option<Request<T>> {
+    let mut request = Request::new(message);
+    request.metadata_mut().insert("authorization", format!("DPoP {token}").parse().ok()?);
+    request.metadata_mut().insert("dpop", proof.parse().ok()?);
+    Some(request)
 }
 
 #[cfg(test)]

@@ -83,7 +83,7 @@ pub enum Storage {
 /// How the device's private keys are stored in a profile directory.
 #[derive(Debug)]
 pub enum Protection {
-    /// Encrypted with a passphrase (Argon2id).
+    /// Encrypted with a profile passphrase (Argon2id).
     Passphrase(Secret),
     /// Unencrypted, in a file that only its owner can read.
     FileMode,
@@ -329,15 +329,16 @@ fn dir(profile: &Option<Profile>) -> PathBuf {
     profile.as_ref().map_or_else(PathBuf::new, |profile| profile.dir.to_owned())
 }
 
-const SEALED: &[u8] = b"holdfast device keys, sealed by a passphrase\n";
+/// First lines of a file of device keys. They are part of the stored format.
+const ENCRYPTED: &[u8] = b"holdfast device keys, sealed by a passphrase\n";
 const PLAIN: &[u8] = b"holdfast device keys, in clear: keep this file to yourself\n";
 
 fn encode_keys(keys: &DeviceKeys, protection: &Protection) -> Secret {
     match protection {
         Protection::FileMode => Secret::new([PLAIN, keys.to_plain().expose()].concat()),
-        Protection::Passphrase(passphrase) => {
-            Secret::new([SEALED, &keys.seal(&mut rng(), passphrase, Argon2Cost::FLOOR)].concat())
-        }
+        Protection::Passphrase(passphrase) => Secret::new(
+            [ENCRYPTED, &keys.encrypt(&mut rng(), passphrase, Argon2Cost::FLOOR)].concat(),
+        ),
     }
 }
 
@@ -347,12 +348,12 @@ fn parse_keys(profile: &Profile, file: &Secret, passphrase: Option<&Secret>) -> 
     if let Some(plain) = file.expose().strip_prefix(PLAIN) {
         return Ok(DeviceKeys::from_plain(&Secret::new(plain.to_vec())).map_err(|_| damaged())?);
     }
-    let sealed = file.expose().strip_prefix(SEALED).ok_or_else(damaged)?;
+    let encrypted = file.expose().strip_prefix(ENCRYPTED).ok_or_else(damaged)?;
     let passphrase = passphrase.ok_or(ProfileError::PassphraseNeeded)?;
-    let (_, envelope) = PassphraseFront::split(sealed).map_err(|_| damaged())?;
+    let (_, envelope) = PassphraseFront::split(encrypted).map_err(|_| damaged())?;
     let header = Envelope::parse(envelope).map_err(|_| damaged())?.header;
     let device = MemberId::from_bytes(*header.id.as_bytes());
-    DeviceKeys::open(passphrase, &device, sealed).map_err(|error| match error {
+    DeviceKeys::open(passphrase, &device, encrypted).map_err(|error| match error {
         CryptoError::DoesNotOpen => Refusal::WrongPassphrase.into(),
         _ => damaged().into(),
     })

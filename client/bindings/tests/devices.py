@@ -1,4 +1,4 @@
-"""Approval, merging, revocation and a passphrase through the Python package."""
+"""Pairing, merging, revocation and a recovery passphrase through the Python package."""
 
 import sys
 from concurrent.futures import ThreadPoolExecutor

@@ -108,12 +108,8 @@ impl Filing {
     ) -> Self {
         let key =
             if let Credential::HolderKey(key) = credential { Some(key.thumbprint()) } else { None };
-        Self::of(
-            Record::new(credential.format().kind(), name, file),
-            credential.details(),
-            key,
-            holds,
-        )
+        let record = Record::new(credential.format().kind(), name, file);
+        Self::of(record, credential.details(), key, holds)
     }
 
     /// Completes a record whose body is a credential with these `details`, a holder's `key`, or another file.

@@ -35,8 +35,8 @@ impl Local {
     }
 
     /// Decrypts a row that contains a name.
-    pub(super) fn open_name(&self, row: &str, sealed: &[u8]) -> Option<String> {
-        String::from_utf8(self.cipher.open_row(row, sealed)?.expose().to_vec()).ok()
+    pub(super) fn open_name(&self, row: &str, encrypted: &[u8]) -> Option<String> {
+        String::from_utf8(self.cipher.open_row(row, encrypted)?.expose().to_vec()).ok()
     }
 
     /// Stores or removes the device-bound file of the record with this name.
@@ -73,8 +73,8 @@ impl Local {
                 batch.remove(HERE_NAMES, &key)
             }
             Some(file) => {
-                batch.insert(HERE, &key, &*self.cipher.seal_row(&row_name(name), file)?)?;
-                let name = self.cipher.seal_row(NAME_ROW, name.as_bytes())?;
+                batch.insert(HERE, &key, &*self.cipher.encrypt_row(&row_name(name), file)?)?;
+                let name = self.cipher.encrypt_row(NAME_ROW, name.as_bytes())?;
                 batch.insert(HERE_NAMES, &key, &*name)
             }
         }

@@ -4,7 +4,7 @@
 use serde::{Serialize, de::DeserializeOwned};
 use std::collections::BTreeSet;
 
-use types::ids::RecordId;
+use types::{Secret, ids::RecordId};
 
 use super::{AtHead, Local, LocalError, META, MergeReport, Result};
 
@@ -40,16 +40,16 @@ impl Local {
     /// Returns a setting or a result that only this device keeps. Name and value are private.
     pub(crate) fn note<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>> {
         let row = self.note_row(name);
-        let open = |sealed: Vec<u8>| {
-            serde_json::from_slice(self.cipher.open_row(&row, &sealed)?.expose()).ok()
-        };
-        self.row(&row)?.map(|sealed| open(sealed).ok_or(LocalError::Damaged("a note"))).transpose()
+        let Some(encrypted) = self.row(&row)? else { return Ok(None) };
+        let json = self.cipher.open_row(&row, &encrypted);
+        let note = json.and_then(|json| serde_json::from_slice(json.expose()).ok());
+        note.map(Some).ok_or(LocalError::Damaged("a note"))
     }
 
     pub(crate) fn set_note(&self, name: &str, value: &impl Serialize) -> Result<()> {
-        let (row, value) =
-            (self.note_row(name), serde_json::to_vec(value).map_err(std::io::Error::from)?);
-        self.set_row(&row, Some(&self.cipher.seal_row(&row, types::Secret::new(value).expose())?))
+        let row = self.note_row(name);
+        let value = Secret::new(serde_json::to_vec(value).map_err(std::io::Error::from)?);
+        self.set_row(&row, Some(&self.cipher.encrypt_row(&row, value.expose())?))
     }
 
     fn note_row(&self, name: &str) -> String {
@@ -109,7 +109,7 @@ impl Local {
                 for name in names.iter() {
                     let blind = RecordId::from_bytes(self.blind(name));
                     let row = format!("{MERGED_ROWS}{kind}/{blind}");
-                    let name = self.cipher.seal_row(&row, name.as_bytes())?;
+                    let name = self.cipher.encrypt_row(&row, name.as_bytes())?;
                     batch.insert(META, row.as_str(), &*name)?;
                 }
             }
@@ -121,9 +121,10 @@ impl Local {
     pub(crate) fn take_merged(&self) -> Result<MergeReport> {
         let mut report = MergeReport::default();
         let mut rows = Vec::new();
-        self.store()?.scan(META, Some(MERGED_ROWS..=MERGED_END), |row, sealed| {
-            let name =
-                self.open_name(row, sealed).ok_or(LocalError::Damaged("the result of a merge"))?;
+        self.store()?.scan(META, Some(MERGED_ROWS..=MERGED_END), |row, encrypted| {
+            let name = self
+                .open_name(row, encrypted)
+                .ok_or(LocalError::Damaged("the result of a merge"))?;
             for (kind, names) in lists(&mut report) {
                 if row[MERGED_ROWS.len()..].starts_with(kind) {
                     names.insert(name.clone());

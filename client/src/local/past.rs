@@ -114,7 +114,7 @@ impl Local {
             let place = (count % u64::from(TOMBSTONES)) as u32;
             let name = name.as_deref().unwrap_or_default().as_bytes();
             let row = [&id.as_bytes()[..], &links.to_be_bytes(), name].concat();
-            batch.insert(REMOVED, place, &*self.cipher.seal_row(&removed_row(place), &row)?)?;
+            batch.insert(REMOVED, place, &*self.cipher.encrypt_row(&removed_row(place), &row)?)?;
             batch.remove(VALUES, id.as_bytes())?;
             count = count.wrapping_add(1);
         }

@@ -3,14 +3,15 @@
 use std::collections::BTreeSet;
 
 use crypto::WalletKey;
+use redb::{TableDefinition, Value};
 use sync::record::Record;
 use sync::{draft::RecordChanges, sharing::SyncPolicy};
 use types::{Secret, ids::RecordId};
 use zeroize::Zeroizing;
 
 use super::{
-    AtHead, BASE, Batch, Change, ChangeInfo, ChangeUpdates, Changes, ENTRIES, Known, Local,
-    LocalChange, LocalError, NAMES, PRIVATE, RecordInfo, Result, WORK, entry_of,
+    AtHead, BASE, Batch, Bytes16, Change, ChangeInfo, ChangeUpdates, Changes, ENTRIES, Known,
+    Local, LocalChange, LocalError, NAMES, PRIVATE, RecordInfo, Result, WORK, entry_of,
 };
 
 const PUT: u8 = 1;
@@ -22,11 +23,7 @@ const DAMAGED_CHANGE: LocalError = LocalError::Damaged("a change");
 impl Local {
     /// Ids of all records at the head and of those changed here, also of deleted ones.
     pub(crate) fn record_ids(&self) -> Result<BTreeSet<RecordId>> {
-        let mut ids = BTreeSet::new();
-        self.store()?.scan(ENTRIES, None, |id, _| {
-            ids.insert(RecordId::from_bytes(*id));
-            Ok(())
-        })?;
+        let mut ids = BTreeSet::from_iter(self.ids_in(ENTRIES)?);
         ids.extend(self.changed_ids()?);
         ids.extend(self.private_ids()?);
         Ok(ids)
@@ -70,16 +67,11 @@ impl Local {
 
     /// Ids of the records that are for this device only.
     pub(crate) fn private_ids(&self) -> Result<Vec<RecordId>> {
-        let mut ids = Vec::new();
-        self.store()?.scan(PRIVATE, None, |id, _| {
-            ids.push(RecordId::from_bytes(*id));
-            Ok(())
-        })?;
-        Ok(ids)
+        self.ids_in(PRIVATE)
     }
 
     /// Encrypts local changes in the given order, as far as they fit into one push.
-    pub(crate) fn seal_changes(
+    pub(crate) fn encrypt_changes(
         &self,
         ids: &[RecordId],
         known: Option<&Known>,
@@ -102,7 +94,7 @@ impl Local {
         let version = store.get(ENTRIES, id.as_bytes(), |row| entry_of(*id, row).version)?;
         let Some(version) = version else { return Ok(None) };
         let data = store
-            .get(BASE, id.as_bytes(), |sealed| self.cipher.open(id, version, sealed))?
+            .get(BASE, id.as_bytes(), |encrypted| self.cipher.open(id, version, encrypted))?
             .ok_or(LocalError::Damaged("a record is missing"))?
             .ok_or(LocalError::Damaged("a record"))?;
         Ok(Some((version, data)))
@@ -143,9 +135,9 @@ impl Local {
 
     /// Returns the base version and the encoded record, which is missing for a deletion.
     fn decrypt_change(&self, id: &RecordId, row: &[u8]) -> Option<(u64, Option<Secret>)> {
-        let (base, sealed) = parse_change(row)?;
-        let data = match sealed {
-            Some(sealed) => Some(self.cipher.open(id, base | UNVERIFIED, sealed)?),
+        let (base, encrypted) = parse_change(row)?;
+        let data = match encrypted {
+            Some(encrypted) => Some(self.cipher.open(id, base | UNVERIFIED, encrypted)?),
             None => None,
         };
         Some((base, data))
@@ -153,8 +145,15 @@ impl Local {
 
     /// Ids of all records with a local change.
     pub(crate) fn changed_ids(&self) -> Result<Vec<RecordId>> {
+        self.ids_in(WORK)
+    }
+
+    fn ids_in<V: Value + 'static>(
+        &self,
+        table: TableDefinition<'_, Bytes16, V>,
+    ) -> Result<Vec<RecordId>> {
         let mut ids = Vec::new();
-        self.store()?.scan(WORK, None, |id, _| {
+        self.store()?.scan(table, None, |id, _| {
             ids.push(RecordId::from_bytes(*id));
             Ok(())
         })?;
@@ -166,14 +165,14 @@ impl Local {
         let store = self.store()?;
         let mut infos = Vec::new();
         store.scan(WORK, None, |id, row| {
-            let (base, sealed) = parse_change(row).ok_or(DAMAGED_CHANGE)?;
-            let growth = sealed.map_or(0, |sealed| self.cipher.counted_size(sealed));
-            let (id, is_deletion) = (RecordId::from_bytes(*id), sealed.is_none());
+            let (base, encrypted) = parse_change(row).ok_or(DAMAGED_CHANGE)?;
+            let growth = encrypted.map_or(0, |encrypted| self.cipher.counted_size(encrypted));
+            let (id, is_deletion) = (RecordId::from_bytes(*id), encrypted.is_none());
             infos.push(ChangeInfo { id, base, is_deletion, growth });
             Ok(())
         })?;
         for info in infos.iter_mut().filter(|info| info.base != 0) {
-            let size = |sealed: &[u8]| self.cipher.counted_size(sealed);
+            let size = |encrypted: &[u8]| self.cipher.counted_size(encrypted);
             info.growth -= store.get(BASE, info.id.as_bytes(), size)?.unwrap_or(0);
         }
         Ok(infos)
@@ -202,8 +201,8 @@ impl Local {
     /// Total size of all records at the head, in bytes.
     pub(crate) fn size(&self) -> Result<i64> {
         let mut bytes = 0;
-        self.store()?.scan(BASE, None, |_, sealed| {
-            bytes += self.cipher.counted_size(sealed);
+        self.store()?.scan(BASE, None, |_, encrypted| {
+            bytes += self.cipher.counted_size(encrypted);
             Ok(())
         })?;
         Ok(bytes)
@@ -243,8 +242,8 @@ impl Local {
             Change::Put(record) => {
                 batch.insert(NAMES, &self.name_row(&record.name, id), ())?;
                 let data = record.encode();
-                let sealed = self.cipher.seal(id, base | UNVERIFIED, &data)?;
-                [&[PUT][..], &version, &sealed].concat()
+                let encrypted = self.cipher.encrypt(id, base | UNVERIFIED, &data)?;
+                [&[PUT][..], &version, &encrypted].concat()
             }
         };
         let is_private = matches!(change, Change::Put(record) if *base == 0 && record.sharing.policy == SyncPolicy::DeviceOnly);
@@ -268,11 +267,11 @@ fn name_row(blind: &[u8; 16], id: &[u8; 16]) -> [u8; 32] {
 /// Splits a row of `work` into the base version and the encrypted record, which is missing for a deletion.
 fn parse_change(row: &[u8]) -> Option<(u64, Option<&[u8]>)> {
     let (kind, rest) = row.split_first()?;
-    let (base, sealed) = rest.split_first_chunk()?;
-    let sealed = match *kind {
-        PUT => Some(sealed),
+    let (base, encrypted) = rest.split_first_chunk()?;
+    let encrypted = match *kind {
+        PUT => Some(encrypted),
         DELETE => None,
         _ => return None,
     };
-    Some((u64::from_be_bytes(*base), sealed))
+    Some((u64::from_be_bytes(*base), encrypted))
 }

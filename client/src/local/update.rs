@@ -54,7 +54,7 @@ impl Local {
         let mut bytes = Vec::new();
         ciborium::into_writer(&state, &mut bytes).expect("a Vec accepts any length");
         self.write(|batch| {
-            batch.insert(META, STATE_ROW, &*self.cipher.seal_row(STATE_ROW, &bytes)?)?;
+            batch.insert(META, STATE_ROW, &*self.cipher.encrypt_row(STATE_ROW, &bytes)?)?;
             // A revocation in progress followed the old head, so the cluster can no longer accept it.
             batch.remove(META, REVOCATION)?;
             if update.settles_pending {
@@ -62,7 +62,7 @@ impl Local {
             }
             for link in update.links {
                 let (n, link) = (link.link().n, link.to_stored());
-                batch.insert(LINKS, n, &*self.cipher.seal_row(&link_row(n), &link)?)?;
+                batch.insert(LINKS, n, &*self.cipher.encrypt_row(&link_row(n), &link)?)?;
             }
             // The history ends here, also if this device has left a longer one.
             batch.remove(HEADS, last.saturating_add(1))?;
@@ -73,8 +73,8 @@ impl Local {
                 let (id, encoded) = (&entry.id, entry.encode());
                 let row = encoded.last_chunk::<40>().expect("an entry has 56 bytes");
                 batch.insert(ENTRIES, id.as_bytes(), row)?;
-                let sealed = self.cipher.seal(id, entry.version, data.expose())?;
-                batch.insert(BASE, id.as_bytes(), &*sealed)?;
+                let encrypted = self.cipher.encrypt(id, entry.version, data.expose())?;
+                batch.insert(BASE, id.as_bytes(), &*encrypted)?;
                 if let Some(values) = values {
                     batch.insert(VALUES, id.as_bytes(), values.as_slice())?;
                 }

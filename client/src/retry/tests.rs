@@ -7,20 +7,10 @@ use crate::fake::{detail, refusal};
 #[test]
 fn the_outcome_decides_whether_a_request_is_retried() {
     let kind = |status: &Status| match Failure::of(status).map_err(ClientError::from) {
-        Ok(failure) => {
-            if failure.in_doubt {
-                "unknown"
-            } else {
-                "not done"
-            }
-        }
-        Err(error) => {
-            if error.is_unauthenticated() {
-                "session ended"
-            } else {
-                "refused"
-            }
-        }
+        Ok(failure) if failure.in_doubt => "unknown",
+        Ok(_) => "not done",
+        Err(error) if error.is_unauthenticated() => "session ended",
+        Err(_) => "refused",
     };
     for (codes, retry, expected) in [
         (&["conflict", "quota_full", "denied"][..], Retry::Never, "refused"),

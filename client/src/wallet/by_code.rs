@@ -1,4 +1,4 @@
-//! Finds and verifies the wallet of a member that is no device: a recovery code, a passphrase or a revoker.
+//! Finds and verifies the wallet of a member that is no device: a recovery code or passphrase, or a revoker.
 
 use crypto::{MemberKeys, SoftwareMember, es256::SoftwareKey};
 use sync::random::rng;

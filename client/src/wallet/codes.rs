@@ -48,7 +48,7 @@ impl Codes {
 pub enum Authority<'a> {
     /// The present recovery code.
     Code(&'a RecoveryCode),
-    /// The passphrase, for an owner who has lost the code.
+    /// The recovery passphrase, for an owner who has lost the code.
     Passphrase(&'a PassphraseAccess),
 }
 
@@ -78,7 +78,7 @@ impl RecoverySecrets<'_> {
         self.replace(&signer, &new.member_keys(), keep).await
     }
 
-    /// Adds a code or a passphrase with the authority of `signer`, and revokes the members that it replaces.
+    /// Adds a recovery code or passphrase with the authority of `signer`, and revokes the members that it replaces.
     pub(super) fn replace<'a>(
         &'a mut self,
         signer: &'a SoftwareMember,
@@ -109,7 +109,7 @@ impl RecoverySecrets<'_> {
 }
 
 impl<W: Deref<Target = Wallet>> Members<W> {
-    /// The other active devices that the present recovery code or a passphrase has added, and those that they have
+    /// The other active devices that the present recovery code or passphrase has added, and those that they have
     /// paired. Any holder of the code may own them.
     pub fn admitted_by_code(&self) -> Result<Vec<Device>> {
         let members = &self.wallet.known()?.membership;

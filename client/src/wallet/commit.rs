@@ -22,6 +22,7 @@ use types::ids::RecordId;
 use types::{Commit, LinkPayload, SignedLink, accept};
 
 use super::Wallet;
+use crate::clock;
 use crate::error::{ClientError, Result, Unavailable};
 use crate::local::{
     AtHead, Change, Changes, Fresh, Known, LocalChange, LocalError, PENDING, REVOCATION, Update,
@@ -91,15 +92,14 @@ impl Wallet {
         Ok((follows && pending.is_revocation()).then_some(pending))
     }
 
+    /// Builds and signs a commit on top of the known head.
+    pub(super) fn sign_commit(&self, chain: Chain, changes: RecordChanges) -> Result<Draft> {
+        Ok(draft::commit(self.known.as_ref(), chain, changes, &self.member, clock::now_s())?)
+    }
+
     /// Builds a commit on top of the known head and stores it. After a restart the same bytes are sent again.
     pub(super) fn draft(&mut self, chain: Chain, changes: RecordChanges) -> Result<Pending> {
-        let Draft { commit, after, fresh } = draft::commit(
-            self.known.as_ref(),
-            chain,
-            changes,
-            &self.member,
-            crate::clock::now_s(),
-        )?;
+        let Draft { commit, after, fresh } = self.sign_commit(chain, changes)?;
         let message = v1::Commit::from(&commit);
         let pending = Pending { commit, message, after: Some((after, fresh)) };
         let row = if pending.is_revocation() { REVOCATION } else { PENDING };

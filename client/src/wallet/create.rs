@@ -197,9 +197,10 @@ impl Wallet {
         wallet.members_mut().name_this_device(&options.device_name)?;
         if let Some(profile) = &wallet.profile {
             let lines = codes.to_lines();
-            profile.write(profile::CODES, &wallet.local.cipher.seal_row(CODES, lines.expose())?)?;
+            profile
+                .write(profile::CODES, &wallet.local.cipher.encrypt_row(CODES, lines.expose())?)?;
         }
-        let changes = wallet.local.seal_changes(&wallet.push_order()?, None, &key)?;
+        let changes = wallet.local.encrypt_changes(&wallet.push_order()?, None, &key)?;
         wallet.draft(chain, changes)?;
         Ok((wallet, Some(codes)))
     }

@@ -21,7 +21,7 @@ use crate::error::{Refusal, Result, Usage};
 pub struct Device {
     /// Member id.
     pub id: MemberId,
-    /// Device, recovery code, passphrase or revoker.
+    /// Device, recovery code, recovery passphrase or revoker.
     pub kind: MemberKind,
     /// Name chosen by the user, if any.
     pub name: Option<String>,
@@ -53,10 +53,7 @@ impl<W: Deref<Target = Wallet>> Members<W> {
     pub fn list(&self) -> Result<Vec<Device>> {
         let mut devices = Vec::new();
         for state in self.wallet.known()?.membership.members() {
-            let record = self
-                .wallet
-                .find(&Record::of_device(&state.id, "").name)?
-                .and_then(|found| found.record);
+            let record = self.wallet.find_record(&Record::of_device(&state.id, "").name)?;
             let name = record.and_then(|mut record| record.fields.remove("name"));
             let this = state.id == self.wallet.member.id();
             let mut device = Device::new(state, name, this);
@@ -130,7 +127,7 @@ impl Members<&mut Wallet> {
             }
             let mut chain = Chain::of(known);
             chain.revoke(&wallet.member, device)?;
-            if wallet.member.member().seal().is_some() {
+            if wallet.member.member().encryption_key().is_some() {
                 let before = wallet.wallet_key()?;
                 chain.rotate(&wallet.member, Some(&before))?;
             }

@@ -62,7 +62,7 @@ impl Transfer<&mut Wallet> {
     pub async fn export(&mut self) -> Result<(Vec<u8>, Password)> {
         let fetched = self.fetch_omitted().await?;
         self.wallet.records()?.try_for_each(|info| info.map(drop))?;
-        self.seal_export(fetched, &mut Vec::new())
+        self.encrypt_export(fetched, &mut Vec::new())
     }
 
     /// Like [`Transfer::export`], but also works offline, on a revoked device and after a fork. Returns a sentence about
@@ -79,7 +79,7 @@ impl Transfer<&mut Wallet> {
                 Vec::new()
             }
         };
-        let (file, password) = self.seal_export(fetched, &mut missing)?;
+        let (file, password) = self.encrypt_export(fetched, &mut missing)?;
         Ok((file, password, missing))
     }
 
@@ -150,7 +150,7 @@ impl Transfer<&mut Wallet> {
 }
 
 impl<W: Deref<Target = Wallet>> Transfer<W> {
-    fn seal_export(
+    fn encrypt_export(
         &self,
         fetched: Vec<Secret>,
         missing: &mut Vec<String>,
@@ -183,7 +183,7 @@ impl<W: Deref<Target = Wallet>> Transfer<W> {
             parts.extend([encoded(&record), Secret::new(kept_here.unwrap_or_default())]);
         }
         let password = Password::generate(&mut rng());
-        Ok((export::seal(&mut rng(), &password.text(), self.wallet.id(), &parts)?, password))
+        Ok((export::encrypt(&mut rng(), &password.text(), self.wallet.id(), &parts)?, password))
     }
 
     fn read_import(&self, file: &[u8], password: &str) -> Result<Items, AccessError> {

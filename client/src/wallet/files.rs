@@ -42,7 +42,7 @@ impl Credentials<&mut Wallet> {
                 filing.record.name = with_remark(&wanted, &number.to_string());
                 continue;
             }
-            let Some(present) = self.wallet.find(&name)?.and_then(|found| found.record) else {
+            let Some(present) = self.wallet.find_record(&name)? else {
                 break;
             };
             let name = present.name.clone();
@@ -111,7 +111,7 @@ impl Credentials<&mut Wallet> {
         let filing = file.and_then(|file| parse(&before, &file, keys));
         let Some(filing) = filing else { return Ok(None) };
         let portable = filing.kept_here.is_none();
-        let present = self.wallet.find(&before)?.and_then(|found| found.record);
+        let present = self.wallet.find_record(&before)?;
         let points_here = |record: &Record| is_pointer_to(record, &filing.record);
         let is_present = present.as_ref().is_some_and(points_here);
         let mut conflicts = present.iter().flat_map(|record| &record.conflicts);
@@ -190,7 +190,7 @@ impl<W: Deref<Target = Wallet>> Credentials<W> {
         for mut name in self.wallet.local.device_file_names()? {
             // A damaged row is reported with its record.
             let Ok(Some(file)) = self.wallet.local.device_file(&name) else { continue };
-            let present = self.wallet.find(&name).ok().flatten().and_then(|found| found.record);
+            let present = self.wallet.find_record(&name).ok().flatten();
             match present {
                 Some(record) if record.name == name && self.bound_file(&record)?.is_some() => {
                     continue;

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use proto::v1::{HealRequest, PushReply};
-use sync::draft::{self, Chain, RecordChanges};
+use sync::draft::{Chain, RecordChanges};
 use sync::keyring::Keyring;
 use sync::verify::Received;
 use types::limits::BETWEEN_MAX;
@@ -17,7 +17,6 @@ use types::{Commit, FollowRefused, HeadHash, LinkPayload, RecordHeader, SignedHe
 
 use super::Wallet;
 use super::restored::{continue_pull, send_continuation};
-use crate::clock;
 use crate::error::{ClientError, Refusal, Result, Unavailable, Usage, Violation};
 use crate::local::LocalError;
 
@@ -158,8 +157,7 @@ impl Wallet {
             };
             changes.add(&entry.id, Some(data), Some(known), &key)?;
         }
-        let commit =
-            draft::commit(Some(known), chain, changes, &self.member, clock::now_s())?.commit;
+        let commit = self.sign_commit(chain, changes)?.commit;
         let last = known.head.head().seq;
         let (seq, covered) = stored
             .map_or((last.saturating_sub(BETWEEN_MAX as u64), 0), |stored| {

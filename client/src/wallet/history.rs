@@ -49,19 +49,10 @@ impl AuditTrail<'_> {
             for v1::Action { id, seq, head, time_ms, actor, action } in
                 page.actions.into_iter().filter(|action| action.seq <= last)
             {
-                let is_known = self
-                    .wallet
-                    .local
-                    .head_hash(seq)
-                    .is_ok_and(|known| known.as_bytes() == &head[..]);
-                actions.push(Action {
-                    id: hex::encode(id),
-                    seq,
-                    time_ms,
-                    actor: line(actor),
-                    action: line(action),
-                    is_known,
-                });
+                let known = self.wallet.local.head_hash(seq);
+                let is_known = known.is_ok_and(|known| known.as_bytes() == &head[..]);
+                let (id, actor, action) = (hex::encode(id), line(actor), line(action));
+                actions.push(Action { id, seq, time_ms, actor, action, is_known });
             }
             from = end.saturating_add(1);
         }
@@ -94,12 +85,8 @@ impl AuditTrail<'_> {
         request: impl Message + Clone + 'static,
     ) -> Result<R> {
         let session = self.wallet.take_session().await?;
-        let reply = self
-            .wallet
-            .client
-            .ask(path, request, Some(&session))
-            .await
-            .map_err(|error| self.wallet.explain_refusal(error))?;
+        let reply = self.wallet.client.ask(path, request, Some(&session)).await;
+        let reply = reply.map_err(|error| self.wallet.explain_refusal(error))?;
         self.wallet.session = Some(session);
         Ok(reply)
     }
@@ -116,12 +103,9 @@ impl Wallet {
             return self.client.push(&self.local.wallet(), commit, registration_token).await;
         };
         let request = v1::PushRequest { commit: Some(commit.clone()), receipt: true };
-        receipts.extend(
-            self.client
-                .ask::<v1::PushReply>("/holdfast.v1.Wallets/Push", request, None)
-                .await?
-                .receipt,
-        );
+        let reply: v1::PushReply =
+            self.client.ask("/holdfast.v1.Wallets/Push", request, None).await?;
+        receipts.extend(reply.receipt);
         Ok(())
     }
 }

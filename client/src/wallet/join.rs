@@ -3,7 +3,7 @@
 //! It learns the wallet and its head from the existing device, and accepts from the cluster only a state that
 //! continues this head. So the cluster can neither substitute a wallet nor roll it back.
 
-use crypto::approval::{Exchange, PairingNumber, PairingSecret};
+use crypto::pairing::{Exchange, PairingNumber, PairingSecret};
 use crypto::{CodeText, DeviceKeys, MemberKeys};
 use sync::random::rng;
 use sync::verify::verify;

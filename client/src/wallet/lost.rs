@@ -11,6 +11,7 @@ use super::handles::Members;
 use super::{Device, Wallet};
 use crate::credential::filing::REISSUE;
 use crate::error::Result;
+use crate::local::Fresh;
 
 /// The data that the finder of a device may have, if they can unlock it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -92,17 +93,10 @@ impl Members<&mut Wallet> {
             let sent = self.wallet.commit_directly(|known| {
                 let mut changes = RecordChanges::default();
                 // A record that has changed meanwhile has the new key already.
-                for record in left
-                    .iter()
-                    .filter(|record| known.entries.get(&record.entry.id) == Some(&record.entry))
-                {
-                    if changes.has_room(record.data.len()) {
-                        changes.add(
-                            &record.entry.id,
-                            Some(Secret::new(record.data.expose().to_vec())),
-                            Some(known),
-                            &key,
-                        )?;
+                for Fresh { entry, data } in &left {
+                    if known.entries.get(&entry.id) == Some(entry) && changes.has_room(data.len()) {
+                        let data = Secret::new(data.expose().to_vec());
+                        changes.add(&entry.id, Some(data), Some(known), &key)?;
                     }
                 }
                 Ok((Chain::of(known), changes))

@@ -46,7 +46,7 @@ impl<W: Deref<Target = Wallet>> Transfer<W> {
     /// The Migration Object for the credentials that this device stores, and its new password.
     pub fn migration_object(&self) -> Result<(String, Password)> {
         let password = Password::generate(&mut rng());
-        Ok((jwe::seal(&mut rng(), &password.text(), self.migration_data()?.expose()), password))
+        Ok((jwe::encrypt(&mut rng(), &password.text(), self.migration_data()?.expose()), password))
     }
 
     /// A sentence about each credential that the Migration Object lacks, and each record that may be one.
@@ -69,11 +69,8 @@ impl<W: Deref<Target = Wallet>> Transfer<W> {
 
     /// The transactions of TS10, section 3.1.
     pub fn transaction_log(&self) -> Result<Vec<Value>> {
-        Ok(self
-            .wallet
-            .find(LOG)?
-            .and_then(|log| serde_json::from_slice(&log.record?.body).ok())
-            .unwrap_or_default())
+        let log = self.wallet.find_record(LOG)?;
+        Ok(log.and_then(|log| serde_json::from_slice(&log.body).ok()).unwrap_or_default())
     }
 
     fn migration_data(&self) -> Result<Secret> {
@@ -124,7 +121,7 @@ impl Transfer<&mut Wallet> {
             return Ok(());
         }
         let object =
-            jwe::seal(&mut rng(), &Secret::new(kept.password.clone().into()), data.expose());
+            jwe::encrypt(&mut rng(), &Secret::new(kept.password.clone().into()), data.expose());
         let failed = |source| ProfileError::Disk {
             action: "update the Migration Object",
             path: kept.path.clone(),

@@ -1,13 +1,13 @@
 //! Pairing with a new device, on the existing one. docs/formats/devices.md lists the messages.
 
 use crypto::MemberKeys;
-use crypto::approval::{Exchange, PairingNumber, PairingSecret};
+use crypto::pairing::{Exchange, PairingNumber, PairingSecret};
 use rand::RngExt;
 use sync::draft::{Chain, RecordChanges, addition};
 use sync::random::rng;
 use types::hash::signed_message;
 use types::layout::{Reader, Writer};
-use types::limits::DIGIT_APPROVALS_PER_HOUR;
+use types::limits::DIGIT_PAIRINGS_PER_HOUR;
 use types::{Member, MemberId, MemberKind, MemberSignature, Secret, SignedLink, link::LINK_TAG};
 
 use super::handles::Members;
@@ -127,7 +127,7 @@ impl Members<&mut Wallet> {
             .iter()
             .fold(grant, |grant, link| grant.sized(link.to_stored()))
             .finish();
-        let grant = channel.pairing.seal_grant(&mut rng(), member, &grant)?;
+        let grant = channel.pairing.encrypt_grant(&mut rng(), member, &grant)?;
         channel.send(&grant).await?;
 
         let patience = if digits.is_some() { USER_STEP } else { DEVICE_STEP };
@@ -149,7 +149,7 @@ impl Members<&mut Wallet> {
     fn count_digit_pairing(&self) -> Result<()> {
         let mut times_s: Vec<u64> = self.wallet.local.note(DIGIT_PAIRINGS)?.unwrap_or_default();
         times_s.retain(|time_s| time_s.abs_diff(clock::now_s()) < 3600);
-        if times_s.len() >= DIGIT_APPROVALS_PER_HOUR {
+        if times_s.len() >= DIGIT_PAIRINGS_PER_HOUR {
             return Err(AccessError::TooManyApprovals);
         }
         times_s.push(clock::now_s());

@@ -21,6 +21,10 @@ use readings::readings;
 
 type Result<T> = std::result::Result<T, AccessError>;
 
+const BEGIN_REGISTRATION: &str = "/holdfast.v1.Passphrases/BeginRegistration";
+const FINISH_REGISTRATION: &str = "/holdfast.v1.Passphrases/FinishRegistration";
+const BEGIN_ATTEMPT: &str = "/holdfast.v1.Passphrases/BeginAttempt";
+const FINISH_ATTEMPT: &str = "/holdfast.v1.Passphrases/FinishAttempt";
 const BITS_MIN: u32 = 50;
 /// Strength of a word from a list of 2,048.
 const WORD_BITS: u32 = 11;
@@ -50,11 +54,8 @@ fn strength_bits(passphrase: &str) -> u32 {
 
 /// Keyboards differ in how they compose letters, and users in how they space words.
 fn normalize(passphrase: &str) -> Zeroizing<String> {
-    Zeroizing::new(
-        Zeroizing::new(passphrase.split_whitespace().collect::<Vec<_>>().join(" "))
-            .nfkc()
-            .collect(),
-    )
+    let spaced = Zeroizing::new(passphrase.split_whitespace().collect::<Vec<_>>().join(" "));
+    Zeroizing::new(spaced.nfkc().collect())
 }
 
 fn request(handle: &Handle, message: Vec<u8>, ticket: &[u8]) -> PassphraseRequest {
@@ -91,32 +92,19 @@ impl RecoverySecrets<'_> {
         let handle = Handle::generate(&mut rng());
         let session = self.wallet.take_session().await?;
         let (registration, first) = Registration::begin(&mut rng(), &passphrase)?;
-        let reply: PassphraseReply = self
-            .wallet
-            .client
-            .ask(
-                "/holdfast.v1.Passphrases/BeginRegistration",
-                request(&handle, first, &[]),
-                Some(&session),
-            )
-            .await?;
+        let (client, session) = (&self.wallet.client, Some(&session));
+        let first = request(&handle, first, &[]);
+        let reply: PassphraseReply = client.ask(BEGIN_REGISTRATION, first, session).await?;
         let (member, last) =
             registration.finish(&mut rng(), &passphrase, &handle, &reply.message)?;
-        let _: PassphraseReply = self
-            .wallet
-            .client
-            .ask(
-                "/holdfast.v1.Passphrases/FinishRegistration",
-                request(&handle, last, &reply.ticket),
-                Some(&session),
-            )
-            .await?;
+        let last = request(&handle, last, &reply.ticket);
+        let _: PassphraseReply = client.ask(FINISH_REGISTRATION, last, session).await?;
         announce(&handle);
         Ok(self.replace(&code, &member, &Keep::All).await?)
     }
 }
 
-/// The keys that a right passphrase gives. [`crate::Recovery::by_passphrase`] recovers a wallet with them.
+/// The keys that the right recovery passphrase gives. [`crate::Recovery::by_passphrase`] recovers a wallet with them.
 #[derive(Clone)]
 pub struct PassphraseAccess {
     pub(super) settings: Settings,
@@ -141,21 +129,14 @@ impl PassphraseAccess {
         let client = connection::builder(&settings).build()?;
         let passphrase = Secret::new(passphrase.into());
         let (attempt, first) = Attempt::begin(&mut rng(), &passphrase)?;
-        let reply: PassphraseReply = client
-            .ask("/holdfast.v1.Passphrases/BeginAttempt", request(handle, first, &[]), None)
-            .await?;
+        let reply: PassphraseReply =
+            client.ask(BEGIN_ATTEMPT, request(handle, first, &[]), None).await?;
         let (member, proof) = attempt
             .finish(&mut rng(), &passphrase, handle, &reply.message)
             .map_err(|_| AccessError::WrongPassphrase)?;
+        let last = request(handle, proof, &reply.ticket);
         // The keys work without this, and the attempt may have been the last.
-        if let Err(error) = client
-            .ask::<PassphraseReply>(
-                "/holdfast.v1.Passphrases/FinishAttempt",
-                request(handle, proof, &reply.ticket),
-                None,
-            )
-            .await
-        {
+        if let Err(error) = client.ask::<PassphraseReply>(FINISH_ATTEMPT, last, None).await {
             tracing::warn!(%error, "the cluster still counts the attempt as a failure");
         }
         Ok(Self { settings, member: member.into() })

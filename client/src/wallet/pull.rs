@@ -164,7 +164,7 @@ impl Wallet {
             PulledHeads { local: &self.local, sent, fresh: pulled, entries: &known.entries };
         let origin = ConflictOrigin { device: self.member.id(), time_s: clock::now_s() };
         let (changes, mut merged) = merge(changes, &heads, origin)?;
-        merged.kept.extend(self.restored_records(&heads.fresh)?);
+        merged.kept.extend(self.revived_records(&heads.fresh)?);
         let scope = self.scope()?;
         let mut changed = Vec::new();
         for fresh in &mut fresh {
@@ -208,9 +208,9 @@ impl Wallet {
         Ok(PullReport { seq, changed, removed: removed.len(), ..PullReport::default() })
     }
 
-    /// Names of records that this device deleted, but that another device restored by an edit without knowing of the
+    /// Names of records that this device deleted, but that another device revived by an edit without knowing of the
     /// deletion.
-    fn restored_records(&self, fresh: &BTreeMap<RecordId, AtHead>) -> Result<Vec<String>> {
+    fn revived_records(&self, fresh: &BTreeMap<RecordId, AtHead>) -> Result<Vec<String>> {
         let Some(known) = &self.known else { return Ok(Vec::new()) };
         let mut names = Vec::new();
         for (id, at_head) in fresh.iter().filter(|(id, _)| known.entries.get(id).is_none()) {

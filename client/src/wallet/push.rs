@@ -2,7 +2,7 @@
 
 use crypto::MemberKeys;
 use futures::future::BoxFuture;
-use sync::draft::{self, Chain, RecordChanges};
+use sync::draft::{Chain, RecordChanges};
 use types::ids::{HeadHash, RecordId};
 
 use super::{PartialPush, PushReport, Wallet, commit::Pending};
@@ -79,14 +79,7 @@ impl Wallet {
         const ATTEMPTS: u32 = 20;
         for _ in 0..ATTEMPTS {
             let (chain, changes) = build(self.known()?)?;
-            let commit = draft::commit(
-                self.known.as_ref(),
-                chain,
-                changes,
-                &self.member,
-                crate::clock::now_s(),
-            )?
-            .commit;
+            let commit = self.sign_commit(chain, changes)?.commit;
             match self.client.push(&self.id(), &(&commit).into(), None).await {
                 Ok(()) => return self.refresh().await,
                 Err(error) if error.is_conflict() => self.refresh().await?,
@@ -140,7 +133,7 @@ impl Wallet {
             key = chain.rotate(&self.member, Some(&key))?.into();
         }
         let known = self.known.as_ref();
-        let changes = self.local.seal_changes(&unsent.ids, known, &key)?;
+        let changes = self.local.encrypt_changes(&unsent.ids, known, &key)?;
         unsent.ids.drain(..changes.count());
         let pending = self.draft(chain, changes)?;
         unsent.head = Some(pending.commit.head.hash());

@@ -174,6 +174,11 @@ impl Wallet {
         Ok(None)
     }
 
+    /// Like [`Wallet::find`], but only returns the record.
+    pub(super) fn find_record(&self, name: &str) -> Result<Option<Record>> {
+        Ok(self.find(name)?.and_then(|found| found.record))
+    }
+
     /// Like [`Wallet::find`], but also finds a name that is stored in neither normal form. That reads all records.
     pub(super) fn search(&self, name: &str) -> Result<Option<RecordInfo>> {
         let found = self.find(name)?;
@@ -187,8 +192,7 @@ impl Wallet {
 
     /// The spelling in which a name is stored, which is also the key of a device-bound file.
     pub(super) fn stored_name(&self, name: &str) -> Result<String> {
-        let record = self.find(name)?.and_then(|found| found.record);
-        Ok(record.map_or_else(|| name.to_owned(), |record| record.name))
+        Ok(self.find_record(name)?.map_or_else(|| name.to_owned(), |record| record.name))
     }
 
     /// Finds a record with this name whose deletion was not pushed yet. A new value reuses its id.

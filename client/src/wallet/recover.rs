@@ -120,13 +120,13 @@ impl Recovery {
         Env { settings: self.settings.clone(), client: self.client.clone(), profile: None }
     }
 
+    fn load(&self, options: &RecoverOptions) -> Result<Loaded> {
+        Wallet::interrupted_recovery(self.storage.clone(), self.env(), &options.protection)
+    }
+
     pub(super) async fn preview(&self, options: &RecoverOptions) -> Result<RecoveryReport> {
         // An interrupted recovery has an old state, and its device may be a member by now.
-        let (mut env, chosen, own) = match Wallet::interrupted_recovery(
-            self.storage.clone(),
-            self.env(),
-            &options.protection,
-        )? {
+        let (mut env, chosen, own) = match self.load(options)? {
             Loaded::Nothing(env) => (env, options.wallet, None),
             Loaded::Wallet(wallet) => (self.env(), Some(wallet.id()), Some(wallet.device())),
         };
@@ -144,11 +144,7 @@ impl Recovery {
         &self,
         options: RecoverOptions,
     ) -> Result<(Wallet, RecoveryReport)> {
-        let mut wallet = match Wallet::interrupted_recovery(
-            self.storage.clone(),
-            self.env(),
-            &options.protection,
-        )? {
+        let mut wallet = match self.load(&options)? {
             Loaded::Wallet(wallet) => *wallet,
             Loaded::Nothing(env) => {
                 let opened = open_by_code(&env.client, &self.secret, options.wallet).await?;
@@ -275,7 +271,7 @@ impl Wallet {
             chain.revoke(revoker, member)?;
         }
         let key = chain.rotate(code, Some(&before))?;
-        let changes = self.local.seal_changes(&changes, self.known.as_ref(), &key)?;
+        let changes = self.local.encrypt_changes(&changes, self.known.as_ref(), &key)?;
         self.draft(chain, changes).map(Some)
     }
 }

@@ -63,6 +63,13 @@ pub(crate) async fn create() -> (Fake, Wallet, RecoveryCode) {
     (fake, wallet, code)
 }
 
+/// A new cluster with one wallet in a profile, and the path of that profile.
+pub(super) async fn create_on_disk() -> (Fake, TempDir, PathBuf, Wallet) {
+    let (fake, home, profile) = home();
+    let (wallet, _) = create_at(&fake, Storage::Directory(profile.clone())).await;
+    (fake, home, profile, wallet)
+}
+
 /// Recovers the wallet of `code` on a new device.
 pub(super) async fn recover_at(
     fake: &Fake,
@@ -310,7 +317,7 @@ async fn invalid_records_are_refused_and_device_names_are_not_listed() {
 }
 
 #[tokio::test]
-async fn a_sealed_profile_opens_with_its_passphrase_only() {
+async fn an_encrypted_profile_opens_with_its_passphrase_only() {
     let (fake, _home, dir) = home();
     let passphrase = |text: &str| Secret::new(text.as_bytes().to_vec());
     let create = || {

@@ -89,7 +89,7 @@ impl Chain {
             Some(before) => before.successor(&mut rng()),
             None => WalletKey::generate(&mut rng(), self.membership.wallet()),
         };
-        let members = self.membership.seal_members().map(|state| &state.member);
+        let members = self.membership.grantees().map(|state| &state.member);
         let rotate = key.rotate(&mut rng(), before, members)?;
         self.append(&[signer], LinkPayload::Rotate(rotate))?;
         Ok(key)
@@ -123,8 +123,8 @@ impl Chain {
 
 /// The payload that adds a member, with the wallet key encrypted for it.
 pub fn addition(member: &Member, key: &WalletKey) -> Result<LinkPayload> {
-    let seal = member.seal().map(|_| key.seal_to(&mut rng(), member)).transpose()?;
-    Ok(LinkPayload::Add(Add { member: *member, generation: key.generation(), seal }))
+    let grant = member.encryption_key().map(|_| key.grant_to(&mut rng(), member)).transpose()?;
+    Ok(LinkPayload::Add(Add { member: *member, generation: key.generation(), seal: grant }))
 }
 
 /// Encrypted record changes of a commit.
@@ -158,7 +158,7 @@ impl RecordChanges {
         };
         // The maximum version has no successor, so the cluster refuses this push.
         let version = known.map_or(0, |known| known.entries.version(id)).saturating_add(1);
-        let envelope = key.seal_record(&mut rng(), id, version, data.expose())?;
+        let envelope = key.encrypt_record(&mut rng(), id, version, data.expose())?;
         let entry = RecordHeader::parse(&envelope).map_err(CryptoError::from)?.entry();
         self.bytes += envelope.len();
         self.written.push((Fresh { entry, data }, envelope.into()));

@@ -42,7 +42,7 @@ pub enum Refusal {
         /// The requested number, counted from 1.
         number: usize,
     },
-    /// The passphrase does not decrypt the device's keys.
+    /// The profile passphrase does not decrypt the device's keys.
     #[error("the profile passphrase does not open the device keys of this profile")]
     WrongPassphrase,
     /// The recovery code belongs to no wallet on this cluster.

@@ -1,4 +1,4 @@
-//! Wallet keys, derived from the membership links. The newest key is encrypted ("sealed") to each member, and each
+//! Wallet keys, derived from the membership links. The newest key is granted to each member, and each
 //! key decrypts its predecessor. Every key is checked against the commitment in its Rotate link.
 
 use std::collections::BTreeMap;
@@ -26,9 +26,9 @@ impl Keyring {
         let (generation, newest) =
             rotations.last_key_value().ok_or(Violation::Key { generation: 1 })?;
         let refused = |generation| move |_| Violation::Key { generation };
-        let seal = seal_to(member, *generation, newest, links)
+        let grant = find_grant(member, *generation, newest, links)
             .ok_or(Violation::Key { generation: *generation })?;
-        let key = WalletKey::open_seal(member, wallet, *generation, &newest.wk_commit, seal);
+        let key = WalletKey::open_grant(member, wallet, *generation, &newest.wk_commit, grant);
         let mut keyring = Self { keys: BTreeMap::new() };
         keyring.insert(key.map_err(refused(*generation))?);
         for generation in (oldest.max(1)..*generation).rev() {
@@ -62,8 +62,8 @@ fn rotation(link: &SignedLink) -> Option<(u32, &Rotate)> {
     }
 }
 
-/// Finds the wallet key sealed to the member: in the rotation, or in the later link that added the member.
-fn seal_to<'a>(
+/// Finds the member's key grant: in the rotation, or in the later link that added the member.
+fn find_grant<'a>(
     member: &dyn MemberKeys,
     generation: u32,
     newest: &'a Rotate,
@@ -74,5 +74,5 @@ fn seal_to<'a>(
         LinkPayload::Add(add) if add.generation == generation => add.seal.as_ref(),
         _ => None,
     });
-    newest.seals.iter().chain(added).find(|seal| seal.member == id)
+    newest.seals.iter().chain(added).find(|grant| grant.member == id)
 }

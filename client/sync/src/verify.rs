@@ -71,7 +71,7 @@ pub fn verify(
     if followed.membership.active(&member.id()).is_none() {
         return Err(Refusal::NotActive(member.id()).into());
     }
-    let fresh = match member.member().seal() {
+    let fresh = match member.member().encryption_key() {
         Some(_) => open_bodies(member, held_links, &pulled.links, &followed, &bodies)?,
         None => Vec::new(),
     };
@@ -182,19 +182,19 @@ fn open_bodies(
     followed: &Followed,
     bodies: &Bodies<'_>,
 ) -> Result<Vec<Fresh>, Violation> {
-    let mut sealed = Vec::new();
+    let mut encrypted = Vec::new();
     for entry in followed.new_bodies() {
         let (record, envelope) = bodies.get(&entry.id).ok_or(Violation::Withheld(entry.id))?;
         followed.check_record(record)?;
-        sealed.push((*entry, record.header.generation, *envelope));
+        encrypted.push((*entry, record.header.generation, *envelope));
     }
-    if sealed.is_empty() && fresh_links.is_empty() {
+    if encrypted.is_empty() && fresh_links.is_empty() {
         return Ok(Vec::new());
     }
     // A device that loads the wallet for the first time verifies the complete key history.
     let oldest = match held_links {
         [] => Some(1),
-        _ => sealed.iter().map(|(_, generation, _)| *generation).min(),
+        _ => encrypted.iter().map(|(_, generation, _)| *generation).min(),
     };
     let links = [held_links, fresh_links].concat();
     let wallet = followed.membership.wallet();
@@ -204,5 +204,5 @@ fn open_bodies(
         let data = key.open_record(&entry.id, entry.version, envelope);
         Ok(Fresh { entry, data: data.map_err(|_| Violation::Body(entry.id))? })
     };
-    sealed.into_iter().map(open).collect()
+    encrypted.into_iter().map(open).collect()
 }

@@ -1,4 +1,4 @@
-//! Approval, revocation and recovery.
+//! Pairing, revocation and recovery.
 
 use std::sync::Arc;
 
@@ -32,7 +32,7 @@ fn propose_passphrase() -> String {
 
 #[uniffi::export]
 impl Wallet {
-    /// Adds this device with the recovery code, or with the passphrase of `handle`.
+    /// Adds this device with the recovery code, or with the recovery passphrase of `handle`.
     #[uniffi::constructor(default(handle = None, device_passphrase = None))]
     pub fn recover(
         setup: Setup,

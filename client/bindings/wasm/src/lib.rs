@@ -169,7 +169,7 @@ impl Device {
                 Some(key) if !chain.membership.rotation_due() => key,
                 before => chain.rotate(own, before.as_ref())?,
             };
-            let changes = self.state.records.seal(known.as_ref(), &key)?;
+            let changes = self.state.records.encrypt(known.as_ref(), &key)?;
             let commit = draft::commit(known.as_ref(), chain, changes, own, now_s)?.commit;
             self.state.pending = Some((commit.head.hash(), http::commit(&commit)));
         }

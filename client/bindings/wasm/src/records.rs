@@ -153,17 +153,21 @@ impl Records {
         !self.changes.is_empty()
     }
 
-    pub(crate) fn seal(&mut self, known: Option<&Known>, key: &WalletKey) -> Result<RecordChanges> {
-        let mut sealed = RecordChanges::default();
+    pub(crate) fn encrypt(
+        &mut self,
+        known: Option<&Known>,
+        key: &WalletKey,
+    ) -> Result<RecordChanges> {
+        let mut encrypted = RecordChanges::default();
         self.sent.clear();
         for (id, change) in &self.changes {
             let data = change.1.as_ref().map(|saved| Secret::new(saved.0.encode().to_vec()));
-            if sealed.has_room(data.as_ref().map_or(0, Secret::len)) {
-                sealed.add(id, data, known, key)?;
+            if encrypted.has_room(data.as_ref().map_or(0, Secret::len)) {
+                encrypted.add(id, data, known, key)?;
                 self.sent.insert(*id, change.clone());
             }
         }
-        Ok(sealed)
+        Ok(encrypted)
     }
 
     /// Moves to a new head, which has the last commit if that `was_accepted`.

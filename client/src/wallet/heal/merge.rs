@@ -148,7 +148,7 @@ impl Wallet {
                 Some(entry) => self.local.change(&entry.id)?.is_some(),
                 None => is_newest,
             };
-            let own = self.find(name)?.and_then(|own| own.record);
+            let own = self.find_record(name)?;
             let is_gone = own.is_none_or(|own| is_private(&own)) && !self.is_elsewhere(name)?;
             if is_deleted && is_gone && self.is_superseded(fork, fresh, record)? {
                 let (base, change) = (fresh.entry.version, Change::Delete);

@@ -4,8 +4,8 @@ use redb::{Database, ReadableTable, TableDefinition};
 
 use crate::error::ClientError;
 use crate::local::LocalError;
-use crate::wallet::tests::{copy_profile, create_at, home, open, record};
-use crate::wallet::{Storage, Wallet};
+use crate::wallet::Wallet;
+use crate::wallet::tests::{copy_profile, create_on_disk, open, record};
 
 const WORK: TableDefinition<'_, &[u8; 16], &[u8]> = TableDefinition::new("work");
 
@@ -24,8 +24,7 @@ fn damage_last_change(copy: &Path) {
 
 #[tokio::test]
 async fn a_push_reads_each_change_only_when_it_builds_its_commit() {
-    let (fake, _home, profile) = home();
-    let (mut wallet, _) = create_at(&fake, Storage::Directory(profile.clone())).await;
+    let (fake, _home, profile, mut wallet) = create_on_disk().await;
     for number in 0..40 {
         wallet.put(record(&format!("large {number:02}"), &"x".repeat(200_000))).unwrap();
     }
@@ -39,8 +38,7 @@ async fn a_push_reads_each_change_only_when_it_builds_its_commit() {
 
 #[tokio::test]
 async fn a_batch_is_on_disk_when_it_returns() {
-    let (fake, _home, profile) = home();
-    let (mut wallet, _) = create_at(&fake, Storage::Directory(profile.clone())).await;
+    let (fake, _home, profile, mut wallet) = create_on_disk().await;
     let put = |wallet: &mut Wallet| {
         for number in 0..20 {
             wallet.put(record(&format!("record {number:02}"), "one"))?;

@@ -1,11 +1,9 @@
 use super::*;
-use crate::wallet::Storage;
-use crate::wallet::tests::{self, body, create_at, home, open, record};
+use crate::wallet::tests::{self, body, create_on_disk, open, record};
 
 #[tokio::test]
 async fn a_read_is_repeated_if_another_process_changes_the_wallet_meanwhile() {
-    let (fake, _home, profile) = home();
-    let (mut wallet, _) = create_at(&fake, Storage::Directory(profile.clone())).await;
+    let (fake, _home, profile, mut wallet) = create_on_disk().await;
     wallet.put(record("licence", "one")).unwrap();
     let env = || -> Result<Env> {
         Ok(Env { profile: Some(Profile::read_only(&profile)?), ..tests::env(&fake) })

@@ -1,6 +1,7 @@
 //! Any order of edits, pushes, pulls, crashes and revocations.
 
 use std::collections::BTreeSet;
+use std::mem::replace;
 use std::time::Duration;
 
 use proptest::prelude::*;
@@ -17,7 +18,7 @@ enum Step {
     Pull,
     Crash,
     RevokeNext {
-        reseals: bool,
+        reencrypts: bool,
     },
 }
 
@@ -28,7 +29,7 @@ fn any_step() -> impl Strategy<Value = Step> {
         8 => prop::sample::select(vec![None, None, Some(Fault::LoseRequest), Some(Fault::LoseResponse)]).prop_map(Step::Push),
         3 => Just(Step::Pull),
         2 => Just(Step::Crash),
-        1 => any::<bool>().prop_map(|reseals| Step::RevokeNext { reseals }),
+        1 => any::<bool>().prop_map(|reencrypts| Step::RevokeNext { reencrypts }),
     ]
 }
 
@@ -36,13 +37,8 @@ fn any_step() -> impl Strategy<Value = Step> {
 fn values(record: &Record) -> BTreeSet<String> {
     let conflicts =
         record.conflicts.iter().flat_map(|conflict| values(&conflict.record().unwrap()));
-    record
-        .fields
-        .values()
-        .cloned()
-        .chain([String::from_utf8_lossy(&record.body).into()])
-        .chain(conflicts)
-        .collect()
+    let body = String::from_utf8_lossy(&record.body).into();
+    record.fields.values().cloned().chain([body]).chain(conflicts).collect()
 }
 
 /// One attempt to push, which gets no answer.
@@ -61,10 +57,8 @@ async fn run(steps: Vec<(usize, Step)>) {
     let mut devices = vec![(first, BTreeSet::new())];
     for name in ["two", "three", "four"] {
         let storage = Storage::Directory(home.path().join(name));
-        devices.push((
-            recover_at(&fake, storage, &code, (name, Keep::All)).await.unwrap().0,
-            BTreeSet::new(),
-        ));
+        let (device, _) = recover_at(&fake, storage, &code, (name, Keep::All)).await.unwrap();
+        devices.push((device, BTreeSet::new()));
     }
     // The values that no user has seen and then replaced.
     let mut owed = BTreeSet::new();
@@ -73,16 +67,10 @@ async fn run(steps: Vec<(usize, Step)>) {
         let (victim, (wallet, unsent)) = (devices[next].0.device(), &mut devices[at]);
         match step {
             Step::Edit(name, field) => {
-                let (mut edited, value) = (
-                    wallet.get(&name.to_string()).unwrap_or(record(&name.to_string(), "")),
-                    number.to_string(),
-                );
+                let (name, value) = (name.to_string(), number.to_string());
+                let mut edited = wallet.get(&name).unwrap_or(record(&name, ""));
                 let replaced = match field {
-                    0 => String::from_utf8(std::mem::replace(
-                        &mut *edited.body,
-                        value.clone().into(),
-                    ))
-                    .ok(),
+                    0 => String::from_utf8(replace(&mut *edited.body, value.clone().into())).ok(),
                     _ => edited.fields.insert(field.to_string(), value.clone()),
                 };
                 wallet.put(edited).unwrap();
@@ -105,10 +93,10 @@ async fn run(steps: Vec<(usize, Step)>) {
                 copy_profile(&dir(&wallet.profile), &left, &[]);
                 *wallet = open(&fake, &left).unwrap();
             }
-            Step::RevokeNext { reseals } if at != next => {
+            Step::RevokeNext { reencrypts } if at != next => {
                 wallet.revoke(victim).await.unwrap();
-                if reseals {
-                    wallet.reseal().await.unwrap();
+                if reencrypts {
+                    wallet.members_mut().reencrypt().await.unwrap();
                 }
                 let (mut revoked, lost) = devices.remove(next);
                 assert!(revoked.pull().await.is_err());

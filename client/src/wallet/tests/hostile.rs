@@ -134,7 +134,7 @@ async fn a_forged_head_is_refused() {
 fn add_intruder(wallet: &WalletState, intruder: &SoftwareMember, signer: MemberId) -> Link {
     let membership = &wallet.membership;
     let key = WalletKey::generate(&mut rng(), membership.wallet());
-    let seal = Some(key.seal_to(&mut rng(), intruder.member()).unwrap());
+    let seal = Some(key.grant_to(&mut rng(), intruder.member()).unwrap());
     let add = Add { member: *intruder.member(), generation: membership.generation(), seal };
     Link {
         suite: Suite::P256,
@@ -188,7 +188,7 @@ async fn a_missing_link_is_refused() {
 /// Pushes the tablet's changes on top of `known`, without validation by the cluster.
 fn force_push(fake: &Fake, tablet: &mut Wallet, known: &Known, key: &WalletKey) {
     let ids = tablet.push_order().unwrap();
-    let changes = tablet.local.seal_changes(&ids, Some(known), key).unwrap();
+    let changes = tablet.local.encrypt_changes(&ids, Some(known), key).unwrap();
     let chain = Chain::of(known);
     let draft = draft::commit(Some(known), chain, changes, &tablet.member, 0).unwrap();
     fake.force(&draft.commit);
@@ -201,7 +201,7 @@ async fn a_stale_wallet_key_is_refused() {
     let (fake, mut phone, mut tablet) = two_devices().await;
     let links = tablet.local.links().unwrap();
     let keyring = Keyring::open(&tablet.member, tablet.id(), &links, 1).unwrap();
-    tablet.put(record("secret", "sealed for the revoked too")).unwrap();
+    tablet.put(record("secret", "encrypted for the revoked too")).unwrap();
     let known = tablet.known().unwrap().clone();
     force_push(&fake, &mut tablet, &known, keyring.get(1).unwrap());
     let refused = phone.pull().await;

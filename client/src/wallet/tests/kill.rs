@@ -54,8 +54,7 @@ impl Recording {
 
 #[tokio::test]
 async fn a_push_killed_at_any_call_has_one_effect() {
-    let (fake, _home, profile) = home();
-    let (mut wallet, _) = create_at(&fake, Storage::Directory(profile.clone())).await;
+    let (fake, _home, profile, mut wallet) = create_on_disk().await;
     wallet.put(record("kept", "one")).unwrap();
     push(&mut wallet, "dropped", "one").await;
 

@@ -51,7 +51,7 @@ async fn a_merge_inside_a_revocation_is_reported_by_the_next_push() {
     assert!(pushed.merged.kept.contains("licence"), "{pushed:?}");
 }
 
-/// The deletion was pushed before the edit. The edit was made without knowledge of it and restored the record.
+/// The deletion was pushed before the edit. The edit was made without knowledge of it and revived the record.
 #[tokio::test]
 async fn a_deletion_undone_by_a_later_edit_is_reported() {
     let (_, mut phone, mut tablet) = two_devices().await;

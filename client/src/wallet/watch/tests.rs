@@ -1,27 +1,14 @@
 //! Watches that share their profile.
 
 use std::cell::{Cell, RefCell};
-use std::path::PathBuf;
-
-use tempfile::TempDir;
 
 use super::*;
-use crate::fake::Fake;
 use crate::profile::Profile;
-use crate::wallet::Storage;
-use crate::wallet::tests::{assert_error, body, create, create_at, home, open, push, record};
-
-/// A new wallet in a profile.
-async fn profile() -> (Fake, TempDir, PathBuf) {
-    let (fake, home, profile) = home();
-    create_at(&fake, Storage::Directory(profile.clone())).await;
-    (fake, home, profile)
-}
+use crate::wallet::tests::{assert_error, body, create, create_on_disk, open, push, record};
 
 #[tokio::test]
 async fn other_processes_can_change_the_wallet_between_two_reports_of_a_shared_watch() {
-    let (fake, _home, profile) = profile().await;
-    let mut watching = open(&fake, &profile).unwrap();
+    let (fake, _home, profile, mut watching) = create_on_disk().await;
     watching.share_while_watching();
     let (seq, seen) = (Cell::new(0), RefCell::new(Vec::new()));
     let watch = watching.watch(|report| {
@@ -62,8 +49,7 @@ async fn other_processes_can_change_the_wallet_between_two_reports_of_a_shared_w
 
 #[tokio::test]
 async fn an_unshared_watch_holds_its_profile() {
-    let (fake, _home, profile) = profile().await;
-    let mut watching = open(&fake, &profile).unwrap();
+    let (fake, _home, profile, mut watching) = create_on_disk().await;
     let watch = watching.watch(|_| ControlFlow::Continue(()));
     assert!(time::timeout(Duration::from_millis(50), watch).await.is_err());
     assert_error!(open(&fake, &profile), ClientError::Profile(ProfileError::Busy(_)));
@@ -73,7 +59,8 @@ async fn an_unshared_watch_holds_its_profile() {
 /// Every call uses the new settings. The first successful one stores them.
 #[tokio::test]
 async fn a_profile_stores_only_settings_that_reached_its_wallet() {
-    let (fake, _home, profile) = profile().await;
+    let (fake, _home, profile, wallet) = create_on_disk().await;
+    drop(wallet);
     let stored = || Profile::read_only(&profile).unwrap().settings().unwrap().endpoints;
     // Does the same as `try_settings`, with a client for the fake cluster.
     let open_with = |url: &str| {
