@@ -1,5 +1,5 @@
 //! `holdfast bench`: measures acknowledged pushes and verified pulls per second, and how long a new device
-//! takes to restore a whole wallet.
+//! takes to recover a whole wallet.
 //!
 //! The clients are real: each encrypts, signs and verifies as a device does, with its local copy in memory. Only
 //! `changes` asks without a local copy, as other programs do with an exported session.
@@ -75,7 +75,7 @@ enum Workload {
     Pull,
     /// Each client repeats a linearizable pull that returns changed records.
     Changes,
-    /// Each client restores a wallet of 100 credentials from its recovery code, and verifies it.
+    /// Each client recovers a wallet of 100 credentials from its recovery code, and verifies it.
     Restore,
 }
 
@@ -92,7 +92,7 @@ impl Workload {
             Workload::Pull => "a linearizable pull by a device that is up to date".into(),
             Workload::Changes => format!("a linearizable pull of {changed}, not decrypted"),
             Workload::Restore => {
-                format!("a new device restores and verifies 100 credentials of {size} bytes")
+                format!("a new device recovers and verifies 100 credentials of {size} bytes")
             }
         }
     }
@@ -146,7 +146,7 @@ async fn measure(
         Workload::Push => workloads::push(&target, &options).await,
         Workload::Pull => workloads::pull(&target, &options).await,
         Workload::Changes => changes::changes(&target, &options).await,
-        Workload::Restore => workloads::restore(&target, &options).await,
+        Workload::Restore => workloads::recover(&target, &options).await,
     }?;
     let report = Report {
         workload: name,

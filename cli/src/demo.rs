@@ -58,7 +58,7 @@ async fn show(stage: &mut Stage, keep: bool) -> Result<Demo, Failure> {
     stage.step("revoked there too", demo.ask_restarted_node(killed, &mut one)).await?;
     stage.step("outage", demo.kill_all_and_restart()).await?;
     stage.step("comparison", demo.compare_again(&mut two, &code)).await?;
-    let mut tablet = stage.step("approval", demo.approve_tablet(&mut two)).await?;
+    let mut tablet = stage.step("approval", demo.pair_tablet(&mut two)).await?;
     stage.step("lost phone", demo.lose_phone(two, &mut tablet)).await?;
     stage.step("passphrase", demo.recover_by_passphrase(tablet, &code)).await?;
     Ok(demo)

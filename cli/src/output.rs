@@ -102,7 +102,7 @@ impl Output {
     }
 }
 
-/// Restores the vowel signs, accents and joiners that `{:?}` has escaped. Many scripts are unreadable without them.
+/// Unescapes the vowel signs, accents and joiners that `{:?}` has escaped. Many scripts are unreadable without them.
 /// Characters that hide or reorder text stay escaped.
 pub(crate) fn unescape_marks(text: &str) -> String {
     let (mut shown, mut rest) = (String::new(), text);

@@ -5,7 +5,7 @@
 
 use crate::failure::Failure;
 use anyhow::{Context, anyhow};
-use client::credential::composed;
+use client::{RecoveryCode, credential::composed};
 use node::files::{decode, read_secret};
 use std::{
     fs::File,
@@ -69,6 +69,11 @@ pub(crate) fn confirm(question: &str) -> Result<bool, Failure> {
 /// Reads a recovery or revoker code.
 pub(crate) fn code(file: Option<&Path>, prompt: &str) -> Result<Code, Failure> {
     text(file, prompt, "--code-file")
+}
+
+/// Reads and parses a recovery code.
+pub(crate) fn recovery_code(file: Option<&Path>) -> Result<RecoveryCode, Failure> {
+    RecoveryCode::parse(code(file, "Recovery code: ")?.as_str()).map_err(Failure::usage)
 }
 
 /// Reads another secret text. `option` is the one that names its file. Refuses input that is empty or no text, so that

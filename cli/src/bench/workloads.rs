@@ -1,4 +1,4 @@
-//! The workloads: pushes, pulls, and restores of whole wallets.
+//! The workloads: pushes, pulls, and recoveries of whole wallets.
 
 use super::{
     BenchOptions,
@@ -16,9 +16,9 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
-/// Number of credentials in a wallet that is restored.
+/// Number of credentials in a wallet that is recovered.
 const CREDENTIALS: usize = 100;
-/// Number of wallets to restore, in addition to one per client.
+/// Number of wallets to recover, in addition to one per client.
 const SPARE: usize = 15;
 /// Number of records that are pushed together before the measurement.
 const STORED_AT_ONCE: u32 = 1_000;
@@ -104,18 +104,18 @@ pub(super) async fn pull(target: &Target, options: &BenchOptions) -> Result<Meas
     target.measure(options, wallets, pull).await
 }
 
-/// A wallet that can be restored.
+/// A wallet that can be recovered.
 struct Lost {
     settings: Settings,
     code: RecoveryCode,
     size: usize,
 }
 
-/// Restores a wallet of 100 credentials on a new device, with only the recovery code, and verifies it.
+/// Recovers a wallet of 100 credentials on a new device, with only the recovery code, and verifies it.
 ///
 /// Each recovery revokes the previous device and so makes the wallet's link chain longer. Therefore the clients rotate
 /// through more wallets than there are clients, which keeps all chains short.
-pub(super) async fn restore(target: &Target, options: &BenchOptions) -> Result<Measured, Failure> {
+pub(super) async fn recover(target: &Target, options: &BenchOptions) -> Result<Measured, Failure> {
     let (clients, size) = (options.clients as usize, options.size as usize);
     let wallets = prepare(CLIENTS_AT_ONCE, clients + SPARE, |n| {
         let access = target.access.clone();
@@ -130,20 +130,20 @@ pub(super) async fn restore(target: &Target, options: &BenchOptions) -> Result<M
         }
     });
     let waiting = Arc::new(Mutex::new(VecDeque::from(wallets.await?)));
-    let restore = |waiting: Arc<Mutex<VecDeque<Lost>>>| async move {
+    let recover = |waiting: Arc<Mutex<VecDeque<Lost>>>| async move {
         let next = waiting.lock().unwrap_or_else(PoisonError::into_inner).pop_front();
         let lost = next.context("more clients than wallets").map_err(Failure::unavailable)?;
-        lost.restore().await?;
+        lost.recover().await?;
         waiting.lock().unwrap_or_else(PoisonError::into_inner).push_back(lost);
         Ok(waiting)
     };
-    target.measure(options, vec![waiting; clients], restore).await
+    target.measure(options, vec![waiting; clients], recover).await
 }
 
 impl Lost {
-    async fn restore(&self) -> Result<(), Failure> {
+    async fn recover(&self) -> Result<(), Failure> {
         let options = RecoverOptions {
-            device_name: "restored".into(),
+            device_name: "recovered".into(),
             protection: Protection::FileMode,
             keep: Keep::None,
             wallet: None,

@@ -20,9 +20,7 @@ use crate::{failure::Failure, login::LoginArgs, output::Output};
 use clap::Subcommand;
 use connection::{Connection, OperatorArgs};
 use ops::cluster::nodes::new_request_id;
-use proto::admin::{
-    BootstrapRequest, GroupsRequest, JoinRequest, NodeRequest, NodesRequest, TransferRequest,
-};
+use proto::admin::{BootstrapRequest, GroupsRequest, NodeRequest, NodesRequest, TransferRequest};
 use serde_json::json;
 use std::path::PathBuf;
 
@@ -153,11 +151,7 @@ pub(crate) async fn run(args: AdminArgs, output: &Output) -> Result<(), Failure>
             show::bootstrapped(&nodes.bootstrap(cluster.into()).await?, output);
         }
         AdminCommand::Form(args) => form::run(args, nodes, output).await?,
-        AdminCommand::Join { peer } => {
-            let request = JoinRequest { peer, request_id: new_request_id() };
-            let call = async |mut node: Client, request| node.join(request).await;
-            show::joined(&nodes.ask(request, call).await?, output);
-        }
+        AdminCommand::Join { peer } => form::join(peer, nodes, output).await?,
         AdminCommand::Remove { name } => {
             let others = connection.before_leaving(&name, output).await?;
             let request = NodeRequest { name: name.clone(), request_id: new_request_id() };

@@ -229,12 +229,8 @@ async fn prove(command: ProveCommand) -> Result<String, Failure> {
     match command {
         ProveCommand::Leaf { leaf, group, source } => {
             let (source, index) = source.open().await?;
-            Ok(source
-                .log(&index.key, known_group(group, index.logs)?)
-                .await?
-                .prove(leaf)
-                .await?
-                .to_string())
+            let log = source.log(&index.key, known_group(group, index.logs)?).await?;
+            Ok(log.prove(leaf).await?.to_string())
         }
         ProveCommand::Action { id, profile } => {
             let mut wallet = profile.open()?;
@@ -256,11 +252,8 @@ fn checkpoints(file: &Path, key: &Verifier) -> Result<Vec<Checkpoint>, Failure> 
     let (text, is_signature) = (read_text(file)?, |line: &&str| line.starts_with("— "));
     let lines = Vec::from_iter(text.split_inclusive('\n'));
     if !lines.iter().any(is_signature) {
-        return Err(FileError::new(
-            file,
-            "has no checkpoint; write some with `holdfast audit checkpoints`",
-        )
-        .into());
+        let problem = "has no checkpoint; write some with `holdfast audit checkpoints`";
+        return Err(FileError::new(file, problem).into());
     }
     let notes = lines.chunk_by(|line, next| !is_signature(line) || is_signature(next));
     let opened: Result<_, _> = notes.map(|note| Checkpoint::open(&note.concat(), key)).collect();

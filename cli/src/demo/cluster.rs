@@ -110,17 +110,10 @@ impl Demo {
             let holds = |key: &Thumbprint| keys.contains(&key.to_string());
             let filing = Filing::new(name, bytes, &credential, holds);
             let record = &filing.record;
-            lines.push(format!(
-                "{}: {}, {}",
-                record.name,
-                record.kind,
-                // These lines are shown after the push.
-                portability_text(if filing.kept_here.is_some() {
-                    Prospect::Reissue
-                } else {
-                    Prospect::Restored
-                })
-            ));
+            // These lines are shown after the push.
+            let prospect =
+                if filing.kept_here.is_some() { Prospect::Reissue } else { Prospect::Restored };
+            lines.push(format!("{}: {}, {}", record.name, record.kind, portability_text(prospect)));
             facts.push(json!({
                 "name": record.name, "kind": record.kind, "policy": record.policy,
                 "fields": record.fields,
@@ -130,7 +123,7 @@ impl Demo {
         }
         let report = one.push().await?;
         let text = format!(
-            "{} records sealed on device one and acknowledged by a majority",
+            "{} records encrypted on device one and acknowledged by a majority",
             report.written
         );
         Ok(Shown::new((), text, json!({ "records": facts, "seq": report.seq })).with(lines))

@@ -7,8 +7,8 @@ use super::{
 use crate::failure::Failure;
 use anyhow::anyhow;
 use client::{
-    Class, ClientError, Keep, Record, RecoverOptions, RecoveryCode, RecoveryReport, Settings,
-    Wallet, credential::Format,
+    Class, ClientError, Keep, Record, RecoverOptions, Recovery, RecoveryCode, RecoveryReport,
+    Settings, Wallet, credential::Format,
 };
 use serde_json::json;
 use std::time::Duration;
@@ -17,7 +17,7 @@ use std::time::Duration;
 const EQUAL_WITHIN: Duration = Duration::from_secs(60);
 
 impl Demo {
-    /// Restores the wallet on a new device with only the recovery code.
+    /// Recovers the wallet on a new device with only the recovery code.
     pub(super) async fn recover_on_device_two(
         &self,
         code: &RecoveryCode,
@@ -38,15 +38,8 @@ impl Demo {
         device: &str,
         code: &RecoveryCode,
     ) -> Result<(Wallet, RecoveryReport), Failure> {
-        let options = RecoverOptions {
-            device_name: format!("device {device}"),
-            protection: passphrase(),
-            keep: Keep::All,
-            wallet: None,
-        };
-        Ok(client::Recovery::by_code(self.device(device), self.settings.clone(), code)?
-            .run(options)
-            .await?)
+        let recovery = Recovery::by_code(self.device(device), self.settings.clone(), code)?;
+        Ok(recovery.run(recover_options(&format!("device {device}"), Keep::All)).await?)
     }
 
     /// Revokes device one from device two. All running nodes refuse device one from then on.
@@ -97,7 +90,7 @@ impl Demo {
         })
     }
 
-    /// Checks that all acknowledged data is present: in the wallet of device two, and in a wallet restored from the
+    /// Checks that all acknowledged data is present: in the wallet of device two, and in a wallet recovered with the
     /// recovery code.
     pub(super) async fn compare_again(
         &self,
@@ -116,6 +109,10 @@ impl Demo {
         );
         Ok(Shown::new((), text, json!({ "records": records, "bytes": bytes })))
     }
+}
+
+pub(super) fn recover_options(name: &str, keep: Keep) -> RecoverOptions {
+    RecoverOptions { device_name: name.into(), protection: passphrase(), keep, wallet: None }
 }
 
 /// Expects a refusal: success and unavailability are errors.

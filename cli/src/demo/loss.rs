@@ -1,22 +1,20 @@
-//! A phone approves a tablet, the phone is lost, and a passphrase restores the wallet after the loss of both.
+//! A phone pairs a tablet and is lost. After the loss of both, a recovery passphrase recovers the wallet.
 
 use super::{
     cluster::{Demo, passphrase},
+    devices::recover_options,
     stage::Shown,
 };
 use crate::failure::Failure;
 use anyhow::anyhow;
 use client::{
-    AccessError, Handle, JoinOptions, Joining, Keep, PassphraseAccess, Record, RecoverOptions,
-    RecoveryCode, Scope, Wallet, propose_passphrase,
+    AccessError, Handle, JoinOptions, Joining, Keep, PassphraseAccess, Record, RecoveryCode, Scope,
+    Wallet, propose_passphrase,
 };
 use serde_json::json;
 
 impl Demo {
-    pub(super) async fn approve_tablet(
-        &self,
-        phone: &mut Wallet,
-    ) -> Result<Shown<Wallet>, Failure> {
+    pub(super) async fn pair_tablet(&self, phone: &mut Wallet) -> Result<Shown<Wallet>, Failure> {
         let options = JoinOptions {
             device_name: "tablet".into(),
             protection: passphrase(),
@@ -25,14 +23,15 @@ impl Demo {
         };
         let mut joining = Joining::begin(self.device("tablet"), self.settings.clone(), options)?;
         let (scanned, fingerprint) = (joining.invitation().to_owned(), joining.fingerprint());
-        let (request, _) = tokio::try_join!(phone.approval_request(&scanned), joining.connect())?;
+        let mut members = phone.members_mut();
+        let (request, _) = tokio::try_join!(members.pairing_request(&scanned), joining.connect())?;
         if request.fingerprint != fingerprint {
             return Err(AccessError::Tampered.into());
         }
-        let (_, tablet) = tokio::try_join!(phone.approve(request), joining.finish())?;
+        let (_, tablet) = tokio::try_join!(members.pair(request), joining.finish())?;
         let bytes = self.compare(&tablet)?;
         let text = format!(
-            "device two, a phone, reads the code of a tablet and approves its fingerprint {fingerprint}; the tablet has all {bytes} bytes"
+            "device two, a phone, reads the code of a tablet and confirms its fingerprint {fingerprint}; the tablet has all {bytes} bytes"
         );
         Ok(Shown::new(tablet, text, json!({ "fingerprint": fingerprint, "bytes": bytes })))
     }
@@ -43,10 +42,8 @@ impl Demo {
         tablet: &mut Wallet,
     ) -> Result<Shown<()>, Failure> {
         tablet.members_mut().revoke(phone.device()).await?;
-        let (readable, resealed) = (
-            tablet.members().exposure(phone.device())?.records.len(),
-            tablet.members_mut().reencrypt().await?,
-        );
+        let readable = tablet.members().exposure(phone.device())?.records.len();
+        let reencrypted = tablet.members_mut().reencrypt().await?;
         phone.put(Record::new("opaque", "from-the-finder", "too late"))?;
         for n in self.cluster.running() {
             self.refused_by(n, &mut phone).await?;
@@ -54,7 +51,7 @@ impl Demo {
         let text = format!(
             "the tablet locks the lost phone out and encrypts the wallet again; the phone keeps {readable} records and gets no more"
         );
-        Ok(Shown::new((), text, json!({ "could_read": readable, "resealed": resealed })))
+        Ok(Shown::new((), text, json!({ "could_read": readable, "resealed": reencrypted })))
     }
 
     pub(super) async fn recover_by_passphrase(
@@ -70,14 +67,11 @@ impl Demo {
         let handle = Handle::parse(&noted).map_err(Failure::integrity)?;
         let attempt = |words| PassphraseAccess::open(self.settings.clone(), &handle, words);
         if !matches!(attempt("a guess").await, Err(AccessError::WrongPassphrase)) {
-            return Err(Failure::integrity(anyhow!("a wrong passphrase was not refused as such")));
+            return Err(Failure::integrity(anyhow!(
+                "a guess at the words was not refused as such"
+            )));
         }
-        let options = RecoverOptions {
-            device_name: "new phone".into(),
-            protection: passphrase(),
-            keep: Keep::None,
-            wallet: None,
-        };
+        let options = recover_options("new phone", Keep::None);
         let (phone, _) = attempt(&words).await?.recover(self.device("new-phone"), options).await?;
         let bytes = self.compare(&phone)?;
         let text = format!(

@@ -3,10 +3,7 @@
 use crate::{failure::Failure, output::Output};
 use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::{Value, json};
-use std::{
-    future::Future,
-    time::{Duration, Instant},
-};
+use std::time::{Duration, Instant};
 
 /// Number of steps in the demo.
 const STEPS: u64 = 14;

@@ -67,6 +67,7 @@ pub(super) async fn roles(
     output: &Output,
 ) -> Result<(), Failure> {
     let subject = match command.unwrap_or(RolesCommand::List) {
+        RolesCommand::List => return list(nodes, output).await,
         RolesCommand::Mine => {
             nodes
                 .ask(IdentityRequest {}, async |mut node, request| node.identity(request).await)
@@ -74,34 +75,31 @@ pub(super) async fn roles(
         }
         RolesCommand::Grant(args) => {
             nodes
-                .ask(RoleRequest::from(args), async |mut node, request| {
+                .ask(args.into(), async |mut node, request: RoleRequest| {
                     node.grant_role(request).await
                 })
                 .await?
         }
         RolesCommand::Revoke(args) => {
             nodes
-                .ask(RoleRequest::from(args), async |mut node, request| {
+                .ask(args.into(), async |mut node, request: RoleRequest| {
                     node.revoke_role(request).await
                 })
                 .await?
         }
-        RolesCommand::List => {
-            let subjects = nodes
-                .ask(RolesRequest {}, async |mut node, request| node.roles(request).await)
-                .await?
-                .subjects;
-            let text = if subjects.is_empty() {
-                "no roles were granted".into()
-            } else {
-                Vec::from_iter(subjects.iter().map(text)).join("\n")
-            };
-            output
-                .result(text, &json!({ "subjects": Vec::from_iter(subjects.iter().map(to_json)) }));
-            return Ok(());
-        }
     };
     output.result(text(&subject), &to_json(&subject));
+    Ok(())
+}
+
+async fn list(nodes: &Nodes, output: &Output) -> Result<(), Failure> {
+    let reply = nodes.ask(RolesRequest {}, async |mut node, request| node.roles(request).await);
+    let subjects = reply.await?.subjects;
+    let lines = match subjects.is_empty() {
+        true => "no roles were granted".into(),
+        false => Vec::from_iter(subjects.iter().map(text)).join("\n"),
+    };
+    output.result(lines, &json!({ "subjects": Vec::from_iter(subjects.iter().map(to_json)) }));
     Ok(())
 }
 

@@ -100,15 +100,9 @@ impl Connection {
         let has_certificate =
             args.dev.is_some() || args.cert.is_some() || env::var_os("HOLDFAST_CERT").is_some();
         if args.login.is_some() || !has_certificate && login.exists() {
-            return Ok(Connection {
-                nodes: Nodes::with_login(
-                    args.endpoints()?,
-                    tls_config(&ca, None)?,
-                    login::load(&login)?,
-                ),
-                ca,
-                files: None,
-            });
+            let nodes =
+                Nodes::with_login(args.endpoints()?, tls_config(&ca, None)?, login::load(&login)?);
+            return Ok(Connection { nodes, ca, files: None });
         }
         let files = match &args.dev {
             Some(dir) => Description::load(dir)?.operator(),

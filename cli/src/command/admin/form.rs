@@ -1,7 +1,7 @@
 //! `holdfast admin form`: bootstraps a cluster or adds the missing nodes. It can be repeated, so deployments run it
 //! after every change. It never removes a node.
 
-use super::BootstrapArgs;
+use super::{BootstrapArgs, Client, show};
 use crate::{failure::Failure, output::Output};
 use ops::cluster::nodes::{Nodes, RequestError, in_service, new_request_id};
 use proto::admin::{BootstrapRequest, JoinRequest, StatusReply, StatusRequest};
@@ -27,7 +27,7 @@ pub(super) async fn run(args: FormArgs, nodes: &Nodes, output: &Output) -> Resul
                 tokio::time::sleep(PAUSE).await;
             }
             status => {
-                super::show::nodes(&status?.nodes, output);
+                show::nodes(&status?.nodes, output);
                 return Ok(());
             }
         }
@@ -41,12 +41,9 @@ async fn form(
 ) -> Result<StatusReply, RequestError> {
     let mut members = Vec::new();
     for endpoint in nodes.endpoints() {
-        let status =
-            nodes.ask_at(endpoint, StatusRequest { local: true }, async |mut node, request| {
-                node.status(request).await
-            });
-        members
-            .extend(status.await.is_ok_and(|status| status.bootstrapped).then(|| endpoint.clone()));
+        let call = async |mut node: Client, request| node.status(request).await;
+        let status = nodes.ask_at(endpoint, StatusRequest { local: true }, call).await;
+        members.extend(status.is_ok_and(|status| status.bootstrapped).then(|| endpoint.clone()));
     }
     // Only the node that has begun a bootstrap can finish it. Nodes refuse a second one, so this never replaces a cluster.
     let first = nodes.at(nodes.endpoints().iter().take(1).cloned().collect());
@@ -57,16 +54,17 @@ async fn form(
     }
     let members = nodes.at(members);
     let status = members.status().await?;
-    for peer in request
-        .peers
-        .iter()
-        .filter(|peer| in_service(&status.nodes).all(|node| node.peer != **peer))
-    {
-        let request = JoinRequest { peer: peer.clone(), request_id: new_request_id() };
-        super::show::joined(
-            &members.ask(request, async |mut node, request| node.join(request).await).await?,
-            output,
-        );
+    let is_missing = |peer: &&String| in_service(&status.nodes).all(|node| node.peer != **peer);
+    for peer in request.peers.iter().filter(is_missing) {
+        join(peer.clone(), &members, output).await?;
     }
     members.status().await
+}
+
+/// Adds the node with this peer address to the cluster.
+pub(super) async fn join(peer: String, nodes: &Nodes, output: &Output) -> Result<(), RequestError> {
+    let request = JoinRequest { peer, request_id: new_request_id() };
+    let reply = nodes.ask(request, async |mut node, request| node.join(request).await).await?;
+    show::joined(&reply, output);
+    Ok(())
 }

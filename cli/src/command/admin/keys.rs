@@ -1,11 +1,12 @@
 //! `admin keys` and `admin unlock`.
 
+use super::Client;
 use crate::{failure::Failure, output::Output, passphrase};
 use anyhow::anyhow;
 use clap::{Subcommand, builder::NonEmptyStringValueParser};
 use ops::{
     backup::time_text,
-    cluster::nodes::{Nodes, new_request_id},
+    cluster::nodes::{Nodes, RequestError, new_request_id},
 };
 use proto::admin::{
     DrillReply, DrillRequest, EpochRequest, KeyEpoch, KeysReply, KeysRequest, SealState,
@@ -77,27 +78,16 @@ pub(super) async fn unlock(
     for endpoint in nodes.endpoints() {
         let secret = secret.expose().to_vec();
         let missing = if is_share || args.discard_shares {
-            nodes
-                .ask_at(
-                    endpoint,
-                    UnlockShareRequest { share: secret },
-                    async |mut node, request| node.unlock_share(request).await,
-                )
-                .await
-                .map(|reply| reply.missing)
+            let call = async |mut node: Client, request| node.unlock_share(request).await;
+            let reply = nodes.ask_at(endpoint, UnlockShareRequest { share: secret }, call).await;
+            reply.map(|reply| reply.missing)
         } else {
-            nodes
-                .ask_at(
-                    endpoint,
-                    UnlockRequest { passphrase: secret },
-                    async |mut node, request| node.unlock(request).await,
-                )
-                .await
-                .map(|_| 0)
+            let call = async |mut node: Client, request| node.unlock(request).await;
+            nodes.ask_at(endpoint, UnlockRequest { passphrase: secret }, call).await.map(|_| 0)
         };
-        match missing
-            .map_err(|error| Failure::from(error).context(format!("unlocking {endpoint}")))?
-        {
+        let failed =
+            |error: RequestError| Failure::from(error).context(format!("unlocking {endpoint}"));
+        match missing.map_err(failed)? {
             _ if args.discard_shares => output.result(
                 format!("{endpoint} has discarded the shares"),
                 &json!({ "discarded": endpoint }),
@@ -136,29 +126,7 @@ pub(super) async fn run(
                 EpochRequest { wiped: wiped.unwrap_or_default(), ..request(epoch.unwrap_or(0)) };
             nodes.ask(request, async |mut node, request| node.destroy_epoch(request).await).await?
         }
-        KeysCommand::Drill { keys } => {
-            let DrillReply { seals, nodes, keys, failures } = nodes
-                .ask(DrillRequest { keys }, async |mut node, request| {
-                    node.drill_keys(request).await
-                })
-                .await?;
-            let json =
-                json!({ "seals": seals, "nodes": nodes, "keys": keys, "failures": failures });
-            if failures.is_empty() {
-                output.result(
-                    format!(
-                        "each of {} opens all epochs on {nodes} nodes, and {keys} data keys",
-                        seals.join(" and ")
-                    ),
-                    &json,
-                );
-                return Ok(());
-            }
-            output.result(failures.join("\n"), &json);
-            return Err(Failure::refused(anyhow!(
-                "the drill failed: the loss of one seal may lose wallets"
-            )));
-        }
+        KeysCommand::Drill { keys } => return drill(keys, nodes, output).await,
     };
     let mut text =
         format!("{:>5} {:<11} {:<21} {:<16} LABEL", "EPOCH", "STATE", "CREATED", "SEALS");
@@ -181,6 +149,22 @@ pub(super) async fn run(
         Vec::from_iter([text].into_iter().chain(summary(&keys)).chain(working)).join("\n"),
         &to_json(&keys),
     );
+    Ok(())
+}
+
+async fn drill(keys: u32, nodes: &Nodes, output: &Output) -> Result<(), Failure> {
+    let call = async |mut node: Client, request| node.drill_keys(request).await;
+    let DrillReply { seals, nodes, keys, failures } =
+        nodes.ask(DrillRequest { keys }, call).await?;
+    let json = json!({ "seals": seals, "nodes": nodes, "keys": keys, "failures": failures });
+    if !failures.is_empty() {
+        output.result(failures.join("\n"), &json);
+        let problem = "the drill failed: the loss of one seal may lose wallets";
+        return Err(Failure::refused(anyhow!(problem)));
+    }
+    let seals = seals.join(" and ");
+    let text = format!("each of {seals} opens all epochs on {nodes} nodes, and {keys} data keys");
+    output.result(text, &json);
     Ok(())
 }
 

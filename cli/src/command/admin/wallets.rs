@@ -80,12 +80,8 @@ pub(super) async fn limits(
     let WalletLimits { bytes, records, links } = if new == WalletLimits::default() {
         nodes.ask(LimitsRequest {}, async |mut node, request| node.limits(request).await).await?
     } else {
-        nodes
-            .ask(
-                SetLimitsRequest { limits: Some(new), request_id: new_request_id() },
-                async |mut node, request| node.set_limits(request).await,
-            )
-            .await?
+        let request = SetLimitsRequest { limits: Some(new), request_id: new_request_id() };
+        nodes.ask(request, async |mut node, request| node.set_limits(request).await).await?
     };
     output.result(
         format!("each wallet may have {bytes} bytes, {records} records and {links} links"),

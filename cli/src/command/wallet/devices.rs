@@ -2,7 +2,7 @@
 
 use super::{
     ProfileArgs,
-    list::{names_text, quote_invisible},
+    list::{all_names, names_text, quote_invisible},
     sync::aside::Aside,
 };
 use crate::{failure::Failure, output::Output, passphrase};
@@ -83,7 +83,7 @@ pub(super) async fn revoke(
         }
     };
     let exposure = wallet.members().exposure(id)?;
-    let approved: Vec<_> = exposure
+    let paired: Vec<_> = exposure
         .approved
         .iter()
         .map(|device| device.name.clone().unwrap_or(device.id.to_string()))
@@ -91,12 +91,12 @@ pub(super) async fn revoke(
     let text = format!(
         "{} {REVOKED}, and it cannot read later changes.\n{}",
         quoted(&args.device),
-        exposure_text(&exposure, &approved)
+        exposure_text(&exposure, &paired)
     );
     output.result(text, &json!({
         "revoked": id.to_string(), "could_read": exposure.records, "deleted": exposure.deleted,
         "further_records": exposure.further_records, "bound_elsewhere": exposure.bound_elsewhere,
-        "approved": approved,
+        "approved": paired,
     }));
     if args.reencrypt {
         reencrypt(&mut wallet, output).await.map_err(|failure| {
@@ -118,7 +118,7 @@ fn revoked_meanwhile(before: &[Device], present: &[Device], text: &str) -> Optio
     (is_revoked && !present.iter().any(could_be_meant)).then_some(id)
 }
 
-fn exposure_text(exposure: &Exposure, approved: &[String]) -> String {
+fn exposure_text(exposure: &Exposure, paired: &[String]) -> String {
     let Exposure { records, deleted, further_records, bound_elsewhere, .. } = exposure;
     let mut readable = records.clone();
     readable.retain(|name| deleted.binary_search(name).is_err());
@@ -132,23 +132,19 @@ fn exposure_text(exposure: &Exposure, approved: &[String]) -> String {
     };
     let mut text = format!("A person who can unlock it may still read: {readable}");
     text += "\nIt may also have earlier values, its own device-only records, records that it had not pushed or that a restore has lost, and records that were deleted since it last synced";
+    // All names: `list` does not show those of deleted records and devices, and the command cannot be repeated.
     if !deleted.is_empty() {
         text += &format!(", such as: {}", all_names(deleted));
     }
     for (what, names) in [
         ("If these were on it, ask their issuers to revoke them", &bound_elsewhere[..]),
-        ("It has paired these devices; revoke those that are not yours", approved),
+        ("It has paired these devices; revoke those that are not yours", paired),
     ] {
         if !names.is_empty() {
             text += &format!("\n{what}: {}", all_names(names));
         }
     }
     text
-}
-
-/// All names. `list` does not show those of deleted records and devices, and the command cannot be repeated.
-fn all_names(names: &[String]) -> String {
-    Vec::from_iter(names.iter().map(|name| quote_invisible(name))).join(", ")
 }
 
 const REVOKED: &str = "is revoked: the servers refuse it from now on";

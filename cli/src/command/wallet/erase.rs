@@ -17,10 +17,7 @@ pub(super) struct CodeArgs {
 
 impl CodeArgs {
     pub(super) fn read(&self) -> Result<RecoveryCode, Failure> {
-        RecoveryCode::parse(
-            passphrase::code(self.code_file.as_deref(), "Recovery code: ")?.as_str(),
-        )
-        .map_err(Failure::usage)
+        passphrase::recovery_code(self.code_file.as_deref())
     }
 }
 

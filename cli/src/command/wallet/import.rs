@@ -2,8 +2,7 @@
 
 use super::{
     files::read,
-    list::waiting_text,
-    list::{portability_text, quote_invisible},
+    list::{portability_text, quote_invisible, waiting_text},
     records::{Incomplete, refile},
 };
 use crate::{failure::Failure, output::Output};

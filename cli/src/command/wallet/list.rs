@@ -134,14 +134,14 @@ fn checked_at(check: &Check) -> Option<String> {
     Some(Moment::from_unix_s(check.time_s?.try_into().ok()?)?.to_string())
 }
 
+/// All names of a list, quoted where necessary.
+pub(super) fn all_names(names: &[String]) -> String {
+    Vec::from_iter(names.iter().map(|name| quote_invisible(name))).join(", ")
+}
+
 /// The first names of a list.
 pub(super) fn names_text(names: &[String]) -> String {
-    let first = names
-        .iter()
-        .take(NAMES_MAX)
-        .map(|name| quote_invisible(name))
-        .collect::<Vec<_>>()
-        .join(", ");
+    let first = all_names(&names[..names.len().min(NAMES_MAX)]);
     match names.len() {
         0 => "nothing".to_owned(),
         1..=NAMES_MAX => first,
@@ -248,9 +248,9 @@ pub(super) fn quote_invisible(text: &str) -> String {
 /// Records that a new phone gets with the recovery code, and those that it does not get, by name.
 #[derive(Debug, Default, Serialize)]
 pub(super) struct NewPhone {
-    /// Records that are restored.
+    /// Records that a recovery brings back.
     restored: Vec<String>,
-    /// Records that are restored once this device has pushed them.
+    /// Records that a recovery brings back once this device has pushed them.
     after_push: Vec<String>,
     /// Credentials whose key stays behind, which their issuer must issue again.
     reissue: Vec<String>,
@@ -296,15 +296,12 @@ impl fmt::Display for NewPhone {
             ("the issuer must reissue for a new phone", &self.reissue),
             ("this device cannot tell whether a new phone can use", &self.unknown),
         ];
-        if lines.iter().all(|(_, names)| names.is_empty()) {
-            return f.write_str("a new phone would get none of this device's records");
+        let filled = lines.iter().filter(|(_, names)| !names.is_empty());
+        let lines = filled.map(|(what, names)| format!("{what}: {}", names_text(names)));
+        match Vec::from_iter(lines).join("\n").as_str() {
+            "" => f.write_str("a new phone would get none of this device's records"),
+            text => f.write_str(text),
         }
-        let mut line_end = "";
-        for (what, names) in lines.into_iter().filter(|(_, names)| !names.is_empty()) {
-            write!(f, "{line_end}{what}: {}", names_text(names))?;
-            line_end = "\n";
-        }
-        Ok(())
     }
 }
 

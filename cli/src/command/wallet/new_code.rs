@@ -1,4 +1,4 @@
-//! `wallet new-code`: replaces the recovery code, with the old one or with the passphrase.
+//! `wallet new-code`: replaces the recovery code, with the old one or with the recovery passphrase.
 
 use super::devices::{self, KeepArg, described};
 use super::{create, set_passphrase::FILE_OPTION};
@@ -53,10 +53,7 @@ impl TypedSecret {
                 Handle::parse(handle).map_err(|error| Failure::usage(error).context("--handle"))?,
                 passphrase::text(file, "Recovery passphrase: ", FILE_OPTION)?,
             ),
-            None => Self::Code(
-                RecoveryCode::parse(passphrase::code(file, "Recovery code: ")?.as_str())
-                    .map_err(Failure::usage)?,
-            ),
+            None => Self::Code(passphrase::recovery_code(file)?),
         })
     }
 

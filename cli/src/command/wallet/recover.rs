@@ -6,7 +6,7 @@ use super::new_code::{self, OwnerSecret};
 use super::{ProfileArgs, access::ProtectionArgs};
 use crate::{failure::Failure, output::Output, passphrase};
 use anyhow::anyhow;
-use client::{Device, Keep, RecoverOptions, Recovery, RecoveryCode, RecoveryReport, Wallet};
+use client::{Device, Keep, RecoverOptions, Recovery, RecoveryReport, Wallet};
 use serde_json::json;
 use std::{
     io::{self, IsTerminal},
@@ -68,8 +68,7 @@ pub(super) async fn add_device(
     args: AddDeviceArgs,
     output: &Output,
 ) -> Result<(), Failure> {
-    let text = passphrase::code(args.code_file.as_deref(), "Recovery code: ")?;
-    let code = RecoveryCode::parse(text.as_str()).map_err(Failure::usage)?;
+    let code = passphrase::recovery_code(args.code_file.as_deref())?;
     let options = RecoverOptions {
         device_name: args.name,
         protection: profile.protection(&args.protection)?,

@@ -2,7 +2,7 @@
 
 use crate::{failure::Failure, output::Output, passphrase};
 use anyhow::anyhow;
-use client::{Handle, RecoveryCode, Wallet, propose_passphrase};
+use client::{Handle, Wallet, propose_passphrase};
 use serde_json::json;
 use std::path::PathBuf;
 
@@ -30,8 +30,7 @@ pub(super) async fn run(
     args: &SetPassphraseArgs,
     output: &Output,
 ) -> Result<(), Failure> {
-    let code = passphrase::code(args.code_file.as_deref(), "Recovery code: ")?;
-    let code = RecoveryCode::parse(code.as_str()).map_err(Failure::usage)?;
+    let code = passphrase::recovery_code(args.code_file.as_deref())?;
     let file = args.recovery_passphrase_file.as_deref();
     let proposal = propose_passphrase();
     let ask = |prompt| passphrase::text(file, prompt, FILE_OPTION);

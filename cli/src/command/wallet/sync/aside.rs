@@ -28,6 +28,7 @@ impl Aside {
     /// Values set aside in a record, and the record itself if it is such a value.
     pub(in crate::command::wallet) fn of(record: &Record, devices: &[Device]) -> Vec<Aside> {
         let name = |id: &MemberId| devices.iter().find(|device| device.id == *id)?.name.clone();
+        let value_of = |conflict: &Conflict, field: &str| conflict.record()?.fields.remove(field);
         let conflict = |(at, conflict): (usize, &Conflict)| Aside {
             record: record.name.clone(),
             number: Some(at + 1),
@@ -37,12 +38,7 @@ impl Aside {
             time: time(conflict),
             fields: conflict
                 .fields()
-                .map(|name| {
-                    (
-                        name.to_owned(),
-                        conflict.record().and_then(|mut value| value.fields.remove(name)),
-                    )
-                })
+                .map(|name| (name.to_owned(), value_of(conflict, name)))
                 .collect(),
         };
         let field = |name: &str| record.fields.get(name).cloned();
