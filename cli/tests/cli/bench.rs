@@ -11,7 +11,12 @@ fn bench(cluster: &Dev, workload: &str, flags: &str) -> Value {
     arguments.extend(reach.iter().map(String::as_str));
     arguments.extend(["--registration-token-file", &token]);
     arguments.extend(flags.split_ascii_whitespace());
-    holdfast(arguments).done().json()
+    let measured = holdfast(arguments).done().json();
+    assert_eq!(measured["workload"], workload);
+    for figure in ["operations", "per_second", "p50_ms", "p99_ms", "max_ms"] {
+        assert!(measured[figure].as_f64().unwrap() > 0.0, "{figure} of {measured}");
+    }
+    measured
 }
 
 #[test]

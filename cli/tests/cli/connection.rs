@@ -176,8 +176,7 @@ fn many_processes_use_one_profile_and_no_change_is_lost() {
     let dev = Dev::start();
     let (one, code) = Device::create(&dev, "one");
     let two = Device::add(&dev, "two", &code);
-    two.put("before", "text").done();
-    two.run(&["push"]).done();
+    two.push("before", "text");
     let mut watch = one.start(&["watch"]);
     // Now `watch` is running: no other process could have brought this change into the profile.
     assert_eq!(watch.next()["changed"][0], "before");
@@ -195,8 +194,7 @@ fn many_processes_use_one_profile_and_no_change_is_lost() {
         }
         writers.push(scope.spawn(|| {
             for number in 0..EACH {
-                two.put(&format!("two-{number}"), "text").done();
-                two.run(&["push"]).done();
+                two.push(&format!("two-{number}"), "text");
             }
         }));
         scope.spawn(|| {

@@ -12,11 +12,11 @@ fn mode(file: impl AsRef<Path>) -> u32 {
 }
 
 #[test]
-fn a_wallet_lives_on_two_devices_and_is_restored_from_its_code() {
+fn a_wallet_lives_on_two_devices_and_is_recovered_with_its_code() {
     let dev = Dev::start();
     let passphrase = dev.file("passphrase", "correct horse battery staple\n");
 
-    // Device one, with a passphrase.
+    // Device one, with a profile passphrase. It runs few commands, because each derives a key.
     let one = Device::new(&dev, "one");
     let created =
         one.first(&["create", "--passphrase-file", &passphrase, "--name", "phone"]).done();
@@ -32,7 +32,6 @@ fn a_wallet_lives_on_two_devices_and_is_restored_from_its_code() {
     assert_eq!(with(&["push"]).done().json()["written"], 1);
     with(&["get", "any bytes", "--out", &out]).done();
     assert_eq!((fs::read(&out).unwrap(), mode(&out)), (bytes, 0o600));
-    with(&["get", "any bytes", "--out", &out]).fails(2, &["there already"]);
 
     // Device two, with only the recovery code, typed differently.
     let code = dev.file("code", code.to_lowercase().replace('-', " "));
@@ -40,19 +39,19 @@ fn a_wallet_lives_on_two_devices_and_is_restored_from_its_code() {
     let recover = ["recover", "--no-passphrase", "--keep", "all", "--code-file", &code];
     let recovered = two.first(&recover).done().json();
     assert_eq!((&recovered["freshness"], &recovered["records"]), (&"unproven".into(), &1.into()));
+    two.run(&["get", "any bytes", "--out", &out]).fails(2, &["there already"]);
 
-    // Both devices change the same record: the second value is kept, and the list reports it.
-    with(&["put", "any bytes", &dev.file("file", "from one")]).done();
-    with(&["push"]).done();
-    two.put("any bytes", "from two").done();
-    let pushed = two.run(&["push"]).done().json();
+    // Two devices change the same record: the second value is kept, and the list reports it.
+    let tablet = Device::add(&dev, "tablet", &code);
+    tablet.push("any bytes", "from the tablet");
+    let pushed = two.push("any bytes", "from two");
     assert_eq!(pushed["merged"]["set_aside"][0], "any bytes", "{pushed}");
-    with(&["pull"]).done();
-    assert_eq!(with(&["list"]).done().json()["records"][0]["conflicts"], 1);
-    assert_eq!(with(&["get", "any bytes"]).done().out, "from one");
-    assert_eq!(with(&["get", "any bytes", "--conflict", "1"]).done().out, "from two");
-    with(&["settle", "any bytes", "--take", "1"]).done();
-    with(&["push"]).done();
+    tablet.run(&["pull"]).done();
+    assert_eq!(tablet.run(&["list"]).done().json()["records"][0]["conflicts"], 1);
+    assert_eq!(tablet.run(&["get", "any bytes"]).done().out, "from the tablet");
+    assert_eq!(tablet.run(&["get", "any bytes", "--conflict", "1"]).done().out, "from two");
+    tablet.run(&["settle", "any bytes", "--take", "1"]).done();
+    tablet.run(&["push"]).done();
     two.run(&["pull"]).done();
     assert_eq!(two.run(&["get", "any bytes"]).done().out, "from two");
     assert_eq!(two.run(&["list"]).done().json()["records"][0]["conflicts"], 0);
@@ -87,8 +86,7 @@ fn a_watching_device_sees_deletions() {
     let dev = Dev::start();
     let (one, code) = Device::create(&dev, "one");
     one.put("kept", "text").done();
-    one.put("deleted", "text").done();
-    one.run(&["push"]).done();
+    one.push("deleted", "text");
     let two = Device::add(&dev, "two", &code);
     one.run(&["pull"]).done();
 

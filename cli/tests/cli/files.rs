@@ -28,8 +28,9 @@ fn the_only_copy_of_a_file_is_replaced_only_on_request() {
     assert_eq!(one.run(&["import", &a]).done().json()["name"], "card");
     assert_eq!(one.run(&["import", &b]).done().json()["name"], "card (2)");
     let (c, d) = (file(&dev, "c", "card.txt", b"three"), file(&dev, "d", "card.txt", b"four"));
-    let said = one.text(&["import", &c, &d]).done().out;
-    assert!(said.contains("card (2).txt: opaque, beside other content named card.txt"), "{said}");
+    one.text(&["import", &c, &d])
+        .done()
+        .shows(&["card (2).txt: opaque, beside other content named card.txt"]);
     let all = ["card", "card (2)", "card (2).txt", "card.txt"];
     assert_eq!(one.names(), all);
     for (name, bytes) in all.into_iter().zip([&first[..], &second, b"four", b"three"]) {
@@ -95,21 +96,19 @@ fn a_new_phone_has_the_announced_records_and_names_the_issuer_of_the_others() {
 
     // Import the credential before its key.
     assert_eq!(import("pid.sd-jwt").json()["policy"], "re-issue");
-    let said = one.text(&["import", credential("mdl.mdoc").to_str().unwrap()]).done().out;
-    assert!(said.contains("mdl.mdoc: mso_mdoc; the issuer must reissue it"), "{said}");
+    one.text(&["import", credential("mdl.mdoc").to_str().unwrap()])
+        .done()
+        .shows(&["mdl.mdoc: mso_mdoc; the issuer must reissue it"]);
     let pushed = one.run(&["push"]).done().json();
     assert_eq!(pushed["new_phone"]["reissue"], json!(["mdl.mdoc", "pid.sd-jwt"]));
     assert_eq!(new_phone(), pushed["new_phone"]);
     import("holder-key.jwk");
     let portable = json!(["holder-key.jwk", "pid.sd-jwt"]);
     assert_eq!(new_phone()["after_push"], portable);
-    let said = one.text(&["push"]).done().out;
-    for line in [
+    one.text(&["push"]).done().shows(&[
         "a new phone will have: holder-key.jwk, pid.sd-jwt",
         "the issuer must reissue for a new phone: mdl.mdoc",
-    ] {
-        assert!(said.contains(line), "{line:?} is not in {said}");
-    }
+    ]);
     assert_eq!(new_phone()["restored"], portable);
     assert_eq!(new_phone()["reissue"], json!(["mdl.mdoc"]));
     let listed = one.text(&["list"]).done().out;
@@ -154,8 +153,7 @@ fn an_export_writes_everything_it_can_and_can_be_repeated() {
         one.run(&["put", name, &dev.file("in", text)]).done();
     }
     one.run(&["push"]).done();
-    two.put("card.txt", "tablet").done();
-    two.run(&["push"]).done();
+    two.push("card.txt", "tablet");
 
     let out = dev.path("out");
     let export = ["export", "--dir", &out];
@@ -231,11 +229,9 @@ fn a_list_shows_complete_values_so_that_different_ones_look_different() {
         one.put(name, "any").done();
     }
     one.run(&["import", credential("pid.sd-jwt").to_str().unwrap()]).done();
-    let listed = one.text(&["list"]).done().out;
+    let shown = [names[0], names[1], "\"card \"", "card\\u{200b}"];
+    let listed = one.text(&["list"]).done().shows(&shown).out;
     assert_eq!(listed.lines().collect::<BTreeSet<_>>().len(), 1 + names.len() + 1, "{listed}");
-    for shown in [names[0], names[1], "\"card \"", "card\\u{200b}"] {
-        assert!(listed.contains(shown), "{shown} is not in\n{listed}");
-    }
     let records = &one.run(&["list"]).done().json()["records"];
     let records = records.as_array().unwrap();
     let pid = records.iter().find(|record| record["name"] == "pid.sd-jwt").unwrap();

@@ -4,7 +4,6 @@
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
-mod approval;
 mod arguments;
 mod bench;
 mod changes;
@@ -15,6 +14,7 @@ mod forms;
 mod journey;
 mod onboarding;
 mod operator;
+mod pairing;
 mod profile;
 mod program;
 mod promises;

@@ -3,7 +3,7 @@
 
 use crate::{
     profile::Device,
-    program::{Dev, NO_TERMINAL, holdfast, holdfast_with, signal, write_secret},
+    program::{Dev, NO_TERMINAL, await_true, holdfast, holdfast_with, signal, write_secret},
 };
 use ops::cluster::{authority::Authority, ports::ReservedPort};
 use std::{
@@ -13,10 +13,7 @@ use std::{
     path::Path,
     sync::{Arc, Mutex},
     thread,
-    time::{Duration, Instant},
 };
-
-const PATIENCE: Duration = Duration::from_secs(60);
 
 #[test]
 fn a_device_is_added_without_a_loss_and_a_recovery_without_a_terminal_warns() {
@@ -55,9 +52,7 @@ fn on_a_terminal_a_recovery_asks_before_it_revokes() {
         return testkit::skip(NO_TERMINAL);
     };
     assert_eq!(refused.code, 1, "{}", refused.out);
-    for part in ["\"phone\"", "add-device", "--keep", "nothing was changed"] {
-        assert!(refused.out.contains(part), "{part}: {}", refused.out);
-    }
+    refused.shows(&["\"phone\"", "add-device", "--keep", "nothing was changed"]);
     assert_eq!(phone.members(), ["phone"], "nothing was sent");
     new.run(&["list"]).fails(2, &[]);
 
@@ -166,7 +161,7 @@ fn name_node(dev: &Dev, name: &str) {
     let dir = Path::new(of("dir"));
     write_secret(&dir.join("node.key"), credential.key.as_bytes());
     fs::write(dir.join("node.pem"), credential.certificate).unwrap();
-    signal("HUP", u32::try_from(node["pid"].as_u64().unwrap()).unwrap());
+    signal("HUP", dev.pid());
 }
 
 #[test]
@@ -184,14 +179,8 @@ fn a_wallet_reaches_its_cluster_through_a_proxy() {
     let mismatch = "not valid for name \"wallet.example\"";
     holdfast_with(&by_proxy, create.clone()).fails(2, &[mismatch]);
     name_node(&dev, "wallet.example");
-    let since = Instant::now();
-    loop {
-        let created = holdfast_with(&by_proxy, create.clone());
-        if created.code == 0 {
-            break;
-        }
-        assert!(since.elapsed() < PATIENCE, "{}", created.err);
-    }
+    let create = || holdfast_with(&by_proxy, &create);
+    await_true(|| create().code == 0, || create().err);
     let heads = seen.lock().unwrap().clone();
     for part in [&*format!("CONNECT wallet.example:{node_port} "), "Authorization: Basic"] {
         assert!(heads.iter().all(|head| head.contains(part)), "{heads:?}");

@@ -1,43 +1,32 @@
 //! Operator commands on a local cluster, and how the cluster stops and restarts.
 
-use crate::program::{Dev, holdfast, holdfast_with, signal};
+use crate::program::{Dev, await_true, holdfast, holdfast_with, signal};
 use ops::cluster::Scratch;
-use std::{
-    fs,
-    path::Path,
-    time::{Duration, Instant},
-};
+use std::fs;
 
 #[test]
 fn an_operator_sees_the_cluster_and_moves_leaderships() {
-    let scratch = Scratch::new("holdfast-cli").unwrap();
-    let dir = scratch.path().join("cluster");
-    let dev = Dev::start_in(3, &dir);
-    let admin = |args: &[&str]| {
-        let mut all = vec!["--json", "admin", "--dev", dir.to_str().unwrap()];
-        all.extend(args);
-        holdfast(all)
-    };
+    let dev = Dev::with_nodes(3);
 
-    let status = admin(&["status"]).done().json();
+    let status = dev.admin("status").done().json();
     assert_eq!(status["zero_loss"]["held"], true, "{status}");
     assert_eq!(status["self_healing"]["held"], true, "{status}");
     assert_eq!(status["nodes"].as_array().unwrap().len(), 3);
-    let groups = admin(&["groups"]).done().json();
+    let groups = dev.admin("groups").done().json();
     let groups = groups["groups"].as_array().unwrap();
     assert_eq!(groups.len(), 6, "system, public and four wallet groups");
     for group in groups {
         assert_eq!(group["replicas"].as_array().unwrap().len(), 3, "{group}");
         assert!(!group["leader"].as_str().unwrap().is_empty(), "{group}");
     }
-    for node in admin(&["nodes"]).done().json()["nodes"].as_array().unwrap() {
+    for node in dev.admin("nodes").done().json()["nodes"].as_array().unwrap() {
         assert_eq!(node["state"], "active", "{node}");
         assert_eq!(node["reachable"], true, "{node}");
     }
 
     // `--dev` takes precedence over the environment.
     let other = [("HOLDFAST_CA", "/nowhere"), ("HOLDFAST_ENDPOINTS", "https://192.0.2.1:1")];
-    let named = ["--json", "admin", "--dev", dir.to_str().unwrap(), "nodes"];
+    let named = ["--json", "admin", "--dev", dev.dir.to_str().unwrap(), "nodes"];
     assert_eq!(holdfast_with(&other, named).done().json()["nodes"].as_array().unwrap().len(), 3);
     // Without `--dev`, the environment names the cluster.
     let text = |field: &str| dev.described[field].as_str().unwrap();
@@ -53,17 +42,17 @@ fn an_operator_sees_the_cluster_and_moves_leaderships() {
     let leader = groups[2]["leader"].as_str().unwrap();
     let other = if leader == "n1" { "n2" } else { "n1" };
     let id = groups[2]["id"].to_string();
-    admin(&["transfer", "--group", &id, "--to", other]).done();
-    let moved = admin(&["groups"]).done().json();
+    dev.admin(&format!("transfer --group {id} --to {other}")).done();
+    let moved = dev.admin("groups").done().json();
     assert_eq!(moved["groups"][2]["leader"], other);
 
     // Impossible requests are refused with a reason.
-    admin(&["transfer", "--group", &id, "--to", "nobody"]).fails(1, &[]);
+    dev.admin(&format!("transfer --group {id} --to nobody")).fails(1, &[]);
     let passphrase = dev.file("passphrase", "a passphrase that no key has");
-    admin(&["unlock", "--passphrase-file", &passphrase]).fails(1, &[]);
+    dev.admin(&format!("unlock --passphrase-file {passphrase}")).fails(1, &[]);
 
     // If no node answers, the exit code tells that a retry may succeed.
-    admin(&["status", "--endpoints", "https://127.0.0.1:1"]).fails(3, &[]);
+    dev.admin("status --endpoints https://127.0.0.1:1").fails(3, &[]);
     dev.stop();
 }
 
@@ -71,7 +60,7 @@ fn an_operator_sees_the_cluster_and_moves_leaderships() {
 fn a_cluster_ends_with_its_parent_and_restarts_from_its_directory() {
     let scratch = Scratch::new("holdfast-cli").unwrap();
     let dir = scratch.path().join("cluster");
-    let dev = Dev::start_in(1, &dir);
+    let dev = Dev::start_in(&dir);
     let endpoints = dev.described["endpoints"].clone();
     let profile = scratch.path().join("wallet").to_str().unwrap().to_owned();
     let reach = dev.reach();
@@ -82,37 +71,25 @@ fn a_cluster_ends_with_its_parent_and_restarts_from_its_directory() {
     holdfast(["dev", "--dir", dir.to_str().unwrap()]).fails(3, &["still running"]);
 
     // Killing the parent process ends its nodes.
-    let pid = dev.described["nodes"][0]["pid"].as_u64().unwrap();
+    let pid = dev.pid();
     assert!(runs(pid));
     drop(dev);
-    let since = Instant::now();
-    while runs(pid) {
-        assert!(since.elapsed() < Duration::from_secs(30), "the node outlives its parent");
-        std::thread::sleep(Duration::from_millis(5));
-    }
+    await_true(|| !runs(pid), || "the node outlives its parent".into());
 
-    let dev = Dev::start_in(1, &dir);
+    let dev = Dev::start_in(&dir);
     assert_eq!(dev.described["endpoints"], endpoints, "the same ports as before");
     holdfast(["wallet", "pull", "--profile", &profile]).done();
 
     // SIGTERM to the node itself: it drains and logs that.
-    let pid = dev.described["nodes"][0]["pid"].as_u64().unwrap();
-    signal("TERM", u32::try_from(pid).unwrap());
-    let since = Instant::now();
-    while !log(&dev.dir).contains("ended node") {
-        assert!(since.elapsed() < Duration::from_secs(30), "{}", log(&dev.dir));
-        std::thread::sleep(Duration::from_millis(5));
-    }
+    signal("TERM", dev.pid());
+    let log = || fs::read_to_string(dir.join("n1/node.log")).unwrap();
+    await_true(|| log().contains("ended node"), log);
     dev.stop();
-}
-
-fn log(dir: &Path) -> String {
-    fs::read_to_string(dir.join("n1/node.log")).unwrap()
 }
 
 /// Whether a process runs; zombies do not count. Checks all threads, because files stay open until the last
 /// thread has ended, which need not be the first one.
-fn runs(pid: u64) -> bool {
+fn runs(pid: u32) -> bool {
     let threads = fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
     let mut states = threads.map(|thread| {
         let stat = fs::read_to_string(thread.path().join("stat")).unwrap_or_default();

@@ -38,9 +38,12 @@ impl<'a> Device<'a> {
 
     /// Runs a command with the cluster's endpoints and CA.
     pub(crate) fn first(&self, args: &[&str]) -> Run {
-        let reach = self.dev.reach();
-        let reach = reach.iter().map(String::as_str);
-        self.run(&reach.chain(args.iter().copied()).collect::<Vec<_>>())
+        self.run(&[&self.dev.reach().each_ref().map(String::as_str), args].concat())
+    }
+
+    /// As [`Device::first`], and does not wait for its end.
+    pub(crate) fn start_first(&self, args: &[&str]) -> BackgroundCommand {
+        self.start(&[&self.dev.reach().each_ref().map(String::as_str), args].concat())
     }
 
     /// Runs a command with the settings stored in the profile.
@@ -60,7 +63,9 @@ impl<'a> Device<'a> {
 
     /// Starts a command and does not wait for its end.
     pub(crate) fn start(&self, args: &[&str]) -> BackgroundCommand {
-        BackgroundCommand::start([&["--json", "wallet", "--profile", &self.profile], args].concat())
+        BackgroundCommand::start(
+            &[&["--json", "wallet", "--profile", &self.profile], args].concat(),
+        )
     }
 
     /// Stores a text under this name.
@@ -68,6 +73,12 @@ impl<'a> Device<'a> {
         let file = format!("{} put {}", self.profile, name.replace('/', "_"));
         fs::write(&file, text).unwrap();
         self.run(&["put", name, &file])
+    }
+
+    /// Stores a text under this name, and pushes it. Returns the report of the push.
+    pub(crate) fn push(&self, name: &str, text: &str) -> Value {
+        self.put(name, text).done();
+        self.run(&["push"]).done().json()
     }
 
     /// Reads a record through a file.

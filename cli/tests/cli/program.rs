@@ -5,10 +5,11 @@ use serde_json::Value;
 use std::{
     ffi::OsStr,
     fs,
-    io::{BufRead, BufReader, Write},
+    io::{BufRead, BufReader, Read, Write},
     os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
     process::{Child, ChildStdout, Command, Stdio},
+    time::{Duration, Instant},
 };
 
 /// Reason for which a test on a terminal is skipped.
@@ -51,6 +52,14 @@ impl Run {
     /// Asserts that the run succeeded.
     pub(crate) fn done(self) -> Run {
         assert_eq!(self.code, 0, "{}{}", self.out, self.err);
+        self
+    }
+
+    /// Asserts that the output contains all parts.
+    pub(crate) fn shows(self, parts: &[&str]) -> Run {
+        for part in parts {
+            assert!(self.out.contains(part), "{part:?} is not in: {}", self.out);
+        }
         self
     }
 
@@ -105,10 +114,9 @@ pub(crate) fn on_terminal(args: &str, typed: &str) -> Option<Run> {
     Some(Run { code: ended.status.code().unwrap_or(-1), out, err: String::new() })
 }
 
-/// A `holdfast dev` cluster. Dropping this ends it.
+/// A `holdfast dev` cluster. Dropping this ends it, because its nodes detect the end of their parent.
 pub(crate) struct Dev {
-    child: Child,
-    out: BufReader<ChildStdout>,
+    process: BackgroundCommand,
     /// The first line of its output.
     pub(crate) described: Value,
     /// Its directory.
@@ -120,28 +128,35 @@ pub(crate) struct Dev {
 impl Dev {
     /// Starts a cluster of one node in a temporary directory.
     pub(crate) fn start() -> Dev {
-        let scratch = Scratch::new("holdfast-cli").unwrap();
-        let dir = scratch.path().join("cluster");
-        Dev::spawn(1, &dir, scratch)
+        Dev::with_nodes(1)
     }
 
-    /// Starts or restarts the cluster in this directory.
-    pub(crate) fn start_in(nodes: usize, dir: &Path) -> Dev {
-        Dev::spawn(nodes, dir, Scratch::new("holdfast-cli").unwrap())
+    pub(crate) fn with_nodes(nodes: usize) -> Dev {
+        let scratch = Scratch::new("holdfast-cli").unwrap();
+        Dev::spawn(nodes, &scratch.path().join("cluster"), scratch)
+    }
+
+    /// Starts or restarts a cluster of one node in this directory.
+    pub(crate) fn start_in(dir: &Path) -> Dev {
+        Dev::spawn(1, dir, Scratch::new("holdfast-cli").unwrap())
     }
 
     /// Waits for the first line of output, which appears when the cluster is ready.
     fn spawn(nodes: usize, dir: &Path, scratch: Scratch) -> Dev {
-        let mut child = Command::new(binary())
-            .args(["dev", "--json", "--nodes", &nodes.to_string(), "--dir"])
-            .arg(dir)
-            .stdin(Stdio::null())
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let mut out = BufReader::new(child.stdout.take().unwrap());
-        let described = next_json(&mut out);
-        Dev { child, out, described, dir: dir.to_path_buf(), scratch }
+        let args = ["dev", "--json", "--nodes", &nodes.to_string(), "--dir", dir.to_str().unwrap()];
+        let mut process = BackgroundCommand::spawn(&args, Stdio::inherit());
+        Dev { described: process.next(), process, dir: dir.to_path_buf(), scratch }
+    }
+
+    /// Runs an admin command as the cluster's operator. Spaces separate the arguments.
+    pub(crate) fn admin(&self, args: &str) -> Run {
+        let cluster = ["--json", "admin", "--dev", self.dir.to_str().unwrap()];
+        holdfast(cluster.into_iter().chain(args.split(' ')))
+    }
+
+    /// Process id of the first node.
+    pub(crate) fn pid(&self) -> u32 {
+        self.described["nodes"][0]["pid"].as_u64().unwrap().try_into().unwrap()
     }
 
     /// Path of a file of the test.
@@ -166,40 +181,31 @@ impl Dev {
 
     /// Stops the cluster with SIGTERM and asserts that it ends cleanly.
     pub(crate) fn stop(mut self) {
-        signal("TERM", self.child.id());
+        signal("TERM", self.process.pid());
         let mut rest = String::new();
-        while self.out.read_line(&mut rest).unwrap() > 0 {}
+        self.process.out.read_to_string(&mut rest).unwrap();
         assert_eq!(rest, "", "nothing follows the description");
-        assert!(self.child.wait().unwrap().success());
+        assert!(self.process.child.wait().unwrap().success());
     }
 }
 
-impl Drop for Dev {
-    fn drop(&mut self) {
-        // Its nodes end with it, because they detect the end of their parent.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
-
-/// A command that runs until it is stopped.
+/// A command that runs beside the test. Dropping this kills it.
 pub(crate) struct BackgroundCommand {
     child: Child,
     out: BufReader<ChildStdout>,
 }
 
 impl BackgroundCommand {
-    pub(crate) fn start<'a>(args: impl IntoIterator<Item = &'a str>) -> BackgroundCommand {
-        let mut child = Command::new(binary())
-            .args(args)
-            .env_remove("HOLDFAST_PROFILE")
-            .stdin(Stdio::null())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::null())
-            .spawn()
-            .unwrap();
-        let out = BufReader::new(child.stdout.take().unwrap());
-        BackgroundCommand { child, out }
+    pub(crate) fn start(args: &[&str]) -> BackgroundCommand {
+        BackgroundCommand::spawn(args, Stdio::piped())
+    }
+
+    fn spawn(args: &[&str], stderr: Stdio) -> BackgroundCommand {
+        let mut command = Command::new(binary());
+        command.args(args).env_remove("HOLDFAST_PROFILE");
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(stderr);
+        let mut child = command.spawn().unwrap();
+        BackgroundCommand { out: BufReader::new(child.stdout.take().unwrap()), child }
     }
 
     pub(crate) fn pid(&self) -> u32 {
@@ -208,13 +214,32 @@ impl BackgroundCommand {
 
     /// Reads the next line of its output as JSON.
     pub(crate) fn next(&mut self) -> Value {
-        next_json(&mut self.out)
+        let mut line = String::new();
+        self.out.read_line(&mut line).unwrap();
+        serde_json::from_str(&line).unwrap_or_else(|_| panic!("no JSON: {line:?}"))
+    }
+
+    pub(crate) fn answer(&mut self, answer: &str) {
+        writeln!(self.child.stdin.as_mut().unwrap(), "{answer}").unwrap();
+    }
+
+    /// Waits until it says that it waits for another party. It handles signals by then.
+    pub(crate) fn await_waiting(&mut self) {
+        let mut notes = BufReader::new(self.child.stderr.as_mut().unwrap()).lines();
+        assert!(notes.any(|note| note.unwrap().contains("\"waiting\"")), "it has ended");
+    }
+
+    /// Waits for its end with the input still open. Asserts the exit code, and that its error contains all parts.
+    pub(crate) fn ends(mut self, code: i32, parts: &[&str]) {
+        let err = std::io::read_to_string(self.child.stderr.take().unwrap()).unwrap();
+        let status = self.child.wait().unwrap();
+        Run { code: status.code().unwrap_or(-1), out: String::new(), err }.fails(code, parts);
     }
 
     /// Sends SIGINT and asserts that this ends the command successfully.
-    pub(crate) fn interrupt(mut self) {
-        signal("INT", self.child.id());
-        assert!(self.child.wait().unwrap().success());
+    pub(crate) fn interrupt(self) {
+        signal("INT", self.pid());
+        self.ends(0, &[]);
     }
 }
 
@@ -225,10 +250,13 @@ impl Drop for BackgroundCommand {
     }
 }
 
-fn next_json(out: &mut BufReader<ChildStdout>) -> Value {
-    let mut line = String::new();
-    out.read_line(&mut line).unwrap();
-    serde_json::from_str(&line).unwrap_or_else(|_| panic!("no JSON: {line:?}"))
+/// Repeats `check` until it returns true. After a minute, fails with the text of `problem`.
+pub(crate) fn await_true(mut check: impl FnMut() -> bool, problem: impl Fn() -> String) {
+    let since = Instant::now();
+    while !check() {
+        assert!(since.elapsed() < Duration::from_secs(60), "{}", problem());
+        std::thread::sleep(Duration::from_millis(5));
+    }
 }
 
 /// Sends a signal, such as `TERM`.

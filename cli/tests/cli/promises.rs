@@ -43,8 +43,7 @@ fn a_credential_is_promised_only_if_the_cluster_has_it_and_its_key() {
         assert!(note.contains("this device") && note.contains("last"), "{note}");
     }
 
-    tablet.put("note", "text").done();
-    tablet.run(&["push"]).done();
+    tablet.push("note", "text");
     phone.run(&["revoke", "tablet"]).done();
     tablet.run(&["pull"]).fails(1, &[]);
     assert_eq!(new_phone(&tablet)["restored"], json!([]));

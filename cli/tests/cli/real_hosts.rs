@@ -1,6 +1,6 @@
 //! `cluster new` for real hosts. Loopback addresses stand for the hosts, all with the same ports.
 
-use crate::program::{Run, binary, holdfast, signal};
+use crate::program::{Run, await_true, binary, holdfast, signal};
 use ops::cluster::{Scratch, ports::ReservedPort};
 use std::{
     fs::{self, File},
@@ -97,12 +97,9 @@ impl Site {
     }
 
     fn await_answers(&self) {
-        let since = Instant::now();
         for endpoint in &self.endpoints {
-            while self.admin(endpoint, &["status"]).code != 0 {
-                let is_in_time = since.elapsed() < PATIENCE;
-                assert!(is_in_time, "{endpoint} does not answer: {}", logs(&self.dir));
-            }
+            let problem = || format!("{endpoint} does not answer: {}", logs(&self.dir));
+            await_true(|| self.admin(endpoint, &["status"]).code == 0, problem);
         }
     }
 }

@@ -5,7 +5,7 @@ use crate::{
     profile::{Device, credential},
     program::{Dev, holdfast},
 };
-use ops::cluster::{Scratch, ports::ReservedPort};
+use ops::cluster::Scratch;
 use serde_json::json;
 use std::{
     fs::{self, File},
@@ -65,26 +65,6 @@ fn a_revoked_device_exports_what_it_has_and_a_damaged_file_gives_what_is_intact(
 }
 
 #[test]
-fn a_device_without_a_cluster_exports_what_it_has_and_names_the_rest() {
-    let dev = Dev::start();
-    let (phone, code) = Device::create(&dev, "phone");
-    let tablet = Device::add(&dev, "tablet", &code);
-    phone.put("scan", "of the phone").done();
-    phone.run(&["policy", "scan", "backup-only"]).done();
-    phone.run(&["push"]).done();
-    tablet.run(&["pull"]).done();
-    tablet.put("note", "only here").done();
-    let (file, silent) = (dev.path("wallet.hf"), ReservedPort::any([127, 0, 0, 1].into()).unwrap());
-
-    let offline = ["export-wallet", &file, "--endpoints", &format!("https://{}", silent.address())];
-    let exported = tablet.text(&offline).fails(1, &["is not on this device"]);
-
-    let (copy, password) = (Device::create(&dev, "copy").0, dev.file("password", &exported.out));
-    copy.run(&["import-wallet", &file, "--password-file", &password]).done();
-    assert_eq!(copy.names(), ["note"]);
-}
-
-#[test]
 fn a_bad_entry_blocks_no_other_and_a_wrong_file_is_refused_unread() {
     let dev = Dev::start();
     let (phone, _) = Device::create(&dev, "phone");
@@ -121,19 +101,19 @@ fn a_dev_directory_runs_its_own_nodes_after_it_was_copied_or_moved() {
     let scratch = Scratch::new("holdfast-cli").unwrap();
     let [first, copy, moved] = ["first", "copy", "moved"].map(|name| scratch.path().join(name));
     let status = |dir: &Path| holdfast(["admin", "status", "--dev", dir.to_str().unwrap()]);
-    Dev::start_in(1, &first).stop();
+    Dev::start_in(&first).stop();
     assert!(Command::new("cp").arg("-a").args([&first, &copy]).status().unwrap().success());
 
-    let original = Dev::start_in(1, &first);
+    let original = Dev::start_in(&first);
     status(&copy).fails(2, &["is a copy of"]);
     holdfast(["dev", "--dir", copy.to_str().unwrap()]).fails(2, &["is a copy of"]);
     original.stop();
     let log = fs::read(first.join("n1/node.log")).unwrap();
-    Dev::start_in(1, &copy).stop();
+    Dev::start_in(&copy).stop();
     assert_eq!(fs::read(first.join("n1/node.log")).unwrap(), log, "the original did not run");
 
     fs::rename(&first, &moved).unwrap();
-    let dev = Dev::start_in(1, &moved);
+    let dev = Dev::start_in(&moved);
     assert_eq!(dev.described["nodes"][0]["dir"], moved.join("n1").to_str().unwrap());
     status(&moved).done();
 }

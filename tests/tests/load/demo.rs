@@ -32,7 +32,8 @@ async fn demo_and_benchmarks_succeed_and_leave_nothing() {
         assert!(!process.exists(), "{node} still runs");
     }
 
-    for workload in ["push", "pull", "changes", "restore"] {
+    // The tests of the command line run `push` and `changes`, against an existing cluster.
+    for workload in ["pull", "restore"] {
         let arguments = ["bench", workload, "--clients", "2", "--seconds", "1", "--size", "512"];
         let measured = run(directory.path(), &arguments).pop().unwrap();
         assert!(measured["workload"] == workload && measured["elections"].is_u64(), "{measured}");
