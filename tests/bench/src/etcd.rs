@@ -134,22 +134,15 @@ impl Cluster {
             rate: None,
             nodes: Some(self.nodes.iter().map(|node| node.process.id()).collect()),
         };
-        match workload.kind {
-            Kind::Write => {
-                let write = |mut client: Client| async move {
-                    client.write().await?;
-                    anyhow::Ok(client)
-                };
-                load::run(&load, clients, write).await
+        let kind = workload.kind;
+        let operate = move |mut client: Client| async move {
+            match kind {
+                Kind::Write => client.write().await?,
+                Kind::Read => client.read().await?,
             }
-            Kind::Read => {
-                let read = |mut client: Client| async move {
-                    client.read().await?;
-                    anyhow::Ok(client)
-                };
-                load::run(&load, clients, read).await
-            }
-        }
+            anyhow::Ok(client)
+        };
+        load::run(&load, clients, operate).await
     }
 }
 

@@ -32,8 +32,6 @@ const PIN: &str = "bench-pin";
 const CLIENTS: u32 = 64;
 /// Interval of the export, so that each measurement includes several.
 const EXPORT_S: u32 = 2;
-/// Largest ratio of a hardened cluster to a plain one.
-const TARGET: f64 = 1.10;
 /// Time for a new cluster to create its first epoch.
 const UNLOCKED_WITHIN: Duration = Duration::from_secs(60);
 
@@ -100,23 +98,22 @@ impl Hardening {
                 "receipts": cpu_us(&self.receipts),
             },
             "ratios": { "hardened": self.ratio(&self.hardened), "receipts": self.ratio(&self.receipts) },
-            "target": TARGET,
             "rounds": self,
         })
     }
 
     pub(crate) fn markdown(&self) -> String {
-        let row = |label: &str, samples: &[Sample], target: &str| {
+        let row = |label: &str, samples: &[Sample]| {
             let cpu = cpu_us(samples).map_or("–".into(), number);
             let ratio = self.ratio(samples).map_or("–".into(), |ratio| format!("{ratio:.2}"));
-            format!("| {label} | {cpu} | {ratio} | {target} |\n")
+            format!("| {label} | {cpu} | {ratio} |\n")
         };
         let hardened = format!("HSM, and an export with signed checkpoints every {EXPORT_S} s");
-        format!("| cluster | node CPU per push, {CLIENTS} clients, µs | ratio | target |\n")
-            + "|---|---:|---:|---|\n"
-            + &row("key file, no export", &self.plain, "–")
-            + &row(&hardened, &self.hardened, &format!("at most {TARGET:.2}"))
-            + &row("the same, and a signed receipt for every push", &self.receipts, "–")
+        format!("| cluster | node CPU per push, {CLIENTS} clients, µs | ratio |\n")
+            + "|---|---:|---:|\n"
+            + &row("key file, no export", &self.plain)
+            + &row(&hardened, &self.hardened)
+            + &row("the same, and a signed receipt for every push", &self.receipts)
     }
 }
 
@@ -250,7 +247,7 @@ mod tests {
         let table = hardening.markdown();
         let json = hardening.json(&Plan { rounds: 2, seconds: 5, size: 512 });
 
-        assert!(table.contains(" s | 210 | 1.05 | at most 1.10 |\n"), "{table}");
+        assert!(table.contains(" s | 210 | 1.05 |\n"), "{table}");
         assert_eq!(json["ratios"], json!({ "hardened": 1.05, "receipts": 2.0 }));
     }
 }

@@ -46,8 +46,9 @@ pub(crate) struct Alone {
     pub(crate) idle_6_percent: f64,
     /// The same with 18 groups.
     pub(crate) idle_18_percent: f64,
-    /// One client restores wallets of 100 credentials.
-    pub(crate) restore: Figures,
+    /// One client recovers wallets of 100 credentials.
+    #[serde(rename = "restore")]
+    pub(crate) recovery: Figures,
     /// Pushes to wallets with 10 records, in the round with the median ratio to the next figure.
     pub(crate) push_wallet_10: Figures,
     /// Pushes to wallets with 10,000 records.
@@ -63,33 +64,30 @@ pub(crate) struct Alone {
 }
 
 impl Alone {
-    /// Label, value and target of each figure.
-    pub(crate) fn rows(&self) -> [(String, Option<f64>, &'static str); 6] {
-        let pushes = self.pushes;
+    /// Label and value of each figure.
+    pub(crate) fn rows(&self) -> [(String, Option<f64>); 6] {
+        let Alone { pushes, live_mib, .. } = self;
+        let memory = format!(
+            "memory of a node with {PRODUCTION_GROUPS} wallet groups after {pushes} pushes, MiB"
+        );
         [
             (
                 "CPU of a push to a wallet with 10,000 records, relative to one with 10".into(),
                 growth(&self.push_wallet_10, &self.push_wallet_10000),
-                "at most 1.3",
             ),
             (
                 "CPU of three idle nodes with 6 groups, % of one core".into(),
                 Some(self.idle_6_percent),
-                "at most 4",
             ),
-            ("the same with 18 groups".into(), Some(self.idle_18_percent), "at most 8"),
-            ("restore of 100 credentials, p50, ms".into(), Some(self.restore.p50_ms), "at most 80"),
+            ("the same with 18 groups".into(), Some(self.idle_18_percent)),
             (
-                format!(
-                    "memory of a node with {PRODUCTION_GROUPS} wallet groups after {pushes} pushes, MiB"
-                ),
-                Some(self.memory_mib),
-                "at most 200",
+                "recovery of 100 credentials with the recovery code, p50, ms".into(),
+                Some(self.recovery.p50_ms),
             ),
+            (memory, Some(self.memory_mib)),
             (
-                format!("disk of a node then, with {:.1} MiB of live data, MiB", self.live_mib),
+                format!("disk of that node, with {live_mib:.1} MiB of live data, MiB"),
                 Some(self.disk_mib),
-                "3 × the live data, and the log",
             ),
         ]
     }
@@ -104,7 +102,7 @@ fn growth(small: &Figures, full: &Figures) -> Option<f64> {
 pub(crate) async fn measure_alone(program: &Path, plan: &Plan) -> anyhow::Result<Alone> {
     let system = Holdfast::start(program, WALLET_GROUPS).await?;
     let idle_6_percent = system.idle_percent(plan).await?;
-    let restore = system.bench(plan, "restore", 1, &[]).await?;
+    let recovery = system.bench(plan, "restore", 1, &[]).await?;
     let mut pairs = Vec::new();
     for _ in 0..plan.rounds {
         let small = system.bench(plan, "push", 4, &["--stored=10"]).await?;
@@ -131,7 +129,7 @@ pub(crate) async fn measure_alone(program: &Path, plan: &Plan) -> anyhow::Result
     Ok(Alone {
         idle_6_percent,
         idle_18_percent,
-        restore,
+        recovery,
         push_wallet_10,
         push_wallet_10000,
         pushes,

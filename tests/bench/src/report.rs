@@ -47,25 +47,25 @@ impl Results {
         let etcd = self.etcd_version.as_deref().unwrap_or("(missing)");
         let mut text = format!(
             "`make bench ARGS=\"--rounds {rounds} --seconds {seconds} --size {size}\"`, {}, {}, {}.\n\n\
-             | | Holdfast | etcd {etcd} | ratio | target |\n|---|---:|---:|---:|---|\n",
+             | | Holdfast | etcd {etcd} | ratio |\n|---|---:|---:|---:|\n",
             machine(),
             OffsetDateTime::now_utc().date(),
             commit(),
         );
-        let mut row = |label: &str, [ours, etcd, ratio]: [Option<f64>; 3], target: &str| {
+        let mut row = |label: &str, [ours, etcd, ratio]: [Option<f64>; 3]| {
             let [ours, etcd] = [ours, etcd].map(|value| value.map_or("–".into(), number));
             let ratio = ratio.map_or("–".into(), |ratio| format!("{ratio:.2}"));
             // Writing to a string cannot fail.
-            let _ = writeln!(text, "| {label} | {ours} | {etcd} | {ratio} | {target} |");
+            let _ = writeln!(text, "| {label} | {ours} | {etcd} | {ratio} |");
         };
         for compared in &COMPARED {
             let [ours, etcd] = [&self.holdfast, &self.etcd].map(|rounds| compared.median(rounds));
             let ratio = compared.ratio(&self.holdfast, &self.etcd);
-            row(compared.label, [ours, etcd, ratio], compared.target);
+            row(compared.label, [ours, etcd, ratio]);
         }
         if let Some(alone) = &self.alone {
-            for (label, value, target) in alone.rows() {
-                row(&label, [value, None, None], target);
+            for (label, value) in alone.rows() {
+                row(&label, [value, None, None]);
             }
         }
         if let Some(hardening) = &self.hardening {
@@ -127,7 +127,7 @@ mod tests {
     #[test]
     fn the_table_and_the_plot_show_both_systems() {
         let results = results(vec![round(1_000.0)]);
-        let row = "| pushes/s, 64 clients | 1,500 | 1,000 | 1.50 | at least 1.2 × etcd |\n";
+        let row = "| pushes/s, 64 clients | 1,500 | 1,000 | 1.50 |\n";
         assert!(results.markdown().contains(row), "{}", results.markdown());
         assert!(results.svg().contains("etcd 1,000</text>"), "{}", results.svg());
         assert_eq!(results.json()["ratios"]["push_64"], 1.5);
