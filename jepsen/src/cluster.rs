@@ -359,7 +359,7 @@ impl TestCluster {
     }
 
     /// Restores the power and the free space of disks whose faults were not removed. No process may use them.
-    pub fn restore_disks(&self) {
+    pub fn reset_disks(&self) {
         for disk in self.states.iter().filter_map(|state| state.disk.as_ref().ok()) {
             // If the power stays off, the next read fails.
             let _ = disk.power_up();

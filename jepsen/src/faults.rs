@@ -1,6 +1,6 @@
 //! Faults of a history, from their starts to their ends.
 
-use crate::history::{Event, FaultEvent, History, Phase, State};
+use crate::history::{History, Phase, State};
 use std::collections::BTreeMap;
 
 /// A fault that was to be injected.
@@ -33,20 +33,14 @@ impl Fault {
     }
 }
 
-/// Time at which all faults had been removed, or the end of the history.
-pub fn healed_ns(history: &History) -> u64 {
-    let last = history.events().last().map_or(0, |(_, event)| event.time);
-    let mut faults = parsed(history);
-    let heal = faults.find(|(_, _, fault)| fault.phase == Phase::Heal);
-    heal.map_or(last, |(_, event, _)| event.time)
-}
-
 /// All faults, in the order of their starts.
 pub fn faults(history: &History) -> Vec<Fault> {
-    let until_ns = healed_ns(history);
+    let until_ns = history.reached(Phase::Heal).map_or(history.end_ns(), |(_, time)| time);
     let mut faults: Vec<Fault> = Vec::new();
     let mut active: Vec<usize> = Vec::new();
-    for (line, event, fault) in parsed(history) {
+    for (line, event, fault) in history.faults() {
+        // The coverage checker reports events that cannot be parsed.
+        let Ok(fault) = fault else { continue };
         match fault.phase {
             Phase::Start => {
                 if fault.state != State::Skipped {
@@ -76,11 +70,6 @@ pub fn faults(history: &History) -> Vec<Fault> {
         }
     }
     faults
-}
-
-/// Events that can be parsed. The coverage checker reports the others.
-fn parsed(history: &History) -> impl Iterator<Item = (usize, &Event, FaultEvent)> {
-    history.faults().filter_map(|(line, event, fault)| Some((line, event, fault.ok()?)))
 }
 
 fn total(felt: &BTreeMap<String, u64>) -> u64 {

@@ -7,26 +7,19 @@ pub mod clock;
 pub mod disk;
 pub mod limits;
 
-use std::{fmt, io, process::Command};
+use std::{io, process::Command};
 
 /// Why a fault cannot be injected here.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
 pub struct Skipped(pub String);
 
-impl fmt::Display for Skipped {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl std::error::Error for Skipped {}
-
-/// Runs a program of the system to its end.
-fn run(command: &mut Command) -> Result<(), Skipped> {
+/// Runs a program of the system to its end, and returns its output.
+fn run(command: &mut Command) -> Result<String, Skipped> {
     let name = command.get_program().to_string_lossy().into_owned();
     let done = command.output().map_err(|error| cannot_start(&name, &error))?;
     if done.status.success() {
-        return Ok(());
+        return Ok(String::from_utf8_lossy(&done.stdout).trim().to_owned());
     }
     Err(Skipped(format!("{name}: {}", String::from_utf8_lossy(&done.stderr).trim())))
 }

@@ -23,3 +23,10 @@ pub mod run;
 pub mod stop;
 pub mod verdict;
 pub mod workload;
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+/// Locks a mutex, also after a panic of its last holder: a run goes on to its verdict.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

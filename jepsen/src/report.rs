@@ -49,7 +49,7 @@ fn page(result: &RunResult, history: &History) -> String {
 
 /// One row for each kind of fault and for each group.
 fn timeline(faults: &[Fault], history: &History) -> String {
-    let end_ns = history.events().last().map_or(1, |(_, event)| event.time.max(1));
+    let end_ns = history.end_ns().max(1);
     let faults = faults.iter().filter(|fault| fault.state != State::Skipped).map(|fault| {
         let text = fault.targets.join(" ");
         (fault.name.clone(), "bar", fault.start_ns, fault.stop_ns, text)

@@ -127,7 +127,7 @@ async fn within(
     if let Some(cluster) = &mut cluster {
         // Search the disks only when no node writes to them any more.
         cluster.cluster.kill_all().map_err(HarnessError::from)?;
-        cluster.restore_disks();
+        cluster.reset_disks();
         verdicts.extend(node_checks::check_nodes(cluster, &plan, &context.secrets()));
     }
     recorder.finish()?;
@@ -190,7 +190,7 @@ fn existing(config: &Path) -> Result<(Operator, Access), HarnessError> {
     Ok((operator, Access { names, endpoints, ca_pem, wallet_groups: None }))
 }
 
-/// Runs everything from the first client to the final reads. Returns the verdict about the cluster's recovery, or
+/// Runs everything from the first client to the final reads. Returns the verdict about the cluster's healing, or
 /// that the harness failed: then the state of the cluster is uncertain.
 async fn exercise(
     options: &Options,
@@ -242,7 +242,7 @@ async fn exercise(
     }
 }
 
-/// The cluster must recover without help, serve every wallet, and agree on its state.
+/// The cluster must repair itself without help, serve every wallet, and agree on its state.
 async fn heal(
     cluster: Option<&mut TestCluster>,
     operator: &Operator,
@@ -251,7 +251,7 @@ async fn heal(
 ) -> Result<(), String> {
     if let Some(cluster) = cluster {
         let complete = cluster.wait_complete(HEALS_WITHIN).await.map_err(|it| it.to_string())?;
-        complete.map_err(|missing| format!("the cluster did not recover: {missing}"))?;
+        complete.map_err(|missing| format!("the cluster did not heal: {missing}"))?;
     }
     // Let clients end their pending operations.
     sleep(DEADLINES.overall).await;

@@ -12,6 +12,7 @@ mod stolen_device;
 mod watch;
 
 use crate::history::{Client, OF_THE_CLIENT, Open, Recorder, WalletGroup};
+use crate::lock;
 use clap::ValueEnum;
 use client::{
     ClientError, CreateOptions, Deadlines, Keep, Protection, PushReport, Record, RecoverOptions,
@@ -23,7 +24,7 @@ use serde_json::json;
 use std::{
     hash::{DefaultHasher, Hash, Hasher},
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc, Mutex,
         atomic::{AtomicUsize, Ordering},
     },
     time::Duration,
@@ -164,7 +165,7 @@ impl Context {
 
     /// Texts that must not be on a disk or in a log of a node.
     pub fn secrets(&self) -> Vec<String> {
-        let codes = self.codes.lock().unwrap_or_else(PoisonError::into_inner);
+        let codes = lock(&self.codes);
         let plain = codes.iter().map(|code| code.replace('-', ""));
         plain.chain(codes.iter().cloned()).chain([self.canary.clone()]).collect()
     }
@@ -202,7 +203,7 @@ impl Context {
         let (mut wallet, code) = (created.await?, code.unwrap_or_default());
         let recovery = RecoveryCode::parse(&code).map_err(|_| Refusal::NoWalletForCode)?;
         wallet.set_deadlines(DEADLINES)?;
-        self.codes.lock().unwrap_or_else(PoisonError::into_inner).push(code);
+        lock(&self.codes).push(code);
         Ok((wallet, recovery))
     }
 
@@ -215,7 +216,7 @@ impl Context {
                 let key = format!("{}-{number}", self.workload);
                 // The other half stays in its groups, for the checker `service`.
                 if self.moves_slots && number.is_multiple_of(2) {
-                    let mut slots = self.slots.lock().unwrap_or_else(PoisonError::into_inner);
+                    let mut slots = lock(&self.slots);
                     slots.push(Slot::of(&wallet.id()));
                 } else if let Some(groups) = self.access.wallet_groups {
                     let group = group_of(&wallet.id(), groups).into();

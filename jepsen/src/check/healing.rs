@@ -1,4 +1,4 @@
-//! `healing`: after the last fault is removed, the cluster recovers by itself within two minutes.
+//! `healing`: after the last fault is removed, the cluster repairs itself within two minutes.
 
 use super::findings::Findings;
 use crate::{
@@ -6,28 +6,23 @@ use crate::{
     verdict::Verdict,
 };
 
-/// Time limit of the recovery.
+/// Time limit of the healing.
 const WITHIN_NS: u64 = 120_000_000_000;
 
 /// Judges the time from the phase `heal` to the phase `healed`.
 pub(super) fn check(history: &History) -> Verdict {
     let mut findings = Findings::default();
-    let time_of = |phase: Phase| {
-        let mut faults = history.faults();
-        let (_, event, _) =
-            faults.find(|(_, _, fault)| fault.as_ref().is_ok_and(|fault| fault.phase == phase))?;
-        Some(event.time)
-    };
-    let (heal, healed) = (time_of(Phase::Heal), time_of(Phase::Healed));
-    let last = history.events().last().map_or(0, |(_, event)| event.time);
-    let took = heal.map(|heal| healed.unwrap_or(last).saturating_sub(heal));
+    let [heal, healed] = [Phase::Heal, Phase::Healed].map(|phase| Some(history.reached(phase)?.1));
+    let took = heal.map(|heal| healed.unwrap_or(history.end_ns()).saturating_sub(heal));
     match took {
         None => findings.unclear("no event `heal` shows when all faults had ended"),
         Some(took) if took > WITHIN_NS => findings.fail(format!(
-            "the cluster had not recovered {} s after all faults had ended",
+            "the cluster had not healed {} s after all faults had ended",
             took / 1_000_000_000
         )),
-        Some(_) if healed.is_none() => findings.unclear("the history ends before the recovery"),
+        Some(_) if healed.is_none() => {
+            findings.unclear("the history ends before the cluster has healed")
+        }
         Some(_) => {}
     }
     findings.verdict()
@@ -43,8 +38,8 @@ mod tests {
     fn the_cluster_has_two_minutes() {
         for (phase, after_ns, expected) in [
             ("healed", WITHIN_NS - 2_000, "pass"),
-            ("healed", WITHIN_NS, "fail: had not recovered"),
-            ("stop", WITHIN_NS, "fail: had not recovered"),
+            ("healed", WITHIN_NS, "fail: had not healed"),
+            ("stop", WITHIN_NS, "fail: had not healed"),
             ("stop", 0, "unknown: ends before"),
         ] {
             let mut story = HistoryBuilder::new("once");

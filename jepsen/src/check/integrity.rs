@@ -1,6 +1,6 @@
 //! `integrity`: every answer verifies, and nodes refuse nothing without a reason.
 //!
-//! Clients verify every answer. If its signatures, chain or seals are invalid, or if it is older than the device's
+//! Clients verify every answer. If its signatures, chain or key grants are invalid, or if it is older than the device's
 //! own state, the operation ends as `broken`: no fault of a network or a machine explains that. A permanent
 //! refusal by a rule that the workload does not expect is a failure, too. Nodes may delay a well-formed request
 //! that a member signed on top of the head, but not refuse it. Two exceptions: while a clock is wrong, and shortly

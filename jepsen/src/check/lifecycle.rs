@@ -81,10 +81,7 @@ fn completeness<'a>(
     operations: impl Iterator<Item = &'a Operation<'a>>,
     findings: &mut Findings,
 ) {
-    let mut faults = history.faults();
-    let healed =
-        faults.find(|(_, _, fault)| fault.as_ref().is_ok_and(|it| it.phase == Phase::Healed));
-    let healed = healed.map_or(usize::MAX, |(line, ..)| line);
+    let healed = history.reached(Phase::Healed).map_or(usize::MAX, |(line, _)| line);
     let mut missing: BTreeSet<&str> = MIXED.into_iter().chain(STEPS).collect();
     for operation in operations {
         let (key, op) = (&operation.invoke.key, operation.invoke.op.as_str());

@@ -4,7 +4,7 @@
 //! unknown outcome. Only ends may be missing, because the harness was killed. Such an operation has an unknown
 //! outcome, and the coverage checker reports it. The checkers parse the values of events.
 
-use super::{Event, FaultEvent, Process, Run, Type};
+use super::{Event, FaultEvent, Phase, Process, Run, Type};
 use serde::Deserialize;
 use std::{
     collections::BTreeMap,
@@ -155,6 +155,18 @@ impl History {
         faults.map(|(line, event)| (line, event, FaultEvent::deserialize(&event.value)))
     }
 
+    /// Line and time at which the run first reached this phase.
+    pub fn reached(&self, phase: Phase) -> Option<(usize, u64)> {
+        self.faults().find_map(|(line, event, fault)| {
+            (fault.ok()?.phase == phase).then_some((line, event.time))
+        })
+    }
+
+    /// Time of the last event.
+    pub fn end_ns(&self) -> u64 {
+        self.events.last().map_or(0, |event| event.time)
+    }
+
     /// All operations in the order of their beginnings.
     pub fn operations(&self) -> impl Iterator<Item = Operation<'_>> {
         self.spans.iter().map(|&(begin, end)| Operation {
@@ -221,7 +233,7 @@ impl Builder {
         if self.history.events.len() == EVENTS_MAX {
             return Err(self.flaw(format!("more than {EVENTS_MAX} events; judge a shorter run")));
         }
-        let before = self.history.events.last().map_or(0, |last| last.time);
+        let before = self.history.end_ns();
         if event.time < before {
             return Err(self.flaw(format!(
                 "earlier ({} ns) than the line before it ({before} ns)",

@@ -216,7 +216,7 @@ impl Open<'_> {
         self.fail_as("refused", true, error);
     }
 
-    /// Ends it as broken: the answer has an invalid signature, seal or proof.
+    /// Ends it as broken: the answer has an invalid signature, key grant or proof.
     pub fn broken(self, error: impl ToString) {
         self.fail_as("broken", true, error);
     }

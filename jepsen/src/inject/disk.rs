@@ -9,7 +9,7 @@ use std::{
     process::Command,
 };
 
-use super::{Skipped, cannot_start, run};
+use super::{Skipped, run};
 
 /// File extension of disk images.
 pub const IMAGE: &str = "image";
@@ -73,18 +73,11 @@ impl LossyDisk {
     /// Uses a new loop device. A mount namespace that was created meanwhile still holds the file system without
     /// power, and `mount -o loop` would find that one again.
     fn mount_again(&self) -> Result<(), Skipped> {
-        let mut losetup = Command::new("losetup");
-        let made = losetup.args(["--find", "--show"]).arg(&self.image).output();
-        let made = made.map_err(|error| cannot_start("losetup", &error))?;
-        if !made.status.success() {
-            let said = String::from_utf8_lossy(&made.stderr);
-            return Err(Skipped(format!("losetup: {}", said.trim())));
-        }
-        let device = String::from_utf8_lossy(&made.stdout).trim().to_owned();
+        let device = run(Command::new("losetup").args(["--find", "--show"]).arg(&self.image))?;
         let mounted = run(Command::new("mount").arg(&device).arg(&self.at));
         // The kernel removes the device with its last mount.
         let detached = run(Command::new("losetup").args(["--detach", &device]));
-        mounted.and(detached)
+        mounted.and(detached).map(drop)
     }
 }
 

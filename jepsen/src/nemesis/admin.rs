@@ -3,6 +3,7 @@
 use super::active::{Effects, NotInjected, Remove, Repeated};
 use crate::{
     cluster::{ExitReason, FIRST_GROUP, HEALS_WITHIN, HarnessError, TestCluster, WALLET_GROUPS},
+    lock,
     operator::{Operator, is_undecided},
 };
 use proto::admin::{JoinRequest, NodeRequest, TransferRequest, admin_client::AdminClient};
@@ -11,7 +12,7 @@ use std::{
     collections::BTreeMap,
     fs, io,
     path::Path,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
     time::{Duration, Instant},
 };
 use tokio::{
@@ -37,7 +38,7 @@ pub(super) fn transfer(cluster: &TestCluster, mut random: StdRng) -> Remove {
         (cluster.operator.clone(), Handle::current(), results.clone());
     let transferring = Repeated::start(move || {
         let transferred = runtime.block_on(transfer_once(&operator, random_group(&mut random)));
-        let mut results = counts.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut results = lock(&counts);
         match transferred {
             Ok(()) => results.0 += 1,
             Err(reason) => *results.1.entry(reason).or_default() += 1,
@@ -47,8 +48,7 @@ pub(super) fn transfer(cluster: &TestCluster, mut random: StdRng) -> Remove {
     });
     Box::new(move |_| {
         drop(transferring);
-        let (transfers, refused) =
-            std::mem::take(&mut *results.lock().unwrap_or_else(PoisonError::into_inner));
+        let (transfers, refused) = std::mem::take(&mut *lock(&results));
         Ok(Effects { refused, ..Effects::felt("transfers", transfers) })
     })
 }

@@ -21,6 +21,7 @@ use super::{Context, Running};
 use crate::{
     cluster::{HarnessError, TestCluster},
     history::OF_THE_CLIENT,
+    lock,
     net::Net,
     operator::Operator,
     options::Options,
@@ -32,7 +33,7 @@ use std::{
     collections::BTreeSet,
     error::Error,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex},
     time::{Duration, Instant},
 };
 use tokio::time::sleep;
@@ -210,8 +211,4 @@ async fn until<T>(mut look: impl AsyncFnMut() -> Outcome<T>) -> Outcome<T> {
 
 fn require(is_met: bool, otherwise: impl Into<String>) -> Outcome {
     if is_met { Ok(()) } else { Err(otherwise.into().into()) }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -3,11 +3,12 @@
 use super::{Context, DEADLINES, HEALED, RETRY};
 use crate::{
     cluster::{FIRST_GROUP, WALLET_GROUPS},
+    lock,
     operator::Operator,
 };
 use proto::admin::{MoveSlotRequest, SlotsRequest};
 use rand::{RngExt, seq::IndexedRandom};
-use std::{sync::PoisonError, time::Instant};
+use std::time::Instant;
 use tokio::time::{sleep, timeout};
 
 const THINK_MS: u64 = 200;
@@ -16,12 +17,7 @@ const THINK_MS: u64 = 200;
 pub(crate) async fn run(context: Context, operator: Operator) {
     let mut random = context.random("slots");
     while !context.over.is_cancelled() {
-        let slot = context
-            .slots
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .choose(&mut random)
-            .copied();
+        let slot = lock(&context.slots).choose(&mut random).copied();
         let to = FIRST_GROUP + random.random_range(0..WALLET_GROUPS);
         let node = context.access.names.choose(&mut random);
         let request = async {

@@ -1,6 +1,6 @@
 //! Devices that push unique records to one wallet through all nodes, and a watcher on each node.
 
-use super::{Context, RECORDS_MAX, RETRY, end, push};
+use super::{Context, RECORDS_MAX, RETRY, push};
 use crate::history::Client;
 use client::{ClientError, RecoveryCode, Wallet};
 use serde_json::{Value, json};
@@ -175,7 +175,7 @@ impl Watcher {
                 // A watch ends by itself only with an error. The next attempt shows whether that persists.
                 ended = watching => {
                     if let Err(error @ (ClientError::Integrity(_) | ClientError::Refused(_))) = ended {
-                        end_watch(client, key, node, &error);
+                        super::end(client.invoke("watch", key, json!({"watcher": node})), &error);
                     }
                     sleep(RETRY).await;
                 }
@@ -184,8 +184,4 @@ impl Watcher {
         }
         self
     }
-}
-
-fn end_watch(client: &mut Client, key: &str, node: &str, error: &ClientError) {
-    end(client.invoke("watch", key, json!({"watcher": node})), error);
 }

@@ -215,7 +215,7 @@ impl Owner {
                     Err(ClientError::Refused(Refusal::NotActive(id))) if id == last => {}
                     revoked => revoked?,
                 }
-                wallet.reseal().await?;
+                wallet.members_mut().reencrypt().await?;
                 self.lost.extend(self.devices.pop());
             }
             Change::Passphrase => {
