@@ -4,33 +4,27 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "tests")]
 
-use client::{Keep, Protection, RecoverOptions, Storage, Wallet};
+use client::{Keep, Storage, Wallet};
 use serde_json::json;
 use sha2::{Digest, Sha256};
 use std::{env, fs, process::Command};
 use store::formats::{AUDIT_LEVEL, MOVE_LEVEL, REGISTER_LEVEL, SCHEDULE_LEVEL};
-use tests::{ClusterPlan, push_record};
+use tests::{ClusterPlan, admin, push_record, recover_options, set_passphrase};
 
 #[tokio::main]
 async fn main() {
     let [program, archive] = [1, 2].map(|at| env::args().nth(at).expect("a program and a file"));
     let mut plan = ClusterPlan::in_dcs(&["a", "b", "c", "a", "b", "c"]).wallet_groups(2);
     let dir = plan.scratch().to_owned();
-    (plan.options.dir, plan.options.program) = (dir.join("D"), program.into());
+    (plan.options.dir, plan.options.program) = (dir.join("D"), (&program).into());
     // Older programs have no such setting.
     let help =
-        Command::new(&plan.options.program).args(["admin", "backup", "--help"]).output().unwrap();
-    if String::from_utf8_lossy(&help.stdout).contains("schedule") {
+        |command: &[&str]| Command::new(&program).args(command).arg("--help").output().unwrap();
+    if String::from_utf8_lossy(&help(&["admin", "backup"]).stdout).contains("schedule") {
         plan = plan.setting("backup.to", "../../scheduled");
     }
     // A schedule would change the keys of an old archive while a test reads it.
-    if Command::new(&plan.options.program)
-        .args(["audit", "--help"])
-        .output()
-        .unwrap()
-        .status
-        .success()
-    {
+    if help(&["audit"]).status.success() {
         plan = plan.setting("rotation.every_s", 0);
     }
     let mut cluster = plan.start().await;
@@ -45,20 +39,13 @@ async fn main() {
     let mut expected = json!({ "recovery_code": code.reveal().as_str() });
     if cluster.status(0).await.unwrap().format_level >= REGISTER_LEVEL.into() {
         let words = client::propose_passphrase();
-        let note = |handle: &client::Handle| {
-            expected["passphrase"] = json!([handle.reveal().as_str(), *words])
-        };
-        first.set_passphrase(&code, &words, note).await.unwrap();
+        let handle = set_passphrase(&mut first, &code, &words).await;
+        expected["passphrase"] = json!([handle.reveal().as_str(), *words]);
         let (export, password) = first.export().await.unwrap();
         expected["export"] = json!([hex::encode(export), password.reveal().as_str()]);
     }
     for name in ["phone", "tablet"] {
-        let options = RecoverOptions {
-            device_name: name.into(),
-            protection: Protection::FileMode,
-            keep: Keep::All,
-            wallet: None,
-        };
+        let options = recover_options(name, Keep::All);
         Wallet::recover(Storage::Directory(dir.join(name)), cluster.settings(), &code, options)
             .await
             .unwrap();
@@ -71,38 +58,16 @@ async fn main() {
         let certificate =
             client::erasure_certificate(&cluster.settings(), erased.id()).await.unwrap();
         cluster.run_admin(&["keys", "rotate"]).await.succeeded();
-        cluster
-            .await_status(0, "the rewrap", |status| {
-                status
-                    .keys
-                    .iter()
-                    .flat_map(|keys| &keys.epochs)
-                    .any(|epoch| epoch.state == "unused")
-            })
-            .await;
+        cluster.await_rewrap().await;
         let action = first.history().await.unwrap()[0].id.clone();
         expected["custody"] = json!({ "role": role, "erased": erased.id().to_string(), "certificate": certificate, "action": action });
     }
     for command in ["backup", "journal"] {
-        cluster
-            .run_admin(&[command, "--to", dir.join("backup").to_str().unwrap()])
-            .await
-            .succeeded();
+        admin(&cluster, &format!("{command} --to {}/backup", dir.display())).await.succeeded();
     }
     if cluster.status(0).await.unwrap().format_level >= SCHEDULE_LEVEL.into() {
-        expected["schedule"] = cluster
-            .run_admin(&[
-                "backup",
-                "schedule",
-                "--every",
-                "36000d",
-                "--keep",
-                "0",
-                "--drill-every",
-                "0",
-            ])
-            .await
-            .succeeded();
+        let schedule = "backup schedule --every 36000d --keep 0 --drill-every 0";
+        expected["schedule"] = admin(&cluster, schedule).await.succeeded();
         cluster.run_admin(&["backup", "now"]).await.succeeded();
         cluster.await_status(0, "the scheduled backup", |status| !status.backup_requested).await;
     }

@@ -2,7 +2,8 @@
 
 use crate::{GROUP, PATIENCE};
 use client::{
-    ClientError, CreateOptions, Keep, Protection, Record, RecoverOptions, Settings, Storage, Wallet,
+    ClientError, CreateOptions, Handle, Keep, Protection, Record, RecoverOptions, Settings,
+    Storage, Wallet,
 };
 use crypto::RecoveryCode;
 use ops::cluster::{Cluster, Scratch, Signal, ports::ReservedPort, process::cpu_of};
@@ -77,6 +78,10 @@ impl TestCluster {
 
     pub fn database(&self, node: usize) -> PathBuf {
         self.data(node).join("db")
+    }
+
+    pub fn key_file(&self, node: usize) -> PathBuf {
+        self.nodes()[node].dir.join("epoch.key")
     }
 
     /// Output of a node since its last start.
@@ -195,7 +200,11 @@ impl TestCluster {
     }
 
     pub async fn leader(&self) -> usize {
-        let name = expect(self.cluster.wait_leader(GROUP, PATIENCE).await);
+        self.leader_of(GROUP).await
+    }
+
+    pub async fn leader_of(&self, group: u32) -> usize {
+        let name = expect(self.cluster.wait_leader(group, PATIENCE).await);
         self.find(&name).unwrap()
     }
 
@@ -267,6 +276,11 @@ impl TestCluster {
         Settings { endpoints: endpoints.to_vec(), ca_pem }
     }
 
+    /// Settings of a device that knows only this node.
+    pub fn settings_at(&self, node: usize) -> Settings {
+        self.settings_for(&self.endpoints()[node..=node])
+    }
+
     pub async fn create_wallet(&self, device: &str) -> (Wallet, RecoveryCode) {
         create_wallet(self.settings(), device).await
     }
@@ -286,14 +300,17 @@ impl TestCluster {
         name: &str,
         endpoints: &[String],
     ) -> Result<Wallet, ClientError> {
-        let options = RecoverOptions {
-            device_name: name.to_owned(),
-            protection: Protection::FileMode,
-            keep: Keep::All,
-            wallet: None,
-        };
-        let settings = self.settings_for(endpoints);
+        let (settings, options) = (self.settings_for(endpoints), recover_options(name, Keep::All));
         Wallet::recover(Storage::Memory, settings, code, options).await.map(|(wallet, _)| wallet)
+    }
+}
+
+pub fn recover_options(device: &str, keep: Keep) -> RecoverOptions {
+    RecoverOptions {
+        device_name: device.into(),
+        protection: Protection::FileMode,
+        keep,
+        wallet: None,
     }
 }
 
@@ -313,6 +330,14 @@ pub async fn push_record(wallet: &mut Wallet, name: &str, body: impl Into<Vec<u8
     expect(wallet.push().await).seq
 }
 
+/// Sets a recovery passphrase, and returns its handle.
+pub async fn set_passphrase(wallet: &mut Wallet, code: &RecoveryCode, words: &str) -> Handle {
+    let mut handle = None;
+    let note = |new: &Handle| handle = Handle::parse(new.reveal().as_str()).ok();
+    expect(wallet.set_passphrase(code, words, note).await);
+    handle.expect("the handle is announced")
+}
+
 /// Watches a wallet. Returns the task, which ends with the watch, and the numbers of the reported heads.
 pub fn spawn_watch(
     mut wallet: Wallet,
@@ -323,6 +348,11 @@ pub fn spawn_watch(
         ControlFlow::Continue(())
     };
     (tokio::spawn(async move { wallet.watch(report).await }), heads)
+}
+
+/// Waits until a condition holds, as [`until`].
+pub async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
+    until(what, async || holds().await.then_some(())).await;
 }
 
 /// Waits until `look` returns a value. Panics with `what` after [`PATIENCE`].

@@ -5,6 +5,7 @@
 
 #![allow(clippy::expect_used, clippy::unwrap_used, clippy::panic, missing_docs, reason = "tests")]
 
+mod backups;
 pub mod certificates;
 mod cluster;
 pub mod collector;
@@ -18,10 +19,11 @@ pub mod vault;
 mod writers;
 
 pub use cluster::{
-    TestCluster, create_wallet, is_healthy, push_record, spawn_watch, until, voters,
+    TestCluster, create_wallet, eventually, is_healthy, push_record, recover_options,
+    set_passphrase, spawn_watch, until, voters,
 };
-pub use operator::{Finished, admin, run, two_operators};
-pub use plan::{ClusterPlan, binary};
+pub use operator::{Finished, admin, run, text, two_operators};
+pub use plan::{ClusterPlan, binary, free_port, write_script};
 pub use writers::{Writers, Written, verify};
 
 /// Time limit for an expected state, on a busy machine.

@@ -3,7 +3,7 @@
 use crate::{TestCluster, binary};
 use ops::cluster::admin::OperatorFiles;
 use serde_json::Value;
-use std::process::Command;
+use std::{path::Path, process::Command};
 use types::{Slot, WalletId};
 
 #[derive(Debug)]
@@ -27,6 +27,11 @@ impl Finished {
     pub fn failed(self, code: i32, reason: &str) {
         assert!(self.code == code && self.err.contains(reason), "{code}, {reason:?}: {self:?}");
     }
+}
+
+/// A path as an argument or a setting.
+pub fn text(path: &Path) -> &str {
+    path.to_str().unwrap()
 }
 
 pub async fn run(command: Command) -> Finished {
@@ -65,9 +70,7 @@ impl TestCluster {
     /// Moves a wallet's slot to the other one of two wallet groups.
     pub async fn move_wallet(&self, wallet: WalletId) {
         let to = self.owner(wallet).await ^ 1;
-        self.run_admin(&["move-slots", &Slot::of(&wallet).to_string(), "--to", &to.to_string()])
-            .await
-            .succeeded();
+        admin(self, &format!("move-slots {} --to {to}", Slot::of(&wallet))).await.succeeded();
         assert_eq!(self.owner(wallet).await, to);
     }
 

@@ -60,7 +60,7 @@ impl ClusterPlan {
     /// Makes every node serve its metrics without TLS, for [`TestCluster::metrics`].
     pub fn with_metrics(mut self) -> Self {
         for node in 0..self.options.nodes.len() {
-            let port = ReservedPort::any(Ipv4Addr::LOCALHOST.into()).unwrap();
+            let port = free_port();
             self = self.node_setting(node, "listen.metrics", port.address().to_string());
             self.metrics.push(port);
         }
@@ -70,9 +70,7 @@ impl ClusterPlan {
     /// Starts each node by a shell, in which this text stands before the command of the node.
     pub fn shell_prefix(mut self, prefix: &str) -> Self {
         let script = self.scratch.path().join("holdfast");
-        let text = format!("#!/bin/sh\n{prefix} {} \"$@\"\n", binary().display());
-        fs::write(&script, text).unwrap();
-        fs::set_permissions(&script, fs::Permissions::from_mode(0o755)).unwrap();
+        write_script(&script, &format!("{prefix} {} \"$@\"", binary().display()));
         self.options.program = script;
         self
     }
@@ -100,16 +98,17 @@ impl TestCluster {
     pub async fn start(nodes: usize) -> TestCluster {
         ClusterPlan::of(nodes).start().await
     }
+}
 
-    /// Starts a new cluster of one node with the epoch key of another cluster, whose backups it can restore.
-    pub async fn start_for_restore(of: &TestCluster, wallet_groups: u32) -> TestCluster {
-        let mut target = ClusterPlan::of(1).create();
-        let key = |cluster: &TestCluster| cluster.nodes()[0].dir.join("epoch.key");
-        std::fs::copy(key(of), key(&target)).unwrap();
-        target.form(&[0], wallet_groups).await;
-        target.await_newest_level().await;
-        target
-    }
+/// A free port of loopback.
+pub fn free_port() -> ReservedPort {
+    ReservedPort::any(Ipv4Addr::LOCALHOST.into()).unwrap()
+}
+
+/// Writes an executable shell script.
+pub fn write_script(file: &Path, commands: &str) {
+    fs::write(file, format!("#!/bin/sh\n{commands}\n")).unwrap();
+    fs::set_permissions(file, fs::Permissions::from_mode(0o755)).unwrap();
 }
 
 /// The `holdfast` of this build.

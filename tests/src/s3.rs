@@ -1,6 +1,6 @@
 //! Real S3 servers: MinIO, and for the differences of the Sovereign Cloud Stack also Ceph and Swift.
 
-use crate::{Finished, PATIENCE, TestCluster, run, tools, until};
+use crate::{Finished, PATIENCE, TestCluster, eventually, free_port, run, tools};
 use ops::cluster::ports::ReservedPort;
 use std::{fs, path::Path, process::Command, process::Stdio};
 use tokio::{io::AsyncReadExt, process::Child};
@@ -13,36 +13,26 @@ pub struct S3 {
 impl S3 {
     /// Starts `ceph`, `swift` or `minio` in a new directory.
     pub async fn start(kind: &str, scratch: &Path) -> Option<S3> {
-        let (dir, port) = (scratch.join(kind), ReservedPort::any([127, 0, 0, 1].into()).unwrap());
+        let (dir, port) = (scratch.join(kind), free_port());
         let log = scratch.join(format!("{kind}.log"));
         fs::create_dir(&dir).unwrap();
         if kind == "minio" {
             let mut minio = tools::tool("minio")?;
             minio.args(["server", "--address", &port.address().to_string()]).arg(&dir);
-            minio.envs([
-                ("MINIO_ROOT_USER", "test:tester"),
-                ("MINIO_ROOT_PASSWORD", "testing-secret"),
-            ]);
             minio
-                .envs([("MINIO_BROWSER", "off"), ("MINIO_UPDATE", "off"), ("MINIO_CI_CD", "on")])
-                .env("HOME", &dir);
+                .env("MINIO_ROOT_USER", "test:tester")
+                .env("MINIO_ROOT_PASSWORD", "testing-secret");
+            minio.envs([("MINIO_BROWSER", "off"), ("MINIO_UPDATE", "off"), ("MINIO_CI_CD", "on")]);
+            minio.env("HOME", &dir);
             let server = S3 { port, _process: tools::serve(minio, &log) };
-            until("MinIO is ready", async || {
-                (server.ask("s3.list_buckets()").await.code == 0).then_some(())
-            })
-            .await;
+            eventually("MinIO is ready", async || server.ask("s3.list_buckets()").await.code == 0)
+                .await;
             return Some(server);
         }
         testkit::available(tools::buckets().ok_or("Ceph and Swift are not installed"))?;
-        let mut script = tokio::process::Command::from(tools::tool("python3")?);
-        script
-            .arg(tools::repository("tests/interop/buckets.py"))
-            .args([kind, &port.address().port().to_string()]);
-        script
-            .current_dir(dir)
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(fs::File::create(&log).unwrap());
+        let mut script = tokio::process::Command::from(tools::interop("buckets.py")?);
+        script.args([kind, &port.address().port().to_string()]).current_dir(dir);
+        script.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(fs::File::create(&log).unwrap());
         let mut process = script.kill_on_drop(true).spawn().unwrap();
         let ready =
             tokio::time::timeout(3 * PATIENCE, process.stdout.as_mut().unwrap().read_u8()).await;

@@ -47,6 +47,15 @@ pub fn tool(name: &str) -> Option<Command> {
     Some(command)
 }
 
+/// A command for a script of `tests/interop`. Calls [`testkit::skip`] if their packages are missing.
+pub fn interop(script: &str) -> Option<Command> {
+    let installed = directory("HOLDFAST_INTEROP").join("complete").metadata();
+    testkit::available(installed.or(Err("the programs of tests/interop/ are not installed")))?;
+    let mut command = tool(if script.ends_with(".js") { "node" } else { "python3" })?;
+    command.arg(repository("tests/interop").join(script));
+    Some(command)
+}
+
 /// Starts a server, which ends when the result is dropped. Its output goes to the file `log`.
 pub fn serve(command: Command, log: &Path) -> Child {
     let log = std::fs::File::create(log).unwrap();

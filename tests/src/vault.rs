@@ -1,6 +1,6 @@
 //! A real Vault with a transit engine, and the policy of docs/operating/hsm.md.
 
-use crate::{ClusterPlan, PATIENCE, tools, until};
+use crate::{ClusterPlan, PATIENCE, free_port, tools, until};
 use ops::cluster::{files::write_secret, ports::ReservedPort};
 use serde_json::{Value, json};
 use std::{fs, path::PathBuf};
@@ -21,8 +21,7 @@ pub struct Vault {
 impl Vault {
     /// Starts a server, and makes it the only seal of a plan.
     pub async fn start(plan: ClusterPlan) -> Option<(Vault, ClusterPlan)> {
-        let (port, settings) =
-            (ReservedPort::any([127, 0, 0, 1].into()).unwrap(), plan.scratch().join("vault.hcl"));
+        let (port, settings) = (free_port(), plan.scratch().join("vault.hcl"));
         // With clustering, Vault would also listen on the next port.
         fs::write(&settings, "disable_clustering = true").unwrap();
         let mut command = tools::tool("vault")?;

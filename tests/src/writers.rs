@@ -1,6 +1,6 @@
 //! Clients that push one record after the other, and remember the acknowledged ones.
 
-use crate::{TestCluster, until};
+use crate::{TestCluster, eventually};
 use client::{ClientError, Record, Wallet};
 use crypto::RecoveryCode;
 use std::{
@@ -14,10 +14,19 @@ use std::{
 use tokio::task::JoinHandle;
 use types::WalletId;
 
+/// Time between the pushes of a client after [`Writers::slow_down`].
+const PAUSE: Duration = Duration::from_millis(30);
+
+#[derive(Default)]
+struct Shared {
+    stop: AtomicBool,
+    is_slow: AtomicBool,
+    acknowledged: AtomicU64,
+}
+
 /// Running clients, each with a wallet of its own.
 pub struct Writers {
-    stop: Arc<AtomicBool>,
-    acknowledged: Arc<AtomicU64>,
+    shared: Arc<Shared>,
     clients: Vec<JoinHandle<Written>>,
     pub wallets: Vec<WalletId>,
 }
@@ -46,31 +55,35 @@ impl Writers {
     /// The same, with only `names` records per client, pushed again and again. A push takes longer the more
     /// records its wallet has, so only these clients are as fast at the end as at the beginning.
     pub async fn start_with(cluster: &TestCluster, count: usize, size: usize, names: u32) -> Self {
-        let (stop, acknowledged) = (Arc::default(), Arc::default());
-        let mut writers = Writers { stop, acknowledged, clients: Vec::new(), wallets: Vec::new() };
+        let mut writers =
+            Writers { shared: Arc::default(), clients: Vec::new(), wallets: Vec::new() };
         for client in 0..count {
             let (wallet, code) = cluster.create_wallet(&format!("client {client}")).await;
             writers.wallets.push(wallet.id());
-            let (stop, acknowledged) = (writers.stop.clone(), writers.acknowledged.clone());
-            let client = write(wallet, code, size, names, stop, acknowledged);
+            let client = write(wallet, code, size, names, writers.shared.clone());
             writers.clients.push(tokio::spawn(client));
         }
         writers
     }
 
+    /// Lets the clients pause after each push, and so leave the processors to a cluster that has other work.
+    pub fn slow_down(&self) {
+        self.shared.is_slow.store(true, Relaxed);
+    }
+
     pub fn acknowledged(&self) -> u64 {
-        self.acknowledged.load(Relaxed)
+        self.shared.acknowledged.load(Relaxed)
     }
 
     /// Waits until `more` further pushes are acknowledged.
     pub async fn await_pushes(&self, more: u64) {
         let goal = self.acknowledged() + more;
-        until("pushes go on", async || (self.acknowledged() >= goal).then_some(())).await;
+        eventually("pushes go on", async || self.acknowledged() >= goal).await;
     }
 
     /// Lets every client finish its present push. Returns their results.
     pub async fn stop(self) -> Vec<Written> {
-        self.stop.store(true, Relaxed);
+        self.shared.stop.store(true, Relaxed);
         let mut all = Vec::new();
         for client in self.clients {
             all.push(client.await.unwrap());
@@ -90,14 +103,13 @@ async fn write(
     code: RecoveryCode,
     size: usize,
     names: u32,
-    stop: Arc<AtomicBool>,
-    acknowledged: Arc<AtomicU64>,
+    shared: Arc<Shared>,
 ) -> Written {
     let mut heads = [wallet.summary().unwrap().seq; 2];
     let (mut records, mut pushes) = (BTreeMap::new(), 0);
     let (mut last, mut longest) = (Instant::now(), Duration::ZERO);
     for number in 0_u32.. {
-        if stop.load(Relaxed) {
+        if shared.stop.load(Relaxed) {
             break;
         }
         let name = format!("record {}", number % names);
@@ -113,8 +125,11 @@ async fn write(
         };
         records.insert(name, body);
         pushes += 1;
-        acknowledged.fetch_add(1, Relaxed);
+        shared.acknowledged.fetch_add(1, Relaxed);
         longest = longest.max(last.elapsed());
+        if shared.is_slow.load(Relaxed) {
+            tokio::time::sleep(PAUSE).await;
+        }
         last = Instant::now();
     }
     Written { wallet, code, records, longest, pushes, heads }

@@ -30,7 +30,7 @@ use types::{
 
 mod custody;
 
-/// Signed and sealed objects, and their stored forms.
+/// Signed and encrypted objects, and their stored forms.
 pub fn signed(data: &[u8]) {
     if let Ok(member) = Member::parse(data) {
         assert_eq!(member.encode(), data, "a member has one form");
@@ -50,8 +50,8 @@ pub fn signed(data: &[u8]) {
     if let Ok(challenge) = Challenge::parse(data) {
         assert_eq!(challenge.encode(), data, "a challenge has one form");
     }
-    if let Ok(seal) = KeyGrant::parse(data) {
-        assert_eq!(seal.encode(), data, "a seal has one form");
+    if let Ok(grant) = KeyGrant::parse(data) {
+        assert_eq!(grant.encode(), data, "a key grant has one form");
     }
     if let Ok(signature) = MemberSignature::parse(data) {
         assert_eq!(signature.encode(), data, "a signature has one form");

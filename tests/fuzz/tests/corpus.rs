@@ -35,7 +35,7 @@ fn lines_of_hex(file: &str) -> Vec<Vec<u8>> {
     text.lines().filter_map(|line| hex::decode(line.rsplit(' ').next()?).ok()).collect()
 }
 
-/// All hex strings in the test vectors of `seal`.
+/// All hex strings in the test vectors of `crypto`.
 fn vectors() -> Vec<Vec<u8>> {
     fn texts(value: &Value, found: &mut Vec<Vec<u8>>) {
         match value {

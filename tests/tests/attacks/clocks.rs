@@ -1,12 +1,9 @@
 //! Clock jumps, and paused machines.
 
 use client::{ClientError, Record};
+use jepsen::inject::clock::Clock;
 use ops::cluster::Signal;
-use std::{
-    fs,
-    time::{SystemTime, UNIX_EPOCH},
-};
-use tests::{ClusterPlan, TestCluster, Writers, http, until};
+use tests::{ClusterPlan, TestCluster, Writers, eventually, http, until};
 
 /// Attack 97: a leader that was paused while another one was elected returns no old data when it continues.
 #[tokio::test(flavor = "multi_thread")]
@@ -45,24 +42,19 @@ async fn clock_s(cluster: &TestCluster) -> u64 {
 /// none takes effect twice, and authorized devices can still read.
 #[tokio::test(flavor = "multi_thread")]
 async fn jumps_of_a_wall_clock_lose_nothing() {
-    let Some(faketime) = testkit::libfaketime() else { return };
     let plan = ClusterPlan::of(3);
-    let offset = plan.scratch().join("offset");
-    fs::write(&offset, "+0").unwrap();
-    let prefix = format!(
-        "LD_PRELOAD={} FAKETIME_TIMESTAMP_FILE={} FAKETIME_NO_CACHE=1 FAKETIME_DONT_FAKE_MONOTONIC=1 exec",
-        faketime.display(),
-        offset.display()
-    );
-    let cluster = plan.shell_prefix(&prefix).start().await;
+    let Some(clock) = testkit::available(Clock::right(plan.scratch().join("clock"))) else {
+        return;
+    };
+    let cluster = plan.shell_prefix(&format!("exec env {}", clock.environment())).start().await;
     let writers = Writers::start(&cluster, 4, 500).await;
     let (mut reader, _) = cluster.create_wallet("reader").await;
     for hours in [1, -1, 10 * 365 * 24, -10 * 365 * 24, 1, 0] {
-        fs::write(&offset, format!("{hours:+}h")).unwrap();
-        let system = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs();
+        clock.turn(hours * 3_600_000).unwrap();
+        let system = ops::backup::now_ms() / 1000;
         let expected = system.saturating_add_signed(hours * 3_600);
-        until("the node's clock has jumped", async || {
-            (clock_s(&cluster).await.abs_diff(expected) < 600).then_some(())
+        eventually("the node's clock has jumped", async || {
+            clock_s(&cluster).await.abs_diff(expected) < 600
         })
         .await;
         writers.await_pushes(20).await;

@@ -1,11 +1,11 @@
 //! `docs/attacks.md` answers every attack and names existing tests only.
 
-use std::{collections::BTreeSet, fs, path::Path, process::Command};
+use std::{collections::BTreeSet, fs, process::Command};
 
 #[test]
 fn every_attack_has_tests_that_exist() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
-    let tracked = Command::new("git").args(["ls-files", "*.rs"]).current_dir(root).output();
+    let root = tests::tools::repository("");
+    let tracked = Command::new("git").args(["ls-files", "*.rs"]).current_dir(&root).output();
     let files = String::from_utf8(tracked.unwrap().stdout).unwrap();
     let sources = files.lines().filter_map(|file| fs::read_to_string(root.join(file)).ok());
     let sources: String = sources.collect();

@@ -1,7 +1,7 @@
 //! What goes into a build.
 
 use serde_json::Value;
-use std::{collections::BTreeSet, fs, path::Path, process::Command};
+use std::{collections::BTreeSet, fs, process::Command};
 use tests::tools::repository;
 
 /// Licences under which a dependency may be used. None of them extends to Holdfast's own code.
@@ -82,19 +82,16 @@ fn only_listed_dependencies_run_code_during_a_build() {
 /// Attack 93: no build has a switch that weakens it.
 #[test]
 fn no_crate_has_features() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
-    for directory in fs::read_dir(root).unwrap() {
-        let manifest = directory.unwrap().path().join("Cargo.toml");
-        let text = fs::read_to_string(&manifest).unwrap_or_default();
-        assert!(!text.contains("[features]"), "{}", manifest.display());
-    }
+    let mut git = Command::new("git");
+    git.args(["grep", "--fixed-strings", "[features]", "--", "*Cargo.toml"]);
+    let found = git.current_dir(repository("")).output().unwrap();
+    assert_eq!(found.status.code(), Some(1), "1 means that no manifest matches: {found:?}");
 }
 
 /// Attack 98.
 #[test]
 fn every_dependency_is_from_crates_io_and_has_no_banned_version() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
-    let read = |file| fs::read_to_string(root.join(file)).unwrap().parse::<toml::Table>().unwrap();
+    let read = |file| fs::read_to_string(repository(file)).unwrap().parse::<toml::Table>().unwrap();
     let (manifest, lock) = (read("Cargo.toml"), read("Cargo.lock"));
     assert!(!manifest.contains_key("patch") && !manifest.contains_key("replace"));
 

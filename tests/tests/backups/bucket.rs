@@ -15,16 +15,6 @@ use std::{
 };
 use tests::{TestCluster, push_record, run, until};
 
-/// `holdfast admin` with an archive in a bucket of this server. All values that the library would request from a
-/// cloud are given.
-fn admin_command(cluster: &TestCluster, server: &str, arguments: &[&str]) -> Command {
-    let mut command = cluster.admin_command(&cluster.operator(), arguments);
-    command.env("AWS_ENDPOINT", server).env("AWS_ALLOW_HTTP", "true");
-    command.env("AWS_ACCESS_KEY_ID", "test").env("AWS_SECRET_ACCESS_KEY", "test");
-    command.env("AWS_REGION", "us-east-1").env("NO_PROXY", "127.0.0.1");
-    command
-}
-
 #[derive(Clone, Copy, Debug)]
 enum Fault {
     /// Stored, and the connection closes before the answer.
@@ -77,7 +67,7 @@ impl FaultyBucket {
     }
 
     /// Whether the fault has happened, and the object exists all the same.
-    fn has_recovered(&self) -> bool {
+    fn has_survived(&self) -> bool {
         let contents = self.contents.lock().unwrap();
         contents.failed.as_ref().is_some_and(|name| contents.objects.contains_key(name))
     }
@@ -86,8 +76,15 @@ impl FaultyBucket {
         self.contents.lock().unwrap().objects.keys().filter(|name| name.ends_with(end)).count()
     }
 
+    /// `holdfast admin` with an archive in this bucket. The library gets all values that it would ask a cloud for.
     fn admin_command(&self, cluster: &TestCluster, arguments: &[&str]) -> Command {
-        admin_command(cluster, &format!("http://{}", self.address), arguments)
+        let mut command = cluster.admin_command(&cluster.operator(), arguments);
+        command
+            .env("AWS_ENDPOINT", format!("http://{}", self.address))
+            .env("AWS_ALLOW_HTTP", "true");
+        command.env("AWS_ACCESS_KEY_ID", "test").env("AWS_SECRET_ACCESS_KEY", "test");
+        command.env("AWS_REGION", "us-east-1").env("NO_PROXY", "127.0.0.1");
+        command
     }
 
     fn serve(&self, connection: TcpStream) -> Option<()> {
@@ -194,7 +191,7 @@ async fn a_backup_is_written_once_although_answers_are_lost() {
     for (number, fault) in (1..).zip(faults) {
         bucket.fail(".manifest", fault);
         run(backup()).await.succeeded();
-        assert!(bucket.has_recovered(), "{fault:?}");
+        assert!(bucket.has_survived(), "{fault:?}");
         assert_eq!(bucket.count(".manifest"), number, "{fault:?}");
     }
     bucket.fail(".manifest", Fault::Overtaken);
@@ -223,7 +220,7 @@ async fn a_journal_continues_although_answers_are_lost() {
         phone.revoke(lost).await.unwrap();
         until("the segment is there", async || {
             assert_eq!(journaling.try_wait().unwrap(), None, "the journal ended: {fault:?}");
-            bucket.has_recovered().then_some(())
+            bucket.has_survived().then_some(())
         })
         .await;
     }

@@ -1,18 +1,17 @@
 //! The journal outlives the certificates and the authority that have signed it.
 
-use crate::{admin, text};
-use jepsen::inject::clock::Clock;
+use crate::{admin, create_clock, text};
 use std::{fs, process::Stdio};
-use tests::{ClusterPlan, PATIENCE, TestCluster, until};
+use tests::{ClusterPlan, PATIENCE, TestCluster, eventually};
 use tokio::io::{AsyncBufReadExt, BufReader};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_writer_whose_certificate_has_expired_leaves_the_journal_intact() {
     let cluster = TestCluster::start(1).await;
-    let Some(clock) = testkit::available(Clock::right(cluster.scratch().join("clock"))) else {
+    let Some(clock) = create_clock(cluster.scratch()) else {
         return;
     };
-    let archive = cluster.scratch().join("archive");
+    let archive = cluster.archive();
     cluster.create_wallet("phone").await;
     let follow = ["journal", "--to", text(&archive), "--follow", "--every", "1"];
     let follow = cluster.admin_command(&cluster.operator(), &follow);
@@ -34,16 +33,11 @@ async fn a_writer_whose_certificate_has_expired_leaves_the_journal_intact() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_scheduled_journal_continues_under_a_new_authority() {
-    let plan = ClusterPlan::of(1);
-    let [archive, earlier, both] =
-        ["archive", "earlier.pem", "both.pem"].map(|name| plan.scratch().join(name));
-    let mut cluster = plan.setting("backup.to", text(&archive)).start().await;
+    let mut cluster = ClusterPlan::of(1).with_archive().start().await;
+    let [earlier, both] = ["earlier.pem", "both.pem"].map(|name| cluster.scratch().join(name));
+    let archive = cluster.archive();
     let await_status = async |cluster: &TestCluster, reason: &str| {
-        until(reason, async || {
-            let status = admin(cluster, "status").await.out;
-            status.contains(reason).then_some(())
-        })
-        .await;
+        eventually(reason, async || admin(cluster, "status").await.out.contains(reason)).await;
     };
     let (_, old) = cluster.create_wallet("phone").await;
     admin(&cluster, "backup schedule --every 1000d --drill-every 0").await.succeeded();

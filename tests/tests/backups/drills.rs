@@ -17,8 +17,8 @@ async fn a_drill_takes_groups_in_turns_and_refuses_one_that_does_not_fit() {
     if cluster.owner(wallets[0]).await == cluster.owner(wallets[1]).await {
         cluster.move_wallet(wallets[0]).await;
     }
-    let archive = cluster.scratch().join("archive");
-    admin(&cluster, &format!("backup --to {}", text(&archive))).await.succeeded();
+    let archive = cluster.archive();
+    cluster.back_up().await;
     let drill = async || {
         let mut command = cluster
             .admin_command(&cluster.operator(), &["backup", "verify", "--from", text(&archive)]);

@@ -1,6 +1,6 @@
 //! Everything that destroys data for good needs two people.
 
-use crate::{admin, rotate, text, two_operators};
+use crate::{admin, rotate, two_operators};
 use ops::cluster::{admin::operator_tls, nodes::Nodes};
 use proto::admin::EpochRequest;
 use serde_json::json;
@@ -38,11 +38,8 @@ const DESTROYS: [(&str, &str); 23] = [
 #[test]
 fn exactly_the_methods_that_can_destroy_data_need_two_people_with_any_credential() {
     let mut listed = std::collections::BTreeMap::from(DESTROYS);
-    for (method, rule) in METHODS
-        .iter()
-        .filter(|method| method.writes)
-        .filter_map(|method| Some((method, method.rule?)))
-    {
+    for method in METHODS.iter().filter(|method| method.writes) {
+        let Some(rule) = method.rule else { continue };
         let name = method.name().trim_start_matches("Admin/");
         let destroys = listed.remove(name).unwrap_or_else(|| panic!("say what {name} can destroy"));
         let needs_two =
@@ -54,9 +51,7 @@ fn exactly_the_methods_that_can_destroy_data_need_two_people_with_any_credential
 
 #[tokio::test(flavor = "multi_thread")]
 async fn omitted_options_keep_their_values_and_a_shorter_retention_needs_two_people() {
-    let plan = ClusterPlan::of(1);
-    let archive = plan.scratch().join("archive");
-    let cluster = plan.setting("backup.to", text(&archive)).start().await;
+    let cluster = ClusterPlan::of(1).with_archive().start().await;
     let schedule = |every_s, keep_s| json!({ "every_s": every_s, "offset_s": 60, "keep_s": keep_s, "drill_every_s": 0 });
     admin(&cluster, "backup schedule --at 1m --keep 400d --drill-every 0").await.succeeded();
     cluster.await_status(0, "a backup", |status| status.backup_taken.is_some()).await;

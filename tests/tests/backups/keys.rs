@@ -20,7 +20,7 @@ async fn a_backup_across_a_rotation_keeps_its_epoch_and_is_refused_once_that_is_
         codes.push(code);
     }
     let (dir, files) = (text(cluster.scratch()), cluster.operator());
-    fs::copy(cluster.nodes()[0].dir.join("epoch.key"), format!("{dir}/old.key")).unwrap();
+    fs::copy(cluster.key_file(0), format!("{dir}/old.key")).unwrap();
     let (trust, nodes) = (
         Trust::load(&files.ca).unwrap(),
         Nodes::new(cluster.endpoints(), operator_tls(&files).unwrap()),
@@ -66,10 +66,11 @@ async fn a_restore_with_another_key_is_refused_before_the_first_write() {
     let (cluster, foreign) = (TestCluster::start(1).await, TestCluster::start(1).await);
     cluster.create_wallet("phone").await;
     let (dir, ca) = (text(cluster.scratch()), cluster.ca());
-    admin(&cluster, &format!("backup --to {dir}/archive")).await.succeeded();
+    cluster.back_up().await;
     let source = format!("--from {dir}/archive --backup-ca {}", text(&ca));
 
-    admin(&foreign, &format!("restore {source} --without-journal"))
+    foreign
+        .restore(&cluster, "--without-journal")
         .await
         .failed(1, "1 of 1 sample wallets do not open");
 

@@ -16,22 +16,20 @@ mod tampering;
 
 use client::{Record, Wallet};
 use crypto::RecoveryCode;
+use jepsen::inject::clock::Clock;
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use std::{collections::BTreeMap, path::Path};
-use tests::{TestCluster, admin, two_operators, until};
-
-fn text(path: &Path) -> &str {
-    path.to_str().unwrap()
-}
+use tests::{TestCluster, admin, text, two_operators};
 
 /// Rotates, and waits until nothing is wrapped under the epoch before.
 async fn rotate(cluster: &TestCluster) {
     admin(cluster, "keys rotate").await.succeeded();
-    until("the rewrap has ended", async || {
-        let epochs = cluster.status(0).await?.keys?.epochs;
-        (epochs.iter().rev().nth(1)?.state == "unused").then_some(())
-    })
-    .await;
+    cluster.await_rewrap().await;
+}
+
+/// Creates a clock that a test can turn. Calls [`testkit::skip`] if libfaketime is missing.
+fn create_clock(dir: &Path) -> Option<Clock> {
+    testkit::available(Clock::right(dir.join("clock")))
 }
 
 /// Bodies of all records, without those that devices keep about themselves.

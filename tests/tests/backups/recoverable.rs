@@ -1,12 +1,11 @@
 //! G11: `recoverable` is true exactly while a restore keeps every change of members, and the journal stays small.
 
-use crate::{admin, rotate, text};
+use crate::{admin, create_clock, rotate, text};
 use client::Class;
-use jepsen::inject::clock::Clock;
 use proto::admin::{JournalRequest, Promise, StatusReply};
 use serde_json::Value;
 use std::{fs, path::Path};
-use tests::{ClusterPlan, GROUP, TestCluster, until};
+use tests::{ClusterPlan, GROUP, TestCluster, eventually, until};
 
 async fn recoverable(cluster: &TestCluster) -> Promise {
     let status = admin(cluster, "status").await.succeeded();
@@ -23,18 +22,15 @@ async fn assert_not_recoverable(cluster: &TestCluster, reason: &str) {
 }
 
 async fn await_recoverable(cluster: &TestCluster) {
-    until("the cluster is recoverable", async || recoverable(cluster).await.held.then_some(()))
-        .await;
+    eventually("the cluster is recoverable", async || recoverable(cluster).await.held).await;
 }
 
 /// Destroys a cluster, and restores a new one from the scheduled backups. Returns it with the output.
-async fn restore(mut lost: TestCluster, archive: &Path, journal: &Path) -> (TestCluster, Value) {
+async fn restore(mut lost: TestCluster, journal: &Path) -> (TestCluster, Value) {
     lost.kill_all();
-    let (target, ca) = (TestCluster::start_for_restore(&lost, 1).await, lost.ca());
-    let [archive, journal, ca] = [archive, journal, &ca].map(text);
-    let command =
-        format!("restore --from {archive} --journal {journal} --scheduled --backup-ca {ca}");
-    let restored = admin(&target, &command).await.succeeded();
+    let target = TestCluster::start_for_restore(&lost, 1).await;
+    let options = format!("--scheduled --journal {}", text(journal));
+    let restored = target.restore(&lost, &options).await.succeeded();
     (target, restored)
 }
 
@@ -48,33 +44,28 @@ fn files(dir: &Path, extension: &str) -> Vec<std::path::PathBuf> {
 async fn status_names_each_reason_why_a_restore_would_lose_something() {
     let cluster = TestCluster::start(1).await;
     cluster.await_newest_level().await;
-    let (archive, (mut phone, code)) =
-        (cluster.scratch().join("archive"), cluster.create_wallet("phone").await);
-    let [backup, journal] =
-        ["backup", "journal"].map(|command| format!("{command} --to {}", text(&archive)));
+    let (mut phone, code) = cluster.create_wallet("phone").await;
     assert_not_recoverable(&cluster, "no backup was taken").await;
-    admin(&cluster, &backup).await.succeeded();
-    until("the key is committed", async || {
-        recoverable(&cluster).await.reason.contains("no journal was written").then_some(())
+    cluster.back_up().await;
+    eventually("the key is committed", async || {
+        recoverable(&cluster).await.reason.contains("no journal was written")
     })
     .await;
-    admin(&cluster, &journal).await.succeeded();
+    cluster.write_journal().await;
     assert!(recoverable(&cluster).await.held);
 
     let tablet = cluster.add_device(&code, "tablet").await;
-    admin(&cluster, &journal).await.succeeded();
+    cluster.write_journal().await;
     phone.pull().await.unwrap();
     phone.revoke(tablet.device()).await.unwrap();
     assert_not_recoverable(&cluster, "the journal lacks").await;
-    admin(&cluster, &journal).await.succeeded();
+    cluster.write_journal().await;
     assert!(recoverable(&cluster).await.held);
 
-    fs::remove_dir_all(archive.join("rows")).unwrap();
-    admin(&cluster, &format!("backup verify --from {}", text(&archive)))
-        .await
-        .failed(4, "it is missing");
+    fs::remove_dir_all(cluster.archive().join("rows")).unwrap();
+    cluster.drill().await.failed(4, "it is missing");
     assert_not_recoverable(&cluster, "has failed its drill").await;
-    admin(&cluster, &backup).await.succeeded();
+    cluster.back_up().await;
     assert!(recoverable(&cluster).await.held);
 }
 
@@ -101,7 +92,7 @@ async fn every_schedule_writes_the_journal_and_a_node_without_the_archive_is_not
     phone.revoke(stolen.device()).await.unwrap();
     await_recoverable(&cluster).await;
 
-    let (target, restored) = restore(cluster, &archive, &archive).await;
+    let (target, restored) = restore(cluster, &archive).await;
     assert!(restored["journal"]["reaches_ms"].as_u64().unwrap() > 0, "{restored}");
     stolen.reconnect(target.settings()).unwrap();
     assert_eq!(stolen.pull().await.unwrap_err().class(), Class::Refused);
@@ -109,9 +100,8 @@ async fn every_schedule_writes_the_journal_and_a_node_without_the_archive_is_not
 
 #[tokio::test(flavor = "multi_thread")]
 async fn journals_are_trimmed_and_a_new_archive_continues_the_newest_backup() {
-    let plan = ClusterPlan::of(1);
-    let archive = plan.scratch().join("archive");
-    let cluster = plan.setting("backup.to", text(&archive)).start().await;
+    let cluster = ClusterPlan::of(1).with_archive().start().await;
+    let archive = cluster.archive();
     let (mut phone, code) = cluster.create_wallet("phone").await;
     admin(&cluster, "backup schedule --every 1s --keep 1s --drill-every 0").await.succeeded();
     for _ in 0..2 {
@@ -120,7 +110,7 @@ async fn journals_are_trimmed_and_a_new_archive_continues_the_newest_backup() {
     }
 
     let segments = || files(&archive.join("journal"), "facts").len();
-    until("each group has one segment left", async || (segments() == 2).then_some(())).await;
+    eventually("each group has one segment left", async || segments() == 2).await;
     // The group trims after the archive, and one rotation at a time.
     until("the group has trimmed both rotations from its journal", async || {
         let request = JournalRequest { group: GROUP, ..JournalRequest::default() };
@@ -131,15 +121,13 @@ async fn journals_are_trimmed_and_a_new_archive_continues_the_newest_backup() {
 
     // The journal's archive is lost, and begins anew.
     admin(&cluster, "backup schedule --every 1000d").await.succeeded();
-    admin(&cluster, "backup now").await.succeeded();
-    let is_idle = |status: &StatusReply| !status.backup_requested && status.backup_task.is_none();
-    cluster.await_status(0, "no task is left", is_idle).await;
+    cluster.back_up_now(0).await;
     fs::rename(archive.join("journal"), archive.join("lost")).unwrap();
     let mut stolen = cluster.add_device(&code, "stolen").await;
     phone.pull().await.unwrap();
     phone.revoke(stolen.device()).await.unwrap();
     await_recoverable(&cluster).await;
-    let (target, _) = restore(cluster, &archive, &archive).await;
+    let (target, _) = restore(cluster, &archive).await;
     stolen.reconnect(target.settings()).unwrap();
     assert_eq!(stolen.pull().await.unwrap_err().class(), Class::Refused);
 }
@@ -147,7 +135,7 @@ async fn journals_are_trimmed_and_a_new_archive_continues_the_newest_backup() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_clock_that_is_ahead_once_deletes_no_backup_and_stops_no_schedule() {
     let plan = ClusterPlan::of(1);
-    let Some(clock) = testkit::available(Clock::right(plan.scratch().join("clock"))) else {
+    let Some(clock) = create_clock(plan.scratch()) else {
         return;
     };
     let archive = plan.scratch().join("archive");
@@ -179,7 +167,7 @@ async fn a_clock_that_is_ahead_once_deletes_no_backup_and_stops_no_schedule() {
     assert!(task.time_ms < soon_ms, "{task:?}");
     assert!(before.iter().all(|manifest| manifest.exists()));
     await_recoverable(&cluster).await;
-    let (target, restored) = restore(cluster, &archive, &archive).await;
+    let (target, restored) = restore(cluster, &archive).await;
     assert!(
         restored["restored"].as_str().unwrap() < ops::backup::time_text(soon_ms).as_str(),
         "{restored}"
@@ -191,22 +179,13 @@ async fn a_clock_that_is_ahead_once_deletes_no_backup_and_stops_no_schedule() {
 async fn a_backup_from_before_a_restore_does_not_count() {
     let lost = TestCluster::start(1).await;
     lost.create_wallet("phone").await;
-    let (dir, ca) = (text(lost.scratch()), lost.ca());
-    admin(&lost, &format!("backup --to {dir}/lost")).await.succeeded();
-    let mut cluster = ClusterPlan::of(1).setting("backup.to", format!("{dir}/scheduled")).create();
-    let key = |cluster: &TestCluster| cluster.nodes()[0].dir.join("epoch.key");
-    fs::copy(key(&lost), key(&cluster)).unwrap();
-    cluster.form(&[0], 1).await;
+    lost.back_up().await;
+    let cluster = ClusterPlan::of(1).with_archive().start_with_key_of(&lost).await;
     admin(&cluster, "backup schedule --drill-every 0").await.succeeded();
     await_recoverable(&cluster).await;
     admin(&cluster, "backup schedule --off").await.succeeded();
 
-    admin(
-        &cluster,
-        &format!("restore --from {dir}/lost --without-journal --backup-ca {}", text(&ca)),
-    )
-    .await
-    .succeeded();
+    cluster.restore(&lost, "--without-journal").await.succeeded();
 
     assert_not_recoverable(&cluster, "from before the restore").await;
     admin(&cluster, "backup schedule --drill-every 0").await.succeeded();
@@ -216,16 +195,14 @@ async fn a_backup_from_before_a_restore_does_not_count() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_journal_whose_file_system_was_away_has_no_hole() {
     let plan = ClusterPlan::of(1);
-    let [archive, mount, disk, below] =
-        ["archive", "mount", "disk", "below"].map(|name| plan.scratch().join(name));
+    let [mount, disk, below] = ["mount", "disk", "below"].map(|name| plan.scratch().join(name));
     let point_to = |target: &Path| {
         fs::create_dir_all(target).unwrap();
         fs::create_dir_all(&mount).unwrap();
         std::os::unix::fs::symlink(target, mount.join("next")).unwrap();
         fs::rename(mount.join("next"), mount.join("journal")).unwrap();
     };
-    let plan = plan.setting("backup.to", text(&archive)).setting("backup.journal_to", text(&mount));
-    let cluster = plan.start().await;
+    let cluster = plan.with_archive().setting("backup.journal_to", text(&mount)).start().await;
     let mut codes = Vec::new();
     point_to(&disk);
     admin(&cluster, "backup schedule --drill-every 0").await.succeeded();
@@ -237,7 +214,7 @@ async fn a_journal_whose_file_system_was_away_has_no_hole() {
         await_recoverable(&cluster).await;
     }
 
-    let (target, _) = restore(cluster, &archive, &mount).await;
+    let (target, _) = restore(cluster, &mount).await;
     for code in &codes {
         target.add_device(code, "tablet").await;
     }
@@ -247,7 +224,7 @@ async fn a_journal_whose_file_system_was_away_has_no_hole() {
 async fn a_segment_that_landed_on_another_file_system_is_not_continued() {
     let cluster = TestCluster::start(1).await;
     cluster.await_newest_level().await;
-    let [disk, below] = ["disk", "below"].map(|name| cluster.scratch().join(name));
+    let (disk, below) = (cluster.archive(), cluster.scratch().join("below"));
     let run = async |command: &str, archive: &Path| {
         admin(&cluster, &format!("{command} --to {}", text(archive))).await.succeeded();
     };
@@ -270,9 +247,7 @@ async fn a_segment_that_landed_on_another_file_system_is_not_continued() {
     run("journal", &disk).await;
 
     let target = TestCluster::start_for_restore(&cluster, 1).await;
-    let (disk, ca) = (text(&disk), cluster.ca());
-    let restore = format!("restore --from {disk} --journal {disk} --backup-ca {}", text(&ca));
-    admin(&target, &restore).await.succeeded();
+    target.restore_with_journal(&cluster, "").await.succeeded();
     for code in &codes {
         target.add_device(code, "tablet").await;
     }
@@ -284,15 +259,9 @@ async fn a_backup_into_an_unmounted_directory_keeps_the_journal_and_fails_the_ne
     let [mount, disk, journal] = ["mount", "disk", "journal"].map(|name| plan.scratch().join(name));
     let plan = plan.setting("backup.to", text(&mount)).setting("backup.journal_to", text(&journal));
     let mut cluster = plan.start().await;
-    let back_up = async || {
-        admin(&cluster, "backup now").await.succeeded();
-        let is_idle =
-            |status: &StatusReply| !status.backup_requested && status.backup_task.is_none();
-        cluster.await_status(0, "no task is left", is_idle).await;
-    };
     admin(&cluster, "backup schedule --every 1000d --keep 3000d --drill-every 0").await.succeeded();
     await_recoverable(&cluster).await;
-    back_up().await;
+    cluster.back_up_now(0).await;
     for _ in 0..3 {
         cluster.create_wallet("phone").await;
         await_recoverable(&cluster).await;
@@ -300,7 +269,7 @@ async fn a_backup_into_an_unmounted_directory_keeps_the_journal_and_fails_the_ne
     let segments = files(&journal, "facts");
 
     fs::rename(&mount, &disk).unwrap();
-    back_up().await;
+    cluster.back_up_now(0).await;
     fs::remove_dir_all(&mount).unwrap();
     fs::rename(&disk, &mount).unwrap();
 
@@ -312,7 +281,7 @@ async fn a_backup_into_an_unmounted_directory_keeps_the_journal_and_fails_the_ne
 
     // A new leader needs no drill to notice it.
     admin(&cluster, "backup schedule --drill-every 0").await.succeeded();
-    back_up().await;
+    cluster.back_up_now(0).await;
     let taken = cluster.status(0).await.unwrap().backup_taken;
     cluster.kill(0);
     fs::remove_file(files(&mount, "manifest").pop().unwrap()).unwrap();
@@ -341,9 +310,8 @@ async fn a_restore_does_not_pick_the_empty_backup_of_the_new_cluster() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_schedule_that_was_off_while_the_journal_was_trimmed_takes_a_backup() {
-    let plan = ClusterPlan::of(1);
-    let dir = text(plan.scratch()).to_owned();
-    let cluster = plan.setting("backup.to", format!("{dir}/scheduled")).start().await;
+    let cluster = ClusterPlan::of(1).with_archive().start().await;
+    let dir = text(cluster.scratch());
     admin(&cluster, "backup schedule --every 1000d --drill-every 0").await.succeeded();
     await_recoverable(&cluster).await;
     admin(&cluster, "backup schedule --off").await.succeeded();
@@ -358,6 +326,6 @@ async fn a_schedule_that_was_off_while_the_journal_was_trimmed_takes_a_backup() 
 
     admin(&cluster, "backup schedule --every 1000d --drill-every 0").await.succeeded();
 
-    let count = || files(&cluster.scratch().join("scheduled"), "manifest").len();
-    until("a second scheduled backup", async || (count() == 2).then_some(())).await;
+    let count = || files(&cluster.archive(), "manifest").len();
+    eventually("a second scheduled backup", async || count() == 2).await;
 }

@@ -15,12 +15,13 @@ use sha2::{Digest, Sha256};
 use std::{
     collections::BTreeMap,
     fs, iter,
-    net::Ipv4Addr,
     path::{Path, PathBuf},
     process::Command,
 };
 use store::formats::{FIRST_LEVEL, LEVEL};
-use tests::{GROUP, TestCluster, binary, push_record};
+use tests::{
+    GROUP, TestCluster, admin, binary, free_port, push_record, recover_options, tools::repository,
+};
 
 const FORMAT_1: &str = "format1-c073768.tar.gz";
 /// Records of that archive that have no hash in `expected.json`.
@@ -38,7 +39,7 @@ impl Released {
     async fn start(archive: &str) -> Released {
         let scratch = Scratch::new("holdfast-test").unwrap();
         let dir = scratch.path().to_owned();
-        let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("released").join(archive);
+        let file = repository("tests/released").join(archive);
         let unpacked = Command::new("tar").arg("xzf").arg(file).arg("-C").arg(&dir).status();
         assert!(unpacked.unwrap().success(), "{archive}");
         let home = dir.join("D");
@@ -92,7 +93,7 @@ fn move_to(dir: &Path) -> Vec<ReservedPort> {
     let addresses: Vec<String> = before.nodes.iter().flat_map(of).collect();
     // A new address that is also an old one would be replaced twice.
     let is_new = |port: &ReservedPort| !addresses.contains(&port.address().to_string());
-    let mut free = iter::repeat_with(|| ReservedPort::any(Ipv4Addr::LOCALHOST.into()).unwrap());
+    let mut free = iter::repeat_with(free_port);
     let mut ports = Vec::new();
     for address in &addresses {
         let port = free.find(is_new).unwrap();
@@ -110,8 +111,7 @@ fn move_to(dir: &Path) -> Vec<ReservedPort> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn data_and_backups_of_every_format_level_are_read() {
-    let files =
-        testkit::files_below(&Path::new(env!("CARGO_MANIFEST_DIR")).join("released")).unwrap();
+    let files = testkit::files_below(&repository("tests/released")).unwrap();
     for level in FIRST_LEVEL..=LEVEL {
         let mut names = files.iter().filter_map(|file| file.file_name()?.to_str());
         let archive = names.find(|name| name.starts_with(&format!("format{level}-")));
@@ -122,45 +122,31 @@ async fn data_and_backups_of_every_format_level_are_read() {
 
 async fn read(archive: &str) {
     let released = Released::start(archive).await;
+    let cluster = &released.cluster;
     let pair =
         |name: &str| released.expected[name][0].as_str().zip(released.expected[name][1].as_str());
     if let Some((handle, words)) = pair("passphrase") {
-        let access = client::PassphraseAccess::open(
-            released.cluster.settings(),
-            &client::Handle::parse(handle).unwrap(),
-            words,
-        )
-        .await
-        .unwrap();
-        let options = client::RecoverOptions {
-            device_name: "new".into(),
-            protection: client::Protection::FileMode,
-            keep: client::Keep::All,
-            wallet: None,
-        };
+        let handle = client::Handle::parse(handle).unwrap();
+        let access =
+            client::PassphraseAccess::open(cluster.settings(), &handle, words).await.unwrap();
+        let options = recover_options("new", client::Keep::All);
         access.plan(client::Storage::Memory, &options).await.unwrap();
     }
     if let Some((file, password)) = pair("export") {
-        let (mut empty, _) = released.cluster.create_wallet("empty").await;
+        let (mut empty, _) = cluster.create_wallet("empty").await;
         empty.import(&hex::decode(file).unwrap(), password).unwrap();
         released.check(&empty, &[]);
     }
     if let Some(schedule) = released.expected.get("schedule") {
-        assert_eq!(
-            released.cluster.run_admin(&["status"]).await.succeeded()["backup_schedule"],
-            *schedule
-        );
-        let scheduled = released.dir.join("scheduled");
-        released
-            .cluster
-            .run_admin(&["backup", "verify", "--scheduled", "--from", scheduled.to_str().unwrap()])
-            .await
-            .succeeded();
+        assert_eq!(cluster.run_admin(&["status"]).await.succeeded()["backup_schedule"], *schedule);
+        let verify =
+            format!("backup verify --scheduled --from {}/scheduled", released.dir.display());
+        admin(cluster, &verify).await.succeeded();
     }
     let (mut phone, mut tablet) = (released.device("phone"), released.device("tablet"));
     phone.pull().await.unwrap();
     if let Some(custody) = released.expected.get("custody") {
-        check_custody(&released.cluster, &mut phone, custody).await;
+        check_custody(cluster, &mut phone, custody).await;
     }
     released.check(&phone, &[]);
     push_record(&mut phone, "new", "written by this release").await;
@@ -170,18 +156,16 @@ async fn read(archive: &str) {
     tablet.delete("new").unwrap();
     tablet.push().await.unwrap();
 
-    let restored = released.cluster.add_device(&released.code(), "new phone").await;
-    released.check(&restored, &[]);
-    released.cluster.await_equal_state().await;
+    let recovered = cluster.add_device(&released.code(), "new phone").await;
+    released.check(&recovered, &[]);
+    cluster.await_equal_state().await;
 
     // The backup, on a new cluster.
-    let groups = released.cluster.status(0).await.unwrap().groups.len();
+    let groups = cluster.status(0).await.unwrap().groups.len();
     let wallet_groups = u32::try_from(groups).unwrap() - GROUP;
-    let target = TestCluster::start_for_restore(&released.cluster, wallet_groups).await;
-    let (archive, ca) = (released.dir.join("backup"), released.cluster.ca());
-    let [archive, ca] = [&archive, &ca].map(|path| path.to_str().unwrap());
-    let restore = ["restore", "--from", archive, "--journal", archive, "--backup-ca", ca];
-    target.run_admin(&restore).await.succeeded();
+    let target = TestCluster::start_for_restore(cluster, wallet_groups).await;
+    fs::rename(released.dir.join("backup"), cluster.archive()).unwrap();
+    target.restore_with_journal(cluster, "").await.succeeded();
     released.check(&target.add_device(&released.code(), "new phone").await, &[]);
 }
 

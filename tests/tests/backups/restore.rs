@@ -1,28 +1,26 @@
 //! Restores on new clusters, with and without the journal.
 
-use crate::{bodies, create_large_wallet, text};
+use crate::{bodies, create_clock, create_large_wallet, text};
 use client::Class;
-use jepsen::inject::clock::Clock;
 use std::process::Stdio;
-use tests::{ClusterPlan, TestCluster, Writers, push_record, until};
+use tests::{ClusterPlan, TestCluster, Writers, eventually, push_record};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_backup_under_load_is_restored_although_the_restore_was_killed() {
     let cluster = ClusterPlan::of(3).wallet_groups(2).start().await;
-    let archive = cluster.scratch().join("archive");
-    let backup = ["backup", "--to", text(&archive)];
+    let archive = cluster.archive();
     let (mut phone, code) = create_large_wallet(&cluster, 64).await;
     let writers = Writers::start(&cluster, 4, 900).await;
     writers.await_pushes(100).await;
-    let first = cluster.run_admin(&backup).await.succeeded();
+    let first = cluster.back_up().await;
     assert_eq!(first["contents"]["wallets"], 5, "{first}");
     writers.await_pushes(20).await;
     let written = writers.stop().await;
 
     // Backups share unchanged data, so a small change writes little.
-    cluster.run_admin(&backup).await.succeeded();
+    cluster.back_up().await;
     push_record(&mut phone, "last", "before the cluster is lost").await;
-    let last = cluster.run_admin(&backup).await.succeeded();
+    let last = cluster.back_up().await;
     let bytes = |field: &str| last[field].as_u64().unwrap();
     assert!(bytes("written_bytes") * 3 < bytes("shared_bytes"), "{last}");
     let list = ["backup", "list", "--from", text(&archive)];
@@ -40,7 +38,7 @@ async fn a_backup_under_load_is_restored_although_the_restore_was_killed() {
     let before = applied().await;
     let mut killed = target.admin_command(&target.operator(), &restore);
     let mut killed = killed.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
-    until("some rows are restored", async || (applied().await >= before + 6).then_some(())).await;
+    eventually("some rows are restored", async || applied().await >= before + 6).await;
     killed.kill().unwrap();
     assert_eq!(killed.wait().unwrap().code(), None, "the restore was over before it was killed");
     let restored = target.run_admin(&restore).await.succeeded();
@@ -61,7 +59,7 @@ async fn a_backup_under_load_is_restored_although_the_restore_was_killed() {
 #[tokio::test(flavor = "multi_thread")]
 async fn devices_revoked_after_the_backup_stay_revoked_by_the_journal() {
     let cluster = TestCluster::start(1).await;
-    let [archive, journal] = ["archive", "journal"].map(|name| cluster.scratch().join(name));
+    let journal = cluster.scratch().join("journal");
     let (mut phone, code) = cluster.create_wallet("phone").await;
     push_record(&mut phone, "licence", "of both devices").await;
     let mut tablet = cluster.add_device(&code, "tablet").await;
@@ -69,27 +67,21 @@ async fn devices_revoked_after_the_backup_stay_revoked_by_the_journal() {
     let write_journal = ["journal", "--to", text(&journal)];
     cluster.run_admin(&write_journal).await.succeeded();
     cluster.create_wallet("after the journal").await;
-    cluster.run_admin(&["backup", "--to", text(&archive)]).await.succeeded();
-
-    let ca = cluster.ca();
-    let restore = async |target: &TestCluster, options: &[&str]| {
-        let from = ["restore", "--from", text(&archive), "--backup-ca", text(&ca)];
-        target.run_admin(&[&from[..], options].concat()).await
-    };
+    cluster.back_up().await;
     // Refused: no journal option, a journal from before the backup, and an archive without a journal.
     let target = TestCluster::start_for_restore(&cluster, 1).await;
-    let with_journal = ["--journal", text(&journal)];
+    let with_journal = format!("--journal {}", text(&journal));
     let reason = "devices that were revoked since would be let in again";
-    restore(&target, &[]).await.failed(1, reason);
-    restore(&target, &with_journal).await.failed(1, "before the backup");
-    restore(&target, &["--journal", text(&archive)]).await.failed(1, "no stream of this cluster");
+    target.restore(&cluster, "").await.failed(1, reason);
+    target.restore(&cluster, &with_journal).await.failed(1, "before the backup");
+    target.restore_with_journal(&cluster, "").await.failed(1, "no stream of this cluster");
 
     phone.pull().await.unwrap();
     phone.revoke(tablet.device()).await.unwrap();
     let written = cluster.run_admin(&write_journal).await.succeeded();
     assert!(written["facts"].as_u64().unwrap() >= 1, "{written}");
 
-    let restored = restore(&target, &with_journal).await.succeeded();
+    let restored = target.restore(&cluster, &with_journal).await.succeeded();
     assert!(restored["journal"]["facts"].as_u64().unwrap() >= 1, "{restored}");
     tablet.reconnect(target.settings()).unwrap();
     tablet.pull().await.expect_err("the tablet was revoked");
@@ -103,11 +95,11 @@ async fn devices_revoked_after_the_backup_stay_revoked_by_the_journal() {
 
     // A forced restore without the journal makes the tablet a member again. The refusals above prevent this.
     let forced = TestCluster::start_for_restore(&cluster, 1).await;
-    restore(&forced, &["--without-journal"]).await.succeeded();
+    forced.restore(&cluster, "--without-journal").await.succeeded();
     tablet.reconnect(forced.settings()).unwrap();
     tablet.pull().await.unwrap();
-    restore(&forced, &with_journal).await.failed(1, "restore into a fresh cluster");
-    let repeated = restore(&target, &with_journal).await;
+    forced.restore(&cluster, &with_journal).await.failed(1, "restore into a fresh cluster");
+    let repeated = target.restore(&cluster, &with_journal).await;
     assert!(repeated.err.contains("this run has not changed them"), "{repeated:?}");
 }
 
@@ -115,7 +107,7 @@ async fn devices_revoked_after_the_backup_stay_revoked_by_the_journal() {
 async fn a_node_without_a_cluster_has_no_backup() {
     let mut cluster = ClusterPlan::of(1).create();
     cluster.start_node(0).await;
-    let archive = cluster.scratch().join("archive");
+    let archive = cluster.archive();
     let backup = ["backup", "--to", text(&archive)];
     cluster.run_admin(&backup).await.failed(1, "admin bootstrap");
     assert!(testkit::files_below(&archive).unwrap().is_empty());
@@ -126,10 +118,10 @@ async fn a_node_without_a_cluster_has_no_backup() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_backup_of_a_restored_cluster_is_newer_than_one_with_a_wrong_date() {
     let lost = TestCluster::start(1).await;
-    let Some(clock) = testkit::available(Clock::right(lost.scratch().join("clock"))) else {
+    let Some(clock) = create_clock(lost.scratch()) else {
         return;
     };
-    let archive = lost.scratch().join("archive");
+    let archive = lost.archive();
     let backup = ["backup", "--to", text(&archive)];
     clock.turn(40 * 86_400_000).unwrap();
     let mut ahead = lost.admin_command(&lost.operator(), &backup);

@@ -2,7 +2,7 @@
 
 use crate::{bodies, text};
 use std::process::Command;
-use tests::{ClusterPlan, Finished, TestCluster, binary, push_record, s3::S3, until};
+use tests::{ClusterPlan, Finished, TestCluster, binary, eventually, push_record, s3::S3, until};
 
 async fn verify(s3: &S3) -> Finished {
     let mut command = Command::new(binary());
@@ -60,7 +60,7 @@ async fn on_ceph_a_second_cluster_does_not_overwrite_a_locked_export() {
     ceph.ask(CREATE_LOCKED).await.succeeded();
     let mut first = exporting_cluster(&ceph).await;
     back_up_and_restore(&ceph, &first, "s3://locked/backups").await;
-    until("the export is intact", async || (verify(&ceph).await.code == 0).then_some(())).await;
+    eventually("the export is intact", async || verify(&ceph).await.code == 0).await;
     first.kill_all();
 
     exporting_cluster(&ceph).await.await_log(0, "index contradicts this cluster's log").await;
@@ -88,7 +88,7 @@ async fn hidden_versions_of_an_export_are_found_and_an_idle_journal_adds_none() 
         (versions(&minio, "log/0/checkpoints/").await > 1).then_some(())
     })
     .await;
-    until("the export is intact", async || (verify(&minio).await.code == 0).then_some(())).await;
+    eventually("the export is intact", async || verify(&minio).await.code == 0).await;
     cluster.kill_all();
 
     // The retention of the index ends, and the next leader locks it again.
@@ -97,10 +97,7 @@ async fn hidden_versions_of_an_export_are_found_and_an_idle_journal_adds_none() 
         ObjectLockRetainUntilDate=d.datetime.fromtimestamp(end, d.timezone.utc)); time.sleep(3)";
     minio.ask(short).await.succeeded();
     cluster.start_node(0).await;
-    until("it has a third version", async || {
-        (versions(&minio, "log/index").await == 3).then_some(())
-    })
-    .await;
+    eventually("it has a third version", async || versions(&minio, "log/index").await == 3).await;
     cluster.kill_all();
 
     // Each change leaves the current version of every file as it was.

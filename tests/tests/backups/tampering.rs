@@ -25,14 +25,12 @@ fn files_of_newest(archive: &Path) -> Vec<PathBuf> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_changed_backup_is_refused_before_the_first_write() {
     let cluster = TestCluster::start(1).await;
-    let archive = cluster.scratch().join("archive");
+    let archive = cluster.archive();
     let (phone, code) = create_large_wallet(&cluster, 8).await;
-    let backup = ["backup", "--to", text(&archive)];
-    cluster.run_admin(&backup).await.succeeded();
-    let list = ["backup", "list", "--from", text(&archive)];
-    let listed = cluster.run_admin(&list).await.succeeded();
-    let older = listed["backups"][0]["backup"].as_str().unwrap().to_owned();
-    cluster.run_admin(&backup).await.succeeded();
+    cluster.back_up().await;
+    let listed = cluster.run_admin(&["backup", "list", "--from", text(&archive)]).await.succeeded();
+    let older = listed["backups"][0]["backup"].as_str().unwrap();
+    cluster.back_up().await;
 
     // The status of the cluster reports a verified backup.
     let verify = ["backup", "verify", "--from", text(&archive)];
@@ -48,9 +46,7 @@ async fn a_changed_backup_is_refused_before_the_first_write() {
 
     let target = TestCluster::start_for_restore(&cluster, 1).await;
     let untouched = target.await_equal_state().await;
-    let ca = cluster.ca();
     let foreign = ["restore", "--from", text(&archive), "--without-journal"];
-    let restore = [&foreign[..], &["--backup-ca", text(&ca)]].concat();
     for file in files_of_newest(&archive) {
         let intact = fs::read(&file).unwrap();
         let name = text(file.strip_prefix(&archive).unwrap()).to_owned();
@@ -59,12 +55,12 @@ async fn a_changed_backup_is_refused_before_the_first_write() {
         flipped[middle] ^= 0x10;
         for bytes in [&intact[..0], &intact[..middle], &intact[..intact.len() - 64], &flipped[..]] {
             fs::write(&file, bytes).unwrap();
-            target.run_admin(&restore).await.failed(4, &name);
+            target.restore(&cluster, "--without-journal").await.failed(4, &name);
         }
         cluster.run_admin(&verify).await.failed(4, &name);
         fs::remove_file(&file).unwrap();
         if !name.ends_with(".manifest") {
-            target.run_admin(&restore).await.failed(4, "it is missing");
+            target.restore(&cluster, "--without-journal").await.failed(4, "it is missing");
         }
         fs::write(&file, &intact).unwrap();
     }
@@ -73,12 +69,11 @@ async fn a_changed_backup_is_refused_before_the_first_write() {
     // Refused: a cluster that is in use, and one with another number of groups.
     cluster.run_admin(&foreign).await.failed(1, "holds wallets already");
     let wider = TestCluster::start_for_restore(&cluster, 2).await;
-    wider.run_admin(&restore).await.failed(1, "bootstrap one that has the same");
+    wider.restore(&cluster, "--without-journal").await.failed(1, "bootstrap one that has the same");
     assert_eq!(target.await_equal_state().await, untouched);
 
     // With the archive intact again, the older backup can be restored by its name.
-    let by_name = [&restore[..], &["--backup", &older]].concat();
-    let restored = target.run_admin(&by_name).await;
+    let restored = target.restore(&cluster, &format!("--without-journal --backup {older}")).await;
     assert!(restored.err.contains("is newer"), "{}", restored.err);
     restored.succeeded();
     assert_eq!(bodies(&target.add_device(&code, "tablet").await), bodies(&phone));

@@ -10,7 +10,7 @@ use std::{
     },
     time::Duration,
 };
-use tests::{ClusterPlan, Writers, until, verify};
+use tests::{ClusterPlan, Writers, eventually, verify};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt, copy},
     net::{TcpListener, TcpStream},
@@ -61,8 +61,8 @@ async fn a_node_catches_up_by_a_snapshot_although_it_was_killed() {
 
     slow.store(true, Relaxed);
     cluster.spawn_node(AWAY);
-    until("the first frames of a snapshot arrive", async || {
-        (cluster.metric(AWAY, FRAMES).await >= 2.0).then_some(())
+    eventually("the first frames of a snapshot arrive", async || {
+        cluster.metric(AWAY, FRAMES).await >= 2.0
     })
     .await;
     assert_eq!(cluster.metric(AWAY, INSTALLED).await, 0.0, "the kill comes before the last frame");
@@ -70,10 +70,8 @@ async fn a_node_catches_up_by_a_snapshot_although_it_was_killed() {
 
     slow.store(false, Relaxed);
     cluster.start_node(AWAY).await;
-    until("a snapshot is installed", async || {
-        (cluster.metric(AWAY, INSTALLED).await >= 1.0).then_some(())
-    })
-    .await;
+    eventually("a snapshot is installed", async || cluster.metric(AWAY, INSTALLED).await >= 1.0)
+        .await;
     cluster.await_equal_state().await;
 
     cluster.kill(cluster.leader().await);

@@ -71,6 +71,7 @@ async fn three_nodes_become_nine_under_load_and_each_keeps_a_third() {
     }
     let all_bytes = u64::from(GROUPS) * PHOTOS * PADDED_BYTES;
     let writers = Writers::start_with(&cluster, 3, 16, 50).await;
+    writers.slow_down();
 
     for node in 3..9 {
         cluster.join(node).await;
@@ -103,6 +104,7 @@ async fn replicas_return_after_a_drain_and_survive_kills_while_they_move() {
     let mut cluster = plan(7, 6).create();
     cluster.form(&[0, 1, 2, 3, 4, 5], 6).await;
     let writers = Writers::start(&cluster, 3, 100).await;
+    writers.slow_down();
     await_share(&cluster, 0..6, 3).await;
 
     cluster.join(6).await;
@@ -177,24 +179,12 @@ async fn a_backup_is_taken_and_restored_through_nodes_that_lack_groups() {
     let writers = Writers::start(&cluster, 4, 100).await;
     writers.await_pushes(20).await;
     let written = writers.stop().await;
-    let paths =
-        [cluster.scratch().join("archive"), cluster.scratch().join("journal"), cluster.ca()];
-    let [archive, journal, ca] = paths.each_ref().map(|path| path.to_str().unwrap());
-
-    cluster.run_admin(&["backup", "--to", archive]).await.succeeded();
-    cluster.run_admin(&["journal", "--to", journal]).await.succeeded();
+    cluster.back_up().await;
+    cluster.write_journal().await;
     cluster.kill_all();
-    let mut target = plan(6, 2).create();
-    for node in target.nodes() {
-        std::fs::copy(cluster.nodes()[0].dir.join("epoch.key"), node.dir.join("epoch.key"))
-            .unwrap();
-    }
-    target.form(&[0, 1, 2, 3, 4, 5], 2).await;
+    let target = plan(6, 2).start_with_key_of(&cluster).await;
     await_share(&target, 0..6, 1).await;
-    target
-        .run_admin(&["restore", "--from", archive, "--journal", journal, "--backup-ca", ca])
-        .await
-        .succeeded();
+    target.restore_with_journal(&cluster, "").await.succeeded();
 
     verify(&target, &written).await;
 }

@@ -3,7 +3,9 @@
 use client::Wallet;
 use ops::cluster::group_of;
 use proto::admin::{MoveSlotRequest, SlotsRequest};
-use tests::{ClusterPlan, GROUP, TestCluster, Writers, push_record, spawn_watch, until};
+use tests::{
+    ClusterPlan, GROUP, TestCluster, Writers, eventually, push_record, spawn_watch, until,
+};
 use types::Slot;
 
 async fn add_photos(wallet: &mut Wallet, count: usize) {
@@ -30,6 +32,7 @@ async fn pushes_watches_and_recoveries_go_on_while_their_slots_move() {
     let (mut phone, code) = cluster.create_wallet("phone").await;
     let (_watch, mut heads) = spawn_watch(cluster.add_device(&code, "tablet").await);
     let writers = Writers::start(&cluster, 2, 100).await;
+    writers.slow_down();
 
     for round in 0..3 {
         for wallet in &writers.wallets {
@@ -56,7 +59,7 @@ async fn a_move_ends_by_itself_after_all_nodes_were_killed() {
     let (before, mut admin) = (applied().await, cluster.admin(0).await);
 
     tokio::spawn(async move { admin.move_slot(MoveSlotRequest { slot, to }).await });
-    until("the target has some rows", async || (applied().await >= before + 4).then_some(())).await;
+    eventually("the target has some rows", async || applied().await >= before + 4).await;
     cluster.kill_all();
     assert!(
         (0..3).all(|node| !cluster.log(node).contains("slot moved")),

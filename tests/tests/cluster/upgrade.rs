@@ -3,7 +3,7 @@
 
 use proto::admin::StatusRequest;
 use store::formats::LEVEL;
-use tests::{ClusterPlan, TestCluster, Writers, binary, until, verify};
+use tests::{ClusterPlan, TestCluster, Writers, binary, eventually, until, verify};
 
 async fn level(cluster: &TestCluster, node: usize) -> u8 {
     let status = cluster.admin(node).await.status(StatusRequest { local: true }).await;
@@ -17,12 +17,12 @@ async fn new_features_begin_when_every_node_is_upgraded() {
     cluster.install(3, next_release.into());
     cluster.form(&[0, 1, 2], 1).await;
     let writers = Writers::start(&cluster, 2, 300).await;
+    writers.slow_down();
     writers.await_pushes(10).await;
 
     // The newer node joins the older cluster, which stays at its level.
     cluster.join(3).await;
-    until("the newer node follows", async || (level(&cluster, 3).await == LEVEL).then_some(()))
-        .await;
+    eventually("the newer node follows", async || level(&cluster, 3).await == LEVEL).await;
     writers.await_pushes(10).await;
     // A feature of the new release is refused, and the error names the older nodes.
     let refused = until("it knows which nodes are older", async || {
@@ -50,10 +50,8 @@ async fn new_features_begin_when_every_node_is_upgraded() {
         writers.await_pushes(10).await;
     }
     for node in 0..4 {
-        until("the next level has begun", async || {
-            (level(&cluster, node).await == LEVEL + 1).then_some(())
-        })
-        .await;
+        eventually("the next level has begun", async || level(&cluster, node).await == LEVEL + 1)
+            .await;
     }
     cluster.drain(3, "n3").await.unwrap();
     writers.await_pushes(10).await;

@@ -1,19 +1,15 @@
 //! Owners with an account at the identity provider, and registration.
 
-use crate::provider::{AUDIENCE, Provider, complete};
+use crate::provider::{Provider, complete};
 use crate::{admin, assert_refused, lines, secret_file, wallet};
-use client::{Account, CreateOptions, Protection, Storage, Wallet};
+use client::{CreateOptions, Protection, Storage, Wallet};
 use tests::{ClusterPlan, TestCluster, push_record};
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make test-system"]
 async fn an_owner_without_devices_revokes_them_and_erases_the_wallet() {
-    let Some((_provider, cluster)) =
-        Provider::start(ClusterPlan::of(3).wallet_groups(2).setting("registration.mode", "oidc"))
-            .await
-    else {
-        return;
-    };
+    let plan = ClusterPlan::of(3).wallet_groups(2).setting("registration.mode", "oidc");
+    let Some((_provider, cluster)) = Provider::start(plan).await else { return };
     let account =
         async |arguments: &str| wallet(&cluster, &format!("account --login ada {arguments}")).await;
     wallet(&cluster, "--profile stranger create --no-passphrase").await.failed(1, "registration");
@@ -51,12 +47,8 @@ async fn an_owner_without_devices_revokes_them_and_erases_the_wallet() {
         .failed(1, "no wallet with this id was erased");
     account(&format!("erase {id} --yes")).await.succeeded();
     assert_refused(tablet.pull().await, "Refused");
-    assert!(
-        wallet(&cluster, &format!("certificate {id}")).await.succeeded()["certificate"]
-            .as_str()
-            .unwrap()
-            .contains("final: not yet")
-    );
+    let erased = wallet(&cluster, &format!("certificate {id}")).await.succeeded();
+    assert!(erased["certificate"].as_str().unwrap().contains("final: not yet"));
 }
 
 /// Attacks 16 and 67.
@@ -64,14 +56,8 @@ async fn an_owner_without_devices_revokes_them_and_erases_the_wallet() {
 #[ignore = "make test-system"]
 async fn only_the_recovery_code_binds_a_wallet_and_only_to_one_account() {
     let Some((provider, cluster)) = Provider::start(ClusterPlan::of(1)).await else { return };
-    let account = async |person| {
-        Account::new(
-            &cluster.settings(),
-            provider.log_in("holdfast-wallet", AUDIENCE, person, true).await,
-        )
-        .unwrap()
-    };
-    let (ada, bob) = (account("ada").await, account("bob").await);
+    let ada = provider.account(&cluster, "ada").await;
+    let bob = provider.account(&cluster, "bob").await;
     let ((mut phone, code), (_, other_code)) =
         (cluster.create_wallet("phone").await, cluster.create_wallet("other").await);
     assert_refused(phone.bind(&other_code, &bob).await, "NotActive");
@@ -96,31 +82,19 @@ async fn only_the_recovery_code_binds_a_wallet_and_only_to_one_account() {
 #[ignore = "make test-system"]
 async fn an_account_revokes_devices_of_wallets_that_the_journal_knows_better_than_the_backup() {
     let Some((provider, lost)) = Provider::start(ClusterPlan::of(1)).await else { return };
-    let account = async |cluster: &TestCluster| {
-        let login = provider.log_in("holdfast-wallet", AUDIENCE, "ada", true).await;
-        Account::new(&cluster.settings(), login).unwrap()
-    };
-    let [archive, ca] =
-        [lost.scratch().join("archive"), lost.ca()].map(|path| path.display().to_string());
     let old = lost.create_wallet("phone").await;
-    lost.run_admin(&["backup", "--to", &archive]).await.succeeded();
+    lost.back_up().await;
     let mut wallets = [old, lost.create_wallet("phone").await];
     for (phone, code) in &mut wallets {
-        phone.bind(code, &account(&lost).await).await.unwrap();
+        phone.bind(code, &provider.account(&lost, "ada").await).await.unwrap();
     }
-    lost.run_admin(&["journal", "--to", &archive]).await.succeeded();
-    let plan = ClusterPlan::of(1).setting("oidc.audience", AUDIENCE);
-    let plan = plan.setting("oidc.issuer", provider.issuer());
-    let mut target = plan.setting("oidc.owner_issuer", provider.issuer()).create();
-    let [from, to] = [&lost, &target].map(|cluster| cluster.nodes()[0].dir.join("epoch.key"));
-    std::fs::copy(from, to).unwrap();
-    target.form(&[0], 1).await;
-    let restore = ["restore", "--from", &archive, "--journal", &archive, "--backup-ca", &ca];
-    target.run_admin(&restore).await.succeeded();
+    lost.write_journal().await;
+    let target = provider.configure(ClusterPlan::of(1)).start_with_key_of(&lost).await;
+    target.restore_with_journal(&lost, "").await.succeeded();
     target.await_newest_level().await;
 
     for (phone, code) in &mut wallets {
-        account(&target).await.revoke(phone.id(), &[]).await.unwrap();
+        provider.account(&target, "ada").await.revoke(phone.id(), &[]).await.unwrap();
 
         phone.reconnect(target.settings()).unwrap();
         assert_refused(phone.heal("", true).await, "NotActive");

@@ -1,15 +1,15 @@
 //! A bearer token belongs to the first key that uses it: also under kills, on a new node, and after a restore.
 
 use crate::products::{Product, recipe};
-use crate::provider::{admin_as, call, code, send};
-use crate::{holdfast, target, text};
+use crate::provider::{admin_as, call, code, send, steal};
+use crate::{cli, target};
 use client::{Login, ProviderReply};
 use jepsen::inject::clock::Clock;
 use ops::login::{Flow, request_token};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use rustix::process::{Pid, Signal, kill_process};
 use std::{fs, time::Duration};
-use tests::{ClusterPlan, TestCluster, admin, run, tools, until};
+use tests::{ClusterPlan, TestCluster, run, tools, until};
 use tonic::Status;
 
 const IDENTITY: &str = "/holdfast.admin.v1.Admin/Identity";
@@ -28,8 +28,7 @@ async fn contested_token(dex: &Product) -> [Login; 2] {
         drop(tokio::spawn(run(curl)));
     };
     let own = request_token(&provider, None, Flow::Browser(0), false, browse).await.unwrap();
-    let mut thief = Login::begin(&mut rand::rng());
-    thief.token = own.token.clone();
+    let thief = steal(&own);
     [own, thief]
 }
 
@@ -61,12 +60,11 @@ async fn a_bearer_token_is_exchanged_once_and_its_session_outlasts_the_majority(
     dex.log_in(&cluster, "admin login").await.succeeded();
     let file = fs::read(cluster.scratch().join("ada")).unwrap();
     let own = Login::from_file(&types::Secret::new(file)).unwrap();
-    let mut thief = Login::begin(&mut rand::rng());
-    thief.token = own.token.clone();
+    let thief = steal(&own);
 
     assert_refused(call(&cluster, IDENTITY, &thief).await, "exchanged already");
     assert!(admin_as(&cluster, "ada", "status").await.succeeded().is_object());
-    let doctor = run(holdfast(&cluster, &format!("doctor {} --login ada", target(&cluster)))).await;
+    let doctor = cli(&cluster, &format!("doctor {} --login ada", target(&cluster))).await;
     assert!(doctor.out.contains("RISK: a thief"), "{doctor:?}");
 
     cluster.await_equal_state().await;
@@ -127,25 +125,16 @@ async fn a_token_is_exchanged_for_15_minutes_and_its_session_ends_after_an_hour_
     let Some(clock) = testkit::available(Clock::right(plan.scratch().join("clock"))) else {
         return;
     };
-    let configure = |plan: ClusterPlan| {
-        dex.configure(
-            plan.shell_prefix(&format!("exec env {}", clock.environment())),
-            recipe("dex"),
-        )
-    };
+    let prefix = format!("exec env {}", clock.environment());
+    let configure = |plan: ClusterPlan| dex.configure(plan.shell_prefix(&prefix), recipe("dex"));
     let cluster = configure(plan).start().await;
     cluster.await_newest_level().await;
     let [own, thief] = contested_token(&dex).await;
     let [late, _] = contested_token(&dex).await;
     use_at(&cluster, 0, &own, 0).await.unwrap();
-    let archive = cluster.scratch().join("archive");
-    admin(&cluster, &format!("backup --to {}", text(&archive))).await.succeeded();
-    let mut restored = configure(ClusterPlan::of(1)).create();
-    let key = |cluster: &TestCluster| cluster.nodes()[0].dir.join("epoch.key");
-    fs::copy(key(&cluster), key(&restored)).unwrap();
-    restored.form(&[0], 1).await;
-    let source = format!("--from {} --backup-ca {}", text(&archive), text(&cluster.ca()));
-    admin(&restored, &format!("restore {source} --without-journal")).await.succeeded();
+    cluster.back_up().await;
+    let restored = configure(ClusterPlan::of(1)).start_with_key_of(&cluster).await;
+    restored.restore(&cluster, "--without-journal").await.succeeded();
 
     clock.turn(901_000).unwrap();
     use_at(&cluster, 0, &own, 901).await.unwrap();

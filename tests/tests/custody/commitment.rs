@@ -2,16 +2,12 @@
 
 use crate::{admin, await_epochs, restart};
 use ops::cluster::files::write_secret;
-use std::{fs, path::PathBuf};
-use tests::{ClusterPlan, TestCluster, create_wallet, is_healthy, push_record, until};
-
-fn key_file(cluster: &TestCluster, node: usize) -> PathBuf {
-    cluster.nodes()[node].dir.join("epoch.key")
-}
+use std::fs;
+use tests::{ClusterPlan, TestCluster, create_wallet, eventually, is_healthy, push_record};
 
 fn give_another_key(cluster: &TestCluster, node: usize) {
-    fs::remove_file(key_file(cluster, node)).unwrap();
-    write_secret(&key_file(cluster, node), node::epoch_key::generate(None).expose()).unwrap();
+    fs::remove_file(cluster.key_file(node)).unwrap();
+    write_secret(&cluster.key_file(node), node::epoch_key::generate(None).expose()).unwrap();
 }
 
 /// Waits until the node is locked and leads nothing, and another node names it.
@@ -46,7 +42,7 @@ async fn a_node_with_another_key_is_excluded_from_the_bootstrap_on() {
     let (mut leaver, code) = create_wallet(cluster.settings(), "leaver").await;
     leaver.erase(&code).await.unwrap();
 
-    fs::copy(key_file(&cluster, 1), key_file(&cluster, 0)).unwrap();
+    fs::copy(cluster.key_file(1), cluster.key_file(0)).unwrap();
     restart(&mut cluster).await;
     cluster.await_status(0, "all nodes have the key", is_healthy).await;
     cluster.add_device_at(0, &kept, "tablet").await;
@@ -69,17 +65,17 @@ async fn a_cluster_with_wallets_commits_to_its_key_when_all_nodes_agree() {
         |cluster: &TestCluster, node: usize| cluster.nodes()[node].dir.join("config.toml");
     let plain = [1, 2].map(|node| fs::read_to_string(settings(&cluster, node)).unwrap());
     for (node, plain) in [1, 2].into_iter().zip(&plain) {
-        fs::write(key_file(&cluster, node), node::epoch_key::generate(Some(&passphrase)).expose())
+        fs::write(cluster.key_file(node), node::epoch_key::generate(Some(&passphrase)).expose())
             .unwrap();
-        let sealed = plain.replace("[epoch_key]", "[epoch_key]\nsource = 'passphrase'");
-        fs::write(settings(&cluster, node), sealed).unwrap();
+        let encrypted = plain.replace("[epoch_key]", "[epoch_key]\nsource = 'passphrase'");
+        fs::write(settings(&cluster, node), encrypted).unwrap();
     }
     cluster.form(&[0, 1, 2], 1).await;
     let (_, code) = cluster.create_wallet("phone").await;
 
     // The stored wallet decides, also against a majority.
     give_another_key(&cluster, 1);
-    fs::copy(key_file(&cluster, 1), key_file(&cluster, 2)).unwrap();
+    fs::copy(cluster.key_file(1), cluster.key_file(2)).unwrap();
     cluster.await_equal_state().await;
     for (node, plain) in [1, 2].into_iter().zip(&plain) {
         fs::write(settings(&cluster, node), plain).unwrap();
@@ -89,11 +85,11 @@ async fn a_cluster_with_wallets_commits_to_its_key_when_all_nodes_agree() {
     cluster.add_device(&code, "tablet").await;
 
     for node in [1, 2] {
-        until("the key is not committed", async || {
-            admin(&cluster, "keys rotate").await.err.contains("have not agreed").then_some(())
+        eventually("the key is not committed", async || {
+            admin(&cluster, "keys rotate").await.err.contains("have not agreed")
         })
         .await;
-        fs::copy(key_file(&cluster, 0), key_file(&cluster, node)).unwrap();
+        fs::copy(cluster.key_file(0), cluster.key_file(node)).unwrap();
         cluster.kill(node);
         cluster.start_node(node).await;
     }

@@ -52,14 +52,8 @@ async fn an_erasure_survives_the_restore_of_an_older_backup() {
     let (dir, id) = (text(cluster.scratch()), erased.id());
     let restore = async |from: &str| {
         let target = TestCluster::start_for_restore(&cluster, 1).await;
-        (
-            admin(
-                &target,
-                &format!("restore --backup-ca {} --from {dir}/{from}", text(&cluster.ca())),
-            )
-            .await,
-            target,
-        )
+        let command = format!("restore --backup-ca {} --from {dir}/{from}", text(&cluster.ca()));
+        (admin(&target, &command).await, target)
     };
     admin(&cluster, &format!("backup --to {dir}/old")).await.succeeded();
     erased.erase(&code).await.unwrap();

@@ -1,12 +1,12 @@
 //! Nodes report the ends of their credentials for other servers, in the metric of `HoldfastCertificateExpiring`.
 
-use crate::{port, text};
+use crate::text;
 use std::fs;
-use tests::ClusterPlan;
+use tests::{ClusterPlan, free_port};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn authorities_session_tokens_and_entered_dates_have_their_ends_in_the_metric() {
-    let (plan, closed) = (ClusterPlan::of(1).with_metrics(), port());
+    let (plan, closed) = (ClusterPlan::of(1).with_metrics(), free_port());
     let authority = plan.scratch().join("provider.pem");
     let mut params = rcgen::CertificateParams::default();
     params.not_after = rcgen::date_time_ymd(2031, 1, 1);

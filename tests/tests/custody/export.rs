@@ -1,8 +1,8 @@
 //! The export of the audit log to a directory and to MinIO.
 
-use crate::{admin, audit, holdfast, lines, log_key, text};
+use crate::{admin, audit, cli, holdfast, lines, log_key, text};
 use std::{fs, process::Command};
-use tests::{ClusterPlan, Finished, GROUP, TestCluster, Writers, push_record, run, s3::S3, until};
+use tests::{ClusterPlan, Finished, GROUP, TestCluster, Writers, eventually, push_record, s3::S3};
 
 const FAILING: &str = "holdfast_audit_export_failing";
 
@@ -13,10 +13,7 @@ async fn await_export(cluster: &TestCluster, verify: impl AsyncFn(&str) -> Finis
         .map(|line| line["checkpoint"].as_str().unwrap())
         .collect();
     fs::write(cluster.scratch().join("kept"), notes).unwrap();
-    until("the export is complete", async || {
-        (verify("--against kept").await.code == 0).then_some(())
-    })
-    .await;
+    eventually("the export is complete", async || verify("--against kept").await.code == 0).await;
 }
 
 /// Attack 89.
@@ -30,7 +27,7 @@ async fn changes_of_an_exported_directory_are_reported() {
     let (mut phone, _) = cluster.create_wallet("phone").await;
     let key = log_key(&cluster).await;
     let verify = async |cluster: &TestCluster, more: &str| {
-        run(holdfast(cluster, &format!("audit verify --from export --log-key {key} {more}"))).await
+        cli(cluster, &format!("audit verify --from export --log-key {key} {more}")).await
     };
     cluster.stop_node(0).await;
     let (data, before) = (cluster.data(0), cluster.scratch().join("before"));
@@ -46,10 +43,7 @@ async fn changes_of_an_exported_directory_are_reported() {
     fs::remove_dir_all(&data).unwrap();
     fs::rename(before, data).unwrap();
     cluster.start_node(0).await;
-    until("the node leads", async || {
-        (audit(&cluster, "checkpoints").await.code == 0).then_some(())
-    })
-    .await;
+    eventually("the node leads", async || audit(&cluster, "checkpoints").await.code == 0).await;
     assert!(audit(&cluster, "verify --against kept").await.out.contains(r#""kind":"missing""#));
     for _ in 0..4 {
         cluster.create_wallet("another history").await;
@@ -98,15 +92,12 @@ async fn the_export_needs_object_lock_and_resumes_after_a_failover() {
         .start()
         .await;
     cluster.await_newest_level().await;
-    let exporter = async |cluster: &TestCluster| {
-        cluster.find(&cluster.wait_leader(0, tests::PATIENCE).await.unwrap()).unwrap()
-    };
     let writers = Writers::start(&cluster, 2, 10).await;
-    until("the alert is raised", async || {
-        (cluster.metric(exporter(&cluster).await, FAILING).await == 1.0).then_some(())
+    eventually("the alert is raised", async || {
+        cluster.metric(cluster.leader_of(0).await, FAILING).await == 1.0
     })
     .await;
-    cluster.await_log(exporter(&cluster).await, "has no Object Lock").await;
+    cluster.await_log(cluster.leader_of(0).await, "has no Object Lock").await;
     writers.await_pushes(20).await;
     s3("s3.delete_bucket(Bucket='audit'); s3.create_bucket(Bucket='audit', ObjectLockEnabledForBucket=True)").await.succeeded();
 
@@ -114,13 +105,13 @@ async fn the_export_needs_object_lock_and_resumes_after_a_failover() {
         minio.run(holdfast(cluster, &format!("audit verify --from s3://audit/log {more}"))).await
     };
     await_export(&cluster, async |more| verify(&cluster, more).await).await;
-    let first = exporter(&cluster).await;
+    let first = cluster.leader_of(0).await;
     cluster.kill(first);
     writers.await_pushes(280).await;
     writers.stop().await;
     // The node that was killed gets no leadership back, and so cannot be the one that continues.
-    until("the export continues", async || {
-        (verify(&cluster, "").await.succeeded()["leaves"].as_u64() > Some(300)).then_some(())
+    eventually("the export continues", async || {
+        verify(&cluster, "").await.succeeded()["leaves"].as_u64() > Some(300)
     })
     .await;
     cluster.start_node(first).await;

@@ -1,9 +1,9 @@
 //! Key providers: SoftHSM2 and shares.
 
 use crate::token::{MODULE, PIN, Token};
-use crate::{admin, await_epochs, holdfast, restart, secret_file, set_table, text, two_operators};
+use crate::{admin, await_epochs, cli, restart, secret_file, set_table, text, two_operators};
 use std::{fs, path::Path};
-use tests::{ClusterPlan, TestCluster, push_record, run, until};
+use tests::{ClusterPlan, TestCluster, eventually, push_record};
 
 /// Creates a wallet, rotates, destroys the first epoch, and reads the wallet after a restart. Returns both labels.
 pub(crate) async fn rotate_and_destroy(cluster: &mut TestCluster) -> [String; 2] {
@@ -87,10 +87,8 @@ async fn a_token_may_end_the_login_hang_leave_and_refuse_its_pin() {
     fs::rename(file("tokens"), file("away")).unwrap();
     fs::create_dir(file("tokens")).unwrap();
     await_failure(&cluster, &["no slot has this token", label]).await;
-    until("the metric shows it", async || {
-        (cluster.metric(0, "holdfast_seal_up").await == 0.0).then_some(())
-    })
-    .await;
+    eventually("the metric shows it", async || cluster.metric(0, "holdfast_seal_up").await == 0.0)
+        .await;
     push_record(&mut phone, "while", "it is away").await;
     fs::rename(file("away"), file("tokens")).unwrap();
     cluster.create_wallet("after its return").await;
@@ -146,14 +144,10 @@ async fn tokens_may_make_their_own_iv_and_keep_their_last_pin_attempt() {
 async fn any_three_of_five_shares_unlock_a_node() {
     let mut cluster = TestCluster::start(1).await;
     let (_, code) = cluster.create_wallet("phone").await;
-    let (key, dir) = (cluster.nodes()[0].dir.join("epoch.key"), cluster.scratch().to_owned());
+    let (key, dir) = (cluster.key_file(0), cluster.scratch().to_owned());
     for to in ["own", "other"] {
-        run(holdfast(
-            &cluster,
-            &format!("cluster key split {} --threshold 3 --shares 5 --to {to}", text(&key)),
-        ))
-        .await
-        .succeeded();
+        let split = format!("cluster key split {} --threshold 3 --shares 5 --to {to}", text(&key));
+        cli(&cluster, &split).await.succeeded();
     }
     fs::copy(dir.join("own/epoch.key"), &key).unwrap();
     set_table(&cluster, "epoch_key", "source = 'shamir'\nfile = 'epoch.key'".parse().ok());
@@ -181,8 +175,8 @@ async fn any_three_of_five_shares_unlock_a_node() {
     two_operators(&cluster, "keys destroy 1").await.succeeded();
     assert!(!cluster.log(0).contains("hfshare1"));
     let advance = "cluster key advance own/epoch.key --epoch 2 --share-file own/share-1 --share-file own/share-2";
-    run(holdfast(&cluster, advance)).await.failed(2, "needs 1 more");
-    run(holdfast(&cluster, &format!("{advance} --share-file own/share-3"))).await.succeeded();
+    cli(&cluster, advance).await.failed(2, "needs 1 more");
+    cli(&cluster, &format!("{advance} --share-file own/share-3")).await.succeeded();
     for file in [key.clone(), dir.join("own/epoch.key")] {
         fs::write(&key, fs::read(file).unwrap()).unwrap();
         restart(&mut cluster).await;

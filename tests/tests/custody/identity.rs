@@ -1,7 +1,7 @@
 //! Logins, and the checks of access tokens and their proofs.
 
-use crate::provider::{AUDIENCE, Provider, admin_as, call, code, complete, proof, send};
-use crate::{admin, secret_file};
+use crate::provider::{AUDIENCE, Provider, admin_as, call, code, complete, proof, send, steal};
+use crate::{admin, cli, secret_file};
 use client::Login;
 use serde_json::json;
 use std::os::unix::fs::PermissionsExt;
@@ -26,17 +26,15 @@ async fn people_log_in_by_device_flow_or_browser_and_back_ends_by_secret() {
         cluster.endpoints()[0],
         cluster.ca().display()
     );
-    tests::run(crate::holdfast(&cluster, &format!("{log} --login ada"))).await.succeeded();
-    tests::run(crate::holdfast(&cluster, &log)).await.failed(1, "is not public");
+    cli(&cluster, &format!("{log} --login ada")).await.succeeded();
+    cli(&cluster, &log).await.failed(1, "is not public");
 
     assert_eq!(
         complete(&cluster, "admin login --browser", "bob").await.succeeded()["roles"],
         json!([])
     );
     admin_as(&cluster, "bob", "status").await.failed(1, "needs the permission observe");
-    tests::run(crate::holdfast(&cluster, &format!("{log} --login bob")))
-        .await
-        .failed(1, "read_audit");
+    cli(&cluster, &format!("{log} --login bob")).await.failed(1, "read_audit");
     complete(&cluster, "admin login --browser", "unwilling").await.failed(1, "access_denied");
     admin_as(&cluster, "unwilling", "status").await.failed(2, "log in first");
 
@@ -59,27 +57,19 @@ async fn a_proof_is_accepted_once_and_by_one_node() {
         assert_eq!(code(&send(&cluster, node, IDENTITY, &token, &used).await), expected);
     }
     let fresh = proof(&cluster, 1, IDENTITY, &ada).await;
-    assert_eq!(
-        code(&send(&cluster, 1, "/holdfast.admin.v1.Admin/Status", &token, &fresh).await),
-        "proof"
-    );
-    assert_eq!(
-        code(&send(&cluster, 1, IDENTITY, &format!("Bearer {}", *ada.token), &fresh).await),
-        "token"
-    );
+    for (path, token, expected) in [
+        ("/holdfast.admin.v1.Admin/Status", &token, "proof"),
+        (IDENTITY, &token.replacen("DPoP", "Bearer", 1), "token"),
+    ] {
+        assert_eq!(code(&send(&cluster, 1, path, token, &fresh).await), expected);
+    }
     cluster.kill(0);
     cluster.start_node(0).await;
     assert_eq!(code(&send(&cluster, 0, IDENTITY, &token, &used).await), "nonce");
 
-    let mut thief = Login::begin(&mut rand::rng());
-    thief.token = ada.token.clone();
-    assert!(
-        call(&cluster, IDENTITY, &thief)
-            .await
-            .unwrap_err()
-            .message()
-            .contains("not bound to the key")
-    );
+    let thief = steal(&ada);
+    let refusal = call(&cluster, IDENTITY, &thief).await.unwrap_err();
+    assert!(refusal.message().contains("not bound to the key"), "{refusal}");
 }
 
 /// Attacks 82 to 84.
@@ -98,11 +88,8 @@ async fn keys_are_cached_and_rotated_and_other_audiences_and_algorithms_are_refu
         call(&cluster, IDENTITY, &first).await.unwrap();
     }
     assert_eq!(provider.count("keys fetched"), 1);
-    assert!(
-        refusal(&provider.log_in("holdfast", &format!("{AUDIENCE}/other"), "ada", false).await)
-            .await
-            .contains("its aud")
-    );
+    let other = provider.log_in("holdfast", &format!("{AUDIENCE}/other"), "ada", false).await;
+    assert!(refusal(&other).await.contains("its aud"));
     provider.stop().await;
     call(&cluster, IDENTITY, &first).await.unwrap();
 

@@ -1,16 +1,19 @@
-//! The audit log as owners, auditors, witnesses and foreign programs see it.
+//! The audit log as owners, auditors, cosigners and foreign programs see it.
 
 use crate::provider::{Provider, admin_as, complete};
-use crate::{admin, audit, holdfast, lines, log_key, port, text, verify_text, wallet};
+use crate::{admin, audit, cli, lines, log_key, text, verify_text, wallet};
 use proto::admin::StatusReply;
 use std::{collections::BTreeSet, fs, process::Command};
 use store::formats::AUDIT_LEVEL;
-use tests::{ClusterPlan, GROUP, TestCluster, Writers, http, push_record, run, tools, until};
+use tests::{
+    ClusterPlan, GROUP, TestCluster, Writers, eventually, free_port, http, push_record, run,
+    set_passphrase, tools, until,
+};
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make test-system"]
 async fn go_verifies_the_served_log_and_cosigns_it() {
-    let (plan, port) = (ClusterPlan::of(3), port());
+    let (plan, port) = (ClusterPlan::of(3), free_port());
     let (Some(mut build), dir) = (tools::tool("go"), plan.scratch().to_owned()) else { return };
     build.env("GOPATH", "/usr/share/gocode").env("GO111MODULE", "off").env("CGO_ENABLED", "0");
     build
@@ -24,17 +27,17 @@ async fn go_verifies_the_served_log_and_cosigns_it() {
         command
     };
     let mut process =
-        tools::serve(tlog(&["witness", &port.address().to_string()]), &dir.join("witness.log"));
-    let witness = until("the witness runs", async || {
-        Some(fs::read_to_string(dir.join("witness.log")).ok()?.split_once('\n')?.0.to_owned())
+        tools::serve(tlog(&["witness", &port.address().to_string()]), &dir.join("cosigner.log"));
+    let cosigner = until("the cosigner runs", async || {
+        Some(fs::read_to_string(dir.join("cosigner.log")).ok()?.split_once('\n')?.0.to_owned())
     })
     .await;
     let cluster = plan
         .setting("audit.public", true)
-        .setting("audit.witnesses", vec![format!("http://{} {witness}", port.address())])
+        .setting("audit.cosigners", vec![format!("http://{} {cosigner}", port.address())])
         .start()
         .await;
-    // The witness must know the key before the first checkpoint is read: its refusal would be served for a second.
+    // The cosigner must know the key before the first checkpoint is read: its refusal would be served for a second.
     let has_log = |status: &StatusReply| status.format_level >= AUDIT_LEVEL.into();
     cluster.await_status(0, "the cluster has its log", has_log).await;
     let key = log_key(&cluster).await;
@@ -47,19 +50,14 @@ async fn go_verifies_the_served_log_and_cosigns_it() {
     }
     assert_eq!(origins.as_array().unwrap().len(), 3);
 
-    let verify = |endpoint: &str| {
-        holdfast(
-            &cluster,
-            &format!(
-                "audit verify --from {endpoint}/audit --ca {} --log-key {key} --witness {witness}",
-                text(&cluster.ca())
-            ),
-        )
+    let trust = format!("--ca {} --log-key {key} --witness {cosigner}", text(&cluster.ca()));
+    let verify = async |endpoint: &str| {
+        cli(&cluster, &format!("audit verify --from {endpoint}/audit {trust}")).await
     };
     let writers = Writers::start(&cluster, 4, 10).await;
     for endpoint in cluster.endpoints() {
         writers.await_pushes(100).await;
-        run(verify(&endpoint)).await.succeeded();
+        verify(&endpoint).await.succeeded();
     }
     writers.stop().await;
     for endpoint in cluster.endpoints() {
@@ -68,32 +66,17 @@ async fn go_verifies_the_served_log_and_cosigns_it() {
                 .await
                 .succeeded()
         };
-        until("the checkpoint has all pushes", async || {
-            (checked().await.as_u64() > Some(300)).then_some(())
-        })
-        .await;
+        eventually("the checkpoint has all pushes", async || checked().await.as_u64() > Some(300))
+            .await;
     }
-    assert_eq!(
-        http::send(
-            &cluster,
-            http::post("/audit/2/checkpoint", "connection: close\r\ncontent-length: 0\r\n", "")
-        )
-        .await
-        .statuses(),
-        [405]
-    );
+    let post = http::post("/audit/2/checkpoint", "connection: close\r\ncontent-length: 0\r\n", "");
+    assert_eq!(http::send(&cluster, post).await.statuses(), [405]);
 
-    // Without the witness the cluster goes on, and auditors see that its signature is missing.
+    // Without the cosigner the cluster goes on, and auditors see that its signature is missing.
     process.kill().await.unwrap();
-    cluster.create_wallet("unwitnessed").await;
-    until("the cosignature is missed", async || {
-        run(verify(&cluster.endpoints()[0]))
-            .await
-            .out
-            .contains("the cosignature of witness.test")
-            .then_some(())
-    })
-    .await;
+    cluster.create_wallet("without a cosignature").await;
+    let (first, missing) = (&cluster.endpoints()[0], "the cosignature of witness.test");
+    eventually(missing, async || verify(first).await.out.contains(missing)).await;
 }
 
 /// Attack 90.
@@ -105,19 +88,8 @@ async fn every_action_has_one_leaf_that_only_its_owner_can_link() {
     push_record(&mut phone, "licence", "B").await;
     let tablet = cluster.add_device(&code, "tablet").await;
     phone.revoke(tablet.device()).await.unwrap();
-    let mut handle = String::new();
-    phone
-        .set_passphrase(&code, &client::propose_passphrase(), |new| {
-            handle = new.reveal().as_str().into()
-        })
-        .await
-        .unwrap();
-    let guess = client::PassphraseAccess::open(
-        cluster.settings(),
-        &client::Handle::parse(&handle).unwrap(),
-        "a wrong guess",
-    )
-    .await;
+    let handle = set_passphrase(&mut phone, &code, &client::propose_passphrase()).await;
+    let guess = client::PassphraseAccess::open(cluster.settings(), &handle, "a wrong guess").await;
     assert!(guess.is_err());
     until("the guess is recorded", async || {
         phone.history().await.unwrap().into_iter().find(|action| action.actor == "stranger")
@@ -180,11 +152,8 @@ async fn receipts_and_proofs_are_verified_offline() {
     let mut cluster: TestCluster = ClusterPlan::of(3).wallet_groups(2).start().await;
     cluster.await_newest_level().await;
     let (key, dir) = (log_key(&cluster).await, cluster.scratch().to_owned());
-    let id = wallet(&cluster, "create --no-passphrase --name phone").await.succeeded()["wallet"]
-        .as_str()
-        .unwrap()
-        .parse()
-        .unwrap();
+    let created = wallet(&cluster, "create --no-passphrase --name phone").await.succeeded();
+    let id = created["wallet"].as_str().unwrap().parse().unwrap();
     fs::write(dir.join("file"), "B").unwrap();
     wallet(&cluster, "put licence file").await.succeeded();
     wallet(&cluster, "push --receipt file").await.failed(2, "file");
@@ -192,12 +161,8 @@ async fn receipts_and_proofs_are_verified_offline() {
     cluster.move_wallet(id).await;
     let last = wallet(&cluster, "history").await.succeeded();
     assert_eq!((&last["name"], &last["seq"]), (&"phone".into(), &pushed["seq"]));
-    let proof = run(holdfast(
-        &cluster,
-        &format!("audit prove action {}", &last["id"].as_str().unwrap()[..12]),
-    ))
-    .await
-    .succeeded();
+    let action = &last["id"].as_str().unwrap()[..12];
+    let proof = cli(&cluster, &format!("audit prove action {action}")).await.succeeded();
     cluster.kill_all();
 
     verify_text(&cluster, proof["proof"].as_str().unwrap(), &key).await.succeeded();

@@ -21,19 +21,14 @@ mod token;
 mod transit;
 
 use client::ClientError;
-use ops::cluster::{files::write_secret, ports::ReservedPort};
+use ops::cluster::files::write_secret;
 use serde_json::Value;
 use std::{
     fs,
-    net::Ipv4Addr,
     path::{Path, PathBuf},
     process::Command,
 };
-use tests::{Finished, TestCluster, admin, binary, run, two_operators, until};
-
-fn text(path: &Path) -> &str {
-    path.to_str().unwrap()
-}
+use tests::{Finished, TestCluster, admin, binary, run, text, two_operators, until};
 
 /// Serves routes on a free port of loopback, until the test ends. Returns the origin.
 async fn serve(routes: axum::Router) -> String {
@@ -41,10 +36,6 @@ async fn serve(routes: axum::Router) -> String {
     let origin = format!("http://{}", listener.local_addr().unwrap());
     tokio::spawn(axum::serve(listener, routes).into_future());
     origin
-}
-
-fn port() -> ReservedPort {
-    ReservedPort::any(Ipv4Addr::LOCALHOST.into()).unwrap()
 }
 
 /// Writes a file with mode 0600.
@@ -70,8 +61,13 @@ fn target(cluster: &TestCluster) -> String {
     format!("--endpoints {} --ca {}", cluster.endpoints().join(","), text(&cluster.ca()))
 }
 
+/// Runs [`holdfast`].
+async fn cli(cluster: &TestCluster, arguments: &str) -> Finished {
+    run(holdfast(cluster, arguments)).await
+}
+
 async fn wallet(cluster: &TestCluster, arguments: &str) -> Finished {
-    run(holdfast(cluster, &format!("wallet {} {arguments}", target(cluster)))).await
+    cli(cluster, &format!("wallet {} {arguments}", target(cluster))).await
 }
 
 /// Runs `holdfast audit` on the log of the last node, as an operator.
@@ -79,7 +75,7 @@ async fn audit(cluster: &TestCluster, arguments: &str) -> Finished {
     let (files, node) = (cluster.operator(), cluster.endpoints().pop().unwrap());
     let credentials =
         format!("--ca {} --cert {} --key {}", text(&files.ca), text(&files.cert), text(&files.key));
-    run(holdfast(cluster, &format!("audit {arguments} --from {node}/audit {credentials}"))).await
+    cli(cluster, &format!("audit {arguments} --from {node}/audit {credentials}")).await
 }
 
 fn lines(finished: Finished) -> Vec<Value> {
@@ -94,7 +90,7 @@ async fn log_key(cluster: &TestCluster) -> String {
 /// Verifies a receipt, certificate or proof with the command line.
 async fn verify_text(cluster: &TestCluster, content: &str, key: &str) -> Finished {
     fs::write(cluster.scratch().join("evidence"), content).unwrap();
-    run(holdfast(cluster, &format!("audit verify-receipt evidence --log-key {key}"))).await
+    cli(cluster, &format!("audit verify-receipt evidence --log-key {key}")).await
 }
 
 /// Waits until the epochs have these states, and returns the status of the keys.

@@ -1,12 +1,12 @@
 //! The recipes of docs/operating/identity-provider.md, each against an imitation of its product.
 
 use crate::provider::{admin_as, complete_with};
-use crate::{holdfast, port, secret_file, target};
+use crate::{cli, secret_file, target};
 use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD};
 use ops::cluster::ports::ReservedPort;
 use serde_json::json;
 use std::{fs, process::Stdio};
-use tests::{ClusterPlan, Finished, TestCluster, run, tools};
+use tests::{ClusterPlan, Finished, TestCluster, free_port, tools};
 use tokio::io::{AsyncBufReadExt, BufReader};
 
 pub(crate) struct Product {
@@ -26,18 +26,12 @@ pub(crate) fn recipe(name: &str) -> toml::Table {
 
 impl Product {
     pub(crate) async fn start(name: &str) -> Option<Product> {
-        let (mut script, redirect) =
-            (tokio::process::Command::from(tools::tool("python3")?), port());
-        script
-            .arg(tools::repository("tests/interop/products.py"))
-            .args([name, &redirect.address().port().to_string()]);
+        let mut script = tokio::process::Command::from(tools::interop("products.py")?);
+        let redirect = free_port();
+        script.args([name, &redirect.address().port().to_string()]);
         let mut process = script.stdout(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
-        let issuer = BufReader::new(process.stdout.take().unwrap())
-            .lines()
-            .next_line()
-            .await
-            .unwrap()
-            .unwrap();
+        let mut lines = BufReader::new(process.stdout.take().unwrap()).lines();
+        let issuer = lines.next_line().await.unwrap().unwrap();
         Some(Product { issuer, redirect, _process: process })
     }
 
@@ -122,17 +116,14 @@ async fn the_strict_rules_are_the_default_and_doctor_names_each_setting() {
         assert!(remedy.contains(&format!("oidc.{setting}")), "{remedy}");
     }
     let parts = [json!({ "alg": "RS256" }), json!({ "iat": 1, "exp": 2 }), json!("")];
-    secret_file(
-        cluster.scratch(),
-        "token",
-        &parts.map(|part| BASE64_URL_SAFE_NO_PAD.encode(part.to_string())).join("."),
-    );
+    let check = async |token: &str| {
+        secret_file(cluster.scratch(), "token", token);
+        cli(&cluster, &format!("doctor {} --token-file token", target(&cluster))).await
+    };
     let expired =
-        run(holdfast(&cluster, &format!("doctor {} --token-file token", target(&cluster)))).await;
+        check(&parts.map(|part| BASE64_URL_SAFE_NO_PAD.encode(part.to_string())).join(".")).await;
     assert!(expired.out.contains("get a new token"), "{expired:?}");
-    secret_file(cluster.scratch(), "token", "planted-opaque");
-    let opaque =
-        run(holdfast(&cluster, &format!("doctor {} --token-file token", target(&cluster)))).await;
+    let opaque = check("planted-opaque").await;
     assert!(
         opaque.code == 1 && opaque.out.contains("no JWT") && !opaque.out.contains("planted"),
         "{opaque:?}"

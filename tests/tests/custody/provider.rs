@@ -1,16 +1,11 @@
 //! The identity provider of the tests, and requests with its tokens.
 
-use crate::{holdfast, port, target};
-use client::{Login, ProviderReply};
+use crate::{cli, holdfast, target};
+use client::{Account, Login, ProviderReply};
 use ops::cluster::{admin, ports::ReservedPort};
 use ops::login::{Flow, log_in};
-use std::{
-    fs,
-    path::PathBuf,
-    process::Stdio,
-    time::{SystemTime, UNIX_EPOCH},
-};
-use tests::{ClusterPlan, Finished, TestCluster, run, tools, until};
+use std::{fs, path::PathBuf, process::Stdio};
+use tests::{ClusterPlan, Finished, TestCluster, eventually, free_port, run, tools};
 use tokio::{
     io::{AsyncBufReadExt, AsyncReadExt, BufReader},
     process::Child,
@@ -26,8 +21,8 @@ pub(crate) struct Provider {
 }
 
 fn script(arguments: &[&str]) -> Option<std::process::Command> {
-    let mut command = tools::tool("node")?;
-    command.arg(tools::repository("tests/interop/provider.js")).args(arguments);
+    let mut command = tools::interop("provider.js")?;
+    command.args(arguments);
     Some(command)
 }
 
@@ -35,14 +30,16 @@ impl Provider {
     /// Starts a provider, and a cluster that uses it for staff and owners.
     pub(crate) async fn start(plan: ClusterPlan) -> Option<(Provider, TestCluster)> {
         let mut provider =
-            Provider { port: port(), log: plan.scratch().join("provider.log"), process: None };
+            Provider { port: free_port(), log: plan.scratch().join("provider.log"), process: None };
         provider.restart("ES256").await?;
-        let plan = plan
-            .setting("oidc.issuer", provider.issuer())
-            .setting("oidc.owner_issuer", provider.issuer());
-        let cluster = plan.setting("oidc.audience", AUDIENCE).start().await;
+        let cluster = provider.configure(plan).start().await;
         cluster.await_newest_level().await;
         Some((provider, cluster))
+    }
+
+    pub(crate) fn configure(&self, plan: ClusterPlan) -> ClusterPlan {
+        let plan = plan.setting("oidc.issuer", self.issuer()).setting("oidc.audience", AUDIENCE);
+        plan.setting("oidc.owner_issuer", self.issuer())
     }
 
     pub(crate) fn issuer(&self) -> String {
@@ -62,7 +59,7 @@ impl Provider {
             script(&["serve", &self.port.address().port().to_string(), algorithm])?,
             &self.log,
         ));
-        until("the provider is ready", async || (self.count("ready\n") > 0).then_some(())).await;
+        eventually("the provider is ready", async || self.count("ready\n") > 0).await;
         Some(())
     }
 
@@ -95,6 +92,11 @@ impl Provider {
         .await
         .unwrap()
         .unwrap()
+    }
+
+    pub(crate) async fn account(&self, cluster: &TestCluster, person: &str) -> Account {
+        let login = self.log_in("holdfast-wallet", AUDIENCE, person, true).await;
+        Account::new(&cluster.settings(), login).unwrap()
     }
 
     pub(crate) async fn staff(&self, person: &str, with_mfa: bool) -> Login {
@@ -136,7 +138,14 @@ pub(crate) async fn complete_with(
 
 /// Runs `holdfast admin` with a person's login.
 pub(crate) async fn admin_as(cluster: &TestCluster, person: &str, arguments: &str) -> Finished {
-    run(holdfast(cluster, &format!("admin {} --login {person} {arguments}", target(cluster)))).await
+    cli(cluster, &format!("admin {} --login {person} {arguments}", target(cluster))).await
+}
+
+/// The token of a login in the hands of another key.
+pub(crate) fn steal(login: &Login) -> Login {
+    let mut thief = Login::begin(&mut rand::rng());
+    thief.token = login.token.clone();
+    thief
 }
 
 /// Sends an empty request with these values of `authorization` and `dpop`.
@@ -171,7 +180,7 @@ pub(crate) async fn proof(
     path: &'static str,
     login: &Login,
 ) -> String {
-    let now_s = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs();
+    let now_s = ops::backup::now_ms() / 1000;
     let proof = |nonce| login.proof(&mut rand::rng(), "POST", path, nonce, now_s).unwrap();
     let refusal = send(cluster, node, path, &format!("DPoP {}", *login.token), &proof(None))
         .await
@@ -190,8 +199,6 @@ pub(crate) async fn call(
 }
 
 pub(crate) fn code(result: &Result<(), Status>) -> String {
-    result
-        .as_ref()
-        .err()
-        .map_or("ok".into(), |status| proto::convert::detail_of(status).unwrap().code)
+    let Err(status) = result else { return "ok".into() };
+    proto::convert::detail_of(status).unwrap().code
 }

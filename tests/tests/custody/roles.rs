@@ -19,11 +19,8 @@ fn staff_methods() -> impl Iterator<Item = (&'static str, &'static Method)> {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make test-system"]
 async fn every_role_reaches_exactly_its_methods() {
-    let Some((provider, cluster)) =
-        Provider::start(ClusterPlan::of(1).setting("limits.refusals_per_second", 10_000)).await
-    else {
-        return;
-    };
+    let plan = ClusterPlan::of(1).setting("limits.refusals_per_second", 10_000);
+    let Some((provider, cluster)) = Provider::start(plan).await else { return };
     let observe = "Identity Status Nodes Groups Slots Limits Keys";
     let operate = "Roles Invite Bootstrap Join Remove Drain Transfer Recover MoveSlot SetLimits HoldSlots Export Journal Restore \
                    NoteBackup NoteJournal OpenKeys ScheduleBackups Unlock UnlockShare RotateKeys DestroyEpoch DrillKeys GrantRole RevokeRole";
@@ -155,27 +152,17 @@ async fn sensitive_actions_need_several_factors_and_destructive_ones_two_people(
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make test-system"]
 async fn an_old_login_gets_the_challenge_of_rfc_9470() {
-    let Some((provider, cluster)) =
-        Provider::start(ClusterPlan::of(1).setting("oidc.max_age_s", 1)).await
-    else {
-        return;
-    };
+    let plan = ClusterPlan::of(1).setting("oidc.max_age_s", 1);
+    let Some((provider, cluster)) = Provider::start(plan).await else { return };
     admin(&cluster, "roles grant ada operator").await.succeeded();
     let ada = provider.staff("ada", true).await;
-    let refused = async || {
-        call(&cluster, "/holdfast.admin.v1.Admin/DrillKeys", &ada)
-            .await
-            .err()
-            .filter(|status| code(&Err(status.clone())) == "step_up")
-    };
-    let challenge = until("the login is too old", refused)
-        .await
-        .metadata()
-        .get("www-authenticate")
-        .cloned()
-        .unwrap();
+    let refusal = until("the login is too old", async || {
+        let answer = call(&cluster, "/holdfast.admin.v1.Admin/DrillKeys", &ada).await;
+        (code(&answer) == "step_up").then(|| answer.unwrap_err())
+    })
+    .await;
     assert_eq!(
-        challenge,
+        refusal.metadata().get("www-authenticate").unwrap(),
         r#"DPoP algs="ES256", error="insufficient_user_authentication", acr_values="mfa", max_age="1""#
     );
 }

@@ -3,14 +3,14 @@
 use crate::token::{MODULE, Token};
 use crate::{admin, await_epochs, log_key, restart, set_table, two_operators};
 use std::{fs, path::Path};
-use tests::{ClusterPlan, Writers, until};
+use tests::{ClusterPlan, Writers, eventually};
 
 /// Attack 57.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_rotation_under_load_survives_killed_nodes() {
     let mut cluster = ClusterPlan::of(3).wallet_groups(2).start().await;
     cluster.await_newest_level().await;
-    let (key_file, key) = (cluster.nodes()[0].dir.join("epoch.key"), log_key(&cluster).await);
+    let (key_file, key) = (cluster.key_file(0), log_key(&cluster).await);
     let old_key = fs::read(&key_file).unwrap();
     let (mut phone, code) = cluster.create_wallet("phone").await;
     let writers = Writers::start(&cluster, 6, 100).await;
@@ -73,8 +73,8 @@ async fn either_seal_alone_opens_the_cluster() {
         })
         .await;
     fs::rename(token.dir.join("away"), token.dir.join("tokens")).unwrap();
-    until("the new key has both seals", async || {
-        (admin(&cluster, "keys drill").await.code == 0).then_some(())
+    eventually("the new key has both seals", async || {
+        admin(&cluster, "keys drill").await.code == 0
     })
     .await;
 

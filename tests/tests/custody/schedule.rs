@@ -1,7 +1,7 @@
 //! Who decides on the schedule of key epochs, and what keeps an erasure from being final.
 
 use crate::erasure::certified;
-use crate::{admin, await_epochs, restart, set_table, text, two_operators};
+use crate::{admin, await_epochs, restart, set_table, two_operators};
 use proto::admin::StatusReply;
 use std::fs;
 use tests::{ClusterPlan, TestCluster, until};
@@ -58,12 +58,9 @@ async fn the_operator_chooses_the_schedule_and_the_slowest_node_decides() {
 
 /// The restored cluster does not know the machines that the lost one has removed.
 async fn assert_a_restore_finishes_no_destruction(lost: &TestCluster, erased: WalletId) {
-    let (archive, ca) = (lost.scratch().join("archive"), lost.ca());
-    admin(lost, &format!("backup --to {}", text(&archive))).await.succeeded();
+    lost.back_up().await;
     let mut cluster = TestCluster::start_for_restore(lost, 1).await;
-    let (from, ca) = (text(&archive), text(&ca));
-    let restore = format!("restore --from {from} --without-journal --backup-ca {ca}");
-    admin(&cluster, &restore).await.succeeded();
+    cluster.restore(lost, "--without-journal").await.succeeded();
     set_table(&cluster, "rotation", "every_s = 1".parse().ok());
     restart(&mut cluster).await;
 
@@ -99,8 +96,7 @@ async fn a_removed_machine_keeps_an_erasure_from_being_final_until_two_people_at
     // The attestation holds for later epochs.
     admin(&cluster, "keys rotate").await.succeeded();
     await_epochs(&cluster, &["destroyed", "unused", "current"]).await;
-    let archive = cluster.scratch().join("archive");
-    admin(&cluster, &format!("backup --to {}", text(&archive))).await.succeeded();
+    cluster.back_up().await;
     two_operators(&cluster, "keys destroy 2").await.succeeded();
 }
 

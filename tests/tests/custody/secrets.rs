@@ -1,7 +1,7 @@
 //! G4: no user data, and no key that opens it, is on a server: not in a file, a log, a trace or a snapshot, and not in
 //! the data that the database compresses.
 
-use crate::provider::{AUDIENCE, Provider, admin_as, call, complete};
+use crate::provider::{AUDIENCE, Provider, admin_as, call, complete, steal};
 use crate::token::{MODULE, PIN, Token};
 use crate::{admin, await_epochs, secret_file, text};
 use base64::{Engine as _, prelude::BASE64_STANDARD, prelude::BASE64_URL_SAFE_NO_PAD};
@@ -93,7 +93,7 @@ async fn no_planted_secret_is_on_any_node() {
         ("recovery code", code.reveal().as_str().into()),
     ];
     // Every part of the file, so that the key itself is among them.
-    let epoch_key = fs::read(cluster.nodes()[0].dir.join("epoch.key")).unwrap();
+    let epoch_key = fs::read(cluster.key_file(0)).unwrap();
     secrets.extend(epoch_key.windows(32).step_by(32).map(|part| ("epoch key", part.to_vec())));
     // Wallet ids are on disk, but in no log and no trace. Session tokens are in none of them.
     let wallet_id = printed("wallet id", wallet.id().as_bytes());
@@ -164,8 +164,7 @@ async fn no_pin_token_or_subject_is_in_logs_metrics_traces_errors_or_on_disk() {
         Login::from_file(&node::files::read_secret(&cluster.scratch().join("ada")).unwrap())
             .unwrap();
 
-    let mut thief = Login::begin(&mut rand::rng());
-    thief.token = staff.token.clone();
+    let thief = steal(&staff);
     let mut errors = format!(
         "{:?}",
         call(&cluster, "/holdfast.admin.v1.Admin/Status", &thief).await.unwrap_err()

@@ -19,19 +19,11 @@ impl Token {
     pub(crate) async fn create(plan: ClusterPlan) -> Option<(Token, ClusterPlan)> {
         let token = Token { dir: plan.scratch().to_owned() };
         fs::create_dir(token.dir.join("tokens")).unwrap();
-        fs::write(
-            token.dir.join("softhsm.conf"),
-            format!("directories.tokendir = {}/tokens\n", text(&token.dir)),
-        )
-        .unwrap();
+        let settings = format!("directories.tokendir = {}/tokens\n", text(&token.dir));
+        fs::write(token.dir.join("softhsm.conf"), settings).unwrap();
         secret_file(&token.dir, "pin", PIN);
-        token
-            .run(
-                "softhsm2-util",
-                &format!("--init-token --free --label wallets --so-pin 12345678 --pin {PIN}"),
-            )
-            .await?
-            .succeeded();
+        let init = format!("--init-token --free --label wallets --so-pin 12345678 --pin {PIN}");
+        token.run("softhsm2-util", &init).await?.succeeded();
         let prefix = format!("SOFTHSM2_CONF={}/softhsm.conf exec", text(&token.dir));
         Some((token, plan.shell_prefix(&prefix)))
     }
@@ -46,12 +38,8 @@ impl Token {
 
     /// Runs OpenSC's `pkcs11-tool` as the token's user.
     pub(crate) async fn ask(&self, arguments: &str) -> Finished {
-        self.run(
-            "pkcs11-tool",
-            &format!("--module {MODULE} --token-label wallets --pin {PIN} {arguments}"),
-        )
-        .await
-        .unwrap()
+        let login = format!("--module {MODULE} --token-label wallets --pin {PIN}");
+        self.run("pkcs11-tool", &format!("{login} {arguments}")).await.unwrap()
     }
 
     /// Compiles a library that adds the faults of real tokens.

@@ -1,6 +1,6 @@
 //! Devices return to a restored cluster what it has lost.
 
-use crate::{archive, names, restore};
+use crate::{names, restore};
 use client::{Class, Comparison, Healed, Record};
 use tests::{ClusterPlan, TestCluster, push_record};
 
@@ -14,7 +14,7 @@ async fn devices_of_every_age_accept_the_healed_wallet() {
         for name in ["changed", "deleted", "kept"] {
             push_record(&mut old, name, "before").await;
         }
-        archive(&cluster, "backup").await;
+        cluster.back_up().await;
         push_record(&mut middle, "passing", "never in a backup").await;
         let mut new = cluster.add_device(&code, "new").await;
         new.revoke(stolen.device()).await.unwrap();
@@ -53,7 +53,7 @@ async fn a_fork_is_detected_and_merged_unless_it_undoes_a_revocation() {
     let (mut phone, code) = cluster.create_wallet("phone").await;
     let (mut tablet, mut laptop) =
         (cluster.add_device(&code, "tablet").await, cluster.add_device(&code, "laptop").await);
-    archive(&cluster, "backup").await;
+    cluster.back_up().await;
     for name in ["both", "of the phone", "of the phone"] {
         push_record(&mut phone, name, "phone").await;
     }
@@ -98,16 +98,14 @@ async fn records_of_8_mib_are_synced_restored_and_healed() {
         Class::Usage
     );
     for number in 0..3 {
-        phone.reconnect(cluster.settings_for(&cluster.endpoints()[number..][..1])).unwrap();
+        phone.reconnect(cluster.settings_at(number)).unwrap();
         push_record(&mut phone, &number.to_string(), photo(number as u8)).await;
         if number == 0 {
-            archive(&cluster, "backup").await;
+            cluster.back_up().await;
         }
     }
     let target = restore(&cluster, ClusterPlan::of(3), true).await;
-    phone
-        .reconnect(target.settings_for(&target.endpoints()[(target.leader().await + 1) % 3..][..1]))
-        .unwrap();
+    phone.reconnect(target.settings_at((target.leader().await + 1) % 3)).unwrap();
 
     assert_eq!(phone.heal("", false).await.unwrap(), Healed::Returned(2));
 

@@ -8,27 +8,15 @@ use client::{AccessError, Wallet};
 use ops::cluster::files::write_secret;
 use serde_json::{Value, json};
 use std::{collections::BTreeSet, fs, path::Path, process::Stdio};
-use tests::{ClusterPlan, TestCluster};
+use tests::{ClusterPlan, TestCluster, tools::interop};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::{Child, Command};
 
-fn python(script: &str) -> Option<Command> {
-    let installed = std::env::var("HOLDFAST_INTEROP")
-        .ok()
-        .filter(|directory| Path::new(directory).join("complete").exists());
-    let mut python = Command::new(
-        testkit::available(installed.ok_or("the programs of tests/interop/ are not installed"))?
-            + "/venv/bin/python",
-    );
-    python
-        .arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("interop").join(script))
-        .kill_on_drop(true);
-    Some(python)
-}
-
 /// The issuer's process, and its origin.
 async fn start_issuer(directory: &Path) -> Option<(Child, String)> {
-    let mut issuer = python("issuer.py")?.arg(directory).stdout(Stdio::piped()).spawn().unwrap();
+    let mut issuer = Command::from(interop("issuer.py")?);
+    let mut issuer =
+        issuer.arg(directory).stdout(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
     let origin =
         BufReader::new(issuer.stdout.take().unwrap()).lines().next_line().await.unwrap().unwrap();
     Some((issuer, origin))
@@ -122,17 +110,11 @@ async fn a_migration_object_stays_current_and_moves_between_wallet_apps() {
     tablet.push().await.unwrap();
     phone.pull().await.unwrap();
 
-    let output = python("other_wallet.py")
-        .unwrap()
-        .arg(&file)
-        .arg(password.reveal().as_str())
-        .output()
-        .await
-        .unwrap();
-
+    let mut other = interop("other_wallet.py").unwrap();
+    let output = other.arg(&file).arg(password.reveal().as_str()).output().unwrap();
     assert!(output.status.success(), "{output:?}");
-    let (read, token): (Value, _) =
-        (serde_json::from_slice(&output.stdout).unwrap(), phone.get("valid ES256 0").unwrap().body);
+    let read: Value = serde_json::from_slice(&output.stdout).unwrap();
+    let token = phone.get("valid ES256 0").unwrap().body;
     assert_eq!(
         json!([read["alg"], read["enc"], read["p2c"]]),
         json!(["PBES2-HS256+A128KW", "A128GCM", 600_000])

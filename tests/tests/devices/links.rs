@@ -96,7 +96,7 @@ async fn client_server_and_model_agree_on_random_links() {
                         LinkPayload::Add(Add {
                             member,
                             generation: key.generation(),
-                            seal: key.seal_to(rng, &member).ok(),
+                            seal: key.grant_to(rng, &member).ok(),
                         }),
                         may && !ever.contains(&on),
                     )

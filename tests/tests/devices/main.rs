@@ -1,11 +1,11 @@
-//! Approval, passphrases, healing, large records and status lists on real clusters.
+//! Pairing, recovery passphrases, healing, large records and status lists on real clusters.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
 
-mod approval;
 mod healing;
 mod issuers;
 mod links;
+mod pairing;
 mod passphrase;
 mod restored;
 
@@ -27,27 +27,14 @@ fn with_clock(nodes: usize) -> Option<(ClusterPlan, Clock)> {
     Some((plan.shell_prefix(&format!("exec env {}", clock.environment())), clock))
 }
 
-/// Runs `backup` or `journal`.
-async fn archive(cluster: &TestCluster, command: &str) {
-    cluster
-        .run_admin(&[command, "--to", cluster.scratch().join("archive").to_str().unwrap()])
-        .await
-        .succeeded();
-}
-
 /// Restores the last backup into a new cluster.
 async fn restore(lost: &TestCluster, plan: ClusterPlan, has_journal: bool) -> TestCluster {
-    let mut target = plan.create();
-    for node in target.nodes() {
-        std::fs::copy(lost.nodes()[0].dir.join("epoch.key"), node.dir.join("epoch.key")).unwrap();
-    }
-    target.form(&Vec::from_iter(0..target.nodes().len()), 1).await;
-    archive(lost, "journal").await;
-    let [from, ca] =
-        [lost.scratch().join("archive"), lost.ca()].map(|path| path.display().to_string());
-    let journal =
-        if has_journal { format!("--journal={from}") } else { "--without-journal".into() };
-    target.run_admin(&["restore", "--from", &from, "--backup-ca", &ca, &journal]).await.succeeded();
+    let target = plan.start_with_key_of(lost).await;
+    lost.write_journal().await;
+    match has_journal {
+        true => target.restore_with_journal(lost, "").await.succeeded(),
+        false => target.restore(lost, "--without-journal").await.succeeded(),
+    };
     target
 }
 

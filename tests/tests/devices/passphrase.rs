@@ -1,40 +1,22 @@
 //! Recovery with a passphrase, and the limit on attempts.
 
-use crate::{archive, channel, names, restore, with_clock};
-use client::{
-    AccessError, Handle, Keep, PassphraseAccess, Protection, RecoverOptions, RecoveryCode, Secret,
-    Storage, Wallet,
-};
+use crate::{channel, names, restore, with_clock};
+use client::{AccessError, Handle, Keep, PassphraseAccess, RecoveryCode, Secret, Storage};
 use crypto::opaque::Attempt;
 use proto::v1::{PassphraseRequest, passphrases_client::PassphrasesClient};
 use std::time::{Duration, Instant};
-use tests::{PATIENCE, TestCluster, push_record};
+use tests::{TestCluster, push_record, recover_options, set_passphrase};
 
 const RIGHT: &str = "orbit velvet canyon pepper ladder mimic";
 const DAY_S: i64 = 86_400;
 
-async fn set(wallet: &mut Wallet, code: &RecoveryCode) -> Handle {
-    let mut noted = None;
-    wallet
-        .set_passphrase(code, RIGHT, |handle| noted = Handle::parse(handle.reveal().as_str()).ok())
-        .await
-        .unwrap();
-    noted.unwrap()
-}
-
 async fn create(cluster: &TestCluster) -> (Handle, RecoveryCode) {
     let (mut wallet, code) = cluster.create_wallet("phone").await;
-    (set(&mut wallet, &code).await, code)
+    (set_passphrase(&mut wallet, &code, RIGHT).await, code)
 }
 
 async fn opens(cluster: &TestCluster, node: usize, handle: &Handle, passphrase: &str) -> bool {
-    match PassphraseAccess::open(
-        cluster.settings_for(&cluster.endpoints()[node..][..1]),
-        handle,
-        passphrase,
-    )
-    .await
-    {
+    match PassphraseAccess::open(cluster.settings_at(node), handle, passphrase).await {
         Err(AccessError::WrongPassphrase) => false,
         opened => opened.map(|_| true).unwrap(),
     }
@@ -69,22 +51,17 @@ async fn the_newest_passphrase_recovers_the_wallet_and_revokes_its_devices() {
         phone.set_passphrase(&code, "summer2026", |_| {}).await,
         Err(AccessError::WeakPassphrase { .. })
     ));
-    let (old, new) = (set(&mut phone, &code).await, set(&mut phone, &code).await);
+    let (old, new) = (
+        set_passphrase(&mut phone, &code, RIGHT).await,
+        set_passphrase(&mut phone, &code, RIGHT).await,
+    );
     // Repeating a first message is one failure.
     for request in std::iter::repeat_n(first_message(&new, "wrong"), 4) {
         response(&cluster, request).await;
     }
     let recover = async |handle| {
-        let options = RecoverOptions {
-            device_name: "new".into(),
-            protection: Protection::FileMode,
-            keep: Keep::None,
-            wallet: None,
-        };
-        PassphraseAccess::open(cluster.settings(), handle, RIGHT)
-            .await?
-            .recover(Storage::Memory, options)
-            .await
+        let access = PassphraseAccess::open(cluster.settings(), handle, RIGHT).await?;
+        access.recover(Storage::Memory, recover_options("new", Keep::None)).await
     };
 
     assert!(matches!(recover(&old).await, Err(AccessError::WrongPassphrase)));
@@ -100,7 +77,7 @@ async fn the_limit_holds_on_every_node_after_a_failover_and_after_a_restore() {
     };
     let mut cluster = plan.start().await;
     let (attacked, code) = create(&cluster).await;
-    archive(&cluster, "backup").await;
+    cluster.back_up().await;
     let ((forgetful, _), mut now_s) = (create(&cluster).await, 0);
 
     for (failure, delay_s) in
@@ -115,7 +92,7 @@ async fn the_limit_holds_on_every_node_after_a_failover_and_after_a_restore() {
             (false, false)
         );
         if failure == 4 {
-            let leader = cluster.find(&cluster.wait_leader(1, PATIENCE).await.unwrap()).unwrap();
+            let leader = cluster.leader_of(1).await;
             cluster.kill(leader);
             cluster.start_node(leader).await;
         }
@@ -157,11 +134,9 @@ async fn the_limit_holds_on_every_node_after_a_failover_and_after_a_restore() {
 async fn an_own_passphrase_of_listed_words_opens_as_it_was_set() {
     let cluster = TestCluster::start(1).await;
     let (mut phone, code) = cluster.create_wallet("phone").await;
-    let (own, mut handle) = ("Orbit-Velvet-Canyon-Pepper-Ladder-Mimic", None);
+    let own = "Orbit-Velvet-Canyon-Pepper-Ladder-Mimic";
     // The quotation marks set it letter for letter, as all earlier versions do.
-    let note = |shown: &Handle| handle = Handle::parse(shown.reveal().as_str()).ok();
-    phone.set_passphrase(&code, &format!("'{own}'"), note).await.unwrap();
-    let handle = handle.unwrap();
+    let handle = set_passphrase(&mut phone, &code, &format!("'{own}'")).await;
 
     assert!(opens(&cluster, 0, &handle, own).await);
     assert!(!opens(&cluster, 0, &handle, RIGHT).await);

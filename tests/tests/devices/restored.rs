@@ -1,21 +1,16 @@
 //! Every member continues a wallet whose journal is newer than its backup, and devices then return their changes.
 
-use crate::{archive, names, restore};
+use crate::{names, restore};
 use client::{
-    Class, Codes, CreateOptions, Handle, Healed, Keep, PassphraseAccess, Protection, Record,
-    RecoverOptions, RecoveryCode, Revoker, RevokerCode, Sharing, Storage, SyncPolicy, Wallet,
+    Class, Codes, CreateOptions, Healed, Keep, PassphraseAccess, Protection, Record, RecoveryCode,
+    Revoker, RevokerCode, Sharing, Storage, SyncPolicy, Wallet,
 };
-use tests::{ClusterPlan, TestCluster, push_record};
+use tests::{ClusterPlan, TestCluster, push_record, recover_options, set_passphrase};
 
 const WORDS: &str = "orbit velvet canyon pepper ladder mimic";
 
 fn plan() -> ClusterPlan {
     ClusterPlan::of(1).setting("limits.recoveries_per_code", 1000)
-}
-
-fn options(keep: Keep) -> RecoverOptions {
-    let (device_name, protection) = ("recovered".to_owned(), Protection::FileMode);
-    RecoverOptions { device_name, protection, keep, wallet: None }
 }
 
 async fn create_with_revoker(cluster: &TestCluster) -> (Wallet, RecoveryCode, RevokerCode) {
@@ -61,22 +56,23 @@ async fn codes_and_passphrases_from_after_the_backup_recover_the_wallet() {
     for wallet in [&mut ada, &mut bob] {
         push_record(wallet, "licence", "B").await;
     }
-    archive(&cluster, "backup").await;
+    cluster.back_up().await;
     let mut tablet = cluster.add_device(&old_code, "tablet").await;
-    let (mut code, mut handle) = (None, None);
+    let mut code = None;
     let note = |new: &RecoveryCode| code = RecoveryCode::parse(new.reveal().as_str()).ok();
     ada.replace_recovery_code(&old_code, note).await.unwrap();
-    let note = |new: &Handle| handle = Handle::parse(new.reveal().as_str()).ok();
-    bob.set_passphrase(&bob_code, WORDS, note).await.unwrap();
+    let handle = set_passphrase(&mut bob, &bob_code, WORDS).await;
     let (mut young, young_code) = cluster.create_wallet("phone").await;
     push_record(&mut young, "only", "on the phone").await;
     let target = restore(&cluster, plan(), true).await;
     reconnect(&target, [&mut ada, &mut tablet, &mut young]);
     let (code, settings) = (code.unwrap(), || target.settings());
-    let recover = |code, keep| Wallet::recover(Storage::Memory, settings(), code, options(keep));
+    let recover = |code, keep| {
+        Wallet::recover(Storage::Memory, settings(), code, recover_options("recovered", keep))
+    };
 
     assert_eq!(recover(&old_code, Keep::All).await.err().unwrap().class(), Class::Refused);
-    let all = options(Keep::None);
+    let all = recover_options("recovered", Keep::None);
     let planned = Wallet::plan_recovery(Storage::Memory, settings(), &code, &all).await.unwrap();
     assert_eq!(planned.revoked, [ada.device(), tablet.device()]);
     let (by_code, report) = recover(&code, Keep::None).await.unwrap();
@@ -84,8 +80,9 @@ async fn codes_and_passphrases_from_after_the_backup_recover_the_wallet() {
     assert_eq!((contents(&by_code), report.revoked), (vec!["licence=B".into()], planned.revoked));
     assert_eq!(tablet.heal("", true).await.unwrap_err().class(), Class::Refused);
 
-    let access = PassphraseAccess::open(settings(), &handle.unwrap(), WORDS).await.unwrap();
-    let (by_words, _) = access.recover(Storage::Memory, options(Keep::None)).await.unwrap();
+    let access = PassphraseAccess::open(settings(), &handle, WORDS).await.unwrap();
+    let (by_words, _) =
+        access.recover(Storage::Memory, recover_options("recovered", Keep::None)).await.unwrap();
     assert_eq!(contents(&by_words), ["licence=B"]);
 
     assert!(young.pull().await.unwrap_err().to_string().contains("`heal`"));
@@ -103,7 +100,7 @@ async fn devices_and_revokers_that_lack_the_links_of_the_journal_continue() {
     let (mut eraser, eraser_code) = cluster.create_wallet("phone").await;
     let (mut healer, healer_code) = cluster.create_wallet("phone").await;
     let (_, code, revoker) = create_with_revoker(&cluster).await;
-    archive(&cluster, "backup").await;
+    cluster.back_up().await;
     push_record(&mut healer, "lost", "by the cluster").await;
     let mut later = Vec::new();
     for code in [&pusher_code, &locker_code, &eraser_code, &healer_code, &code] {
@@ -139,27 +136,31 @@ async fn each_device_returns_the_records_that_only_it_stores() {
         let cluster = plan().start().await;
         let (mut phone, code) = cluster.create_wallet("phone").await;
         let mut tablet = cluster.add_device(&code, "tablet").await;
-        archive(&cluster, "backup").await;
+        cluster.back_up().await;
         for (device, name) in [(&mut phone, "of the phone"), (&mut tablet, "of the tablet")] {
             device.put(Record::new("opaque", name, "scan")).unwrap();
             let sharing = Sharing { policy: SyncPolicy::BackupOnly, ..Sharing::default() };
             device.share(name, sharing).unwrap();
             device.push().await.unwrap();
         }
-        let mut watch = cluster.add_device(&code, "watch").await;
+        let mut smartwatch = cluster.add_device(&code, "smartwatch").await;
         for device in [&mut phone, &mut tablet] {
             device.pull().await.unwrap();
         }
         let target = restore(&cluster, plan(), has_journal).await;
-        reconnect(&target, [&mut phone, &mut tablet, &mut watch]);
+        reconnect(&target, [&mut phone, &mut tablet, &mut smartwatch]);
 
         assert_eq!(phone.heal("", false).await.unwrap_err().class(), Class::Usage);
-        for device in [&mut phone, &mut watch, &mut tablet] {
+        for device in [&mut phone, &mut smartwatch, &mut tablet] {
             merge(device).await;
         }
 
-        let recovered =
-            Wallet::recover(Storage::Memory, target.settings(), &code, options(Keep::None));
+        let recovered = Wallet::recover(
+            Storage::Memory,
+            target.settings(),
+            &code,
+            recover_options("recovered", Keep::None),
+        );
         assert_eq!(names(&recovered.await.unwrap().0), ["of the phone", "of the tablet"]);
     }
 }
@@ -181,7 +182,7 @@ async fn a_change_on_one_side_only_is_no_conflict_in_any_order_of_merges() {
         push_record(&mut writer, "dropped here", "first").await;
         wallets.push((writer, older, newer, code));
     }
-    archive(&cluster, "backup").await;
+    cluster.back_up().await;
     for (writer, older, newer, _) in &mut wallets {
         for name in ["here", "passing"] {
             push_record(writer, name, "passing").await;

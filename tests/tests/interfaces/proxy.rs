@@ -6,12 +6,13 @@ use client::{ExportedSession, Settings};
 use ops::cluster::ports::ReservedPort;
 use std::{
     fs,
-    net::Ipv4Addr,
     path::{Path, PathBuf},
     process::Stdio,
     time::{Duration, Instant},
 };
-use tests::{ClusterPlan, TestCluster, create_wallet, http, push_record, spawn_watch, until};
+use tests::{
+    ClusterPlan, TestCluster, create_wallet, free_port, http, push_record, spawn_watch, until,
+};
 use tokio::{
     io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader},
     net::TcpStream,
@@ -121,8 +122,7 @@ fn curl(session: &ExportedSession, ca: &Path, url: &str) -> Command {
 async fn clients_work_through_nginx_as_documented() {
     let Some(nginx) = tests::tools::tool("nginx") else { return };
     let program = PathBuf::from(nginx.get_program());
-    let [port, default_port] =
-        [(); 2].map(|()| ReservedPort::any(Ipv4Addr::LOCALHOST.into()).unwrap());
+    let [port, default_port] = [free_port(), free_port()];
     let endpoint = format!("https://{}", port.address());
     let plan = ClusterPlan::of(3).setting("advertise.public", endpoint.as_str());
     let cluster = plan.start().await;

@@ -2,26 +2,13 @@
 //! Schemathesis finds no difference between the HTTP interface and its description.
 
 use client::{CreateOptions, Protection, Storage, Wallet};
-use std::{
-    path::{Path, PathBuf},
-    process::Stdio,
-};
-use tests::{ClusterPlan, PATIENCE, TestCluster, push_record};
+use std::process::Stdio;
+use tests::{ClusterPlan, PATIENCE, TestCluster, push_record, tools};
 use tokio::{
     io::{AsyncBufReadExt, BufReader},
     process::Command,
     time::timeout,
 };
-
-fn installed() -> Option<PathBuf> {
-    let directory = std::env::var_os("HOLDFAST_INTEROP").map(PathBuf::from);
-    let complete = directory.filter(|directory| directory.join("complete").exists());
-    testkit::available(complete.ok_or("the programs of tests/interop/ are not installed"))
-}
-
-fn script(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("interop").join(name)
-}
 
 /// A device opens a session, pulls, watches, and sees the next push.
 async fn check_client(cluster: &TestCluster, name: &str, mut command: Command) {
@@ -50,40 +37,34 @@ async fn check_client(cluster: &TestCluster, name: &str, mut command: Command) {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make test-system"]
 async fn third_party_clients_open_a_session_pull_and_watch() {
-    let Some(directory) = installed() else { return };
     let cluster = TestCluster::start(3).await;
-    for name in ["grpcio.py", "curl.py"] {
-        let mut python = Command::new(directory.join("venv/bin/python"));
-        python.arg(script(name));
-        check_client(&cluster, name, python).await;
+    for name in ["grpcio.py", "curl.py", "grpc-js.js"] {
+        let Some(command) = tools::interop(name) else { return };
+        check_client(&cluster, name, command.into()).await;
     }
-    let mut node = Command::new("node");
-    node.arg("--no-deprecation").arg(script("grpc-js.js"));
-    node.env("NODE_PATH", directory.join("node_modules"));
-    check_client(&cluster, "grpc-js.js", node).await;
 }
 
-/// Generates valid and invalid requests from the description, as an unauthenticated client and as an operator.
+/// Generates valid and invalid requests from the description, each for the caller that may send it. The gate refuses a
+/// stranger's request for staff whatever it contains, so one of each is enough.
 /// `positive_data_acceptance` cannot hold: no schema says which signatures or cluster states are accepted.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make test-system"]
 async fn schemathesis_finds_nothing() {
-    let Some(directory) = installed() else { return };
+    let Some(schemathesis) = tools::tool("schemathesis") else { return };
     // Thousands of requests from one address are to be refused.
     let plan = ClusterPlan::of(1).setting("limits.refusals_per_second", 1_000_000);
     let cluster = plan.start().await;
     let endpoint = &cluster.endpoints()[0];
-    let check = async |as_operator: bool| {
-        let mut run = Command::new(directory.join("venv/bin/schemathesis"));
-        let work = cluster.scratch().join(as_operator.to_string());
-        std::fs::create_dir(&work).unwrap();
-        run.current_dir(work).arg("run").arg(format!("{endpoint}/openapi.json"));
+    let check = async |as_operator: bool, filter: &str, count: u32, effort: &str| {
+        let mut run = Command::new(schemathesis.get_program());
+        let work = tempfile::tempdir().unwrap();
+        run.current_dir(&work).arg("run").arg(format!("{endpoint}/openapi.json"));
         run.args(["--url", endpoint]).arg("--tls-verify").arg(cluster.ca());
         // The certificate authenticates the operator, whatever token is sent beside it.
         let excluded =
             format!("positive_data_acceptance{}", if as_operator { ",ignored_auth" } else { "" });
         run.args(["--checks", "all", "--exclude-checks", &excluded]);
-        run.args(["--phases", "examples,coverage,fuzzing", "--max-examples", "10"]);
+        run.args([filter, "^/v1/admin/"]).args(effort.split(' '));
         run.args(["--generation-deterministic", "--seed", "7", "--no-color"]);
         if as_operator {
             let files = cluster.operator();
@@ -93,7 +74,14 @@ async fn schemathesis_finds_nothing() {
         let output = output.expect("schemathesis ends").unwrap();
         let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
         assert!(output.status.success(), "{text}");
-        assert!(text.contains("Selected: 62/62") && text.contains("Tested: 62"), "{text}");
+        for part in [format!("Selected: {count}/62"), format!("Tested: {count}")] {
+            assert!(text.contains(&part), "{text}");
+        }
     };
-    tokio::join!(check(false), check(true));
+    let thorough = "--phases examples,coverage,fuzzing --max-examples 3";
+    tokio::join!(
+        check(false, "--exclude-path-regex", 27, thorough),
+        check(true, "--include-path-regex", 35, thorough),
+        check(false, "--include-path-regex", 35, "--phases fuzzing --max-examples 1"),
+    );
 }

@@ -7,6 +7,7 @@ mod overload;
 mod restarts;
 mod slow_follower;
 
+use std::fmt::Debug;
 use tokio::sync::{Mutex, MutexGuard};
 
 /// Waits until no other test of this program runs.
@@ -15,7 +16,15 @@ async fn run_alone() -> MutexGuard<'static, ()> {
     RUNNING.lock().await
 }
 
-fn median<T: Copy + PartialOrd>(mut values: Vec<T>) -> T {
-    values.sort_by(|a, b| a.partial_cmp(b).unwrap());
-    values[values.len() / 2]
+/// Asserts that the median of an odd number of rounds is within a bound. Ends once more than half of them are.
+async fn assert_median<T: PartialOrd + Debug>(
+    rounds: usize,
+    bound: T,
+    mut measure: impl AsyncFnMut() -> T,
+) {
+    let mut values = Vec::new();
+    while values.iter().filter(|value| **value <= bound).count() <= rounds / 2 {
+        assert!(values.len() < rounds, "the median of {values:?} is above {bound:?}");
+        values.push(measure().await);
+    }
 }

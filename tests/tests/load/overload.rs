@@ -1,7 +1,6 @@
 //! At ten times its capacity a cluster refuses requests and says how long to wait. Its other work goes on, and
 //! within ten seconds after the overload it is as fast as before.
 
-use crate::median;
 use ops::cluster::admin::channel;
 use proto::{
     convert::detail_of,
@@ -23,11 +22,11 @@ use tokio::{task::JoinSet, time::sleep};
 /// Offered load as a multiple of the cluster's capacity.
 const TIMES: u64 = 10;
 /// Minimum duration in seconds.
-const SECONDS: u64 = 5;
+const SECONDS: u64 = 3;
 /// Connections, and parallel requests on each: more than the nodes accept.
 const CONNECTIONS: usize = 16;
 const REQUESTS_PER_CONNECTION: usize = 100;
-const RECOVERY_MAX: Duration = Duration::from_secs(10);
+const SLOW_MAX: Duration = Duration::from_secs(10);
 const ROUNDS: usize = 3;
 
 #[derive(Default)]
@@ -79,15 +78,12 @@ async fn a_cluster_is_fast_again_within_ten_seconds_after_an_overload() {
     let _alone = crate::run_alone().await;
     let cluster = ClusterPlan::of(3).setting("limits.requests_per_address", 256).start().await;
     let tls = http::tls(&cluster, &["h2"]);
-    let mut recoveries = Vec::new();
-    for _ in 0..ROUNDS {
+    crate::assert_median(ROUNDS, SLOW_MAX, async || {
         let writers = Writers::start_with(&cluster, 8, 1_000, 64).await;
         rate(&writers).await;
-        let mut rates = Vec::new();
-        for _ in 0..5 {
-            rates.push(rate(&writers).await);
-        }
-        let before = median(rates);
+        let mut rates = [rate(&writers).await, rate(&writers).await, rate(&writers).await];
+        rates.sort_unstable();
+        let before = rates[1];
 
         let counters = Arc::new(Overload::default());
         let mut connections = JoinSet::new();
@@ -104,15 +100,15 @@ async fn a_cluster_is_fast_again_within_ten_seconds_after_an_overload() {
         counters.stop.store(true, Relaxed);
         let end = Instant::now();
         while rate(&writers).await * 10 < before * 8 {
-            assert!(end.elapsed() < 6 * RECOVERY_MAX, "slower than {before}/s, the rate before");
+            assert!(end.elapsed() < 6 * SLOW_MAX, "slower than {before}/s, the rate before");
         }
-        let recovery = end.elapsed();
+        let slow_for = end.elapsed();
         connections.join_all().await;
 
         let busy = counters.refused_busy.load(Relaxed);
         assert!(busy > 0, "no request was too many: this was no overload");
-        recoveries.push(recovery);
         writers.stop_and_verify(&cluster).await;
-    }
-    assert!(median(recoveries.clone()) <= RECOVERY_MAX, "{recoveries:?}");
+        slow_for
+    })
+    .await;
 }

@@ -11,8 +11,7 @@ const BOUND: Duration = Duration::from_millis(500);
 async fn a_rolling_restart_delays_no_push_beyond_half_a_second() {
     let _alone = crate::run_alone().await;
     let mut cluster = TestCluster::start(3).await;
-    let mut slowest = Vec::new();
-    for _ in 0..ROUNDS {
+    crate::assert_median(ROUNDS, BOUND, async || {
         let writers = Writers::start(&cluster, 4, 500).await;
         writers.await_pushes(20).await;
         for node in 0..3 {
@@ -23,8 +22,8 @@ async fn a_rolling_restart_delays_no_push_beyond_half_a_second() {
             writers.await_pushes(20).await;
         }
         let written = writers.stop().await;
-        slowest.push(written.iter().map(|client| client.longest).max().unwrap());
         verify(&cluster, &written).await;
-    }
-    assert!(crate::median(slowest.clone()) <= BOUND, "a push took {slowest:?}");
+        written.iter().map(|client| client.longest).max().unwrap()
+    })
+    .await;
 }

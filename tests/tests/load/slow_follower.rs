@@ -22,8 +22,7 @@ async fn a_follower_with_a_tenth_of_a_processor_does_not_slow_pushes() {
     let leader = cluster.leader().await;
     let pid = cluster.nodes()[(leader + 1) % 3].pid().unwrap();
     let pid = Pid::from_raw(i32::try_from(pid).unwrap()).unwrap();
-    let mut ratios = Vec::new();
-    for _ in 0..ROUNDS {
+    crate::assert_median(ROUNDS, 2.0, async || {
         let before = percentile_99(&cluster, leader).await;
         let stop = Arc::new(AtomicBool::new(false));
         let is_stopped = stop.clone();
@@ -38,15 +37,14 @@ async fn a_follower_with_a_tenth_of_a_processor_does_not_slow_pushes() {
         let during = percentile_99(&cluster, leader).await;
         stop.store(true, Relaxed);
         slicing.join().unwrap();
-        ratios.push(during.as_secs_f64() / before.as_secs_f64());
-    }
-    assert!(crate::median(ratios.clone()) <= 2.0, "{ratios:?}");
+        during.as_secs_f64() / before.as_secs_f64()
+    })
+    .await;
 }
 
 /// 99th percentile of the push times at the leader, over a few records again and again.
 async fn percentile_99(cluster: &TestCluster, leader: usize) -> Duration {
-    let endpoint = cluster.nodes()[leader].endpoint.clone();
-    let (mut wallet, _) = create_wallet(cluster.settings_for(&[endpoint]), "phone").await;
+    let (mut wallet, _) = create_wallet(cluster.settings_at(leader), "phone").await;
     let mut times = Vec::new();
     for number in 0..PUSHES {
         let start = Instant::now();

@@ -14,7 +14,9 @@ use std::{
     time::Duration,
 };
 use tests::vault::Vault;
-use tests::{ClusterPlan, TestCluster, Writers, certificates::Signed, run, tools, until};
+use tests::{
+    ClusterPlan, TestCluster, Writers, certificates::Signed, eventually, run, tools, until,
+};
 
 /// Values by series, with the labels that Prometheus adds.
 type Samples = BTreeMap<String, f64>;
@@ -63,6 +65,11 @@ async fn record(cluster: &TestCluster, device: &mut Wallet, paused: Option<usize
         before,
         after: scrape(cluster, paused).await,
     }
+}
+
+/// The present metrics at the time of another recording. Counters grow by their whole value in each step.
+async fn snapshot(cluster: &TestCluster, at: &Recording) -> Recording {
+    Recording { time_s: at.time_s, before: Samples::new(), after: scrape(cluster, None).await }
 }
 
 /// Records a cluster that serves, once nothing of a failover is left in its counters.
@@ -135,9 +142,8 @@ async fn await_metric(
     name: &str,
     is_met: impl Fn(f64) -> bool,
 ) {
-    until(name, async || {
-        (cluster.metrics(node).await.is_some() && is_met(cluster.metric(node, name).await))
-            .then_some(())
+    eventually(name, async || {
+        cluster.metrics(node).await.is_some() && is_met(cluster.metric(node, name).await)
     })
     .await;
 }
@@ -180,13 +186,11 @@ async fn a_lost_quorum_and_a_quarantine_raise_their_alerts() {
     [1, 2].into_iter().for_each(|node| cluster.kill(node));
     let no_quorum = record(&cluster, &mut device, None).await;
     cluster.kill(0);
-    let all_down =
-        Recording { after: scrape(&cluster, None).await, before: Samples::new(), ..healthy };
+    let all_down = snapshot(&cluster, &healthy).await;
     testkit::flip_bit(&cluster.data(2).join("log-marks"), 400);
     assert_eq!(cluster.run_node(2).await.0, 4);
     cluster.start_node(2).await;
-    let quarantined =
-        Recording { after: scrape(&cluster, None).await, before: Samples::new(), ..healthy };
+    let quarantined = snapshot(&cluster, &healthy).await;
     [0, 1].into_iter().for_each(|node| cluster.spawn_node(node));
     await_metric(&cluster, 2, "holdfast_self_healing", |value| value == 1.0).await;
     let mended = record_calm(&cluster, &mut device).await;
@@ -212,11 +216,8 @@ async fn a_paused_follower_raises_the_alert_on_lag() {
     cluster.signal(follower, Signal::CONT);
     await_metric(&cluster, leader, "holdfast_raft_follower_lag", |lag| lag == 0.0).await;
 
-    fire_and_clear(
-        &["ReplicaLagging"],
-        [&healthy, &lagging, &record_calm(&cluster, &mut device).await],
-    )
-    .await;
+    let mended = record_calm(&cluster, &mut device).await;
+    fire_and_clear(&["ReplicaLagging"], [&healthy, &lagging, &mended]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -243,17 +244,14 @@ async fn one_data_centre_raises_the_alert_on_zero_loss_until_others_join() {
 async fn a_wrong_clock_an_old_certificate_and_old_backups_raise_their_alerts() {
     let (mut cluster, mut device, healthy) = start(ClusterPlan::of(3)).await;
     let Some(clock) = give_clock(&mut cluster, 2).await else { return };
-    let archive = cluster.scratch().join("archive").display().to_string();
     let mut recordings = Vec::new();
     for (offset_ms, days) in [(-5_000, 10), (0, 700)] {
         clock.turn(offset_ms).unwrap();
         Signed::for_node(&cluster, 0, days).write(&cluster.nodes()[0].dir, "node");
-        let expiries = cluster.metric(0, "holdfast_certificate_expiry_timestamp_seconds").await;
+        let expiry = "holdfast_certificate_expiry_timestamp_seconds";
+        let before = cluster.metric(0, expiry).await;
         cluster.signal(0, Signal::HUP);
-        await_metric(&cluster, 0, "holdfast_certificate_expiry_timestamp_seconds", |now| {
-            now != expiries
-        })
-        .await;
+        await_metric(&cluster, 0, expiry, |now| now != before).await;
         await_metric(&cluster, 2, "holdfast_clock_offset_seconds", |found| {
             (found - offset_ms as f64 / 1000.0).abs() < 1.0
         })
@@ -264,9 +262,9 @@ async fn a_wrong_clock_an_old_certificate_and_old_backups_raise_their_alerts() {
         );
         recordings.push(record_calm(&cluster, &mut device).await);
     }
-    cluster.run_admin(&["backup", "--to", &archive]).await.succeeded();
-    cluster.run_admin(&["backup", "verify", "--from", &archive]).await.succeeded();
-    cluster.run_admin(&["journal", "--to", &archive]).await.succeeded();
+    cluster.back_up().await;
+    cluster.drill().await.succeeded();
+    cluster.write_journal().await;
     await_metric(&cluster, 0, "holdfast_backup_verified_timestamp_seconds", |time| time > 0.0)
         .await;
     for node in 0..3 {
@@ -317,11 +315,8 @@ async fn a_full_disk_raises_its_alert_and_that_on_writes() {
     disk.ballast().fill(0).unwrap();
     await_metric(&cluster, 0, "holdfast_disk_low", |value| value == 0.0).await;
 
-    fire_and_clear(
-        &["DiskLow", "WritesFailing"],
-        [&healthy, &full, &record_calm(&cluster, &mut device).await],
-    )
-    .await;
+    let mended = record_calm(&cluster, &mut device).await;
+    fire_and_clear(&["DiskLow", "WritesFailing"], [&healthy, &full, &mended]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -342,7 +337,7 @@ async fn a_blocked_export_a_lost_seal_and_an_old_epoch_raise_their_alerts() {
     let healthy = record_calm(&cluster, &mut device).await;
 
     // The node starts with the key file of another cluster.
-    let key = cluster.nodes()[0].dir.join("epoch.key");
+    let key = cluster.key_file(0);
     cluster.stop_node(0).await;
     fs::remove_file(&key).unwrap();
     write_secret(&key, node::epoch_key::generate(None).expose()).unwrap();
@@ -377,18 +372,13 @@ async fn a_token_near_its_end_and_a_sealed_vault_raise_their_alerts() {
     await_metric(&cluster, 0, REMAINING, |left_s| left_s > 86_400.0).await;
     await_metric(&cluster, 0, "holdfast_seal_up", |value| value == 1.0).await;
     let healthy = record_calm(&cluster, &mut device).await;
-    let at_present = async |cluster: &TestCluster| Recording {
-        after: scrape(cluster, None).await,
-        before: Samples::new(),
-        ..healthy
-    };
 
     vault.hand_out_token(json!({ "ttl": "15s", "explicit_max_ttl": "15s" })).await;
     await_metric(&cluster, 0, REMAINING, |left_s| left_s < 5.0).await;
-    let ending = at_present(&cluster).await;
+    let ending = snapshot(&cluster, &healthy).await;
     vault.ask("sys/seal", json!({})).await.unwrap();
     await_metric(&cluster, 0, "holdfast_seal_up", |value| value == 0.0).await;
-    let idle = at_present(&cluster).await;
+    let idle = snapshot(&cluster, &healthy).await;
     cluster.kill(0);
     cluster.start_node(0).await;
     let refusing = record(&cluster, &mut device, None).await;

@@ -28,36 +28,24 @@ async fn every_panel_and_variable_gets_data() {
     prometheus.args(["--config.file=prometheus.yml", "--storage.tsdb.path=samples"]);
     let _prometheus = tools::serve(prometheus, &cluster.scratch().join("prometheus.log"));
     let writers = Writers::start_with(&cluster, 1, 100, 1).await;
+    writers.slow_down();
     cluster.add_device(&cluster.create_wallet("phone").await.1, "tablet").await;
-    let archive = cluster.scratch().join("archive").display().to_string();
-    cluster.run_admin(&["backup", "--to", &archive]).await.succeeded();
-    cluster.run_admin(&["backup", "verify", "--from", &archive]).await.succeeded();
+    cluster.back_up().await;
+    cluster.drill().await.succeeded();
 
     let mut queries = Vec::new();
     for file in files {
         let dashboard: Value = serde_json::from_slice(&fs::read(file).unwrap()).unwrap();
         let text = |value: &Value| value.as_str().unwrap().to_owned();
-        queries.extend(
-            dashboard["panels"]
-                .as_array()
-                .unwrap()
-                .iter()
-                .flat_map(|panel| panel["targets"].as_array().unwrap())
-                .map(|target| text(&target["expr"])),
-        );
-        for variable in dashboard["templating"]["list"]
-            .as_array()
-            .unwrap()
-            .iter()
-            .filter(|variable| variable["type"] == "query")
-        {
+        let list = |value: &Value| value.as_array().unwrap().clone();
+        for panel in list(&dashboard["panels"]) {
+            queries.extend(list(&panel["targets"]).iter().map(|target| text(&target["expr"])));
+        }
+        let variables = list(&dashboard["templating"]["list"]);
+        for variable in variables.iter().filter(|variable| variable["type"] == "query") {
             let query = text(&variable["query"]);
-            let (series, label) = query
-                .strip_prefix("label_values(")
-                .unwrap()
-                .trim_end_matches(')')
-                .rsplit_once(", ")
-                .unwrap();
+            let arguments = query.strip_prefix("label_values(").unwrap().trim_end_matches(')');
+            let (series, label) = arguments.rsplit_once(", ").unwrap();
             queries.push(format!("count by ({label}) ({series}) unless on ({label}) vector(0)"));
         }
     }

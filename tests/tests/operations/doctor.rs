@@ -8,7 +8,7 @@ use jepsen::inject::{
 use ops::cluster::{Scratch, Signal};
 use serde_json::Value;
 use std::{collections::BTreeSet, ffi::OsStr, fs, process::Command};
-use tests::{ClusterPlan, TestCluster, binary, certificates::Signed, run, until};
+use tests::{ClusterPlan, TestCluster, binary, certificates::Signed, eventually, run};
 
 /// Subject and check of each problem. Leaves out those that depend on the machine of the test, unless `of` has them.
 async fn problems(arguments: [&OsStr; 2], of: &[&str]) -> BTreeSet<String> {
@@ -35,9 +35,8 @@ async fn problems(arguments: [&OsStr; 2], of: &[&str]) -> BTreeSet<String> {
 
 async fn await_problems(cluster: &TestCluster, expected: &[&str]) {
     let wanted: BTreeSet<_> = expected.iter().map(|problem| (*problem).to_owned()).collect();
-    until(&format!("the problems are {expected:?}"), async || {
-        (problems(["--dev".as_ref(), cluster.dir().as_ref()], expected).await == wanted)
-            .then_some(())
+    eventually(&format!("the problems are {expected:?}"), async || {
+        problems(["--dev".as_ref(), cluster.dir().as_ref()], expected).await == wanted
     })
     .await;
 }
@@ -46,10 +45,9 @@ async fn await_problems(cluster: &TestCluster, expected: &[&str]) {
 async fn the_faults_of_a_cluster_are_found_also_without_a_quorum() {
     let mut cluster = ClusterPlan::of(3).start().await;
     await_problems(&cluster, &["cluster backup", "cluster drill", "cluster recoverable"]).await;
-    let archive = cluster.scratch().join("archive").display().to_string();
-    cluster.run_admin(&["backup", "--to", &archive]).await.succeeded();
-    cluster.run_admin(&["backup", "verify", "--from", &archive]).await.succeeded();
-    cluster.run_admin(&["journal", "--to", &archive]).await.succeeded();
+    cluster.back_up().await;
+    cluster.drill().await.succeeded();
+    cluster.write_journal().await;
     await_problems(&cluster, &[]).await;
 
     let Some(clock) = give_clock(&mut cluster, 2).await else { return };

@@ -40,12 +40,11 @@ async fn curl(cluster: &TestCluster, stem: &str, path: &str, options: &[&str]) -
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_operator_transfers_joins_drains_and_backs_up_and_sees_a_lost_quorum() {
-    let plan = ClusterPlan::of(3).node("dc3").wallet_groups(2);
-    let archive = plan.scratch().join("archive").display().to_string();
-    let mut cluster = plan.setting("backup.to", archive).create();
+    let mut cluster = ClusterPlan::of(3).node("dc3").wallet_groups(2).with_archive().create();
     cluster.form(&[0, 1, 2], 2).await;
     cluster.start_node(3).await;
     let writers = Writers::start_with(&cluster, 1, 100, 1).await;
+    writers.slow_down();
     cluster
         .await_status(0, "pushes are counted", |status| {
             status.minutes.iter().any(|minute| minute.p99_us > 0)
@@ -99,12 +98,8 @@ async fn only_an_operator_on_a_page_of_the_console_changes_anything() {
         ("operator", "origin:"),
         ("n2/node", &own),
     ] {
-        assert_eq!(
-            code(&cluster, stem, "/console/drain", &["--header", origin, "--data", "node=n3"])
-                .await,
-            "403",
-            "{stem} {origin}"
-        );
+        let form = ["--header", origin, "--data", "node=n3"];
+        assert_eq!(code(&cluster, stem, "/console/drain", &form).await, "403", "{stem} {origin}");
     }
     for path in [
         "/console",
@@ -114,14 +109,8 @@ async fn only_an_operator_on_a_page_of_the_console_changes_anything() {
         "/support/machine.json",
     ] {
         assert_eq!(http::send(&cluster, http::get(path)).await.statuses(), [403], "{path}");
-        assert_eq!(
-            [
-                code(&cluster, "n2/node", path, &[]).await,
-                code(&cluster, "operator", path, &[]).await
-            ],
-            ["403", "200"],
-            "{path}"
-        );
+        assert_eq!(code(&cluster, "n2/node", path, &[]).await, "403", "{path}");
+        assert_eq!(code(&cluster, "operator", path, &[]).await, "200", "{path}");
     }
 
     let status = cluster.status(0).await.unwrap();
@@ -129,11 +118,8 @@ async fn only_an_operator_on_a_page_of_the_console_changes_anything() {
         status.nodes.iter().all(|node| node.state == "active")
             && voters(&status.groups[0]).len() == 3
     );
-    assert_eq!(
-        code(&cluster, "operator", "/console/join", &["--header", &own, "--data", "node=<b>"])
-            .await,
-        "400"
-    );
+    let form = ["--header", &own, "--data", "node=<b>"];
+    assert_eq!(code(&cluster, "operator", "/console/join", &form).await, "400");
     assert!(http::send(&cluster, http::get("/status")).await.text.contains("not being measured"));
 }
 

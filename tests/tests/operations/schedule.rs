@@ -9,9 +9,9 @@ use std::{
         atomic::{AtomicUsize, Ordering::Relaxed},
     },
 };
-use tests::{ClusterPlan, PATIENCE, TestCluster, push_record, s3::S3, until};
+use tests::{ClusterPlan, TestCluster, admin, eventually, push_record, s3::S3, until};
 use tokio::{
-    io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader},
+    io::{AsyncReadExt, AsyncWriteExt},
     net::{TcpListener, TcpStream},
 };
 
@@ -38,34 +38,26 @@ async fn the_schedule_outlives_its_leader_and_its_backups_restore_with_the_journ
         plan.setting("backup.to", place).setting("backup.journal_to", place).start().await;
     let (mut phone, code) = cluster.create_wallet("phone").await;
     let mut stolen = cluster.add_device(&code, "stolen").await;
-    cluster.run_admin(&["backup", "--to", place]).await.succeeded();
-    cluster
-        .run_admin(&["backup", "schedule", "--every", "1s", "--keep", "2s", "--drill-every", "1h"])
-        .await
-        .succeeded();
+    cluster.back_up().await;
+    admin(&cluster, "backup schedule --every 1s --keep 2s --drill-every 1h").await.succeeded();
     cluster.await_status(0, "a drill", |status| status.backup_verified.is_some()).await;
     await_backup(&cluster, 0).await;
 
-    let leader = cluster.find(&cluster.wait_leader(0, PATIENCE).await.unwrap()).unwrap();
+    let leader = cluster.leader_of(0).await;
     cluster.kill(leader);
     let other = (leader + 1) % 3;
     push_record(&mut phone, "licence", "after the failover").await;
     let newest = manifests(&archive).pop().unwrap();
     await_backup(&cluster, other).await;
-    until("the earlier backups expire", async || (!newest.exists()).then_some(())).await;
+    eventually("the earlier backups expire", async || !newest.exists()).await;
     // That of the operator stays, with the chunks that it shared with them.
     let oldest = manifests(&archive).remove(0);
     let name = oldest.file_stem().unwrap().to_str().unwrap();
     cluster.run_admin(&["backup", "verify", "--from", place, "--backup", name]).await.succeeded();
 
     // The journal goes on without further backups.
-    cluster.run_admin(&["backup", "schedule", "--every", "1000d"]).await.succeeded();
-    cluster.run_admin(&["backup", "now"]).await.succeeded();
-    cluster
-        .await_status(other, "no task is left", |status| {
-            !status.backup_requested && status.backup_task.is_none()
-        })
-        .await;
+    admin(&cluster, "backup schedule --every 1000d").await.succeeded();
+    cluster.back_up_now(other).await;
     phone.revoke(stolen.device()).await.unwrap();
     until("the journal has the revocation", async || {
         let status: serde_json::Value =
@@ -74,19 +66,9 @@ async fn the_schedule_outlives_its_leader_and_its_backups_restore_with_the_journ
     })
     .await;
     cluster.kill_all();
-    let (target, ca) = (TestCluster::start_for_restore(&cluster, 1).await, cluster.ca());
-    let restore = [
-        "restore",
-        "--from",
-        place,
-        "--journal",
-        place,
-        "--backup-ca",
-        ca.to_str().unwrap(),
-        "--scheduled",
-    ];
-    target.run_admin(&restore[..7]).await.failed(4, "add --scheduled");
-    target.run_admin(&restore).await.succeeded();
+    let target = TestCluster::start_for_restore(&cluster, 1).await;
+    target.restore_with_journal(&cluster, "").await.failed(4, "add --scheduled");
+    target.restore_with_journal(&cluster, "--scheduled").await.succeeded();
 
     stolen.reconnect(target.settings()).unwrap();
     assert_eq!(stolen.pull().await.unwrap_err().class(), client::Class::Refused);
@@ -104,10 +86,10 @@ async fn a_failure_shows_in_the_status_until_the_task_succeeds() {
     let archive = plan.scratch().join("archive");
     std::fs::write(&archive, "a file is in the way").unwrap();
     let cluster = plan.setting("backup.to", archive.to_str().unwrap()).start().await;
-    cluster.run_admin(&["backup", "schedule", "--every", "0"]).await.failed(2, "--off");
-    cluster.run_admin(&["backup", "schedule", "--keep", "200y"]).await.failed(1, "a hundred years");
+    admin(&cluster, "backup schedule --every 0").await.failed(2, "--off");
+    admin(&cluster, "backup schedule --keep 200y").await.failed(1, "a hundred years");
 
-    cluster.run_admin(&["backup", "schedule", "--drill-every", "0"]).await.succeeded();
+    admin(&cluster, "backup schedule --drill-every 0").await.succeeded();
     cluster
         .await_status(0, "a failure", |status| {
             status
@@ -123,7 +105,7 @@ async fn a_failure_shows_in_the_status_until_the_task_succeeds() {
             status.backup_taken.is_some() && status.backup_task.is_none()
         })
         .await;
-    let off = cluster.run_admin(&["backup", "schedule", "--off"]).await.succeeded();
+    let off = admin(&cluster, "backup schedule --off").await.succeeded();
     assert_eq!(cluster.run_admin(&["status"]).await.succeeded()["backup_schedule"], off);
 }
 
@@ -131,14 +113,8 @@ async fn a_failure_shows_in_the_status_until_the_task_succeeds() {
 const FAULTS: [u16; 8] = [0, 200, 409, 200, 500, 200, 503, 200];
 
 /// Passes one request. Returns `None` if the connection breaks.
-async fn relay(client: TcpStream, server: SocketAddr, writes: &AtomicUsize) -> Option<()> {
-    let (mut client, mut head) = (BufReader::new(client), String::new());
-    while !head.ends_with("\r\n\r\n") {
-        client.read_line(&mut head).await.ok().filter(|length| *length > 0)?;
-    }
-    let length = head.lines().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
-    let mut body = vec![0; length.unwrap_or(0)];
-    client.read_exact(&mut body).await.ok()?;
+async fn relay(mut client: TcpStream, server: SocketAddr, writes: &AtomicUsize) -> Option<()> {
+    let (head, body) = crate::read_request(&mut client).await?;
     let fault = if !head.starts_with("PUT") {
         200
     } else {
@@ -147,25 +123,14 @@ async fn relay(client: TcpStream, server: SocketAddr, writes: &AtomicUsize) -> O
     let mut response = Vec::new();
     if fault != 409 {
         let mut server = TcpStream::connect(server).await.ok()?;
-        server
-            .write_all(
-                &[head.replacen("\r\n", "\r\nconnection: close\r\n", 1).into_bytes(), body]
-                    .concat(),
-            )
-            .await
-            .ok()?;
+        let head = head.replacen("\r\n", "\r\nconnection: close\r\n", 1);
+        server.write_all(&[head.into_bytes(), body].concat()).await.ok()?;
         server.read_to_end(&mut response).await.ok()?;
     }
     match fault {
         0 => Some(()),
         200 => client.write_all(&response).await.ok(),
-        _ => client
-            .write_all(
-                format!("HTTP/1.1 {fault} -\r\ncontent-length: 0\r\nconnection: close\r\n\r\n")
-                    .as_bytes(),
-            )
-            .await
-            .ok(),
+        _ => crate::respond(&mut client, fault, "").await,
     }
 }
 
@@ -198,10 +163,7 @@ async fn a_locked_bucket_gets_backups_through_a_proxy_that_fails() {
     let (mut phone, code) = cluster.create_wallet("phone").await;
     push_record(&mut phone, "licence", "in a locked bucket").await;
 
-    cluster
-        .run_admin(&["backup", "schedule", "--every", "1s", "--keep", "1s", "--drill-every", "1h"])
-        .await
-        .succeeded();
+    admin(&cluster, "backup schedule --every 1s --keep 1s --drill-every 1h").await.succeeded();
 
     cluster.await_log(0, "restore drill passed").await;
     cluster.await_log(0, "expired backup deleted").await;

@@ -5,10 +5,7 @@ use ops::cluster::files::write_secret;
 use serde_json::{Value, json};
 use std::{fs, path::Path, process::Command};
 use tests::{ClusterPlan, TestCluster, push_record, run, tools, until};
-use tokio::{
-    io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader},
-    net::TcpListener,
-};
+use tokio::net::TcpListener;
 
 /// The names and the joined contents of the files of a report.
 async fn unpack(report: &Path) -> [String; 2] {
@@ -66,7 +63,7 @@ async fn a_report_has_every_node_that_answers_and_no_secret() {
         assert!(content.contains(part), "no {part}");
     }
     let key = fs::read_to_string(cluster.nodes()[0].dir.join("node.key")).unwrap();
-    let epoch_key = hex::encode(fs::read(cluster.nodes()[0].dir.join("epoch.key")).unwrap());
+    let epoch_key = hex::encode(fs::read(cluster.key_file(0)).unwrap());
     for secret in [
         "planted",
         code.reveal().as_str(),
@@ -102,28 +99,10 @@ async fn alerts_are_routed_by_their_priority() {
 async fn receive(tickets: &TcpListener, status: u16) -> (String, Vec<u8>) {
     let accepted =
         tokio::time::timeout(tests::PATIENCE, tickets.accept()).await.expect("a request");
-    let (mut stream, mut head) = (BufReader::new(accepted.unwrap().0), String::new());
-    while !head.ends_with("\r\n\r\n") {
-        assert!(stream.read_line(&mut head).await.unwrap() > 0);
-    }
-    let mut body = vec![
-        0;
-        head.lines()
-            .find_map(|line| line.strip_prefix("content-length: ")?.parse().ok())
-            .unwrap()
-    ];
-    stream.read_exact(&mut body).await.unwrap();
-    stream
-        .write_all(
-            format!(
-                "HTTP/1.1 {status} -\r\nconnection: close\r\n\r\n{}",
-                json!({ "key": "OPS-7" })
-            )
-            .as_bytes(),
-        )
-        .await
-        .unwrap();
-    (head, body)
+    let mut stream = accepted.unwrap().0;
+    let request = crate::read_request(&mut stream).await.unwrap();
+    crate::respond(&mut stream, status, r#"{"key":"OPS-7"}"#).await.unwrap();
+    request
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -2,7 +2,7 @@
 
 use ops::cluster::Signal;
 use rustls::pki_types::CertificateDer;
-use tests::{TestCluster, certificates::Signed, http, until};
+use tests::{TestCluster, certificates::Signed, eventually, http, until};
 
 async fn presented(cluster: &TestCluster) -> CertificateDer<'static> {
     let stream = http::connect(cluster, http::tls(cluster, &["h2"])).await.unwrap();
@@ -32,10 +32,8 @@ async fn a_renewed_certificate_is_used_without_a_restart() {
 
     renewed.write(&dir, "node");
     cluster.signal(0, Signal::HUP);
-    until("the new certificate is presented", async || {
-        (presented(&cluster).await != before).then_some(())
-    })
-    .await;
+    eventually("the new certificate is presented", async || presented(&cluster).await != before)
+        .await;
     // A restarted node accepts the new certificate.
     cluster.stop_node(1).await;
     cluster.start_node(1).await;

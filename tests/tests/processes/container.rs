@@ -2,16 +2,10 @@
 //! every kind of outside server.
 
 use crate::outside::{self, Outside};
-use ops::cluster::{files::write_secret, ports::ReservedPort};
+use ops::cluster::files::write_secret;
 use rustix::process::{Pid, Signal, kill_process};
-use std::{
-    fs,
-    net::Ipv4Addr,
-    os::unix::fs::{MetadataExt, PermissionsExt},
-    path::Path,
-    process::Command,
-};
-use tests::{ClusterPlan, binary, run, tools};
+use std::{fs, os::unix::fs::MetadataExt, path::Path, process::Command};
+use tests::{ClusterPlan, binary, free_port, run, tools, write_script};
 
 /// User id of the node, as in the Containerfile.
 const USER: u32 = 65_532;
@@ -91,13 +85,12 @@ async fn the_image_runs_a_node_as_an_unprivileged_user() {
         let (file, home) = (home.join(name), home.display());
         let deploy = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy");
         let text = format!(
-            "#!/bin/sh\nset -eu\ncd {home}\nexport HOME={home} BUILDAH_ISOLATION=chroot DEPLOY={} \
+            "set -eu\ncd {home}\nexport HOME={home} BUILDAH_ISOLATION=chroot DEPLOY={} \
              CONTAINERS_STORAGE_CONF={home}/storage.conf HOLDFAST_PROGRAM={}\n{commands}",
             deploy.display(),
             binary().display()
         );
-        fs::write(&file, text).unwrap();
-        fs::set_permissions(&file, fs::Permissions::from_mode(0o755)).unwrap();
+        write_script(&file, &text);
         file
     };
     let built = run(Command::new(script("build.sh", &[PREPARE, BUILD].concat()))).await;
@@ -110,7 +103,7 @@ async fn the_image_runs_a_node_as_an_unprivileged_user() {
     cluster.form(&[0], 1).await;
     assert!(home.join("data/db").is_dir(), "its data is on the mounted disk");
     outside.await_every_kind_of_request(&cluster).await;
-    let port = ReservedPort::any(Ipv4Addr::LOCALHOST.into()).unwrap();
+    let port = free_port();
     let mut webhook = Command::new(script("webhook.sh", WEBHOOK));
     webhook.args([&cluster.endpoints()[0], &port.address().to_string()]);
     let _webhook = tools::serve(webhook, &home.join("webhook.log"));

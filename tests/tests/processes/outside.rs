@@ -16,14 +16,14 @@ const HOST: &str = "outside.test";
 
 /// Names each kind of server in the settings.
 pub(crate) fn name_servers(plan: ClusterPlan) -> ClusterPlan {
-    let witness = crypto::note::NoteSigner::new("witness", &crypto::Secret32::new(&[1; 32]));
+    let cosigner = crypto::note::NoteSigner::new("witness", &crypto::Secret32::new(&[1; 32]));
     plan.setting("oidc.issuer", format!("https://{HOST}/provider"))
         .setting("oidc.audience", "wallets")
         .setting("second_key.source", "transit")
         .setting("second_key.url", format!("https://{HOST}/v1/transit"))
         .setting("second_key.file", "vault.token")
         .setting("status.issuers", vec![format!("https://{HOST}")])
-        .setting("audit.witnesses", vec![format!("https://{HOST}/witness {}", witness.verifier())])
+        .setting("audit.witnesses", vec![format!("https://{HOST}/witness {}", cosigner.verifier())])
         .setting("audit.export_to", "s3://audit/log")
         .setting("backup.to", "s3://backups/all")
 }

@@ -37,18 +37,18 @@ impl StoppedNode {
         StoppedNode { cluster, node, intact }
     }
 
-    /// Restores the directory. Returns its path.
-    fn restore(&self) -> PathBuf {
+    /// Resets the directory. Returns its path.
+    fn reset(&self) -> PathBuf {
         let data = self.cluster.data(self.node);
         fs::remove_dir_all(&data).unwrap();
         copy_directory(&self.intact, &data);
         data
     }
 
-    /// Restores the directory, damages it, and starts the node. It must stop, name the damaged file, and say what to
+    /// Resets the directory, damages it, and starts the node. It must stop, name the damaged file, and say what to
     /// do. Returns its output.
     async fn refuses(&mut self, case: &str, damage: impl FnOnce(&Path) -> PathBuf) -> String {
-        let file = damage(&self.restore());
+        let file = damage(&self.reset());
         let (code, log) = self.cluster.run_node(self.node).await;
         assert_eq!(code, 4, "{case}: {log}");
         let name = file.file_name().unwrap().to_str().unwrap();
@@ -138,7 +138,7 @@ async fn damage_of_table_files_stops_the_node() {
     node.refuses("two table files in each other's place", swap).await;
 
     // The database's informational files are not needed.
-    let mut files = files_below(&node.restore().join("db")).unwrap();
+    let mut files = files_below(&node.reset().join("db")).unwrap();
     files.retain(|file| file.to_str().unwrap().contains("OPTIONS"));
     flip_bit(&files[0], 500);
     files[1..].iter().for_each(|file| fs::remove_file(file).unwrap());

@@ -131,10 +131,10 @@ async fn disks_below_their_reserve_refuse_pushes_but_not_revocations() {
     disks.iter().for_each(|disk| disk.ballast().free().unwrap());
     phone.put(Record::new("opaque", "after", "room again")).unwrap();
     until("pushes go on", async || phone.push().await.ok()).await;
-    let restored = cluster.add_device(&code, "another").await;
+    let recovered = cluster.add_device(&code, "another").await;
     let record = |wallet: &Wallet, name: &str| wallet.get(name).unwrap();
     for name in ["before", "too much", "after"] {
-        assert_eq!(record(&restored, name), record(&phone, name), "{name}");
+        assert_eq!(record(&recovered, name), record(&phone, name), "{name}");
     }
 }
 

@@ -1,10 +1,10 @@
-//! One device approves another.
+//! One device pairs another.
 
-use crate::{archive, channel, names, restore, with_clock};
+use crate::{channel, names, restore, with_clock};
 use client::{
     AccessError, Class, Comparison, JoinOptions, Joining, Protection, Scope, Settings, Storage,
 };
-use crypto::approval::{Exchange, PairingNumber, PairingSecret};
+use crypto::pairing::{Exchange, PairingNumber, PairingSecret};
 use proto::v1::{SendRequest, approvals_client::ApprovalsClient};
 use tests::{ClusterPlan, TestCluster, push_record, until};
 
@@ -33,13 +33,13 @@ async fn inject(cluster: &TestCluster, mailbox: [u8; 16], number: u32, message: 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn approval_works_once_across_nodes_and_a_failover() {
+async fn pairing_works_once_across_nodes_and_a_failover() {
     let mut cluster = TestCluster::start(3).await;
     let (mut phone, _) = cluster.create_wallet("phone").await;
     push_record(&mut phone, "licence", "B").await;
     for by_digits in [false, true] {
-        let leader = cluster.find(&cluster.wait_leader(1, tests::PATIENCE).await.unwrap()).unwrap();
-        let at = |node: usize| cluster.settings_for(&cluster.endpoints()[node % 3..][..1]);
+        let leader = cluster.leader_of(1).await;
+        let at = |node: usize| cluster.settings_at(node % 3);
         phone.reconnect(at(leader + 1)).unwrap();
         let (mut joining, invitation) = begin(at(leader + 2), by_digits);
 
@@ -61,7 +61,7 @@ async fn approval_works_once_across_nodes_and_a_failover() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn approvals_expire_and_those_by_digits_are_limited() {
+async fn pairings_expire_and_those_by_digits_are_limited() {
     let Some((plan, clock)) = with_clock(1) else { return };
     let cluster = plan.start().await;
     let (mut phone, recovery) = cluster.create_wallet("phone").await;
@@ -93,7 +93,7 @@ async fn substituted_keys_are_detected() {
     let cluster = TestCluster::start(1).await;
     let (mut phone, _) = cluster.create_wallet("phone").await;
     let [real, guessed] = [(); 2].map(|()| PairingSecret::generate(&mut rand::rng()));
-    let (invitation, forged) = (real.reveal(), guessed.pairing().seal(1, b"other keys"));
+    let (invitation, forged) = (real.reveal(), guessed.pairing().encrypt(1, b"other keys"));
     let (request, ()) = tokio::join!(
         phone.approval_request(invitation.as_str()),
         inject(&cluster, real.pairing().mailbox, 1, forged)
@@ -124,11 +124,11 @@ async fn read(cluster: &TestCluster, mailbox: [u8; 16], number: u32) -> Vec<u8> 
 
 /// The new device reaches a copy of the cluster that lacks the last change. An accomplice adds it there too.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_new_device_refuses_a_state_before_that_of_its_approver() {
+async fn a_new_device_refuses_a_state_before_that_of_the_device_that_pairs_it() {
     let cluster = TestCluster::start(1).await;
     let (mut phone, code) = cluster.create_wallet("phone").await;
     let mut accomplice = cluster.add_device(&code, "accomplice").await;
-    archive(&cluster, "backup").await;
+    cluster.back_up().await;
     let copy = restore(&cluster, ClusterPlan::of(1), false).await;
     accomplice.reconnect(copy.settings()).unwrap();
     push_record(&mut phone, "last", "change").await;
