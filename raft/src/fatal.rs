@@ -71,15 +71,12 @@ impl FatalSignal {
 
     /// Waits for the signal.
     pub(crate) async fn wait(&self) -> End {
-        let mut watch = self.0.subscribe();
-        loop {
-            if let Some(reason) = watch.borrow_and_update().clone() {
-                return reason;
-            }
+        let mut reasons = self.0.subscribe();
+        let raised = reasons.wait_for(Option::is_some).await.ok().and_then(|end| end.clone());
+        match raised {
+            Some(end) => end,
             // The sender lives as long as `self`.
-            if watch.changed().await.is_err() {
-                return std::future::pending().await;
-            }
+            None => std::future::pending().await,
         }
     }
 }

@@ -17,6 +17,7 @@ use types::{
 };
 
 use crate::error::ProposeError;
+use crate::force_quorum::record::{ForcedMembership, ForcedQuorum};
 use crate::log::watermarks::Watermark;
 use crate::log::{entry, keys, watermarks};
 use crate::membership::bootstrap::Draft;
@@ -29,8 +30,7 @@ use crate::raft_types::{
     CommandBytes, Entry, LogId, Membership, Replica, SnapshotMeta, StoredMembership, TypeConfig,
     Vote, leader_id,
 };
-use crate::recovery::forced_recovery::{ForcedMembership, ForcedRecovery};
-use crate::recovery::note::{self, Note, Task};
+use crate::repair::note::{self, Note, Task};
 use crate::state_machine::checkpoints::Checkpoints;
 use crate::transport::messages::{ControlKind, DiskHealth, decode_append, encode_append};
 use crate::wire::bounds::{ALLOWED, END};
@@ -271,10 +271,10 @@ fn the_outbox_keeps_its_bytes() {
     assert_frozen(include_str!("../tests/formats/v006_outbox.hex"), &formats);
 }
 
-/// The stored record of a forced recovery.
+/// The stored record of a forced quorum.
 #[test]
-fn forced_recoveries_keep_their_bytes() {
-    let undecided = ForcedRecovery {
+fn forced_quorums_keep_their_bytes() {
+    let undecided = ForcedQuorum {
         plan: [7; 32],
         operators: ["ann".to_owned(), "ben".to_owned()],
         driver: NodeId(1),
@@ -291,15 +291,15 @@ fn forced_recoveries_keep_their_bytes() {
         membership: joint(),
     };
     let memberships = Some(vec![forced(0, None), forced(2, Some(id(7)))]);
-    let decided = ForcedRecovery { memberships, ..undecided.clone() };
+    let decided = ForcedQuorum { memberships, ..undecided.clone() };
     let samples = [("mandate", undecided), ("mandate_with_cuts", decided)].map(|(name, value)| {
         let bytes = value.encode();
-        assert_eq!(ForcedRecovery::decode(&bytes), Ok(value));
+        assert_eq!(ForcedQuorum::decode(&bytes), Ok(value));
         for at in 0..bytes.len() {
             let mut damaged = bytes.clone();
             damaged[at] ^= 1;
-            assert!(ForcedRecovery::decode(&damaged).is_err(), "byte {at}");
-            assert!(ForcedRecovery::decode(&bytes[..at]).is_err(), "cut at {at}");
+            assert!(ForcedQuorum::decode(&damaged).is_err(), "byte {at}");
+            assert!(ForcedQuorum::decode(&bytes[..at]).is_err(), "cut at {at}");
         }
         (name, bytes)
     });

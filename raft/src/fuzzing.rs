@@ -11,13 +11,13 @@ use openraft::raft::{
 use store::Reply;
 
 use crate::error::ProposeError;
+use crate::force_quorum::record::ForcedQuorum;
 use crate::log::{entry, watermarks};
 use crate::membership::bootstrap::Draft;
 use crate::membership::registry::NodeRegistry;
 use crate::node::identity;
 use crate::node::status::GroupView;
 use crate::raft_types::{LogId, Membership, SnapshotMeta, TypeConfig, Vote};
-use crate::recovery::forced_recovery::ForcedRecovery;
 use crate::transport::messages::{decode_append, encode_append};
 use crate::wire::{Format, decode, encode};
 
@@ -49,9 +49,9 @@ const STORED: &[Parser] = &[
     again::<Membership>,
     again::<NodeRegistry>,
     |bytes| {
-        let mut sealed = bytes.to_vec();
-        sealed.extend_from_slice(&crc32c::crc32c(&bytes).to_be_bytes());
-        let mut again = ForcedRecovery::decode(&sealed).ok()?.encode();
+        let mut file = bytes.to_vec();
+        file.extend_from_slice(&crc32c::crc32c(&bytes).to_be_bytes());
+        let mut again = ForcedQuorum::decode(&file).ok()?.encode();
         again.truncate(again.len() - 4);
         Some(again.into())
     },

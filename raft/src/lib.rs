@@ -16,7 +16,8 @@
 //! | `transport` | authenticated connections between nodes |
 //! | `membership` | bootstrap, join, drain, remove; replica placement and the changes towards it |
 //! | `slots` | moves of slots between groups |
-//! | `recovery` | repair of damaged directories; forced recovery after data centres are lost |
+//! | `repair` | repair of damaged directories, and quarantine |
+//! | `force_quorum` | going on without lost data centres |
 //! | `maintenance` | checks of disks, replicas and peers |
 //!
 //! Not here: the meaning of commands (`store`) and authorization (`services`). No openraft type leaves this crate.
@@ -28,6 +29,9 @@ mod disk;
 mod error;
 mod fatal;
 #[cfg(test)]
+mod fixtures;
+mod force_quorum;
+#[cfg(test)]
 mod frozen;
 #[cfg(fuzzing)]
 pub mod fuzzing;
@@ -37,7 +41,7 @@ mod membership;
 mod metrics;
 mod node;
 mod raft_types;
-mod recovery;
+mod repair;
 #[cfg(test)]
 mod simulation;
 mod slots;
@@ -48,14 +52,14 @@ mod wire;
 pub use config::{MaintenanceConfig, NodeConfig, PROPOSAL_BYTES, Timing, TimingError};
 pub use error::{ClusterError, ProposeError, ReadError, StartError};
 pub use fatal::End;
-pub use log::recover::LogError;
+pub use force_quorum::plan::{GroupQuorum, QuorumPlan};
+pub use log::open::LogError;
 pub use membership::bootstrap::NewCluster;
 pub use membership::request::OperationId;
 pub use node::Node;
 pub use node::identity::{Assignment, Identity, IdentityError};
 pub use node::status::{GroupStatus, NodeStatus, ReplicaStatus};
-pub use recovery::plan::{GroupRecovery, RecoveryPlan};
-pub use recovery::repair::{Opened, open};
+pub use repair::directory::{Opened, open};
 pub use slots::Slots;
 pub use transport::handshake::HelloError;
 

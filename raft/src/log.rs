@@ -21,15 +21,15 @@ use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use openraft::{EntryPayload, OptionalSend};
 
 use crate::fatal::FatalSignal;
-use crate::log::recover::SharedLog;
+use crate::log::open::SharedLog;
 use crate::log::writer::{Append, Job, LogQueue};
 use crate::raft_types::{Entry, LogId, TypeConfig, Vote};
 
 pub(crate) mod entry;
 mod entry_cache;
 pub(crate) mod keys;
+pub(crate) mod open;
 mod read;
-pub(crate) mod recover;
 mod size;
 pub(crate) mod watermarks;
 pub(crate) mod writer;

@@ -1,4 +1,4 @@
-//! Self-maintenance: a node watches its disk, its peers and its state, so that no operator has to.
+//! Self-maintenance: a node monitors its disk, its peers and its state, so that no operator has to.
 //!
 //! | module | task |
 //! |---|---|
@@ -24,7 +24,7 @@ mod scrub;
 
 /// Starts all maintenance tasks, on a node that runs its groups.
 pub(crate) fn start(node: &Arc<Inner>) {
-    reserve::start(&node.env, &node.health);
+    reserve::start(node);
     node.health.start();
     log_budget::start(node);
     digests::start(node);

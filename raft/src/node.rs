@@ -30,8 +30,8 @@ use crate::membership::level;
 use crate::membership::request::OperationId;
 use crate::membership::rule::is_majority;
 use crate::raft_types::command::Trace;
-use crate::recovery::note::Note;
-use crate::recovery::state::RecoveryState;
+use crate::repair::note::Note;
+use crate::repair::state::RepairState;
 use crate::transport::handshake::{self, HelloError};
 use crate::transport::peers::Peers;
 
@@ -76,7 +76,7 @@ pub(crate) struct Inner {
     pub(crate) health: Arc<Health>,
     pub(crate) abstention: Abstention,
     pub(crate) discovery: Arc<Discovery>,
-    pub(crate) recovery: RecoveryState,
+    pub(crate) repairs: RepairState,
     pub(crate) outbox: Outbox,
 }
 
@@ -249,7 +249,7 @@ impl Node {
         })
     }
 
-    /// Watches the position up to which this node has applied a group's log.
+    /// Subscribes to the position up to which this node has applied a group's log.
     pub fn applied(&self, group: GroupId) -> Option<watch::Receiver<Option<store::Position>>> {
         self.inner.groups.get(group).map(|group| group.state.applied())
     }

@@ -17,6 +17,7 @@ use std::fmt::Write as _;
 use std::process::{Command, Stdio};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use tempfile::TempDir;
 use types::GroupId;
@@ -40,7 +41,7 @@ mod stage;
 /// Wallets of the store's tests.
 #[path = "../../store/tests/store/support/wallet.rs"]
 #[allow(dead_code)]
-mod wallet;
+pub(crate) mod wallet;
 
 #[path = "../../common/net/tests/listener/certificates.rs"]
 #[allow(dead_code, unreachable_pub)]
@@ -61,6 +62,12 @@ const SEEDS: &str = "HOLDFAST_SIM_SEEDS";
 const FIRST: &str = "HOLDFAST_SIM_FIRST";
 /// Number of seeds in the gate: enough that each event of [`COVERED`] occurs several times.
 const GATE: u64 = 120;
+/// Environment variable: for how many seconds faults are injected.
+const FAULTS: &str = "HOLDFAST_SIM_FAULT_SECONDS";
+
+/// The default of [`FAULTS`].
+const FAULT_S: u64 = 25;
+
 /// Environment variable: prints the whole trace.
 const TRACE: &str = "HOLDFAST_SIM_TRACE";
 
@@ -164,11 +171,12 @@ impl Outcome {
     }
 }
 
-/// Runs a seed in its own process. Returns the output and the result.
-fn run_in_subprocess(seed: u64) -> (String, Option<Outcome>) {
+/// Runs a seed in its own process, by default with faults for `fault_s`. Returns the output and the result.
+fn run_in_subprocess(seed: u64, fault_s: u64) -> (String, Option<Outcome>) {
     let child = Command::new(std::env::current_exe().unwrap())
         .args(["--exact", "simulation::one_seed", "--nocapture", "--test-threads=1"])
         .env(SEED, seed.to_string())
+        .env(FAULTS, number(FAULTS).unwrap_or(fault_s).to_string())
         .stdin(Stdio::null())
         .output()
         .unwrap();
@@ -183,7 +191,7 @@ fn run_in_subprocess(seed: u64) -> (String, Option<Outcome>) {
 #[test]
 fn one_seed() {
     let Some(seed) = number(SEED) else { return };
-    let outcome = run::run(seed);
+    let outcome = run::run(seed, Duration::from_secs(number(FAULTS).unwrap_or(FAULT_S)));
     say(&format!("\n{}", outcome.show()));
     assert!(!outcome.violated, "seed {seed} broke something: see above");
 }
@@ -207,7 +215,7 @@ fn seeds_keep_the_invariants() {
         for _ in 0..workers {
             scope.spawn(|| {
                 while let Some(seed) = seeds.get(next.fetch_add(1, Ordering::Relaxed) as usize) {
-                    let (output, outcome) = run_in_subprocess(*seed);
+                    let (output, outcome) = run_in_subprocess(*seed, FAULT_S);
                     match outcome.filter(|outcome| !outcome.violated) {
                         Some(outcome) => {
                             let mut total = total.lock().unwrap();
@@ -239,10 +247,13 @@ fn seeds_keep_the_invariants() {
 /// gives another trace.
 #[test]
 fn a_seed_run_twice_gives_the_same_trace() {
-    // Three nodes; five and a spare, with an operator; three and a spare.
-    let traces = [7, 12, 10].map(|seed| {
-        let [one, again] = [seed, seed].map(|seed| run_in_subprocess(seed).1.unwrap());
-        assert_eq!(one, again, "seed {seed}");
+    // Three nodes; five and a spare; three and a spare, whose operator gets the full time for drains.
+    let runs = [(7, 8), (12, 8), (10, FAULT_S)].map(|(seed, fault_s)| {
+        [(); 2].map(|()| std::thread::spawn(move || run_in_subprocess(seed, fault_s).1.unwrap()))
+    });
+    let traces = runs.map(|twice| {
+        let [one, again] = twice.map(|run| run.join().unwrap());
+        assert_eq!(one, again);
         one.trace
     });
     assert!(traces[0] != traces[1] && traces[1] != traces[2], "{traces:x?}");

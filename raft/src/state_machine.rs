@@ -148,19 +148,14 @@ fn to_store(entry: Entry) -> store::Entry {
 
 /// The snapshot meta for an applied position and membership.
 pub(crate) fn meta(applied: Applied) -> io::Result<SnapshotMeta> {
-    let (last_log_id, last_membership) = position_and_membership(applied)?;
-    Ok(SnapshotMeta { last_log_id, last_membership })
-}
-
-fn position_and_membership(applied: Applied) -> io::Result<(Option<LogId>, StoredMembership)> {
-    let membership = match applied.membership {
+    let last_membership = match applied.membership {
         None => StoredMembership::default(),
         Some((at, bytes)) => {
             let membership = decode(&bytes).map_err(io::Error::other)?;
             StoredMembership::new(Some(log_id(&at)), membership)
         }
     };
-    Ok((applied.position.as_ref().map(log_id), membership))
+    Ok(SnapshotMeta { last_log_id: applied.position.as_ref().map(log_id), last_membership })
 }
 
 impl RaftStateMachine<TypeConfig> for StateMachine {
@@ -169,7 +164,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
 
     async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), io::Error> {
         self.settle().await?;
-        position_and_membership(self.state.machine.lock().applied())
+        self.meta().map(|meta| (meta.last_log_id, meta.last_membership))
     }
 
     async fn apply<S>(&mut self, mut entries: S) -> Result<(), io::Error>
@@ -213,7 +208,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     ) -> Result<(), io::Error> {
         self.settle().await?;
         data.install(&self.state).await?;
-        let (applied, _) = position_and_membership(self.state.machine.lock().applied())?;
+        let applied = self.meta()?.last_log_id;
         if applied != meta.last_log_id {
             let group = self.state.group;
             let reason =

@@ -3,7 +3,7 @@
 use store::Damage;
 use types::GroupId;
 
-use crate::log::recover::LogError;
+use crate::log::open::LogError;
 use crate::node::identity::IdentityError;
 
 /// Why a node did not start. Each message says what to do.

@@ -15,7 +15,7 @@ use types::{FormatError, GroupId};
 use crate::disk::run_blocking;
 use crate::error::with_causes;
 use crate::fatal::{End, FatalSignal};
-use crate::log::recover::SharedLog;
+use crate::log::open::SharedLog;
 use crate::log::{entry, keys};
 use crate::raft_types::Entry;
 

@@ -3,7 +3,6 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 
-use openraft::EntryPayload;
 use openraft::storage::{IOFlushed, RaftLogReader, RaftLogStorage, RaftLogStorageExt};
 use openraft::type_config::TypeConfigExt;
 use store::engine::memory::{Crash, MemoryEngine};
@@ -11,16 +10,17 @@ use store::engine::rocks::{Memory, RocksEngine};
 use store::{Batch, Column, Durability, Engine};
 use types::GroupId;
 
-use super::recover::{CACHE_BYTES, LogError, open_watermarks, recover};
+use super::open::{CACHE_BYTES, LogError, open_log, open_watermarks};
 use super::watermarks::{self, DurableWatermarks, Watermark};
 use super::{GroupLog, RUN_BYTES, keys};
-use crate::raft_types::{Entry, TypeConfig};
+use crate::fixtures::{blank, id, vote};
+use crate::raft_types::TypeConfig;
 use crate::wire::bounds::END;
 use crate::wire::encode;
 
 pub(super) mod harness;
 
-use harness::{HookedEngine, Logs, entry, id, vote};
+use harness::{HookedEngine, Logs, entry};
 
 async fn indexes(log: &mut GroupLog) -> Vec<u64> {
     log.try_get_log_entries(..).await.unwrap().iter().map(|entry| entry.log_id.index).collect()
@@ -245,11 +245,10 @@ fn terms_and_indexes_out_of_range_are_damage() {
         batch.put(Column::Log, &key, value);
         engine.write(batch, Durability::Synced).unwrap();
         let engine: Arc<dyn Engine> = Arc::new(engine);
-        recover(&engine, GroupId(2), Watermark::default())
+        open_log(&engine, GroupId(2), Watermark::default())
     };
     let entry_at = |term, index| {
-        let entry = Entry { log_id: id(term, index), payload: EntryPayload::Blank };
-        opened(keys::entry(GroupId(2), index), &super::entry::encode_entry(&entry))
+        opened(keys::entry(GroupId(2), index), &super::entry::encode_entry(&blank(term, index)))
     };
     let purged_at = |term, index| opened(keys::purged(GroupId(2)), &encode(&id(term, index)));
     let voted_in = |term| opened(keys::vote(GroupId(2)), &encode(&vote(term)));

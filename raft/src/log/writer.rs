@@ -21,7 +21,7 @@ use types::GroupId;
 use crate::error::with_causes;
 use crate::fatal::FatalSignal;
 use crate::log::keys;
-use crate::log::recover::SharedLog;
+use crate::log::open::SharedLog;
 use crate::log::watermarks::DurableWatermarks;
 use crate::metrics::LogMetrics;
 use crate::raft_types::{LogId, TypeConfig, Vote};

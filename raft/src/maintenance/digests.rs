@@ -62,9 +62,8 @@ fn find_odd(found: &BTreeMap<NodeId, StateDigest>, voters: &BTreeSet<NodeId>) ->
 
 pub(super) fn start(node: &Arc<Inner>) {
     let equal: Arc<Mutex<BTreeMap<GroupId, (Position, Instant)>>> = Arc::default();
-    let own = node.clone();
-    node.env.tasks.repeat(INTERVAL, move || {
-        let (node, equal) = (own.clone(), equal.clone());
+    node.env.tasks.repeat(INTERVAL, node.clone(), move |node| {
+        let equal = equal.clone();
         async move {
             for group in node.groups.all().values().filter(|group| group.raft.is_leader()) {
                 let last = group.state.checkpoints.lock().0.back().copied();
@@ -125,14 +124,11 @@ async fn compare(node: &Inner, group: &Group, at: Position, digest: StateDigest)
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::fixtures::ids;
 
     fn digests(list: &[(u64, u8)]) -> BTreeMap<NodeId, StateDigest> {
         let digest = |byte| StateDigest::from_bytes([byte; 32]);
         list.iter().map(|(node, byte)| (NodeId(*node), digest(*byte))).collect()
-    }
-
-    fn ids(list: &[u64]) -> BTreeSet<NodeId> {
-        list.iter().copied().map(NodeId).collect()
     }
 
     #[test]

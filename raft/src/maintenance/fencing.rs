@@ -18,25 +18,22 @@ use crate::membership::request::OperationId;
 use crate::membership::rule::is_majority;
 use crate::membership::{plan, registration, spread};
 use crate::node::Inner;
-use crate::recovery::state::restart_in_quarantine;
+use crate::repair::state::restart_in_quarantine;
 use crate::transport::identify::identify;
 
 /// Interval between checks.
 const INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) fn start(node: &Arc<Inner>) {
-    let (own, started) = (node.clone(), Instant::now());
-    node.env.tasks.repeat(INTERVAL, move || {
-        let node = own.clone();
-        async move {
-            for id in node.peers.regressed() {
-                fence(&node, id, "it lacks entries that it had acknowledged").await;
-            }
-            if node.groups.leads(GroupId::SYSTEM) {
-                replace_absent_nodes(&node, started).await;
-            } else {
-                check_own_registration(&node).await;
-            }
+    let started = Instant::now();
+    node.env.tasks.repeat(INTERVAL, node.clone(), move |node| async move {
+        for id in node.peers.regressed() {
+            fence(&node, id, "it lacks entries that it had acknowledged").await;
+        }
+        if node.groups.leads(GroupId::SYSTEM) {
+            replace_absent_nodes(&node, started).await;
+        } else {
+            check_own_registration(&node).await;
         }
     });
 }

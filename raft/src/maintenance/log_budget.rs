@@ -27,14 +27,10 @@ const AT_ONCE: usize = 8;
 const LAGGING: u64 = 4;
 
 pub(super) fn start(node: &Arc<Inner>) {
-    let own = node.clone();
-    node.env.tasks.repeat(INTERVAL, move || {
-        let node = own.clone();
-        async move { check(&node).await }
-    });
+    node.env.tasks.repeat(INTERVAL, node.clone(), check);
 }
 
-async fn check(node: &Inner) {
+async fn check(node: Arc<Inner>) {
     let (groups, budget) = (node.groups.all(), node.env.config.maintenance.log_bytes);
     let sizes: Vec<u64> = groups.values().map(|group| group.log.bytes()).collect();
     let total: u64 = sizes.iter().sum();

@@ -10,6 +10,7 @@ use rustix::fs::{StatVfs, statvfs};
 
 use crate::config::MaintenanceConfig;
 use crate::disk::run_blocking;
+use crate::node::Inner;
 use crate::node::env::Env;
 use crate::node::health::Health;
 
@@ -29,16 +30,13 @@ impl MaintenanceConfig {
     }
 }
 
-pub(super) fn start(env: &Arc<Env>, health: &Arc<Health>) {
-    let (own, health) = (env.clone(), health.clone());
-    env.tasks.repeat(INTERVAL, move || {
-        let (env, health) = (own.clone(), health.clone());
-        async move {
-            let directory = env.config.directory.clone();
-            let look = move || -> io::Result<_> { Ok(bytes(&statvfs(&directory)?)) };
-            if let Some((free, total)) = measure(env.engine.blocks(), look).await {
-                note(&env, &health, free, env.config.maintenance.reserve(total));
-            }
+pub(super) fn start(node: &Arc<Inner>) {
+    node.env.tasks.repeat(INTERVAL, node.clone(), |node| async move {
+        let Inner { env, health, .. } = &*node;
+        let directory = env.config.directory.clone();
+        let look = move || -> io::Result<_> { Ok(bytes(&statvfs(&directory)?)) };
+        if let Some((free, total)) = measure(env.engine.blocks(), look).await {
+            note(env, health, free, env.config.maintenance.reserve(total));
         }
     });
 }

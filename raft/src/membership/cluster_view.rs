@@ -16,7 +16,7 @@ pub(crate) struct ClusterView {
     pub(crate) identity: ArcSwap<Identity>,
     pub(crate) registry: ArcSwap<NodeRegistry>,
     pub(crate) metadata: watch::Sender<Arc<ClusterMetadata>>,
-    /// Serializes adoptions, bootstraps and forced recoveries.
+    /// Serializes adoptions, bootstraps and forced quorums.
     pub(crate) adoption: Arc<tokio::sync::Mutex<()>>,
 }
 

@@ -26,7 +26,7 @@ pub(crate) async fn readmit(
 ) -> Result<RejoinReply, ClusterError> {
     let refused = |reason: String| ClusterError::Refused(reason);
     let (env, groups) = (&node.env, &node.groups);
-    let assignment = env.cluster.assignment().filter(|_| !node.recovery.is_quarantined());
+    let assignment = env.cluster.assignment().filter(|_| !node.repairs.is_quarantined());
     let assignment = assignment
         .ok_or_else(|| refused("this node is in no cluster itself, or in quarantine".to_owned()))?;
     let malformed = |_| refused("the request is malformed".to_owned());

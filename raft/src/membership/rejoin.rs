@@ -27,8 +27,8 @@ use crate::membership::registry::NodeRegistry;
 use crate::node::Inner;
 use crate::node::env::Env;
 use crate::node::identity::Identity;
-use crate::recovery::note::{Note, Task};
-use crate::recovery::repair::Quarantine;
+use crate::repair::directory::Quarantine;
+use crate::repair::note::{Note, Task};
 use crate::transport::connector::Connector;
 use crate::transport::identify::identify;
 
@@ -41,7 +41,7 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 pub(crate) fn leave_quarantine(node: &Arc<Inner>) {
     let own = node.clone();
     node.env.tasks.spawn(async move {
-        let Some(quarantine) = own.recovery.quarantine.get() else { return };
+        let Some(quarantine) = own.repairs.quarantine.get() else { return };
         loop {
             let outcome = match request(&own.env, quarantine.next, &quarantine.reason).await {
                 Ok(assignment) => restart_with(&own.env, quarantine, assignment).await,

@@ -24,7 +24,7 @@ use crate::node::group::Group;
 use crate::node::groups::Groups;
 use crate::node::identity::Assignment;
 use crate::raft_types::log_id;
-use crate::recovery::fetch_state::{fetch_state, is_needed};
+use crate::repair::fetch_state::{fetch_state, is_needed};
 use crate::wire::VERSION;
 
 /// Interval between checks whether a group has let go of this node.

@@ -125,21 +125,6 @@ impl Node {
             }
         })
     }
-
-    /// Hands over every leadership of this node. A node that cannot serve must not lead. Groups that no
-    /// other node can lead keep their leader.
-    pub fn step_down(&self) -> BoxFuture<'_, ()> {
-        Box::pin(async move {
-            let env = &self.inner.env;
-            for group in self.inner.groups.all().values() {
-                let Some(to) = successor(&self.inner.health, group) else { continue };
-                let until = Instant::now() + env.config.timing.outage_max();
-                if let Err(reason) = hand_over(env, group, to, until).await {
-                    tracing::warn!(group = %group.id, reason, "leadership transfer failed");
-                }
-            }
-        })
-    }
 }
 
 /// The voter that should replace this node as the group's leader: the one with the least lag. `None` if

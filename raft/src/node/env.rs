@@ -56,18 +56,19 @@ impl Tasks {
         });
     }
 
-    /// Runs `work` at intervals until the node stops.
-    pub(crate) fn repeat<F: Future<Output = ()> + Send>(
+    /// Runs `work` on `state` at intervals until the node stops.
+    pub(crate) fn repeat<S: Send + Sync + 'static, F: Future<Output = ()> + Send>(
         &self,
         period: Duration,
-        mut work: impl FnMut() -> F + Send + 'static,
+        state: Arc<S>,
+        mut work: impl FnMut(Arc<S>) -> F + Send + 'static,
     ) {
         self.spawn(async move {
             let mut ticks = interval(period);
             ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
             loop {
                 ticks.tick().await;
-                work().await;
+                work(state.clone()).await;
             }
         });
     }

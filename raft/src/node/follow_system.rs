@@ -10,7 +10,7 @@ use crate::error::with_causes;
 use crate::membership::level;
 use crate::membership::metadata::ClusterMetadata;
 use crate::node::Inner;
-use crate::recovery::state::restart_in_quarantine;
+use crate::repair::state::restart_in_quarantine;
 
 pub(crate) fn start(node: &Arc<Inner>) {
     let own = node.clone();
@@ -49,8 +49,8 @@ fn refresh(node: &Inner) -> Result<(), Fault> {
         env.fatal.raise(with_causes(&error));
         return Ok(());
     }
-    if let Some(recovery) = node.recovery.forced.load_full() {
-        registry.fence(&recovery.lost);
+    if let Some(forced) = node.repairs.forced.load_full() {
+        registry.fence(&forced.lost);
     }
     // The applied part of group 0 may lack nodes that joined later: see `membership::discovery`.
     registry.add_newcomers(&cluster.registry.load());

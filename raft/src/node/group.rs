@@ -13,12 +13,12 @@ use types::{GroupId, NodeId};
 use crate::disk::run_blocking;
 use crate::error::{ReadError, StartError, with_causes};
 use crate::log::GroupLog;
-use crate::log::recover::{SharedLog, recover};
+use crate::log::open::{SharedLog, open_log};
 use crate::log::watermarks::Watermark;
 use crate::log::writer::LogQueue;
 use crate::node::env::Env;
 use crate::node::proposals::{Deadlines, ProposalBudget, Proposals};
-use crate::node::reads::{Index, Reads, Source, confirmations, watch_recovery};
+use crate::node::reads::{Index, Reads, Source, await_replay, confirmations};
 use crate::node::report::Report;
 use crate::node::status::{GroupSummary, GroupView};
 use crate::state_machine::group_state::GroupState;
@@ -76,7 +76,7 @@ impl Group {
         let metrics = env.metrics.group(id);
         let (engine, fatal) = (env.engine.clone(), env.fatal.clone());
         let opened = run_blocking(env.engine.blocks(), move || {
-            let shared = recover(&engine, id, watermark)?;
+            let shared = open_log(&engine, id, watermark)?;
             let state = GroupState::open(engine, id, metrics, fatal)
                 .map_err(|source| StartError::State { group: id, source })?;
             Ok::<_, StartError>((shared, state))
@@ -101,7 +101,7 @@ impl Group {
         let raft = raft.map_err(|error| failed(with_causes(&error)))?;
 
         let index = confirmations(raft.clone(), state.metrics.clone());
-        let (recovered, seen) = watch::channel(false);
+        let (replayed, seen) = watch::channel(false);
         let source = Source {
             group: id,
             own,
@@ -126,7 +126,7 @@ impl Group {
             log: shared,
             raft,
         });
-        group.clone().watch(env, recovered);
+        group.clone().supervise(env, replayed);
         Ok(group)
     }
 
@@ -157,12 +157,12 @@ impl Group {
     }
 
     /// Logs leader changes, and ends the node if the group stops by itself.
-    fn watch(self: Arc<Self>, env: &Env, recovered: watch::Sender<bool>) {
+    fn supervise(self: Arc<Self>, env: &Env, replayed: watch::Sender<bool>) {
         let (raft, applied) = (self.raft.clone(), self.state.applied());
         env.tasks.spawn(async move {
-            watch_recovery(&raft, applied, &recovered).await;
+            await_replay(&raft, applied, &replayed).await;
             // Reads wait on the receiver, which needs its sender.
-            recovered.closed().await;
+            replayed.closed().await;
         });
         let (fatal, stopping) = (env.fatal.clone(), env.tasks.stopping.clone());
         env.tasks.spawn(async move {

@@ -14,7 +14,7 @@ use types::{GroupId, NodeId};
 
 use crate::disk::run_blocking;
 use crate::error::StartError;
-use crate::log::recover::{LogError, recover};
+use crate::log::open::{LogError, open_log};
 use crate::log::watermarks::Watermark;
 use crate::log::writer::LogQueue;
 use crate::membership::rule;
@@ -158,7 +158,7 @@ impl Groups {
             engine.flush(Column::Log)?;
             for group in assignment.groups() {
                 let watermark = watermarks.get(&group).copied().unwrap_or_default();
-                match recover(&engine, group, watermark) {
+                match open_log(&engine, group, watermark) {
                     Err(error @ LogError::LogRegression { .. }) => {
                         return Ok(Some(error.to_string()));
                     }

@@ -55,11 +55,7 @@ impl Health {
     }
 
     pub(crate) fn start(self: &Arc<Self>) {
-        let this = self.clone();
-        self.peers.env.tasks.repeat(INTERVAL, move || {
-            let this = this.clone();
-            async move { this.exchange().await }
-        });
+        self.peers.env.tasks.repeat(INTERVAL, self.clone(), Health::exchange);
     }
 
     /// This node's report about its disk.
@@ -95,14 +91,14 @@ impl Health {
     }
 
     /// Asks all peers for their reports, and compares this node's disk with theirs.
-    async fn exchange(&self) {
-        let env = &self.peers.env;
+    async fn exchange(self: Arc<Self>) {
+        let (this, env) = (&*self, &self.peers.env);
         let others = env.cluster.others();
         let asked = others.iter().map(|node| async move {
             let kind = ControlKind::Health;
-            let answer = self.peers.ask(node.id, GroupId::SYSTEM, kind, INTERVAL).await;
+            let answer = this.peers.ask(node.id, GroupId::SYSTEM, kind, INTERVAL).await;
             if let Ok(report) = answer {
-                self.reports.lock().insert(node.id, (Instant::now(), report));
+                this.reports.lock().insert(node.id, (Instant::now(), report));
             }
         });
         join_all(asked).await;

@@ -24,8 +24,8 @@ use crate::state_machine::Raft;
 
 pub(crate) fn start(node: &Arc<Inner>) {
     let heartbeat = node.env.config.timing.heartbeat();
-    let timers = Timers { node: node.clone() };
-    node.env.tasks.repeat(heartbeat, move || {
+    let timers = Arc::new(Timers { node: node.clone() });
+    node.env.tasks.repeat(heartbeat, timers, move |timers| {
         let Inner { env, groups, abstention, .. } = &*timers.node;
         for group in groups.all().values() {
             let config = group.raft.runtime_config();

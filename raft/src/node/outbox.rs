@@ -1,6 +1,6 @@
 //! Audit leaves for group 0 that cannot be written yet: there is no cluster, no majority, or an older format level.
 //!
-//! The node keeps them in its meta column, because the request may restart it, as a forced recovery does. It submits
+//! The node keeps them in its meta column, because the request may restart it, as a forced quorum does. It submits
 //! them in order, and then deletes them. A leaf that is submitted again after a crash has no second effect.
 //!
 //! ```text

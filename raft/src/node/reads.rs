@@ -7,7 +7,7 @@
 //! There are no lease reads: a restarted voter no longer knows its lease, and a paused machine also stops its
 //! clock.
 //!
-//! After a restart, a replica serves reads once it has applied its old log again ([`watch_recovery`]). openraft's
+//! After a restart, a replica serves reads once it has applied its old log again ([`await_replay`]). openraft's
 //! `wait_for_recovery` would need all of the present log to be committed, which may take long under steady load.
 
 use std::sync::Arc;
@@ -64,7 +64,7 @@ pub(crate) struct Reads {
     fresh: Arc<SingleFlight<Instant, ReadError>>,
     /// Start of the last successful read round. This replica's state is at least as fresh.
     last: Arc<Mutex<Option<Instant>>>,
-    recovered: watch::Receiver<bool>,
+    replayed: watch::Receiver<bool>,
     deadline: Duration,
 }
 
@@ -80,7 +80,7 @@ pub(crate) struct Source {
 }
 
 impl Reads {
-    pub(crate) fn new(source: Source, recovered: watch::Receiver<bool>) -> Self {
+    pub(crate) fn new(source: Source, replayed: watch::Receiver<bool>) -> Self {
         let (source, last) = (Arc::new(source), Arc::new(Mutex::new(None)));
         let (deadline, kept) = (source.deadline, last.clone());
         let fresh = SingleFlight::new(ReadError::Unavailable, move || {
@@ -93,15 +93,15 @@ impl Reads {
                 Ok(began)
             }
         });
-        Reads { fresh, last, recovered, deadline }
+        Reads { fresh, last, replayed, deadline }
     }
 
     /// Waits until this replica has applied everything acknowledged before the call.
     pub(crate) async fn barrier(&self) -> Result<(), ReadError> {
-        let mut recovered = self.recovered.clone();
+        let mut replayed = self.replayed.clone();
         let read = async {
             // First reapply the state that was lost in a restart.
-            recovered.wait_for(|recovered| *recovered).await.map_err(|_| ReadError::NotHere)?;
+            replayed.wait_for(|replayed| *replayed).await.map_err(|_| ReadError::NotHere)?;
             self.fresh.join().await.map(drop)
         };
         timeout(self.deadline, read).await.unwrap_or(Err(ReadError::Unavailable))
@@ -161,10 +161,10 @@ impl Source {
 
 /// Waits until this replica has reapplied everything that it may have served before a restart: all entries
 /// that were in its log at startup, or all entries of its present log, once these are committed.
-pub(crate) async fn watch_recovery(
+pub(crate) async fn await_replay(
     raft: &Raft,
     mut applied: watch::Receiver<Option<store::Position>>,
-    recovered: &watch::Sender<bool>,
+    replayed: &watch::Sender<bool>,
 ) {
     let mut report = Report::of(raft);
     let tail = report.now().last_log_index;
@@ -183,6 +183,6 @@ pub(crate) async fn watch_recovery(
     let last = report.now().last_applied.map(|id| id.index);
     let reached = |position: &Option<store::Position>| position.map(|at| at.index) >= last;
     if applied.wait_for(reached).await.is_ok() {
-        recovered.send_replace(true);
+        replayed.send_replace(true);
     }
 }

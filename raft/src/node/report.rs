@@ -10,7 +10,7 @@ use crate::raft_types::{Metrics, TypeConfig};
 use crate::state_machine::Raft;
 use crate::wire::bounds::{TermJump, check_term_jump};
 
-/// The current metrics, and a watch on their changes.
+/// The current metrics, and a subscription to their changes.
 #[derive(Clone)]
 pub(crate) struct Report(openraft::alias::WatchReceiverOf<TypeConfig, Metrics>);
 

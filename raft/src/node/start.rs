@@ -14,7 +14,8 @@ use crate::config::NodeConfig;
 use crate::disk::monitored::MonitoredEngine;
 use crate::error::{StartError, with_causes};
 use crate::fatal::{End, FatalSignal};
-use crate::log::recover::{LogError, open_watermarks};
+use crate::force_quorum::record::{self, ForcedQuorum};
+use crate::log::open::{LogError, open_watermarks};
 use crate::log::watermarks::DurableWatermarks;
 use crate::log::writer::LogQueue;
 use crate::membership::cluster_view::ClusterView;
@@ -30,9 +31,8 @@ use crate::node::identity::{Identity, IdentityError, IdentityFile};
 use crate::node::outbox::Outbox;
 use crate::node::start_groups::restart_groups;
 use crate::node::{Inner, Node};
-use crate::recovery::forced_recovery::{self, ForcedRecovery};
-use crate::recovery::repair::{Opened, io_error, leave_note};
-use crate::recovery::state::RecoveryState;
+use crate::repair::directory::{Opened, io_error, leave_note};
+use crate::repair::state::RepairState;
 use crate::state_machine::apply_threads::ApplyThreads;
 use crate::transport::host::{Host, TcpHost};
 use crate::transport::peers::Peers;
@@ -117,9 +117,9 @@ fn open(
     let mut nodes = NodeRegistry::load(engine.as_ref())?
         .map_err(|error| StartError::ClusterMetadata(error.to_string()))?;
     check_owner(&config, &identity, &nodes)?;
-    let forced = open_forced_recovery(&config)?;
-    if let Some(recovery) = &forced {
-        nodes.fence(&recovery.lost);
+    let forced = open_forced_quorum(&config)?;
+    if let Some(forced) = &forced {
+        nodes.fence(&forced.lost);
     }
     let apply_threads = match engine.blocks() {
         true => ApplyThreads::start(&fatal).map_err(StartError::Thread)?,
@@ -142,10 +142,10 @@ fn open(
         health: Health::new(peers.clone()),
         abstention: Abstention::default(),
         discovery: Discovery::new(peers.clone()),
-        recovery: RecoveryState {
+        repairs: RepairState {
             quarantine: quarantine.map_or_else(OnceLock::new, OnceLock::from),
             forced: ArcSwapOption::from_pointee(forced),
-            ..RecoveryState::default()
+            ..RepairState::default()
         },
         outbox: Outbox::default(),
         env,
@@ -196,34 +196,34 @@ fn check_owner(
     }
 }
 
-/// Loads the forced recovery that this node has accepted, if any.
-fn open_forced_recovery(config: &NodeConfig) -> Result<Option<ForcedRecovery>, StartError> {
+/// Loads the forced quorum that this node has accepted, if any.
+fn open_forced_quorum(config: &NodeConfig) -> Result<Option<ForcedQuorum>, StartError> {
     let directory = &config.directory;
-    ForcedRecovery::load(directory).map_err(|source| match source.kind() {
+    ForcedQuorum::load(directory).map_err(|source| match source.kind() {
         std::io::ErrorKind::InvalidData => {
-            let path = directory.join(forced_recovery::FILE);
+            let path = directory.join(record::FILE);
             leave_note(directory, Damage::Log, format!("{}: {source}", path.display()))
         }
-        _ => io_error("read the forced recovery in", directory, source),
+        _ => io_error("read the forced quorum in", directory, source),
     })
 }
 
 /// Decides whether the node runs its groups, waits for a cluster, or is in quarantine.
 async fn run(node: &Arc<Inner>) -> Result<(), StartError> {
-    let Inner { env, groups, recovery, .. } = &**node;
+    let Inner { env, groups, repairs, .. } = &**node;
     level::check_stored(env)?;
     let assignment = env.cluster.assignment();
-    if !recovery.is_quarantined() {
+    if !repairs.is_quarantined() {
         let regression = match assignment {
             Some(assignment) => groups.find_regression(assignment).await?,
             None => None,
         };
         let doubt = registration::ask_seeds(env).await?;
         if let Some(reason) = regression.or(doubt) {
-            recovery.enter_quarantine(env, reason).await?;
+            repairs.enter_quarantine(env, reason).await?;
         }
     }
-    let is_quarantined = recovery.is_quarantined();
+    let is_quarantined = repairs.is_quarantined();
     env.metrics.quarantined.set(i64::from(is_quarantined));
     node.discovery.start();
     match assignment {

@@ -6,12 +6,12 @@ use types::GroupId;
 
 use crate::disk::run_blocking;
 use crate::error::{StartError, with_causes};
+use crate::force_quorum::{drive, forced_membership};
 use crate::membership::{reconcile, replicas};
 use crate::node::identity::Assignment;
 use crate::node::outbox;
 use crate::node::{Inner, follow_system, heartbeats};
-use crate::recovery::fetch_state::{fetch_state, is_needed};
-use crate::recovery::{drive, forced_membership};
+use crate::repair::fetch_state::{fetch_state, is_needed};
 use crate::{maintenance, slots};
 
 /// Starts all groups of this node.
@@ -38,9 +38,9 @@ pub(crate) async fn restart_groups(
     node: &Arc<Inner>,
     assignment: Assignment,
 ) -> Result<(), StartError> {
-    let (engine, recovery) = (node.env.engine.clone(), node.recovery.forced.load_full());
+    let (engine, forced) = (node.env.engine.clone(), node.repairs.forced.load_full());
     let lost = run_blocking(node.env.engine.blocks(), move || {
-        if let Some(memberships) = recovery.as_ref().and_then(|all| all.memberships.as_ref()) {
+        if let Some(memberships) = forced.as_ref().and_then(|all| all.memberships.as_ref()) {
             forced_membership::append(&engine, assignment.node, memberships)?;
         }
         let mut lost = Vec::new();
@@ -56,7 +56,7 @@ pub(crate) async fn restart_groups(
         return start_groups(node, assignment).await;
     }
     tracing::warn!(groups = ?lost, "fetching the state of groups from peers");
-    *node.recovery.fetching.lock() = lost.iter().copied().collect();
+    *node.repairs.fetching.lock() = lost.iter().copied().collect();
     let own = node.clone();
     node.env.tasks.spawn(async move {
         let env = &own.env;
@@ -66,7 +66,7 @@ pub(crate) async fn restart_groups(
                 return;
             }
             env.metrics.states_fetched.inc();
-            own.recovery.fetching.lock().remove(&group);
+            own.repairs.fetching.lock().remove(&group);
         }
         if let Err(error) = start_groups(&own, assignment).await {
             env.fatal.raise(format!("start the groups: {}", with_causes(&error)));

@@ -33,7 +33,7 @@ pub struct NodeStatus {
     pub heard: BTreeSet<NodeId>,
     /// Whether every majority of each group's voters spans two data centres; if not, the reason.
     pub zero_loss: Result<(), String>,
-    /// The repair or recovery in progress on this node, if any.
+    /// The repair or forced quorum in progress on this node, if any.
     pub repair: Option<String>,
     /// Whether free disk space is below the reserve.
     pub disk_is_low: bool,

@@ -50,7 +50,7 @@ impl Node {
                 heard: nodes.iter().map(|known| known.id).filter(hears).collect(),
                 nodes,
                 zero_loss,
-                repair: node.recovery.describe(),
+                repair: node.repairs.describe(),
                 disk_is_low: self.disk_is_low(),
                 stuck: node.groups.blocked.lock().clone(),
                 groups,

@@ -44,11 +44,10 @@ pub(super) struct Disk {
 }
 
 /// Faults that the disk causes.
+#[derive(Default)]
 struct Faults {
-    /// Minimum and maximum duration of a sync, in milliseconds.
-    sync_ms: (u64, u64),
-    /// The event counter for syncs that take so long.
-    counter: Option<&'static str>,
+    /// While syncs are slow: their event counter, and their minimum and maximum duration in milliseconds.
+    slow: Option<(&'static str, (u64, u64))>,
     /// The number of writing calls before one fails. All later ones fail too.
     fails_in: Option<u32>,
     /// A read that will fail.
@@ -69,15 +68,8 @@ pub(super) struct Unreadable {
 
 impl Disk {
     pub(super) fn new(node: u64, stage: Arc<Stage>) -> Arc<Self> {
-        let faults = Faults {
-            sync_ms: SYNC_MS,
-            counter: None,
-            fails_in: None,
-            unreadable: None,
-            refused: None,
-        };
         let (records, boot) = (Arc::new(Records(MemoryEngine::new())), AtomicU64::new(0));
-        Arc::new(Disk { node, records, boot, faults: Mutex::new(faults), stage })
+        Arc::new(Disk { node, records, boot, faults: Mutex::default(), stage })
     }
 
     pub(super) fn boot(&self) -> u64 {
@@ -86,7 +78,7 @@ impl Disk {
 
     /// A handle for the node's current process.
     pub(super) fn handle(self: &Arc<Self>) -> Arc<Handle> {
-        Arc::new(Handle { disk: self.clone(), boot: self.boot() })
+        Arc::new(Handle { disk: self.clone(), boot: self.boot(), pinned: None })
     }
 
     /// Ends the current process. Returns the number of lost records.
@@ -134,25 +126,18 @@ impl Disk {
 
     /// Makes syncs slow, with a duration in milliseconds. Each one is counted as `counter`.
     pub(super) fn slow(&self, counter: &'static str, from_ms: u64, to_ms: u64) {
-        let mut faults = self.faults.lock();
-        (faults.sync_ms, faults.counter) = ((from_ms, to_ms), Some(counter));
+        self.faults.lock().slow = Some((counter, (from_ms, to_ms)));
     }
 
     /// Restores the normal sync duration.
     pub(super) fn end_slowness(&self) {
-        let mut faults = self.faults.lock();
-        (faults.sync_ms, faults.counter) = (SYNC_MS, None);
+        self.faults.lock().slow = None;
     }
 
     /// The duration of the sync that begins now.
     pub(super) fn sync_time(&self) -> Duration {
-        let ((from, to), counter) = {
-            let faults = self.faults.lock();
-            (faults.sync_ms, faults.counter)
-        };
-        if let Some(counter) = counter {
-            self.stage.count(counter, 1);
-        }
+        let slow = self.faults.lock().slow.inspect(|(counter, _)| self.stage.count(counter, 1));
+        let (from, to) = slow.map_or(SYNC_MS, |(_, sync_ms)| sync_ms);
         self.stage.time(from, to)
     }
 
@@ -209,11 +194,17 @@ impl Unreadable {
 /// A disk, as opened by one process of its node.
 #[derive(Clone)]
 pub(super) struct Handle {
-    pub(super) disk: Arc<Disk>,
+    disk: Arc<Disk>,
     boot: u64,
+    /// The snapshot that this handle reads, if it is one. Its reads fail as those of the disk do.
+    pinned: Option<Arc<dyn EngineView>>,
 }
 
 impl Handle {
+    fn view(&self) -> &dyn EngineView {
+        self.pinned.as_deref().unwrap_or(&self.disk.records.0)
+    }
+
     fn check(&self, column: Column) -> Result<(), Fault> {
         if self.boot == self.disk.boot() { Ok(()) } else { Err(fault("use", column)) }
     }
@@ -239,31 +230,6 @@ impl Handle {
         }
         stage.note(format_args!("n{} EIO on read {column}", self.disk.node));
         Err(fault("read", column))
-    }
-
-    /// A failing scan may visit some rows before the error.
-    fn scan_of(
-        &self,
-        view: &dyn EngineView,
-        column: Column,
-        (from, to): (&[u8], &[u8]),
-        direction: Direction,
-        visit: &mut Visit<'_>,
-    ) -> Result<(), Fault> {
-        let attempt = self.attempt_read(column, from);
-        if attempt.is_ok() {
-            return view.scan(column, from, to, direction, visit);
-        }
-        self.check(column)?;
-        let mut left = self.disk.stage.time(0, 2).as_millis();
-        view.scan(column, from, to, direction, &mut |key, value| {
-            if left == 0 {
-                return ControlFlow::Break(());
-            }
-            left -= 1;
-            visit(key, value)
-        })?;
-        attempt
     }
 
     /// Whether this writing call succeeds. A failing call may take effect all the same.
@@ -310,7 +276,7 @@ fn fault(action: &'static str, column: Column) -> Fault {
 impl EngineView for Handle {
     fn get(&self, column: Column, key: &[u8]) -> Result<Option<Vec<u8>>, Fault> {
         self.attempt_read(column, key)?;
-        self.disk.records.0.get(column, key)
+        self.view().get(column, key)
     }
 
     fn scan(
@@ -321,7 +287,21 @@ impl EngineView for Handle {
         direction: Direction,
         visit: &mut Visit<'_>,
     ) -> Result<(), Fault> {
-        self.scan_of(&self.disk.records.0, column, (from, to), direction, visit)
+        // A failing scan may visit some rows before the error.
+        let attempt = self.attempt_read(column, from);
+        if attempt.is_ok() {
+            return self.view().scan(column, from, to, direction, visit);
+        }
+        self.check(column)?;
+        let mut left = self.disk.stage.time(0, 2).as_millis();
+        self.view().scan(column, from, to, direction, &mut |key, value| {
+            if left == 0 {
+                return ControlFlow::Break(());
+            }
+            left -= 1;
+            visit(key, value)
+        })?;
+        attempt
     }
 
     fn blocks(&self) -> bool {
@@ -349,35 +329,7 @@ impl Engine for Handle {
     }
 
     fn snapshot(&self) -> Arc<dyn EngineView> {
-        Arc::new(Moment { view: self.disk.records.0.snapshot(), handle: self.clone() })
-    }
-}
-
-/// A pinned snapshot of a disk. Reads of it fail as reads of the disk do.
-struct Moment {
-    view: Arc<dyn EngineView>,
-    handle: Handle,
-}
-
-impl EngineView for Moment {
-    fn get(&self, column: Column, key: &[u8]) -> Result<Option<Vec<u8>>, Fault> {
-        self.handle.attempt_read(column, key)?;
-        self.view.get(column, key)
-    }
-
-    fn scan(
-        &self,
-        column: Column,
-        from: &[u8],
-        to: &[u8],
-        direction: Direction,
-        visit: &mut Visit<'_>,
-    ) -> Result<(), Fault> {
-        self.handle.scan_of(self.view.as_ref(), column, (from, to), direction, visit)
-    }
-
-    fn blocks(&self) -> bool {
-        false
+        Arc::new(Handle { pinned: Some(self.disk.records.0.snapshot()), ..self.clone() })
     }
 }
 

@@ -33,6 +33,7 @@ pub(super) enum Event<'a> {
 }
 
 /// A node's state in one group, as the node reports it.
+#[derive(Default)]
 pub(super) struct Report {
     /// The leadership that the node holds.
     pub(super) leads: Option<LeaderId>,

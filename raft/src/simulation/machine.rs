@@ -32,7 +32,7 @@ use crate::fatal::End;
 use crate::log::writer::{Job, Writer};
 use crate::node::group::Group;
 use crate::raft_types::{LeaderId, Metrics, leader_id, log_id};
-use crate::recovery::repair::Opened;
+use crate::repair::directory::Opened;
 use crate::transport::host::{Connected, Host, Purpose};
 use crate::{MaintenanceConfig, Node, NodeConfig, Timing, peer_routes};
 
@@ -162,7 +162,7 @@ impl Machine {
                 return;
             }
         };
-        if let Some(quarantine) = node.inner.recovery.quarantine.get() {
+        if let Some(quarantine) = node.inner.repairs.quarantine.get() {
             let reason = format!("node {} is in quarantine: {}", self.id, quarantine.reason);
             self.stage.violated(reason);
         }

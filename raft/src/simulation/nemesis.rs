@@ -7,7 +7,6 @@ use rand::seq::SliceRandom;
 use store::Column;
 use store::engine::memory::Crash;
 use tokio::time::{Instant, sleep};
-use types::GroupId;
 
 use super::WALLETS;
 use super::disk::Unreadable;
@@ -92,17 +91,11 @@ impl Nemesis {
         let (order, victim) = (self.shuffled(), self.victim().id);
         let Some(shape) = self.stage.pick(&Shape::ALL) else { return };
         let (time, links) = (self.stage.time(200, 5_000), shape.links(&order, victim));
-        self.stage.note(format_args!(
-            "cut {} (n{victim}, {order:?}) for {} ms",
-            shape.name(),
-            time.as_millis()
-        ));
+        self.stage
+            .note(format_args!("cut {shape:?} (n{victim}, {order:?}) for {} ms", time.as_millis()));
         self.network.cut(shape.counter(), &links);
         let this = self.clone();
-        tokio::spawn(async move {
-            sleep(time).await;
-            this.network.reconnect(shape.counter(), &links);
-        });
+        after(time, move || this.network.reconnect(shape.counter(), &links));
     }
 
     fn crash(self: &Arc<Self>) {
@@ -149,10 +142,7 @@ impl Nemesis {
         let slow = self.stage.time(20, 400).as_millis() as u64;
         self.stage.note(format_args!("n{}'s disk is slow ({slow} ms)", machine.id));
         machine.disk.slow("slow syncs", slow / 2, slow);
-        tokio::spawn(async move {
-            sleep(time).await;
-            machine.disk.end_slowness();
-        });
+        after(time, move || machine.disk.end_slowness());
     }
 
     fn link_quality(self: &Arc<Self>) {
@@ -162,10 +152,7 @@ impl Nemesis {
         self.stage.note(format_args!("delays up to {delay} ms, loss {loss}"));
         self.network.link_quality(LinkQuality { delay_ms: (1, delay), loss });
         let this = self.clone();
-        tokio::spawn(async move {
-            sleep(time).await;
-            this.network.link_quality(LinkQuality::FAIR);
-        });
+        after(time, move || this.network.link_quality(LinkQuality::FAIR));
     }
 
     /// Holds a node: for longer than an election takes, its links carry nothing and its syncs do not
@@ -179,8 +166,7 @@ impl Nemesis {
         let long = time.as_millis() as u64;
         machine.disk.slow("syncs held", long, long);
         let this = self.clone();
-        tokio::spawn(async move {
-            sleep(time).await;
+        after(time, move || {
             machine.disk.end_slowness();
             this.network.reconnect(HELD, &links);
         });
@@ -198,12 +184,7 @@ impl Nemesis {
         if to.id == leader.id {
             return;
         }
-        self.stage.note(format_args!(
-            "n{} is to hand {} over to n{}",
-            leader.id,
-            show(WALLETS),
-            to.id
-        ));
+        self.stage.note(format_args!("n{} is to hand g{WALLETS} over to n{}", leader.id, to.id));
         let stage = self.stage.clone();
         tokio::spawn(async move {
             let until = Instant::now() + GIVEN;
@@ -219,6 +200,10 @@ impl Nemesis {
     }
 }
 
-fn show(group: GroupId) -> String {
-    format!("g{group}")
+/// Ends a fault after this time.
+fn after(time: Duration, end: impl FnOnce() + Send + 'static) {
+    tokio::spawn(async move {
+        sleep(time).await;
+        end();
+    });
 }

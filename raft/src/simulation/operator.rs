@@ -7,10 +7,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use store::Caller;
 use store::command::SystemCommand;
 use tokio::time::{sleep, timeout};
-use types::{GroupId, NodeId, NodeState, RequestId, tagged};
+use types::{GroupId, NodeId, NodeState};
 
 use super::WALLETS;
 use super::machine::{Machine, address};
@@ -161,9 +160,6 @@ impl Operator {
     /// A new id for every request.
     fn operation(&self) -> OperationId {
         let number = self.requests.fetch_add(1, Ordering::Relaxed);
-        OperationId {
-            caller: Caller::named("operator"),
-            request: RequestId::from_bytes(tagged("holdfast/1 test", &[&number.to_be_bytes()])),
-        }
+        OperationId::named("operator", &[&number.to_be_bytes()])
     }
 }

@@ -4,9 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use store::{Caller, Policy};
+use store::Policy;
 use tokio::time::{Instant, sleep};
-use types::RequestId;
 
 use super::client::{Clients, new_wallet};
 use super::invariants::Cluster;
@@ -21,8 +20,6 @@ use crate::{NewCluster, OperationId};
 
 /// Interval between checks of the nodes.
 const POLL: Duration = Duration::from_millis(10);
-/// How long faults are injected.
-const FAULT_TIME: Duration = Duration::from_secs(25);
 /// Time limit for a cluster to heal after the faults. It takes some seconds to give up cut connections,
 /// and as long again for the slowest retransmission.
 const HEAL: Duration = Duration::from_secs(15);
@@ -69,7 +66,7 @@ static PANICKED: AtomicBool = AtomicBool::new(false);
 static CLOCK: AtomicU64 = AtomicU64::new(0);
 
 /// Ends a run in which simulated time stands still, because a task is busy without end.
-fn watch_clock() {
+fn monitor_clock() {
     std::thread::spawn(|| {
         let mut before = u64::MAX;
         loop {
@@ -124,10 +121,7 @@ impl World {
             allow_single_dc: false,
             policy: Policy::default(),
         };
-        let operation = OperationId {
-            caller: Caller::named("simulation"),
-            request: RequestId::from_bytes([1; 32]),
-        };
+        let operation = OperationId::named("simulation", &[]);
         let Some(first) = self.machines[0].node() else {
             return self.stage.violated("the first node did not start".to_owned());
         };
@@ -138,7 +132,7 @@ impl World {
     }
 
     /// Checks all nodes at regular intervals.
-    pub(super) fn watch(&self) {
+    pub(super) fn monitor(&self) {
         let (stage, machines) = (self.stage.clone(), self.machines.clone());
         tokio::spawn(async move {
             let mut leader = None;
@@ -270,16 +264,16 @@ impl World {
     }
 }
 
-/// Runs one seed.
-pub(super) fn run(seed: u64) -> Outcome {
+/// Runs one seed, with faults for this time.
+pub(super) fn run(seed: u64, fault_time: Duration) -> Outcome {
     notice_panics();
-    watch_clock();
+    monitor_clock();
     simulate(seed, move || async move {
         let nodes = if seed.is_multiple_of(3) { 5 } else { 3 };
         let spares = u64::from(seed.is_multiple_of(2));
         let world = World::with_spares(seed, nodes, spares);
         let stage = world.stage.clone();
-        world.watch();
+        world.monitor();
         world.begin().await;
         let (clients, nemesis) = (
             Clients::new(&world.machines, &stage),
@@ -290,7 +284,7 @@ pub(super) fn run(seed: u64) -> Outcome {
         let running: Vec<_> =
             (0..6).map(|client: u8| tokio::spawn(clients.clone().run(client % 2, pause))).collect();
         let operator = (spares > 0).then(|| Operator::new(&world.machines, &stage));
-        let until = stage.elapsed() + FAULT_TIME;
+        let until = stage.elapsed() + fault_time;
         let working = operator.clone().map(|operator| tokio::spawn(operator.work(until)));
         nemesis.inject_until(until).await;
         nemesis.end_faults();
@@ -319,7 +313,7 @@ pub(super) fn run(seed: u64) -> Outcome {
         let counts = stage.counts().into_iter().map(|(what, count)| (what.to_owned(), count));
         Outcome {
             seed,
-            trace: stage.trace().0,
+            trace: stage.trace(),
             violated: stage.violation().is_some(),
             counts: counts.collect(),
         }

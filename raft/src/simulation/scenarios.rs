@@ -1,19 +1,20 @@
 //! Guarantees about elections and leaders, each in one specific scenario, for a few seeds.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use store::command::SystemCommand;
-use store::{Caller, Command, Policy, Reply};
+use store::{Command, Policy, Reply};
 use tokio::time::{Instant, sleep, timeout};
-use types::{GroupId, NodeId, RequestId, tagged};
+use types::{GroupId, NodeId};
 
 use super::WALLETS;
 use super::client::{Clients, new_wallet};
 use super::machine::Machine;
-use super::run::World;
+use super::run::{World, simulate};
 use super::wallet::Draft;
 use crate::OperationId;
 use crate::raft_types::LeaderId;
@@ -36,6 +37,7 @@ const COMMITS: Duration = Duration::from_secs(1);
 
 /// A bootstrapped cluster without random faults, and its clients.
 struct Scenario {
+    seed: u64,
     world: World,
     clients: Arc<Clients>,
     wallet: Draft,
@@ -43,19 +45,39 @@ struct Scenario {
     requests: AtomicU64,
 }
 
-impl Scenario {
-    async fn of(seed: u64, nodes: u64) -> Scenario {
-        Scenario::with_spares(seed, nodes, 0).await
-    }
+/// Runs `test` for each seed, on a new cluster of so many nodes. No invariant may be violated meanwhile.
+fn play(
+    seeds: RangeInclusive<u64>,
+    nodes: u64,
+    test: impl AsyncFn(&Scenario) + Copy + Send + 'static,
+) {
+    play_with_spares(seeds, nodes, 0, test);
+}
 
-    /// As [`Scenario::of`], with spare machines that are not part of the bootstrapped cluster.
-    async fn with_spares(seed: u64, nodes: u64, spares: u64) -> Scenario {
+/// As [`play`], with spare machines that are not part of the bootstrapped cluster.
+fn play_with_spares(
+    seeds: RangeInclusive<u64>,
+    nodes: u64,
+    spares: u64,
+    test: impl AsyncFn(&Scenario) + Copy + Send + 'static,
+) {
+    for seed in seeds {
+        simulate(seed, move || async move {
+            let scenario = Scenario::new(seed, nodes, spares).await;
+            test(&scenario).await;
+            assert_eq!(scenario.world.stage.violation(), None);
+        });
+    }
+}
+
+impl Scenario {
+    async fn new(seed: u64, nodes: u64, spares: u64) -> Scenario {
         let world = World::with_spares(seed, nodes, spares);
-        world.watch();
+        world.monitor();
         world.begin().await;
         let clients = Clients::new(&world.machines, &world.stage);
         let scenario =
-            Scenario { world, clients, wallet: new_wallet(0), requests: AtomicU64::new(0) };
+            Scenario { seed, world, clients, wallet: new_wallet(0), requests: AtomicU64::new(0) };
         scenario.pushes(1).await;
         scenario
     }
@@ -126,8 +148,7 @@ impl Scenario {
 
     fn operation(&self) -> OperationId {
         let number = self.requests.fetch_add(1, Ordering::Relaxed).to_be_bytes();
-        let request = RequestId::from_bytes(tagged("holdfast/1 test", &[b"scenario", &number]));
-        OperationId { caller: Caller::named("scenario"), request }
+        OperationId::named("scenario", &[&number])
     }
 
     /// Whether a machine now commits an admin command in a group, as its leader.
@@ -157,12 +178,4 @@ impl Scenario {
         }
         began.elapsed()
     }
-
-    fn end(self) {
-        assert_eq!(self.world.stage.violation(), None);
-    }
-}
-
-fn both_ways(node: u64, others: &[u64]) -> Vec<(u64, u64)> {
-    others.iter().flat_map(|other| [(node, *other), (*other, node)]).collect()
 }

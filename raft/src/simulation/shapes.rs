@@ -40,19 +40,6 @@ impl Shape {
         Shape::DataCentre,
     ];
 
-    /// The name in the trace.
-    pub(super) fn name(self) -> &'static str {
-        match self {
-            Shape::Halves => "halves",
-            Shape::Isolated => "isolated",
-            Shape::Deaf => "deaf",
-            Shape::Mute => "mute",
-            Shape::Bridge => "bridge",
-            Shape::Ring => "ring",
-            Shape::DataCentre => "data centre",
-        }
-    }
-
     /// The event counter for segments that do not get through because of this shape.
     pub(super) fn counter(self) -> &'static str {
         match self {

@@ -30,7 +30,6 @@ pub(super) struct Stage {
 /// All events in order, as a hash and the last lines.
 struct Trace {
     hash: u64,
-    lines: u64,
     last: VecDeque<String>,
     is_printed: bool,
 }
@@ -39,7 +38,6 @@ impl Stage {
     pub(super) fn new(seed: u64) -> Arc<Self> {
         let trace = Trace {
             hash: 0xcbf2_9ce4_8422_2325,
-            lines: 0,
             last: VecDeque::new(),
             is_printed: std::env::var_os(super::TRACE).is_some(),
         };
@@ -89,7 +87,6 @@ impl Stage {
         for byte in line.bytes() {
             trace.hash = (trace.hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
         }
-        trace.lines += 1;
         if trace.is_printed {
             super::say(&line);
         }
@@ -99,10 +96,9 @@ impl Stage {
         trace.last.push_back(line);
     }
 
-    /// The hash of the trace, and its number of lines.
-    pub(super) fn trace(&self) -> (u64, u64) {
-        let trace = self.trace.lock();
-        (trace.hash, trace.lines)
+    /// The hash of the trace.
+    pub(super) fn trace(&self) -> u64 {
+        self.trace.lock().hash
     }
 
     /// The last lines of the trace.

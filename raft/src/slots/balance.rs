@@ -22,15 +22,15 @@ pub(super) fn start(node: &Arc<Inner>) {
     if node.env.config.maintenance.group_bytes == 0 {
         return;
     }
-    let (own, mut turn) = (node.clone(), 0);
-    node.env.tasks.repeat(INTERVAL, move || {
-        let all = own.groups.all();
+    let mut turn = 0;
+    node.env.tasks.repeat(INTERVAL, node.clone(), move |node| {
+        let all = node.groups.all();
         let led: Vec<_> = all
             .values()
             .filter(|group| group.id.holds_wallets() && group.raft.is_leader())
             .collect();
         turn = (turn + 1) % led.len().max(1);
-        let (node, group) = (own.clone(), led.get(turn).copied().cloned());
+        let group = led.get(turn).copied().cloned();
         async move {
             if let Some(group) = group
                 && let Err(reason) = check(&node.groups, &group).await

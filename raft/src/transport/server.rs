@@ -27,12 +27,12 @@ use tonic::{Request, Response, Status, Streaming};
 use types::{GroupId, NodeId, NodeInfo};
 
 use crate::error::ClusterError;
+use crate::force_quorum::plan::accept;
+use crate::force_quorum::record::ForcedQuorum;
+use crate::force_quorum::survey::Survey;
 use crate::membership::adopt::adopt;
 use crate::membership::readmit::readmit;
 use crate::node::Inner;
-use crate::recovery::forced_recovery::ForcedRecovery;
-use crate::recovery::plan::accept;
-use crate::recovery::survey::Survey;
 use crate::transport::control::Control;
 use crate::transport::handshake;
 use crate::transport::link::Protocol;
@@ -45,6 +45,8 @@ mod install;
 
 /// Timeout from the opening of a stream to its greeting.
 const GREET: Duration = Duration::from_secs(3);
+
+const NO_GREETING: &str = "the greeting is missing";
 /// Maximum number of frames in the send queue.
 const OUTBOUND: usize = 256;
 
@@ -67,15 +69,8 @@ fn status(error: ClusterError) -> Status {
     }
 }
 
-/// Waits for the first frame of a stream, which must be the greeting.
-async fn first<T>(
-    frames: &mut Streaming<T>,
-    greeting: fn(T) -> Option<Hello>,
-) -> Result<Hello, Status> {
-    let first = timeout(GREET, frames.message()).await;
-    let first = first.map_err(|_| Status::deadline_exceeded("the greeting is missing"))??;
-    first.and_then(greeting).ok_or_else(|| Status::invalid_argument("the greeting is missing"))
-}
+/// The queue of the frames that a stream sends.
+type Out<T> = mpsc::Sender<Result<T, Status>>;
 
 impl PeerServer {
     /// Returns the certificate's identity if it is a node of this cluster. The CA may sign for other clusters
@@ -111,7 +106,7 @@ impl PeerServer {
         hello: &Hello,
     ) -> Result<(NodeInfo, Hello), Status> {
         let (node, cluster) = (&self.node, &self.node.env.cluster);
-        if node.recovery.is_quarantined() {
+        if node.repairs.is_quarantined() {
             return Err(Status::unavailable("this node is in quarantine"));
         }
         let from = handshake::check(cluster, Some(certificate), hello).map_err(|error| {
@@ -137,24 +132,27 @@ impl PeerServer {
         hello: Option<&Hello>,
     ) -> Result<NodeInfo, Status> {
         let certificate = self.certificate(request)?;
-        let hello = hello.ok_or_else(|| Status::invalid_argument("the greeting is missing"))?;
+        let hello = hello.ok_or_else(|| Status::invalid_argument(NO_GREETING))?;
         Ok(self.admit(&certificate, hello)?.0)
     }
 
-    async fn greet<P: Protocol>(
+    /// Checks the first frame of a stream, which must be the `greeting`, and answers with `greet`.
+    async fn greet<T, R: Send + 'static>(
         &self,
-        request: Request<Streaming<P::Frame>>,
-    ) -> Result<
-        (NodeInfo, Streaming<P::Frame>, mpsc::Sender<Result<P::Frame, Status>>, Frames<P::Frame>),
-        Status,
-    > {
+        request: Request<Streaming<T>>,
+        greeting: fn(T) -> Option<Hello>,
+        greet: fn(Hello) -> R,
+    ) -> Result<(NodeInfo, Streaming<T>, Out<R>, Frames<R>), Status> {
         let certificate = self.certificate(&request);
         let mut frames = request.into_inner();
-        let hello = first(&mut frames, P::greeting).await?;
+        let first = timeout(GREET, frames.message()).await;
+        let first = first.map_err(|_| Status::deadline_exceeded(NO_GREETING))??;
+        let hello =
+            first.and_then(greeting).ok_or_else(|| Status::invalid_argument(NO_GREETING))?;
         let (from, answer) = self.admit(&certificate?, &hello)?;
         let (out, answers) = mpsc::channel(OUTBOUND);
         // Cannot fail: the channel is new and empty.
-        let _ = out.try_send(Ok(P::greet(answer)));
+        let _ = out.try_send(Ok(greet(answer)));
         Ok((from, frames, out, Box::pin(ReceiverStream::new(answers))))
     }
 }
@@ -229,14 +227,14 @@ impl PeerService for PeerServer {
         request: Request<RecoverRequest>,
     ) -> Result<Response<RecoverReply>, Status> {
         let from = self.admit_request(&request, request.get_ref().hello.as_ref())?;
-        let recovery = request.into_inner().recovery;
-        if !recovery.is_empty() {
-            let recovery = ForcedRecovery::decode(&recovery)
+        let forced = request.into_inner().recovery;
+        if !forced.is_empty() {
+            let forced = ForcedQuorum::decode(&forced)
                 .map_err(|error| Status::invalid_argument(error.to_string()))?;
-            if recovery.driver != from.id {
-                return Err(Status::permission_denied("another node drives this recovery"));
+            if forced.driver != from.id {
+                return Err(Status::permission_denied("another node drives this forced quorum"));
             }
-            accept(&self.node, recovery).await.map_err(status)?;
+            accept(&self.node, forced).await.map_err(status)?;
         }
         let survey = Survey::of(&self.node).await.map_err(Status::unavailable)?;
         Ok(Response::new(survey.to_proto()))
@@ -246,7 +244,8 @@ impl PeerService for PeerServer {
         &self,
         request: Request<Streaming<ControlFrame>>,
     ) -> Result<Response<Self::ControlStream>, Status> {
-        let (from, frames, out, answers) = self.greet::<Control>(request).await?;
+        let (from, frames, out, answers) =
+            self.greet(request, Control::greeting, Control::greet).await?;
         tokio::spawn(control::serve(self.node.clone(), from, frames, out).boxed());
         Ok(Response::new(answers))
     }
@@ -255,7 +254,7 @@ impl PeerService for PeerServer {
         &self,
         request: Request<Streaming<LogFrame>>,
     ) -> Result<Response<Self::LogStream>, Status> {
-        let (from, frames, out, answers) = self.greet::<Log>(request).await?;
+        let (from, frames, out, answers) = self.greet(request, Log::greeting, Log::greet).await?;
         tokio::spawn(append::serve(self.node.clone(), from, frames, out).boxed());
         Ok(Response::new(answers))
     }
@@ -264,14 +263,9 @@ impl PeerService for PeerServer {
         &self,
         request: Request<Streaming<SnapshotFrame>>,
     ) -> Result<Response<Self::SnapshotStream>, Status> {
-        let certificate = self.certificate(&request);
-        let mut frames = request.into_inner();
-        let hello = first(&mut frames, install::greeting).await?;
-        let (from, answer) = self.admit(&certificate?, &hello)?;
-        let (out, replies) = mpsc::channel(OUTBOUND);
-        // Cannot fail: the channel is new and empty.
-        let _ = out.try_send(Ok(install::greet(answer)));
+        let (from, frames, out, answers) =
+            self.greet(request, install::greeting, install::greet).await?;
         tokio::spawn(install::serve(self.node.clone(), from, frames, out).boxed());
-        Ok(Response::new(Box::pin(ReceiverStream::new(replies))))
+        Ok(Response::new(answers))
     }
 }

@@ -53,9 +53,7 @@ async fn a_restart_of_all_forgets_nothing() {
     for round in 0..3 {
         cluster.set(WALLETS, 1000 + round).await;
         cluster.stop().await;
-        for machine in &mut cluster.machines {
-            machine.start().await.unwrap();
-        }
+        cluster.start().await;
         let first = round as usize % 3;
         assert_eq!(cluster.get(first, WALLETS).await, 1000 + round);
     }
@@ -91,8 +89,8 @@ async fn a_witness_does_not_lead() {
     cluster.stop().await;
 }
 
-/// Any node can transfer leadership to any other. A node that steps down leads no group but continues to serve,
-/// and a planned stop transfers leadership first, so that the cluster does not have to wait for an election.
+/// Any node can transfer leadership to any other. A planned stop transfers leadership first, so that the
+/// cluster does not have to wait for an election.
 #[tokio::test(flavor = "multi_thread")]
 async fn leadership_is_transferred() {
     let mut cluster = Cluster::three().await;
@@ -104,14 +102,6 @@ async fn leadership_is_transferred() {
     }
     let refused = refusal(cluster.node(0).transfer(WALLETS, NodeId(9)).await);
     assert!(refused.contains("node 9 has no vote in group 2"), "{refused}");
-
-    let node = cluster.node(1).clone();
-    node.step_down().await;
-    for group in node.groups() {
-        assert_ne!(cluster.leader(group).await, 1, "group {group}");
-    }
-    cluster.set(WALLETS, 777).await;
-    assert_eq!(cluster.get(1, WALLETS).await, 777);
 
     let leaving = cluster.leader(WALLETS).await;
     let id = cluster.id(leaving);

@@ -33,9 +33,8 @@ static NUMBER: AtomicU64 = AtomicU64::new(1);
 
 /// A new id for an admin request.
 pub fn operation() -> OperationId {
-    let mut request = [0; 32];
-    request[..8].copy_from_slice(&NUMBER.fetch_add(1, Ordering::Relaxed).to_be_bytes());
-    OperationId { caller: Caller::named("test"), request: RequestId::from_bytes(request) }
+    let first = OperationId { caller: Caller::named("test"), request: RequestId::ZERO };
+    first.step("test", NUMBER.fetch_add(1, Ordering::Relaxed))
 }
 
 /// A command that stores a value in a group's policy.
@@ -316,18 +315,13 @@ impl Cluster {
 
     /// The value of a group, from a linearizable read on one machine.
     pub async fn get(&self, at: usize, group: GroupId) -> u32 {
-        let mut value = 0;
+        let mut reader = None;
         until(&format!("node {at} reads group {group}"), async || {
-            match self.node(at).read(group).await {
-                Ok(reader) => {
-                    value = reader.policy().unwrap().tombstones;
-                    true
-                }
-                Err(_) => false,
-            }
+            reader = self.node(at).read(group).await.ok();
+            reader.is_some()
         })
         .await;
-        value
+        reader.unwrap().policy().unwrap().tombstones
     }
 
     /// Waits until all running nodes have the same position in every group, and compares their states.
@@ -352,6 +346,13 @@ impl Cluster {
 
     pub fn id(&self, at: usize) -> NodeId {
         self.node(at).info().unwrap().id
+    }
+
+    /// Starts the stopped nodes again.
+    pub async fn start(&mut self) {
+        for machine in &mut self.machines {
+            machine.start().await.unwrap();
+        }
     }
 
     pub async fn stop(&mut self) {

@@ -303,9 +303,7 @@ async fn a_node_with_an_older_directory_is_fenced() {
     for machine in &mut cluster.machines {
         copies.push(Some(machine.copy_when_stopped().await));
     }
-    for machine in &mut cluster.machines {
-        machine.start().await.unwrap();
-    }
+    cluster.start().await;
     let leader = cluster.leader(WALLETS).await;
     let back = (leader + 1) % 3;
     cluster.set(WALLETS, 200).await;

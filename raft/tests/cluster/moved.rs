@@ -84,9 +84,7 @@ async fn nodes_that_move_one_after_the_other_or_swap_addresses_are_found() {
     cluster.stop().await;
     let [first, second, _] = &mut cluster.machines[..] else { panic!("three machines") };
     std::mem::swap(&mut first.address, &mut second.address);
-    for machine in &mut cluster.machines {
-        machine.start().await.unwrap();
-    }
+    cluster.start().await;
     cluster.set(WALLETS, 300).await;
     addresses_are_known(&cluster).await;
     cluster.node(0).transfer(WALLETS, NodeId(3)).await.unwrap();

@@ -1,14 +1,11 @@
-use openraft::EntryPayload;
-
 use super::EntryCache;
-use crate::raft_types::{Entry, LogId, leader_id};
+use crate::fixtures::{blank, id};
+use crate::raft_types::Entry;
 
-fn id(term: u64, index: u64) -> LogId {
-    LogId::new(leader_id(term, 1), index)
-}
-
-fn blank(term: u64, index: u64) -> Entry {
-    Entry { log_id: id(term, index), payload: EntryPayload::Blank }
+fn with_four_entries(limit_bytes: usize) -> EntryCache {
+    let mut cache = EntryCache::new(None, None, limit_bytes);
+    (0..4).for_each(|index| cache.push(blank(1, index)));
+    cache
 }
 
 fn indexes(entries: &[Entry]) -> Vec<u64> {
@@ -17,10 +14,7 @@ fn indexes(entries: &[Entry]) -> Vec<u64> {
 
 #[test]
 fn only_written_entries_leave() {
-    let mut tail = EntryCache::new(None, None, 0);
-    for index in 0..4 {
-        tail.push(blank(1, index));
-    }
+    let mut tail = with_four_entries(0);
     assert_eq!(tail.first_index(), 0, "nothing is written yet, so nothing may leave");
     tail.written(0, 2);
     assert_eq!(tail.first_index(), 2);
@@ -31,10 +25,7 @@ fn only_written_entries_leave() {
 /// mark the new entries as written.
 #[test]
 fn a_write_from_before_a_truncation_counts_for_nothing() {
-    let mut tail = EntryCache::new(None, None, 0);
-    for index in 0..4 {
-        tail.push(blank(1, index));
-    }
+    let mut tail = with_four_entries(0);
     let queued_in = tail.epoch();
     tail.truncate_after(Some(id(1, 1)));
     tail.push(blank(2, 2));
@@ -45,10 +36,7 @@ fn a_write_from_before_a_truncation_counts_for_nothing() {
 
 #[test]
 fn a_read_is_bounded_but_never_empty() {
-    let mut tail = EntryCache::new(None, None, usize::MAX);
-    for index in 0..4 {
-        tail.push(blank(1, index));
-    }
+    let tail = with_four_entries(usize::MAX);
     assert_eq!(indexes(&tail.read(1, 4, 1)), [1]);
     assert_eq!(indexes(&tail.read(1, 3, usize::MAX)), [1, 2]);
 }

@@ -6,9 +6,10 @@ use store::engine::memory::MemoryEngine;
 use store::{Batch, Durability};
 
 use super::*;
+use crate::fixtures::id;
 use crate::log::GroupLog;
-use crate::log::recover::CACHE_BYTES;
-use crate::log::tests::harness::{HookedEngine, Logs, entry, id};
+use crate::log::open::CACHE_BYTES;
+use crate::log::tests::harness::{HookedEngine, Logs, entry};
 
 const GROUP: GroupId = GroupId(1);
 const ENTRY_BYTES: usize = 64 << 10;

@@ -16,12 +16,13 @@ use store::{Batch, Column, Durability, Engine, EngineView, Fault};
 use types::GroupId;
 
 use crate::fatal::FatalSignal;
+use crate::fixtures::id;
 use crate::log::GroupLog;
-use crate::log::recover::{LogError, open_watermarks, recover};
+use crate::log::open::{LogError, open_log, open_watermarks};
 use crate::log::watermarks::{DurableWatermarks, Watermark};
 use crate::log::writer::{Job, LogQueue};
 use crate::metrics::{LogMetrics, NodeMetrics};
-use crate::raft_types::{CommandBytes, Entry, LogId, Vote, leader_id};
+use crate::raft_types::{CommandBytes, Entry};
 
 /// The logs of all groups on one engine, with their watermarks in a directory.
 pub(in crate::log) struct Logs {
@@ -50,7 +51,7 @@ impl Logs {
 
     pub(in crate::log) fn group(&self, group: u32) -> Result<GroupLog, LogError> {
         let watermark = self.watermarks.get(&GroupId(group)).copied().unwrap_or_default();
-        let shared = recover(&self.engine, GroupId(group), watermark)?;
+        let shared = open_log(&self.engine, GroupId(group), watermark)?;
         Ok(GroupLog::new(shared, self.queue.clone(), self.fatal.clone()))
     }
 
@@ -60,17 +61,9 @@ impl Logs {
     }
 }
 
-pub(in crate::log) fn id(term: u64, index: u64) -> LogId {
-    LogId::new(leader_id(term, 1), index)
-}
-
 pub(in crate::log) fn entry(term: u64, index: u64, bytes: usize) -> Entry {
     let payload = EntryPayload::Normal(CommandBytes::from(Bytes::from(vec![index as u8; bytes])));
     Entry { log_id: id(term, index), payload }
-}
-
-pub(in crate::log) fn vote(term: u64) -> Vote {
-    Vote { leader_id: leader_id(term, 1), committed: true }
 }
 
 /// A memory engine that calls the test before it syncs, and before and after it scans forwards.

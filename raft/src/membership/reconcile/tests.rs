@@ -6,6 +6,7 @@ use store::rows::PlacementRow;
 use types::{GroupId, NodeId};
 
 use super::{Step, next};
+use crate::fixtures::ids;
 use crate::membership::bootstrap::tests::bootstrap_group_0;
 use crate::node::status::CAUGHT_UP;
 use crate::node::status::GroupView;
@@ -29,10 +30,6 @@ async fn an_interrupted_voter_change_is_finished() {
     let sets = |seen: &Metrics| seen.membership_config.membership().get_joint_config().len();
     assert!(report.until(|seen| sets(seen) == 1).await, "it stays half way");
     node.shutdown(Duration::ZERO).await;
-}
-
-fn ids(list: &[u64]) -> BTreeSet<NodeId> {
-    list.iter().copied().map(NodeId).collect()
 }
 
 fn membership(sets: &[&[u64]], learners: &[u64]) -> Membership {

@@ -44,17 +44,14 @@ async fn late_comers_share_the_next_round() {
 /// Callers get an error when a run panics, and the next run starts normally.
 #[tokio::test]
 async fn the_next_run_succeeds_after_a_panic() {
-    let count = Arc::new(AtomicU64::new(0));
-    let runs = {
-        let count = count.clone();
-        SingleFlight::<u64, &'static str>::new("lost", move || {
-            let number = count.fetch_add(1, Ordering::SeqCst);
-            async move {
-                assert!(number > 0, "the first run fails");
-                Ok(number)
-            }
-        })
-    };
+    let count = AtomicU64::new(0);
+    let runs = SingleFlight::<u64, &'static str>::new("lost", move || {
+        let number = count.fetch_add(1, Ordering::SeqCst);
+        async move {
+            assert!(number > 0, "the first run fails");
+            Ok(number)
+        }
+    });
     assert_eq!(runs.join().await, Err("lost"));
     assert_eq!(runs.join().await, Ok(1));
 }

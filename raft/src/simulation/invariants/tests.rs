@@ -14,7 +14,7 @@ use super::{Cluster, InvariantChecker};
 use crate::log::{entry, keys};
 use crate::raft_types::{CommandBytes, Entry, LogId, Payload, Vote, leader_id, position};
 use crate::simulation::disk::Disk;
-use crate::simulation::event::{Event, Report, Voters, content};
+use crate::simulation::event::{Event, Report, content};
 use crate::simulation::stage::Stage;
 use crate::wire::encode;
 
@@ -49,11 +49,6 @@ fn carries(what: &str) -> Payload {
     EntryPayload::Normal(CommandBytes::from(bytes::Bytes::copy_from_slice(what.as_bytes())))
 }
 
-/// A report without any content.
-fn nothing() -> Report {
-    Report { leads: None, committed: None, applied: None, voters: Voters::new(), voters_at: None }
-}
-
 /// The report of this term's leader, in a group with three voters.
 fn leads(term: u64, node: u64, committed: Option<LogId>) -> Report {
     Report {
@@ -61,12 +56,12 @@ fn leads(term: u64, node: u64, committed: Option<LogId>) -> Report {
         committed,
         voters: vec![[1, 2, 3].into()],
         voters_at: Some(id(1, 1, 1)),
-        ..nothing()
+        ..Report::default()
     }
 }
 
 fn has_applied(at: LogId, state: StateDigest) -> Report {
-    Report { applied: Some((at, state)), ..nothing() }
+    Report { applied: Some((at, state)), ..Report::default() }
 }
 
 /// Asserts that the event violated this invariant, and no other one before it.

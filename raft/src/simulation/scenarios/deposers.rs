@@ -7,8 +7,7 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use super::{CUT, Scenario};
-use crate::simulation::run::simulate;
+use super::{CUT, Scenario, play};
 use crate::simulation::shapes::Shape;
 
 /// Milliseconds cut off, milliseconds back, and repetitions. The last phase is too short for an
@@ -19,36 +18,32 @@ const AWAY_AND_BACK: [(u64, u64, u32); 4] =
 /// Cuts and restores one node's links again and again. The leader of all groups keeps its terms, and
 /// commits in each of them all the while.
 fn leads_on_beside(shape: Shape, nodes: u64) {
-    for seed in 1..=2 {
-        simulate(seed, move || async move {
-            let scenario = Scenario::of(seed, nodes).await;
-            let leader = scenario.one_leader().await;
-            let held = Scenario::leaderships(&leader);
-            assert!(held.len() > 2 && held.values().all(Option::is_some), "{held:?}");
-            let others = scenario.others(leader.id);
-            let victim = others[seed as usize % others.len()];
-            let order = [scenario.others(victim), vec![victim]].concat();
-            let (links, network) = (shape.links(&order, victim), &scenario.world.network);
-            let is_whole = async |when: &str| {
-                for group in held.keys() {
-                    assert!(scenario.commits_on(&leader, *group).await, "group {group} {when}");
-                }
-                assert_eq!(Scenario::leaderships(&leader), held, "{when}");
-            };
-            for (away, back, times) in AWAY_AND_BACK {
-                for _ in 0..times {
-                    network.cut(CUT, &links);
-                    sleep(Duration::from_millis(away)).await;
-                    is_whole("while a node is away").await;
-                    network.reconnect(CUT, &links);
-                    sleep(Duration::from_millis(back)).await;
-                    is_whole("when a node is back").await;
-                }
+    play(1..=2, nodes, async move |scenario| {
+        let leader = scenario.one_leader().await;
+        let held = Scenario::leaderships(&leader);
+        assert!(held.len() > 2 && held.values().all(Option::is_some), "{held:?}");
+        let others = scenario.others(leader.id);
+        let victim = others[scenario.seed as usize % others.len()];
+        let order = [scenario.others(victim), vec![victim]].concat();
+        let (links, network) = (shape.links(&order, victim), &scenario.world.network);
+        let is_whole = async |when: &str| {
+            for group in held.keys() {
+                assert!(scenario.commits_on(&leader, *group).await, "group {group} {when}");
             }
-            assert!(scenario.world.stage.counts().contains_key(CUT), "the cuts had no effect");
-            scenario.end();
-        });
-    }
+            assert_eq!(Scenario::leaderships(&leader), held, "{when}");
+        };
+        for (away, back, times) in AWAY_AND_BACK {
+            for _ in 0..times {
+                network.cut(CUT, &links);
+                sleep(Duration::from_millis(away)).await;
+                is_whole("while a node is away").await;
+                network.reconnect(CUT, &links);
+                sleep(Duration::from_millis(back)).await;
+                is_whole("when a node is back").await;
+            }
+        }
+        assert!(scenario.world.stage.counts().contains_key(CUT), "the cuts had no effect");
+    });
 }
 
 /// Neither a long absence nor flapping ends a leadership that a majority follows.

@@ -5,88 +5,67 @@ use std::time::Duration;
 use store::engine::memory::Crash;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{CUT, ELECTS, Scenario, both_ways};
-use crate::simulation::run::simulate;
-use crate::simulation::shapes::Shape;
+use super::{CUT, ELECTS, Scenario, play};
+use crate::simulation::shapes::{Shape, both};
 
 /// A leader without a majority acknowledges no push and serves no read, while the others continue.
 #[test]
 fn a_leader_without_its_quorum_stops_serving() {
-    for seed in 1..=4 {
-        simulate(seed, move || async move {
-            let scenario = Scenario::of(seed, 3).await;
-            let old = scenario.leader();
-            scenario.world.network.cut(CUT, &both_ways(old.id, &scenario.others(old.id)));
-            let took = scenario.elects_another(old.id).await;
-            assert!(took < ELECTS, "{took:?}");
-            let wallet = &scenario.wallet;
-            assert!(
-                scenario.clients.read_on(&old, wallet.wallet).await.is_err(),
-                "it shows nothing"
-            );
-            let pushed =
-                timeout(Duration::from_secs(20), scenario.clients.push_on(&old, wallet)).await;
-            assert_ne!(pushed, Ok(true), "it acknowledges nothing");
-            scenario.end();
-        });
-    }
+    play(1..=4, 3, async |scenario| {
+        let old = scenario.leader();
+        scenario.world.network.cut(CUT, &both(&[old.id], &scenario.others(old.id)));
+        let took = scenario.elects_another(old.id).await;
+        assert!(took < ELECTS, "{took:?}");
+        let wallet = &scenario.wallet;
+        assert!(scenario.clients.read_on(&old, wallet.wallet).await.is_err(), "it shows nothing");
+        let pushed = timeout(Duration::from_secs(20), scenario.clients.push_on(&old, wallet)).await;
+        assert_ne!(pushed, Ok(true), "it acknowledges nothing");
+    });
 }
 
 /// A majority of connected nodes elects a leader, even if some of them still hear an old leader that has
 /// lost its quorum.
 #[test]
 fn a_connected_majority_elects_under_a_partial_partition() {
-    for seed in 1..=4 {
-        simulate(seed, move || async move {
-            let scenario = Scenario::of(seed, 5).await;
-            let old = scenario.leader();
-            let others = scenario.others(old.id);
-            // The old leader keeps one follower, without which the others are no majority.
-            scenario.world.network.cut(CUT, &both_ways(old.id, &others[1..]));
-            scenario.world.machines[others[3] as usize - 1].crash(Crash::Process);
-            let took = scenario.elects_another(old.id).await;
-            assert!(took < ELECTS, "{took:?}");
-            scenario.end();
-        });
-    }
+    play(1..=4, 5, async |scenario| {
+        let old = scenario.leader();
+        let others = scenario.others(old.id);
+        // The old leader keeps one follower, without which the others are no majority.
+        scenario.world.network.cut(CUT, &both(&[old.id], &others[1..]));
+        scenario.world.machines[others[3] as usize - 1].crash(Crash::Process);
+        let took = scenario.elects_another(old.id).await;
+        assert!(took < ELECTS, "{took:?}");
+    });
 }
 
 /// Cuts links in this shape, with the leader of all groups in the middle if the shape has one. In time
 /// every group has a leader that commits, and keeps one. `deposed`: it must be a different leader.
 fn elects_under(shape: Shape, nodes: u64, deposed: bool) {
-    for seed in 1..=2 {
-        simulate(seed, move || async move {
-            let scenario = Scenario::of(seed, nodes).await;
-            let old = scenario.one_leader().await;
-            let held = Scenario::leaderships(&old);
-            assert!(held.len() > 2 && held.values().all(Option::is_some), "{held:?}");
-            // With one seed the leader is the first node, with the other seed the middle one.
-            let mut order = [vec![old.id], scenario.others(old.id)].concat();
-            order.rotate_right((seed as usize - 1) * (nodes as usize / 2));
-            scenario.world.network.cut(CUT, &shape.links(&order, old.id));
-            let began = Instant::now();
-            if deposed {
-                scenario.elects_another(old.id).await;
-            }
-            scenario.all_commit().await;
-            assert!(began.elapsed() < ELECTS, "{:?}", began.elapsed());
-            for round in 0..5 {
-                sleep(Duration::from_secs(1)).await;
-                let took = scenario.all_commit().await;
-                assert!(took < ELECTS, "{took:?} in round {round}");
-            }
-            for group in held.into_keys().filter(|_| deposed) {
-                assert_ne!(
-                    scenario.leads_in(group).map(|leader| leader.id),
-                    Some(old.id),
-                    "{group}"
-                );
-                assert!(!scenario.commits_on(&old, group).await, "it commits in group {group}");
-            }
-            assert!(scenario.world.stage.counts().contains_key(CUT), "the cuts had no effect");
-            scenario.end();
-        });
-    }
+    play(1..=2, nodes, async move |scenario| {
+        let old = scenario.one_leader().await;
+        let held = Scenario::leaderships(&old);
+        assert!(held.len() > 2 && held.values().all(Option::is_some), "{held:?}");
+        // With one seed the leader is the first node, with the other seed the middle one.
+        let mut order = [vec![old.id], scenario.others(old.id)].concat();
+        order.rotate_right((scenario.seed as usize - 1) * (nodes as usize / 2));
+        scenario.world.network.cut(CUT, &shape.links(&order, old.id));
+        let began = Instant::now();
+        if deposed {
+            scenario.elects_another(old.id).await;
+        }
+        scenario.all_commit().await;
+        assert!(began.elapsed() < ELECTS, "{:?}", began.elapsed());
+        for round in 0..5 {
+            sleep(Duration::from_secs(1)).await;
+            let took = scenario.all_commit().await;
+            assert!(took < ELECTS, "{took:?} in round {round}");
+        }
+        for group in held.into_keys().filter(|_| deposed) {
+            assert_ne!(scenario.leads_in(group).map(|leader| leader.id), Some(old.id), "{group}");
+            assert!(!scenario.commits_on(&old, group).await, "it commits in group {group}");
+        }
+        assert!(scenario.world.stage.counts().contains_key(CUT), "the cuts had no effect");
+    });
 }
 
 /// Two halves are connected to the same node, but not to each other.

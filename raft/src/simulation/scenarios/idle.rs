@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use tokio::time::{sleep, timeout};
 
-use super::Scenario;
-use crate::simulation::run::simulate;
+use super::{Scenario, play};
 
 /// In an idle group only heartbeats wake openraft: the leader for each heartbeat and its two answers, a
 /// follower for each heartbeat. With its timer on, a group wakes fifty times a second besides. The leader keeps its
@@ -13,8 +12,7 @@ use crate::simulation::run::simulate;
 #[test]
 fn an_idle_group_wakes_only_for_heartbeats() {
     const WAKES_PER_SECOND: u32 = 40;
-    simulate(1, || async {
-        let scenario = Scenario::of(1, 3).await;
+    play(1..=1, 3, async |scenario| {
         let leader = scenario.one_leader().await;
         let held = Scenario::leaderships(&leader);
         for machine in &scenario.world.machines {
@@ -33,6 +31,5 @@ fn an_idle_group_wakes_only_for_heartbeats() {
         }
         sleep(Duration::from_secs(10)).await;
         assert_eq!(Scenario::leaderships(&leader), held);
-        scenario.end();
     });
 }

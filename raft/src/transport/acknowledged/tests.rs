@@ -1,14 +1,11 @@
 use net::metrics::Registry;
 
 use super::*;
+use crate::fixtures::id;
 use crate::metrics::NodeMetrics;
 use crate::raft_types::leader_id;
 
 const GROUP: GroupId = GroupId(2);
-
-fn id(term: u64, index: u64) -> LogId {
-    LogId::new(leader_id(term, 1), index)
-}
 
 fn peer() -> Acknowledged {
     Acknowledged::new(NodeId(3), NodeMetrics::register(&mut Registry::default()).peers)

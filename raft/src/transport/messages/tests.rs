@@ -4,15 +4,8 @@ use openraft::EntryPayload;
 use proptest::prelude::*;
 
 use super::*;
+use crate::fixtures::{blank, id};
 use crate::raft_types::{CommandBytes, Membership, leader_id};
-
-fn id(term: u64, index: u64) -> LogId {
-    LogId::new(leader_id(term, 1), index)
-}
-
-fn blank(term: u64, index: u64) -> Entry {
-    Entry { log_id: id(term, index), payload: EntryPayload::Blank }
-}
 
 /// A request of the leader of term 4, to append entries after index 10.
 fn append(entries: Vec<Entry>) -> AppendEntriesRequest<TypeConfig> {

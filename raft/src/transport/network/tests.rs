@@ -10,6 +10,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use super::*;
 use crate::config::NodeConfig;
 use crate::fatal::FatalSignal;
+use crate::fixtures::vote;
 use crate::log::writer::Writer;
 use crate::membership::cluster_view::ClusterView;
 use crate::membership::registry::NodeRegistry;
@@ -62,7 +63,7 @@ async fn an_unreachable_peer_is_not_given_up_before_its_first_request() {
     let mut attempt = network.stream_append(ReceiverStream::new(input), option);
     let early = tokio::time::timeout(Duration::from_secs(60), &mut attempt).await;
     assert!(early.is_err(), "it waits for the first request");
-    let vote = Vote { leader_id: leader_id(1, 1), committed: true };
+    let vote = vote(1);
     let request =
         AppendEntriesRequest { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };
     requests.send(request).await.unwrap();
@@ -89,7 +90,6 @@ fn an_answer_with_a_term_far_ahead_is_refused() {
 #[test]
 fn an_answer_to_a_heartbeat_is_checked_against_the_request() {
     let at = |index| Some(LogId::new(leader_id(3, 1), index));
-    let vote = |term| Vote { leader_id: leader_id(term, 1), committed: true };
     let asked = |prev_log_id| AppendEntriesRequest {
         vote: vote(3),
         prev_log_id,

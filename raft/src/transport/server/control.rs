@@ -140,54 +140,22 @@ fn check_command(command: &[u8]) -> Result<(), String> {
 
 #[cfg(test)]
 mod tests {
-    use store::command::{Push, SystemCommand};
-    use store::{Caller, Policy};
-    use types::{
-        Head, HeadHash, LinkHash, MemberId, MemberSignature, RequestId, Root, SignedHead, Suite,
-        TreeHash, WalletId,
-    };
+    use store::Policy;
+    use store::command::SystemCommand;
 
     use super::*;
     use crate::membership::request::OperationId;
-
-    fn push() -> Push {
-        let signer = MemberId::ZERO;
-        let head = Head {
-            suite: Suite::P256,
-            wallet: WalletId::ZERO,
-            seq: 1,
-            prev: HeadHash::ZERO,
-            history: TreeHash::ZERO,
-            root: Root::ZERO,
-            links: 1,
-            link: LinkHash::ZERO,
-            signer,
-            time_s: 0,
-        };
-        let signature = MemberSignature { member: signer, signature: [0; 64] };
-        Push {
-            content: [0; 32],
-            base: None,
-            head: SignedHead::new(&head, signature).unwrap(),
-            between: Vec::new(),
-            links: Vec::new(),
-            membership: None,
-            records: Vec::new(),
-            removed: Vec::new(),
-            data_key: None,
-            time_ms: 0,
-            leaf: store::AuditLeaf { token: [0; 32] },
-        }
-    }
+    use crate::simulation::wallet::{Draft, device};
 
     #[test]
     fn nodes_propose_admin_commands_only() {
         let policy = Box::new(SystemCommand::SetPolicy(Policy::default()));
-        let order =
-            OperationId { caller: Caller::named("test"), request: RequestId::from_bytes([1; 32]) };
+        let order = OperationId::named("test", &[]);
         let act = Command::System(order.admin_request(0), policy).encode().unwrap();
         check_command(&act).unwrap();
-        let push = Command::Push(Box::new(push())).encode().unwrap();
+        let phone = device("phone");
+        let (push, _) = Draft::new("a", 0, vec![phone]).push(&phone, &[], 0);
+        let push = Command::Push(Box::new(push)).encode().unwrap();
         assert_eq!(check_command(&push).unwrap_err(), "a node may propose admin requests only");
         assert!(check_command(&act[..act.len() - 1]).is_err());
     }

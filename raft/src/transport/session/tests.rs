@@ -37,6 +37,14 @@ impl Line {
         Line { log, session, requests, sent }
     }
 
+    /// A session in which the peer has acknowledged entry 7.
+    async fn acknowledged(deadline: Duration) -> Self {
+        let mut line = Line::open(deadline);
+        line.ask(7).await;
+        line.answer(&Ok(Some(id(7)))).await.unwrap().unwrap();
+        line
+    }
+
     /// Lets the peer answer the session's oldest request.
     async fn answer(&mut self, answer: &StreamAppendResult<TypeConfig>) -> Item {
         self.receive(answer);
@@ -95,9 +103,7 @@ async fn idle_time_before_a_request_does_not_count() {
 #[tokio::test]
 async fn idle_time_after_an_answer_does_not_count() {
     let deadline = Duration::from_millis(50);
-    let mut line = Line::open(deadline);
-    line.ask(7).await;
-    line.answer(&Ok(Some(id(7)))).await.unwrap().unwrap();
+    let mut line = Line::acknowledged(deadline).await;
     line.log.out.send(another()).await.unwrap();
     tokio::time::sleep(2 * deadline).await;
     line.requests.send(request()).await.unwrap();
@@ -117,16 +123,12 @@ async fn a_missing_answer_is_a_timeout() {
 #[tokio::test]
 async fn a_peer_that_lost_acknowledged_entries_counts_as_unreachable() {
     let patience = Duration::from_secs(30);
-    let mut line = Line::open(patience);
-    line.ask(7).await;
-    line.answer(&Ok(Some(id(7)))).await.unwrap().unwrap();
+    let mut line = Line::acknowledged(patience).await;
     line.ask(8).await;
     let new = line.answer(&Err(StreamAppendError::Conflict(id(8)))).await.unwrap();
     assert!(matches!(new, Err(StreamAppendError::Conflict(_))), "it never had that one");
 
-    let mut line = Line::open(patience);
-    line.ask(7).await;
-    line.answer(&Ok(Some(id(7)))).await.unwrap().unwrap();
+    let mut line = Line::acknowledged(patience).await;
     line.ask(7).await;
     let old = line.answer(&Err(StreamAppendError::Conflict(id(7)))).await;
     assert!(matches!(old, Err(RPCError::Unreachable(_))), "{old:?}");

@@ -62,7 +62,7 @@ fn entries_of_one_name_are_one_line() {
 fn a_leader_has_all_committed_entries() {
     let begin = || {
         let mut bench = Bench::new();
-        let committed = Report { committed: Some(id(1, 1, 2)), ..nothing() };
+        let committed = Report { committed: Some(id(1, 1, 2)), ..Report::default() };
         bench.reports(1, &committed).unwrap();
         bench.writes(2, id(1, 1, 1), "a").unwrap();
         bench
@@ -103,7 +103,7 @@ fn replicas_apply_one_line_to_one_state() {
 /// not synced when the node died was not sent to any node.
 #[test]
 fn nothing_goes_back() {
-    let committed = |at| Report { committed: Some(at), ..nothing() };
+    let committed = |at| Report { committed: Some(at), ..Report::default() };
     let state = StateDigest::default();
     let mut bench = Bench::new();
     bench.votes(1, vote(2, 1)).unwrap();

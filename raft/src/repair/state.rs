@@ -1,4 +1,4 @@
-//! The repairs and the forced recovery that a node is working on.
+//! The repairs and the forced quorum that a node is working on.
 
 use std::collections::BTreeSet;
 use std::sync::OnceLock;
@@ -11,27 +11,27 @@ use types::GroupId;
 use crate::disk::run_blocking;
 use crate::error::StartError;
 use crate::fatal::End;
+use crate::force_quorum::record::ForcedQuorum;
 use crate::node::env::Env;
-use crate::recovery::forced_recovery::ForcedRecovery;
-use crate::recovery::note::Note;
-use crate::recovery::repair::{Quarantine, io_error};
+use crate::repair::directory::{Quarantine, io_error};
+use crate::repair::note::Note;
 
-/// Repairs and recovery in progress.
+/// The repairs and the forced quorum in progress.
 #[derive(Default)]
-pub(crate) struct RecoveryState {
+pub(crate) struct RepairState {
     /// Set during startup or never.
     pub(crate) quarantine: OnceLock<Quarantine>,
-    pub(crate) forced: ArcSwapOption<ForcedRecovery>,
+    pub(crate) forced: ArcSwapOption<ForcedQuorum>,
     /// Groups whose state is being fetched from a peer.
     pub(crate) fetching: Mutex<BTreeSet<GroupId>>,
 }
 
-impl RecoveryState {
+impl RepairState {
     pub(crate) fn is_quarantined(&self) -> bool {
         self.quarantine.get().is_some()
     }
 
-    /// Describes the repair or forced recovery that this node is working on, if any.
+    /// Describes the repair or forced quorum that this node is working on, if any.
     pub(crate) fn describe(&self) -> Option<String> {
         if let Some(Quarantine { reason, progress, .. }) = self.quarantine.get() {
             return Some(format!(
@@ -39,8 +39,8 @@ impl RecoveryState {
                 progress.lock()
             ));
         }
-        if let Some(recovery) = self.forced.load_full() {
-            return Some(recovery.to_string());
+        if let Some(forced) = self.forced.load_full() {
+            return Some(forced.to_string());
         }
         let groups: Vec<String> = self.fetching.lock().iter().map(GroupId::to_string).collect();
         (!groups.is_empty())

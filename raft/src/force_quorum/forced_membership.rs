@@ -12,11 +12,11 @@ use store::{Batch, Column, Durability, Engine};
 use types::NodeId;
 
 use crate::error::StartError;
-use crate::log::recover::recover;
+use crate::force_quorum::record::ForcedMembership;
+use crate::log::open::open_log;
 use crate::log::watermarks::Watermark;
 use crate::log::{entry, keys};
 use crate::raft_types::{Entry, LogId, Vote, leader_id};
-use crate::recovery::forced_recovery::ForcedMembership;
 use crate::wire::{bounds, encode};
 
 /// Appends the entries that were decided for this node's logs. Fails if a log is shorter than when it was
@@ -29,14 +29,14 @@ pub(crate) fn append(
     for forced in memberships.iter().filter(|forced| forced.node == own) {
         let &ForcedMembership { group, term, after, .. } = forced;
         let failed = |reason: String| StartError::Group { group, reason };
-        let log = recover(engine, group, Watermark::default())?;
+        let log = open_log(engine, group, Watermark::default())?;
         let last = log.last();
         if last.is_some_and(|last| last.leader_id.term >= term) {
             continue;
         }
         if last < after {
             return Err(failed(format!(
-                "its log was chosen for the recovery when it ended at {after:?}, and ends at {last:?} now"
+                "its log was chosen for the forced quorum when it ended at {after:?}, and ends at {last:?} now"
             )));
         }
         let index = last.map_or(Some(0), |last| bounds::next(last.index));

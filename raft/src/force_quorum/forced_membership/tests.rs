@@ -34,7 +34,7 @@ fn forced(term: u64, after: Option<LogId>) -> ForcedMembership {
 }
 
 fn end(engine: &Arc<dyn Engine>) -> (Option<LogId>, u64) {
-    let log = recover(engine, GROUP, Watermark::default()).unwrap();
+    let log = open_log(engine, GROUP, Watermark::default()).unwrap();
     (log.last(), log.term())
 }
 

@@ -21,8 +21,8 @@ fn log(term: u64, last: (u64, u64), sets: &[&[u64]]) -> LogStatus {
     LogStatus { term, last, membership: membership(sets) }
 }
 
-fn recovery() -> ForcedRecovery {
-    ForcedRecovery {
+fn undecided() -> ForcedQuorum {
+    ForcedQuorum {
         plan: [7; 32],
         operators: ["ann".to_owned(), "ben".to_owned()],
         driver: NodeId(1),
@@ -41,7 +41,7 @@ fn decided(group: [LogStatus; 2]) -> Result<Vec<ForcedMembership>, String> {
         hears: BTreeSet::new(),
     };
     let [one, two] = group;
-    decide(&recovery(), &[(NodeId(1), survey(one)), (NodeId(2), survey(two))].into())
+    decide(&undecided(), &[(NodeId(1), survey(one)), (NodeId(2), survey(two))].into())
 }
 
 #[test]
@@ -64,18 +64,18 @@ fn a_group_with_a_majority_is_not_touched() {
 }
 
 #[test]
-fn a_group_that_may_have_lost_writes_stops_the_recovery() {
+fn a_group_that_may_have_lost_writes_stops_the_forced_quorum() {
     let most: &[&[u64]] = &[&[1, 2, 3, 4], &[1, 3, 4]];
     assert!(decided([log(4, (4, 3), most), log(4, (4, 3), most)]).is_err());
 }
 
 #[test]
-fn a_recovery_names_every_node_once() {
+fn a_forced_quorum_names_every_node_once() {
     let ids = |list: &[u64]| list.iter().copied().map(NodeId).collect::<Vec<_>>();
     let registry = NodeRegistry::new([1, 2, 3, 4].map(|id| test_node(id, "a")));
     let covers = |survivors: &[u64], lost: &[u64]| {
         let (survivors, lost) = (ids(survivors), ids(lost));
-        ForcedRecovery { survivors, lost, ..recovery() }.covers(&registry)
+        ForcedQuorum { survivors, lost, ..undecided() }.covers(&registry)
     };
     assert!(covers(&[1, 2], &[3, 4]));
     assert!(!covers(&[1, 2], &[3]), "node 4 is forgotten");
@@ -99,7 +99,7 @@ fn it_is_not_over_before_the_lost_nodes_have_left() {
         [Membership::new(vec![set], nodes.collect::<BTreeMap<_, _>>()).unwrap()]
     };
     let over = |placement: &[u64], present: &[u64]| {
-        recovery().is_over(&placed(placement), &registry, &of(present))
+        undecided().is_over(&placed(placement), &registry, &of(present))
     };
     assert!(!over(&[1, 2, 3, 4], &[1, 2, 3, 4]), "nothing has moved yet");
     assert!(!over(&[1, 2], &[1, 2]), "one data centre is left");
@@ -144,7 +144,7 @@ fn terms_out_of_range_are_refused() {
         membership: membership(&[&[1, 2]]),
     };
     let written =
-        |term| ForcedRecovery { memberships: Some(vec![forced(term)]), ..recovery() }.encode();
-    ForcedRecovery::decode(&written(9)).unwrap();
-    assert!(ForcedRecovery::decode(&written(u64::MAX)).is_err());
+        |term| ForcedQuorum { memberships: Some(vec![forced(term)]), ..undecided() }.encode();
+    ForcedQuorum::decode(&written(9)).unwrap();
+    assert!(ForcedQuorum::decode(&written(u64::MAX)).is_err());
 }

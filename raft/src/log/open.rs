@@ -115,7 +115,7 @@ pub(crate) fn open_watermarks(path: &Path) -> Result<DurableWatermarks, LogError
 }
 
 /// Reads one group's log state from disk and checks it against the watermark.
-pub(crate) fn recover(
+pub(crate) fn open_log(
     engine: &Arc<dyn Engine>,
     group: GroupId,
     watermark: Watermark,

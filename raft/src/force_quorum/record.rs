@@ -1,4 +1,4 @@
-//! A survivor's record of a forced recovery, in the file `recovery` of its directory.
+//! A survivor's record of a forced quorum, in the file `recovery` of its directory.
 //!
 //! ```text
 //! 8 "HFRECO01" | 32 plan | 2 × 4+n operator | 8 driver | 1 restores the rule
@@ -25,13 +25,13 @@ use crate::wire::{
     bounds, checked, decode as decode_value, encode as encode_value, finish_checked, list,
 };
 
-/// Name of the file.
+/// Name of the file. It is part of the format, like the tags with this word in hashes.
 pub(crate) const FILE: &str = "recovery";
 const MAGIC: &[u8; 8] = b"HFRECO01";
 
-/// A forced recovery: the survivors, the lost nodes, and the operators who approved it.
+/// A forced quorum: the survivors, the lost nodes, and the operators who approved it.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct ForcedRecovery {
+pub(crate) struct ForcedQuorum {
     /// Id of the approved plan.
     pub(crate) plan: [u8; 32],
     /// The operators who approved the plan.
@@ -59,12 +59,12 @@ pub(crate) struct ForcedMembership {
     pub(crate) membership: Membership,
 }
 
-impl ForcedRecovery {
-    /// Reads the recovery from a node's directory, if there is one.
+impl ForcedQuorum {
+    /// Reads the forced quorum from a node's directory, if there is one.
     pub(crate) fn load(directory: &Path) -> io::Result<Option<Self>> {
         match fs::read(directory.join(FILE)) {
             Ok(bytes) => {
-                let decoded = ForcedRecovery::decode(&bytes);
+                let decoded = ForcedQuorum::decode(&bytes);
                 decoded.map(Some).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
@@ -72,12 +72,12 @@ impl ForcedRecovery {
         }
     }
 
-    /// Stores the recovery durably, in place of an earlier one.
+    /// Stores the forced quorum durably, in place of an earlier one.
     pub(crate) fn save(&self, directory: &Path) -> io::Result<()> {
         disk::replace(directory, FILE, &self.encode())
     }
 
-    /// Deletes the recovery after it is complete.
+    /// Deletes the forced quorum after it is complete.
     pub(crate) fn remove(directory: &Path) -> io::Result<()> {
         disk::remove(directory, FILE)
     }
@@ -111,7 +111,7 @@ impl ForcedRecovery {
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, FormatError> {
-        let mut reader = checked("forced recovery", MAGIC, bytes)?;
+        let mut reader = checked("forced quorum", MAGIC, bytes)?;
         let plan = reader.fixed("plan")?;
         let operators = [operator(&mut reader)?, operator(&mut reader)?];
         let driver = NodeId(reader.u64("driver")?);
@@ -120,11 +120,11 @@ impl ForcedRecovery {
         let is_decided = reader.flag("decision")?;
         let memberships = if is_decided { Some(memberships(&mut reader)?) } else { None };
         reader.finish()?;
-        Ok(ForcedRecovery { plan, operators, driver, restores_rule, survivors, lost, memberships })
+        Ok(ForcedQuorum { plan, operators, driver, restores_rule, survivors, lost, memberships })
     }
 }
 
-impl fmt::Display for ForcedRecovery {
+impl fmt::Display for ForcedQuorum {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let lost: Vec<String> = self.lost.iter().map(NodeId::to_string).collect();
         let stage = match &self.memberships {
@@ -132,7 +132,7 @@ impl fmt::Display for ForcedRecovery {
             Some(_) if self.restores_rule => "it ends when the voters span data centres again",
             Some(_) => "it ends when the lost nodes are fenced",
         };
-        write!(f, "recovery without nodes {}: {stage}", lost.join(", "))
+        write!(f, "forced quorum without nodes {}: {stage}", lost.join(", "))
     }
 }
 

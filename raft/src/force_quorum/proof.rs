@@ -1,12 +1,12 @@
-//! The conditions on logs and memberships under which a forced recovery loses no acknowledged write.
+//! The conditions on logs and memberships under which a forced quorum loses no acknowledged write.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use types::NodeId;
 
+use crate::force_quorum::survey::LogStatus;
 use crate::membership::rule::is_majority;
 use crate::raft_types::Membership;
-use crate::recovery::survey::LogStatus;
 
 /// The survivor with the most advanced log, and the latest membership in that log. Only voters are
 /// considered, because votes commit entries.

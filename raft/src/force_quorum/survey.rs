@@ -11,11 +11,11 @@ use types::{FormatError, GroupId, NodeId};
 
 use crate::disk::run_blocking;
 use crate::error::with_causes;
-use crate::log::recover::{LogError, recover};
+use crate::force_quorum::record::{decode_position, encode_position};
+use crate::log::open::{LogError, open_log};
 use crate::log::watermarks::Watermark;
 use crate::node::Inner;
 use crate::raft_types::{LogId, Membership};
-use crate::recovery::forced_recovery::{decode_position, encode_position};
 use crate::transport::handshake;
 use crate::transport::peers::Peers;
 use crate::wire::{bounds, decode, encode};
@@ -23,10 +23,10 @@ use crate::wire::{bounds, decode, encode};
 /// Time limit for a survivor to read the ends of its logs.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Logs and recovery state of one survivor.
+/// The logs of one survivor, and the progress of its forced quorum.
 #[derive(Clone, Debug)]
 pub(crate) struct Survey {
-    /// The recovery plan in force since the node started.
+    /// The plan in force since the node started.
     pub(super) plan: Option<[u8; 32]>,
     /// Whether the node has the driver's choice of logs.
     pub(super) is_decided: bool,
@@ -98,7 +98,7 @@ impl Survey {
 
     /// Surveys this node. Fails if it is in quarantine or does not run all its groups yet.
     pub(crate) async fn of(node: &Inner) -> Result<Self, String> {
-        if let Some(quarantine) = node.recovery.quarantine.get() {
+        if let Some(quarantine) = node.repairs.quarantine.get() {
             return Err(format!("in quarantine: {}", quarantine.reason));
         }
         let assignment = node.env.cluster.assignment().ok_or("it is in no cluster")?;
@@ -118,39 +118,35 @@ impl Survey {
             let status = |(id, membership)| {
                 // The log was checked against the watermarks at the start, and may have been truncated
                 // since.
-                let log = recover(&engine, id, Watermark::default())?;
+                let log = open_log(&engine, id, Watermark::default())?;
                 Ok((id, LogStatus { term: log.term(), last: log.last(), membership }))
             };
             memberships.into_iter().map(status).collect::<Result<BTreeMap<_, _>, LogError>>()
         });
         let groups = read.await.map_err(|error| error.to_string())?;
         let groups = groups.map_err(|error| with_causes(&error))?;
-        let recovery = node.recovery.forced.load_full();
+        let forced = node.repairs.forced.load_full();
         let registry = node.env.cluster.registry.load();
         // A node does not report to itself.
         let others =
             registry.nodes().map(|known| known.id).filter(|id| Some(*id) != node.env.cluster.id());
         Ok(Survey {
-            plan: recovery.as_ref().map(|recovery| recovery.plan),
-            is_decided: recovery.is_some_and(|recovery| recovery.memberships.is_some()),
+            plan: forced.as_ref().map(|forced| forced.plan),
+            is_decided: forced.is_some_and(|forced| forced.memberships.is_some()),
             groups,
             hears: others.filter(|id| node.health.hears(*id)).collect(),
         })
     }
 
-    /// Requests a survivor's survey, and sends it the encoded recovery if there is one.
-    pub(super) async fn request(
-        peers: &Peers,
-        id: NodeId,
-        recovery: Bytes,
-    ) -> Result<Self, String> {
+    /// Requests a survivor's survey, and sends it the encoded forced quorum if there is one.
+    pub(super) async fn request(peers: &Peers, id: NodeId, forced: Bytes) -> Result<Self, String> {
         let cluster = &peers.env.cluster;
         let node = cluster.node(id).ok_or("it is not in the registry")?;
         let hello = handshake::hello(&cluster.identity.load(), &node);
         let hello = hello.map_err(|error| error.to_string())?;
         let peer = peers.get(id).ok_or("it is not in the registry")?;
         let mut client = PeerClient::new(peer.snapshot.clone());
-        let asked = client.recover(RecoverRequest { hello: Some(hello), recovery });
+        let asked = client.recover(RecoverRequest { hello: Some(hello), recovery: forced });
         let reply = timeout(TIMEOUT, asked).await.map_err(|_| "no answer in time".to_owned())?;
         Survey::from_proto(reply.map_err(|status| status.message().to_owned())?.into_inner())
     }

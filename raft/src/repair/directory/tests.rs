@@ -4,17 +4,13 @@ use store::{Batch, Durability, EngineView, Position};
 use types::{ClusterId, GroupId, NodeId};
 
 use super::*;
+use crate::fixtures::{blank, id};
 use crate::log::watermarks::DurableWatermarks;
 use crate::node::identity::{Assignment, new_incarnation};
-use crate::raft_types::{LogId, leader_id};
-use crate::recovery::note::encode;
+use crate::repair::note::encode;
 
 const GROUP: GroupId = GroupId(2);
 const MEMORY: Memory = Memory { block_cache: 8 << 20, write_buffer: 4 << 20 };
-
-fn id(index: u64) -> LogId {
-    LogId::new(leader_id(1, 1), index)
-}
 
 /// A directory with a state and a log of some entries, all of them covered by the watermark.
 fn used_directory() -> tempfile::TempDir {
@@ -27,21 +23,22 @@ fn used_directory() -> tempfile::TempDir {
     let engine = RocksEngine::open(&directory.path().join(DATABASE), MEMORY).unwrap();
     let mut batch = Batch::new();
     for index in 0..50 {
-        let entry =
-            crate::raft_types::Entry { log_id: id(index), payload: openraft::EntryPayload::Blank };
-        batch.put(Column::Log, &keys::entry(GROUP, index), &entry::encode_entry(&entry));
+        batch.put(Column::Log, &keys::entry(GROUP, index), &entry::encode_entry(&blank(1, index)));
     }
     engine.write(batch, Durability::Synced).unwrap();
     engine.flush(Column::Log).unwrap();
     let engine = Arc::new(engine);
     let mut machine = store::Machine::open(engine.clone(), GROUP).unwrap();
-    let blank = |index| store::Entry {
+    let stored = |index| store::Entry {
         position: Position { term: 1, leader: 1, index },
         payload: store::Payload::Blank,
     };
-    machine.apply(&(0..50).map(blank).collect::<Vec<_>>()).unwrap();
+    machine.apply(&(0..50).map(stored).collect::<Vec<_>>()).unwrap();
     machine.flush().unwrap();
-    DurableWatermarks::open(&file.watermarks()).unwrap().raise(GROUP, None, Some(id(49))).unwrap();
+    DurableWatermarks::open(&file.watermarks())
+        .unwrap()
+        .raise(GROUP, None, Some(id(1, 49)))
+        .unwrap();
     directory
 }
 
@@ -79,11 +76,8 @@ fn a_damaged_state_is_dropped_and_the_log_kept() {
 
     let opened = open(directory.path(), MEMORY).unwrap();
     assert!(opened.quarantine.is_none());
-    let last = entry::decode_entry(
-        49,
-        opened.engine.get(Column::Log, &keys::entry(GROUP, 49)).unwrap().unwrap().into(),
-    );
-    assert_eq!(last.unwrap().log_id, id(49));
+    let last = opened.engine.get(Column::Log, &keys::entry(GROUP, 49)).unwrap().unwrap();
+    assert_eq!(entry::decode_entry(49, last.into()).unwrap().log_id, id(1, 49));
     assert_eq!(
         store::Reader::open(opened.engine.as_ref(), GROUP).unwrap().position().unwrap(),
         None
@@ -110,7 +104,7 @@ fn a_log_below_its_watermark_is_not_kept() {
     let directory = used_directory();
     fs::remove_file(&files(directory.path(), Column::State)[0]).unwrap();
     let watermarks = IdentityFile::new(directory.path()).watermarks();
-    DurableWatermarks::open(&watermarks).unwrap().raise(GROUP, None, Some(id(60))).unwrap();
+    DurableWatermarks::open(&watermarks).unwrap().raise(GROUP, None, Some(id(1, 60))).unwrap();
     found(directory.path());
     let quarantine = open(directory.path(), MEMORY).unwrap().quarantine.unwrap();
     assert!(quarantine.reason.contains("regressed"), "{}", quarantine.reason);

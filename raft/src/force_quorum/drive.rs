@@ -1,4 +1,4 @@
-//! Carries out a forced recovery on the survivors, across restarts, until the cluster keeps the zero-loss rule
+//! Carries out a forced quorum on the survivors, across restarts, until the cluster keeps the zero-loss rule
 //! again.
 
 use std::collections::BTreeMap;
@@ -13,30 +13,30 @@ use types::{GroupId, NodeId, NodeState};
 use crate::disk::run_blocking;
 use crate::error::{ClusterError, with_causes};
 use crate::fatal::End;
+use crate::force_quorum::plan::surviving_membership;
+use crate::force_quorum::proof;
+use crate::force_quorum::record::{ForcedMembership, ForcedQuorum};
+use crate::force_quorum::survey::{LogStatus, Survey, by_group};
 use crate::membership::registry::NodeRegistry;
 use crate::membership::request::OperationId;
 use crate::membership::rule;
 use crate::node::Inner;
 use crate::raft_types::{Membership, Replica};
-use crate::recovery::forced_recovery::{ForcedMembership, ForcedRecovery};
-use crate::recovery::plan::surviving_membership;
-use crate::recovery::proof;
-use crate::recovery::survey::{LogStatus, Survey, by_group};
 use crate::wire::bounds::{self, check_term_jump};
 
 /// Pause between two steps.
 const PAUSE: Duration = Duration::from_millis(250);
 
-/// Starts the task, which runs while the node has a recovery in progress.
+/// Starts the task, which runs while the node has a forced quorum in progress.
 pub(crate) fn start(node: &Arc<Inner>) {
     let own = node.clone();
     node.env.tasks.spawn(async move {
         let (mut logged, mut all_informed) = (String::new(), false);
-        while let Some(recovery) = own.recovery.forced.load_full() {
-            if let Err(reason) = step(&own, &recovery, &mut all_informed).await
+        while let Some(forced) = own.repairs.forced.load_full() {
+            if let Err(reason) = step(&own, &forced, &mut all_informed).await
                 && logged != reason
             {
-                tracing::warn!(reason, "the recovery waits");
+                tracing::warn!(reason, "the forced quorum waits");
                 logged = reason;
             }
             sleep(PAUSE).await;
@@ -46,90 +46,86 @@ pub(crate) fn start(node: &Arc<Inner>) {
 
 /// Takes the next step, or returns the reason to wait. `all_informed`: every survivor is known to have the
 /// choice of logs.
-async fn step(
-    node: &Inner,
-    recovery: &ForcedRecovery,
-    all_informed: &mut bool,
-) -> Result<(), String> {
-    let drives = node.env.cluster.id() == Some(recovery.driver);
-    if recovery.memberships.is_none() {
+async fn step(node: &Inner, forced: &ForcedQuorum, all_informed: &mut bool) -> Result<(), String> {
+    let drives = node.env.cluster.id() == Some(forced.driver);
+    if forced.memberships.is_none() {
         return match drives {
-            true => choose_logs(node, recovery).await,
-            false => Err(format!("node {} has to choose the logs", recovery.driver)),
+            true => choose_logs(node, forced).await,
+            false => Err(format!("node {} has to choose the logs", forced.driver)),
         };
     }
     // A survivor that has failed since, or has finished, must not block the others.
     let informed = match drives && !*all_informed {
-        true => inform_survivors(node, recovery).await.map(|_| *all_informed = true),
+        true => inform_survivors(node, forced).await.map(|_| *all_informed = true),
         false => Ok(()),
     };
-    update_system(node, recovery).await.and(informed)
+    update_system(node, forced).await.and(informed)
 }
 
 /// Waits until every survivor ignores the lost nodes, and then chooses the logs to continue from.
-async fn choose_logs(node: &Inner, recovery: &ForcedRecovery) -> Result<(), String> {
-    let surveys = inform_survivors(node, recovery).await?;
+async fn choose_logs(node: &Inner, forced: &ForcedQuorum) -> Result<(), String> {
+    let surveys = inform_survivors(node, forced).await?;
     let directory = node.env.config.directory.clone();
-    let memberships = Some(decide(recovery, &surveys)?);
-    let decided = ForcedRecovery { memberships, ..recovery.clone() };
+    let memberships = Some(decide(forced, &surveys)?);
+    let decided = ForcedQuorum { memberships, ..forced.clone() };
     // The choice is final, so it is stored before any other node learns of it.
     let saved = run_blocking(true, move || decided.save(&directory)).await.flatten();
     saved.map_err(|error| with_causes(&error))?;
-    node.env.fatal.end(End::Again("the logs for the recovery are chosen".to_owned()));
+    node.env.fatal.end(End::Again("the logs for the forced quorum are chosen".to_owned()));
     Ok(())
 }
 
-/// Sends the recovery to every survivor. Returns their surveys once it is in force on all of them.
+/// Sends the forced quorum to every survivor. Returns their surveys once it is in force on all of them.
 async fn inform_survivors(
     node: &Inner,
-    recovery: &ForcedRecovery,
+    forced: &ForcedQuorum,
 ) -> Result<BTreeMap<NodeId, Survey>, String> {
     let mut surveys = BTreeMap::new();
-    for id in &recovery.survivors {
+    for id in &forced.survivors {
         let survey = if node.env.cluster.id() == Some(*id) {
             Survey::of(node).await?
         } else {
-            let asked = Survey::request(&node.peers, *id, recovery.encode().into()).await;
+            let asked = Survey::request(&node.peers, *id, forced.encode().into()).await;
             asked.map_err(|reason| format!("node {id}: {reason}"))?
         };
-        let is_undecided = recovery.memberships.is_some() && !survey.is_decided;
-        if survey.plan != Some(recovery.plan) || is_undecided {
-            return Err(format!("node {id} is about to restart for the recovery"));
+        let is_undecided = forced.memberships.is_some() && !survey.is_decided;
+        if survey.plan != Some(forced.plan) || is_undecided {
+            return Err(format!("node {id} is about to restart for the forced quorum"));
         }
         surveys.insert(*id, survey);
     }
     Ok(surveys)
 }
 
-/// Updates group 0 step by step, and finally deletes the stored recovery.
-async fn update_system(node: &Inner, recovery: &ForcedRecovery) -> Result<(), String> {
+/// Updates group 0 step by step, and finally deletes the stored forced quorum.
+async fn update_system(node: &Inner, forced: &ForcedQuorum) -> Result<(), String> {
     let text = |error: ClusterError| error.to_string();
     let groups = &node.groups;
     let (metadata, registry) = groups.read_system().await.map_err(text)?;
     let is_member = |id: &NodeId| registry.get(*id).is_some_and(|node| node.state.counts());
-    let unfenced: Vec<NodeId> = recovery.lost.iter().copied().filter(is_member).collect();
-    if unfenced.is_empty() && (!recovery.restores_rule || !metadata.allow_single_dc()) {
+    let unfenced: Vec<NodeId> = forced.lost.iter().copied().filter(is_member).collect();
+    if unfenced.is_empty() && (!forced.restores_rule || !metadata.allow_single_dc()) {
         let directory = node.env.config.directory.clone();
-        let removed = run_blocking(true, move || ForcedRecovery::remove(&directory)).await;
+        let removed = run_blocking(true, move || ForcedQuorum::remove(&directory)).await;
         removed.flatten().map_err(|error| with_causes(&error))?;
-        node.recovery.forced.store(None);
-        tracing::info!("recovery finished");
+        node.repairs.forced.store(None);
+        tracing::info!("forced quorum finished");
         return Ok(());
     }
     if !groups.leads(GroupId::SYSTEM) {
         return Ok(());
     }
     let request = |operator: usize, content: &[u8], command: SystemCommand| {
-        groups.submit_or_refuse(GroupId::SYSTEM, recovery.operation(operator, content), command)
+        groups.submit_or_refuse(GroupId::SYSTEM, forced.operation(operator, content), command)
     };
     if unfenced.is_empty() {
         let memberships = groups.memberships().await?.into_values();
-        if recovery.is_over(&metadata.placements, &registry, &memberships.collect::<Vec<_>>()) {
+        if forced.is_over(&metadata.placements, &registry, &memberships.collect::<Vec<_>>()) {
             request(0, b"spread", SystemCommand::AllowSingleDc(false)).await.map_err(text)?;
         }
         return Ok(());
     }
-    if recovery.restores_rule && !metadata.allow_single_dc() {
+    if forced.restores_rule && !metadata.allow_single_dc() {
         request(0, b"one data centre", SystemCommand::AllowSingleDc(true)).await.map_err(text)?;
     }
     for id in unfenced {
@@ -139,7 +135,7 @@ async fn update_system(node: &Inner, recovery: &ForcedRecovery) -> Result<(), St
     Ok(())
 }
 
-impl ForcedRecovery {
+impl ForcedQuorum {
     /// Whether placements and memberships keep the zero-loss rule again, without the lost nodes. Before
     /// those have left, the rule seems to hold, but only because of them.
     fn is_over(
@@ -173,10 +169,10 @@ impl ForcedRecovery {
 
 /// Chooses the log to continue from, and the new membership, for each group without a majority.
 fn decide(
-    recovery: &ForcedRecovery,
+    forced: &ForcedQuorum,
     surveys: &BTreeMap<NodeId, Survey>,
 ) -> Result<Vec<ForcedMembership>, String> {
-    let survivors = recovery.survivors.iter().map(|id| id.0).collect();
+    let survivors = forced.survivors.iter().map(|id| id.0).collect();
     let mut memberships = Vec::new();
     for (group, logs) in by_group(surveys) {
         let of_group = |reason: String| format!("group {group}: {reason}");

@@ -1,8 +1,8 @@
-//! Forced recovery: the remaining nodes continue without lost data centres, although they are no
+//! Forcing a quorum: the remaining nodes continue without lost data centres, although they are no
 //! majority.
 //!
 //! With two data centres every commit spans both, so the loss of one loses no data but stops all writes.
-//! Only people can know that the data centre will not come back. Two operators approve the recovery, and
+//! Only people can know that the data centre will not come back. Two operators approve a plan, and
 //! the remaining nodes (the survivors) continue alone. If each data centre took the other for lost, the
 //! cluster would split. No program can rule that out, so no program decides it.
 //!
@@ -11,11 +11,11 @@
 //! last entry has the highest term, and the highest index in that term, therefore has every committed
 //! entry (Raft, section 5.4.1). The steps preserve this argument, even if they are interrupted:
 //!
-//! 1. Every survivor stores a [`ForcedRecovery`], which names the lost nodes and the operators, and
+//! 1. Every survivor stores a [`ForcedQuorum`], which names the lost nodes and the operators, and
 //!    restarts. From then on it ignores the lost nodes, which cannot commit anything without the
 //!    survivors.
 //! 2. The node that received the request (the driver) reads every survivor's disk, chooses the most
-//!    advanced log for each group without a majority, and stores the choice in its [`ForcedRecovery`].
+//!    advanced log for each group without a majority, and stores the choice in its [`ForcedQuorum`].
 //!    The choice is final.
 //! 3. Every survivor takes over the choice and restarts. The chosen node appends one entry to its log:
 //!    the survivors are the membership. The entry has a term that no leader ever had, and the survivors
@@ -24,7 +24,7 @@
 //!    under new ids, without the data that only they had. When the voters span data centres again, the
 //!    permission is withdrawn ([`super::drive`]).
 //!
-//! The `services` crate decides who may request a recovery.
+//! The `services` crate decides who may force a quorum.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -35,34 +35,34 @@ use types::{GroupId, NodeId, NodeInfo, tagged, zero_loss};
 use crate::disk::run_blocking;
 use crate::error::{ClusterError, with_causes};
 use crate::fatal::End;
+use crate::force_quorum::proof;
+use crate::force_quorum::record::ForcedQuorum;
+use crate::force_quorum::survey::{Survey, by_group};
 use crate::node::{Inner, Node};
 use crate::raft_types::Membership;
-use crate::recovery::forced_recovery::ForcedRecovery;
-use crate::recovery::proof;
-use crate::recovery::survey::{Survey, by_group};
 use crate::transport::identify::identify;
 
-/// Effect of a forced recovery, and the reasons why it loses no acknowledged write.
+/// Effect of a forced quorum, and the reasons why it loses no acknowledged write.
 #[derive(Clone, Debug)]
-pub struct RecoveryPlan {
+pub struct QuorumPlan {
     /// Identifies the plan that the operators approve. It changes only with the survivors, the lost
     /// nodes or the voters.
     pub id: [u8; 32],
     /// The nodes that continue.
     pub survivors: Vec<NodeInfo>,
-    /// The survivor that decides. The recovery must be requested from it.
+    /// The survivor that decides. The request must go to it.
     pub driver: NodeInfo,
     /// The nodes that are given up.
     pub lost: Vec<NodeInfo>,
-    pub groups: Vec<GroupRecovery>,
-    /// Whether the survivors alone can lose a data centre without losing writes acknowledged after the
-    /// recovery.
+    pub groups: Vec<GroupQuorum>,
+    /// Whether the survivors alone can lose a data centre without losing writes acknowledged
+    /// afterwards.
     pub zero_loss: bool,
 }
 
-/// Effect of the recovery on one group.
+/// Effect of the forced quorum on one group.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct GroupRecovery {
+pub struct GroupQuorum {
     pub group: GroupId,
     /// The current voter sets; two during a voter change.
     pub voters: Vec<Vec<NodeId>>,
@@ -75,31 +75,31 @@ pub struct GroupRecovery {
 }
 
 impl Node {
-    /// Plans a recovery with only the nodes of the data centres `surviving`. Changes nothing.
+    /// Plans to force a quorum with only the nodes of the data centres `surviving`. Changes nothing.
     ///
-    /// Returns [`ClusterError::Refused`] if acknowledged writes could be lost, no recovery is needed, or a node
+    /// Returns [`ClusterError::Refused`] if acknowledged writes could be lost, every group has a majority, or a node
     /// of a lost data centre answers; [`ClusterError::Unavailable`] if a survivor does not answer.
-    pub fn plan_recovery<'a>(
+    pub fn plan_quorum<'a>(
         &'a self,
         surviving: &'a [String],
-    ) -> BoxFuture<'a, Result<RecoveryPlan, ClusterError>> {
+    ) -> BoxFuture<'a, Result<QuorumPlan, ClusterError>> {
         Box::pin(async move {
             let (parties, surveys) = survey_parties(&self.inner, surviving).await?;
             parties.plan(&surveys)
         })
     }
 
-    /// Starts a recovery that two operators have approved. It cannot be undone, and continues by itself,
+    /// Forces a quorum by a plan that two operators have approved. It cannot be undone, and continues by itself,
     /// even after a restart of any survivor.
     ///
-    /// As [`Node::plan_recovery`]; [`ClusterError::Refused`] if the current plan is not the approved
+    /// As [`Node::plan_quorum`]; [`ClusterError::Refused`] if the current plan is not the approved
     /// one.
-    pub fn recover<'a>(
+    pub fn force_quorum<'a>(
         &'a self,
         surviving: &'a [String],
         plan: [u8; 32],
         operators: [String; 2],
-    ) -> BoxFuture<'a, Result<RecoveryPlan, ClusterError>> {
+    ) -> BoxFuture<'a, Result<QuorumPlan, ClusterError>> {
         Box::pin(async move {
             let node = &self.inner;
             let (parties, surveys) = survey_parties(node, surviving).await?;
@@ -115,7 +115,7 @@ impl Node {
                 return Err(ClusterError::Refused(format!("send the request to {}", driver.name)));
             }
             let is_strict = !node.env.cluster.metadata.borrow().allow_single_dc();
-            let recovery = ForcedRecovery {
+            let forced = ForcedQuorum {
                 plan,
                 operators,
                 driver: driver.id,
@@ -124,7 +124,7 @@ impl Node {
                 restores_rule: is_strict && !found.zero_loss,
                 memberships: None,
             };
-            accept(node, recovery).await?;
+            accept(node, forced).await?;
             Ok(found)
         })
     }
@@ -159,7 +159,7 @@ impl Parties {
         Ok(Parties { driver, survivors, lost })
     }
 
-    fn plan(&self, surveys: &BTreeMap<NodeId, Survey>) -> Result<RecoveryPlan, ClusterError> {
+    fn plan(&self, surveys: &BTreeMap<NodeId, Survey>) -> Result<QuorumPlan, ClusterError> {
         let survivors: BTreeSet<u64> = self.survivors.iter().map(|node| node.id.0).collect();
         let mut groups = Vec::new();
         for (group, logs) in by_group(surveys) {
@@ -174,7 +174,7 @@ impl Parties {
                 }
             };
             let ids = |set: &BTreeSet<u64>| set.iter().copied().map(NodeId).collect();
-            groups.push(GroupRecovery {
+            groups.push(GroupQuorum {
                 group,
                 voters: membership.get_joint_config().iter().map(ids).collect(),
                 then,
@@ -184,14 +184,14 @@ impl Parties {
         }
         if groups.iter().all(|group| group.then.is_empty()) {
             return Err(ClusterError::Refused(
-                "every group has a majority without the lost nodes: there is nothing to recover; `admin drain` \
+                "every group has a majority without the lost nodes: there is no quorum to force; `admin drain` \
                  and `admin remove` take them out"
                     .to_owned(),
             ));
         }
         let id = self.hash(&groups);
         let zero_loss = zero_loss(self.survivors.iter().map(|node| &node.dc));
-        Ok(RecoveryPlan {
+        Ok(QuorumPlan {
             id,
             survivors: self.survivors.clone(),
             driver: self.driver.clone(),
@@ -201,9 +201,9 @@ impl Parties {
         })
     }
 
-    /// Hash of everything that decides the recovery, without values that change while the operators
+    /// Hash of everything that decides the forced quorum, without values that change while the operators
     /// consider it.
-    fn hash(&self, groups: &[GroupRecovery]) -> [u8; 32] {
+    fn hash(&self, groups: &[GroupQuorum]) -> [u8; 32] {
         let mut parts: Vec<Vec<u8>> = Vec::new();
         for (kind, nodes) in [(1_u8, &self.survivors), (2, &self.lost)] {
             for node in nodes {
@@ -254,9 +254,9 @@ async fn survey_parties(
     let cluster = &node.env.cluster;
     let own = cluster.id();
     let own = own.ok_or_else(|| ClusterError::Refused("this node is in no cluster".to_owned()))?;
-    if node.recovery.forced.load().is_some() {
+    if node.repairs.forced.load().is_some() {
         return Err(ClusterError::Refused(
-            "a recovery is in progress, or its data centre has not returned yet: see `admin status`"
+            "a forced quorum is in progress, or its data centre has not returned yet: see `admin status`"
                 .to_owned(),
         ));
     }
@@ -305,42 +305,42 @@ async fn check_silence(
     }
 }
 
-/// Stores a recovery and restarts the process with it. Does nothing if it is stored already. Refuses it if
-/// another recovery is in progress, or this node is not one of its survivors.
-pub(crate) async fn accept(node: &Inner, recovery: ForcedRecovery) -> Result<(), ClusterError> {
+/// Stores a forced quorum and restarts the process with it. Does nothing if it is stored already. Refuses it if
+/// another forced quorum is in progress, or this node is not one of its survivors.
+pub(crate) async fn accept(node: &Inner, forced: ForcedQuorum) -> Result<(), ClusterError> {
     let cluster = &node.env.cluster;
     let _guard = cluster.adoption.lock().await;
     let refused = |reason: &str| Err(ClusterError::Refused(reason.to_owned()));
-    if !cluster.id().is_some_and(|own| recovery.survivors.contains(&own)) {
-        return refused("the recovery is not for this node");
+    if !cluster.id().is_some_and(|own| forced.survivors.contains(&own)) {
+        return refused("the forced quorum is not for this node");
     }
-    match node.recovery.forced.load_full() {
-        Some(present) if present.plan != recovery.plan => {
-            return refused("another recovery is in progress here");
+    match node.repairs.forced.load_full() {
+        Some(present) if present.plan != forced.plan => {
+            return refused("another forced quorum is in progress here");
         }
-        Some(present) if present.memberships.is_some() || recovery.memberships.is_none() => {
+        Some(present) if present.memberships.is_some() || forced.memberships.is_none() => {
             return Ok(());
         }
         Some(_) => {}
-        // The choice was made when every survivor had the recovery, so this node has completed it
+        // The choice was made when every survivor had the record, so this node has completed it
         // since.
-        None if recovery.memberships.is_some() => {
-            return refused("this node has finished that recovery");
+        None if forced.memberships.is_some() => {
+            return refused("this node has finished that forced quorum");
         }
         None => {
             let registry = cluster.registry.load_full();
-            if !recovery.covers(&registry) {
+            if !forced.covers(&registry) {
                 return refused(
-                    "the recovery does not divide the nodes into survivors and lost ones",
+                    "the forced quorum does not divide the nodes into survivors and lost ones",
                 );
             }
-            check_silence(node, recovery.lost.iter().filter_map(|id| registry.get(*id))).await?;
+            check_silence(node, forced.lost.iter().filter_map(|id| registry.get(*id))).await?;
         }
     }
-    let (directory, lost) = (node.env.config.directory.clone(), recovery.lost.len());
-    let saved = run_blocking(true, move || recovery.save(&directory)).await.flatten();
+    let (directory, lost) = (node.env.config.directory.clone(), forced.lost.len());
+    let saved = run_blocking(true, move || forced.save(&directory)).await.flatten();
     saved.map_err(|error| {
-        ClusterError::Unavailable(format!("store the recovery: {}", with_causes(&error)))
+        ClusterError::Unavailable(format!("store the forced quorum: {}", with_causes(&error)))
     })?;
     node.env.fatal.end(End::Again(format!("the cluster continues without {lost} lost nodes")));
     Ok(())

@@ -4,7 +4,7 @@
 //! note. Log and votes are the node's promises to other nodes, so their condition decides:
 //!
 //! * The state is damaged, or older than the beginning of the log: log and votes are copied into a new
-//!   database, and the state is fetched from a peer ([`crate::recovery::fetch_state`]).
+//!   database, and the state is fetched from a peer ([`crate::repair::fetch_state`]).
 //! * Log, votes or watermarks are damaged, truncated or missing, or the cluster has fenced the node:
 //!   **quarantine**. The node does not vote or acknowledge, and runs no group. It asks for a new id
 //!   ([`crate::membership::rejoin`]), and wipes nothing until no group counts on it.
@@ -28,11 +28,11 @@ use store::{Column, Damage, Engine, Fault};
 use types::Incarnation;
 
 use crate::error::{StartError, with_causes};
-use crate::log::recover::{open_watermarks, recover};
+use crate::log::open::{open_log, open_watermarks};
 use crate::log::{entry, keys};
 use crate::membership::registry::NodeRegistry;
 use crate::node::identity::{Identity, IdentityFile};
-use crate::recovery::note::{Note, Task};
+use crate::repair::note::{Note, Task};
 
 const DATABASE: &str = "db";
 /// The new database, while log and votes are copied into it.
@@ -172,7 +172,7 @@ impl NodeDirectory<'_> {
         RocksEngine::salvage(from, to, self.memory)?;
         let kept: Arc<dyn Engine> = Arc::new(RocksEngine::open(to, self.memory)?);
         for (group, watermark) in watermarks.all() {
-            recover(&kept, *group, *watermark)
+            open_log(&kept, *group, *watermark)
                 .map_err(|error| Salvage::Lost(with_causes(&error)))?;
         }
         read_all(kept.as_ref())?.map_err(Salvage::Lost)
