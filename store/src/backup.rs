@@ -7,7 +7,7 @@
 //! membership deltas of the journal ─► Segment, Reach ─► SignedFile
 //! ```
 //!
-//! Rows are exported as stored, so they stay sealed. Equal rows give equal chunks, and a changed row changes
+//! Rows are exported as stored, so they stay encrypted. Equal rows give equal chunks, and a changed row changes
 //! only the chunks around it ([`chunk`]). [`GroupExport::finish`] and [`GroupCheck::finish`] succeed only if
 //! all rows came in order, were readable, and have the announced digests.
 //!

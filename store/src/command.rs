@@ -29,7 +29,7 @@ pub enum Command {
     Push(Box<Push>),
     /// An admin request to the group or the cluster.
     System(AdminRequest, Box<SystemCommand>),
-    /// A push with its activity: who did what, sealed under the wallet's data key.
+    /// A push with its activity: who did what, encrypted under the wallet's data key.
     DescribedPush(Box<Push>, Ciphertext),
 }
 
@@ -77,13 +77,5 @@ impl Command {
 
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         codec::decode(bytes)
-    }
-
-    /// When the leader proposed it, in Unix milliseconds.
-    pub fn time_ms(&self) -> u64 {
-        match self {
-            Command::Push(push) | Command::DescribedPush(push, _) => push.time_ms,
-            Command::System(request, _) => request.time_ms,
-        }
     }
 }

@@ -43,10 +43,10 @@ pub const SCHEDULE_LEVEL: u8 = 5;
 /// From this level on, there are roles, several key epochs, activities, erasure certificates and described leaves.
 pub const AUDIT_LEVEL: u8 = 6;
 /// From this level on, the cluster knows what its backups need and how far their journal reaches.
-pub const RECOVERY_LEVEL: u8 = 7;
+pub const RECOVERABLE_LEVEL: u8 = 7;
 
 /// The newest format level that this release knows. It reads and writes all formats up to this level.
-pub const LEVEL: u8 = RECOVERY_LEVEL;
+pub const LEVEL: u8 = RECOVERABLE_LEVEL;
 
 /// The format levels that a program knows. A cluster begins a level when all its nodes run programs that know
 /// it, and never goes back. Commands that need a level are not proposed before.
@@ -84,7 +84,7 @@ pub fn level_of(command: &SystemCommand) -> u8 {
             | Key::MinEpoch
             | Key::Register(Register::EPOCHS),
         ) => AUDIT_LEVEL,
-        Ok(Key::JournalStart) => RECOVERY_LEVEL,
+        Ok(Key::JournalStart) => RECOVERABLE_LEVEL,
         Ok(Key::Body(..)) if is_large(value.len()) => REGISTER_LEVEL,
         Ok(Key::Register(_)) => REGISTER_LEVEL,
         _ => FIRST_LEVEL,
@@ -93,9 +93,9 @@ pub fn level_of(command: &SystemCommand) -> u8 {
         |delta: &MembershipDelta| delta.is_erasure() || WrappedKey::has_parts(&delta.data_key);
     match command {
         Move(_) | Transfer(..) => MOVE_LEVEL,
-        Reseal(_) | Retire(_) => RECOVERY_LEVEL,
+        Reseal(_) | Retire(_) => RECOVERABLE_LEVEL,
         RestoreRegisters { registers, .. } if registers.iter().any(Register::is_deleted) => {
-            RECOVERY_LEVEL
+            RECOVERABLE_LEVEL
         }
         RestoreRegisters { registers, .. }
             if registers.iter().any(|of| of.id == Register::EPOCHS) =>
@@ -105,7 +105,7 @@ pub fn level_of(command: &SystemCommand) -> u8 {
         Swap(..) | RestoreRegisters { .. } => REGISTER_LEVEL,
         Schedule(_) => SCHEDULE_LEVEL,
         NoteArchive { .. } | TrimJournal(_) | ApproveAttempt { .. } | EndAttempt(_) => {
-            RECOVERY_LEVEL
+            RECOVERABLE_LEVEL
         }
         Record(_)
         | ChangeRoles { .. }

@@ -24,7 +24,7 @@ use crate::rows::{LinkRow, Register};
 pub struct MembershipDelta {
     /// The number of the first link here; earlier deltas have the links before it.
     pub first: u32,
-    /// The links from there to the last, each sealed under the wallet's data key.
+    /// The links from there to the last, each encrypted under the wallet's data key.
     pub links: Vec<LinkRow>,
     /// The members after the last link.
     pub membership: Membership,

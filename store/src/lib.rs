@@ -6,7 +6,7 @@
 //!   and restarts;
 //! * **atomicity**: the changes of an entry and the new applied position reach the engine in one batch of one
 //!   column, so that a crash keeps all of it or nothing;
-//! * **confidentiality**: record bodies, links and data keys arrive as [`types::ciphertext::Sealed`]. This crate
+//! * **confidentiality**: record bodies, links and data keys arrive as [`types::Ciphertext`]. This crate
 //!   has no key to open them and does not depend on the crate that could.
 //!
 //! [`Command`] bytes arrive in an [`Entry`]. [`Machine::apply`] turns a run of entries into one batch for the

@@ -9,7 +9,7 @@ use types::limits;
 /// Limits per wallet, or per group where noted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Policy {
-    /// Total bytes of a wallet's records, as the device sealed them.
+    /// Total bytes of a wallet's records, as the device encrypted them.
     pub wallet_bytes: u64,
     pub wallet_records: u32,
     pub wallet_links: u32,

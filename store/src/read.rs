@@ -130,15 +130,14 @@ impl Reader {
         let mut outcome = Ok(());
         let (from, mut to) = (first.encode(self.prefix), last.encode(self.prefix));
         to.push(0);
-        self.view.scan(Column::State, &from, &to, direction, &mut |key, value| match decode(
-            key, value,
-        ) {
+        let mut decoding = |key: &[u8], value: &[u8]| match decode(key, value) {
             Ok((key, row)) => visit(key, row),
             Err(fault) => {
                 outcome = Err(fault);
                 ControlFlow::Break(())
             }
-        })?;
+        };
+        self.view.scan(Column::State, &from, &to, direction, &mut decoding)?;
         outcome
     }
 }

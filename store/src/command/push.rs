@@ -32,7 +32,7 @@ pub struct Push {
     /// The records to remove, strictly ascending, none of them in `records`.
     pub removed: Vec<RecordId>,
     /// The wallet's data key, wrapped under the current epoch. Part of the first commit, and ignored in later
-    /// ones, because the stored data is sealed under the first key.
+    /// ones, because the stored data is encrypted under the first key.
     pub data_key: Option<Ciphertext>,
     /// When the leader proposed it, in Unix milliseconds. Differs between attempts.
     pub time_ms: u64,
@@ -51,7 +51,7 @@ pub struct Base {
 pub struct LinkWrite {
     pub n: u32,
     pub hash: LinkHash,
-    /// The signed link, sealed under the wallet's data key.
+    /// The signed link, encrypted under the wallet's data key.
     pub sealed: Ciphertext,
 }
 
@@ -61,11 +61,11 @@ pub struct RecordWrite {
     pub id: RecordId,
     /// Its new version.
     pub version: u64,
-    /// The hash of the envelope as the device sealed it.
+    /// The hash of the envelope as the device encrypted it.
     pub body_hash: BodyHash,
     /// The length of that envelope in bytes, which counts against the wallet's limit.
     pub size: u32,
-    /// The envelope, sealed under the wallet's data key.
+    /// The envelope, encrypted under the wallet's data key.
     pub sealed: Ciphertext,
 }
 

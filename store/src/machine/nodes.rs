@@ -131,7 +131,7 @@ fn remove(view: &mut View<'_>, cluster: &ClusterRow, node: NodeInfo) -> Outcome<
 fn group_with(view: &mut View<'_>, cluster: &ClusterRow, id: NodeId) -> Outcome<Option<GroupId>> {
     for group in (0..GroupId::FIRST_WALLET.0 + cluster.wallet_groups).map(GroupId) {
         let placement = view.get::<PlacementRow>(&Key::Placement(group))?;
-        if placement.is_some_and(|at| at.voters.contains(&id) || at.learners.contains(&id)) {
+        if placement.is_some_and(|at| at.contains(id)) {
             return Ok(Some(group));
         }
     }

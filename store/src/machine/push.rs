@@ -215,7 +215,7 @@ fn write(view: &mut View<'_>, push: &Push, accepted: Accepted) -> Result<(), Fau
 
 /// Updates the trail: the heads below the current one, back to one that a device signed.
 ///
-/// A head that a recovery code, passphrase or revoker signed is trusted only together with the head below it,
+/// A head that a recovery code, recovery passphrase or revoker signed is trusted only together with the head below it,
 /// whose root it must repeat. So every head is kept until a device signs again.
 fn write_trail(
     view: &mut View<'_>,

@@ -7,7 +7,7 @@ use super::error::{Outcome, refuse};
 use super::nodes::{self, cluster, in_service};
 use super::view::View;
 use crate::command::SystemReply;
-use crate::formats::{FIRST_LEVEL, RECOVERY_LEVEL};
+use crate::formats::{FIRST_LEVEL, RECOVERABLE_LEVEL};
 use crate::keys::Key;
 use crate::policy::Policy;
 use crate::rows::{
@@ -141,7 +141,7 @@ pub(super) fn change_schedule(
     cluster(view)?;
     // The group's clock never returns from a jump ahead. Programs below this level store it all the same.
     let time_ms =
-        if level_of(view, &Key::Level)? < RECOVERY_LEVEL { group_ms } else { proposed_ms };
+        if level_of(view, &Key::Level)? < RECOVERABLE_LEVEL { group_ms } else { proposed_ms };
     let mut row: ScheduleRow = view.get(&Key::Schedule)?.unwrap_or_default();
     row.change(change, time_ms);
     view.put(&Key::Schedule, &row);

@@ -1,4 +1,4 @@
-//! Reads what rotations and erasures work on: wrapped data keys, sealed registers, and erased wallets.
+//! Reads what rotations and erasures work on: wrapped data keys, encrypted registers, and erased wallets.
 
 use std::ops::ControlFlow;
 
@@ -84,12 +84,12 @@ impl Reader {
         Ok(page)
     }
 
-    /// The sealed activity of the push that brought this head.
+    /// The encrypted activity of the push that brought this head.
     pub fn push_activity(&self, wallet: WalletId, seq: u64) -> Result<Option<Ciphertext>, Fault> {
         self.get(&Key::Activity(WalletRef::of(wallet), seq, 0))
     }
 
-    /// A wallet's sealed activities at the heads from `seq` on, each with its head. Ends before the next head once
+    /// A wallet's encrypted activities at the heads from `seq` on, each with its head. Ends before the next head once
     /// there are `count`.
     pub fn activities(
         &self,

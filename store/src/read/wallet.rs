@@ -111,7 +111,7 @@ impl Reader {
         self.get(&Key::Entry(WalletRef::of(wallet), record))
     }
 
-    /// A record's body as stored: sealed under the wallet's data key.
+    /// A record's body as stored: encrypted under the wallet's data key.
     pub fn body(&self, wallet: WalletId, record: RecordId) -> Result<Option<Ciphertext>, Fault> {
         self.get(&Key::Body(WalletRef::of(wallet), record))
     }

@@ -1,7 +1,7 @@
-//! Registers: small sealed values in group 1 that change by compare-and-swap.
+//! Registers: small encrypted values in group 1 that change by compare-and-swap.
 //!
-//! Nodes keep mailboxes and passphrases in them. The state machine cannot read the values, so their rules are in
-//! `services`. A permanent register is part of backups and of the journal. A temporary one is not restored.
+//! Nodes keep mailboxes and recovery passphrases in them. The state machine cannot read the values, so their rules
+//! are in `services`. A permanent register is part of backups and of the journal. A temporary one is not restored.
 
 use serde::{Deserialize, Serialize};
 use types::{Ciphertext, RegisterId};
@@ -48,7 +48,7 @@ impl Register {
         *self == Self::deleted(self.id)
     }
 
-    /// The epoch whose key seals the value, which begins with it. 0 for a value in clear.
+    /// The epoch whose key encrypts the value, which begins with it. 0 for a value in clear.
     pub fn epoch(&self) -> u32 {
         self.value.as_bytes().first_chunk().map_or(0, |epoch| u32::from_be_bytes(*epoch))
     }

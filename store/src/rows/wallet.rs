@@ -1,4 +1,4 @@
-//! Rows of a wallet. Bodies and data keys are stored as [`types::ciphertext::Sealed`], members as
+//! Rows of a wallet. Bodies and data keys are stored as [`types::Ciphertext`], members as
 //! [`types::membership::Membership`], the heads of the trail as [`SignedHead`].
 
 use serde::{Deserialize, Serialize};
@@ -24,7 +24,7 @@ pub struct WalletRow {
     pub trail: Vec<u64>,
     /// Number of records.
     pub records: u32,
-    /// Total length of the records' envelopes in bytes, as the device sealed them.
+    /// Total length of the records' envelopes in bytes, as the device encrypted them.
     #[serde(deserialize_with = "count::any")]
     pub bytes: u64,
     /// The tombstones that are kept.
@@ -37,7 +37,7 @@ pub struct WalletRow {
     pub updated_ms: u64,
 }
 
-/// One link, sealed under the wallet's data key, and its hash.
+/// One link, encrypted under the wallet's data key, and its hash.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LinkRow {
     pub hash: LinkHash,
@@ -48,7 +48,7 @@ pub struct LinkRow {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EntryRow {
     pub version: u64,
-    /// The hash of the envelope as the device sealed it.
+    /// The hash of the envelope as the device encrypted it.
     pub body_hash: BodyHash,
     /// The length of that envelope, in bytes.
     pub size: u32,
@@ -88,7 +88,7 @@ pub struct MinMembershipRow {
     pub membership: Membership,
     /// The links that the restored head does not cover, in order.
     pub links: Vec<LinkRow>,
-    /// The wrapped data key that they are sealed under.
+    /// The wrapped data key that they are encrypted under.
     pub data_key: Ciphertext,
 }
 

@@ -37,7 +37,7 @@ pub enum SnapshotRefused {
 pub(crate) struct Incoming {
     group: GroupId,
     /// The header, once the first frame has arrived.
-    pub(crate) meta: Option<SnapshotMeta>,
+    meta: Option<SnapshotMeta>,
     /// Number of frames received.
     frames: u64,
     pub(crate) rows: RowSequence,

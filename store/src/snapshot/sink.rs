@@ -37,11 +37,6 @@ impl SnapshotSink {
         SnapshotSink { engine, prefix, incoming: Incoming::of(prefix.group), installed: false }
     }
 
-    /// The header, once the first frame has arrived.
-    pub fn meta(&self) -> Option<&SnapshotMeta> {
-        self.incoming.meta.as_ref()
-    }
-
     /// Writes the next frame. If it is refused, drop the sink and request another snapshot.
     pub fn frame(&mut self, bytes: &[u8]) -> Result<(), SnapshotError> {
         let rows = self.incoming.frame(bytes)?;

@@ -51,10 +51,6 @@ impl SnapshotSource {
         self.reader.view.blocks()
     }
 
-    pub fn meta(&self) -> &SnapshotMeta {
-        &self.meta
-    }
-
     /// Returns the next frame, of at most [`format::FRAME_MAX`] bytes; `None` after the last.
     pub fn next_frame(&mut self) -> Result<Option<Vec<u8>>, Fault> {
         let (next, frame) = match std::mem::replace(&mut self.stage, Stage::Done) {

@@ -6,7 +6,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use store::audit::{AuditKind, AuditRecord};
 use store::command::SystemCommand;
-use store::{Caller, Command, Policy, Reply};
+use store::{Caller, Command, Reply};
 use types::GroupId;
 
 use crate::restore::code;
@@ -16,18 +16,12 @@ use crate::support::replica::Replica;
 
 const HOUR_MS: u64 = 3_600_000;
 
-fn cluster() -> Replica {
-    Replica::bootstrapped(GroupId::SYSTEM, Policy::default())
-}
-
 /// A new request of this person at this time.
 fn request(group: &Replica, person: &str, time_ms: u64, command: SystemCommand) -> Command {
     let after = group.reader().requests().unwrap();
-    let mut command = admin::request(after, after, command);
-    if let Command::System(request, _) = &mut command {
+    admin::changed(admin::request(after, after, command), |request| {
         (request.caller, request.time_ms) = (Caller::named(person), time_ms);
-    }
-    command
+    })
 }
 
 fn ask(group: &mut Replica, person: &str, time_ms: u64, command: SystemCommand) -> Reply {
@@ -36,7 +30,7 @@ fn ask(group: &mut Replica, person: &str, time_ms: u64, command: SystemCommand) 
 
 #[test]
 fn an_action_needs_two_different_people_within_an_hour_each_time() {
-    let mut group = cluster();
+    let mut group = Replica::fresh(GroupId::SYSTEM);
     for (person, time_ms, action, by_certificate, expected, why) in [
         ("ada", 0, 1, false, UNFINISHED, "the first"),
         ("ada", 1, 1, false, UNFINISHED, "the same person"),
@@ -54,7 +48,7 @@ fn an_action_needs_two_different_people_within_an_hour_each_time() {
 
 #[test]
 fn a_grant_lasts_for_the_hour_of_its_first_approval_or_until_its_attempt_ends() {
-    let mut group = cluster();
+    let mut group = Replica::fresh(GroupId::SYSTEM);
     let approval = || SystemCommand::ApproveAttempt {
         action: [1; 32],
         by_certificate: true,
@@ -75,7 +69,7 @@ fn a_grant_lasts_for_the_hour_of_its_first_approval_or_until_its_attempt_ends() 
 
 #[test]
 fn a_retried_approval_gets_its_first_reply_and_has_no_effect() {
-    let mut group = cluster();
+    let mut group = Replica::fresh(GroupId::SYSTEM);
     let first = request(&group, "ada", 1, approve(1, false));
     group.apply(&first);
     let second = request(&group, "bob", 2, approve(1, false));
@@ -88,7 +82,7 @@ fn a_retried_approval_gets_its_first_reply_and_has_no_effect() {
 
 #[test]
 fn the_open_approvals_of_one_person_are_limited_and_block_no_other() {
-    let mut group = cluster();
+    let mut group = Replica::fresh(GroupId::SYSTEM);
     for action in 0..=u8::MAX {
         assert_eq!(ask(&mut group, "ada", 1, approve(action, false)), UNFINISHED);
     }
@@ -100,7 +94,7 @@ fn the_open_approvals_of_one_person_are_limited_and_block_no_other() {
 
 #[test]
 fn roles_add_up_and_the_last_revocation_removes_the_row() {
-    let mut group = cluster();
+    let mut group = Replica::fresh(GroupId::SYSTEM);
     for (change, is_granted, expected) in [
         (&["auditor"][..], true, &["auditor"][..]),
         (&["auditor", "support"], true, &["auditor", "support"]),
@@ -117,7 +111,7 @@ fn roles_add_up_and_the_last_revocation_removes_the_row() {
 
 #[test]
 fn an_event_has_one_leaf_with_its_text_of_limited_length() {
-    let mut group = cluster();
+    let mut group = Replica::fresh(GroupId::SYSTEM);
     let text = "ä".repeat(AuditRecord::TEXT_MAX / 2);
     let event = request(&group, "ada", 1, SystemCommand::Record(text.clone()));
 
@@ -136,7 +130,7 @@ proptest! {
     fn only_the_open_approval_of_another_person_completes_an_action(
         steps in vec((0..3_usize, 0..5_u64, prop::option::weighted(0.85, (0..2_u8, any::<bool>()))), 0..40)
     ) {
-        let (mut group, mut open, mut now_ms) = (cluster(), BTreeMap::new(), 0);
+        let (mut group, mut open, mut now_ms) = (Replica::fresh(GroupId::SYSTEM), BTreeMap::new(), 0);
         for (person, wait, action) in steps {
             let person = ["ada", "bob", "eve"][person];
             now_ms += wait * HOUR_MS / 10;

@@ -2,7 +2,6 @@
 
 use proptest::collection::vec;
 use proptest::prelude::*;
-use store::Policy;
 use store::backup::{GroupExport, KeyUse};
 use store::command::SystemCommand;
 use store::keys::Key;
@@ -30,10 +29,6 @@ pub(crate) fn journal(end: u64, is_scheduled: bool) -> SystemCommand {
     SystemCommand::NoteArchive { is_scheduled, note: ArchiveNote::Journal(facts) }
 }
 
-fn cluster() -> Replica {
-    Replica::bootstrapped(GroupId::SYSTEM, Policy::default())
-}
-
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
@@ -41,7 +36,7 @@ proptest! {
     fn the_newest_backup_is_the_last_in_the_log_whatever_the_clocks_say(
         notes in vec((1..40_u8, any::<u64>(), any::<bool>(), 0..50_u64), 1..12),
     ) {
-        let mut group = cluster();
+        let mut group = Replica::fresh(GroupId::SYSTEM);
         for &(position, time_ms, is_scheduled, end) in &notes {
             group.admin(backup(position, time_ms, is_scheduled));
             group.admin(journal(end, is_scheduled));
@@ -61,7 +56,7 @@ proptest! {
 
 #[test]
 fn a_failed_drill_marks_the_newest_backup_until_a_drill_passes_or_another_is_taken() {
-    let mut group = cluster();
+    let mut group = Replica::fresh(GroupId::SYSTEM);
     for (command, is_damaged, drilled) in [
         (backup(1, 0, true), false, None),
         (drill(1, true, true), false, Some(1)),
@@ -106,8 +101,8 @@ fn trimming_deletes_old_entries_of_the_journal_but_never_the_last() {
 #[test]
 fn the_sample_of_keys_follows_the_journal_in_any_order() {
     let (mut group, draft) = group_with_wallet();
-    let (mut source, mut export) = (group.machine().snapshot().unwrap(), GroupExport::of(GROUP));
-    while let Some(frame) = source.next_frame().unwrap() {
+    let mut export = GroupExport::of(GROUP);
+    for frame in group.frames() {
         export.frame(&frame).unwrap();
     }
     let epochs =

@@ -1,18 +1,18 @@
 //! G6: every applied command leaves an audit leaf, and the log can be proven.
 
+use store::Reply;
 use store::audit::{AuditKind, AuditRecord};
 use store::command::SystemCommand;
-use store::{Command, Policy, Reply};
 use types::ids::GroupId;
 use types::tree::{Frontier, leaf_hash, verify_consistency, verify_inclusion};
 
-use crate::support::admin::{node, request};
+use crate::support::admin::{changed, node, request};
 use crate::support::history::{World, write};
 use crate::support::replica::{GROUP, Replica};
 
 /// A group after this many admin requests, including the bootstrap.
 fn group(requests: u64) -> Replica {
-    let mut replica = Replica::bootstrapped(GroupId::SYSTEM, Policy::default());
+    let mut replica = Replica::fresh(GroupId::SYSTEM);
     for number in 1..requests {
         let register = SystemCommand::RegisterNode(node(&number.to_string(), "dc1", 1));
         replica.apply(&request(number, number, register));
@@ -78,12 +78,8 @@ fn a_push_leaves_one_leaf_and_a_retry_or_a_refusal_none() {
 fn the_clock_never_goes_back() {
     let mut replica = group(3);
     let late = replica.reader().counters().unwrap().time_ms;
-    let Command::System(mut early, command) = request(9, 3, SystemCommand::AllowSingleDc(true))
-    else {
-        panic!("not an admin request")
-    };
-    early.time_ms = 5;
-    replica.apply(&Command::System(early, command));
+    let early = request(9, 3, SystemCommand::AllowSingleDc(true));
+    replica.apply(&changed(early, |request| request.time_ms = 5));
     let reader = replica.reader();
     let leaf = AuditRecord::parse(&reader.audit_leaf(3).unwrap().unwrap()).unwrap();
     assert_eq!((reader.counters().unwrap().time_ms, leaf.time_ms), (late, late));

@@ -1,10 +1,10 @@
 //! Backups of a group: an export that is split into chunks and read back equals the group.
 
+use store::StateDigest;
 use store::backup::{
     BackupRefused, GroupBackup, GroupCheck, GroupExport, GroupReach, Manifest, Reach, Segment,
     SignedFile, SignedKind,
 };
-use store::{Policy, StateDigest};
 use types::ids::{ClusterId, GroupId};
 
 use crate::support::replica::{GROUP, Replica};
@@ -12,7 +12,7 @@ use crate::support::replica::{GROUP, Replica};
 type Backup = (Vec<Vec<u8>>, GroupBackup);
 
 /// Exports a group as for an archive.
-fn export(group: GroupId, frames: &[Vec<u8>]) -> Result<Backup, BackupRefused> {
+pub(crate) fn export(group: GroupId, frames: &[Vec<u8>]) -> Result<Backup, BackupRefused> {
     let mut export = GroupExport::of(group);
     let mut chunks = Vec::new();
     for frame in frames {
@@ -116,7 +116,7 @@ fn a_manifest_with_wrong_contents_is_refused() {
 /// Every file that a backup of these groups writes, for the frozen file.
 pub(crate) fn files([system, wallets]: &[Replica; 2]) -> Vec<(String, Vec<u8>)> {
     let (mut lines, mut groups) = (Vec::new(), Vec::new());
-    let public = Replica::bootstrapped(GroupId(1), Policy::default());
+    let public = Replica::fresh(GroupId(1));
     for (group, replica) in (0..).zip([system, &public, wallets]) {
         let (chunks, backup) = export(GroupId(group), &replica.frames()).unwrap();
         lines.extend(chunks.into_iter().map(|chunk| (format!("chunk_of_group_{group}"), chunk)));

@@ -8,6 +8,7 @@ use types::ids::{GroupId, HeadHash, LinkHash, NodeId};
 use types::member::MemberKind;
 use types::rejection::Rejection;
 
+use crate::restore::code;
 use crate::support::admin::{cluster, node};
 use crate::support::replica::{GROUP, Replica};
 use crate::support::wallet::{Draft, Edit, device, member, record};
@@ -17,7 +18,7 @@ type Case<'a> = (&'a str, &'a str, &'a dyn Fn(&mut Push));
 
 /// A replica with one wallet of two records, and the wallet's state.
 fn stored() -> (Replica, Draft) {
-    let mut replica = Replica::bootstrapped(GROUP, Policy::default());
+    let mut replica = Replica::fresh(GROUP);
     let code = member(MemberKind::RecoveryCode, "code");
     let draft = Draft::in_group(vec![device("phone"), code]);
     let (push, draft) = draft.push(&device("phone"), &[write("a"), write("b")], 1_000);
@@ -27,13 +28,6 @@ fn stored() -> (Replica, Draft) {
 
 fn write(name: &str) -> Edit {
     Edit::Write(record(name), name.as_bytes().repeat(8))
-}
-
-fn code(reply: Reply) -> String {
-    match reply {
-        Reply::Rejected(rejection) => rejection.code().to_owned(),
-        other => panic!("accepted: {other:?}"),
-    }
 }
 
 /// The rejection code of an honest push that touches everything, after a change.
@@ -96,7 +90,7 @@ fn a_push_that_does_not_follow_its_base_is_refused() {
 
 #[test]
 fn a_first_push_needs_links_and_a_data_key_which_stays() {
-    let mut replica = Replica::bootstrapped(GROUP, Policy::default());
+    let mut replica = Replica::fresh(GROUP);
     let draft = Draft::in_group(vec![device("phone")]);
     let (push, draft) = draft.push(&device("phone"), &[], 1_000);
     let keyless = Push { data_key: None, ..push.clone() };

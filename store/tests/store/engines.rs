@@ -196,13 +196,14 @@ impl Engines {
         self.pinned.clear();
         self.rocks = RocksEngine::open(copy.path(), SMALL).unwrap();
         self.directory = copy;
-        // Recovery wrote the old log into tables and began a new one.
+        // The replay wrote the old log into tables and began a new one.
         self.synced = log_file(self.directory.path());
     }
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 192, ..ProptestConfig::default() })]
+    // Some hundred crashes, each of which opens RocksDB again. `PROPTEST_CASES` asks for more.
+    #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]
     fn both_engines_hold_the_same_after_writes_and_crashes(steps in vec(step(), 1..40)) {
@@ -215,6 +216,10 @@ proptest! {
             prop_assert_eq!(&contents(&*views[1]), expected);
         }
     }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(192))]
 
     #[test]
     fn a_scan_visits_the_keys_between_its_bounds(keys in btree_set(key(), 0..12), from in key(), to in key()) {

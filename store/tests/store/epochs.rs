@@ -1,8 +1,8 @@
 //! Key epochs: their list, the lowest one for new keys, and rewraps.
 
+use store::Reply;
 use store::command::SystemCommand;
 use store::rows::{Register, Retention};
-use store::{Policy, Reply};
 use types::{Ciphertext, GroupId, RegisterId};
 
 use crate::restore::{begin, code, deltas_since, finish, restored, rows_of, send};
@@ -10,13 +10,9 @@ use crate::support::custody::*;
 use crate::support::replica::Replica;
 use crate::support::wallet::{Draft, Edit, device};
 
-fn public() -> Replica {
-    Replica::bootstrapped(GroupId::PUBLIC, Policy::default())
-}
-
 #[test]
 fn only_the_next_version_of_the_epochs_is_stored_and_has_a_leaf() {
-    let mut group = public();
+    let mut group = Replica::fresh(GroupId::PUBLIC);
     for (version, content, expected) in
         [(2, 9, "conflict"), (1, 1, ""), (1, 9, "conflict"), (3, 9, "conflict"), (2, 2, "")]
     {
@@ -46,7 +42,7 @@ fn a_required_epoch_never_falls_and_refuses_new_keys_of_earlier_ones() {
 
 #[test]
 fn a_required_epoch_refuses_registers_of_earlier_ones_but_none_in_clear() {
-    let mut group = public();
+    let mut group = Replica::fresh(GroupId::PUBLIC);
     group.admin(SystemCommand::RequireEpoch(2));
     for (epoch, expected) in [(0, ""), (1, "stale_epoch"), (2, "")] {
         let (id, value) = (RegisterId::from_bytes([epoch; 32]), Ciphertext::new([0, 0, 0, epoch]));
@@ -93,7 +89,8 @@ fn an_old_backup_gets_the_latest_key_from_the_journal_in_any_order() {
 
 #[test]
 fn a_restore_replaces_the_epochs_that_the_fresh_cluster_has_made() {
-    let (mut source, mut fresh) = (public(), public());
+    let (mut source, mut fresh) =
+        (Replica::fresh(GroupId::PUBLIC), Replica::fresh(GroupId::PUBLIC));
     source.admin(set_epochs(1, 1));
     for command in [set_epochs(1, 8), set_epochs(2, 9), SystemCommand::RequireEpoch(2)] {
         fresh.admin(command);

@@ -2,10 +2,10 @@
 
 use proptest::collection::vec;
 use proptest::prelude::*;
+use store::Reply;
 use store::command::SystemCommand;
 use store::engine::memory::Crash;
 use store::rows::ErasureRow;
-use store::{Policy, Reply};
 use types::{GroupId, Rejection, Slot, WalletId};
 
 use crate::restore::{begin, code, deltas_since, finish, restored, rows_of, send, send_deltas};
@@ -47,7 +47,7 @@ fn a_push_and_a_note_each_leave_one_activity_and_one_leaf_however_often_they_are
 fn a_note_needs_an_id_and_a_wallet_of_this_group() {
     let (mut group, draft) = group_with_wallet();
     let unknown = Draft::in_group_from(1_000, vec![device("phone")]).wallet;
-    let mut other = Replica::bootstrapped(GroupId(3), Policy::default());
+    let mut other = Replica::fresh(GroupId(3));
 
     assert_eq!(code(group.admin(note(draft.wallet, 2, 0))), "malformed");
     assert_eq!(group.admin(note(unknown, 1, 1)), Reply::Rejected(Rejection::NotFound));
@@ -128,7 +128,7 @@ fn a_delta_that_is_older_than_an_erasure_changes_nothing() {
     let mut deltas = deltas_since(&source, &rows);
     source.admin(erase(draft.wallet, "opening"));
     deltas.extend(deltas_since(&source, &rows));
-    let mut group = Replica::bootstrapped(GROUP, Policy::default());
+    let mut group = Replica::fresh(GROUP);
     for step in [begin(), send(&rows, 0), send_deltas(deltas.clone())] {
         assert_eq!(code(group.admin(step)), "");
     }
@@ -188,7 +188,7 @@ proptest! {
 /// Compares a group that keeps the wallet with two between which it moves.
 fn move_during(events: &[Event]) {
     let ((mut unmoved, mut draft), mut epoch) = (group_with_wallet(), 1);
-    let mut groups = [group_with_wallet().0, Replica::bootstrapped(GroupId(3), Policy::default())];
+    let mut groups = [group_with_wallet().0, Replica::fresh(GroupId(3))];
     let wallet = draft.wallet;
     let mut leader = Leader::new(&groups, 1, Slot::of(&wallet), 0);
     for (id, event) in (1..).zip(events) {

@@ -51,6 +51,16 @@ fn check(file: &str, today: &Lines) {
     assert_eq!(today.len(), frozen.len(), "{file}");
 }
 
+/// Checks the encoding of a command, adds it to the lines, and applies it. The group must accept it.
+fn apply(today: &mut Lines, group: &mut Replica, command: &Command) {
+    let bytes = command.encode().unwrap();
+    independent::COMMAND.check("command", &bytes);
+    assert_eq!(Command::decode(&bytes).unwrap(), *command);
+    today.push(("command".to_owned(), bytes));
+    let reply = group.apply(command);
+    assert!(!matches!(reply, Reply::Rejected(_)), "{reply:?}");
+}
+
 fn commands() -> Vec<(String, Command)> {
     let lines = lines("v001_commands.hex", &Vec::new()).into_iter();
     lines.map(|(name, bytes)| (name, Command::decode(&bytes).unwrap())).collect()
@@ -166,7 +176,7 @@ fn moves_of_slots_are_written_as_ever() {
     let (slot, mut pair) = (Slot::of(&push.wallet()), [source, target]);
     let mut today =
         vec![("unfinished".to_owned(), Reply::System(SystemReply::Unfinished).encode())];
-    let mut apply = |replica: &mut Replica, command: SystemCommand| {
+    let mut step_of_move = |replica: &mut Replica, command: SystemCommand| {
         let bytes = admin::request(1, 0, command.clone()).encode().unwrap();
         independent::COMMAND.check("a step", &bytes);
         today.push(("command".to_owned(), bytes));
@@ -184,12 +194,12 @@ fn moves_of_slots_are_written_as_ever() {
         MoveStep::End { number },
         MoveStep::Hold(true),
     ] {
-        apply(&mut system, SystemCommand::Move(step));
+        step_of_move(&mut system, SystemCommand::Move(step));
     }
     // The first leader fails after its first rows, so that the second has some to clear.
     for steps in [3, usize::MAX] {
         let mut leader = slots::Leader::new(&pair, number, slot, 7);
-        (0..steps).all(|_| leader.step_with(&mut pair, &mut apply));
+        (0..steps).all(|_| leader.step_with(&mut pair, &mut step_of_move));
     }
     check("v003_slots.hex", &today);
 }
@@ -207,8 +217,7 @@ fn registers_are_read_and_written_as_ever() {
 
 #[test]
 fn the_schedule_is_read_and_written_as_ever() {
-    let (mut replica, mut today) =
-        (Replica::bootstrapped(GroupId::SYSTEM, Default::default()), Vec::new());
+    let (mut replica, mut today) = (Replica::fresh(GroupId::SYSTEM), Vec::new());
     for command in crate::schedule::commands() {
         let bytes = admin::request(1, 0, command.clone()).encode().unwrap();
         independent::COMMAND.check("command", &bytes);

@@ -2,17 +2,13 @@
 
 use store::command::{NewPlacement, SystemCommand, SystemReply};
 use store::keys::Key;
-use store::{Command, Policy, Reply};
+use store::{Command, Reply};
 use types::ids::{GroupId, NodeId};
 use types::node::NodeState;
 use types::rejection::Rejection;
 
 use crate::support::admin::{node, request};
 use crate::support::replica::Replica;
-
-fn cluster() -> Replica {
-    Replica::bootstrapped(GroupId::SYSTEM, Policy::default())
-}
 
 fn announce(node: u64, level: u8) -> SystemCommand {
     SystemCommand::AnnounceLevel { node: NodeId(node), level }
@@ -33,7 +29,7 @@ fn refusal(group: &mut Replica, command: SystemCommand) -> String {
 
 #[test]
 fn a_level_begins_when_the_last_node_knows_it() {
-    let mut group = cluster();
+    let mut group = Replica::fresh(GroupId::SYSTEM);
     let mut ask = |command| refusal(&mut group, command);
     assert_eq!(ask(begin(2)), "node a knows format level 1 only");
     assert_eq!(ask(announce(1, 2)) + &ask(announce(2, 3)), "");
@@ -52,7 +48,7 @@ fn a_level_begins_when_the_last_node_knows_it() {
 
 #[test]
 fn a_removed_node_delays_no_level_and_a_new_one_does() {
-    let mut group = cluster();
+    let mut group = Replica::fresh(GroupId::SYSTEM);
     // The bootstrap places every node, so the third one is removed from all placements first.
     let voters = vec![NodeId(1), NodeId(2)];
     let placement =
@@ -71,7 +67,7 @@ fn a_removed_node_delays_no_level_and_a_new_one_does() {
 /// Like `formats`, for the commands and rows of levels; their bytes are frozen here.
 #[test]
 fn levels_are_written_as_ever() {
-    let mut group = cluster();
+    let mut group = Replica::fresh(GroupId::SYSTEM);
     let commands = [announce(1, 2), announce(2, 2), announce(3, 2), begin(2)];
     // The ends of the commands, after the header: variant, node and level; or variant and level.
     for ((command, number), end) in

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use proptest::prelude::*;
-use store::command::{Command, Reply, SystemCommand};
+use store::command::{Reply, SystemCommand};
 use store::formats::{REGISTER_LEVEL, level_of};
 use store::rows::{Register, Retention};
 use types::{GroupId, RegisterId};
@@ -39,15 +39,9 @@ fn a_temporary_register_is_deleted_an_hour_after_its_last_change() {
         (60, 3, 1, &[2, 3]),
         (200, 4, 1, &[4]),
     ] {
-        let mut command = admin::request(
-            1,
-            0,
-            SystemCommand::Swap(register(id, version, 0), Retention::Temporary),
-        );
-        if let Command::System(request, _) = &mut command {
-            request.time_ms = minute * 60_000;
-        }
-        replica.apply(&command);
+        let swap = SystemCommand::Swap(register(id, version, 0), Retention::Temporary);
+        let swap = admin::request(1, 0, swap);
+        replica.apply(&admin::changed(swap, |request| request.time_ms = minute * 60_000));
         let exists = |id: &u8| {
             replica.reader().temporary_register(register(*id, 0, 0).id).unwrap().is_some()
         };

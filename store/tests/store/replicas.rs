@@ -3,7 +3,7 @@
 use proptest::collection::vec;
 use proptest::prelude::*;
 use store::engine::memory::Crash;
-use store::{Command, Payload, Policy, Reply};
+use store::{Command, Payload, Reply};
 
 use crate::support::history::{Step, World, step, write};
 use crate::support::replica::{GROUP, Replica};
@@ -106,7 +106,7 @@ fn a_snapshot_replaces_the_rows_in_memory() {
         draft = next;
         Command::Push(Box::new(push))
     });
-    let [mut ahead, mut behind] = [(); 2].map(|()| Replica::bootstrapped(GROUP, Policy::default()));
+    let [mut ahead, mut behind] = [(); 2].map(|()| Replica::fresh(GROUP));
     assert_eq!(ahead.apply(&first), behind.apply(&first));
     ahead.apply(&second);
     behind.install(&ahead);

@@ -47,10 +47,6 @@ pub(crate) fn finish(rows: &Rows) -> SystemCommand {
     SystemCommand::FinishRestore { backup: BACKUP, rows: rows.len() as u64, digest }
 }
 
-fn fresh() -> Replica {
-    Replica::bootstrapped(GROUP, Policy::default())
-}
-
 /// The code of a rejection; empty for any other reply.
 pub(crate) fn code(reply: Reply) -> String {
     match reply {
@@ -72,7 +68,7 @@ fn write(name: &str) -> [Edit; 1] {
 
 /// A group with one wallet of a phone, a tablet and a recovery code, its state, and the rows of its backup.
 fn backup() -> (Replica, Draft, Rows) {
-    let (mut replica, phone) = (fresh(), device("phone"));
+    let (mut replica, phone) = (Replica::fresh(GROUP), device("phone"));
     let draft = Draft::in_group(vec![phone, member(MemberKind::RecoveryCode, "code")]);
     let edits = [Edit::Write(record("a"), vec![1; 70_000]), Edit::Add(device("tablet"))];
     let (_, draft) = push(&mut replica, &draft, &phone, &edits);
@@ -91,7 +87,7 @@ pub(crate) fn deltas_since(replica: &Replica, rows: &Rows) -> Vec<MembershipDelt
 }
 
 pub(crate) fn restored(rows: &Rows, deltas: Vec<MembershipDelta>) -> Replica {
-    let mut replica = fresh();
+    let mut replica = Replica::fresh(GROUP);
     for step in [begin(), send(rows, 0), send_deltas(deltas), finish(rows)] {
         let reply = replica.admin(step);
         assert!(matches!(reply, Reply::System(SystemReply::Restored { .. })), "{reply:?}");
@@ -124,7 +120,7 @@ fn a_restored_group_is_complete_and_takes_pushes() {
 #[test]
 fn rows_come_in_steps_that_may_be_repeated_and_split_anywhere() {
     let (_, _, rows) = backup();
-    let mut replica = fresh();
+    let mut replica = Replica::fresh(GROUP);
     replica.admin(begin());
     let reply = |rows, finished| Reply::System(SystemReply::Restored { rows, finished });
     for last in 0..rows.len() {
@@ -150,7 +146,7 @@ fn rows_come_in_steps_that_may_be_repeated_and_split_anywhere() {
 #[test]
 fn a_group_is_closed_until_its_restore_is_finished() {
     let (_, draft, rows) = backup();
-    let mut replica = fresh();
+    let mut replica = Replica::fresh(GROUP);
     assert_eq!(code(replica.admin(send(&rows, 0))), "not_restoring");
     replica.admin(begin());
     assert!(replica.reader().restoring().unwrap());
@@ -166,7 +162,7 @@ fn a_group_is_closed_until_its_restore_is_finished() {
 #[test]
 fn rows_that_are_not_the_backups_are_refused_and_change_nothing() {
     let (_, _, rows) = backup();
-    let mut replica = fresh();
+    let mut replica = Replica::fresh(GROUP);
     replica.admin(begin());
     let changes: [(&str, Change); 4] = [
         ("out of order", |rows| rows.swap(0, 1)),
@@ -190,7 +186,7 @@ fn rows_that_are_not_the_backups_are_refused_and_change_nothing() {
 #[test]
 fn a_group_that_is_not_fresh_is_refused_with_the_reason() {
     let (mut wallets, ..) = backup();
-    let mut requests = fresh();
+    let mut requests = Replica::fresh(GROUP);
     let policy = |n| admin::request(n, 0, SystemCommand::SetPolicy(Policy::default()));
     requests.apply_all(&(1..=4_096).map(policy).collect::<Vec<_>>());
     for (group, reason) in
@@ -242,7 +238,7 @@ fn restored_with_revocation() -> (Replica, Push) {
 #[test]
 fn a_revocation_from_the_journal_survives_a_second_restore() {
     let (first, late) = restored_with_revocation();
-    let (rows, mut second) = (rows_of(&first), fresh());
+    let (rows, mut second) = (rows_of(&first), Replica::fresh(GROUP));
     for step in [begin(), send(&rows, 0), finish(&rows)] {
         assert_eq!(code(second.admin(step)), "");
     }
@@ -252,8 +248,8 @@ fn a_revocation_from_the_journal_survives_a_second_restore() {
 #[test]
 fn a_revocation_from_the_journal_moves_with_its_slot() {
     let (source, late) = restored_with_revocation();
-    let mut groups = [source, Replica::bootstrapped(GroupId(3), Policy::default())];
-    crate::slots::move_slot(&mut groups, Slot::of(&late.wallet()));
+    let mut groups = [source, Replica::fresh(GroupId(3))];
+    crate::slots::move_slot(&mut groups, 1, Slot::of(&late.wallet()));
     assert_eq!(groups[1].push(late), Reply::Rejected(Rejection::MemberInactive));
     assert_eq!(groups[0].reader().restore().unwrap().unwrap().min_memberships, 0);
 }
@@ -261,8 +257,8 @@ fn a_revocation_from_the_journal_moves_with_its_slot() {
 #[test]
 fn a_wallet_that_no_backup_has_is_known_by_the_journal() {
     let (mut source, _, rows) = backup();
-    let new = Draft::in_group_from(1_000, vec![device("watch")]);
-    let (create, _) = push(&mut source, &new, &device("watch"), &write("y"));
+    let new = Draft::in_group_from(1_000, vec![device("smartwatch")]);
+    let (create, _) = push(&mut source, &new, &device("smartwatch"), &write("y"));
     let mut replica = restored(&rows, deltas_since(&source, &rows));
     assert_eq!(replica.reader().wallet(new.wallet).unwrap(), None);
     assert!(replica.reader().membership(new.wallet).unwrap().is_some());
@@ -282,7 +278,7 @@ fn an_older_or_repeated_delta_changes_nothing_and_a_missing_one_is_noticed() {
     let end = source.reader().journal_end().unwrap();
     let only_last = source.reader().journal(end - 1).unwrap().deltas;
 
-    let mut replica = fresh();
+    let mut replica = Replica::fresh(GROUP);
     replica.admin(begin());
     replica.admin(send(&rows, 0));
     assert_eq!(code(replica.admin(send_deltas(only_last.clone()))), "journal_gap");
@@ -303,16 +299,17 @@ fn an_older_or_repeated_delta_changes_nothing_and_a_missing_one_is_noticed() {
 #[test]
 fn a_refused_delta_does_not_disable_those_before_it() {
     let (mut source, draft, rows) = backup();
-    let (tablet, watch) = (device("tablet"), device("watch"));
+    let (tablet, smartwatch) = (device("tablet"), device("smartwatch"));
     push(&mut source, &draft, &device("phone"), &[Edit::Revoke(tablet.id()), Edit::Rotate]);
     let revoked = deltas_since(&source, &rows);
     // The journal of a second wallet, without its beginning.
-    let (_, new) = push(&mut source, &Draft::in_group_from(1_000, vec![watch]), &watch, &[]);
+    let (_, new) =
+        push(&mut source, &Draft::in_group_from(1_000, vec![smartwatch]), &smartwatch, &[]);
     let end = source.reader().journal_end().unwrap();
-    push(&mut source, &new, &watch, &[Edit::Rotate]);
+    push(&mut source, &new, &smartwatch, &[Edit::Rotate]);
     let gap = source.reader().journal(end).unwrap().deltas;
 
-    let mut replica = fresh();
+    let mut replica = Replica::fresh(GROUP);
     replica.admin(begin());
     replica.admin(send(&rows, 0));
     let refused = send_deltas([revoked.clone(), gap].concat());

@@ -1,6 +1,5 @@
 //! The schedule of backups.
 
-use store::Policy;
 use store::command::SystemCommand;
 use store::formats::{SCHEDULE_LEVEL, level_of};
 use store::rows::{Schedule, ScheduleChange::*, TaskRun};
@@ -24,7 +23,7 @@ fn the_schedule_needs_its_format_level() {
 
 #[test]
 fn a_request_and_a_failure_stay_until_a_backup_succeeds() {
-    let mut group = Replica::bootstrapped(GroupId::SYSTEM, Policy::default());
+    let mut group = Replica::fresh(GroupId::SYSTEM);
     for command in commands() {
         group.admin(command);
     }

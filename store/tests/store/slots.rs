@@ -14,6 +14,7 @@ use types::ids::{GroupId, Slot};
 use types::member::MemberKind;
 use types::rejection::Rejection;
 
+use crate::restore::code;
 use crate::support::admin;
 use crate::support::history::{self, Step, World};
 use crate::support::replica::Replica;
@@ -95,12 +96,8 @@ impl Leader {
     }
 }
 
-/// Moves a slot from the first group to the second.
-pub(crate) fn move_slot(groups: &mut [Replica; 2], slot: Slot) {
-    finish(groups, 1, slot);
-}
-
-fn finish(groups: &mut [Replica; 2], number: u64, slot: Slot) {
+/// Lets a new leader take move `number` to its end.
+pub(crate) fn move_slot(groups: &mut [Replica; 2], number: u64, slot: Slot) {
     let mut leader = Leader::new(groups, number, slot, u64::MAX);
     while leader.step_with(groups, Replica::admin) {}
     assert!(has_ended(groups, number), "a new leader ends every move");
@@ -185,7 +182,7 @@ fn move_back_and_forth(events: &[Event]) {
                 let Some((command, expected)) = world.take(step) else { continue };
                 push(&mut unmoved, &command);
                 let reply = push(&mut moved, &command).or_else(|| {
-                    finish(&mut moved, number, slot);
+                    move_slot(&mut moved, number, slot);
                     push(&mut moved, &command)
                 });
                 assert_eq!(reply, Some(expected));
@@ -212,7 +209,7 @@ fn move_back_and_forth(events: &[Event]) {
             leaders.push(Leader::new(&moved, number, slot, 0));
         }
     }
-    finish(&mut moved, number, slot);
+    move_slot(&mut moved, number, slot);
 
     assert!(wallet_rows(&moved) == wallet_rows(&unmoved), "the rows differ");
     for group in &mut moved {
@@ -233,8 +230,7 @@ fn move_back_and_forth(events: &[Event]) {
 
 #[test]
 fn a_large_slot_moves_in_bounded_steps() {
-    let mut groups =
-        [Replica::with_records(40), Replica::bootstrapped(GroupId(3), Policy::default())];
+    let mut groups = [Replica::with_records(40), Replica::fresh(GroupId(3))];
     let (slot, before) =
         (Slot::of(&Draft::in_group(vec![device("phone")]).wallet), wallet_rows(&groups));
     let (mut leader, mut unfinished) = (Leader::new(&groups, 1, slot, 0), 0);
@@ -265,14 +261,14 @@ fn a_locator_leads_to_a_moved_wallet_although_a_stranger_has_filled_it() {
     groups[0].push(own.push(&phone, &[], 1_000).0);
     groups[1].push(stranger.push(&phone, &[], 1_000).0);
 
-    move_slot(&mut groups, Slot::of(&own.wallet));
+    move_slot(&mut groups, 1, Slot::of(&own.wallet));
 
     assert_eq!(groups[1].reader().locator(locator("code")).unwrap(), [stranger.wallet, own.wallet]);
 }
 
 #[test]
 fn one_slot_moves_at_a_time_and_none_during_a_hold() {
-    let mut system = Replica::bootstrapped(GroupId::SYSTEM, Policy::default());
+    let mut system = Replica::fresh(GroupId::SYSTEM);
     let slot = Slot::new(7).unwrap();
     let begin = |number, to| MoveStep::Begin { number, slot, to: GroupId(to) };
     // A request's number is also its time.
@@ -292,9 +288,8 @@ fn one_slot_moves_at_a_time_and_none_during_a_hold() {
         (11, MoveStep::Switch { number: 2 }, "", 2),
     ] {
         let reply = system.apply(&admin::request(time_ms, 0, SystemCommand::Move(step)));
-        let code = if let Reply::Rejected(rejection) = &reply { rejection.code() } else { "" };
         let found = system.reader().slot_map(1).unwrap().unwrap().group(slot);
-        assert_eq!((code, found), (expected, Some(GroupId(owner))), "{step:?}");
+        assert_eq!((code(reply), found), (expected.into(), Some(GroupId(owner))), "{step:?}");
     }
     assert_eq!(
         system.reader().slot_map(0).unwrap().unwrap().spans.len(),

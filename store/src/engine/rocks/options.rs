@@ -40,7 +40,7 @@ pub(super) fn open(
     });
     let mut database = of_database(memory);
     if !lost_its_log(directory) {
-        // A write-ahead log file without its end, followed by another file, is damage. The recovery mode
+        // A write-ahead log file without its end, followed by another file, is damage. The replay mode
         // below would take it for complete and continue with the next one (decision 0095). There is no
         // setter.
         database = database.get_options_from_string("track_and_verify_wals=true")?;
@@ -79,13 +79,13 @@ fn of_database(memory: Memory) -> Options {
     options.create_if_missing(true);
     options.create_missing_column_families(true);
 
-    // Recovery. An unfinished record at the very end of the log is a write that was never acknowledged. A bad
+    // Replay. An unfinished record at the very end of the log is a write that was never acknowledged. A bad
     // record anywhere else is damage and must fail the start. The default mode would silently drop all
     // records after it.
     options.set_wal_recovery_mode(DBRecoveryMode::TolerateCorruptedTailRecords);
     // A log file that is missing, or shorter than it was when synced, is damage as well.
     options.set_track_and_verify_wals_in_manifest(true);
-    // A recycled file ends in records of its previous use, which the recovery mode above could not tell from
+    // A recycled file ends in records of its previous use, which the replay mode above could not tell from
     // damage. Recycling can also not be combined with writes that skip the log.
     options.set_recycle_log_file_num(0);
     // Buffered writes are passed to the operating system at once, so that they survive the process.

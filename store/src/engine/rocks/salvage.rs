@@ -1,4 +1,4 @@
-//! Recovers log and votes from a database whose state is damaged.
+//! Salvages log and votes from a database whose state is damaged.
 //!
 //! Only the columns `Log` and `Meta` are opened, which needs no file of `State`, and copied into a new
 //! database. The checksum of every block is verified, so the copy is exact or fails.

@@ -1,10 +1,10 @@
 //! The frozen formats of level 6, and the level that its commands need.
 
+use store::Command;
 use store::command::SystemCommand;
 use store::formats::{AUDIT_LEVEL, FIRST_LEVEL, Levels, level_of};
 use store::keys::Key;
 use store::rows::Register;
-use store::{Command, Policy, Reply};
 use types::{GroupId, Slot};
 
 use super::{Lines, check, independent, rows};
@@ -15,15 +15,9 @@ use crate::support::custody::*;
 use crate::support::replica::{GROUP, Replica};
 use crate::support::wallet::{Draft, device};
 
-/// Checks a command's level and encoding, adds it to the lines, and applies it.
 fn apply(today: &mut Lines, group: &mut Replica, command: &Command) {
-    let bytes = command.encode().unwrap();
-    independent::COMMAND.check("command", &bytes);
-    assert_eq!(Command::decode(&bytes).unwrap(), *command);
     assert_eq!((Levels::OF_THIS_RELEASE.since)(command), AUDIT_LEVEL, "{command:?}");
-    today.push(("command".to_owned(), bytes));
-    let reply = group.apply(command);
-    assert!(!matches!(reply, Reply::Rejected(_)), "{reply:?}");
+    super::apply(today, group, command);
 }
 
 fn ask(today: &mut Lines, group: &mut Replica, command: SystemCommand) {
@@ -33,7 +27,7 @@ fn ask(today: &mut Lines, group: &mut Replica, command: SystemCommand) {
 #[test]
 fn roles_epochs_activities_and_erasures_need_level_6_and_are_written_as_ever() {
     let [mut system, mut public, mut source, target] =
-        [0, 1, 2, 3].map(|group| Replica::bootstrapped(GroupId(group), Policy::default()));
+        [0, 1, 2, 3].map(|group| Replica::fresh(GroupId(group)));
     let (today, draft) = (&mut Vec::new(), Draft::in_group(vec![device("phone")]));
     let wallet = draft.wallet;
 
@@ -81,7 +75,7 @@ fn a_restore_needs_level_6_for_the_rows_and_deltas_of_that_level_only() {
     old.admin(erase(Draft::in_group(vec![device("phone")]).wallet, "opening"));
     assert_eq!(levels(&old), [AUDIT_LEVEL; 2]);
 
-    let mut rotated = Replica::bootstrapped(GROUP, Policy::default());
+    let mut rotated = Replica::fresh(GROUP);
     rotated.admin(SystemCommand::RequireEpoch(2));
     assert_eq!(levels(&rotated)[0], AUDIT_LEVEL);
 

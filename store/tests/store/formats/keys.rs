@@ -1,29 +1,27 @@
 //! The frozen formats of batches and deletions of registers.
 
+use store::Reply;
 use store::command::SystemCommand::{self, *};
-use store::formats::{RECOVERY_LEVEL, level_of};
+use store::formats::{RECOVERABLE_LEVEL, level_of};
 use store::keys::Key;
 use store::rows::{Register, Retention};
-use store::{Policy, Reply};
 use types::{GroupId, RegisterId};
 
-use super::{check, independent, rows};
+use super::{check, rows};
 use crate::support::{admin, replica::Replica};
 
 fn register(id: u8, version: u64) -> Register {
     Register { id: RegisterId::from_bytes([id; 32]), version, value: vec![id].into() }
 }
 
-fn apply(group: &mut Replica, command: SystemCommand) -> Vec<u8> {
+fn apply(group: &mut Replica, command: SystemCommand) {
     let command = admin::request(1, 0, command);
     assert!(matches!(group.apply(&command), Reply::System(_)), "{command:?}");
-    command.encode().unwrap()
 }
 
 #[test]
 fn registers_change_in_batches_and_a_deletion_reaches_a_restore() {
-    let [mut group, mut restored] =
-        [1, 1].map(|group| Replica::bootstrapped(GroupId(group), Policy::default()));
+    let [mut group, mut restored] = [1, 1].map(|group| Replica::fresh(GroupId(group)));
     let (mut today, all) = (Vec::new(), [1, 2, 3].map(|id| register(id, 1)));
     for register in &all {
         apply(&mut group, Swap(register.clone(), Retention::Permanent));
@@ -35,10 +33,8 @@ fn registers_change_in_batches_and_a_deletion_reaches_a_restore() {
         Reseal(vec![register(1, 2), register(2, 3), register(4, 1)]),
         Retire(vec![register(1, 2), register(3, 2)]),
     ] {
-        assert_eq!(level_of(&command), RECOVERY_LEVEL);
-        let bytes = apply(&mut group, command);
-        independent::COMMAND.check("command", &bytes);
-        today.push(("command".to_owned(), bytes));
+        assert_eq!(level_of(&command), RECOVERABLE_LEVEL);
+        super::apply(&mut today, &mut group, &admin::request(1, 0, command));
     }
 
     assert_eq!(left(&group), [register(1, 2), register(2, 1)]);

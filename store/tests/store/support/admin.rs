@@ -18,6 +18,13 @@ pub(crate) fn request(number: u64, after: u64, command: SystemCommand) -> Comman
     Command::System(request, Box::new(command))
 }
 
+/// The same request from another caller, or at another time.
+pub(crate) fn changed(mut command: Command, change: impl FnOnce(&mut AdminRequest)) -> Command {
+    let Command::System(request, _) = &mut command else { panic!("not an admin request") };
+    change(request);
+    command
+}
+
 /// A node whose directory has this incarnation; 0 for a node that has no directory yet.
 pub(crate) fn node(name: &str, dc: &str, incarnation: u8) -> NewNode {
     NewNode {

@@ -3,7 +3,7 @@
 use store::audit::AuditRecord;
 use store::command::{Rewrap, SystemCommand, SystemReply, WalletStep};
 use store::rows::RoleRow;
-use store::{AuditLeaf, Caller, Command, Policy, Reply};
+use store::{AuditLeaf, Caller, Command, Reply};
 use types::{Ciphertext, WalletId, WrappedKey};
 
 use super::replica::{GROUP, Replica};
@@ -34,7 +34,7 @@ pub(crate) fn push(group: &mut Replica, draft: &Draft, edits: &[Edit]) -> Draft 
 
 /// A group with one wallet of epoch 1. It has two heads, a record and a tombstone.
 pub(crate) fn group_with_wallet() -> (Replica, Draft) {
-    let mut group = Replica::bootstrapped(GROUP, Policy::default());
+    let mut group = Replica::fresh(GROUP);
     let writes = ["a", "b"].map(|name| Edit::Write(record(name), vec![1]));
     let draft = push(&mut group, &Draft::in_group(vec![device("phone")]), &writes);
     let draft = push(&mut group, &draft, &[Edit::Remove(record("b"))]);

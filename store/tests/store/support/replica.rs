@@ -63,9 +63,14 @@ impl Replica {
         replica
     }
 
+    /// As [`Replica::bootstrapped`], with the default policy.
+    pub(crate) fn fresh(group: GroupId) -> Self {
+        Self::bootstrapped(group, Policy::default())
+    }
+
     /// A replica in memory with one wallet of `records` records, some of them large.
     pub(crate) fn with_records(records: usize) -> Self {
-        let mut replica = Self::bootstrapped(GROUP, Policy::default());
+        let mut replica = Self::fresh(GROUP);
         let phone = device("phone");
         let mut draft = Draft::in_group(vec![phone]);
         for n in 0..records {

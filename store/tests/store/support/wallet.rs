@@ -145,7 +145,7 @@ impl Draft {
                 Edit::Add(member) => LinkPayload::Add(Add {
                     member: *member,
                     generation: next.membership.generation(),
-                    seal: member.seal().map(|_| seal_to(member.id())),
+                    seal: member.encryption_key().map(|_| grant_to(member.id())),
                 }),
                 Edit::Revoke(member) => LinkPayload::Revoke(Revoke { member: *member, reason: 0 }),
                 Edit::Rotate => next.rotate(),
@@ -213,7 +213,7 @@ impl Draft {
 
     fn rotate(&self) -> LinkPayload {
         let generation = self.membership.generation() + 1;
-        let mut members: Vec<_> = self.membership.seal_members().map(|state| state.id).collect();
+        let mut members: Vec<_> = self.membership.grantees().map(|state| state.id).collect();
         members.sort_unstable();
         let header = EnvelopeHeader {
             suite: Suite::P256,
@@ -228,12 +228,12 @@ impl Draft {
             generation,
             wk_commit: [7; 32],
             history: if generation > 1 { history } else { Vec::new() },
-            seals: members.into_iter().map(seal_to).collect(),
+            seals: members.into_iter().map(grant_to).collect(),
         })
     }
 }
 
-fn seal_to(member: MemberId) -> KeyGrant {
+fn grant_to(member: MemberId) -> KeyGrant {
     KeyGrant { member, suite: Suite::P256, enc: [4; 65], ct: [5; 48] }
 }
 
