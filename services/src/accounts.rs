@@ -4,7 +4,8 @@
 //! decrypts nothing and adds no device. Its code never leaves the cluster, so the provider gets no key. The binding
 //! holds while the revoker is an active member, which every device can see.
 //!
-//! The wallets of an account are a sealed register, found by the blinded subject: `wallet 32 ‖ length u8 ‖ code` each.
+//! The wallets of an account are an encrypted register, found by the blinded subject:
+//! `wallet 32 ‖ length u8 ‖ code` each.
 
 use std::sync::Arc;
 
@@ -18,7 +19,7 @@ use store::rows::Retention;
 use types::layout::{Reader, Writer};
 use types::{
     Commit, CommitRefused, Entries, FormatError, Frontier, Head, HeadHash, Link, LinkPayload,
-    MemberKind, Membership, Rejection, Revoke, Secret, WalletId,
+    MemberKind, MemberState, Membership, Rejection, Revoke, Secret, WalletId,
 };
 
 use crate::auth::Account;
@@ -112,14 +113,9 @@ impl Accounts {
         let mut reader = Reader::new("account", stored.value.expose());
         let mut bindings = Vec::new();
         while reader.remaining() > 0 {
-            let mut read = || {
-                Ok::<_, FormatError>((
-                    WalletId::from_bytes(reader.fixed("wallet")?),
-                    reader.text("code")?,
-                ))
-            };
-            let (wallet, code) =
-                read().map_err(|error| ServiceError::broken("read an account", &error))?;
+            let broken = |error: FormatError| ServiceError::broken("read an account", &error);
+            let wallet = WalletId::from_bytes(reader.fixed("wallet").map_err(broken)?);
+            let code = reader.text("code").map_err(broken)?;
             bindings.extend(self.binding(wallet, &code).await?);
         }
         Ok((stored, bindings))
@@ -128,12 +124,9 @@ impl Accounts {
     async fn bound(&self, account: &Account, wallet: &[u8]) -> Result<Binding> {
         let wallet = WalletId::parse(wallet)?;
         let (_, bindings) = self.bindings(account).await?;
-        bindings.into_iter().find(|binding| binding.members.wallet() == wallet).ok_or_else(|| {
-            Rejection::Refused {
-                code: Code::OtherWallet.name().into(),
-                message: "this wallet is not bound to the account".into(),
-            }
-            .into()
+        let found = bindings.into_iter().find(|binding| binding.members.wallet() == wallet);
+        found.ok_or_else(|| {
+            ServiceError::rejected(Code::OtherWallet, "this wallet is not bound to the account")
         })
     }
 
@@ -203,27 +196,20 @@ impl Accounts {
             let reader = self.cx.read(self.cx.led_group(&wallet).await?).await?;
             check_owner(&reader, &wallet)?;
             let mut members = reader.membership(wallet)?.ok_or(Rejection::NotFound)?;
-            let devices: Vec<_> = members
-                .members()
-                .iter()
-                .filter(|state| state.member.kind() == MemberKind::Device)
-                .cloned()
-                .collect();
-            if !task
-                .devices
-                .iter()
-                .all(|id| devices.iter().any(|state| state.id.as_bytes() == &id[..]))
-            {
+            let is_device = |state: &&MemberState| state.member.kind() == MemberKind::Device;
+            let devices = Vec::from_iter(members.members().iter().filter(is_device).cloned());
+            let is_known = |id: &[u8]| devices.iter().any(|state| state.id.as_bytes() == id);
+            if !task.devices.iter().all(|id| is_known(id)) {
                 return Err(ServiceError::malformed("the wallet has no such device"));
             }
+            let is_named = |state: &MemberState| {
+                task.devices.is_empty()
+                    || task.devices.iter().any(|id| state.id.as_bytes() == &id[..])
+            };
             let suite = members.min_suite();
             let signer = revoker.id();
             let mut links = Vec::new();
-            for device in devices.iter().filter(|state| {
-                state.is_active()
-                    && (task.devices.is_empty()
-                        || task.devices.iter().any(|id| state.id.as_bytes() == &id[..]))
-            }) {
+            for device in devices.iter().filter(|state| state.is_active() && is_named(state)) {
                 let n = members.links();
                 let payload = LinkPayload::Revoke(Revoke { member: device.id, reason: 0 });
                 let link = sign_link(

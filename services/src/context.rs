@@ -16,7 +16,7 @@ use types::{
 };
 
 use crate::clock::Clock;
-use crate::error::{Result, ServiceError};
+use crate::error::{NOT_A_DATA_NODE, Result, ServiceError};
 use crate::metrics::Metrics;
 
 pub(crate) mod members;
@@ -85,7 +85,7 @@ impl Context {
     /// yet.
     pub(crate) fn check_serving(&self) -> Result<()> {
         if self.node.config().role == Role::Witness {
-            Err(ServiceError::Unavailable("a witness serves no wallets: ask a data node"))
+            Err(NOT_A_DATA_NODE)
         } else if self.keyring.is_locked() {
             Err(ServiceError::Locked)
         } else if self.node.identity().assignment.is_none() {

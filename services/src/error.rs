@@ -5,6 +5,7 @@ use std::iter::successors;
 use std::time::Duration;
 
 use crypto::{CryptoError, KeyringError, SignatureRefused};
+use http::HeaderMap;
 use kms::{KeyError, ProviderError};
 use proto::convert::{ConvertError, status_with_detail};
 use proto::v1::ErrorDetail;
@@ -30,6 +31,10 @@ pub(crate) const RETRY_AFTER_FULL_MS: u32 = 1_000;
 
 /// The error if another node did not answer a request that changes nothing.
 pub const NO_ANSWER: ServiceError = ServiceError::Unavailable("the node that could answer did not");
+
+/// The error of a witness for a request that needs wallets.
+pub const NOT_A_DATA_NODE: ServiceError =
+    ServiceError::Unavailable("a witness serves no wallets: ask a data node");
 
 /// Result of an operation for a caller.
 pub type Result<T, E = ServiceError> = std::result::Result<T, E>;
@@ -153,6 +158,11 @@ impl ServiceError {
         Self::Malformed(problem.into())
     }
 
+    /// A rejection with this code and a message of its own.
+    pub(crate) fn rejected(code: Code, message: impl Into<String>) -> Self {
+        Rejection::Refused { code: code.name().into(), message: message.into() }.into()
+    }
+
     /// The error for a caller that must wait.
     pub fn too_fast(what: &'static str, wait: Duration) -> Self {
         Self::TooFast { what, wait_ms: u32::try_from(wait.as_millis()).unwrap_or(u32::MAX).max(1) }
@@ -227,6 +237,11 @@ impl ServiceError {
         }
     }
 
+    /// The headers that tell a client with an access token what to do.
+    pub fn headers(&self) -> HeaderMap {
+        if let Self::Access(error) = self { error.headers() } else { HeaderMap::new() }
+    }
+
     /// The error as clients receive it.
     pub fn detail(&self) -> ErrorDetail {
         let code = self.code();
@@ -287,9 +302,7 @@ fn code_of_commit(refused: &CommitRefused) -> Code {
 impl From<ServiceError> for Status {
     fn from(error: ServiceError) -> Self {
         let mut status = status_with_detail(error.code().status(), &error.detail());
-        if let ServiceError::Access(error) = &error {
-            status.metadata_mut().as_mut().extend(error.headers());
-        }
+        status.metadata_mut().as_mut().extend(error.headers());
         status
     }
 }
@@ -341,7 +354,7 @@ impl From<store::Fault> for ServiceError {
 
 impl From<CryptoError> for ServiceError {
     fn from(error: CryptoError) -> Self {
-        Self::broken("open what this server sealed", &error)
+        Self::broken("decrypt what this server encrypted", &error)
     }
 }
 

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use proto::v1::Invitation;
 use rand::RngExt;
 use store::command::SystemCommand;
-use store::formats::{AUDIT_LEVEL, RECOVERY_LEVEL};
+use store::formats::{AUDIT_LEVEL, RECOVERABLE_LEVEL};
 use store::rows::{Register, Retention};
 use types::{GroupId, WalletId, tagged};
 
@@ -83,7 +83,7 @@ impl Invitations {
                 {
                     let used = [&expires[..], &claim].concat();
                     // The next round shows whose claim came first.
-                    if self.cx.node.level() >= RECOVERY_LEVEL {
+                    if self.cx.node.level() >= RECOVERABLE_LEVEL {
                         let version = old.version + 1;
                         let value = [&IN_CLEAR, &used[..]].concat();
                         let used = Register { id: old.id, version, value: value.into() };
@@ -144,7 +144,7 @@ mod tests {
         assert!(is_deleted(id, &[&IN_CLEAR, &expires], 101));
         assert!(is_deleted(id, &[&IN_CLEAR, &expires, &[7; 32]], 0));
         assert!(!is_deleted(id, &[&IN_CLEAR, &expires], 100));
-        assert!(!is_deleted(id, &[&[0, 0, 0, 1], &expires, &[7; 32]], 101), "it is sealed");
+        assert!(!is_deleted(id, &[&[0, 0, 0, 1], &expires, &[7; 32]], 101), "it is encrypted");
         assert!(!is_deleted(Register::EPOCHS, &[&IN_CLEAR, &expires, &[7; 32]], 101));
     }
 }

@@ -17,10 +17,10 @@ use parking_lot::Mutex;
 use proto::peer::task_request::Task;
 use proto::peer::{File, LeafPlace};
 use store::Reader;
-use types::{GroupId, Rejection};
+use types::GroupId;
 
 use crate::context::Context;
-use crate::error::{Result, ServiceError};
+use crate::error::{Code, Result, ServiceError};
 use crate::keys::Keys;
 
 mod cosigner;
@@ -52,11 +52,7 @@ struct Cosigned {
 }
 
 fn not_found(what: &str) -> ServiceError {
-    Rejection::Refused {
-        code: Rejection::NotFound.code().into(),
-        message: format!("the audit log has no such {what}"),
-    }
-    .into()
+    ServiceError::rejected(Code::NotFound, format!("the audit log has no such {what}"))
 }
 
 /// Signs checkpoints of the audit log, and computes its tiles and proofs.
@@ -155,8 +151,8 @@ impl AuditLog {
             Cosigned { checkpoint, note, time: Instant::now(), has_all_cosigners: true };
         for (cosigner, line) in cosigners.iter().zip(lines) {
             cosigned.note += &line.unwrap_or_else(|error| {
-                tracing::warn!(witness = cosigner.key.name(), %group, error, "a witness has not cosigned");
-                self.cx.metrics.witness_failures.inc();
+                tracing::warn!(witness = cosigner.key.name(), %group, error, "a cosigner has not cosigned");
+                self.cx.metrics.cosigner_failures.inc();
                 cosigned.has_all_cosigners = false;
                 String::new()
             });

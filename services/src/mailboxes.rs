@@ -9,7 +9,7 @@ use std::sync::Arc;
 use crypto::Session;
 use proto::v1::{Delivered, OpenMailboxRequest, ReceiveReply, ReceiveRequest, SendRequest};
 use store::rows::Retention;
-use types::limits::{DIGIT_APPROVALS_PER_HOUR, INVITATION_S, MAIL_MAX};
+use types::limits::{DIGIT_PAIRINGS_PER_HOUR, INVITATION_S, MAIL_MAX};
 use types::tagged;
 
 use crate::context::Context;
@@ -17,7 +17,7 @@ use crate::error::{Result, ServiceError};
 use crate::registers::{Loaded, Registers, register_id};
 
 const MESSAGES_MAX: u32 = 8;
-const APPROVALS_PER_HOUR: usize = 20;
+const PAIRINGS_PER_HOUR: usize = 20;
 const MAIL_KIB_PER_HOUR: usize = 4096;
 /// Messages up to this size are limited by their number only.
 const FREE_BYTES: usize = 4096;
@@ -41,9 +41,10 @@ impl Mailboxes {
     ) -> Result<Delivered> {
         let mailbox = parse_id(&request.mailbox)?;
         let message = check_size(&request.message)?;
+        // These texts are part of the ids of stored registers, so they keep their word for a pairing.
         let (what, limit) = match request.by_digits {
-            true => ("approvals without a camera", DIGIT_APPROVALS_PER_HOUR),
-            false => ("approvals", APPROVALS_PER_HOUR),
+            true => ("approvals without a camera", DIGIT_PAIRINGS_PER_HOUR),
+            false => ("approvals", PAIRINGS_PER_HOUR),
         };
         self.registers.count_action(session, what, mailbox, limit).await?;
         let owner = self.registers.load(register_id("mailbox owner", mailbox)).await?;

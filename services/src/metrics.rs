@@ -52,7 +52,7 @@ pub struct Metrics {
     token_failing: Family<[Label<String>; 1], IntGauge>,
     oldest_epoch: FloatGauge,
     pending_keys: IntGauge,
-    pub(crate) witness_failures: Counter,
+    pub(crate) cosigner_failures: Counter,
     pub(crate) activity: Activity,
 }
 
@@ -60,13 +60,11 @@ impl Metrics {
     /// Registers all metrics, at zero.
     pub fn register(registry: &mut Registry) -> Self {
         Self {
-            requests: registry.show(
-                MetricInfo::new("requests", "Requests answered, by gRPC method and error code, or ok")
-                    .by(&["method", "code"])
-                    .shows(&[Verified, ClearErrors])
-                    .alert("code=\"internal\": any increase; code=\"unavailable\": above 1 % for 5 minutes"),
-                Family::default(),
-            ),
+            requests: MetricInfo::new("requests", "Requests answered, by gRPC method and error code, or ok")
+                .by(&["method", "code"])
+                .shows(&[Verified, ClearErrors])
+                .alert("code=\"internal\": any increase; code=\"unavailable\": above 1 % for 5 minutes")
+                .register(registry),
             request_seconds: registry.show(
                 MetricInfo::new(
                     "request",
@@ -78,157 +76,116 @@ impl Metrics {
                 // From 100 µs to about 13 s.
                 Family::new_with_constructor(|| Histogram::new(exponential_buckets(0.000_1, 2.0, 18))),
             ),
-            pushes: registry.show(
-                MetricInfo::new(
-                    "pushes_acknowledged",
-                    "Commits that this node replicated as leader and acknowledged",
-                )
-                .shows(&[ZeroLoss]),
-                Counter::default(),
-            ),
-            repeated: registry.show(
-                MetricInfo::new(
-                    "pushes_repeated",
-                    "Repeated commits, answered from the stored state without a further effect",
-                )
-                .shows(&[ExactlyOnce])
-                .alert("a steep rise: answers are lost on the way to clients"),
-                Counter::default(),
-            ),
-            unopened: registry.show(
-                MetricInfo::new(
-                    "stored_unopened",
-                    "Pulls and listings that ended because stored data is missing or cannot be decrypted",
-                )
-                .shows(&[Encrypted, Verified])
-                .alert("any increase: stored data on this node is damaged"),
-                Counter::default(),
-            ),
-            sessions: registry.show(
-                MetricInfo::new("sessions_opened", "Sessions opened, by kind of member").by(&["kind"]),
-                Family::default(),
-            ),
-            watches: registry.show(MetricInfo::new("watches", "Open watches"), Gauge::default()),
-            pulls: registry.show(
-                MetricInfo::new("pulls", "Pulls and listings of links in progress"),
-                Gauge::default(),
-            ),
-            forwarded: registry.show(
-                MetricInfo::new("forwarded", "Requests forwarded to another node, by outcome")
-                    .by(&["outcome"])
-                    .alert("outcome=\"lost\": a rise; nodes do not reach each other"),
-                Family::default(),
-            ),
-            locked: registry.show(
-                MetricInfo::new("locked", "1 while the node lacks its epoch key")
-                    .shows(&[Encrypted, SelfHealing])
-                    .alert("holdfast_locked == 1 for 5 minutes: an operator has to unlock it"),
-                Gauge::default(),
-            ),
-            self_healing: registry.show(
-                MetricInfo::new(
-                    "self_healing",
-                    "1 while the cluster survives a node failure without an operator, as far as this node knows",
-                )
+            pushes: MetricInfo::new(
+                "pushes_acknowledged",
+                "Commits that this node replicated as leader and acknowledged",
+            )
+            .shows(&[ZeroLoss])
+            .register(registry),
+            repeated: MetricInfo::new(
+                "pushes_repeated",
+                "Repeated commits, answered from the stored state without a further effect",
+            )
+            .shows(&[ExactlyOnce])
+            .alert("a steep rise: answers are lost on the way to clients")
+            .register(registry),
+            unopened: MetricInfo::new(
+                "stored_unopened",
+                "Pulls and listings that ended because stored data is missing or cannot be decrypted",
+            )
+            .shows(&[Encrypted, Verified])
+            .alert("any increase: stored data on this node is damaged")
+            .register(registry),
+            sessions: MetricInfo::new("sessions_opened", "Sessions opened, by kind of member")
+                .by(&["kind"])
+                .register(registry),
+            watches: MetricInfo::new("watches", "Open watches").register(registry),
+            pulls: MetricInfo::new("pulls", "Pulls and listings of links in progress")
+                .register(registry),
+            forwarded: MetricInfo::new("forwarded", "Requests forwarded to another node, by outcome")
+                .by(&["outcome"])
+                .alert("outcome=\"lost\": a rise; nodes do not reach each other")
+                .register(registry),
+            locked: MetricInfo::new("locked", "1 while the node lacks its epoch key")
+                .shows(&[Encrypted, SelfHealing])
+                .alert("holdfast_locked == 1 for 5 minutes: an operator has to unlock it")
+                .register(registry),
+            self_healing: MetricInfo::new(
+                "self_healing",
+                "1 while the cluster survives a node failure without an operator, as far as this node knows",
+            )
+            .shows(&[SelfHealing])
+            .alert("holdfast_self_healing == 0 for 15 minutes; admin status says why")
+            .register(registry),
+            recoverable: MetricInfo::new("recoverable", "1 while the newest backup, the journal and the current key restore every wallet")
+                .shows(&[Recoverable])
+                .alert("holdfast_recoverable == 0 on all nodes for 15 minutes; admin status says why")
+                .register(registry),
+            journal_reach: MetricInfo::new("journal_reach_timestamp", "Up to when the journal is complete, in Unix time; 0 if none is known")
+                .in_unit(Unit::Seconds)
+                .shows(&[NoRollback, Recoverable])
+                .register(registry),
+            leaves: MetricInfo::new("audit_leaves", "Leaves of the group's audit log")
+                .by(&["group"])
+                .shows(&[Audited])
+                .alert("it decreases, or differs between idle nodes")
+                .register(registry),
+            wallets: MetricInfo::new("wallets", "Wallets of the group")
+                .by(&["group"])
+                .register(registry),
+            backup_taken: MetricInfo::new(
+                "backup_taken_timestamp",
+                "When the last backup was taken and read back, in Unix time; 0 if none is known",
+            )
+            .in_unit(Unit::Seconds)
+            .shows(&[NoRollback])
+            .alert("more than 26 hours ago")
+            .register(registry),
+            backup_verified: MetricInfo::new(
+                "backup_verified_timestamp",
+                "When a backup was last restored elsewhere and compared, in Unix time; 0 if none is known",
+            )
+            .in_unit(Unit::Seconds)
+            .shows(&[NoRollback])
+            .alert("more than 8 days ago")
+            .register(registry),
+            clock_offset: MetricInfo::new("clock_offset", "How far this node's clock is ahead of the median of all nodes")
+                .in_unit(Unit::Seconds)
                 .shows(&[SelfHealing])
-                .alert("holdfast_self_healing == 0 for 15 minutes; admin status says why"),
-                Gauge::default(),
-            ),
-            recoverable: registry.show(
-                MetricInfo::new("recoverable", "1 while the newest backup, the journal and the current key restore every wallet")
-                    .shows(&[Recoverable])
-                    .alert("holdfast_recoverable == 0 on all nodes for 15 minutes; admin status says why"),
-                Gauge::default(),
-            ),
-            journal_reach: registry.show(
-                MetricInfo::new("journal_reach_timestamp", "Up to when the journal is complete, in Unix time; 0 if none is known")
-                    .in_unit(Unit::Seconds)
-                    .shows(&[NoRollback, Recoverable]),
-                Gauge::default(),
-            ),
-            leaves: registry.show(
-                MetricInfo::new("audit_leaves", "Leaves of the group's audit log")
-                    .by(&["group"])
-                    .shows(&[Audited])
-                    .alert("it decreases, or differs between idle nodes"),
-                Family::default(),
-            ),
-            wallets: registry.show(
-                MetricInfo::new("wallets", "Wallets of the group").by(&["group"]),
-                Family::default(),
-            ),
-            backup_taken: registry.show(
-                MetricInfo::new(
-                    "backup_taken_timestamp",
-                    "When the last backup was taken and read back, in Unix time; 0 if none is known",
-                )
+                .alert("more than 2 s in either direction for 5 minutes")
+                .register(registry),
+            token_remaining: MetricInfo::new("seal_token_remaining", "Time until the token of this seal expires, unless it is renewed")
+                .by(&["seal"])
                 .in_unit(Unit::Seconds)
-                .shows(&[NoRollback])
-                .alert("more than 26 hours ago"),
-                Gauge::default(),
-            ),
-            backup_verified: registry.show(
-                MetricInfo::new(
-                    "backup_verified_timestamp",
-                    "When a backup was last restored elsewhere and compared, in Unix time; 0 if none is known",
-                )
+                .shows(&[SelfHealing])
+                .alert("below a third of holdfast_seal_token_lease_seconds: replace the token")
+                .register(registry),
+            token_lease: MetricInfo::new("seal_token_lease", "The life that the token of this seal had when it was new")
+                .by(&["seal"])
                 .in_unit(Unit::Seconds)
-                .shows(&[NoRollback])
-                .alert("more than 8 days ago"),
-                Gauge::default(),
-            ),
-            clock_offset: registry.show(
-                MetricInfo::new("clock_offset", "How far this node's clock is ahead of the median of all nodes")
-                    .in_unit(Unit::Seconds)
-                    .shows(&[SelfHealing])
-                    .alert("more than 2 s in either direction for 5 minutes"),
-                Gauge::default(),
-            ),
-            token_remaining: registry.show(
-                MetricInfo::new("seal_token_remaining", "Time until the token of this seal expires, unless it is renewed")
-                    .by(&["seal"])
-                    .in_unit(Unit::Seconds)
-                    .shows(&[SelfHealing])
-                    .alert("below a third of holdfast_seal_token_lease_seconds: replace the token"),
-                Family::default(),
-            ),
-            token_lease: registry.show(
-                MetricInfo::new("seal_token_lease", "The life that the token of this seal had when it was new")
-                    .by(&["seal"])
-                    .in_unit(Unit::Seconds),
-                Family::default(),
-            ),
-            token_failing: registry.show(
-                MetricInfo::new("seal_token_failing", "1 while this seal's token cannot be renewed, or its login fails")
-                    .by(&["seal"])
-                    .shows(&[SelfHealing])
-                    .alert("1: replace the credential before the node restarts"),
-                Family::default(),
-            ),
-            seals: registry.show(
-                MetricInfo::new("seal_up", "1 while the last call to this seal has succeeded")
-                    .by(&["seal"])
-                    .shows(&[Encrypted])
-                    .alert("holdfast_seal_up == 0 for 5 minutes; admin keys status says why"),
-                Family::default(),
-            ),
-            oldest_epoch: registry.show(
-                MetricInfo::new("oldest_epoch_timestamp", "When the oldest key epoch that is not destroyed began, in Unix time; 0 while no schedule, rotation or erasure waits for its destruction")
-                    .in_unit(Unit::Seconds)
-                    .shows(&[Erased])
-                    .alert("more than 29 days ago: erasures do not become final in time"),
-                Gauge::default(),
-            ),
-            pending_keys: registry.show(
-                MetricInfo::new("keys_pending", "At most so many keys wait for their rewrap in the groups that this node leads").shows(&[Erased]),
-                Gauge::default(),
-            ),
-            witness_failures: registry.show(
-                MetricInfo::new("audit_witness_failures", "Checkpoints that a witness has not cosigned")
-                    .shows(&[Audited])
-                    .alert("a steady rise: a witness is down, or has seen another log"),
-                Counter::default(),
-            ),
+                .register(registry),
+            token_failing: MetricInfo::new("seal_token_failing", "1 while this seal's token cannot be renewed, or its login fails")
+                .by(&["seal"])
+                .shows(&[SelfHealing])
+                .alert("1: replace the credential before the node restarts")
+                .register(registry),
+            seals: MetricInfo::new("seal_up", "1 while the last call to this seal has succeeded")
+                .by(&["seal"])
+                .shows(&[Encrypted])
+                .alert("holdfast_seal_up == 0 for 5 minutes; admin keys status says why")
+                .register(registry),
+            oldest_epoch: MetricInfo::new("oldest_epoch_timestamp", "When the oldest key epoch that is not destroyed began, in Unix time; 0 while no schedule, rotation or erasure waits for its destruction")
+                .in_unit(Unit::Seconds)
+                .shows(&[Erased])
+                .alert("more than 29 days ago: erasures do not become final in time")
+                .register(registry),
+            pending_keys: MetricInfo::new("keys_pending", "At most so many keys wait for their rewrap in the groups that this node leads")
+                .shows(&[Erased])
+                .register(registry),
+            cosigner_failures: MetricInfo::new("audit_witness_failures", "Checkpoints that a cosigner has not cosigned")
+                .shows(&[Audited])
+                .alert("a steady rise: a cosigner is down, or has seen another log")
+                .register(registry),
             activity: Activity::default(),
         }
     }

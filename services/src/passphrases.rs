@@ -3,7 +3,7 @@
 //! An attempt is committed as a failure before it is evaluated. Unknown locators get a temporary register with the
 //! same rules, and refused attempts commit too and get a fake response. So all attempts do the same work.
 //!
-//! Between two steps, the client carries the server's state as a sealed ticket, and may go to any node.
+//! Between two steps, the client carries the server's state as an encrypted ticket, and may go to any node.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -159,7 +159,7 @@ impl Passphrases {
         self.registers.load(register_id("passphrase", locator.as_bytes())).await
     }
 
-    /// A ticket is its expiry, and the state, sealed like a register with the expiry as its version.
+    /// A ticket is its expiry, and the state, encrypted like a register with the expiry as its version.
     fn reply(
         &self,
         purpose: &str,
@@ -169,7 +169,7 @@ impl Passphrases {
     ) -> Result<PassphraseReply> {
         let id = register_id(purpose, locator.as_bytes());
         let expires_s = self.cx.clock.now_s().saturating_add(TICKET_S);
-        let sealed = self.cx.keyring.service.seal_register(
+        let encrypted = self.cx.keyring.service.encrypt_register(
             &mut kms::rng(),
             id,
             expires_s,
@@ -177,7 +177,7 @@ impl Passphrases {
         )?;
         Ok(PassphraseReply {
             message: message.into(),
-            ticket: Writer::default().u64(expires_s).bytes(sealed).finish().into(),
+            ticket: Writer::default().u64(expires_s).bytes(encrypted).finish().into(),
         })
     }
 

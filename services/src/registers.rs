@@ -16,7 +16,7 @@ use crate::error::{Code, Result, ServiceError};
 use crate::keys::Keys;
 
 const HOUR_S: u64 = 3600;
-/// Stands where a sealed value has its epoch.
+/// Stands where an encrypted value has its epoch.
 pub(crate) const IN_CLEAR: [u8; 4] = [0; 4];
 
 /// The id of the register for a purpose and a subject.
@@ -60,7 +60,7 @@ impl Registers {
             None => self.cx.keyring.service.open_register(id, version, stored.value.as_bytes()),
         };
         let value = match stored.map(open) {
-            // Temporary registers are not resealed, and stay until others take their place.
+            // Temporary registers are not encrypted anew, and stay until others take their place.
             Some(Err(KeyringError::UnknownEpoch(epoch)))
                 if !is_permanent && epoch < self.cx.keyring.service.epoch()? =>
             {
@@ -79,16 +79,16 @@ impl Registers {
         retention: Retention,
     ) -> Result<bool> {
         self.keys.ensure_epochs().await?;
-        let sealed = self.cx.keyring.service.seal_register(
+        let encrypted = self.cx.keyring.service.encrypt_register(
             &mut kms::rng(),
             old.id,
             old.version.saturating_add(1),
             value,
         )?;
-        self.swap_stored(old, sealed, retention).await
+        self.swap_stored(old, encrypted, retention).await
     }
 
-    /// As [`Registers::swap`], for a value that is no secret. Rotations need not reseal it.
+    /// As [`Registers::swap`], for a value that is no secret. Rotations need not encrypt it anew.
     pub(crate) async fn swap_in_clear(
         &self,
         old: &Loaded,

@@ -1,4 +1,5 @@
-//! The provider with a key file: in clear, sealed by a passphrase, or sealed by a secret that is split into shares.
+//! The provider with a key file: in clear, encrypted by a passphrase, or encrypted by a secret that is split into
+//! shares.
 //!
 //! The file has the key of one epoch, from which all later ones follow. Destroying an epoch overwrites the file with the
 //! next key. Copies of the file are out of reach here; their owner advances them with `holdfast cluster key advance`.
@@ -11,10 +12,11 @@ use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use crypto::shamir::{Share, combine};
-use crypto::{CryptoError, EpochKey, FileSeal, Secret32};
+use crypto::{CryptoError, EpochKey, FileCipher, Secret32};
 use parking_lot::Mutex;
 use types::{Envelope, PassphraseFront, Secret, WalletId};
 
+use crate::provider::Result;
 use crate::{KeyName, KeyProvider, ProviderError};
 
 /// Time within which all shares must arrive.
@@ -61,13 +63,13 @@ pub struct KeyFile {
 #[derive(Default)]
 struct State {
     key: Option<Arc<EpochKey>>,
-    seal: Option<Arc<FileSeal>>,
+    cipher: Option<Arc<FileCipher>>,
     shares: Vec<Share>,
     first_share: Option<Instant>,
 }
 
 impl KeyFile {
-    /// Opens a plain file. A sealed one stays locked.
+    /// Opens a plain file. An encrypted one stays locked.
     ///
     /// # Errors
     /// A plain file cannot be read, or has no key.
@@ -98,17 +100,17 @@ impl KeyFile {
     /// [`UnlockError::Passphrase`], or the file cannot be read.
     pub fn unlock(&self, passphrase: &Secret) -> Result<(), UnlockError> {
         let file = self.read().map_err(UnlockError::Unreadable)?;
-        let opened = FileSeal::new(passphrase, file.expose())
-            .and_then(|seal| Ok((seal.open(file.expose())?, seal)));
-        let (key, seal) = opened.map_err(|error| match error {
+        let opened = FileCipher::new(passphrase, file.expose())
+            .and_then(|cipher| Ok((cipher.open(file.expose())?, cipher)));
+        let (key, cipher) = opened.map_err(|error| match error {
             CryptoError::DoesNotOpen => UnlockError::Passphrase,
             error => UnlockError::Unreadable(format!(
-                "{} has no sealed epoch key: {error}",
+                "{} has no encrypted epoch key: {error}",
                 self.path.display()
             )),
         })?;
         *self.state.lock() =
-            State { key: Some(Arc::new(key)), seal: Some(Arc::new(seal)), ..State::default() };
+            State { key: Some(Arc::new(key)), cipher: Some(Arc::new(cipher)), ..State::default() };
         Ok(())
     }
 
@@ -155,18 +157,20 @@ impl KeyFile {
     ///
     /// # Errors
     /// The file is locked, or cannot be written.
-    pub fn advance(&self, epoch: u32) -> Result<(), ProviderError> {
-        let seal = {
+    pub fn advance(&self, epoch: u32) -> Result<()> {
+        let cipher = {
             let mut state = self.state.lock();
             state.key = state.key.take().map(|key| key.advance(epoch).map_or(key, Arc::new));
-            state.seal.clone()
+            state.cipher.clone()
         };
         if self.stored_epoch().map_err(ProviderError::Failed)? >= epoch {
             return Ok(());
         }
         let key = self.key().ok_or(ProviderError::Locked)?;
-        let bytes = seal
-            .map_or_else(|| key.to_file(), |seal| Secret::new(seal.seal(&mut crate::rng(), &key)));
+        let bytes = cipher.map_or_else(
+            || key.to_file(),
+            |cipher| Secret::new(cipher.encrypt(&mut crate::rng(), &key)),
+        );
         let file = OpenOptions::new().write(true).open(&self.path);
         file.and_then(|mut file| file.write_all(bytes.expose()).and_then(|()| file.sync_all())).map_err(|error| {
             let path = self.path.display();
@@ -177,17 +181,17 @@ impl KeyFile {
     /// The epoch in the file, which an operator may have replaced.
     fn stored_epoch(&self) -> Result<u32, String> {
         let file = self.read()?;
-        let epoch = match EpochKey::is_sealed_file(file.expose()) {
+        let epoch = match EpochKey::is_encrypted_file(file.expose()) {
             true => PassphraseFront::split(file.expose())
-                .and_then(|(_, sealed)| Envelope::parse(sealed))
-                .map(|sealed| sealed.header.generation)
+                .and_then(|(_, encrypted)| Envelope::parse(encrypted))
+                .map(|encrypted| encrypted.header.generation)
                 .ok(),
             false => EpochKey::from_file(&file).map(|key| key.epoch()).ok(),
         };
         epoch.ok_or_else(|| format!("{} has no epoch key", self.path.display()))
     }
 
-    fn key_of(&self, name: &KeyName) -> Result<EpochKey, ProviderError> {
+    fn key_of(&self, name: &KeyName) -> Result<EpochKey> {
         let key = self.key().ok_or(ProviderError::Locked)?;
         key.advance(name.epoch).ok_or_else(|| {
             ProviderError::Failed(format!(
@@ -202,29 +206,19 @@ impl KeyFile {
 
 #[async_trait]
 impl KeyProvider for KeyFile {
-    async fn create(&self, name: &KeyName) -> Result<(), ProviderError> {
+    async fn create(&self, name: &KeyName) -> Result<()> {
         self.key_of(name).map(drop)
     }
 
-    async fn wrap(
-        &self,
-        name: &KeyName,
-        wallet: WalletId,
-        key: &Secret32,
-    ) -> Result<Vec<u8>, ProviderError> {
+    async fn wrap(&self, name: &KeyName, wallet: WalletId, key: &Secret32) -> Result<Vec<u8>> {
         Ok(self.key_of(name)?.wrap(&mut crate::rng(), &wallet, key))
     }
 
-    async fn unwrap(
-        &self,
-        name: &KeyName,
-        wallet: WalletId,
-        wrapped: &[u8],
-    ) -> Result<Secret32, ProviderError> {
+    async fn unwrap(&self, name: &KeyName, wallet: WalletId, wrapped: &[u8]) -> Result<Secret32> {
         self.key_of(name)?.open(&wallet, wrapped).map_err(|_| ProviderError::DoesNotOpen)
     }
 
-    async fn destroy(&self, name: &KeyName) -> Result<(), ProviderError> {
+    async fn destroy(&self, name: &KeyName) -> Result<()> {
         let (file, next) = (self.clone(), name.epoch.saturating_add(1));
         let advanced = tokio::task::spawn_blocking(move || file.advance(next)).await;
         advanced.unwrap_or_else(|error| Err(ProviderError::Failed(error.to_string())))

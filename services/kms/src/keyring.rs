@@ -26,6 +26,8 @@ const OPENED_MAX: usize = 4096;
 /// Time after a failure for which requests prefer the other seal.
 const AVOIDED: Duration = Duration::from_secs(15);
 
+type Result<T, E = KeyError> = std::result::Result<T, E>;
+
 /// Why a key is not available.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[expect(missing_docs, reason = "the messages describe the variants")]
@@ -38,6 +40,12 @@ pub enum KeyError {
     UnknownEpoch(u32),
     #[error("seal {seal:?}: {error}")]
     Seal { seal: String, error: ProviderError },
+}
+
+impl KeyError {
+    fn of_seal(seal: &str, error: ProviderError) -> Self {
+        Self::Seal { seal: seal.to_owned(), error }
+    }
 }
 
 /// A provider under the name by which epochs refer to it.
@@ -60,7 +68,7 @@ impl Seal {
     }
 
     /// Remembers the outcome of a call, and logs changes.
-    fn note<T>(&self, result: Result<T, ProviderError>) -> Result<T, KeyError> {
+    fn note<T>(&self, result: Result<T, ProviderError>) -> Result<T> {
         let failure = result.as_ref().err().map(|error| (Instant::now(), error.clone()));
         let before = std::mem::replace(&mut *self.failure.lock(), failure).map(|(_, error)| error);
         match (&result, before) {
@@ -72,28 +80,18 @@ impl Seal {
             }
             _ => {}
         }
-        result.map_err(|error| KeyError::Seal { seal: self.name.clone(), error })
+        result.map_err(|error| KeyError::of_seal(&self.name, error))
     }
 
     fn is_avoided(&self) -> bool {
         matches!(*self.failure.lock(), Some((time, ProviderError::Failed(_))) if time.elapsed() < AVOIDED)
     }
 
-    async fn wrap(
-        &self,
-        name: &KeyName,
-        wallet: WalletId,
-        key: &Secret32,
-    ) -> Result<Vec<u8>, KeyError> {
+    async fn wrap(&self, name: &KeyName, wallet: WalletId, key: &Secret32) -> Result<Vec<u8>> {
         self.note(self.provider.wrap(name, wallet, key).await)
     }
 
-    async fn unwrap(
-        &self,
-        name: &KeyName,
-        wallet: WalletId,
-        wrapped: &[u8],
-    ) -> Result<Secret32, KeyError> {
+    async fn unwrap(&self, name: &KeyName, wallet: WalletId, wrapped: &[u8]) -> Result<Secret32> {
         self.note(self.provider.unwrap(name, wallet, wrapped).await)
     }
 }
@@ -174,21 +172,18 @@ impl Keyring {
     }
 
     /// The root key.
-    pub fn root(&self) -> Result<Arc<RootKey>, KeyError> {
+    pub fn root(&self) -> Result<Arc<RootKey>> {
         self.root.lock().clone().ok_or(KeyError::Locked)
     }
 
-    fn seal(&self, name: &str) -> Result<&Seal, KeyError> {
-        self.seals.iter().find(|seal| seal.name == name).ok_or_else(|| KeyError::Seal {
-            seal: name.to_owned(),
-            error: ProviderError::Failed(
-                "the settings of this node have no seal of this name".into(),
-            ),
-        })
+    fn seal(&self, name: &str) -> Result<&Seal> {
+        let problem = "the settings of this node have no seal of this name";
+        let found = self.seals.iter().find(|seal| seal.name == name);
+        found.ok_or_else(|| KeyError::of_seal(name, ProviderError::Failed(problem.into())))
     }
 
     /// The key of a cluster without a list of epochs.
-    fn first_key(&self) -> Result<Arc<EpochKey>, KeyError> {
+    fn first_key(&self) -> Result<Arc<EpochKey>> {
         self.key_files().next().and_then(KeyFile::key).ok_or(KeyError::Locked)
     }
 
@@ -210,7 +205,7 @@ impl Keyring {
     ///
     /// # Errors
     /// No seal opens the current epoch.
-    pub async fn open_epochs(&self) -> Result<(), KeyError> {
+    pub async fn open_epochs(&self) -> Result<()> {
         let ((_, epochs), mut outcome) = (self.epochs(), Ok(()));
         if epochs.current().is_none() && self.is_locked() {
             self.adopt(None);
@@ -257,7 +252,7 @@ impl Keyring {
     }
 
     /// Wraps the data key of a new wallet, with every seal that works.
-    pub async fn wrap(&self, wallet: WalletId, key: &Arc<DataKey>) -> Result<Ciphertext, KeyError> {
+    pub async fn wrap(&self, wallet: WalletId, key: &Arc<DataKey>) -> Result<Ciphertext> {
         let wrapped = match self.epochs().1.current() {
             None if self.is_locked() => return Err(KeyError::Locked),
             None => self.first_key()?.wrap(&mut crate::rng(), &wallet, key.key()).into(),
@@ -293,11 +288,7 @@ impl Keyring {
     }
 
     /// Unwraps a wallet's data key.
-    pub async fn open(
-        &self,
-        wallet: WalletId,
-        wrapped: &Ciphertext,
-    ) -> Result<Arc<DataKey>, KeyError> {
+    pub async fn open(&self, wallet: WalletId, wrapped: &Ciphertext) -> Result<Arc<DataKey>> {
         if let Some(key) = self.opened.lock().get(&(wallet, wrapped.clone())) {
             return Ok(Arc::clone(key));
         }
@@ -314,13 +305,8 @@ impl Keyring {
         opened.insert((wallet, wrapped.clone()), Arc::clone(key));
     }
 
-    async fn open_anew(
-        &self,
-        wallet: WalletId,
-        wrapped: &Ciphertext,
-    ) -> Result<Secret32, KeyError> {
-        let damaged =
-            || KeyError::Seal { seal: self.seals().join(", "), error: ProviderError::DoesNotOpen };
+    async fn open_anew(&self, wallet: WalletId, wrapped: &Ciphertext) -> Result<Secret32> {
+        let damaged = || KeyError::of_seal(&self.seals().join(", "), ProviderError::DoesNotOpen);
         let (WrappedKey { epoch, parts }, (_, epochs)) =
             (WrappedKey::parse(wrapped).map_err(|_| damaged())?, self.epochs());
         match epochs.get(epoch).filter(|epoch| !epoch.is_destroying) {
@@ -336,12 +322,7 @@ impl Keyring {
     }
 
     /// Tries the seals that have a part.
-    async fn unwrap(
-        &self,
-        epoch: &Epoch,
-        wallet: WalletId,
-        parts: &[&[u8]],
-    ) -> Result<Secret32, KeyError> {
+    async fn unwrap(&self, epoch: &Epoch, wallet: WalletId, parts: &[&[u8]]) -> Result<Secret32> {
         let mut failure = None;
         for (at, seal) in self.by_health(epoch) {
             let Some(part) = parts.get(at).filter(|part| !part.is_empty()) else { continue };
@@ -354,7 +335,7 @@ impl Keyring {
     }
 
     /// The seals of an epoch with their places in it, those that failed lately last.
-    fn by_health(&self, epoch: &Epoch) -> Vec<(usize, Result<&Seal, KeyError>)> {
+    fn by_health(&self, epoch: &Epoch) -> Vec<(usize, Result<&Seal>)> {
         let mut seals: Vec<_> =
             epoch.seals.iter().map(|(name, _)| self.seal(name)).enumerate().collect();
         seals.sort_by_cached_key(|(_, seal)| {

@@ -21,6 +21,7 @@ use rand::RngExt;
 use tokio::sync::{Semaphore, oneshot};
 use types::{Secret, WalletId};
 
+use crate::provider::Result;
 use crate::{KeyName, KeyProvider, ProviderError};
 
 mod module;
@@ -30,7 +31,7 @@ use module::{Call, Module, Token};
 const IV_LEN: usize = 12;
 const TAG_BITS: u64 = 128;
 /// Ciphertext and tag of a key.
-const SEALED_LEN: usize = 48;
+const ENCRYPTED_LEN: usize = 48;
 
 /// The ways in which tokens get the IV of an encryption.
 #[derive(Clone, Copy)]
@@ -61,14 +62,14 @@ impl IvSource {
         let output = call.step("C_Encrypt", |session| {
             session.encrypt(&gcm(&mut iv, wallet)?, key, plain.expose())
         })?;
-        let (sealed, appended) =
-            output.split_at_checked(SEALED_LEN).ok_or("the ciphertext is too short")?;
+        let (encrypted, appended) =
+            output.split_at_checked(ENCRYPTED_LEN).ok_or("the ciphertext is too short")?;
         let iv = if appended.is_empty() { &iv } else { appended };
         // Two keys under one IV would reveal each other.
         if iv.len() < IV_LEN || iv.iter().all(|byte| *byte == 0) {
             return Err("the token takes no IV from the node, and makes none of its own".into());
         }
-        Ok([iv, sealed].concat())
+        Ok([iv, encrypted].concat())
     }
 }
 
@@ -116,7 +117,7 @@ impl Pkcs11 {
         &self,
         name: &KeyName,
         work: impl Fn(&mut Call<'_>) -> Result<T, String> + Send + 'static,
-    ) -> Result<T, ProviderError> {
+    ) -> Result<T> {
         let (step, timeout) =
             (Arc::new(Mutex::new("the wait for a session")), self.token.settings.timeout);
         let (module, token, label, shown) =
@@ -154,7 +155,7 @@ fn gcm<'a>(iv: &'a mut [u8], wallet: &'a WalletId) -> cryptoki::error::Result<Me
 
 #[async_trait]
 impl KeyProvider for Pkcs11 {
-    async fn create(&self, name: &KeyName) -> Result<(), ProviderError> {
+    async fn create(&self, name: &KeyName) -> Result<()> {
         let template = [
             Attribute::Class(ObjectClass::SECRET_KEY),
             Attribute::KeyType(KeyType::AES),
@@ -181,12 +182,7 @@ impl KeyProvider for Pkcs11 {
         .await
     }
 
-    async fn wrap(
-        &self,
-        name: &KeyName,
-        wallet: WalletId,
-        key: &Secret32,
-    ) -> Result<Vec<u8>, ProviderError> {
+    async fn wrap(&self, name: &KeyName, wallet: WalletId, key: &Secret32) -> Result<Vec<u8>> {
         let (plain, known) = (Secret32::new(key.expose()), self.iv_source.clone());
         self.run(name, move |call| {
             if let Some(source) = known.get() {
@@ -208,27 +204,24 @@ impl KeyProvider for Pkcs11 {
         .await
     }
 
-    async fn unwrap(
-        &self,
-        name: &KeyName,
-        wallet: WalletId,
-        wrapped: &[u8],
-    ) -> Result<Secret32, ProviderError> {
-        let (iv, &sealed) =
-            wrapped.split_last_chunk::<SEALED_LEN>().ok_or(ProviderError::DoesNotOpen)?;
+    async fn unwrap(&self, name: &KeyName, wallet: WalletId, wrapped: &[u8]) -> Result<Secret32> {
+        let (iv, &encrypted) =
+            wrapped.split_last_chunk::<ENCRYPTED_LEN>().ok_or(ProviderError::DoesNotOpen)?;
         if iv.len() < IV_LEN {
             return Err(ProviderError::DoesNotOpen);
         }
         let iv = iv.to_vec();
         let plain = self.run(name, move |call| {
             let (key, mut iv) = (call.key()?, iv.clone());
-            call.step("C_Decrypt", |session| session.decrypt(&gcm(&mut iv, &wallet)?, key, &sealed))
-                .map(Secret::new)
+            call.step("C_Decrypt", |session| {
+                session.decrypt(&gcm(&mut iv, &wallet)?, key, &encrypted)
+            })
+            .map(Secret::new)
         });
         Secret32::from_slice(plain.await?.expose()).ok_or(ProviderError::DoesNotOpen)
     }
 
-    async fn destroy(&self, name: &KeyName) -> Result<(), ProviderError> {
+    async fn destroy(&self, name: &KeyName) -> Result<()> {
         self.run(name, |call| match call.find()? {
             Some(key) => call.step("C_DestroyObject", |session| session.destroy_object(key)),
             None => Ok(()),

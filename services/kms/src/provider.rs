@@ -7,6 +7,8 @@ use async_trait::async_trait;
 use crypto::Secret32;
 use types::WalletId;
 
+pub(crate) type Result<T, E = ProviderError> = std::result::Result<T, E>;
+
 /// Names the key of an epoch at a provider.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyName {
@@ -45,29 +47,19 @@ pub struct Lease {
 #[async_trait]
 pub trait KeyProvider: Any + Send + Sync {
     /// Creates the key of an epoch.
-    async fn create(&self, name: &KeyName) -> Result<(), ProviderError>;
+    async fn create(&self, name: &KeyName) -> Result<()>;
 
     /// Wraps a key so that it unwraps for this wallet only.
-    async fn wrap(
-        &self,
-        name: &KeyName,
-        wallet: WalletId,
-        key: &Secret32,
-    ) -> Result<Vec<u8>, ProviderError>;
+    async fn wrap(&self, name: &KeyName, wallet: WalletId, key: &Secret32) -> Result<Vec<u8>>;
 
     /// Reverses [`KeyProvider::wrap`].
-    async fn unwrap(
-        &self,
-        name: &KeyName,
-        wallet: WalletId,
-        wrapped: &[u8],
-    ) -> Result<Secret32, ProviderError>;
+    async fn unwrap(&self, name: &KeyName, wallet: WalletId, wrapped: &[u8]) -> Result<Secret32>;
 
     /// Destroys the key of an epoch, if it exists. A key file also destroys all earlier ones.
-    async fn destroy(&self, name: &KeyName) -> Result<(), ProviderError>;
+    async fn destroy(&self, name: &KeyName) -> Result<()>;
 
     /// Renews the node's credential, if it expires and that is due.
-    async fn renew(&self) -> Result<(), ProviderError> {
+    async fn renew(&self) -> Result<()> {
         Ok(())
     }
 

@@ -14,6 +14,7 @@ use reqwest::{Client, Method, StatusCode};
 use serde_json::{Value, json};
 use types::{Secret, WalletId};
 
+use crate::provider::Result;
 use crate::{KeyName, KeyProvider, Lease, ProviderError};
 
 mod token;
@@ -100,12 +101,7 @@ impl Transit {
     }
 
     /// Returns the member `data` of the answer, or `None` for a missing key.
-    async fn call(
-        &self,
-        method: Method,
-        path: &str,
-        body: Value,
-    ) -> Result<Option<Value>, ProviderError> {
+    async fn call(&self, method: Method, path: &str, body: Value) -> Result<Option<Value>> {
         let (server, url) = (&self.server, format!("{}/{path}", self.server.url));
         let token = self.tokens.current(server).await.map_err(ProviderError::Failed)?;
         let mut sent = server.send(method.clone(), &url, Some(&token), body.clone()).await;
@@ -127,7 +123,7 @@ impl Transit {
         wallet: WalletId,
         mut body: Value,
         result: &str,
-    ) -> Result<Secret, ProviderError> {
+    ) -> Result<Secret> {
         body["associated_data"] = BASE64.encode(wallet).into();
         let path = format!("{operation}/{}", name.label);
         match self
@@ -146,35 +142,25 @@ impl Transit {
 
 #[async_trait]
 impl KeyProvider for Transit {
-    async fn create(&self, name: &KeyName) -> Result<(), ProviderError> {
+    async fn create(&self, name: &KeyName) -> Result<()> {
         let body =
             json!({ "type": "aes256-gcm96", "exportable": false, "allow_plaintext_backup": false });
         self.call(Method::POST, &format!("keys/{}", name.label), body).await.map(drop)
     }
 
-    async fn wrap(
-        &self,
-        name: &KeyName,
-        wallet: WalletId,
-        key: &Secret32,
-    ) -> Result<Vec<u8>, ProviderError> {
+    async fn wrap(&self, name: &KeyName, wallet: WalletId, key: &Secret32) -> Result<Vec<u8>> {
         let body = json!({ "plaintext": BASE64.encode(key.expose()) });
         Ok(self.transform("encrypt", name, wallet, body, "ciphertext").await?.into_public())
     }
 
-    async fn unwrap(
-        &self,
-        name: &KeyName,
-        wallet: WalletId,
-        wrapped: &[u8],
-    ) -> Result<Secret32, ProviderError> {
+    async fn unwrap(&self, name: &KeyName, wallet: WalletId, wrapped: &[u8]) -> Result<Secret32> {
         let body = json!({ "ciphertext": String::from_utf8_lossy(wrapped) });
         let text = self.transform("decrypt", name, wallet, body, "plaintext").await?;
         let key = BASE64.decode(text.expose()).map(Secret::new).ok();
         key.and_then(|key| Secret32::from_slice(key.expose())).ok_or(ProviderError::DoesNotOpen)
     }
 
-    async fn destroy(&self, name: &KeyName) -> Result<(), ProviderError> {
+    async fn destroy(&self, name: &KeyName) -> Result<()> {
         let key = format!("keys/{}", name.label);
         if self.call(Method::GET, &key, Value::Null).await?.is_some() {
             self.call(Method::POST, &format!("{key}/config"), json!({ "deletion_allowed": true }))
@@ -184,7 +170,7 @@ impl KeyProvider for Transit {
         Ok(())
     }
 
-    async fn renew(&self) -> Result<(), ProviderError> {
+    async fn renew(&self) -> Result<()> {
         self.tokens.renew(&self.server).await.map_err(ProviderError::Failed)
     }
 

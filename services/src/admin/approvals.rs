@@ -1,5 +1,5 @@
-//! Approvals of recovery plans. The plan's coordinator keeps them in memory; if it restarts, the operators approve
-//! again.
+//! Approvals of plans to force a quorum. The plan's coordinator keeps them in memory; if it restarts, the operators
+//! approve again.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use store::formats::{AUDIT_LEVEL, RECOVERY_LEVEL};
+use store::formats::{AUDIT_LEVEL, RECOVERABLE_LEVEL};
 use types::{GroupId, NodeId, NodeState, Role};
 
 use super::AdminService;
@@ -50,7 +50,7 @@ impl AdminService {
             ticks.tick().await;
             if checks % CHECKS_PER_EXPIRY == 1
                 && self.cx.node.is_leader(GroupId::PUBLIC)
-                && self.cx.node.level() >= RECOVERY_LEVEL
+                && self.cx.node.level() >= RECOVERABLE_LEVEL
             {
                 let clocks = self.describe_data_nodes().await.into_iter().flatten();
                 let time_ms = clocks.map(|node| node.time_ms).fold(before_ms, u64::min);

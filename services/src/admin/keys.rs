@@ -122,10 +122,10 @@ impl AdminService {
             }),
         );
         for (node, probed) in self.keys.probe_nodes(&epochs).await {
-            let KeySurvey { mut failures, locked, .. } = probed.unwrap_or_else(|error| KeySurvey {
-                failures: vec![error.to_string()],
-                ..KeySurvey::default()
-            });
+            let (mut failures, locked) = match probed {
+                Ok(survey) => (survey.failures, survey.locked),
+                Err(error) => (vec![error.to_string()], Vec::new()),
+            };
             failures.extend(locked.iter().map(|seal| format!("seal {seal:?} is locked")));
             reply.nodes += u32::from(failures.is_empty());
             reply.failures.extend(failures.iter().map(|failure| format!("node {node}: {failure}")));

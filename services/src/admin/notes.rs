@@ -2,7 +2,7 @@
 
 use proto::admin::{NoteBackupRequest, NoteJournalRequest};
 use store::command::SystemCommand;
-use store::formats::RECOVERY_LEVEL;
+use store::formats::RECOVERABLE_LEVEL;
 use store::rows::{ArchiveNote, BackupFacts, EpochRange, JournalFacts, JournalOffsets};
 use types::GroupId;
 
@@ -79,7 +79,7 @@ impl AdminService {
     /// Whether the cluster has the format level for these facts. A new one begins it within moments.
     async fn has_archives(&self) -> Result<bool> {
         self.cx.check_group(GroupId::SYSTEM)?;
-        Ok(self.cx.node.require_level(RECOVERY_LEVEL).await.is_ok())
+        Ok(self.cx.node.require_level(RECOVERABLE_LEVEL).await.is_ok())
     }
 
     async fn note(&self, operator: &Operator, note: ArchiveNote) -> Result<()> {

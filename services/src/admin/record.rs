@@ -7,7 +7,7 @@ use std::time::Duration;
 use raft::OperationId;
 use serde_json::Value;
 use store::command::{SystemCommand, SystemReply};
-use store::formats::{AUDIT_LEVEL, RECOVERY_LEVEL};
+use store::formats::{AUDIT_LEVEL, RECOVERABLE_LEVEL};
 use store::rows::Grant;
 use tokio::time::Instant;
 use types::{GroupId, RequestId, tagged};
@@ -92,7 +92,7 @@ impl AdminService {
         let attempt =
             RequestId::from_bytes(tagged("holdfast/1 attempt", &[operation.request.as_bytes()]));
         operation.request = attempt;
-        let has_grants = self.cx.node.level() >= RECOVERY_LEVEL;
+        let has_grants = self.cx.node.level() >= RECOVERABLE_LEVEL;
         let approval = match has_grants {
             true => SystemCommand::ApproveAttempt { action, by_certificate, text },
             false => SystemCommand::Approve { action, by_certificate, text },
@@ -113,7 +113,7 @@ impl AdminService {
 
     /// Ends an approved attempt that was refused, so that it cannot succeed later, when the state has changed.
     pub async fn end_attempt(&self, attempt: RequestId) {
-        if self.cx.node.level() >= RECOVERY_LEVEL
+        if self.cx.node.level() >= RECOVERABLE_LEVEL
             && let Err(error) =
                 self.cx.submit_repeatable(GroupId::SYSTEM, SystemCommand::EndAttempt(attempt)).await
         {

@@ -9,7 +9,7 @@ use std::time::Duration;
 use proto::admin::Promise;
 use proto::peer::DescribeReply;
 use proto::peer::task_request::Task;
-use store::formats::RECOVERY_LEVEL;
+use store::formats::RECOVERABLE_LEVEL;
 use store::rows::JournalOffsets;
 use tokio::time::{Instant, sleep, timeout};
 use types::GroupId;
@@ -119,7 +119,7 @@ impl AdminService {
         if system.backup(false)?.is_none() {
             return refuse("no backup was taken; run `holdfast admin backup schedule`");
         }
-        if node.level() < RECOVERY_LEVEL {
+        if node.level() < RECOVERABLE_LEVEL {
             return refuse("it is known from format level 7 on; upgrade every node");
         }
         let backup = match newest_backup(&system)? {

@@ -1,4 +1,4 @@
-//! Opens the sealed key files of this node.
+//! Opens the encrypted key files of this node.
 
 use kms::{KeyFile, Protection, UnlockError};
 use types::Secret;
@@ -43,15 +43,11 @@ impl AdminService {
                 return Err(ServiceError::broken("unlock", &error));
             }
             Some(Err(error)) => return Err(ServiceError::Refused(error.to_string())),
-            None if protection == Protection::Shares => {
-                return Err(ServiceError::Refused(
-                    "this node's epoch key opens without shares".into(),
-                ));
-            }
             None => {
-                return Err(ServiceError::Refused(
-                    "this node's epoch key opens without a passphrase".into(),
-                ));
+                let secret =
+                    if protection == Protection::Shares { "shares" } else { "a passphrase" };
+                let problem = format!("this node's epoch key opens without {secret}");
+                return Err(ServiceError::Refused(problem));
             }
         };
         if missing == 0 {

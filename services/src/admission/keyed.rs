@@ -31,8 +31,7 @@ impl<K: Eq + Hash + Clone> KeyedPool<K> {
         let mut taken = self.taken.lock();
         let count = taken.get(&key).copied().unwrap_or(0);
         if count >= self.limit {
-            let what = self.what;
-            let limit = self.limit;
+            let Self { what, limit, .. } = *self;
             return Err(ServiceError::Busy { what, limit, wait_ms: RETRY_AFTER_MIN_MS });
         }
         taken.insert(key.clone(), count + 1);

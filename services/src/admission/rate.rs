@@ -2,7 +2,7 @@
 //!
 //! Uses the generic cell rate algorithm: each key has one instant, at which its full burst is available again.
 //! Keys with a full burst are dropped, so memory is bounded by the requests that the total rate admits while one
-//! key recovers.
+//! key refills.
 
 use std::collections::HashMap;
 use std::hash::Hash;

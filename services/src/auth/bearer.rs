@@ -1,7 +1,7 @@
 //! Exchanges the bearer token of an identity provider, once, for a session that is bound to the caller's key.
 //!
-//! The session is a temporary register that names the key for the token. It never changes and is not sealed, so a node
-//! that is locked or has no majority still accepts a session that it knows.
+//! The session is a temporary register that names the key for the token. It never changes and is not encrypted, so a
+//! node that is locked or has no majority still accepts a session that it knows.
 
 use store::formats::REGISTER_LEVEL;
 use store::rows::Retention;

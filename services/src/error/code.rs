@@ -142,11 +142,11 @@ codes! {
     WrongGroup "wrong_group" Unavailable SERVICE_UNAVAILABLE Safe Cluster
         "The wallet is moving to, or lives in, another group: ask again."
 
-    // Approvals, passphrases and status lists.
+    // Pairing, recovery passphrases and status lists.
     Mailbox "mailbox" FailedPrecondition GONE Never Caller
         "The mailbox is not open, has another message with this number, or is older than ten minutes."
     TooOften "too_often" FailedPrecondition CONFLICT Never Limit
-        "The caller has used up its approvals, new passphrases or registrations of this hour."
+        "The caller has used up its pairings, new recovery passphrases or registrations of this hour."
     StatusList "status_list" FailedPrecondition FAILED_DEPENDENCY Never Issuer
         "The node may not fetch this status list, or its issuer did not deliver it."
 

@@ -83,7 +83,7 @@ fn a_conflict_names_the_stored_head() {
 #[test]
 fn messages_include_the_causes_of_a_rejection_but_not_of_a_fault() {
     let error = ServiceError::from(CommitRefused::Link { n: 3, why: LinkRefused::Seals });
-    assert!(error.detail().message.starts_with("link 3 is refused: a rotation seals to exactly"));
+    assert!(error.detail().message.starts_with("link 3 is refused: a rotation grants the key to"));
     let fault = store::Fault::Inconsistent { group: GroupId(7), what: "an internal detail" };
     let detail = ServiceError::from(fault).detail();
     assert_eq!(detail.code, "internal");

@@ -27,59 +27,59 @@ pub(crate) struct WalletCipher {
 }
 
 impl WalletCipher {
-    pub(crate) fn seal_link(&self, link: &SignedLink) -> LinkWrite {
+    pub(crate) fn encrypt_link(&self, link: &SignedLink) -> LinkWrite {
         let n = link.link().n;
         let place = OuterPlace { table: LINKS, key: &n.to_be_bytes(), version: 0 };
-        let sealed = self.key.seal(&mut kms::rng(), &self.wallet, &place, &link.to_stored());
+        let sealed = self.key.encrypt(&mut kms::rng(), &self.wallet, &place, &link.to_stored());
         LinkWrite { n, hash: link.hash(), sealed }
     }
 
-    pub(crate) fn open_link(&self, n: u32, sealed: &Ciphertext) -> Result<SignedLink> {
+    pub(crate) fn open_link(&self, n: u32, encrypted: &Ciphertext) -> Result<SignedLink> {
         let place = OuterPlace { table: LINKS, key: &n.to_be_bytes(), version: 0 };
-        let link = SignedLink::from_stored(&self.key.open(&self.wallet, &place, sealed)?);
+        let link = SignedLink::from_stored(&self.key.open(&self.wallet, &place, encrypted)?);
         link.map_err(|error| ServiceError::broken("read a stored link", &error))
     }
 
-    pub(crate) fn seal_record(&self, record: &RecordHeader, envelope: &[u8]) -> RecordWrite {
+    pub(crate) fn encrypt_record(&self, record: &RecordHeader, envelope: &[u8]) -> RecordWrite {
         let Entry { id, version, body_hash } = record.entry();
         let place = OuterPlace { table: BODIES, key: id.as_bytes(), version };
         let rng = &mut kms::rng();
         let hash = body_hash.as_bytes();
-        let sealed = self.key.seal_hashed(rng, &self.wallet, &place, envelope, hash);
+        let sealed = self.key.encrypt_hashed(rng, &self.wallet, &place, envelope, hash);
         // The size fits, because envelopes are far smaller than 4 GiB.
         RecordWrite { id, version, body_hash, size: record.size as u32, sealed }
     }
 
-    /// Decrypts a stored record: its envelope, as the device sealed it.
+    /// Decrypts a stored record: its envelope, as the device encrypted it.
     pub(crate) fn open_record(
         &self,
         id: &RecordId,
         version: u64,
-        sealed: &Ciphertext,
+        encrypted: &Ciphertext,
     ) -> Result<Vec<u8>> {
         let place = OuterPlace { table: BODIES, key: id.as_bytes(), version };
-        Ok(self.key.open(&self.wallet, &place, sealed)?)
+        Ok(self.key.open(&self.wallet, &place, encrypted)?)
     }
 
-    /// Seals an activity at a head, and returns it with its leaf.
-    pub(crate) fn seal_activity(
+    /// Encrypts an activity at a head, and returns it with its leaf.
+    pub(crate) fn encrypt_activity(
         &self,
         activity: &Activity,
         seq: u64,
         head: &HeadHash,
     ) -> (Ciphertext, AuditLeaf) {
-        let (sealed, salt) = self.key.seal_activity(&mut kms::rng(), seq, &activity.encode());
-        (sealed, AuditLeaf { token: token(&activity.opening(&self.wallet, seq, head, &salt)) })
+        let (encrypted, salt) = self.key.encrypt_activity(&mut kms::rng(), seq, &activity.encode());
+        (encrypted, AuditLeaf { token: token(&activity.opening(&self.wallet, seq, head, &salt)) })
     }
 
     /// Opens an activity, and returns it with the place of its leaf.
     pub(crate) fn open_activity(
         &self,
-        sealed: &Ciphertext,
+        encrypted: &Ciphertext,
         seq: u64,
         head: &HeadHash,
     ) -> Result<(Activity, LeafPlace)> {
-        let (bytes, salt) = self.key.open_activity(seq, sealed)?;
+        let (bytes, salt) = self.key.open_activity(seq, encrypted)?;
         let activity = Activity::parse(&bytes)
             .map_err(|error| ServiceError::broken("read an activity", &error))?;
         let place = LeafPlace {
@@ -119,7 +119,7 @@ mod tests {
         let (suite, purpose, wallet) = (Suite::P256, Purpose::Record, own.wallet);
         let header = EnvelopeHeader { suite, purpose, wallet, id, version: 3, generation: 1 };
         let header = RecordHeader { header, body_hash: BodyHash::from_bytes([3; 32]), size: 8 };
-        let write = own.seal_record(&header, b"envelope");
+        let write = own.encrypt_record(&header, b"envelope");
         assert_eq!((write.id, write.version, write.size), (id, 3, 8));
         assert_eq!(own.open_record(&id, 3, &write.sealed).unwrap(), b"envelope");
         assert!(own.open_record(&id, 2, &write.sealed).is_err(), "another version");

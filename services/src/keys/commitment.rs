@@ -8,7 +8,7 @@
 
 use futures::future::{BoxFuture, try_join_all};
 use kms::{Epoch, Epochs};
-use store::formats::{AUDIT_LEVEL, RECOVERY_LEVEL};
+use store::formats::{AUDIT_LEVEL, RECOVERABLE_LEVEL};
 use types::{GroupId, Slot};
 
 use super::{Keys, TICK};
@@ -39,7 +39,7 @@ impl Keys {
                 continue;
             }
             if self.cx.node.is_leader(GroupId::PUBLIC)
-                && self.cx.node.level() >= RECOVERY_LEVEL
+                && self.cx.node.level() >= RECOVERABLE_LEVEL
                 && let Err(error) = self.commit_key(false).await
                 && std::mem::replace(&mut failure, error.to_string()) != failure
             {
@@ -57,8 +57,8 @@ impl Keys {
 
     /// Gives a new cluster time to begin the level. Returns false in one with older programs.
     pub(super) async fn await_recovery_level(&self) -> bool {
-        self.cx.node.config().levels.known >= RECOVERY_LEVEL
-            && self.cx.node.require_level(RECOVERY_LEVEL).await.is_ok()
+        self.cx.node.config().levels.known >= RECOVERABLE_LEVEL
+            && self.cx.node.require_level(RECOVERABLE_LEVEL).await.is_ok()
     }
 
     /// Publishes the epoch of this node's key file as the first list, unless there is a list or no key file.

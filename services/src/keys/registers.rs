@@ -2,7 +2,7 @@
 
 use kms::{KeyError, ProviderError};
 use store::command::SystemCommand;
-use store::formats::RECOVERY_LEVEL;
+use store::formats::RECOVERABLE_LEVEL;
 use store::rows::{Register, Retention};
 use types::GroupId;
 
@@ -13,7 +13,11 @@ use crate::error::{Code, Result, ServiceError};
 impl Keys {
     /// Returns how many registers needed work. One that does not open holds up no other. `report` gets an estimate of
     /// those that are left.
-    pub(super) async fn reseal_registers(&self, epoch: u32, report: impl Fn(u64)) -> Result<u64> {
+    pub(super) async fn reencrypt_registers(
+        &self,
+        epoch: u32,
+        report: impl Fn(u64),
+    ) -> Result<u64> {
         self.cx.read(GroupId::PUBLIC).await?;
         let mut last = None;
         let mut found = 0;
@@ -29,9 +33,10 @@ impl Keys {
             let behind = last.map_or(0, |id| u64::from(id.as_bytes()[0])) + 1;
             report(found * (256 - behind) / behind + page.len() as u64);
             for batch in page.chunks(BATCH) {
-                let resealed = Vec::from_iter(batch.iter().filter_map(|old| self.reseal(old)));
-                failed += batch.len() - resealed.len();
-                self.store_resealed(resealed).await?;
+                let reencrypted =
+                    Vec::from_iter(batch.iter().filter_map(|old| self.reencrypt(old)));
+                failed += batch.len() - reencrypted.len();
+                self.store_reencrypted(reencrypted).await?;
             }
         }
         if failed > 0 {
@@ -42,21 +47,21 @@ impl Keys {
         Ok(found)
     }
 
-    fn reseal(&self, old: &Register) -> Option<Register> {
+    fn reencrypt(&self, old: &Register) -> Option<Register> {
         let keys = &self.cx.keyring.service;
         let id = old.id;
         let version = old.version.checked_add(1)?;
         let value = keys.open_register(id, old.version, old.value.as_bytes()).ok()?;
-        let value = keys.seal_register(&mut kms::rng(), id, version, value.expose()).ok()?;
+        let value = keys.encrypt_register(&mut kms::rng(), id, version, value.expose()).ok()?;
         Some(Register { id, version, value: value.into() })
     }
 
-    /// Skips the registers that have changed meanwhile: the change has sealed them anew.
-    async fn store_resealed(&self, registers: Vec<Register>) -> Result<()> {
+    /// Skips the registers that have changed meanwhile: the change has encrypted them anew.
+    async fn store_reencrypted(&self, registers: Vec<Register>) -> Result<()> {
         if self.cx.node.disk_is_low() {
             return Err(ServiceError::DiskFull);
         }
-        let commands = if self.cx.node.level() >= RECOVERY_LEVEL && !registers.is_empty() {
+        let commands = if self.cx.node.level() >= RECOVERABLE_LEVEL && !registers.is_empty() {
             vec![SystemCommand::Reseal(registers)]
         } else {
             registers

@@ -153,7 +153,7 @@ impl Keys {
         let found = match group {
             GroupId::PUBLIC if !has_rotated => 0,
             GroupId::PUBLIC => {
-                self.reseal_registers(basis.epoch, |left| report(left, false)).await?
+                self.reencrypt_registers(basis.epoch, |left| report(left, false)).await?
             }
             _ => {
                 self.rewrap_slots(group, &basis.slots, |done| {

@@ -93,7 +93,7 @@ impl Keys {
             return Err(CHANGED);
         }
         if epochs.0.is_empty() && self.survey_all().await?.iter().any(|group| group.wallets > 0) {
-            return Err(ServiceError::Refused("the wallets are sealed by a key file; keep it as second_key until they are rewrapped".into()));
+            return Err(ServiceError::Refused("the wallets are encrypted under a key file; keep it as second_key until they are rewrapped".into()));
         }
         let number = epochs.current().map_or(1, |current| current.name.epoch.saturating_add(1));
         match wanted {

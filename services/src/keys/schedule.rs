@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use kms::{Epoch, Epochs};
 use proto::peer::{DescribeReply, RotationSchedule};
 use serde_json::json;
-use store::formats::RECOVERY_LEVEL;
+use store::formats::RECOVERABLE_LEVEL;
 
 use super::Keys;
 use super::rotation::SCHEDULE;
@@ -40,13 +40,10 @@ pub(super) struct Stopwatch {
 
 /// The slowest schedule of these nodes; none if one of them has none. Older programs name no schedule.
 pub(crate) fn slowest<'a>(nodes: impl IntoIterator<Item = &'a DescribeReply>) -> RotationSchedule {
-    let slower = |one: RotationSchedule, other: RotationSchedule| RotationSchedule {
-        every_s: if one.every_s.min(other.every_s) == 0 {
-            0
-        } else {
-            one.every_s.max(other.every_s)
-        },
-        keep_s: one.keep_s.max(other.keep_s),
+    let slower = |one: RotationSchedule, other: RotationSchedule| {
+        let are_on = one.every_s > 0 && other.every_s > 0;
+        let every_s = if are_on { one.every_s.max(other.every_s) } else { 0 };
+        RotationSchedule { every_s, keep_s: one.keep_s.max(other.keep_s) }
     };
     nodes.into_iter().filter_map(|node| node.rotation).reduce(slower).unwrap_or_default()
 }
@@ -144,7 +141,7 @@ impl Keys {
     }
 
     async fn store_kept_times(&self, schedule: RotationSchedule) -> Result<()> {
-        if schedule.every_s == 0 || self.cx.node.level() < RECOVERY_LEVEL {
+        if schedule.every_s == 0 || self.cx.node.level() < RECOVERABLE_LEVEL {
             return Ok(());
         }
         let (version, old) = self.cx.keyring.epochs();

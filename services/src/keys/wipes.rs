@@ -5,7 +5,7 @@
 
 use kms::{Epoch, Epochs};
 use serde_json::json;
-use store::formats::RECOVERY_LEVEL;
+use store::formats::RECOVERABLE_LEVEL;
 use types::NodeInfo;
 
 use super::Keys;
@@ -28,7 +28,7 @@ impl Keys {
 
     /// Records that the fenced and removed nodes of this name have no key file any more.
     pub(crate) async fn attest_wipe(&self, actor: &str, name: &str) -> Result<()> {
-        self.cx.node.require_level(RECOVERY_LEVEL).await?;
+        self.cx.node.require_level(RECOVERABLE_LEVEL).await?;
         self.commit_key(true).await?;
         let mut nodes = self.cx.node.nodes();
         nodes.retain(|node| node.name == name);

@@ -1,4 +1,4 @@
-//! The limit on attempts at one passphrase, and the value of its register.
+//! The limit on attempts at one recovery passphrase, and the value of its register.
 //!
 //! ```text
 //! "HFpa" ‖ fmt 01 ‖ count u64 ‖ succeeded u64 ‖ time u64 ‖ request 32 ‖ verifier, or nothing

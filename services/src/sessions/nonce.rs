@@ -14,7 +14,7 @@
 use std::collections::BTreeSet;
 
 use parking_lot::Mutex;
-use rand::Rng;
+use rand::RngExt;
 use subtle::ConstantTimeEq;
 use types::NodeId;
 use types::hash::tagged_16;
@@ -42,14 +42,11 @@ pub(super) struct Nonces {
 impl Nonces {
     /// Remembers at most `used_max` used nonces at a time.
     pub(super) fn new(used_max: usize) -> Self {
-        let mut key = [0; 32];
-        kms::rng().fill_bytes(&mut key);
-        Self { key, used_max, used: Mutex::default() }
+        Self { key: kms::rng().random(), used_max, used: Mutex::default() }
     }
 
     pub(super) fn issue(&self, node: NodeId, now_s: u64) -> Nonce {
-        let mut salt = [0; 8];
-        kms::rng().fill_bytes(&mut salt);
+        let salt: [u8; 8] = kms::rng().random();
         let expires_s = now_s.saturating_add(CHALLENGE_S);
         Nonce { bytes: self.build(node, &salt, expires_s), expires_s }
     }

@@ -101,7 +101,7 @@ impl History {
         let seq = head.head().seq;
         let leaves = reader.audit_size()?;
         let activity = Activity { group, leaves, time_ms: self.cx.clock.now_ms(), actor, action };
-        let (activity, leaf) = cipher.seal_activity(&activity, seq, &head.hash());
+        let (activity, leaf) = cipher.encrypt_activity(&activity, seq, &head.hash());
         let step = WalletStep::Note { seq, id: id.max(1), activity, leaf };
         self.cx.submit_repeatable(group, SystemCommand::Wallet(wallet, step)).await.map(drop)
     }
@@ -123,7 +123,8 @@ impl History {
         }
     }
 
-    /// Records that a code or passphrase has opened wallets. The owner's recovery is more urgent than its leaf.
+    /// Records that a recovery code or recovery passphrase has opened wallets. The owner's recovery is more urgent than
+    /// its leaf.
     pub(crate) async fn note_recovery(self: &Arc<Self>, wallets: Vec<WalletId>, member: MemberId) {
         if self.cx.node.level() >= AUDIT_LEVEL {
             let this = Arc::clone(self);
@@ -135,7 +136,8 @@ impl History {
         }
     }
 
-    /// Records an attempt at a passphrase in the background, so that its time does not show that the wallet exists.
+    /// Records an attempt at a recovery passphrase in the background, so that its time does not show that the wallet
+    /// exists.
     pub(crate) fn note_attempt(self: &Arc<Self>, locator: Locator) {
         if self.cx.node.level() >= AUDIT_LEVEL {
             let this = Arc::clone(self);
@@ -165,12 +167,10 @@ impl History {
         let here = self.history_here(wallet, task.clone());
         let list = self.cx.at_wallet(wallet, "", Task::History(task), here).await?;
         let actions: Result<_, _> = list.actions.iter().cloned().map(Action::decode).collect();
-        Ok((
-            actions.map_err(|error| {
-                ServiceError::broken("read the history from another node", &error)
-            })?,
-            list,
-        ))
+        let broken = |error: prost::DecodeError| {
+            ServiceError::broken("read the history from another node", &error)
+        };
+        Ok((actions.map_err(broken)?, list))
     }
 
     /// Lists a page of a wallet's actions for one of its members.
@@ -189,10 +189,10 @@ impl History {
         let cipher = self.keys.cipher_for(&reader, wallet, MemberId::parse(&task.member)?).await?;
         let list = move || {
             let mut found = Vec::new();
-            for (seq, sealed) in reader.activities(wallet, task.from, PAGE)? {
+            for (seq, encrypted) in reader.activities(wallet, task.from, PAGE)? {
                 let head = reader.head_hash(wallet, seq)?.ok_or(ServiceError::Broken)?.hash;
                 let (Activity { time_ms, actor, action, .. }, place) =
-                    cipher.open_activity(&sealed, seq, &head)?;
+                    cipher.open_activity(&encrypted, seq, &head)?;
                 let id = token(&place.opening).to_vec().into();
                 let head = head.as_bytes().to_vec().into();
                 found.push((Action { id, seq, head, time_ms, actor, action }, place));
@@ -226,13 +226,13 @@ impl History {
         let group = self.cx.group_of(&wallet)?;
         let reader = self.cx.node.replica(group)?;
         check_owner(&reader, &wallet)?;
-        let Some((wrapped, sealed)) =
+        let Some((wrapped, encrypted)) =
             reader.data_key(wallet)?.zip(reader.push_activity(wallet, seq)?)
         else {
             return Ok(None);
         };
         let cipher = self.keys.open_cipher(wallet, &wrapped).await?;
-        let (_, place) = cipher.open_activity(&sealed, seq, &head.hash())?;
+        let (_, place) = cipher.open_activity(&encrypted, seq, &head.hash())?;
         let proof = if GroupId(place.group) == group {
             self.log.prove_at_once(&reader, &signer, place)?
         } else {

@@ -274,16 +274,16 @@ impl Pull {
             }
             Step::Envelopes(mut changed) => {
                 let Some((id, version)) = changed.pop_front() else { return Ok(None) };
-                let sealed = self.reader.body(wallet, id)?.ok_or_else(|| missing("a body"))?;
+                let stored = self.reader.body(wallet, id)?.ok_or_else(|| missing("a body"))?;
                 self.is_at_large_record =
-                    is_large(sealed.as_bytes().len()) && !self.is_at_large_record;
+                    is_large(stored.as_bytes().len()) && !self.is_at_large_record;
                 if self.is_at_large_record {
                     // The caller reserves memory first.
                     changed.push_front((id, version));
                     self.steps.push_front(Step::Envelopes(changed));
                     return Ok(None);
                 }
-                let envelope = self.cipher.open_record(&id, version, &sealed)?;
+                let envelope = self.cipher.open_record(&id, version, &stored)?;
                 self.steps.push_front(Step::Envelopes(changed));
                 Ok(Some(Part::Envelope(envelope.into())))
             }

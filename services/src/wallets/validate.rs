@@ -95,17 +95,17 @@ impl Valid {
         let Accepted { membership, entries, records, .. } = accepted;
         let envelopes = records.iter().zip(&commit.envelopes);
         let (activity, leaf) = activity
-            .map(|activity| cipher.seal_activity(&activity, head.head().seq, &head.hash()))
+            .map(|activity| cipher.encrypt_activity(&activity, head.head().seq, &head.hash()))
             .unzip();
         let push = Box::new(Push {
             content,
             base,
             head,
             between: commit.between.clone(),
-            links: commit.links.iter().map(|link| cipher.seal_link(link)).collect(),
+            links: commit.links.iter().map(|link| cipher.encrypt_link(link)).collect(),
             membership: (!commit.links.is_empty()).then(|| membership.clone()),
             records: envelopes
-                .map(|(record, envelope)| cipher.seal_record(record, envelope))
+                .map(|(record, envelope)| cipher.encrypt_record(record, envelope))
                 .collect(),
             removed: commit.removed.clone(),
             data_key,

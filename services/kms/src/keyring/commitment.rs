@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 
 use types::{Ciphertext, WalletId};
 
-use super::{KeyError, Keyring, NO_WALLET, Seal};
+use super::{KeyError, Keyring, NO_WALLET, Result, Seal};
 use crate::{Epoch, KeyFile, ProviderError};
 
 impl Keyring {
@@ -38,9 +38,9 @@ impl Keyring {
     }
 
     /// The seal, if it may wrap.
-    pub(super) fn trusted<'a>(&self, seal: &'a Seal) -> Result<&'a Seal, KeyError> {
+    pub(super) fn trusted<'a>(&self, seal: &'a Seal) -> Result<&'a Seal> {
         if self.is_foreign(seal) {
-            return Err(KeyError::Seal { seal: seal.name.clone(), error: ProviderError::OtherKey });
+            return Err(KeyError::of_seal(&seal.name, ProviderError::OtherKey));
         }
         Ok(seal)
     }

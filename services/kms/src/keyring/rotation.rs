@@ -4,17 +4,13 @@ use crypto::{EpochKey, Secret32};
 use rand::RngExt;
 use types::{Ciphertext, ClusterId, WalletId, WrappedKey};
 
-use super::{KeyError, Keyring, NO_WALLET, Seal};
+use super::{KeyError, Keyring, NO_WALLET, Result, Seal};
 use crate::{Epoch, KeyName, ProviderError};
 
 impl Keyring {
     /// The entry for the epoch that a cluster has used before its first rotation: that of its key file, whose key is
     /// also the service key. `None` without a key file.
-    pub async fn first_epoch(
-        &self,
-        cluster: ClusterId,
-        now_ms: u64,
-    ) -> Result<Option<Epoch>, KeyError> {
+    pub async fn first_epoch(&self, cluster: ClusterId, now_ms: u64) -> Result<Option<Epoch>> {
         let Some(seal) = self.seals.iter().find(|seal| seal.key_file().is_some()) else {
             return Ok(None);
         };
@@ -32,7 +28,7 @@ impl Keyring {
         is_first: bool,
         cluster: ClusterId,
         now_ms: u64,
-    ) -> Result<Epoch, KeyError> {
+    ) -> Result<Epoch> {
         let root = if is_first {
             Secret32::random(&mut crate::rng())
         } else {
@@ -72,16 +68,15 @@ impl Keyring {
                 let key = match seal.provider.unwrap(&epoch.name, NO_WALLET, wrapped).await {
                     // The node that proposes the epoch may be the one with the wrong key.
                     Err(error @ ProviderError::DoesNotOpen) if !is_listed => {
-                        return Err(KeyError::Seal { seal: name.clone(), error });
+                        return Err(KeyError::of_seal(name, error));
                     }
                     key => seal.note(key)?,
                 };
                 let is_right =
                     EpochKey::new(epoch.name.epoch, key).commitment() == epoch.commitment;
-                is_right.then_some(()).ok_or_else(|| KeyError::Seal {
-                    seal: name.clone(),
-                    error: ProviderError::DoesNotOpen,
-                })
+                is_right
+                    .then_some(())
+                    .ok_or_else(|| KeyError::of_seal(name, ProviderError::DoesNotOpen))
             };
             failures.extend(opens.await.err());
         }
@@ -97,7 +92,7 @@ impl Keyring {
     }
 
     /// Opens a data key with each seal of its epoch alone, and compares the results.
-    pub async fn drill(&self, wallet: WalletId, wrapped: &Ciphertext) -> Result<(), KeyError> {
+    pub async fn drill(&self, wallet: WalletId, wrapped: &Ciphertext) -> Result<()> {
         let (expected, (_, epochs)) = (self.open_anew(wallet, wrapped).await?, self.epochs());
         let Ok(WrappedKey { epoch, parts }) = WrappedKey::parse(wrapped) else { return Ok(()) };
         let Some(epoch) = epochs.get(epoch) else { return Ok(()) };
@@ -107,10 +102,7 @@ impl Keyring {
                 .unwrap(&epoch.name, wallet, parts.get(at).copied().unwrap_or_default())
                 .await?;
             if key.expose() != expected.expose() {
-                return Err(KeyError::Seal {
-                    seal: name.clone(),
-                    error: ProviderError::DoesNotOpen,
-                });
+                return Err(KeyError::of_seal(name, ProviderError::DoesNotOpen));
             }
         }
         Ok(())
@@ -126,11 +118,7 @@ impl Keyring {
     }
 
     /// Wraps a data key with all seals of the current epoch.
-    pub async fn rewrap(
-        &self,
-        wallet: WalletId,
-        wrapped: &Ciphertext,
-    ) -> Result<Ciphertext, KeyError> {
+    pub async fn rewrap(&self, wallet: WalletId, wrapped: &Ciphertext) -> Result<Ciphertext> {
         let (key, (_, epochs), mut parts) =
             (self.open_anew(wallet, wrapped).await?, self.epochs(), Vec::new());
         let current = epochs.current().ok_or(KeyError::Locked)?;
@@ -146,7 +134,7 @@ impl Keyring {
 
     /// Destroys, at this node's seals, the keys of all epochs whose destruction has begun. Key files also catch up
     /// with the epochs that were destroyed before this node got its file.
-    pub async fn destroy_due(&self) -> Result<(), KeyError> {
+    pub async fn destroy_due(&self) -> Result<()> {
         let (_, epochs) = self.epochs();
         for seal in &self.seals {
             let is_due = |epoch: &&Epoch| {
@@ -165,10 +153,8 @@ impl Keyring {
                     Err(error) => return Err(error),
                 }
             }
-            seal.provider
-                .destroy(&epoch.name)
-                .await
-                .map_err(|error| KeyError::Seal { seal: seal.name.clone(), error })?;
+            let destroyed = seal.provider.destroy(&epoch.name).await;
+            destroyed.map_err(|error| KeyError::of_seal(&seal.name, error))?;
         }
         Ok(())
     }
@@ -181,7 +167,7 @@ async fn describe(
     key: &EpochKey,
     root: &Secret32,
     seals: &[Seal],
-) -> Result<Epoch, KeyError> {
+) -> Result<Epoch> {
     let mut wrapped = Vec::new();
     for seal in seals {
         wrapped.push((seal.name.clone(), seal.wrap(&name, NO_WALLET, key.secret()).await?));

@@ -4,7 +4,7 @@
 
 use types::{Ciphertext, WalletId, WrappedKey};
 
-use super::{KeyError, Keyring};
+use super::{KeyError, Keyring, Result};
 use crate::{Epochs, ProviderError};
 
 impl Keyring {
@@ -14,9 +14,8 @@ impl Keyring {
         epochs: &Epochs,
         wallet: WalletId,
         wrapped: &Ciphertext,
-    ) -> Result<(), KeyError> {
-        let foreign =
-            || KeyError::Seal { seal: self.seals().join(", "), error: ProviderError::DoesNotOpen };
+    ) -> Result<()> {
+        let foreign = || KeyError::of_seal(&self.seals().join(", "), ProviderError::DoesNotOpen);
         let WrappedKey { epoch: number, parts } =
             WrappedKey::parse(wrapped).map_err(|_| foreign())?;
         if epochs.current().is_none() {
@@ -34,7 +33,7 @@ impl Keyring {
         {
             let opened = async {
                 let opened = self.seal(name)?.provider.unwrap(&epoch.name, wallet, part).await;
-                opened.map_err(|error| KeyError::Seal { seal: name.clone(), error })
+                opened.map_err(|error| KeyError::of_seal(name, error))
             };
             match opened.await {
                 Ok(_) => return Ok(()),

@@ -133,13 +133,13 @@ async fn a_wrong_key_file_beside_a_right_seal_wraps_nothing() {
 fn shares_open_a_file_in_any_order_and_wrong_ones_do_not() {
     let (dir, mut rng) = (tempfile::tempdir().unwrap(), StdRng::seed_from_u64(1));
     let (path, secret) = (dir.path().join("key"), Secret32::random(&mut rng));
-    let sealed = EpochKey::generate(&mut rng, 1).to_sealed_file(
+    let encrypted = EpochKey::generate(&mut rng, 1).to_encrypted_file(
         &mut rng,
         &Secret::new(secret.expose().to_vec()),
         Argon2Cost::FLOOR,
     );
-    std::fs::write(&path, &sealed).unwrap();
-    let set = *sealed.first_chunk().unwrap();
+    std::fs::write(&path, &encrypted).unwrap();
+    let set = *encrypted.first_chunk().unwrap();
     let mut split = |set| {
         shamir::split(&mut rng, &secret, set, 3, 5)
             .iter()

@@ -114,7 +114,7 @@ impl Module {
         Ok(module)
     }
 
-    /// Runs an operation, and recovers from a lost session, a lost login and a token that was away.
+    /// Runs an operation, also after a lost session, a lost login and a token that was away.
     pub(super) fn run<T>(
         &self,
         token: &Token,

@@ -11,7 +11,7 @@ use types::{GroupId, Rejection, WalletId};
 use super::History;
 use crate::clock::sleep_to_multiple;
 use crate::context::check_owner;
-use crate::error::{Code, Result};
+use crate::error::{Code, Result, ServiceError};
 use crate::keys::destroyed_event;
 
 /// Refusals are sent at multiples of this time, so that they do not show whether a wallet exists.
@@ -44,11 +44,10 @@ impl History {
         let ErasedWallet { leaf, epoch } = match erased.await {
             Err(error) if error.code() == Code::NotFound => {
                 sleep_to_multiple(began, REFUSAL_STEP).await;
-                return Err(Rejection::Refused {
-                    code: error.code().name().into(),
-                    message: "no wallet with this id was erased".into(),
-                }
-                .into());
+                return Err(ServiceError::rejected(
+                    Code::NotFound,
+                    "no wallet with this id was erased",
+                ));
             }
             erased => erased?,
         };

@@ -5,7 +5,7 @@
 use std::time::Instant;
 
 use proto::admin::{GroupRecovery, RecoverReply, RecoverRequest, Voters};
-use raft::RecoveryPlan;
+use raft::QuorumPlan;
 use types::{NodeId, NodeInfo};
 
 use super::AdminService;
@@ -20,7 +20,7 @@ impl AdminService {
     /// and starts it once a second operator has approved it.
     ///
     /// Fails with [`ServiceError::Refused`] if the current plan is not the approved one, or none is possible.
-    pub async fn recover(
+    pub async fn force_quorum(
         &self,
         operator: &Operator,
         request: &RecoverRequest,
@@ -30,10 +30,10 @@ impl AdminService {
             return Err(ServiceError::malformed("name the data centres that survive"));
         }
         let node = &self.cx.node;
-        let plan = node.plan_recovery(surviving).await?;
+        let plan = node.plan_quorum(surviving).await?;
         if approved.is_empty() {
             let approved_by = self.approvals.add(plan.id, None, Instant::now());
-            return Ok(self.recovery_reply(&plan, approved_by, false).await);
+            return Ok(self.plan_reply(&plan, approved_by, false).await);
         }
         if approved != plan.id.as_slice() {
             return Err(ServiceError::Refused(
@@ -47,7 +47,7 @@ impl AdminService {
                 plan.driver.name, plan.driver.endpoint
             )));
         }
-        tracing::warn!(operator = operator.name, "an operator approves a recovery");
+        tracing::warn!(operator = operator.name, "an operator approves a forced quorum");
         // One person may have both a certificate and an account, so only two of a kind count.
         let name = if operator.issuer.is_some() {
             format!("{SUBJECT}{}", operator.name)
@@ -57,17 +57,17 @@ impl AdminService {
         let mut approved_by = self.approvals.add(plan.id, Some(&name), Instant::now());
         approved_by.retain(|other| other.starts_with(SUBJECT) == operator.issuer.is_some());
         let [first, second, ..] = approved_by.as_slice() else {
-            return Ok(self.recovery_reply(&plan, approved_by, false).await);
+            return Ok(self.plan_reply(&plan, approved_by, false).await);
         };
         let operators = [first, second]
             .map(|name| format!("spiffe://{}/operator/{name}", self.cx.trust_domain));
-        let plan = node.recover(surviving, plan.id, operators).await?;
-        Ok(self.recovery_reply(&plan, approved_by, true).await)
+        let plan = node.force_quorum(surviving, plan.id, operators).await?;
+        Ok(self.plan_reply(&plan, approved_by, true).await)
     }
 
-    async fn recovery_reply(
+    async fn plan_reply(
         &self,
-        plan: &RecoveryPlan,
+        plan: &QuorumPlan,
         approved_by: Vec<String>,
         begun: bool,
     ) -> RecoverReply {
