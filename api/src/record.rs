@@ -121,12 +121,5 @@ fn describe(request: &mut StaffRequest, message: &[u8]) -> Result<()> {
 
 fn input_of(method: &Method) -> Option<MessageDescriptor> {
     static POOL: LazyLock<Option<DescriptorPool>> = LazyLock::new(|| schema::pool().ok());
-    let (service, name) = method.path.trim_start_matches('/').split_once('/')?;
-    Some(
-        POOL.as_ref()?
-            .get_service_by_name(service)?
-            .methods()
-            .find(|method| method.name() == name)?
-            .input(),
-    )
+    Some(schema::find_method(POOL.as_ref()?, method.path)?.input())
 }

@@ -83,8 +83,7 @@ impl Admin for Handlers {
 
     async fn journal(&self, request: Request<JournalRequest>) -> Reply<JournalReply> {
         let local = self.admin.journal(*request.get_ref()).await;
-        let (journal, _) =
-            self.or_forward(JOURNAL, request.get_ref(), from_gate(&request)?, local).await?;
+        let (journal, _) = self.or_forward(JOURNAL, &request, local).await?;
         Ok(Response::new(journal))
     }
 
@@ -109,7 +108,7 @@ impl Admin for Handlers {
     }
 
     async fn recover(&self, request: Request<RecoverRequest>) -> Reply<RecoverReply> {
-        reply(self.admin.recover(&from_gate(&request)?, request.get_ref()).await)
+        reply(self.admin.force_quorum(&from_gate(&request)?, request.get_ref()).await)
     }
 
     async fn identity(&self, request: Request<IdentityRequest>) -> Reply<Subject> {
@@ -154,10 +153,9 @@ impl Admin for Handlers {
     }
 
     async fn unlock_share(&self, request: Request<UnlockShareRequest>) -> Reply<UnlockShareReply> {
-        let missing = self
-            .admin
-            .unlock_share(&from_gate(&request)?, Secret::new(request.into_inner().share))
-            .await?;
+        let operator = from_gate(&request)?;
+        let share = Secret::new(request.into_inner().share);
+        let missing = self.admin.unlock_share(&operator, share).await?;
         Ok(Response::new(UnlockShareReply { missing }))
     }
 

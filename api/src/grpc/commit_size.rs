@@ -54,15 +54,9 @@ fn count_fields(mut message: &[u8], path: &[u64]) -> usize {
     fields
 }
 
-fn varint(bytes: &[u8]) -> Option<(u64, &[u8])> {
-    let mut value = 0_u64;
-    for (at, byte) in bytes.iter().take(10).enumerate() {
-        value |= u64::from(byte & 0x7f).checked_shl(7 * at as u32)?;
-        if byte & 0x80 == 0 {
-            return Some((value, &bytes[at + 1..]));
-        }
-    }
-    None
+fn varint(mut bytes: &[u8]) -> Option<(u64, &[u8])> {
+    let value = prost::encoding::decode_varint(&mut bytes).ok()?;
+    Some((value, bytes))
 }
 
 #[cfg(test)]

@@ -20,9 +20,9 @@ use tonic::{Code as Grpc, Request, Status};
 use tracing::Instrument;
 use types::{NodeId, NodeInfo};
 
-use super::Handlers;
 use super::deadline::Deadline;
 use super::trace::outgoing;
+use super::{Handlers, from_gate};
 
 /// Paths of the methods that nodes forward.
 pub(super) const CREATE: &str = "/holdfast.v1.Wallets/Create";
@@ -42,8 +42,7 @@ impl Handlers {
     pub(super) async fn or_forward<R: Message + Default>(
         &self,
         path: &str,
-        request: &impl Message,
-        deadline: Deadline,
+        request: &Request<impl Message>,
         local: Result<R>,
     ) -> Result<(R, String), Status> {
         let is_other = |node: &NodeInfo| self.cx.own_id() != Some(node.id);
@@ -57,8 +56,8 @@ impl Handlers {
             local => return Ok((local?, String::new())),
         };
         let method = Method::of(path).ok_or(ServiceError::Unimplemented)?;
-        let body = request.encode_to_vec().into();
-        let reply = self.forward(node.id, method, body, deadline);
+        let body = request.get_ref().encode_to_vec().into();
+        let reply = self.forward(node.id, method, body, from_gate(request)?);
         let reply = reply.instrument(outgoing(method)).await;
         self.cx.metrics.forwarded(reply.is_ok());
         match reply?.outcome {

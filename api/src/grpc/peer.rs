@@ -19,7 +19,7 @@ use proto::peer::{
     MembersRequest, ReadFrame, ReadRequest, Refusal, TaskRequest,
 };
 use services::admission::Admission;
-use services::error::{Result, ServiceError};
+use services::error::{NOT_A_DATA_NODE, Result, ServiceError};
 use services::methods::{Method, Priority};
 use store::rows::encode_membership;
 use tokio::time::{Instant, timeout};
@@ -88,8 +88,7 @@ impl Forward for Handlers {
                 }
                 Err(error) => Err(error),
             };
-        let outcome = result.map_or_else(|error| Outcome::Refusal(refusal(error)), Outcome::Body);
-        Ok(Response::new(ForwardReply { outcome: Some(outcome) }))
+        Ok(forward_reply(result))
     }
 
     async fn read(&self, request: Request<ReadRequest>) -> Reply<ReadFrames> {
@@ -131,21 +130,15 @@ impl Forward for Handlers {
     }
 
     async fn run(&self, request: Request<TaskRequest>) -> Reply<ForwardReply> {
-        let result =
-            match self.check_peer(request.extensions(), request.get_ref().hello.as_ref())?.role {
-                Role::Witness => {
-                    Err(ServiceError::Unavailable("a witness serves no wallets: ask a data node"))
-                }
-                Role::Data => {
-                    async {
-                        let _permit = self.permits.forwarded(Priority::Urgent)?;
-                        self.run_task(request.into_inner()).await
-                    }
-                    .await
-                }
-            };
-        let outcome = result.map_or_else(|error| Outcome::Refusal(refusal(error)), Outcome::Body);
-        Ok(Response::new(ForwardReply { outcome: Some(outcome) }))
+        let from = self.check_peer(request.extensions(), request.get_ref().hello.as_ref())?;
+        let result = match from.role {
+            Role::Witness => Err(NOT_A_DATA_NODE),
+            Role::Data => match self.permits.forwarded(Priority::Urgent) {
+                Ok(_permit) => self.run_task(request.into_inner()).await,
+                Err(error) => Err(error),
+            },
+        };
+        Ok(forward_reply(result))
     }
 
     async fn describe(&self, request: Request<DescribeRequest>) -> Reply<DescribeReply> {
@@ -164,9 +157,12 @@ fn encode_frames(frames: Response<Frames<impl Message + 'static>>) -> Response<R
     })
 }
 
-fn refusal(error: ServiceError) -> Refusal {
-    let detail = error.detail().encode_to_vec().into();
-    Refusal { status: error.code().status() as u32, detail }
+fn forward_reply(result: Result<Bytes>) -> Response<ForwardReply> {
+    let refusal = |error: ServiceError| {
+        let detail = error.detail().encode_to_vec().into();
+        Outcome::Refusal(Refusal { status: error.code().status() as u32, detail })
+    };
+    Response::new(ForwardReply { outcome: Some(result.map_or_else(refusal, Outcome::Body)) })
 }
 
 /// Counts the body of a forwarded request, from its arrival to the response.

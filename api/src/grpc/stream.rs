@@ -38,32 +38,31 @@ type Slot<T> = Arc<Mutex<Option<(T, Option<FramePermit>)>>>;
 /// The stream that a handler returns: frames, and then the error if it ended early.
 pub(crate) struct Frames<T> {
     slots: mpsc::Receiver<Slot<T>>,
-    error: Arc<OnceLock<Status>>,
-    /// Set after the last frame, so that the end does not wait for the sender's task.
-    is_complete: Arc<AtomicBool>,
+    end: Arc<End>,
     has_ended: bool,
+}
+
+/// How the sender has ended a stream.
+#[derive(Default)]
+struct End {
+    error: OnceLock<Status>,
+    /// Set after the last frame, so that the end does not wait for the sender's task.
+    is_complete: AtomicBool,
 }
 
 pub(super) struct Sender<T> {
     slots: mpsc::Sender<Slot<T>>,
     /// The last frames sent. The client has taken the earlier ones.
     last: Mutex<VecDeque<Slot<T>>>,
-    error: Arc<OnceLock<Status>>,
-    is_complete: Arc<AtomicBool>,
+    end: Arc<End>,
     stall_max: Duration,
 }
 
 fn channel<T>(stall_max: Duration) -> (Sender<T>, Frames<T>) {
     let (sender, receiver) = mpsc::channel(BUFFER);
-    let error = Arc::new(OnceLock::new());
-    let is_complete = Arc::<AtomicBool>::default();
-    let frames = Frames {
-        slots: receiver,
-        error: Arc::clone(&error),
-        is_complete: Arc::clone(&is_complete),
-        has_ended: false,
-    };
-    (Sender { slots: sender, last: Mutex::default(), error, is_complete, stall_max }, frames)
+    let end = Arc::<End>::default();
+    let frames = Frames { slots: receiver, end: Arc::clone(&end), has_ended: false };
+    (Sender { slots: sender, last: Mutex::default(), end, stall_max }, frames)
 }
 
 /// Starts a task that fills a stream, at most until `until`. Drops `held` when the task ends.
@@ -96,7 +95,7 @@ impl<T> Stream for Frames<T> {
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         loop {
-            let is_over = self.is_complete.load(Ordering::Acquire) && self.slots.is_empty();
+            let is_over = self.end.is_complete.load(Ordering::Acquire) && self.slots.is_empty();
             let next = if is_over { None } else { ready!(self.slots.poll_recv(context)) };
             match next {
                 Some(slot) => {
@@ -108,7 +107,7 @@ impl<T> Stream for Frames<T> {
                 None if self.has_ended => return Poll::Ready(None),
                 None => {
                     self.has_ended = true;
-                    return Poll::Ready(self.error.get().cloned().map(Err));
+                    return Poll::Ready(self.end.error.get().cloned().map(Err));
                 }
             }
         }
@@ -156,9 +155,9 @@ impl<T> Sender<T> {
             () = self.slots.closed() => Err(Ended::Disconnected),
         };
         if let Err(Ended::Error(error)) = result {
-            let _ = self.error.set(error);
+            let _ = self.end.error.set(error);
         } else {
-            self.is_complete.store(true, Ordering::Release);
+            self.end.is_complete.store(true, Ordering::Release);
         }
     }
 
@@ -171,7 +170,7 @@ impl<T> Sender<T> {
             return;
         }
         // Before frames are dropped, so that the stream cannot end as if it were complete.
-        let _ = self.error.set(ServiceError::Stalled.into());
+        let _ = self.end.error.set(ServiceError::Stalled.into());
         for slot in self.last.lock().unwrap_or_else(PoisonError::into_inner).drain(..) {
             slot.lock().unwrap_or_else(PoisonError::into_inner).take();
         }

@@ -9,11 +9,9 @@ use proto::v1::pull_reply::Part;
 use proto::v1::recovery_server::Recovery;
 use proto::v1::wallets_server::Wallets;
 use proto::v1::{self, Idle, PullReply, PullRequest, PushReply, SignedLink};
-use services::Pull;
-use services::StreamCount;
-use services::Watch;
 use services::admission::{Admission, StreamPermit};
 use services::error::{Result, ServiceError};
+use services::{Pull, StreamCount, Watch};
 use tokio::time::{Instant, sleep_until};
 use tonic::{Request, Response};
 use types::Commit;
@@ -32,38 +30,30 @@ impl Wallets for Handlers {
     type WatchStream = Frames<PullReply>;
 
     async fn create(&self, request: Request<v1::CreateRequest>) -> Reply<PushReply> {
-        let deadline = from_gate(&request)?;
-        let admission = from_gate(&request)?;
-        let request = request.into_inner();
-        let local = self.create_here(&request, admission).await;
-        let (reply, leader) = self.or_forward(CREATE, &request, deadline, local).await?;
+        let local = self.create_here(request.get_ref(), from_gate(&request)?).await;
+        let (reply, leader) = self.or_forward(CREATE, &request, local).await?;
         Ok(Response::new(PushReply { leader, ..reply }))
     }
 
     async fn push(&self, request: Request<v1::PushRequest>) -> Reply<PushReply> {
-        let deadline = from_gate(&request)?;
-        let admission = from_gate(&request)?;
-        let request = request.into_inner();
-        let local = self.push_here(&request, admission).await;
-        let (reply, leader) = self.or_forward(PUSH, &request, deadline, local).await?;
+        let local = self.push_here(request.get_ref(), from_gate(&request)?).await;
+        let (reply, leader) = self.or_forward(PUSH, &request, local).await?;
         Ok(Response::new(PushReply { leader, ..reply }))
     }
 
     async fn pull(&self, request: Request<PullRequest>) -> Reply<Self::PullStream> {
-        let deadline: Deadline = from_gate(&request)?;
         let session: Session = from_gate(&request)?;
         match self.cx.route(self.cx.group_of(&session.wallet)?).await? {
             Some(to) => self.relay(to, PULL, &request, name_leader).await,
-            None => self.pull_here(session, request.get_ref(), deadline).await,
+            None => self.pull_here(session, request.get_ref(), from_gate(&request)?).await,
         }
     }
 
     async fn watch(&self, request: Request<PullRequest>) -> Reply<Self::WatchStream> {
-        let deadline: Deadline = from_gate(&request)?;
         let session: Session = from_gate(&request)?;
         match self.cx.route(self.cx.group_of(&session.wallet)?).await? {
             Some(to) => self.relay(to, WATCH, &request, name_leader).await,
-            None => self.watch_here(session, request.get_ref(), deadline).await,
+            None => self.watch_here(session, request.get_ref(), from_gate(&request)?).await,
         }
     }
 }
@@ -77,19 +67,16 @@ impl Devices for Handlers {
     }
 
     async fn open_session(&self, request: Request<v1::OpenSessionRequest>) -> Reply<v1::Session> {
-        let deadline = from_gate(&request)?;
-        let request = request.into_inner();
-        let local = self.sessions.open_session(&request).await;
-        let (reply, _) = self.or_forward(OPEN_SESSION, &request, deadline, local).await?;
+        let local = self.sessions.open_session(request.get_ref()).await;
+        let (reply, _) = self.or_forward(OPEN_SESSION, &request, local).await?;
         Ok(Response::new(reply))
     }
 
     async fn links(&self, request: Request<v1::LinksRequest>) -> Reply<Self::LinksStream> {
-        let deadline: Deadline = from_gate(&request)?;
         let session: Session = from_gate(&request)?;
         match self.cx.route(self.cx.group_of(&session.wallet)?).await? {
             Some(to) => self.relay(to, LINKS, &request, |_, _| {}).await,
-            None => self.links_here(session, request.get_ref(), deadline).await,
+            None => self.links_here(session, request.get_ref(), from_gate(&request)?).await,
         }
     }
 }
@@ -101,10 +88,8 @@ impl Recovery for Handlers {
     }
 
     async fn open(&self, request: Request<v1::OpenRequest>) -> Reply<v1::OpenReply> {
-        let deadline = from_gate(&request)?;
-        let request = request.into_inner();
-        let local = self.sessions.open_by_locator(&request).await;
-        let (reply, _) = self.or_forward(OPEN, &request, deadline, local).await?;
+        let local = self.sessions.open_by_locator(request.get_ref()).await;
+        let (reply, _) = self.or_forward(OPEN, &request, local).await?;
         Ok(Response::new(reply))
     }
 }
@@ -113,8 +98,7 @@ impl Recovery for Handlers {
 impl Healing for Handlers {
     async fn heal(&self, request: Request<v1::HealRequest>) -> Reply<PushReply> {
         let local = self.heal_here(request.get_ref(), from_gate(&request)?).await;
-        let (reply, leader) =
-            self.or_forward(HEAL, request.get_ref(), from_gate(&request)?, local).await?;
+        let (reply, leader) = self.or_forward(HEAL, &request, local).await?;
         Ok(Response::new(PushReply { leader, ..reply }))
     }
 }

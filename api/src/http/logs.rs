@@ -39,12 +39,8 @@ async fn serve(State(gate): State<Arc<RequestGate>>, request: Request) -> Respon
         timeout_at(deadline.due, log.log_file(&path)).await.unwrap_or(Err(ServiceError::Deadline))
     }
     .await;
-    gate.count_response(
-        Some(method),
-        file.as_ref().map_or_else(|error| error.code().name(), |_| "ok").to_owned(),
-        address,
-        began,
-    );
+    let code = file.as_ref().map_or_else(|error| error.code().name(), |_| "ok");
+    gate.count_response(Some(method), code.to_owned(), address, began);
     match file {
         Ok(tile) if path.contains("/tile/") => {
             let cache = if is_public { "public, max-age=604800, immutable" } else { "no-store" };

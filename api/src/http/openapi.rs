@@ -39,7 +39,7 @@ pub(super) fn document(routes: &[Bound]) -> Value {
             "title": "Holdfast",
             "version": env!("CARGO_PKG_VERSION"),
             "license": { "name": "Apache-2.0", "identifier": "Apache-2.0" },
-            "description": "Bytes, among them all that is signed or sealed, are base64url without padding. \
+            "description": "Bytes, among them all that is signed or encrypted, are base64url without padding. \
                 An unknown field is refused. Every refusal is a problem with a stable `code`.",
         },
         "paths": paths,

@@ -94,16 +94,8 @@ impl IntoResponse for Problem {
 
 impl From<ServiceError> for Problem {
     fn from(error: ServiceError) -> Self {
-        let headers = if let ServiceError::Access(error) = &error {
-            error.headers()
-        } else {
-            HeaderMap::new()
-        };
-        Self {
-            status: error.code().http(),
-            detail: Box::new(error.detail()),
-            headers: Box::new(headers),
-        }
+        let headers = Box::new(error.headers());
+        Self { status: error.code().http(), detail: Box::new(error.detail()), headers }
     }
 }
 

@@ -26,12 +26,16 @@ pub(crate) fn pool() -> Result<DescriptorPool, SchemaError> {
     Ok(pool)
 }
 
+/// The method with this gRPC path.
+pub(crate) fn find_method(pool: &DescriptorPool, path: &str) -> Option<MethodDescriptor> {
+    let (service, name) = path.trim_start_matches('/').split_once('/')?;
+    pool.get_service_by_name(service)?.methods().find(|method| method.name() == name)
+}
+
 pub(super) fn bind_all() -> Result<Vec<Bound>, SchemaError> {
     let pool = pool()?;
     let bind = |route: &'static Route| {
-        let (service, name) = route.method.trim_start_matches('/').split_once('/')?;
-        let service = pool.get_service_by_name(service)?;
-        let descriptor = service.methods().find(|method| method.name() == name)?;
+        let descriptor = find_method(&pool, route.method)?;
         let (input, output) = (descriptor.input(), descriptor.output());
         Some(Bound { route, method: Method::of(route.method)?, descriptor, input, output })
     };

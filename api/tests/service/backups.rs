@@ -17,6 +17,7 @@ use crate::support::owner::{Change, Owner};
 use crate::support::{code, until};
 
 const BACKUP: [u8; 32] = [7; 32];
+const BEGIN: Step = Step::Begin(RestoreBegin {});
 
 /// The backup of one group.
 #[derive(Default)]
@@ -74,8 +75,7 @@ async fn restore(
 /// A cluster with a wallet of one record, and the wallet's group.
 async fn source() -> (Cluster, Owner, GroupId) {
     let (cluster, mut owner, _) = Cluster::with_wallet().await;
-    let id = owner.record();
-    cluster.push(&owner.put(id, b"sealed and exported")).await.unwrap();
+    cluster.add_record(&mut owner, b"exported").await;
     let group = cluster.node.group_of(&owner.wallet()).unwrap();
     (cluster, owner, group)
 }
@@ -89,8 +89,7 @@ async fn a_restored_group_is_complete_and_closed_until_then() {
 
     let target = Cluster::single().await;
     assert_eq!(target.node.group_of(&owner.wallet()), Some(group));
-    let begin = || Step::Begin(RestoreBegin {});
-    assert!(!restore(&target, group, begin()).await.unwrap().finished);
+    assert!(!restore(&target, group, BEGIN).await.unwrap().finished);
     assert_eq!(restore(&target, group, backup.rows(0)).await.unwrap().rows, backup.count);
 
     let in_group = |owner: &Owner| target.node.group_of(&owner.wallet()) == Some(group);
@@ -103,17 +102,15 @@ async fn a_restored_group_is_complete_and_closed_until_then() {
     assert!(restore(&target, group, backup.finish()).await.unwrap().finished);
     let held = target.open(owner.wallet(), &owner.phone).await.unwrap();
     assert_eq!(target.pull(&held).await.unwrap(), before);
-    let id = owner.record();
-    target.push(&owner.put(id, b"new")).await.unwrap();
+    target.add_record(&mut owner, b"new").await;
     target.create(&other.first).await.unwrap();
-    assert_eq!(code(restore(&source, group, begin()).await), "not_empty");
+    assert_eq!(code(restore(&source, group, BEGIN).await), "not_empty");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_device_that_was_revoked_after_the_backup_stays_revoked() {
     let (source, mut owner, group) = source().await;
-    let tablet = owner.device();
-    source.push(&owner.change(Change::add(&tablet))).await.unwrap();
+    let tablet = source.add_device(&mut owner).await;
     let backup = Backup::export(&source, group).await;
     let journal = async |from| {
         let request = as_operator(JournalRequest { group: group.0, from, accepts_gap: false });
@@ -129,7 +126,7 @@ async fn a_device_that_was_revoked_after_the_backup_stays_revoked() {
 
     let target = Cluster::single().await;
     let facts = Step::Facts(RestoreFacts { facts });
-    for step in [Step::Begin(RestoreBegin {}), backup.rows(0), facts, backup.finish()] {
+    for step in [BEGIN, backup.rows(0), facts, backup.finish()] {
         restore(&target, group, step).await.unwrap();
     }
     assert_eq!(code(target.open(owner.wallet(), &tablet).await), "member_inactive");
@@ -137,8 +134,7 @@ async fn a_device_that_was_revoked_after_the_backup_stays_revoked() {
     assert_eq!(code(target.pull(&held).await), "ok");
     // The client repeats the acknowledged push, which completes the wallet.
     target.push(&revocation).await.unwrap();
-    let id = owner.record();
-    target.push(&owner.put(id, b"under the new key")).await.unwrap();
+    target.add_record(&mut owner, b"under the new key").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -146,19 +142,18 @@ async fn no_group_of_a_cluster_in_use_begins_a_restore() {
     let (cluster, mut owner, _) = source().await;
 
     for group in cluster.node.groups().into_iter().skip(1) {
-        assert_eq!(code(restore(&cluster, group, Step::Begin(RestoreBegin {})).await), "not_empty");
+        assert_eq!(code(restore(&cluster, group, BEGIN).await), "not_empty");
         assert!(cluster.node.read(group).await.unwrap().restore().unwrap().is_none());
     }
 
-    let id = owner.record();
-    cluster.push(&owner.put(id, b"new")).await.unwrap();
+    cluster.add_record(&mut owner, b"new").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_wallet_is_created_once_group_1_begins_a_restore() {
     let cluster = Cluster::single().await;
 
-    restore(&cluster, GroupId::PUBLIC, Step::Begin(RestoreBegin {})).await.unwrap();
+    restore(&cluster, GroupId::PUBLIC, BEGIN).await.unwrap();
 
     for group in cluster.node.wallet_groups() {
         assert!(cluster.node.read(group).await.unwrap().restoring().unwrap());
@@ -169,17 +164,16 @@ async fn no_wallet_is_created_once_group_1_begins_a_restore() {
 async fn invalid_restore_steps_are_rejected() {
     let (source, _, group) = source().await;
     let (backup, target) = (Backup::export(&source, group).await, Cluster::single().await);
-    let begin = || Some(Step::Begin(RestoreBegin {}));
     let facts = Step::Facts(RestoreFacts { facts: vec![vec![1, 2, 3]] });
     let digest = Step::Finish(RestoreFinish { rows: 1, digest: vec![1] });
     for (group, step, expected) in [
         (group, Some(backup.rows(0)), "not_restoring"),
-        (GroupId(0), begin(), "wrong_group"),
-        (GroupId(99), begin(), "no_such_group"),
+        (GroupId(0), Some(BEGIN), "wrong_group"),
+        (GroupId(99), Some(BEGIN), "no_such_group"),
         (group, Some(facts), "malformed"),
         (group, Some(digest), "malformed"),
         (group, None, "malformed"),
-        (group, begin(), "ok"),
+        (group, Some(BEGIN), "ok"),
         (group, Some(backup.finish()), "restore_differs"),
         (group, Some(backup.rows(5)), "restore_gap"),
     ] {

@@ -1,6 +1,5 @@
 //! Three nodes: each one forwards requests to the leader, once, and a locked leader hands over.
 
-use crypto::es256::SoftwareKey;
 use prost::Message;
 use proto::admin::{TransferRequest, UnlockRequest};
 use proto::peer::forward_client::ForwardClient;
@@ -8,10 +7,9 @@ use proto::peer::forward_reply::Outcome;
 use proto::peer::{DescribeRequest, ForwardRequest};
 use proto::v1::{CreateRequest, ErrorDetail};
 use tonic::{Code, Request};
-use types::ChallengeUse;
 
 use crate::support::authority::as_operator;
-use crate::support::client::{new_rng, sign_invitation};
+use crate::support::client::new_key;
 use crate::support::cluster::{Cluster, Member, PASSPHRASE, Setup};
 use crate::support::owner::{Change, Owner, forged};
 use crate::support::{code, until};
@@ -38,15 +36,12 @@ async fn every_node_serves_reads_and_knows_revocations() {
     let cluster = Cluster::start(3, Setup::default()).await;
     let mut owner = Owner::new(1);
     cluster.create(&owner.first).await.unwrap();
-    let tablet = owner.device();
-    cluster.push(&owner.change(Change::add(&tablet))).await.unwrap();
+    let tablet = cluster.add_device(&mut owner).await;
     // Only one node accepts the answer to a challenge, and once. The others forward it.
-    let (invitation, key) =
-        (cluster.nodes[0].challenge().await, SoftwareKey::generate(&mut new_rng()));
-    let (usage, wallet) = (ChallengeUse::Session, owner.wallet());
-    let signed = sign_invitation(&invitation, usage, wallet, &tablet, &key);
+    let (wallet, key) = (owner.wallet(), new_key());
+    let signed = cluster.nodes[0].answer(wallet, &tablet, &key).await;
     let held = cluster.nodes[1].exchange(signed.clone(), key).await.unwrap();
-    let again = cluster.nodes[2].exchange(signed, SoftwareKey::generate(&mut new_rng())).await;
+    let again = cluster.nodes[2].exchange(signed, new_key()).await;
     assert_eq!(code(again), "challenge");
     for node in &cluster.nodes {
         assert_eq!(code(node.pull(&held).await), "ok");

@@ -5,12 +5,11 @@ use std::time::Duration;
 use axum::body::Body;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use crypto::es256::SoftwareKey;
 use proto::v1::{ChallengeReply, Session};
 use serde_json::{Value, json};
 use types::ChallengeUse;
 
-use crate::support::client::{Held, new_rng, sign_invitation};
+use crate::support::client::{Held, new_key, sign_invitation};
 use crate::support::cluster::Cluster;
 use crate::support::http::{
     Events, HOST, b64, body_of, by_operator, empty, path_of, request, with_json,
@@ -26,7 +25,7 @@ async fn open(cluster: &Cluster, owner: &Owner) -> Held {
         cluster: bytes(&invited.body["cluster"]).into(),
         expires: invited.body["expires"].as_u64().unwrap(),
     };
-    let (usage, key) = (ChallengeUse::Session, SoftwareKey::generate(&mut new_rng()));
+    let (usage, key) = (ChallengeUse::Session, new_key());
     let (challenge, signature) =
         sign_invitation(&invitation, usage, owner.wallet(), &owner.phone, &key);
     let body = json!({"challenge": b64(challenge), "signature": b64(signature)});
@@ -54,7 +53,7 @@ async fn a_wallet_is_created_changed_and_read() {
 
     // A push succeeds only if `if-match` names the head that it follows.
     let (before, id) = (tag(&owner), owner.record());
-    let push = body_of(&owner.put(id, b"sealed"));
+    let push = body_of(&owner.put(id, b"one"));
     let put = async |tag: &str| {
         let request = request("PUT", &format!("{path}/head")).header("if-match", tag);
         cluster.send(with_json(request, &push)).await

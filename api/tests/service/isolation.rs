@@ -3,15 +3,14 @@
 
 use axum::body::{Body, to_bytes};
 use bytes::Bytes;
-use crypto::es256::SoftwareKey;
 use prost::Message;
 use proto::v1::{LinksRequest, PullRequest};
 use serde_json::json;
 use services::methods::{Access, METHODS};
+use types::Commit;
 use types::commit::RecordHeader;
-use types::{ChallengeUse, Commit};
 
-use crate::support::client::{Held, PULL, new_rng, sign_invitation};
+use crate::support::client::{Held, PULL, new_key};
 use crate::support::cluster::Cluster;
 use crate::support::code;
 use crate::support::http::{b64, body_of, empty, frame, grpc, path_of, request, with_json};
@@ -168,10 +167,8 @@ async fn a_commit_with_a_foreign_part_changes_nothing() {
 async fn a_challenge_is_for_one_cluster() {
     let (one, owner, _) = Cluster::with_wallet().await;
     let (other, _, _) = Cluster::with_wallet().await;
-    let (invitation, key) = (one.challenge().await, SoftwareKey::generate(&mut new_rng()));
-    let (usage, wallet) = (ChallengeUse::Session, owner.wallet());
-    let signed = sign_invitation(&invitation, usage, wallet, &owner.phone, &key);
-    assert_eq!(code(other.exchange(signed, key).await), "challenge");
+    let signed = one.answer(owner.wallet(), &owner.phone, &new_key()).await;
+    assert_eq!(code(other.exchange(signed, new_key()).await), "challenge");
 }
 
 /// Attack 9: public responses reveal no wallet, no key, no data of a node and no counts.

@@ -18,7 +18,7 @@ use types::limits::MAIL_MAX;
 use types::{GroupId, RegisterId, RequestId};
 
 use crate::support::authority::as_operator;
-use crate::support::client::new_rng;
+use crate::support::client::{Held, new_rng};
 use crate::support::cluster::Cluster;
 use crate::support::owner::Owner;
 use crate::support::{code, until};
@@ -31,6 +31,13 @@ async fn keys(cluster: &Cluster) -> KeysReply {
 
 async fn public(cluster: &Cluster) -> Reader {
     cluster.node.read(GroupId::PUBLIC).await.unwrap()
+}
+
+async fn open_mailbox(cluster: &Cluster, held: &Held, mailbox: u8) -> String {
+    let (mailbox, message) = (vec![mailbox; 16].into(), vec![0].into());
+    let request = OpenMailboxRequest { mailbox, message, by_digits: false };
+    let request = cluster.with_session(held, "/holdfast.v1.Approvals/Open", request);
+    code(ApprovalsClient::new(cluster.routes.clone()).open(request).await)
 }
 
 async fn store(cluster: &Cluster, register: Register) {
@@ -60,14 +67,14 @@ async fn a_running_schedule_continues_and_no_clock_makes_it_destroy_early() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn registers_are_resealed_in_batches_and_a_damaged_one_holds_up_no_other() {
+async fn registers_are_reencrypted_in_batches_and_a_damaged_one_holds_up_no_other() {
     let (cluster, keyring) = (Cluster::single().await, ServerKeyring::locked());
     keyring.unlock(EpochKey::generate(&mut StdRng::seed_from_u64(1), 1).into());
     let ids = Vec::from_iter((0..200).map(|byte| RegisterId::from_bytes([byte; 32])));
     for id in &ids {
-        // The first one is sealed for another version.
+        // The first one is encrypted for another version.
         let version = if *id == ids[0] { 9 } else { 1 };
-        let value = keyring.seal_register(&mut new_rng(), *id, version, b"value").unwrap();
+        let value = keyring.encrypt_register(&mut new_rng(), *id, version, b"value").unwrap();
         store(&cluster, Register { id: *id, version: 1, value: value.into() }).await;
     }
     let entries = async || public(&cluster).await.position().unwrap().unwrap().index;
@@ -75,7 +82,7 @@ async fn registers_are_resealed_in_batches_and_a_damaged_one_holds_up_no_other()
 
     cluster.admin().rotate_keys(as_operator(EpochRequest::default())).await.unwrap();
 
-    until("the others are resealed", || async {
+    until("the others are encrypted anew", || async {
         let reader = public(&cluster).await;
         ids[1..].iter().all(|id| reader.register(*id).unwrap().unwrap().epoch() == 2)
     })
@@ -109,16 +116,13 @@ async fn a_used_invitation_leaves_the_permanent_registers_and_the_journal_says_s
 #[tokio::test(flavor = "multi_thread")]
 async fn mail_counts_against_the_quota_of_the_wallet_that_opened_the_mailbox() {
     let (cluster, _, held) = Cluster::with_wallet().await;
-    let approvals = || ApprovalsClient::new(cluster.routes.clone());
     for mailbox in [1, 2] {
-        let (mailbox, message) = (vec![mailbox; 16].into(), vec![0].into());
-        let request = OpenMailboxRequest { mailbox, message, by_digits: false };
-        let request = cluster.with_session(&held, "/holdfast.v1.Approvals/Open", request);
-        approvals().open(request).await.unwrap();
+        assert_eq!(open_mailbox(&cluster, &held, mailbox).await, "ok");
     }
     let send = async |mailbox, number, bytes| {
         let (mailbox, message) = (vec![mailbox; 16].into(), vec![0; bytes].into());
-        code(approvals().send(SendRequest { mailbox, number, message }).await)
+        let request = SendRequest { mailbox, number, message };
+        code(ApprovalsClient::new(cluster.routes.clone()).send(request).await)
     };
 
     for (mailbox, number) in (1..8).map(|number| (1, number)).chain([(2, 1), (2, 1)]) {
@@ -134,10 +138,7 @@ async fn actions_under_a_clock_that_was_ahead_use_up_no_later_quota() {
     let (cluster, owner, _) = Cluster::with_wallet().await;
     let open = async |mailbox| {
         let held = cluster.open(owner.wallet(), &owner.phone).await.unwrap();
-        let (mailbox, message) = (vec![mailbox; 16].into(), vec![0].into());
-        let request = OpenMailboxRequest { mailbox, message, by_digits: false };
-        let request = cluster.with_session(&held, "/holdfast.v1.Approvals/Open", request);
-        code(ApprovalsClient::new(cluster.routes.clone()).open(request).await)
+        open_mailbox(&cluster, &held, mailbox).await
     };
     cluster.advance_clock(40 * DAY);
     let mut mailbox = 0;

@@ -165,8 +165,7 @@ async fn streams_are_limited_per_node_wallet_and_member() {
         (limits.watches_per_wallet, limits.reads_per_member) = (1, 1);
     })
     .await;
-    let tablet = owner.device();
-    cluster.push(&owner.change(Change::add(&tablet))).await.unwrap();
+    let tablet = cluster.add_device(&mut owner).await;
     let tablet = cluster.open(owner.wallet(), &tablet).await.unwrap();
     let watch = cluster.watch(&phone).await.unwrap();
     assert_eq!(code(cluster.pull(&phone).await), "busy");

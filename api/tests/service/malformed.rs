@@ -3,15 +3,15 @@
 use std::time::{Duration, Instant};
 
 use axum::body::{Body, to_bytes};
-use crypto::es256::SoftwareKey;
+use futures::future::join_all;
 use proto::admin::{NodeRequest, TransferRequest};
 use proto::v1::{Commit, OpenSessionRequest, PullRequest, PushRequest, SignedLink};
 use serde_json::json;
 use services::methods::{Access, METHODS};
-use types::{ChallengeUse, WalletId};
+use types::WalletId;
 
 use crate::support::authority::as_operator;
-use crate::support::client::{WATCH, new_rng, pull_all, sign_invitation};
+use crate::support::client::{WATCH, new_key, pull_all};
 use crate::support::cluster::Cluster;
 use crate::support::http::{
     by_operator, empty, frame, grpc, grpc_code, path_of, request, with_json,
@@ -107,8 +107,7 @@ async fn a_second_message_or_invalid_metadata_has_no_effect() {
 #[tokio::test(flavor = "multi_thread")]
 async fn extreme_numbers_cause_no_fault() {
     let (cluster, mut owner, held) = Cluster::with_wallet().await;
-    let id = owner.record();
-    cluster.push(&owner.put(id, b"one")).await.unwrap();
+    cluster.add_record(&mut owner, b"one").await;
     for seq in [0, 1, 2, 3, u64::from(u32::MAX), i64::MAX as u64, u64::MAX - 1, u64::MAX] {
         for links in [0, 1, 2, 3, i32::MAX as u32, u32::MAX] {
             for at_least in [false, true] {
@@ -184,27 +183,42 @@ async fn strange_names_are_unknown_and_escaped() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_latency_of_a_denial_is_the_same_for_unknown_wallets() {
     const SAMPLES: usize = 500;
+    // A denial mostly waits, so several clients ask at once. Half of them begin with each wallet, so that a pause of
+    // the machine delays both samples alike.
+    const CLIENTS: usize = 4;
     let (cluster, mut owner, _) = Cluster::with_wallet().await;
-    let (stranger, key) = (owner.device(), SoftwareKey::generate(&mut new_rng()));
+    let (stranger, key) = (owner.device(), new_key());
     let mut unknown = *owner.wallet().as_bytes();
     unknown[31] ^= 1;
     let wallets = [owner.wallet(), WalletId::from_bytes(unknown)];
     let bound = 1.95 * (2.0 / SAMPLES as f64).sqrt();
-    let mut distances = Vec::new();
-    while distances.len() < 3 {
+    let client = async |first: usize| {
+        // A denial does not use up its challenge. So no client signs while another one measures.
+        let mut requests = Vec::new();
+        for wallet in wallets {
+            let (challenge, signature) = cluster.answer(wallet, &stranger, &key).await;
+            requests.push(OpenSessionRequest {
+                challenge: challenge.into(),
+                signature: signature.into(),
+            });
+        }
         let mut times = [Vec::new(), Vec::new()];
-        for turn in 0..2 * SAMPLES {
-            let (invitation, wallet) = (cluster.challenge().await, wallets[turn % 2]);
-            let (challenge, signature) =
-                sign_invitation(&invitation, ChallengeUse::Session, wallet, &stranger, &key);
-            let (challenge, signature) = (challenge.into(), signature.into());
-            let request = OpenSessionRequest { challenge, signature };
-            let began = Instant::now();
+        for turn in first..first + 2 * SAMPLES / CLIENTS {
+            let (request, began) = (requests[turn % 2].clone(), Instant::now());
             let result = cluster.devices().open_session(request).await;
             times[turn % 2].push(began.elapsed());
             assert_eq!(code(result), "denied");
         }
-        distances.push(distance(&mut times));
+        times
+    };
+
+    let mut distances = Vec::new();
+    while distances.len() < 3 {
+        let by_client = join_all((0..CLIENTS).map(client)).await;
+        let times =
+            [0, 1].map(|at| Vec::from_iter(by_client.iter().flat_map(|times| times[at].clone())));
+        assert!(times.iter().flatten().all(|time| time.as_millis() >= 20), "a denial was early");
+        distances.push(distance(times));
         if distances.last() <= Some(&bound) {
             return;
         }
@@ -213,13 +227,12 @@ async fn the_latency_of_a_denial_is_the_same_for_unknown_wallets() {
 }
 
 /// The greatest distance between the two empirical distributions.
-fn distance(times: &mut [Vec<Duration>; 2]) -> f64 {
-    let [first, second] = times;
+fn distance([mut first, mut second]: [Vec<Duration>; 2]) -> f64 {
     first.sort_unstable();
     second.sort_unstable();
     let below = |sample: &[Duration], time| {
         sample.partition_point(|taken| *taken <= time) as f64 / sample.len() as f64
     };
     let all = first.iter().chain(second.iter());
-    all.map(|time| (below(first, *time) - below(second, *time)).abs()).fold(0.0, f64::max)
+    all.map(|time| (below(&first, *time) - below(&second, *time)).abs()).fold(0.0, f64::max)
 }

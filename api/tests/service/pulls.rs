@@ -9,7 +9,7 @@ use tonic::{Status, Streaming};
 use types::commit::RecordHeader;
 use types::{Entries, HeadHash, RecordId, SignedHead, SignedLink};
 
-use crate::support::client::{Held, PULL, pull_all};
+use crate::support::client::{Held, pull_all};
 use crate::support::cluster::Cluster;
 use crate::support::owner::{Change, Owner};
 use crate::support::{code, detail};
@@ -85,14 +85,13 @@ fn since(owner: &Owner) -> PullRequest {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_pull_shows_the_whole_wallet_or_the_changes_since_a_head() {
     let (cluster, mut owner, held) = Cluster::with_wallet().await;
-    let (kept, gone, big) = (owner.record(), owner.record(), owner.record());
-    cluster.push(&owner.put(kept, b"kept")).await.unwrap();
-    cluster.push(&owner.put(gone, b"gone")).await.unwrap();
+    let kept = cluster.add_record(&mut owner, b"kept").await;
+    let gone = cluster.add_record(&mut owner, b"gone").await;
     let before = since(&owner);
     let unchanged = pull(&cluster, &held, before.clone()).await;
     assert!(unchanged.unchanged && unchanged.envelopes.is_empty() && unchanged.hashes.is_empty());
     cluster.push(&owner.change(Change::remove(&[gone]))).await.unwrap();
-    cluster.push(&owner.put(big, &[7; 200_000])).await.unwrap();
+    let big = cluster.add_record(&mut owner, &[7; 200_000]).await;
 
     let changed = pull(&cluster, &held, before).await;
     assert!(!changed.unchanged && !changed.full);
@@ -125,8 +124,7 @@ async fn frames_stay_below_a_mebibyte() {
         let change = owner.new_records(4, 250_000);
         cluster.push(&owner.change(change)).await.unwrap();
     }
-    let request = cluster.with_session(&held, PULL, pull_all(&held));
-    let mut frames = cluster.wallets().pull(request).await.unwrap().into_inner();
+    let mut frames = cluster.begin_pull(&held, pull_all(&held)).await.unwrap();
     let (mut largest, mut envelopes) = (0, 0);
     while let Some(frame) = frames.message().await.unwrap() {
         largest = largest.max(prost::Message::encoded_len(&frame));
@@ -144,16 +142,14 @@ async fn the_trail_leads_back_to_a_head_that_a_device_signed() {
     cluster.push(&added).await.unwrap();
     let pulled = pull(&cluster, &held, pull_all(&held)).await;
     assert_eq!((pulled.head, pulled.trail), (Some(added.head), vec![by_device]));
-    let id = owner.record();
-    cluster.push(&owner.put(id, b"by the phone")).await.unwrap();
+    cluster.add_record(&mut owner, b"by the phone").await;
     assert!(pull(&cluster, &held, pull_all(&held)).await.trail.is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_weaker_read_never_shows_less_than_the_named_head() {
     let (cluster, mut owner, held) = Cluster::with_wallet().await;
-    let id = owner.record();
-    cluster.push(&owner.put(id, b"one")).await.unwrap();
+    let id = cluster.add_record(&mut owner, b"one").await;
     let at_least = |owner: &Owner| PullRequest { at_least: true, ..since(owner) };
     assert!(pull(&cluster, &held, at_least(&owner)).await.unchanged);
     owner.put(id, b"never pushed");
@@ -222,8 +218,7 @@ async fn a_watch_shows_every_change_until_its_session_expires() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_revocation_ends_all_reads_within_a_second() {
     let (cluster, mut owner, _) = Cluster::with_wallet().await;
-    let tablet = owner.device();
-    cluster.push(&owner.change(Change::add(&tablet))).await.unwrap();
+    let tablet = cluster.add_device(&mut owner).await;
     let held = cluster.open(owner.wallet(), &tablet).await.unwrap();
     cluster.pull(&held).await.unwrap();
     let mut frames = cluster.watch(&held).await.unwrap();

@@ -39,8 +39,7 @@ async fn a_repeated_push_has_one_effect_and_the_same_answer() {
 #[tokio::test(flavor = "multi_thread")]
 async fn every_broken_rule_has_its_code() {
     let (cluster, mut owner, _) = Cluster::with_wallet().await;
-    let id = owner.record();
-    cluster.push(&owner.put(id, b"one")).await.unwrap();
+    let id = cluster.add_record(&mut owner, b"one").await;
     let good = owner.draft(Change::put(id, b"two"));
     let (stranger, recovery, tree) = (owner.device(), owner.code.member_keys(), [1; 32]);
     let signature = MemberSignature { member: owner.phone.id(), signature: [1; 64] };
@@ -107,8 +106,7 @@ async fn a_revoked_device_cannot_push_and_the_key_must_be_rotated() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_erased_wallet_accepts_no_push_and_shows_nothing() {
     let (cluster, mut owner, held) = Cluster::with_wallet().await;
-    let id = owner.record();
-    cluster.push(&owner.put(id, b"one")).await.unwrap();
+    let id = cluster.add_record(&mut owner, b"one").await;
     let late = owner.draft(Change::put(id, b"two"));
     let code_keys = owner.code.member_keys();
     let erase = Change { signer: Some(&code_keys), erase: true, ..Change::default() };

@@ -6,16 +6,12 @@ use crypto::es256::SoftwareKey;
 use crypto::{MemberKeys, SoftwareMember};
 use proto::v1::{ChallengeRequest, OpenReply, OpenRequest};
 use tonic::{Code, Request, Status};
-use types::{Challenge, ChallengeUse, ClusterId, MemberId, Suite, WalletId};
+use types::{Challenge, ChallengeUse, ClusterId, MemberId, WalletId};
 
-use crate::support::client::{Held, LINKS, PULL, new_rng, pull_all, sign, sign_invitation};
+use crate::support::client::{Held, LINKS, PULL, new_key, pull_all, sign, sign_invitation};
 use crate::support::cluster::Cluster;
 use crate::support::owner::{Change, Owner};
 use crate::support::{code, detail};
-
-fn new_key() -> SoftwareKey {
-    SoftwareKey::generate(&mut new_rng())
-}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_session_lasts_fifteen_minutes_and_its_challenge_one() {
@@ -23,10 +19,7 @@ async fn a_session_lasts_fifteen_minutes_and_its_challenge_one() {
     assert_eq!(held.session.wallet.as_ref(), owner.wallet().as_bytes());
     let left_s = held.session.expires - cluster.now_s();
     assert!((890..=900).contains(&left_s), "{left_s} s");
-    let answer = async || {
-        let (invitation, phone) = (cluster.challenge().await, &owner.phone);
-        sign_invitation(&invitation, ChallengeUse::Session, owner.wallet(), phone, &new_key())
-    };
+    let answer = async || cluster.answer(owner.wallet(), &owner.phone, &new_key()).await;
     let (once, late) = (answer().await, answer().await);
     assert_eq!(code(cluster.exchange(once.clone(), new_key()).await), "ok");
     assert_eq!(code(cluster.exchange(once, new_key()).await), "challenge", "used");
@@ -51,9 +44,7 @@ async fn strangers_learn_nothing_from_a_rejected_challenge() {
         (unknown, &owner.phone, 0),
         (own, &owner.phone, 1),
     ] {
-        let invitation = cluster.challenge().await;
-        let (challenge, mut signature) =
-            sign_invitation(&invitation, ChallengeUse::Session, wallet, keys, &new_key());
+        let (challenge, mut signature) = cluster.answer(wallet, keys, &new_key()).await;
         signature[40] ^= flip;
         let status = cluster.exchange((challenge, signature), new_key()).await.err().unwrap();
         assert_eq!(status.code(), Code::Unauthenticated);
@@ -66,17 +57,8 @@ async fn strangers_learn_nothing_from_a_rejected_challenge() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_challenge_must_have_the_values_of_its_invitation() {
     let (cluster, owner, _) = Cluster::with_wallet().await;
-    let invitation = cluster.challenge().await;
-    let valid = Challenge {
-        suite: Suite::P256,
-        usage: ChallengeUse::Session,
-        cluster: ClusterId::parse(&invitation.cluster).unwrap(),
-        wallet: owner.wallet(),
-        member: owner.phone.id(),
-        nonce: invitation.nonce.as_ref().try_into().unwrap(),
-        ephemeral: *new_key().public(),
-        expires_s: invitation.expires,
-    };
+    let (answer, _) = cluster.answer(owner.wallet(), &owner.phone, &new_key()).await;
+    let valid = Challenge::parse(&answer).unwrap();
     let (mut nonce, mut other_node) = (valid.nonce, valid.nonce);
     nonce[31] ^= 1;
     other_node[0] = 0xff;

@@ -4,7 +4,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use axum::Router;
 use crypto::es256::SoftwareKey;
-use crypto::{MemberKeys, dpop, sign_challenge};
+use crypto::{MemberKeys, SoftwareMember, dpop, sign_challenge};
+use futures::TryStreamExt;
 use proto::admin::admin_client::AdminClient;
 use proto::v1::devices_client::DevicesClient;
 use proto::v1::pull_reply::Part;
@@ -18,10 +19,10 @@ use rand::SeedableRng;
 use rand::rngs::StdRng;
 use services::RequestLimits;
 use tonic::{Request, Status, Streaming};
-use types::{Challenge, ChallengeUse, ClusterId, Commit, Suite, WalletId};
+use types::{Challenge, ChallengeUse, ClusterId, Commit, RecordId, Suite, WalletId};
 
 use super::cluster::{Cluster, Member};
-use super::owner::Owner;
+use super::owner::{Change, Owner};
 
 pub const PULL: &str = "/holdfast.v1.Wallets/Pull";
 pub const WATCH: &str = "/holdfast.v1.Wallets/Watch";
@@ -31,6 +32,11 @@ pub const LINKS: &str = "/holdfast.v1.Devices/Links";
 pub fn new_rng() -> StdRng {
     static CALLS: AtomicU64 = AtomicU64::new(1000);
     StdRng::seed_from_u64(CALLS.fetch_add(1, Ordering::Relaxed))
+}
+
+/// A key for a session.
+pub fn new_key() -> SoftwareKey {
+    SoftwareKey::generate(&mut new_rng())
 }
 
 /// A session and its key.
@@ -82,11 +88,22 @@ impl Member {
     }
 
     pub async fn push(&self, commit: &Commit) -> Result<PushReply, Status> {
-        Ok(self
-            .wallets()
-            .push(PushRequest { receipt: false, commit: Some(commit.into()) })
-            .await?
-            .into_inner())
+        let request = PushRequest { receipt: false, commit: Some(commit.into()) };
+        Ok(self.wallets().push(request).await?.into_inner())
+    }
+
+    /// Pushes a new record, and returns its id.
+    pub async fn add_record(&self, owner: &mut Owner, data: &[u8]) -> RecordId {
+        let id = owner.record();
+        self.push(&owner.put(id, data)).await.unwrap();
+        id
+    }
+
+    /// Pushes a new device, and returns its keys.
+    pub async fn add_device(&self, owner: &mut Owner) -> SoftwareMember {
+        let device = owner.device();
+        self.push(&owner.change(Change::add(&device))).await.unwrap();
+        device
     }
 
     pub async fn challenge(&self) -> ChallengeReply {
@@ -95,9 +112,18 @@ impl Member {
 
     /// Opens a session for a device.
     pub async fn open(&self, wallet: WalletId, keys: &dyn MemberKeys) -> Result<Held, Status> {
-        let (invitation, key) = (self.challenge().await, SoftwareKey::generate(&mut new_rng()));
-        let signed = sign_invitation(&invitation, ChallengeUse::Session, wallet, keys, &key);
-        self.exchange(signed, key).await
+        let key = new_key();
+        self.exchange(self.answer(wallet, keys, &key).await, key).await
+    }
+
+    /// Answers a new challenge of this node for a session with this key.
+    pub async fn answer(
+        &self,
+        wallet: WalletId,
+        keys: &dyn MemberKeys,
+        key: &SoftwareKey,
+    ) -> (Vec<u8>, Vec<u8>) {
+        sign_invitation(&self.challenge().await, ChallengeUse::Session, wallet, keys, key)
     }
 
     /// Exchanges a signed challenge for a session.
@@ -119,12 +145,8 @@ impl Member {
 
     /// All parts of a pull.
     pub async fn pull_since(&self, held: &Held, request: PullRequest) -> Result<Vec<Part>, Status> {
-        let mut frames = self.begin_pull(held, request).await?;
-        let mut parts = Vec::new();
-        while let Some(PullReply { part }) = frames.message().await? {
-            parts.push(part.unwrap());
-        }
-        Ok(parts)
+        let frames = self.begin_pull(held, request).await?;
+        frames.map_ok(|frame| frame.part.unwrap()).try_collect().await
     }
 
     pub async fn begin_pull(
@@ -145,12 +167,7 @@ impl Member {
     pub async fn links(&self, held: &Held, from: u32) -> Result<Vec<SignedLink>, Status> {
         let message = LinksRequest { wallet: held.session.wallet.clone(), from };
         let request = self.with_session(held, LINKS, message);
-        let mut frames = self.devices().links(request).await?.into_inner();
-        let mut links = Vec::new();
-        while let Some(link) = frames.message().await? {
-            links.push(link);
-        }
-        Ok(links)
+        self.devices().links(request).await?.into_inner().try_collect().await
     }
 
     /// A request to a method, with token and proof.

@@ -39,7 +39,6 @@ const GROUPS: u32 = 2;
 pub struct Cluster {
     /// The nodes, in the order of their ids.
     pub nodes: Vec<Member>,
-    _authority: Authority,
 }
 
 impl Deref for Cluster {
@@ -96,7 +95,7 @@ fn keyring(directory: &Path, is_locked: bool) -> Keyring {
     let (file, passphrase) = (directory.join("epoch.key"), Secret::new(PASSPHRASE.to_vec()));
     let (bytes, protection) = match is_locked {
         true => (
-            epoch_key().to_sealed_file(&mut rand::rng(), &passphrase, Argon2Cost::FLOOR),
+            epoch_key().to_encrypted_file(&mut rand::rng(), &passphrase, Argon2Cost::FLOOR),
             Protection::Passphrase,
         ),
         false => (epoch_key().to_file().expose().to_vec(), Protection::Plain),
@@ -133,7 +132,7 @@ impl Cluster {
         let peers = nodes.iter().map(|member| member.node.config().peer.clone()).collect();
         let (wallet_groups, allow_single_dc) = (GROUPS, count < 3);
         let request = BootstrapRequest { peers, wallet_groups, allow_single_dc, region: 0 };
-        let cluster = Self { nodes, _authority: authority };
+        let cluster = Self { nodes };
         cluster.admin().bootstrap(as_operator(request)).await.unwrap();
         until("every node knows every group's leader", || async {
             cluster.nodes.iter().all(|Member { node, .. }| {

@@ -71,7 +71,7 @@ impl Owner {
         let genesis = link(None, &[&phone, &keys], LinkPayload::Genesis(genesis));
         let mut membership = Membership::genesis(&genesis).unwrap();
         let key = WalletKey::generate(&mut rng, membership.wallet());
-        let members: Vec<_> = membership.seal_members().map(|state| state.member).collect();
+        let members: Vec<_> = membership.grantees().map(|state| state.member).collect();
         let rotate = LinkPayload::Rotate(key.rotate(&mut rng, None, &members).unwrap());
         let links = vec![genesis, link(Some(&membership), &[&phone], rotate)];
         membership.admit(&links[1]).unwrap();
@@ -163,7 +163,7 @@ impl Owner {
             links.push(link);
         };
         if let Some(new) = change.add {
-            let seal = Some(self.key.seal_to(&mut self.rng, new.member()).unwrap());
+            let seal = Some(self.key.grant_to(&mut self.rng, new.member()).unwrap());
             let add = Add { member: *new.member(), generation: membership.generation(), seal };
             admit(&mut membership, &[signer, new], LinkPayload::Add(add));
         }
@@ -173,7 +173,7 @@ impl Owner {
         }
         let key = change.rotate.then(|| {
             let next = self.key.successor(&mut self.rng);
-            let members: Vec<_> = membership.seal_members().map(|state| state.member).collect();
+            let members: Vec<_> = membership.grantees().map(|state| state.member).collect();
             let rotate = next.rotate(&mut self.rng, Some(&self.key), &members).unwrap();
             admit(&mut membership, &[signer], LinkPayload::Rotate(rotate));
             next
@@ -188,7 +188,7 @@ impl Owner {
         let envelopes: Vec<Bytes> = put
             .iter()
             .map(|(id, data)| {
-                current.seal_record(rng, id, self.entries.version(id) + 1, data).unwrap().into()
+                current.encrypt_record(rng, id, self.entries.version(id) + 1, data).unwrap().into()
             })
             .collect();
         let headers = envelopes.iter().map(|envelope| RecordHeader::parse(envelope).unwrap());
