@@ -21,6 +21,7 @@ use std::{
     fmt::{Debug, Display},
     fs,
     net::SocketAddr,
+    ops::RangeInclusive,
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -182,10 +183,7 @@ struct Checker<'a> {
 impl Checker<'_> {
     fn check(&self, mut settings: Settings) -> Result<Config, FileError> {
         for (key, value, range) in settings.numbers() {
-            if !range.contains(&value) {
-                let allowed = format!("a whole number from {} to {}", range.start(), range.end());
-                return Err(self.invalid(key, format_args!("is {value}"), allowed));
-            }
+            self.in_range(key, value, range)?;
         }
         let (public, peer, metrics) = self.listen(&settings.listen)?;
         self.advertise(&mut settings.advertise, public, peer)?;
@@ -238,6 +236,11 @@ impl Checker<'_> {
 
     fn is(&self, key: &str, value: &dyn Debug, allowed: &str) -> FileError {
         self.invalid(key, format_args!("is {value:?}"), allowed)
+    }
+
+    fn in_range(&self, key: &str, value: u64, range: RangeInclusive<u64>) -> Result<(), FileError> {
+        let allowed = format!("a whole number from {} to {}", range.start(), range.end());
+        if range.contains(&value) { Ok(()) } else { Err(self.is(key, &value, &allowed)) }
     }
 
     /// Relative paths start at the configuration file's directory, so the whole directory can be moved.

@@ -17,14 +17,14 @@ use types::{Argon2Cost, PassphraseFront, Secret};
 /// Number of a new cluster's first epoch.
 const FIRST: u32 = 1;
 
-/// Generates a key and returns the content of its file, sealed if there is a passphrase.
+/// Generates a key and returns the content of its file, encrypted if there is a passphrase.
 pub fn generate(passphrase: Option<&Secret>) -> Secret {
     let mut rng = kms::rng();
     let key = EpochKey::generate(&mut rng, FIRST);
     match passphrase {
         None => key.to_file(),
         Some(passphrase) => {
-            Secret::new(key.to_sealed_file(&mut rng, passphrase, Argon2Cost::FLOOR))
+            Secret::new(key.to_encrypted_file(&mut rng, passphrase, Argon2Cost::FLOOR))
         }
     }
 }
@@ -75,13 +75,16 @@ fn seal(key: &EpochKeyFile) -> Result<Seal, FileError> {
 
 fn key_file(file: &Path, protection: Protection, hint: &str) -> Result<KeyFile, FileError> {
     let bytes = read_secret(file)?;
-    let is_sealed = EpochKey::is_sealed_file(bytes.expose());
+    let is_encrypted = EpochKey::is_encrypted_file(bytes.expose());
     match protection {
-        Protection::Plain if is_sealed && PassphraseFront::split(bytes.expose()).is_ok() => Err(
-            FileError::new(file, format_args!("sealed with a passphrase or with shares; {hint}")),
-        ),
-        Protection::Passphrase | Protection::Shares if !is_sealed => {
-            Err(FileError::new(file, format_args!("not sealed; {hint}")))
+        Protection::Plain if is_encrypted && PassphraseFront::split(bytes.expose()).is_ok() => {
+            Err(FileError::new(
+                file,
+                format_args!("encrypted with a passphrase or with shares; {hint}"),
+            ))
+        }
+        Protection::Passphrase | Protection::Shares if !is_encrypted => {
+            Err(FileError::new(file, format_args!("not encrypted; {hint}")))
         }
         _ => KeyFile::open(file, protection).map_err(|error| {
             FileError::new(
@@ -92,7 +95,7 @@ fn key_file(file: &Path, protection: Protection, hint: &str) -> Result<KeyFile, 
     }
 }
 
-/// Tries data keys of a backup with a key file that is not sealed, as a node with that file would.
+/// Tries data keys of a backup with a key file that is not encrypted, as a node with that file would.
 ///
 /// # Errors
 /// The file has no such key, or the request is invalid.
@@ -104,7 +107,7 @@ pub async fn open_keys(file: &Path, request: &OpenKeysRequest) -> Result<OpenKey
 
 /// The secrets that open a key file.
 pub enum Opening {
-    /// None: the file is not sealed.
+    /// None: the file is not encrypted.
     Plain,
     /// Its passphrase.
     Passphrase(Secret),
@@ -118,7 +121,7 @@ fn open(path: &Path, opening: &Opening) -> Result<KeyFile, FileError> {
     let file = key_file(
         path,
         protection,
-        "a sealed file needs --passphrase-file or --share-file, and no other does",
+        "an encrypted file needs --passphrase-file or --share-file, and no other does",
     )?;
     let missing = match opening {
         Opening::Plain => Ok(0),
@@ -131,7 +134,7 @@ fn open(path: &Path, opening: &Opening) -> Result<KeyFile, FileError> {
     }
 }
 
-/// Seals the key of a file with a new secret. Returns the content of the new file, and the shares of the secret.
+/// Encrypts the key of a file with a new secret. Returns the content of the new file, and the shares of the secret.
 ///
 /// # Errors
 /// The file does not open.
@@ -145,7 +148,7 @@ pub fn split(
         (open(path, opening)?.key().ok_or_else(|| FileError::new(path, "is locked"))?, kms::rng());
     let secret = Secret32::random(&mut rng);
     let file =
-        key.to_sealed_file(&mut rng, &Secret::new(secret.expose().to_vec()), Argon2Cost::FLOOR);
+        key.to_encrypted_file(&mut rng, &Secret::new(secret.expose().to_vec()), Argon2Cost::FLOOR);
     let shares =
         shamir::split(&mut rng, &secret, std::array::from_fn(|at| file[at]), threshold, count);
     Ok((Secret::new(file), shares.iter().map(shamir::Share::to_text).collect()))
@@ -176,20 +179,22 @@ mod tests {
     }
 
     #[test]
-    fn a_plain_key_opens_at_start_and_a_sealed_one_with_its_passphrase() {
+    fn a_plain_key_opens_at_start_and_an_encrypted_one_with_its_passphrase() {
         let (plain, _file) = key_file(EpochKeySource::File, &generate(None));
         assert!(!keyring(&plain).unwrap().is_locked());
 
         let passphrase = Secret::new(b"correct horse".to_vec());
-        let (sealed, _file) = key_file(EpochKeySource::Passphrase, &generate(Some(&passphrase)));
-        assert!(keyring(&sealed).unwrap().is_locked());
+        let (encrypted, _file) = key_file(EpochKeySource::Passphrase, &generate(Some(&passphrase)));
+        assert!(keyring(&encrypted).unwrap().is_locked());
         assert!(
-            open(&sealed.file, &Opening::Passphrase(Secret::new(b"battery staple".to_vec())))
+            open(&encrypted.file, &Opening::Passphrase(Secret::new(b"battery staple".to_vec())))
                 .is_err()
         );
-        assert!(open(&sealed.file, &Opening::Passphrase(passphrase)).unwrap().key().is_some());
+        assert!(open(&encrypted.file, &Opening::Passphrase(passphrase)).unwrap().key().is_some());
 
-        for (key, source) in [(plain, EpochKeySource::Passphrase), (sealed, EpochKeySource::File)] {
+        for (key, source) in
+            [(plain, EpochKeySource::Passphrase), (encrypted, EpochKeySource::File)]
+        {
             let refused = keyring(&EpochKeyFile { source, ..key }).err().unwrap().to_string();
             assert!(refused.contains("set epoch_key.source"), "{refused}");
         }

@@ -79,14 +79,9 @@ impl Local {
 
     /// Waits until this node leads group 0, or until it does not.
     pub async fn until_leads(&self, wanted: bool) {
-        while self.leads_cluster() != wanted {
+        while self.node.is_leader(GroupId::SYSTEM) != wanted {
             tokio::time::sleep(Duration::from_millis(500)).await;
         }
-    }
-
-    /// Whether this node leads group 0, as far as it knows.
-    pub fn leads_cluster(&self) -> bool {
-        self.node.is_leader(GroupId::SYSTEM)
     }
 
     /// This node's state of group 0, however old; `None` outside a cluster.
@@ -105,7 +100,7 @@ impl Local {
         let archives = self.cluster_state().and_then(|state| state.archives().ok());
         let is_restored = || self.node.replica(GroupId::PUBLIC).ok()?.restore().ok()?;
         match archives.and_then(|archives| archives.scheduled.newest) {
-            None => self.node.level() >= store::formats::RECOVERY_LEVEL,
+            None => self.node.level() >= store::formats::RECOVERABLE_LEVEL,
             Some(newest) => {
                 services::has_no_wallets(&newest) && is_restored().is_some() && self.has_wallets()
             }

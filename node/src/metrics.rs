@@ -4,7 +4,6 @@ use crate::{files::certificates, settings::Settings};
 use net::CertificateExpiry;
 use net::metrics::Guarantee::{Audited, SelfHealing};
 use net::metrics::{MetricInfo, Registry, Unit};
-use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::{family::Family, gauge::Gauge};
 use std::env;
 use time::OffsetDateTime;
@@ -13,31 +12,24 @@ const SESSION_TOKEN: &str = "AWS_SESSION_TOKEN";
 /// Longest life of temporary credentials at AWS STS.
 const SESSION_MAX_S: i64 = 36 * 3600;
 
-#[derive(Clone, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
-struct VersionLabel {
-    version: &'static str,
-}
-
-#[derive(Clone, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
-struct CertificateLabel {
-    certificate: String,
-}
+/// The name and the value of a metric's only label.
+type Label = [(&'static str, String); 1];
 
 /// Metrics of the program itself.
 #[derive(Clone)]
 pub(crate) struct ProgramMetrics {
-    expiry: Family<CertificateLabel, Gauge>,
+    expiry: Family<Label, Gauge>,
     pub(crate) audit_export_failing: Gauge,
 }
 
 impl ProgramMetrics {
     /// Registers the metrics.
     pub(crate) fn register(registry: &mut Registry) -> Self {
-        let build = registry.show(
-            MetricInfo::new("build_info", "1, with the version of this program").by(&["version"]),
-            Family::<VersionLabel, Gauge>::default(),
-        );
-        build.get_or_create(&VersionLabel { version: env!("CARGO_PKG_VERSION") }).set(1);
+        let build: Family<Label, Gauge> =
+            MetricInfo::new("build_info", "1, with the version of this program")
+                .by(&["version"])
+                .register(registry);
+        build.get_or_create(&[("version", env!("CARGO_PKG_VERSION").to_owned())]).set(1);
         let dropped = MetricInfo::new(
             "log_lines_dropped",
             "Log lines that were dropped because standard error was blocked or closed",
@@ -58,8 +50,8 @@ impl ProgramMetrics {
         .shows(&[Audited])
         .alert("1: read the node's log");
         ProgramMetrics {
-            expiry: registry.show(expiry, Family::default()),
-            audit_export_failing: registry.show(export, Gauge::default()),
+            expiry: expiry.register(registry),
+            audit_export_failing: export.register(registry),
         }
     }
 
@@ -71,7 +63,7 @@ impl ProgramMetrics {
     }
 
     fn set_end(&self, name: &str, ends_s: i64) {
-        self.expiry.get_or_create(&CertificateLabel { certificate: name.to_owned() }).set(ends_s);
+        self.expiry.get_or_create(&[("certificate", name.to_owned())]).set(ends_s);
     }
 
     /// Sets the expiry of the credentials and private authorities of other servers. Of several authorities in one

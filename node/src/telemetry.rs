@@ -47,7 +47,7 @@ pub fn init(config: &Config) -> Result<Telemetry, FileError> {
         LogFormat::Json => {
             let node = &config.identity.name;
             ecs::log_panics(node);
-            lines.event_format(ecs::Ecs::new(node)).boxed()
+            lines.event_format(ecs::Ecs { node: node.clone() }).boxed()
         }
     };
     // Fails only if a subscriber is already installed, as in tests.

@@ -18,11 +18,9 @@ use tonic::Code;
 use types::tree::{inclusion_proof, tree_hash};
 use types::{GroupId, TreeHash};
 
-use crate::backup::{Archive, BackupError};
+use crate::backup::{Archive, BackupError, Result};
 use crate::cluster::nodes::Nodes;
 pub use verify::{Finding, Kind, Verified, verify};
-
-type Result<T> = std::result::Result<T, BackupError>;
 
 /// A place that has the files of the log.
 pub enum Source {
@@ -39,7 +37,7 @@ impl Source {
     ///
     /// # Errors
     /// The location is none of these.
-    pub fn open(location: &str, ca_pem: Option<&[u8]>) -> std::result::Result<Source, FileError> {
+    pub fn open(location: &str, ca_pem: Option<&[u8]>) -> Result<Source, FileError> {
         if !location.starts_with("http") || !location.contains("://") {
             return Archive::open(location).map(Source::Archive);
         }
@@ -111,11 +109,7 @@ impl Source {
     }
 }
 
-fn open_checkpoint(
-    note: &str,
-    key: &Verifier,
-    group: GroupId,
-) -> std::result::Result<Checkpoint, String> {
+fn open_checkpoint(note: &str, key: &Verifier, group: GroupId) -> Result<Checkpoint, String> {
     let checkpoint = Checkpoint::open(note, key).map_err(|error| error.to_string())?;
     if checkpoint.group == group {
         Ok(checkpoint)
@@ -135,7 +129,7 @@ pub struct Log<'a> {
 }
 
 /// Gives the hash of a complete subtree, or names the tile that has to be read first.
-type Subtrees<'a> = &'a dyn Fn(u32, u64) -> std::result::Result<TreeHash, Option<Tile>>;
+type Subtrees<'a> = &'a dyn Fn(u32, u64) -> Result<TreeHash, Option<Tile>>;
 
 impl Log<'_> {
     fn file(&self, tile: Tile) -> String {
@@ -145,7 +139,7 @@ impl Log<'_> {
     /// Runs a computation on the tree, and reads the tiles that it needs.
     async fn compute<T>(
         &self,
-        computation: impl Fn(Subtrees<'_>) -> std::result::Result<T, Option<Tile>>,
+        computation: impl Fn(Subtrees<'_>) -> Result<T, Option<Tile>>,
     ) -> Result<T> {
         let mut tiles = BTreeMap::<Tile, Vec<TreeHash>>::new();
         loop {

@@ -37,6 +37,7 @@ mod tests;
 pub use archive::Archive;
 pub(crate) use archive::Put;
 pub use drill::{DrillReport, drill};
+pub(crate) use error::Result;
 pub use error::{BackupError, Damage};
 pub use journal::{JournalReach, JournalRound, JournalWriter};
 pub use keys::KeySource;

@@ -56,12 +56,8 @@ struct Findings<'a>(&'a str, Vec<Finding>);
 impl Findings<'_> {
     fn add(&mut self, check: &'static str, found: impl Display, is_ok: bool, remedy: impl Display) {
         let remedy = (!is_ok).then(|| remedy.to_string());
-        self.1.push(Finding {
-            subject: self.0.to_owned(),
-            check,
-            found: found.to_string(),
-            remedy,
-        });
+        let (subject, found) = (self.0.to_owned(), found.to_string());
+        self.1.push(Finding { subject, check, found, remedy });
     }
 }
 

@@ -52,16 +52,8 @@ impl Checker<'_> {
                 "at most 32 letters, digits and hyphens",
             ));
         }
-        if !(1..=256).contains(&seal.sessions) {
-            return Err(self.is(&key("sessions"), &seal.sessions, "a whole number from 1 to 256"));
-        }
-        if !(100..=60_000).contains(&seal.timeout_ms) {
-            return Err(self.is(
-                &key("timeout_ms"),
-                &seal.timeout_ms,
-                "a whole number from 100 to 60000",
-            ));
-        }
+        self.in_range(&key("sessions"), seal.sessions, 1..=256)?;
+        self.in_range(&key("timeout_ms"), seal.timeout_ms, 100..=60_000)?;
         match seal.source {
             source if source != EpochKeySource::Transit && seal.login != TransitLogin::Token => {
                 Err(self.invalid(&key("login"), "is set without a transit engine", "\"token\""))

@@ -101,9 +101,8 @@ impl RunError {
     }
 
     pub(super) fn listener_ended(ended: Result<(), JoinError>) -> RunError {
-        RunError::ListenerEnded(match ended {
-            Ok(()) => "without a reason".into(),
-            Err(error) => error.to_string(),
-        })
+        RunError::ListenerEnded(
+            ended.err().map_or("without a reason".into(), |error| error.to_string()),
+        )
     }
 }

@@ -14,7 +14,7 @@
 
 use std::{
     error::Error,
-    fmt::{self, Debug, Write as _},
+    fmt::{self, Debug},
 };
 
 use opentelemetry::{Context, trace::TraceContextExt};
@@ -40,13 +40,7 @@ const FIELD_SETS: [&str; 4] = ["event.", "error.", "trace.", "span."];
 
 /// Formats events as ECS lines.
 pub(super) struct Ecs {
-    node: String,
-}
-
-impl Ecs {
-    pub(super) fn new(node: &str) -> Ecs {
-        Ecs { node: node.to_owned() }
-    }
+    pub(super) node: String,
 }
 
 impl<S, N> FormatEvent<S, N> for Ecs
@@ -143,12 +137,12 @@ impl Visit for Fields {
 
 /// Formats one line without the newline.
 fn line(node: &str, at: OffsetDateTime, level: &str, logger: &str, fields: &Fields) -> String {
-    let mut line = Line(String::from("{"));
     let (date, (hour, minute, second, ms)) = (at.date(), at.time().as_hms_milli());
     let at = format!("{date}T{hour:02}:{minute:02}:{second:02}.{ms:03}Z");
-    for (name, value) in [
+    let level = level.to_ascii_lowercase();
+    let common = [
         ("@timestamp", at.as_str()),
-        ("log.level", level.to_ascii_lowercase().as_str()),
+        ("log.level", level.as_str()),
         ("message", fields.message.as_str()),
         ("ecs.version", ECS_VERSION),
         ("service.name", "holdfast"),
@@ -156,24 +150,13 @@ fn line(node: &str, at: OffsetDateTime, level: &str, logger: &str, fields: &Fiel
         ("service.node.name", node),
         ("event.dataset", "holdfast.node"),
         ("log.logger", logger),
-    ] {
-        line.put(name, &value.into());
-    }
-    for (name, value) in &fields.others {
-        line.put(name, value);
-    }
-    line.0 + "}"
-}
-
-/// A JSON object that keeps the order of its members.
-struct Line(String);
-
-impl Line {
-    fn put(&mut self, name: &str, value: &Value) {
-        let separator = if self.0.len() == 1 { "" } else { "," };
-        // Writing to a string does not fail, and a JSON value displays as JSON on one line.
-        let _ = write!(self.0, "{separator}{}:{value}", Value::from(name));
-    }
+    ];
+    let common = common.into_iter().map(|(name, text)| (name, Value::from(text)));
+    let others = fields.others.iter().map(|(name, value)| (name.as_str(), value.clone()));
+    // A `serde_json::Map` would sort the members.
+    let members =
+        common.chain(others).map(|(name, value)| format!("{}:{value}", Value::from(name)));
+    format!("{{{}}}", Vec::from_iter(members).join(","))
 }
 
 /// Installs a panic hook that logs panics as ECS lines.

@@ -129,9 +129,8 @@ impl Copy {
     }
 
     fn forked(&self, file: &str) -> BackupError {
-        BackupError::Refused(format!(
-            "{}: {file} contradicts this cluster's log; keep the export as evidence, and after a restore export to a new place",
-            self.archive.location()
+        self.archive.refused(format!(
+            "{file} contradicts this cluster's log; keep the export as evidence, and after a restore export to a new place"
         ))
     }
 }

@@ -10,8 +10,8 @@ use node::error::with_causes;
 use object_store::path::Path;
 
 use super::Result;
+use crate::backup::Archive;
 use crate::backup::bucket::Bucket;
-use crate::backup::{Archive, BackupError};
 
 const MODE: &str = "x-amz-object-lock-mode";
 const UNTIL: &str = "x-amz-object-lock-retain-until-date";
@@ -27,11 +27,8 @@ impl LockedBucket {
     /// `None` for a directory. Fails if the bucket cannot lock files.
     pub(super) async fn open(archive: &Archive, retain_days: u64) -> Result<Option<Self>> {
         let Some(bucket) = archive.bucket.clone() else { return Ok(None) };
-        let bucket = Self {
-            archive: archive.clone(),
-            bucket,
-            retention: Duration::from_secs(retain_days * 86_400),
-        };
+        let retention = Duration::from_secs(retain_days * 86_400);
+        let bucket = Self { archive: archive.clone(), bucket, retention };
         let answer = bucket
             .send(Method::GET, &Path::default(), Some("object-lock"), &[], Bytes::new())
             .await?;
@@ -43,11 +40,11 @@ impl LockedBucket {
                 Ok(Some(bucket))
             }
             StatusCode::OK | StatusCode::NOT_FOUND => {
-                Err(bucket
+                Err(archive
                     .refused("the bucket is missing or has no Object Lock; create one with it"))
             }
             status => {
-                Err(bucket.failed(format!("reading its Object Lock configuration: {status}")))
+                Err(archive.unavailable(format!("reading its Object Lock configuration: {status}")))
             }
         }
     }
@@ -68,7 +65,7 @@ impl LockedBucket {
             self.send(Method::PUT, &path, None, &headers, bytes.clone()).await?.status
         };
         if !status.is_success() && status != StatusCode::PRECONDITION_FAILED {
-            return Err(self.failed(format!("writing {file}: {status}")));
+            return Err(self.archive.unavailable(format!("writing {file}: {status}")));
         }
         let stored = self.send(Method::HEAD, &path, None, &[], Bytes::new()).await?.headers;
         let header =
@@ -85,7 +82,7 @@ impl LockedBucket {
         if header(MODE) != "COMPLIANCE"
             || !humantime::parse_rfc3339(header(UNTIL)).is_ok_and(|kept| kept >= needed)
         {
-            return Err(self.refused(&format!("{file} is not locked as requested; the credentials need s3:PutObjectRetention and s3:GetObjectRetention")));
+            return Err(self.archive.refused(format!("{file} is not locked as requested; the credentials need s3:PutObjectRetention and s3:GetObjectRetention")));
         }
         Ok(status.is_success()
             && !(is_checked_here && self.archive.get(file).await? != Some(bytes)))
@@ -100,14 +97,6 @@ impl LockedBucket {
         body: Bytes,
     ) -> Result<Answer> {
         let sent = self.bucket.send(method, path, query, headers, body).await;
-        sent.map_err(|error| self.failed(with_causes(&*error)))
-    }
-
-    fn failed(&self, problem: String) -> BackupError {
-        BackupError::Archive(format!("{}: {problem}", self.archive.location()))
-    }
-
-    fn refused(&self, problem: &str) -> BackupError {
-        BackupError::Refused(format!("{}: {problem}", self.archive.location()))
+        sent.map_err(|error| self.archive.unavailable(with_causes(&*error)))
     }
 }

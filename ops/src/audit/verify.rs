@@ -58,7 +58,7 @@ pub struct Verified {
 }
 
 /// Verifies all logs of the index. Each must extend its checkpoints in `against`, and its newest one must have the
-/// cosignatures of all witnesses.
+/// cosignatures of all cosigners.
 ///
 /// # Errors
 /// The source cannot be read.
@@ -66,14 +66,14 @@ pub async fn verify(
     source: &Source,
     index: &Index,
     against: &[Checkpoint],
-    witnesses: &[Verifier],
+    cosigners: &[Verifier],
 ) -> Result<Verified> {
     let mut verified = Verified::default();
     for group in (0..index.logs).map(GroupId) {
         let mut check = Check { source, group, verified: &mut verified };
         // First, because an export may grow meanwhile.
         let hidden = check.versions(&format!("{group}/"), &index.key).await?;
-        let mut checkpoints = check.checkpoints(&index.key, witnesses).await?;
+        let mut checkpoints = check.checkpoints(&index.key, cosigners).await?;
         let newest = checkpoints
             .iter()
             .map(|(checkpoint, _)| *checkpoint)
@@ -123,18 +123,13 @@ impl Check<'_> {
     async fn checkpoints(
         &mut self,
         key: &Verifier,
-        witnesses: &[Verifier],
+        cosigners: &[Verifier],
     ) -> Result<Vec<(Checkpoint, String)>> {
         let (group, mut valid) = (self.group, Vec::new());
         let mut files = vec![format!("{group}/checkpoint")];
         if let Source::Archive(archive) = self.source {
-            files.extend(
-                archive
-                    .list(&format!("{group}/checkpoints"))
-                    .await?
-                    .iter()
-                    .map(|name| format!("{group}/checkpoints/{name}")),
-            );
+            let names = archive.list(&format!("{group}/checkpoints")).await?;
+            files.extend(names.iter().map(|name| format!("{group}/checkpoints/{name}")));
         }
         for (n, file) in files.into_iter().enumerate() {
             let Some(note) = self.source.get(&file).await? else {
@@ -146,12 +141,13 @@ impl Check<'_> {
                 self.report(Kind::Changed, 0..0, &file);
                 continue;
             };
-            for witness in witnesses.iter().filter(|witness| n == 0 && witness.open(&note).is_err())
+            for cosigner in
+                cosigners.iter().filter(|cosigner| n == 0 && cosigner.open(&note).is_err())
             {
                 self.report(
                     Kind::Missing,
                     0..0,
-                    &format!("{file}: the cosignature of {}", witness.name()),
+                    &format!("{file}: the cosignature of {}", cosigner.name()),
                 );
             }
             valid.push((checkpoint, file));

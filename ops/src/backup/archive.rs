@@ -13,6 +13,7 @@ use std::os::unix::fs::DirBuilderExt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::BoxError;
 use bytes::Bytes;
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, Checksum};
 use object_store::client::{ClientConfigKey, HttpError, HttpErrorKind};
@@ -24,7 +25,7 @@ use object_store::{
 use tokio::time::{Instant, sleep};
 
 use super::bucket::Bucket;
-use super::error::BackupError;
+use super::error::{BackupError, Result};
 use net::outbound::with_remedy;
 use node::error::{FileError, with_causes};
 
@@ -116,13 +117,23 @@ impl Archive {
         file.split('/').fold(self.root.clone(), |path, part| path.join(part))
     }
 
+    /// The error for an archive that cannot be read or written.
+    pub(crate) fn unavailable(&self, problem: impl Display) -> BackupError {
+        BackupError::Archive(format!("{}: {problem}", self.location))
+    }
+
+    /// The error for an archive that does not suit the request.
+    pub(crate) fn refused(&self, problem: impl Display) -> BackupError {
+        BackupError::Refused(format!("{}: {problem}", self.location))
+    }
+
     fn failed(&self, action: &str, file: &str) -> impl FnOnce(object_store::Error) -> BackupError {
         let action = format!("{}: {action} {file}", self.location);
         move |error| BackupError::Archive(with_remedy(format!("{action}: {}", with_causes(&error))))
     }
 
     /// Reads a file; `None` if it is missing.
-    pub(crate) async fn get(&self, file: &str) -> Result<Option<Bytes>, BackupError> {
+    pub(crate) async fn get(&self, file: &str) -> Result<Option<Bytes>> {
         self.get_version(file, None).await
     }
 
@@ -131,7 +142,7 @@ impl Archive {
         &self,
         file: &str,
         version: Option<String>,
-    ) -> Result<Option<Bytes>, BackupError> {
+    ) -> Result<Option<Bytes>> {
         let options = GetOptions { version, ..GetOptions::default() };
         let got = match self.store.get_opts(&self.path(file), options).await {
             Ok(got) if got.meta.size > FILE_MAX => {
@@ -148,14 +159,14 @@ impl Archive {
     }
 
     /// Reads a file that must exist.
-    pub(crate) async fn expect(&self, file: &str) -> Result<Bytes, BackupError> {
+    pub(crate) async fn expect(&self, file: &str) -> Result<Bytes> {
         let found = self.get(file).await?;
         found.ok_or_else(|| BackupError::damaged(file, "it is missing"))
     }
 
     /// Writes a file and replaces an existing one. The library does not retry a conflict (409), which S3 reports
     /// while an earlier attempt is still running.
-    pub(crate) async fn put(&self, file: &str, bytes: Vec<u8>) -> Result<(), BackupError> {
+    pub(crate) async fn put(&self, file: &str, bytes: Vec<u8>) -> Result<()> {
         let (payload, begun) = (PutPayload::from(bytes), Instant::now());
         loop {
             match self.store.put(&self.path(file), payload.clone()).await {
@@ -168,7 +179,7 @@ impl Archive {
     }
 
     /// Deletes a file, if it exists.
-    pub(crate) async fn delete(&self, file: &str) -> Result<(), BackupError> {
+    pub(crate) async fn delete(&self, file: &str) -> Result<()> {
         match self.store.delete(&self.path(file)).await {
             Ok(()) | Err(object_store::Error::NotFound { .. }) => Ok(()),
             Err(error) => Err(self.failed("delete", file)(error)),
@@ -180,7 +191,7 @@ impl Archive {
     /// If a response is lost, the file may have been written and the next attempt finds it. So on a
     /// conflict, the archive's content is compared: equal bytes count as this write's own.
     /// Where the server enforces no condition, the file is read before and after the write.
-    pub(crate) async fn put_new(&self, file: &str, bytes: Vec<u8>) -> Result<Put, BackupError> {
+    pub(crate) async fn put_new(&self, file: &str, bytes: Vec<u8>) -> Result<Put> {
         let (bytes, begun) = (Bytes::from(bytes), Instant::now());
         if !self.enforces_conditions().await? {
             if self.get(file).await?.is_none() {
@@ -206,44 +217,34 @@ impl Archive {
     }
 
     /// Whether a write can demand that its file is new.
-    pub(crate) async fn enforces_conditions(&self) -> Result<bool, BackupError> {
+    pub(crate) async fn enforces_conditions(&self) -> Result<bool> {
         let Some(bucket) = &self.bucket else { return Ok(true) };
         let probed = bucket.enforces_conditions(&self.location, &self.path("probe")).await;
-        probed.map_err(|error| {
-            BackupError::Archive(format!(
-                "{}: write probe: {}",
-                self.location,
-                with_causes(&*error)
-            ))
-        })
+        probed.map_err(|error| self.unavailable(format!("write probe: {}", with_causes(&*error))))
     }
 
     /// The versions of each file whose name begins with `start`; `None` stands for a delete marker. Empty for a directory.
     pub(crate) async fn versions(
         &self,
         start: &str,
-    ) -> Result<BTreeMap<String, Vec<Option<String>>>, BackupError> {
+    ) -> Result<BTreeMap<String, Vec<Option<String>>>> {
         let (mut files, Some(bucket)) = (BTreeMap::<_, Vec<_>>::new(), &self.bucket) else {
             return Ok(BTreeMap::new());
         };
         let root =
             if self.root.as_ref().is_empty() { String::new() } else { format!("{}/", self.root) };
-        let listed = bucket.versions(&format!("{root}{start}")).await.map_err(|error| {
-            BackupError::Archive(format!(
-                "{}: list versions: {}",
-                self.location,
-                with_causes(&*error)
-            ))
-        })?;
-        for version in listed {
-            let file = version.key.strip_prefix(&root).unwrap_or(&version.key);
-            files.entry(file.to_owned()).or_default().push(version.id);
+        let listed = bucket.versions(&format!("{root}{start}")).await;
+        let failed =
+            |error: BoxError| self.unavailable(format!("list versions: {}", with_causes(&*error)));
+        for (key, id) in listed.map_err(failed)? {
+            let file = key.strip_prefix(&root).unwrap_or(&key);
+            files.entry(file.to_owned()).or_default().push(id);
         }
         Ok(files)
     }
 
     /// Names of the files of a folder, sorted, without those in subfolders.
-    pub(crate) async fn list(&self, folder: &str) -> Result<Vec<String>, BackupError> {
+    pub(crate) async fn list(&self, folder: &str) -> Result<Vec<String>> {
         let listed = self.store.list_with_delimiter(Some(&self.path(folder))).await;
         let listed = match listed {
             Ok(listed) => listed,

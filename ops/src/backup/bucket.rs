@@ -68,12 +68,8 @@ fn connect(option: impl Fn(ClientConfigKey) -> Option<String>) -> Result<reqwest
     )
 }
 
-/// One version of a file, or a marker that hides the file.
-pub(crate) struct Version {
-    pub(crate) key: String,
-    /// `None` for a delete marker.
-    pub(crate) id: Option<String>,
-}
+/// The key of a file, and the id of one of its versions; `None` for a delete marker, which hides the file.
+type Version = (String, Option<String>);
 
 /// A bucket.
 pub(crate) struct Bucket {
@@ -173,11 +169,8 @@ impl Bucket {
     pub(super) async fn versions(&self, prefix: &str) -> Result<Vec<Version>, BoxError> {
         let (mut versions, mut after) = (Vec::new(), None::<[String; 2]>);
         loop {
-            let markers = Vec::from_iter(
-                ["key-marker", "version-id-marker"]
-                    .into_iter()
-                    .zip(after.clone().into_iter().flatten()),
-            );
+            let markers = ["key-marker", "version-id-marker"].into_iter();
+            let markers = Vec::from_iter(markers.zip(after.clone().into_iter().flatten()));
             let query = form_urlencoded::Serializer::new(String::new())
                 .extend_pairs([("versions", ""), ("prefix", prefix)])
                 .extend_pairs(markers)
@@ -195,13 +188,8 @@ impl Bucket {
                 }
             }
             let page: VersionPage = quick_xml::de::from_reader(&answer.body[..])?;
-            let stored = page
-                .version
-                .into_iter()
-                .map(|found| Version { key: found.key, id: Some(found.version_id) });
-            versions.extend(stored.chain(
-                page.delete_marker.into_iter().map(|found| Version { key: found.key, id: None }),
-            ));
+            versions.extend(page.version.into_iter().map(|it| (it.key, Some(it.version_id))));
+            versions.extend(page.delete_marker.into_iter().map(|it| (it.key, None)));
             let next = Some([page.next_key_marker, page.next_version_id_marker]);
             if !page.is_truncated {
                 return Ok(versions);

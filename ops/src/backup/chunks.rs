@@ -7,7 +7,7 @@ use store::rows::{ClusterRow, SlotMapRow};
 use types::GroupId;
 
 use super::archive::Archive;
-use super::error::{BackupError, Damage};
+use super::error::{BackupError, Damage, Result};
 use super::manifests::manifest_file;
 use super::{Manifest, Phase, Progress, Report};
 
@@ -21,7 +21,7 @@ pub(super) async fn check(
     name: &str,
     manifest: &Manifest,
     report: Report<'_>,
-) -> Result<(ClusterRow, SlotMapRow, KeyUse), BackupError> {
+) -> Result<(ClusterRow, SlotMapRow, KeyUse)> {
     let manifest_file = manifest_file(name);
     let (mut system, mut slots, mut keys) = (None, None, KeyUse::default());
     for backup in &manifest.groups {
@@ -59,7 +59,7 @@ fn other_cluster(manifest_file: &str, group: GroupId) -> BackupError {
 pub(super) fn chunks<'a>(
     archive: &'a Archive,
     group: &'a GroupBackup,
-) -> impl Stream<Item = Result<(String, Bytes), BackupError>> + Unpin + 'a {
+) -> impl Stream<Item = Result<(String, Bytes)>> + Unpin + 'a {
     let number = group.meta.group;
     let read = move |chunk: &'a ChunkRef| async move {
         let file = chunk_file(&chunk.hash);

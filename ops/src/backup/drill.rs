@@ -12,7 +12,7 @@ use node::error::FileError;
 use store::backup::{GroupBackup, GroupExport};
 
 use super::archive::Archive;
-use super::error::{BackupError, Damage};
+use super::error::{BackupError, Damage, Result};
 use super::keys::{self, KeySource};
 use super::manifests::{Backup, manifest_file};
 use super::restore::{Journal, VerifiedBackup, read_export, restored_groups};
@@ -58,7 +58,7 @@ pub fn drill<'a>(
     source: KeySource<'a>,
     program: PathBuf,
     report: Report<'a>,
-) -> LocalBoxFuture<'a, Result<DrillReport, BackupError>> {
+) -> LocalBoxFuture<'a, Result<DrillReport>> {
     async move {
         let scratch =
             || Scratch::new("holdfast-drill").map_err(|error| FileError::at("TMPDIR", error));
@@ -107,10 +107,7 @@ fn room(dir: &Path) -> Result<u64, FileError> {
 }
 
 /// Splits the groups into runs that fit into `room`.
-fn turns<'a>(
-    groups: &'a [&'a GroupBackup],
-    room: u64,
-) -> Result<Vec<&'a [&'a GroupBackup]>, BackupError> {
+fn turns<'a>(groups: &'a [&'a GroupBackup], room: u64) -> Result<Vec<&'a [&'a GroupBackup]>> {
     let need = |group: &GroupBackup| {
         COPIES * group.chunks.iter().map(|chunk| u64::from(chunk.length)).sum::<u64>()
     };
@@ -137,11 +134,7 @@ fn turns<'a>(
     Ok(turns)
 }
 
-async fn compare(
-    nodes: &Nodes,
-    backup: &Backup,
-    expected: &GroupBackup,
-) -> Result<(), BackupError> {
+async fn compare(nodes: &Nodes, backup: &Backup, expected: &GroupBackup) -> Result<()> {
     let (group, summary) = (expected.meta.group, &expected.summary);
     let export = GroupExport::with_audit_root_of(group, summary.leaves);
     let (export, endpoint) = read_export(nodes, export, group).await?;

@@ -5,6 +5,8 @@ use node::error::{FileError, with_causes};
 use std::error::Error;
 use types::{GroupId, layout::FormatError};
 
+pub(crate) type Result<T, E = BackupError> = std::result::Result<T, E>;
+
 /// Why a backup could not be taken, verified or restored.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {

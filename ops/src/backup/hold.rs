@@ -10,7 +10,7 @@ use store::rows::MovesRow;
 use tokio::time::sleep;
 use tonic::Code;
 
-use super::error::BackupError;
+use super::error::Result;
 use super::{Progress, Report};
 use crate::cluster::nodes::Nodes;
 
@@ -21,8 +21,8 @@ const RENEW: Duration = Duration::from_millis(MovesRow::HOLD_MS / 4);
 pub(super) async fn with_slots_held<T>(
     nodes: &Nodes,
     report: Report<'_>,
-    mut export: impl AsyncFnMut() -> Result<T, BackupError>,
-) -> Result<T, BackupError> {
+    mut export: impl AsyncFnMut() -> Result<T>,
+) -> Result<T> {
     let mut pause = Duration::from_millis(200);
     loop {
         let before = hold(nodes, false).await?;
@@ -43,14 +43,14 @@ pub(super) async fn with_slots_held<T>(
     }
 }
 
-async fn renew(nodes: &Nodes) -> Result<Infallible, BackupError> {
+async fn renew(nodes: &Nodes) -> Result<Infallible> {
     loop {
         sleep(RENEW).await;
         hold(nodes, false).await?;
     }
 }
 
-async fn hold(nodes: &Nodes, release: bool) -> Result<Moves, BackupError> {
+async fn hold(nodes: &Nodes, release: bool) -> Result<Moves> {
     let request = HoldSlotsRequest { release };
     match nodes
         .ask_patiently(request, async |mut node, request| node.hold_slots(request).await)

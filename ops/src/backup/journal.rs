@@ -17,7 +17,7 @@ use store::rows::JournalOffsets;
 use types::{ClusterId, GroupId};
 
 use super::archive::{Archive, Put};
-use super::error::{BackupError, Damage};
+use super::error::{BackupError, Damage, Result};
 use super::shape::{ClusterShape, other_cluster};
 use super::signatures::{Signer, Trust};
 use crate::cluster::nodes::Nodes;
@@ -58,11 +58,7 @@ impl JournalWriter {
     ///
     /// # Errors
     /// There is no cluster, or the end of the journal does not match its reach file.
-    pub async fn open(
-        archive: &Archive,
-        nodes: &Nodes,
-        trust: &Trust,
-    ) -> Result<JournalWriter, BackupError> {
+    pub async fn open(archive: &Archive, nodes: &Nodes, trust: &Trust) -> Result<JournalWriter> {
         let shape = ClusterShape::of(nodes).await?;
         let (archive, trust) = (archive.clone(), trust.clone());
         let mut writer = JournalWriter { archive, trust, shape, ends: None };
@@ -74,11 +70,7 @@ impl JournalWriter {
     ///
     /// # Errors
     /// A group does not answer, the archive cannot be written, or another writer uses the same journal.
-    pub async fn advance(
-        &mut self,
-        nodes: &Nodes,
-        signer: &Signer,
-    ) -> Result<JournalRound, BackupError> {
+    pub async fn advance(&mut self, nodes: &Nodes, signer: &Signer) -> Result<JournalRound> {
         let mut round = JournalRound { reaches_ms: super::now_ms(), ..JournalRound::default() };
         // The archive may have been emptied or exchanged, as when a file system is unmounted or mounted again.
         let stored = open_reach(&self.archive, &self.trust, self.shape.cluster).await?;
@@ -101,10 +93,9 @@ impl JournalWriter {
         if !stored.as_ref().is_some_and(is_current) {
             let groups = |reach: Option<Reach>| reach.map(|reach| reach.groups);
             if groups(open_reach(&self.archive, &self.trust, cluster).await?) != groups(stored) {
-                return Err(BackupError::Archive(format!(
-                    "{}: the journal changed during a round; it has another writer, or its file system was exchanged",
-                    self.archive.location()
-                )));
+                return Err(self.archive.unavailable(
+                    "the journal changed during a round; it has another writer, or its file system was exchanged",
+                ));
             }
             let signed = self.sign(signer, SignedKind::Reach, &reach.encode(), created_ms)?;
             self.archive.put(&reach_file(cluster), signed).await?;
@@ -122,7 +113,7 @@ impl JournalWriter {
         kind: SignedKind,
         content: &[u8],
         created_ms: u64,
-    ) -> Result<Vec<u8>, BackupError> {
+    ) -> Result<Vec<u8>> {
         let sign = || {
             let file = signer.sign(kind, content)?;
             self.trust.verify(&SignedFile::parse(kind, &file)?, created_ms)?;
@@ -145,7 +136,7 @@ impl JournalWriter {
         signer: &Signer,
         round: &mut JournalRound,
         has_moved: &mut bool,
-    ) -> Result<bool, BackupError> {
+    ) -> Result<bool> {
         let (cluster, group, from) = (self.shape.cluster, end.group, end.next);
         let request = JournalRequest { group: group.0, from, accepts_gap: true };
         let reply: JournalReply = nodes
@@ -187,7 +178,7 @@ impl JournalWriter {
     }
 
     /// Reads the end of the journal of each group.
-    async fn read_ends(&self) -> Result<Vec<GroupReach>, BackupError> {
+    async fn read_ends(&self) -> Result<Vec<GroupReach>> {
         let reach = open_reach(&self.archive, &self.trust, self.shape.cluster).await?;
         let mut ends = Vec::new();
         for group in journaled_groups(self.shape.groups) {
@@ -200,7 +191,7 @@ impl JournalWriter {
 
     /// Follows the chain from the end that the reach file names. Later segments exist if a writer was killed before it
     /// wrote that file. Those that continue another chain are from a round in which the file system was exchanged.
-    async fn read_end(&self, known: GroupReach) -> Result<GroupReach, BackupError> {
+    async fn read_end(&self, known: GroupReach) -> Result<GroupReach> {
         let (archive, cluster, group) = (&self.archive, self.shape.cluster, known.group);
         let ranges = segments(archive, cluster, group).await?;
         // The chain of a deposed leader's successor may branch off before the known end.
@@ -246,7 +237,7 @@ pub(super) async fn trim(
     trust: &Trust,
     cluster: ClusterId,
     offsets: &JournalOffsets,
-) -> Result<(), BackupError> {
+) -> Result<()> {
     for end in
         open_reach(archive, trust, cluster).await?.map(|reach| reach.groups).unwrap_or_default()
     {
@@ -265,11 +256,7 @@ fn journaled_groups(groups: u32) -> impl Iterator<Item = GroupId> {
 }
 
 /// Reads and verifies the reach file of a cluster; `None` if there is no journal.
-async fn open_reach(
-    archive: &Archive,
-    trust: &Trust,
-    cluster: ClusterId,
-) -> Result<Option<Reach>, BackupError> {
+async fn open_reach(archive: &Archive, trust: &Trust, cluster: ClusterId) -> Result<Option<Reach>> {
     let file = reach_file(cluster);
     let Some(bytes) = archive.get(&file).await? else { return Ok(None) };
     let parse = || {
@@ -289,7 +276,7 @@ async fn open_segment(
     cluster: ClusterId,
     group: GroupId,
     (from, next): (u64, u64),
-) -> Result<([u8; 32], Segment), BackupError> {
+) -> Result<([u8; 32], Segment)> {
     let file = segment_file(cluster, group, from, next);
     let bytes = archive.expect(&file).await?;
     let parse = || {
@@ -317,7 +304,7 @@ async fn segments(
     archive: &Archive,
     cluster: ClusterId,
     group: GroupId,
-) -> Result<Vec<(u64, u64)>, BackupError> {
+) -> Result<Vec<(u64, u64)>> {
     let folder = folder(cluster, group);
     let files = archive.list(&folder).await?;
     let segments = files.iter().filter_map(|file| Some((file, file.strip_suffix(SUFFIX)?)));

@@ -5,7 +5,7 @@ use std::path::Path;
 use proto::admin::{OpenKeysRequest, WrappedDataKey};
 use store::backup::KeyUse;
 
-use super::error::BackupError;
+use super::error::{BackupError, Result};
 use crate::cluster::nodes::Nodes;
 
 /// Data keys in one request.
@@ -16,7 +16,7 @@ const BATCH: usize = 64;
 pub enum KeySource<'a> {
     /// The seals of a cluster's nodes.
     Cluster(&'a Nodes),
-    /// A key file that is not sealed.
+    /// A key file that is not encrypted.
     File(&'a Path),
 }
 
@@ -30,7 +30,7 @@ pub(super) struct Opened {
 
 impl Opened {
     /// The number of keys, if all of them have opened.
-    pub(super) fn all(&self) -> Result<u64, BackupError> {
+    pub(super) fn all(&self) -> Result<u64> {
         let Opened { opened, tried, failure } = self;
         if opened == tried {
             return Ok(*opened);
@@ -43,7 +43,7 @@ impl Opened {
     }
 }
 
-pub(super) async fn open(keys: &KeyUse, source: KeySource<'_>) -> Result<Opened, BackupError> {
+pub(super) async fn open(keys: &KeyUse, source: KeySource<'_>) -> Result<Opened> {
     let samples = Vec::from_iter(keys.samples().map(|(wallet, wrapped)| WrappedDataKey {
         wallet: wallet.as_bytes().to_vec(),
         wrapped: wrapped.as_bytes().to_vec(),

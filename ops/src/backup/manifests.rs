@@ -10,7 +10,7 @@ use time::OffsetDateTime;
 use types::ClusterId;
 
 use super::archive::Archive;
-use super::error::{BackupError, Damage};
+use super::error::{BackupError, Damage, Result};
 use super::signatures::Trust;
 use super::{Progress, Report};
 
@@ -37,18 +37,14 @@ pub struct ListedBackup {
     /// Its name.
     pub name: String,
     /// The manifest, or the error from its verification.
-    pub manifest: Result<Manifest, BackupError>,
+    pub manifest: Result<Manifest>,
 }
 
 /// Finds the backup of this name, or the newest one.
 ///
 /// # Errors
 /// There is no such backup, or its manifest is damaged or not signed by an operator of the cluster.
-pub async fn find(
-    archive: &Archive,
-    trust: &Trust,
-    name: Option<&str>,
-) -> Result<Backup, BackupError> {
+pub async fn find(archive: &Archive, trust: &Trust, name: Option<&str>) -> Result<Backup> {
     let names =
         Vec::from_iter(catalogue(archive, trust).await?.into_iter().map(|entry| entry.name));
     let newest = names.last().ok_or_else(|| no_backup(archive))?;
@@ -66,7 +62,7 @@ pub async fn find(
 ///
 /// # Errors
 /// As [`find`]; or the newest backup has no wallets, and an older one has some.
-pub async fn find_for_restore(archive: &Archive, trust: &Trust) -> Result<Backup, BackupError> {
+pub async fn find_for_restore(archive: &Archive, trust: &Trust) -> Result<Backup> {
     let newest = find(archive, trust, None).await;
     if newest.as_ref().is_ok_and(|newest| newest.manifest.wallets() > 0) {
         return newest;
@@ -93,7 +89,7 @@ pub(super) async fn newest_of(
     trust: &Trust,
     cluster: ClusterId,
     report: Report<'_>,
-) -> Result<Option<Backup>, BackupError> {
+) -> Result<Option<Backup>> {
     for Entry { name, opened, .. } in catalogue(archive, trust).await?.into_iter().rev() {
         match opened {
             Ok((hash, manifest)) if manifest.cluster == cluster => {
@@ -113,7 +109,7 @@ pub(super) async fn newest_of(
 ///
 /// # Errors
 /// The archive cannot be read or is empty.
-pub async fn list(archive: &Archive, trust: &Trust) -> Result<Vec<ListedBackup>, BackupError> {
+pub async fn list(archive: &Archive, trust: &Trust) -> Result<Vec<ListedBackup>> {
     let mut listed = Vec::new();
     for Entry { name, opened, is_scheduled, .. } in catalogue(archive, trust).await? {
         let opened = if is_scheduled { open(archive, trust, &name).await } else { opened };
@@ -132,7 +128,7 @@ fn no_backup(archive: &Archive) -> BackupError {
 pub(super) struct Entry {
     pub(super) name: String,
     /// Its hash and content, if an operator or a node has signed it.
-    pub(super) opened: Result<([u8; 32], Manifest), BackupError>,
+    pub(super) opened: Result<([u8; 32], Manifest)>,
     /// Whether a node has signed it.
     pub(super) is_scheduled: bool,
     /// The hash of its file.
@@ -153,7 +149,7 @@ impl Entry {
 }
 
 /// Reads all manifests, oldest first.
-pub(super) async fn catalogue(archive: &Archive, trust: &Trust) -> Result<Vec<Entry>, BackupError> {
+pub(super) async fn catalogue(archive: &Archive, trust: &Trust) -> Result<Vec<Entry>> {
     let (mut entries, [operators, all]) =
         (Vec::new(), [false, true].map(|nodes| trust.clone().with_nodes(nodes)));
     for name in names(archive).await? {
@@ -207,7 +203,7 @@ fn correct_times(entries: &mut [Entry]) -> bool {
 }
 
 /// Names of all backups, in the order of their clocks.
-pub(super) async fn names(archive: &Archive) -> Result<Vec<String>, BackupError> {
+pub(super) async fn names(archive: &Archive) -> Result<Vec<String>> {
     let files = archive.list(FOLDER).await?;
     let names = files.iter().filter_map(|file| file.strip_suffix(SUFFIX));
     Ok(names.map(str::to_owned).collect())
@@ -218,7 +214,7 @@ pub(super) async fn open(
     archive: &Archive,
     trust: &Trust,
     name: &str,
-) -> Result<([u8; 32], Manifest), BackupError> {
+) -> Result<([u8; 32], Manifest)> {
     let file = manifest_file(name);
     let bytes = archive.expect(&file).await?;
     parse(trust, name, &bytes).map_err(|damage| BackupError::damaged(&file, damage))

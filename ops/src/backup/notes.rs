@@ -3,7 +3,7 @@
 use proto::admin::{BackupFacts, NoteBackupRequest, NoteJournalRequest};
 use tonic::Code;
 
-use super::error::BackupError;
+use super::error::{BackupError, Result};
 use super::{DrillReport, TakeReport, now_ms};
 use crate::cluster::nodes::{Nodes, new_request_id};
 
@@ -11,7 +11,7 @@ use crate::cluster::nodes::{Nodes, new_request_id};
 ///
 /// # Errors
 /// No node accepts the request.
-pub async fn record_backup(nodes: &Nodes, taken: &TakeReport) -> Result<(), BackupError> {
+pub async fn record_backup(nodes: &Nodes, taken: &TakeReport) -> Result<()> {
     let facts = BackupFacts {
         position: taken.manifest.position(),
         first_epoch: taken.epochs.first,
@@ -28,8 +28,8 @@ pub async fn record_backup(nodes: &Nodes, taken: &TakeReport) -> Result<(), Back
 pub async fn record_drill(
     nodes: &Nodes,
     backup: [u8; 32],
-    outcome: &Result<DrillReport, BackupError>,
-) -> Result<(), BackupError> {
+    outcome: &Result<DrillReport>,
+) -> Result<()> {
     let failed = match outcome {
         Ok(_) => false,
         Err(BackupError::Damaged { .. } | BackupError::Gap(_) | BackupError::Keys(_)) => true,
@@ -42,11 +42,7 @@ pub async fn record_drill(
     send(nodes, NoteBackupRequest { verified: true, failed, ..about(backup) }).await
 }
 
-pub(super) async fn record_journal(
-    nodes: &Nodes,
-    ends: Vec<u64>,
-    time_ms: u64,
-) -> Result<(), BackupError> {
+pub(super) async fn record_journal(nodes: &Nodes, ends: Vec<u64>, time_ms: u64) -> Result<()> {
     let request = NoteJournalRequest { ends, time_ms };
     match nodes
         .ask_patiently(request, async |mut node, request| node.note_journal(request).await)
@@ -63,7 +59,7 @@ fn about(backup: [u8; 32]) -> NoteBackupRequest {
     NoteBackupRequest { request_id, backup, time_ms: now_ms(), ..NoteBackupRequest::default() }
 }
 
-async fn send(nodes: &Nodes, request: NoteBackupRequest) -> Result<(), BackupError> {
+async fn send(nodes: &Nodes, request: NoteBackupRequest) -> Result<()> {
     nodes.ask_patiently(request, async |mut node, request| node.note_backup(request).await).await?;
     Ok(())
 }

@@ -18,7 +18,7 @@ use types::GroupId;
 
 use super::archive::Archive;
 use super::chunks::{check, chunks};
-use super::error::{BackupError, Damage};
+use super::error::{BackupError, Damage, Result};
 use super::journal::{JournalReach, VerifiedJournal};
 use super::keys::{self, KeySource};
 use super::manifests::{Backup, manifest_file, time_text};
@@ -70,7 +70,7 @@ pub fn restore<'a>(
     trust: &'a Trust,
     nodes: &'a Nodes,
     report: Report<'a>,
-) -> LocalBoxFuture<'a, Result<RestoreReport, BackupError>> {
+) -> LocalBoxFuture<'a, Result<RestoreReport>> {
     async move {
         let verified = VerifiedBackup::read(archive, backup, journal, trust, report).await?;
         let slots = verified.check_target(nodes).await?;
@@ -111,12 +111,12 @@ impl<'a> VerifiedBackup<'a> {
         journal: &Journal,
         trust: &'a Trust,
         report: Report<'_>,
-    ) -> Result<Self, BackupError> {
+    ) -> Result<Self> {
         let manifest = &backup.manifest;
         if matches!(journal, Journal::Unspecified) {
             return Err(BackupError::Refused(format!(
                 "without the journal, changes after {} are lost: devices that were revoked since would be let in again, \
-                 erased wallets would return, failed attempts at passphrases would be forgotten, \
+                 erased wallets would return, failed attempts at recovery passphrases would be forgotten, \
                  and older key generations would count as the latest; name the journal \
                  with --journal, or accept this with --without-journal",
                 time_text(manifest.created_ms)
@@ -152,7 +152,7 @@ impl<'a> VerifiedBackup<'a> {
         present: Option<SlotMapRow>,
         groups: &[&GroupBackup],
         report: Report<'_>,
-    ) -> Result<RestoreReport, BackupError> {
+    ) -> Result<RestoreReport> {
         // Slots that had moved in the lost cluster move here too, while they are empty.
         if let Some(present) = present {
             for (slot, to) in
@@ -187,10 +187,7 @@ impl<'a> VerifiedBackup<'a> {
 
     /// Checks that the cluster has the same groups and regions, and holds no other wallets. Returns its slot map, unless
     /// a restore has begun.
-    pub(super) async fn check_target(
-        &self,
-        nodes: &Nodes,
-    ) -> Result<Option<SlotMapRow>, BackupError> {
+    pub(super) async fn check_target(&self, nodes: &Nodes) -> Result<Option<SlotMapRow>> {
         let shape = ClusterShape::of(nodes).await?;
         let text =
             |groups, regions: &[u8]| format!("{groups} wallet groups and the regions {regions:?}");
@@ -235,12 +232,12 @@ struct GroupState {
 }
 
 impl GroupState {
-    async fn of(nodes: &Nodes, group: GroupId) -> Result<GroupState, BackupError> {
+    async fn of(nodes: &Nodes, group: GroupId) -> Result<GroupState> {
         let (export, endpoint) = read_export(nodes, GroupExport::of(group), group).await?;
         let (has_wallets, restored_from) = (export.holds_wallets(), export.restored_from());
         let slots = export.slot_map().cloned();
-        let finished = export.finish();
-        let (_, _, cluster) = finished
+        let (_, _, cluster) = export
+            .finish()
             .map_err(|error| BackupError::damaged(&endpoint, Damage::rows(group, &error)))?;
         let regions = cluster.map(|cluster| cluster.regions).unwrap_or_default();
         Ok(GroupState { regions, slots, has_wallets, restored_from })
@@ -252,7 +249,7 @@ pub(super) async fn read_export(
     nodes: &Nodes,
     mut export: GroupExport,
     group: GroupId,
-) -> Result<(GroupExport, String), BackupError> {
+) -> Result<(GroupExport, String)> {
     let mut opened = Err(super::shape::no_cluster());
     for endpoint in nodes.endpoints() {
         opened = ExportFrames::open(nodes, endpoint, group).await;
@@ -275,7 +272,7 @@ struct Restoring<'a> {
 }
 
 impl Restoring<'_> {
-    async fn step(&self, group: GroupId, step: Step) -> Result<RestoreReply, BackupError> {
+    async fn step(&self, group: GroupId, step: Step) -> Result<RestoreReply> {
         let request = RestoreRequest {
             group: group.0,
             request_id: new_request_id(),
@@ -289,7 +286,7 @@ impl Restoring<'_> {
     }
 
     /// Returns false if an earlier run has finished the group.
-    async fn restore_group(&self, backup: &GroupBackup) -> Result<bool, BackupError> {
+    async fn restore_group(&self, backup: &GroupBackup) -> Result<bool> {
         let group = backup.meta.group;
         (self.report)(Progress::Group(Phase::Restore, group));
         let begun = self.step(group, Step::Begin(RestoreBegin {})).await?;
@@ -311,7 +308,7 @@ impl Restoring<'_> {
     }
 
     /// Sends the group's rows, without the first `present`, which the cluster already has.
-    async fn send_rows(&self, backup: &GroupBackup, present: u64) -> Result<(), BackupError> {
+    async fn send_rows(&self, backup: &GroupBackup, present: u64) -> Result<()> {
         let group = backup.meta.group;
         let mut chunks = chunks(self.verified.archive, backup);
         let (mut first, mut next, mut rows) = (present, 0, Vec::new());
@@ -341,7 +338,7 @@ impl Restoring<'_> {
         Err(BackupError::damaged(&manifest, Damage::rows(group, &BackupRefused::Count)))
     }
 
-    async fn send(&self, group: GroupId, first: u64, rows: Vec<u8>) -> Result<(), BackupError> {
+    async fn send(&self, group: GroupId, first: u64, rows: Vec<u8>) -> Result<()> {
         let length = rows.len() as u64;
         self.step(group, Step::Rows(RestoreRows { first, rows })).await?;
         (self.report)(Progress::Bytes(length));

@@ -15,7 +15,7 @@ use types::ClusterId;
 
 use super::archive::Archive;
 use super::chunks::chunk_file;
-use super::error::BackupError;
+use super::error::{BackupError, Result};
 use super::manifests::{Entry, catalogue, manifest_file, time_text};
 use super::signatures::Trust;
 
@@ -59,7 +59,7 @@ pub(super) async fn expire(
     archive: &Archive,
     trust: &Trust,
     retention: &Retention,
-) -> Result<Option<JournalOffsets>, BackupError> {
+) -> Result<Option<JournalOffsets>> {
     let (mut expired, mut needed, mut journal) =
         (Vec::new(), BTreeSet::new(), None::<JournalOffsets>);
     let (since, mut newer, mut has_kept_one) = (time_text(retention.since_ms), 0, false);
@@ -101,7 +101,7 @@ pub(super) async fn expire(
 }
 
 /// Reads a manifest that another authority may have signed.
-async fn unverified(archive: &Archive, file: &str) -> Result<Manifest, BackupError> {
+async fn unverified(archive: &Archive, file: &str) -> Result<Manifest> {
     let bytes = archive.expect(file).await?;
     let signed = SignedFile::parse(SignedKind::Manifest, &bytes);
     let manifest = signed.and_then(|signed| Manifest::parse(signed.content));

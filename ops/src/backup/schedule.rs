@@ -14,6 +14,7 @@ use store::backup::KeyUse;
 use store::rows::{Schedule, ScheduleRow};
 use tokio::time::sleep;
 
+use super::error::Result;
 use super::journal::{self, VerifiedJournal};
 use super::retention::Retention;
 use super::shape::ClusterShape;
@@ -171,7 +172,7 @@ impl Leader<'_> {
         Some(())
     }
 
-    async fn back_up(&self, last_ms: &mut u64) -> Result<(), BackupError> {
+    async fn back_up(&self, last_ms: &mut u64) -> Result<()> {
         let (archive, trust) = (self.archive()?, self.trust()?);
         let taken = super::take(&archive, &self.nodes, &self.signer()?, &trust, &log).await?;
         *last_ms = taken.manifest.created_ms;
@@ -197,7 +198,7 @@ impl Leader<'_> {
         Ok(())
     }
 
-    async fn drill(&self) -> Result<(), BackupError> {
+    async fn drill(&self) -> Result<()> {
         let found = self.newest().await?;
         if let Some(lost) = self.lost_backup(found.as_ref()) {
             let gap = "the archive lacks the last scheduled backup; check that it is mounted on every node";
@@ -225,11 +226,7 @@ impl Leader<'_> {
     }
 
     /// Records the outcome of a drill, and requests a backup if that closes a gap.
-    async fn conclude_drill(
-        &self,
-        backup: [u8; 32],
-        outcome: Result<DrillReport, BackupError>,
-    ) -> Result<(), BackupError> {
+    async fn conclude_drill(&self, backup: [u8; 32], outcome: Result<DrillReport>) -> Result<()> {
         super::record_drill(&self.nodes, backup, &outcome).await?;
         if let Err(BackupError::Gap(_)) = outcome {
             change(&self.nodes, Change::Now(true)).await?;
@@ -244,7 +241,7 @@ impl Leader<'_> {
         (recorded.position > position).then_some(recorded.backup)
     }
 
-    async fn newest(&self) -> Result<Option<super::Backup>, BackupError> {
+    async fn newest(&self) -> Result<Option<super::Backup>> {
         let cluster = ClusterShape::of(&self.nodes).await?.cluster;
         manifests::newest_of(&self.archive()?, &self.trust()?, cluster, &log).await
     }
@@ -290,16 +287,12 @@ impl Leader<'_> {
         }
     }
 
-    async fn run_task(
-        &self,
-        task: &str,
-        work: impl Future<Output = Result<(), BackupError>>,
-    ) -> Option<()> {
+    async fn run_task(&self, task: &str, work: impl Future<Output = Result<()>>) -> Option<()> {
         self.report(self.progress(task, String::new())).await?;
         self.report_failure(task, work.await).await
     }
 
-    async fn report_failure<T>(&self, task: &str, result: Result<T, BackupError>) -> Option<T> {
+    async fn report_failure<T>(&self, task: &str, result: Result<T>) -> Option<T> {
         if let Err(error) = &result {
             let error = with_causes(error);
             tracing::error!(task, error, "a scheduled task failed");

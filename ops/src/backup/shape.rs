@@ -3,7 +3,7 @@
 use proto::admin::{StatusReply, StatusRequest};
 use types::{ClusterId, GroupId};
 
-use super::error::BackupError;
+use super::error::{BackupError, Result};
 use crate::cluster::nodes::Nodes;
 
 /// Identity and number of groups of a cluster.
@@ -22,11 +22,11 @@ impl ClusterShape {
 
     /// Whether every node reads manifests with epochs, and the cluster records their facts.
     pub(super) fn has_archives(self) -> bool {
-        self.level >= store::formats::RECOVERY_LEVEL.into()
+        self.level >= store::formats::RECOVERABLE_LEVEL.into()
     }
 
     /// Asks the cluster.
-    pub(super) async fn of(nodes: &Nodes) -> Result<ClusterShape, BackupError> {
+    pub(super) async fn of(nodes: &Nodes) -> Result<ClusterShape> {
         let request = StatusRequest { local: true };
         let status: StatusReply = nodes
             .ask_patiently(request, async |mut node, request| node.status(request).await)

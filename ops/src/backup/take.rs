@@ -16,7 +16,7 @@ use types::GroupId;
 
 use super::archive::{Archive, Put};
 use super::chunks::{check, chunk_file};
-use super::error::{BackupError, Damage};
+use super::error::{BackupError, Damage, Result};
 use super::hold::with_slots_held;
 use super::manifests::{self, manifest_file, name_of};
 use super::shape::{self, ClusterShape};
@@ -72,7 +72,7 @@ pub fn take<'a>(
     signer: &'a Signer,
     trust: &'a Trust,
     report: Report<'a>,
-) -> LocalBoxFuture<'a, Result<TakeReport, BackupError>> {
+) -> LocalBoxFuture<'a, Result<TakeReport>> {
     async move {
         let shape = ClusterShape::of(nodes).await?;
         let created_ms = super::now_ms();
@@ -124,7 +124,7 @@ pub(super) async fn write_manifest(
     trust: &Trust,
     manifest: &Manifest,
     report: Report<'_>,
-) -> Result<(String, [u8; 32]), BackupError> {
+) -> Result<(String, [u8; 32])> {
     let file = signer.sign(SignedKind::Manifest, &manifest.encode());
     let file = file.map_err(|damage| BackupError::damaged("the new manifest", damage))?;
     let hash = file_hash(&file);
@@ -153,7 +153,7 @@ struct BackupWriter<'a> {
 
 impl BackupWriter<'_> {
     /// Exports a group, and tries one node after the other until an export is complete.
-    async fn export(&mut self, group: GroupId) -> Result<GroupBackup, BackupError> {
+    async fn export(&mut self, group: GroupId) -> Result<GroupBackup> {
         let (nodes, begun) = (self.nodes, Instant::now());
         loop {
             for endpoint in nodes.endpoints() {
@@ -168,11 +168,7 @@ impl BackupWriter<'_> {
         }
     }
 
-    async fn export_from(
-        &mut self,
-        endpoint: &str,
-        group: GroupId,
-    ) -> Result<GroupBackup, BackupError> {
+    async fn export_from(&mut self, endpoint: &str, group: GroupId) -> Result<GroupBackup> {
         let archive = self.archive;
         let mut frames = ExportFrames::open(self.nodes, endpoint, group).await?;
         let mut export = GroupExport::of(group);
@@ -202,10 +198,7 @@ impl BackupWriter<'_> {
         }
     }
 
-    fn count(
-        &mut self,
-        written: Option<Result<(u64, Put), BackupError>>,
-    ) -> Result<(), BackupError> {
+    fn count(&mut self, written: Option<Result<(u64, Put)>>) -> Result<()> {
         let Some(written) = written else { return Ok(()) };
         let (bytes, put) = written?;
         let (count, sum) = match put {
@@ -220,10 +213,7 @@ impl BackupWriter<'_> {
 }
 
 /// Ensures that the archive has a chunk. An existing chunk is read and rewritten if it is damaged.
-pub(super) async fn ensure_chunk(
-    archive: &Archive,
-    chunk: Chunk,
-) -> Result<(u64, Put), BackupError> {
+pub(super) async fn ensure_chunk(archive: &Archive, chunk: Chunk) -> Result<(u64, Put)> {
     let file = chunk_file(&chunk.name.hash);
     let length = u64::from(chunk.name.length);
     if archive.get(&file).await?.is_some_and(|found| found == chunk.bytes) {
@@ -245,7 +235,7 @@ impl ExportFrames {
         nodes: &Nodes,
         endpoint: &str,
         group: GroupId,
-    ) -> Result<ExportFrames, BackupError> {
+    ) -> Result<ExportFrames> {
         let request = ExportRequest { group: group.0 };
         let stream = nodes
             .ask_at(endpoint, request, async |mut node, request| node.export(request).await)
@@ -254,7 +244,7 @@ impl ExportFrames {
     }
 
     /// Returns the next frame; `None` at the end.
-    pub(super) async fn next(&mut self) -> Result<Option<Bytes>, BackupError> {
+    pub(super) async fn next(&mut self) -> Result<Option<Bytes>> {
         let next = tokio::time::timeout(FRAME_TIMEOUT, self.stream.message()).await;
         let next = next.unwrap_or_else(|_| Err(Status::deadline_exceeded("the export stopped")));
         match next {

@@ -158,20 +158,8 @@ impl TestArchive {
     /// Paths of all files in the archive.
     fn files(&self) -> Vec<String> {
         let root = self.path("");
-        let mut files = Vec::new();
-        let mut folders = vec![root.clone()];
-        while let Some(folder) = folders.pop() {
-            for entry in fs::read_dir(folder).unwrap() {
-                let path = entry.unwrap().path();
-                if path.is_dir() {
-                    folders.push(path);
-                } else {
-                    files.push(path.strip_prefix(&root).unwrap().to_str().unwrap().to_owned());
-                }
-            }
-        }
-        files.sort_unstable();
-        files
+        let name = |path: &PathBuf| path.strip_prefix(&root).unwrap().to_str().unwrap().to_owned();
+        testkit::files_below(&root).unwrap().iter().map(name).collect()
     }
 }
 

@@ -37,7 +37,7 @@ pub struct RealHosts<'a> {
     pub peer_port: u16,
     /// Allow every caller to create wallets.
     pub open_registration: bool,
-    /// Passphrase that seals the epoch key. Every node then starts locked until an operator unlocks it.
+    /// The key-file passphrase. Every node then starts locked until an operator unlocks it.
     pub passphrase: Option<Secret>,
     /// Data directory of every node. Default: next to its configuration.
     pub data_dir: Option<PathBuf>,
@@ -80,8 +80,8 @@ fn write_cluster(dir: &Path, hosts: &RealHosts<'_>) -> Result<Vec<PreparedNode>,
     hosts.nodes.iter().map(write).collect()
 }
 
-fn overrides(sealed: bool, data_dir: Option<&Path>) -> Overrides {
-    let source = sealed.then(|| ("epoch_key.source".to_owned(), "passphrase".into()));
+fn overrides(encrypted: bool, data_dir: Option<&Path>) -> Overrides {
+    let source = encrypted.then(|| ("epoch_key.source".to_owned(), "passphrase".into()));
     let data_dir =
         data_dir.map(|dir| ("data_dir".to_owned(), dir.to_string_lossy().into_owned().into()));
     source.into_iter().chain(data_dir).collect()

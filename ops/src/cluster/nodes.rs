@@ -95,15 +95,16 @@ enum Transport {
 impl Nodes {
     /// Creates a client for these endpoints.
     pub fn new(endpoints: Vec<String>, tls: Arc<ClientConfig>) -> Nodes {
-        Nodes { endpoints, transport: Transport::Tls(tls, None), channels: Mutex::default() }
+        Nodes::over(Transport::Tls(tls, None), endpoints)
+    }
+
+    fn over(transport: Transport, endpoints: Vec<String>) -> Nodes {
+        Nodes { endpoints, transport, channels: Mutex::default() }
     }
 
     /// As [`Nodes::new`], for a caller with an access token.
     pub fn with_login(endpoints: Vec<String>, tls: Arc<ClientConfig>, login: Login) -> Nodes {
-        Nodes {
-            transport: Transport::Tls(tls.clone(), Some(Arc::new(login))),
-            ..Nodes::new(endpoints, tls)
-        }
+        Nodes::over(Transport::Tls(tls, Some(Arc::new(login))), endpoints)
     }
 
     /// The identity provider of staff, from the first node that answers.
@@ -122,16 +123,12 @@ impl Nodes {
 
     /// A client of the node of this process.
     pub fn local(channel: Channel) -> Nodes {
-        Nodes {
-            endpoints: vec!["this node".into()],
-            transport: Transport::Local(channel),
-            channels: Mutex::default(),
-        }
+        Nodes::over(Transport::Local(channel), vec!["this node".into()])
     }
 
     /// The same operator's client for other endpoints.
     pub fn at(&self, endpoints: Vec<String>) -> Nodes {
-        Nodes { endpoints, transport: self.transport.clone(), channels: Mutex::default() }
+        Nodes::over(self.transport.clone(), endpoints)
     }
 
     /// The endpoints, in the order in which requests are tried.

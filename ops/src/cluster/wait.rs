@@ -4,7 +4,6 @@ use super::{Cluster, ClusterError};
 use proto::admin::{Group, GroupsRequest, StatusReply, StatusRequest};
 use std::{
     collections::{BTreeMap, BTreeSet},
-    future::Future,
     time::{Duration, Instant},
 };
 use types::{GroupId, Slot, WalletId};
@@ -153,15 +152,11 @@ pub fn group_of(wallet: &WalletId, wallet_groups: u32) -> u32 {
 }
 
 /// Polls a condition until it holds. Nodes that do not answer do not end the wait.
-async fn until<T, Check, Checked>(
+async fn until<T, Checked: Future<Output = Result<T, ClusterError>>>(
     condition: &str,
     within: Duration,
-    check: Check,
-) -> Result<T, ClusterError>
-where
-    Check: Fn() -> Checked,
-    Checked: Future<Output = Result<T, ClusterError>>,
-{
+    check: impl Fn() -> Checked,
+) -> Result<T, ClusterError> {
     let since = Instant::now();
     loop {
         match check().await {

@@ -13,7 +13,7 @@ use types::{ClusterId, GroupId, Slot};
 
 use super::{journaled_groups, open_reach, open_segment, reach_file, segment_file, segments};
 use crate::backup::archive::Archive;
-use crate::backup::error::BackupError;
+use crate::backup::error::{BackupError, Result};
 use crate::backup::manifests::time_text;
 use crate::backup::signatures::Trust;
 use crate::backup::{Phase, Progress, Report};
@@ -55,7 +55,7 @@ impl VerifiedJournal {
         manifest: &Manifest,
         keys: &mut KeyUse,
         report: Report<'_>,
-    ) -> Result<VerifiedJournal, BackupError> {
+    ) -> Result<VerifiedJournal> {
         let cluster = manifest.cluster;
         let Some(reach) = open_reach(archive, trust, cluster).await? else {
             return Err(BackupError::Refused(too_short(
@@ -96,7 +96,7 @@ impl VerifiedJournal {
         start: u64,
         end: (u64, [u8; 32]),
         keys: &mut KeyUse,
-    ) -> Result<(), BackupError> {
+    ) -> Result<()> {
         let (archive, cluster) = (&self.archive, self.cluster);
         let mut ranges = segments(archive, cluster, group).await?;
         let first = ranges.first().map_or(0, |range| range.0);
@@ -155,7 +155,7 @@ impl VerifiedJournal {
         trust: &Trust,
         slots: &SlotMapRow,
         owner: GroupId,
-    ) -> Result<Vec<Vec<u8>>, BackupError> {
+    ) -> Result<Vec<Vec<u8>>> {
         let is_owned = |slot: &Slot| slots.group(*slot) == Some(owner);
         let mut deltas = Vec::new();
         for segment in self
@@ -195,7 +195,7 @@ fn too_short(archive: &Archive, reaches: &str) -> String {
     )
 }
 
-fn decode(file: &str, delta: &[u8]) -> Result<MembershipDelta, BackupError> {
+fn decode(file: &str, delta: &[u8]) -> Result<MembershipDelta> {
     MembershipDelta::decode(delta).map_err(|error| {
         let damage = format!("a membership delta is invalid: {}", with_causes(&error));
         BackupError::damaged(file, damage)

@@ -49,11 +49,14 @@ impl TestArchive {
     }
 }
 
-fn too_short(error: BackupError) -> String {
-    let (BackupError::Refused(text) | BackupError::Gap(text)) = error else {
-        panic!("not too short: {error:?}")
-    };
-    text
+/// Checks that the journal does not continue the backup, for this reason.
+async fn assert_too_short(archive: &TestArchive, manifest: &Manifest, reason: &str) {
+    match archive.read(manifest).await.unwrap_err() {
+        BackupError::Refused(text) | BackupError::Gap(text) => {
+            assert!(text.contains(reason), "{text}")
+        }
+        error => panic!("not too short: {error:?}"),
+    }
 }
 
 async fn archive_and_manifest() -> (TestArchive, Manifest, u64) {
@@ -68,9 +71,9 @@ async fn archive_and_manifest() -> (TestArchive, Manifest, u64) {
 #[tokio::test]
 async fn a_journal_must_extend_beyond_the_backup() {
     let (archive, manifest, later) = archive_and_manifest().await;
-    assert!(too_short(archive.read(&manifest).await.unwrap_err()).contains("holds no stream"));
+    assert_too_short(&archive, &manifest, "holds no stream").await;
     archive.journal(&[3, 4], later);
-    too_short(archive.read(&manifest).await.unwrap_err());
+    assert_too_short(&archive, &manifest, "before the backup").await;
     // Clocks do not count.
     archive.journal(&[3, 4, 9], manifest.created_ms - 1);
     assert_eq!(archive.read(&manifest).await.unwrap().reaches_ms, manifest.created_ms - 1);
@@ -89,9 +92,7 @@ async fn a_trimmed_journal_continues_the_kept_backups_and_refuses_older_ones() {
     assert_eq!(trim(5).await, 2);
     archive.read(&manifest).await.unwrap();
     manifest.groups[2].summary.journal_next = 3;
-    assert!(
-        too_short(archive.read(&manifest).await.unwrap_err()).contains("begins after this backup")
-    );
+    assert_too_short(&archive, &manifest, "begins after this backup").await;
     assert_eq!(trim(9).await, 1, "the next segment names the last one");
 }
 
@@ -104,9 +105,7 @@ async fn a_journal_with_a_gap_continues_only_the_backups_after_it() {
 
     archive.read(&manifest).await.unwrap();
     manifest.groups[2].summary.journal_next = 2;
-    assert!(
-        too_short(archive.read(&manifest).await.unwrap_err()).contains("begins after this backup")
-    );
+    assert_too_short(&archive, &manifest, "begins after this backup").await;
 }
 
 #[tokio::test]

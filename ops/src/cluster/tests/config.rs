@@ -43,51 +43,47 @@ fn a_written_configuration_is_accepted_with_absolute_paths() {
 #[test]
 fn invalid_values_are_refused_with_their_line_and_the_allowed_values() {
     let written = written();
-    let changes: [&dyn Fn(String) -> String; 34] = [
-        &|text| text.replace("127.0.0.1:7601", "127.0.0.1:7600"),
-        &|text| text.replace("public = \"127.0.0.1:7600\"", "public = \"localhost\""),
-        &|text| text.replace("public = \"127.0.0.1:7600\"", "public = \"127.0.0.1:0\""),
-        &|text| text.replace("https://127.0.0.1:7600", "http://127.0.0.1:7600"),
-        &|text| {
+    let replace = |old: &str, new: &str| written.check(|text| text.replace(old, new));
+    let append = |table: &str| written.check(|text| format!("{text}\n{table}\n"));
+    let changes = [
+        replace("127.0.0.1:7601", "127.0.0.1:7600"),
+        replace("public = \"127.0.0.1:7600\"", "public = \"localhost\""),
+        replace("public = \"127.0.0.1:7600\"", "public = \"127.0.0.1:0\""),
+        replace("https://127.0.0.1:7600", "http://127.0.0.1:7600"),
+        written.check(|text| {
             text.replace("https://127.0.0.1:7600", "").replace("127.0.0.1:7600", "0.0.0.0:7600")
-        },
-        &|text| text.replace("\"ca.pem\"", "\"cb.pem\""),
-        &|text| text.replace("\"ca.pem\"", "\".\""),
-        &|text| text.replace("\"node.pem\"", "\"node.key\""),
-        &|text| text.replace("\"node.pem\"", "\"ca.pem\""),
-        &|text| text.replace("\"epoch.key\"", "\"ca.pem\""),
-        &|text| format!("{text}\n[raft]\nheartbeat_ms = 5\n"),
-        &|text| format!("{text}\n[raft]\nheartbeat_ms = 150\n"),
-        &|text| format!("{text}\n[raft]\nelection_max_ms = 300\n"),
-        &|text| format!("{text}\n[raft]\nelection_max_ms = 9223372036854775808\n"),
-        &|text| format!("{text}\n[raft]\nelection_max_ms = 9223372036854775807\n"),
-        &|text| format!("{text}\n[raft]\nelection_max_ms = 600001\n"),
-        &|text| format!("{text}\n[raft]\nsnapshot_entries = 1\n"),
-        &|text| format!("{text}\n[memory]\nblock_cache_mib = 1\n"),
-        &|text| text.replace("seeds = []", "seeds = [\"a:1\", \"b\"]"),
-        &|text| format!("{text}\n[log]\nfilter = \"a=b=c\"\n"),
-        &|text| format!("{text}\n[telemetry]\nendpoint = \"127.0.0.1:4317\"\n"),
-        &|text| format!("{text}\n[telemetry]\nendpoint = \"https://127.0.0.1:4317\"\n"),
-        &|text| format!("{text}\n[telemetry]\nendpoint = \"https://o:4317\"\nca = \"no.pem\"\n"),
-        &|text| format!("{text}\n[telemetry]\nsample_ratio = 2.0\n"),
-        &|text| text.replace("[epoch_key]", "[epoch_key]\nsource = \"pkcs11\""),
-        &|text| {
-            text.replace(
-                "[epoch_key]",
-                "[epoch_key]\nsource = \"transit\"\nurl = \"http://vault.example\"",
-            )
-        },
-        &|text| format!("{text}\n[second_key]\nfile = \"epoch.key\"\n"),
-        &|text| format!("{text}\n[second_key]\nfile = \"epoch.key\"\nsessions = 0\n"),
-        &|text| format!("{text}\n[rotation]\nkeep_s = 1000000\n"),
-        &|text| format!("{text}\n[oidc]\nissuer = \"http://id.example\"\n"),
-        &|text| format!("{text}\n[oidc]\nissuer = \"https://id.example\"\n"),
-        &|text| format!("{text}\n[oidc]\nalgorithms = [\"none\"]\n"),
-        &|text| text.replace("\"token\"", "\"oidc\""),
-        &|text| format!("{text}\n[audit]\nwitnesses = [\"https://witness.example\"]\n"),
+        }),
+        replace("\"ca.pem\"", "\"cb.pem\""),
+        replace("\"ca.pem\"", "\".\""),
+        replace("\"node.pem\"", "\"node.key\""),
+        replace("\"node.pem\"", "\"ca.pem\""),
+        replace("\"epoch.key\"", "\"ca.pem\""),
+        append("[raft]\nheartbeat_ms = 5"),
+        append("[raft]\nheartbeat_ms = 150"),
+        append("[raft]\nelection_max_ms = 300"),
+        append("[raft]\nelection_max_ms = 9223372036854775808"),
+        append("[raft]\nelection_max_ms = 9223372036854775807"),
+        append("[raft]\nelection_max_ms = 600001"),
+        append("[raft]\nsnapshot_entries = 1"),
+        append("[memory]\nblock_cache_mib = 1"),
+        replace("seeds = []", "seeds = [\"a:1\", \"b\"]"),
+        append("[log]\nfilter = \"a=b=c\""),
+        append("[telemetry]\nendpoint = \"127.0.0.1:4317\""),
+        append("[telemetry]\nendpoint = \"https://127.0.0.1:4317\""),
+        append("[telemetry]\nendpoint = \"https://o:4317\"\nca = \"no.pem\""),
+        append("[telemetry]\nsample_ratio = 2.0"),
+        replace("[epoch_key]", "[epoch_key]\nsource = \"pkcs11\""),
+        replace("[epoch_key]", "[epoch_key]\nsource = \"transit\"\nurl = \"http://vault.example\""),
+        append("[second_key]\nfile = \"epoch.key\""),
+        append("[second_key]\nfile = \"epoch.key\"\nsessions = 0"),
+        append("[rotation]\nkeep_s = 1000000"),
+        append("[oidc]\nissuer = \"http://id.example\""),
+        append("[oidc]\nissuer = \"https://id.example\""),
+        append("[oidc]\nalgorithms = [\"none\"]"),
+        replace("\"token\"", "\"oidc\""),
+        append("[audit]\nwitnesses = [\"https://witness.example\"]"),
     ];
-    let refusals: String =
-        changes.iter().map(|change| format!("{}\n", written.check(change).unwrap_err())).collect();
+    let refusals: String = changes.into_iter().map(|checked| checked.unwrap_err() + "\n").collect();
     let golden = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("src/cluster/tests/refusals.txt");
     if std::env::var_os("HOLDFAST_BLESS").is_some() {
         fs::write(&golden, &refusals).unwrap();

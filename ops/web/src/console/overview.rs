@@ -57,22 +57,12 @@ fn guarantees(status: &StatusReply) -> Markup {
 }
 
 fn operations(status: &StatusReply) -> Markup {
-    let replicas_of = |node: &Node| {
-        status
-            .groups
-            .iter()
-            .flat_map(|group| &group.replicas)
-            .filter(|replica| replica.node == node.id)
-            .cloned()
-            .collect::<Vec<_>>()
-    };
     let of_node = |node: &Node| {
-        let (name, replicas) = (&node.name, replicas_of(node));
-        let behind: u64 = replicas
-            .iter()
-            .filter(|replica| replica.kind == "learner")
-            .filter_map(|replica| replica.lag)
-            .sum();
+        let name = &node.name;
+        let replicas = status.groups.iter().flat_map(|group| &group.replicas);
+        let replicas = Vec::from_iter(replicas.filter(|replica| replica.node == node.id));
+        let learners = replicas.iter().filter(|replica| replica.kind == "learner");
+        let behind: u64 = learners.filter_map(|replica| replica.lag).sum();
         match node.state.as_str() {
             "draining" if replicas.is_empty() => {
                 Some(format!("{name} is drained; `holdfast admin remove {name}` removes it"))

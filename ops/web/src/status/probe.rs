@@ -74,13 +74,8 @@ impl Probe {
         let registration = &self.local.config.settings.registration;
         if registration.mode == RegistrationMode::Token {
             let tokens = decode(&registration.token_file, &read_secret(&registration.token_file)?)?;
-            options.registration_token = str::from_utf8(tokens.expose())?
-                .trim()
-                .lines()
-                .next()
-                .unwrap_or_default()
-                .trim()
-                .into();
+            let first = str::from_utf8(tokens.expose())?.trim().lines().next();
+            options.registration_token = first.unwrap_or_default().trim().into();
         }
         if matches!(registration.mode, RegistrationMode::Invitation | RegistrationMode::Oidc) {
             let mut admin = AdminClient::new(
@@ -115,7 +110,7 @@ impl ProbeWallet {
         Ok(())
     }
 
-    /// Restores the wallet on a new device, which revokes that of the last recovery.
+    /// Recovers the wallet on a new device, which revokes that of the last recovery.
     async fn recover(&self) -> Outcome {
         let keep = Keep::Devices(vec![self.device.device()]);
         let options = RecoverOptions {
