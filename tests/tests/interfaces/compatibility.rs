@@ -184,7 +184,7 @@ fn list_settings(parent: &str, table: &toml::Table, found: &mut BTreeSet<String>
 fn all_metrics_exist() {
     let registry = node::metrics::all();
     let row = |metric: &net::metrics::Known| {
-        format!("{} {} {{{}}}", metric.kind(), metric.name(), metric.labels().join(","))
+        format!("{} {} {{{}}}", metric.kind, metric.name(), metric.about.labels.join(","))
     };
     compare("metrics.txt", &registry.known().iter().map(row).collect());
 }

@@ -39,19 +39,19 @@ detect (G5); `code` is the [error code](../errors.md) of refused requests.
 fn row(metric: &Known) -> String {
     let or_dash = |text: String| if text.is_empty() { "–".to_owned() } else { text };
     let cell = |text: &str| or_dash(text.replace('|', "\\|"));
-    let labels: Vec<String> = metric.labels().iter().map(|label| format!("`{label}`")).collect();
-    let others: Vec<&str> =
-        metric.guarantees().iter().skip(1).map(|other| number(*other)).collect();
+    let labels: Vec<String> =
+        metric.about.labels.iter().map(|label| format!("`{label}`")).collect();
+    let others: Vec<&str> = metric.about.shows.iter().skip(1).map(|other| number(*other)).collect();
     let others =
         if others.is_empty() { others.concat() } else { format!(" (also {})", others.join(", ")) };
     format!(
         "| `{}` | {} | {} | {} | {}{others} | {} |\n",
         metric.name(),
-        metric.kind(),
-        cell(metric.unit().unwrap_or_default()),
+        metric.kind,
+        cell(metric.about.unit.as_ref().map_or("", |unit| unit.as_str())),
         or_dash(labels.join(", ")),
-        cell(metric.help()),
-        cell(metric.alert()),
+        cell(metric.about.help),
+        cell(metric.about.alert),
     )
 }
 
@@ -62,7 +62,7 @@ fn number(guarantee: Guarantee) -> &'static str {
 fn page(known: &[Known]) -> String {
     let mut page = INTRODUCTION.to_owned();
     let mut section = |title: &str, guarantee: Option<Guarantee>| {
-        let rows = known.iter().filter(|metric| metric.guarantees().first() == guarantee.as_ref());
+        let rows = known.iter().filter(|metric| metric.about.shows.first() == guarantee.as_ref());
         let rows: String = rows.map(row).collect();
         if !rows.is_empty() {
             let head =
@@ -78,14 +78,14 @@ fn page(known: &[Known]) -> String {
 /// A sample of every metric, also of those that appear in rare cases only.
 fn samples(known: &[Known]) -> String {
     let sample = |metric: &Known| {
-        let (name, kind) = (metric.name(), metric.kind());
+        let (name, kind) = (metric.name(), metric.kind);
         let values = match kind {
             "histogram" => {
                 format!("{name}_bucket{{le=\"+Inf\"}} 1\n{name}_sum 1\n{name}_count 1\n")
             }
             _ => format!("{name} 1\n"),
         };
-        format!("# HELP {name} {}\n# TYPE {name} {kind}\n{values}", metric.help())
+        format!("# HELP {name} {}\n# TYPE {name} {kind}\n{values}", metric.about.help)
     };
     known.iter().map(sample).collect()
 }
@@ -95,7 +95,7 @@ fn the_page_describes_all_metrics() {
     let registry = node::metrics::all();
     for guarantee in Guarantee::ALL.into_iter().filter(|guarantee| *guarantee != Guarantee::Erased)
     {
-        let is_measured = registry.known().iter().any(|one| one.guarantees().contains(&guarantee));
+        let is_measured = registry.known().iter().any(|one| one.about.shows.contains(&guarantee));
         assert!(is_measured, "no metric for {}", guarantee.name());
     }
     let file = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../docs/operating/metrics.md");
@@ -132,12 +132,12 @@ async fn nodes_show_the_described_metrics() {
             let part = ["_bucket", "_sum", "_count"].iter().find_map(|end| name.strip_suffix(end));
             let metric = find(name).or_else(|| find(part?));
             let metric = metric.unwrap_or_else(|| panic!("{name} is not described"));
-            let (name, help, kind) = (metric.name(), metric.help(), metric.kind());
+            let (name, help, kind) = (metric.name(), metric.about.help, metric.kind);
             let head = format!("# HELP {name} {help}.\n# TYPE {name} {kind}\n");
             assert!(text.contains(&head), "no {head}");
             let labels = labels.split("\",").filter_map(|label| Some(label.split_once('=')?.0));
             let labels: Vec<&str> = labels.filter(|label| *label != "le").collect();
-            assert_eq!(labels, metric.labels(), "{name}");
+            assert_eq!(labels, metric.about.labels, "{name}");
             seen.insert(name);
         }
     }
