@@ -44,6 +44,10 @@ async fn third_party_clients_open_a_session_pull_and_watch() {
     }
 }
 
+/// Operations whose request names an address. A node could resolve or dial a generated one, so none is sent.
+const WITH_ADDRESSES: [&str; 3] =
+    ["POST /v1/admin/bootstrap", "POST /v1/admin/nodes", "POST /v1/status-lists"];
+
 /// Generates valid and invalid requests from the description, each for the caller that may send it. The gate refuses a
 /// stranger's request for staff whatever it contains, so one of each is enough.
 /// `positive_data_acceptance` cannot hold: no schema says which signatures or cluster states are accepted.
@@ -65,6 +69,7 @@ async fn schemathesis_finds_nothing() {
             format!("positive_data_acceptance{}", if as_operator { ",ignored_auth" } else { "" });
         run.args(["--checks", "all", "--exclude-checks", &excluded]);
         run.args([filter, "^/v1/admin/"]).args(effort.split(' '));
+        run.args(WITH_ADDRESSES.iter().flat_map(|name| ["--exclude-name", *name]));
         run.args(["--generation-deterministic", "--seed", "7", "--no-color"]);
         if as_operator {
             let files = cluster.operator();
@@ -80,8 +85,8 @@ async fn schemathesis_finds_nothing() {
     };
     let thorough = "--phases examples,coverage,fuzzing --max-examples 3";
     tokio::join!(
-        check(false, "--exclude-path-regex", 27, thorough),
-        check(true, "--include-path-regex", 35, thorough),
-        check(false, "--include-path-regex", 35, "--phases fuzzing --max-examples 1"),
+        check(false, "--exclude-path-regex", 26, thorough),
+        check(true, "--include-path-regex", 33, thorough),
+        check(false, "--include-path-regex", 33, "--phases fuzzing --max-examples 1"),
     );
 }
