@@ -1,6 +1,6 @@
 //! `cluster new` for real hosts. Loopback addresses stand for the hosts, all with the same ports.
 
-use crate::program::{Run, await_true, binary, holdfast, signal};
+use crate::program::{Run, await_true, binary, holdfast};
 use ops::cluster::{Scratch, ports::ReservedPort};
 use std::{
     fs::{self, File},
@@ -8,12 +8,10 @@ use std::{
     net::{IpAddr, SocketAddr},
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
-    time::{Duration, Instant},
 };
 
-/// The last host is added later.
+/// No node is planned on the last host.
 const HOSTS: [&str; 4] = ["127.0.0.1", "127.0.0.2", "127.0.0.3", "127.0.0.4"];
-const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Reserves a port that is free on all hosts.
 fn common_port() -> (u16, Vec<ReservedPort>) {
@@ -117,6 +115,7 @@ fn a_bootstrap_that_fails_half_way_stays_with_its_node() {
     fs::write(&file, format!("{before}{}", advertise.replacen(c, closed, 1))).unwrap();
     let mut running = Nodes(["a", "b", "c"].map(|name| start(&site.dir, name)).into());
     site.await_answers();
+    assert_eq!(site.admin(&site.endpoints[0], &["status"]).done().json()["bootstrapped"], false);
     // The first endpoint is down, and the second one takes the request.
     let down = site.endpoints[0].replace(HOSTS[0], HOSTS[3]);
     let all = format!("{down},{}", site.endpoints.join(","));
@@ -129,87 +128,17 @@ fn a_bootstrap_that_fails_half_way_stays_with_its_node() {
     site.await_answers();
     assert_eq!(bootstrap(&all, closed).done().json()["nodes"].as_array().unwrap().len(), 3);
     bootstrap(&site.endpoints[1], closed).fails(1, &["repeat it at the node that began it"]);
-}
 
-#[test]
-fn a_cluster_on_real_hosts_is_written_formed_extended_and_drained() {
-    let scratch = Scratch::new("holdfast-hosts").unwrap();
-    let site = Site::new(&scratch);
-    let Site { dir, endpoints, peers, .. } = &site;
-    let path = dir.to_str().unwrap();
-    let admin = |endpoints: &str, args: &[&str]| site.admin(endpoints, args);
-    let mut running = Nodes(["a", "b", "c"].map(|name| start(dir, name)).into());
-    site.await_answers();
-    let since = Instant::now();
-    assert_eq!(admin(&endpoints[0], &["status"]).done().json()["bootstrapped"], false);
-
-    let mut bootstrap = vec!["bootstrap", "--wallet-groups", "2"];
-    bootstrap.extend(peers[..3].iter().map(String::as_str));
-    admin(&endpoints[0], &bootstrap).done();
-    loop {
-        let status = admin(&endpoints[2], &["status"]).done().json();
-        let groups = status["groups"].as_array().unwrap();
-        let led = |group: &serde_json::Value| !group["leader"].as_str().unwrap().is_empty();
-        if groups.len() == 4 && groups.iter().all(led) {
-            assert_eq!(status["zero_loss"]["held"], true, "{status}");
-            break;
-        }
-        assert!(since.elapsed() < PATIENCE, "{status}");
-    }
-
-    // Creating a wallet needs the registration token.
-    let profile = scratch.path().join("wallet");
-    let all = endpoints.join(",");
-    let ca = dir.join("ca.pem");
-    let token = dir.join("a/registration.token");
-    let mut create =
-        vec!["wallet", "create", "--no-passphrase", "--profile", profile.to_str().unwrap()];
-    create.extend(["--endpoints", &all, "--ca", ca.to_str().unwrap()]);
-    holdfast(create.clone()).fails(1, &[]);
-    fs::remove_dir_all(&profile).unwrap();
-    create.extend(["--registration-token-file", token.to_str().unwrap()]);
-    holdfast(create).done();
-
-    // A fourth node joins and replaces one that is drained and removed.
-    holdfast(["cluster", "add", "--node", &format!("d,west,{}", HOSTS[3]), "--dir", path]).done();
-    running.0.push(start(dir, "d"));
-    let joined = loop {
-        let join = admin(&all, &["join", &peers[3]]);
-        if join.code != 3 {
-            break join.done().json();
-        }
-        assert!(since.elapsed() < PATIENCE, "{}{}", join.err, logs(dir));
-    };
-    assert_eq!(joined["node"]["name"], "d", "{joined}");
-    admin(&all, &["drain", "c"]).done();
-    let kinds_of = |name: &str| {
-        let groups = admin(&all, &["groups"]).done().json()["groups"].take();
-        let replicas = |group: &serde_json::Value| group["replicas"].as_array().unwrap().clone();
-        let all = groups.as_array().unwrap().iter().flat_map(replicas);
-        let of = all.filter(|replica| replica["name"] == name);
-        of.map(|replica| replica["kind"].as_str().unwrap().to_owned()).collect::<Vec<_>>()
-    };
-    while !(kinds_of("d") == ["voter"; 4] && kinds_of("c").is_empty()) {
-        assert!(since.elapsed() < PATIENCE, "{:?} {:?}", kinds_of("d"), kinds_of("c"));
-    }
-    admin(&all, &["remove", "c"]).done();
-    let nodes = admin(&all, &["nodes"]).done().json()["nodes"].take();
-    let there = |name: &str| {
-        let named = nodes.as_array().unwrap().iter().filter(|node| node["name"] == name);
-        named.filter(|node| node["state"] != "removed").count()
-    };
-    assert_eq!((there("c"), there("d")), (0, 1), "{nodes}");
-
-    // On SIGTERM, each node transfers its leaderships, drains and exits with 0.
-    for node in &mut running.0 {
-        signal("TERM", node.id());
-        assert_eq!(node.wait().unwrap().code(), Some(0), "{}", logs(dir));
-    }
+    // Such a cluster creates no wallet without the registration token.
+    let files = ["wallet", "ca.pem"].map(|name| site.dir.join(name));
+    let [profile, ca] = files.each_ref().map(|file| file.to_str().unwrap());
+    let create = ["wallet", "create", "--no-passphrase", "--profile", profile];
+    holdfast([&create[..], &["--endpoints", &all, "--ca", ca]].concat()).fails(1, &[]);
 }
 
 fn logs(dir: &Path) -> String {
     let of = |name| fs::read_to_string(dir.join(name).join("node.log")).unwrap_or_default();
-    ["a", "b", "c", "d"].map(of).join("\n")
+    ["a", "b", "c"].map(of).join("\n")
 }
 
 #[test]

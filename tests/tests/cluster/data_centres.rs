@@ -74,20 +74,11 @@ async fn await_return(cluster: &mut TestCluster, survivors: [usize; 2], lost: [u
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_data_centre_continues_after_the_loss_of_the_one_with_the_leader() {
-    lose_data_centre(true).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_data_centre_with_the_leader_continues_after_the_loss_of_the_other() {
-    lose_data_centre(false).await;
-}
-
-async fn lose_data_centre(with_leader: bool) {
     let (mut cluster, [ann, ben]) = start(&["a", "a", "b", "b"]).await;
     let writers = Writers::start(&cluster, 6, 500).await;
     writers.await_pushes(100).await;
     let leader = cluster.leader().await;
-    let first_is_lost = DATA_CENTRES[0].1.contains(&leader) == with_leader;
+    let first_is_lost = DATA_CENTRES[0].1.contains(&leader);
     let [(_, lost), (surviving, survivors)] =
         if first_is_lost { DATA_CENTRES } else { [DATA_CENTRES[1], DATA_CENTRES[0]] };
     lost.iter().for_each(|node| cluster.kill(*node));

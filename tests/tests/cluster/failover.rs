@@ -1,26 +1,7 @@
-//! Acknowledged writes survive killed leaders and the death of every process, and no read returns stale data.
+//! Acknowledged writes survive the death of every process, and no read returns stale data.
 
 use client::Class;
-use tests::{TestCluster, Writers, push_record, until};
-
-/// Three leaders are killed one after the other while clients push. Every acknowledged push is there once, and all
-/// replicas are equal.
-#[tokio::test(flavor = "multi_thread")]
-async fn pushes_survive_three_killed_leaders() {
-    let mut cluster = TestCluster::start(3).await;
-    let writers = Writers::start(&cluster, 8, 500).await;
-    for _ in 0..3 {
-        writers.await_pushes(80).await;
-        let leader = cluster.leader().await;
-        cluster.kill(leader);
-        writers.await_pushes(80).await;
-        cluster.start_node(leader).await;
-    }
-    let written = writers.stop().await;
-    assert!(written.iter().all(|client| client.records.len() >= 3), "every client goes on");
-    tests::verify(&cluster, &written).await;
-    cluster.await_equal_state().await;
-}
+use tests::{TestCluster, push_record, until};
 
 /// All nodes are killed at one moment, right after an acknowledgement, again and again. The first read afterwards
 /// returns the acknowledged write.

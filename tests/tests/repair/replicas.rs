@@ -233,6 +233,9 @@ async fn a_removed_node_waits_for_an_operator() {
     let known = status.nodes.iter().filter(|node| node.name == "n4");
     assert_eq!(known.map(|node| node.state.as_str()).collect::<Vec<_>>(), ["removed"]);
     assert!(!cluster.status(3).await.unwrap().bootstrapped, "it is in no cluster");
+
+    let joined = cluster.run_admin(&["join", &cluster.nodes()[3].peer]).await.succeeded();
+    assert_eq!(joined["node"]["name"], "n4", "{joined}");
 }
 
 /// A disk that was cloned to another machine is refused: two nodes would vote and acknowledge under one name.
