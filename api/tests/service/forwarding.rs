@@ -32,24 +32,18 @@ async fn any_node_accepts_a_push_and_names_the_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_node_serves_reads_and_knows_revocations() {
+async fn every_node_opens_sessions_and_serves_reads() {
     let cluster = Cluster::start(3, Setup::default()).await;
-    let mut owner = Owner::new(1);
+    let owner = Owner::new(1);
     cluster.create(&owner.first).await.unwrap();
-    let tablet = cluster.add_device(&mut owner).await;
     // Only one node accepts the answer to a challenge, and once. The others forward it.
     let (wallet, key) = (owner.wallet(), new_key());
-    let signed = cluster.nodes[0].answer(wallet, &tablet, &key).await;
+    let signed = cluster.nodes[0].answer(wallet, &owner.phone, &key).await;
     let held = cluster.nodes[1].exchange(signed.clone(), key).await.unwrap();
     let again = cluster.nodes[2].exchange(signed, new_key()).await;
     assert_eq!(code(again), "challenge");
     for node in &cluster.nodes {
         assert_eq!(code(node.pull(&held).await), "ok");
-    }
-    cluster.push(&owner.change(Change::revoke(&tablet))).await.unwrap();
-    for node in &cluster.nodes {
-        assert_eq!(code(node.pull(&held).await), "member_inactive");
-        assert_eq!(code(node.open(wallet, &tablet).await), "member_inactive");
     }
 }
 

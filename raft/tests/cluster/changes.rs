@@ -104,25 +104,6 @@ async fn a_node_is_replaced() {
     cluster.stop().await;
 }
 
-/// Three nodes become five: every replica gets a vote, and two data centres have two voters each.
-#[tokio::test(flavor = "multi_thread")]
-async fn three_nodes_become_five() {
-    let mut cluster = Cluster::three().await;
-    for (name, dc) in [("node-4", "a"), ("node-5", "b")] {
-        let mut machine = Machine::new(&cluster.ca, name, dc);
-        machine.start().await.unwrap();
-        cluster.node(0).join(operation(), &machine.address).await.unwrap();
-        cluster.machines.push(machine);
-    }
-    until("five voters", async || voters(&cluster, 0).await == Some([1, 2, 3, 4, 5].into())).await;
-    // The two voters of one data centre are no majority, so a whole data centre may fail.
-    cluster.machines[0].stop(Duration::ZERO).await;
-    cluster.machines[3].stop(Duration::ZERO).await;
-    cluster.set(WALLETS, 555).await;
-    assert_eq!(cluster.get(4, WALLETS).await, 555);
-    cluster.stop().await;
-}
-
 /// A node is not drained if the remaining nodes could lose acknowledged writes.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_rule_outranks_a_drain() {

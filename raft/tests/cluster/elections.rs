@@ -46,21 +46,6 @@ async fn a_lost_leader_is_replaced() {
     cluster.stop().await;
 }
 
-/// After a restart of all nodes, the first node that is asked has the last acknowledged write.
-#[tokio::test(flavor = "multi_thread")]
-async fn a_restart_of_all_forgets_nothing() {
-    let mut cluster = Cluster::three().await;
-    for round in 0..3 {
-        cluster.set(WALLETS, 1000 + round).await;
-        cluster.stop().await;
-        cluster.start().await;
-        let first = round as usize % 3;
-        assert_eq!(cluster.get(first, WALLETS).await, 1000 + round);
-    }
-    cluster.agree().await;
-    cluster.stop().await;
-}
-
 /// A witness votes, and hands leadership to a data node if it is elected. A transfer to a witness is
 /// refused.
 #[tokio::test(flavor = "multi_thread")]

@@ -1,6 +1,6 @@
 //! Nodes that tests can start, stop and query.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
@@ -168,7 +168,7 @@ impl Machine {
     }
 
     /// Stops the node, and waits until its database is closed. Until then, a compaction writes and deletes files.
-    pub async fn close(&mut self) {
+    async fn close(&mut self) {
         self.stop(Duration::ZERO).await;
         drop(self.open().await.unwrap());
     }
@@ -192,10 +192,6 @@ impl Machine {
         let (address, port) = reserve_port();
         self.address = address;
         self.ports.push(port);
-    }
-
-    pub fn path(&self) -> PathBuf {
-        self.directory.path().to_owned()
     }
 
     pub fn runs(&self) -> bool {

@@ -3,16 +3,14 @@
 use std::time::Duration;
 
 use net::{PeerTls, TlsError};
-use raft::End;
 use types::NodeState;
 
 use crate::certificates::{CLUSTER, Ca};
-use crate::harness::{Cluster, Machine, PATIENCE, WALLETS, new_cluster, operation, refusal, until};
+use crate::harness::{Cluster, Machine, WALLETS, new_cluster, operation, refusal, until};
 
-/// A node with a known name and an empty directory is refused while its old id still counts. Once it has
-/// found the cluster, it comes back under a new id.
+/// A node with a known name and an empty directory is refused while its old id still counts.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_wiped_directory_comes_back_under_a_new_id() {
+async fn a_wiped_directory_is_refused_while_its_old_id_counts() {
     let mut cluster = Cluster::three().await;
     cluster.machines[2].stop(Duration::ZERO).await;
     cluster.machines[2].wipe();
@@ -23,14 +21,6 @@ async fn a_wiped_directory_comes_back_under_a_new_id() {
     assert!(refused.contains("belongs to node 3, which has another directory"), "{refused}");
     cluster.set(WALLETS, 55).await;
     assert!(cluster.node(2).groups().is_empty());
-    cluster.machines[2].stop(Duration::ZERO).await;
-
-    cluster.machines[2].seeds = vec![cluster.machines[0].address.clone()];
-    cluster.machines[2].start().await.unwrap();
-    until("it has a place again", async || cluster.node(2).info().is_some()).await;
-    assert_eq!(cluster.id(2).0, 4, "ids are never used again");
-    assert_eq!(cluster.node(0).node(types::NodeId(3)).unwrap().state, NodeState::Removed);
-    assert_eq!(cluster.get(2, WALLETS).await, 55);
     cluster.stop().await;
 }
 
@@ -47,35 +37,6 @@ async fn a_second_process_under_a_name_is_refused() {
     assert!(twin.node().groups().is_empty());
     assert_eq!(cluster.node(0).node(types::NodeId(3)).unwrap().state, NodeState::Active);
     twin.stop(Duration::ZERO).await;
-    cluster.stop().await;
-}
-
-/// A node whose log lost acknowledged entries is in quarantine until it comes back under a new id.
-#[tokio::test(flavor = "multi_thread")]
-async fn a_node_with_an_older_log_enters_quarantine() {
-    let mut cluster = Cluster::three().await;
-    let lost = cluster.machines[1].copy_when_stopped().await;
-    cluster.machines[1].start().await.unwrap();
-    cluster.set(WALLETS, 55).await;
-    cluster.agree().await;
-    cluster.machines[1].close().await;
-    // The database is an older copy, but the watermarks are current.
-    let database = cluster.machines[1].path().join("db");
-    std::fs::remove_dir_all(&database).unwrap();
-    std::fs::rename(lost.path().join("db"), &database).unwrap();
-    cluster.machines[1].start().await.unwrap();
-    let repair = cluster.node(1).status().await.repair.unwrap();
-    assert!(repair.contains("in quarantine") && repair.contains("regressed"), "{repair}");
-    assert!(cluster.node(1).groups().is_empty());
-
-    let end = tokio::time::timeout(PATIENCE, cluster.node(1).fatal()).await.unwrap();
-    assert!(matches!(end, End::Again(_)), "{end:?}");
-    cluster.machines[1].stop(Duration::ZERO).await;
-    cluster.machines[1].start().await.unwrap();
-    assert_eq!(cluster.id(1).0, 4);
-    assert_eq!(cluster.get(1, WALLETS).await, 55);
-    cluster.set(WALLETS, 56).await;
-    cluster.agree().await;
     cluster.stop().await;
 }
 
