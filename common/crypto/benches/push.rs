@@ -17,9 +17,9 @@ const SIZE: usize = 512;
 fn records(criterion: &mut Criterion) {
     let (wallet, id) = (WalletId::from_bytes([7; 32]), RecordId::from_bytes([8; 16]));
     let (key, data) = (WalletKey::generate(&mut rand::rng(), wallet), [9; SIZE]);
-    let sealed = key.seal_record(&mut rand::rng(), &id, 1, &data).unwrap();
+    let sealed = key.encrypt_record(&mut rand::rng(), &id, 1, &data).unwrap();
     criterion.bench_function("seal a record", |timer| {
-        timer.iter(|| key.seal_record(&mut rand::rng(), &id, 1, &data).unwrap());
+        timer.iter(|| key.encrypt_record(&mut rand::rng(), &id, 1, &data).unwrap());
     });
     criterion.bench_function("open a record", |timer| {
         timer.iter(|| key.open_record(&id, 1, &sealed).unwrap());
