@@ -1,4 +1,4 @@
-//! Benchmarks of the cryptography of one push: a record sealed and opened, a head signed and verified, and the second
+//! Benchmarks of the cryptography of one push: a record encrypted and opened, a head signed and verified, and the second
 //! encryption on the server.
 #![allow(clippy::unwrap_used, missing_docs)]
 
@@ -17,18 +17,18 @@ const SIZE: usize = 512;
 fn records(criterion: &mut Criterion) {
     let (wallet, id) = (WalletId::from_bytes([7; 32]), RecordId::from_bytes([8; 16]));
     let (key, data) = (WalletKey::generate(&mut rand::rng(), wallet), [9; SIZE]);
-    let sealed = key.encrypt_record(&mut rand::rng(), &id, 1, &data).unwrap();
-    criterion.bench_function("seal a record", |timer| {
+    let encrypted = key.encrypt_record(&mut rand::rng(), &id, 1, &data).unwrap();
+    criterion.bench_function("encrypt a record", |timer| {
         timer.iter(|| key.encrypt_record(&mut rand::rng(), &id, 1, &data).unwrap());
     });
     criterion.bench_function("open a record", |timer| {
-        timer.iter(|| key.open_record(&id, 1, &sealed).unwrap());
+        timer.iter(|| key.open_record(&id, 1, &encrypted).unwrap());
     });
 
     let (server, place) =
         (DataKey::generate(&mut rand::rng()), OuterPlace { table: 1, key: &[8; 16], version: 1 });
-    criterion.bench_function("seal a record on the server", |timer| {
-        timer.iter(|| server.seal(&mut rand::rng(), &wallet, &place, &sealed));
+    criterion.bench_function("encrypt a record on the server", |timer| {
+        timer.iter(|| server.encrypt(&mut rand::rng(), &wallet, &place, &encrypted));
     });
 }
 
