@@ -53,8 +53,7 @@ fn tracked(root: &Path) -> Result<Vec<File>> {
         .context("run git ls-files")?;
     anyhow::ensure!(listing.status.success(), "git ls-files failed in {}", root.display());
     let mut files = Vec::new();
-    for name in listing.stdout.split(|byte| *byte == 0).filter(|name| !name.is_empty()) {
-        let path = PathBuf::from(String::from_utf8_lossy(name).into_owned());
+    for path in String::from_utf8_lossy(&listing.stdout).split_terminator('\0').map(PathBuf::from) {
         if let Ok(text) = fs::read_to_string(root.join(&path)) {
             files.push(File { path, text });
         }

@@ -59,11 +59,8 @@ pub(super) fn check(root: &Path) -> Result<Vec<String>> {
         .current_dir(root)
         .output()
         .context("run cargo metadata")?;
-    anyhow::ensure!(
-        output.status.success(),
-        "cargo metadata failed: {}",
-        String::from_utf8_lossy(&output.stderr)
-    );
+    let error = String::from_utf8_lossy(&output.stderr);
+    anyhow::ensure!(output.status.success(), "cargo metadata failed: {error}");
     let metadata: Value = serde_json::from_slice(&output.stdout).context("read cargo metadata")?;
     let packages = metadata["packages"].as_array().context("cargo metadata names no packages")?;
     Ok(packages.iter().flat_map(package).collect())
