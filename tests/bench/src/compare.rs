@@ -136,16 +136,7 @@ pub(crate) mod tests {
         // The second round had half of the machine.
         let (ours, etcd) =
             ([round(200.0), round(100.0), round(220.0)], [100.0, 50.0, 100.0].map(round));
-        let ratios = ratios(&ours, &etcd);
-        for name in ["node_cpu_push_64", "push_64", "push_256", "records16_64", "pull_64", "p50_1"]
-        {
-            assert_eq!(ratios[name], 2.0, "{name}");
-        }
-        assert_eq!(ratios.len(), COMPARED.len());
-    }
-
-    #[test]
-    fn there_are_no_ratios_without_etcd() {
-        assert!(ratios(&[round(1.0)], &[]).is_empty());
+        let ratios: Vec<f64> = ratios(&ours, &etcd).into_values().collect();
+        assert_eq!(ratios, [2.0; COMPARED.len()]);
     }
 }

@@ -6,6 +6,7 @@
 
 use crate::{
     compare::median,
+    holdfast::run,
     plan::Plan,
     text::{commit, machine, number},
 };
@@ -222,14 +223,6 @@ fn exported_leaves(export: &Path) -> u64 {
         fs::read_to_string(group.path().join("checkpoint")).ok()?.lines().nth(1)?.parse().ok()
     };
     fs::read_dir(export).into_iter().flatten().flatten().filter_map(size).sum()
-}
-
-async fn run(command: &mut Command) -> anyhow::Result<()> {
-    let name = format!("{:?}", command.as_std());
-    let output = command.kill_on_drop(true).output().await.context(name.clone())?;
-    let [out, error] = [&output.stdout, &output.stderr].map(|text| String::from_utf8_lossy(text));
-    ensure!(output.status.success(), "{name}: {out}{error}");
-    Ok(())
 }
 
 #[cfg(test)]

@@ -174,11 +174,9 @@ impl Holdfast {
         let running =
             self.cluster.running().into_iter().map(|n| self.cluster.nodes()[n].endpoint.as_str());
         command.args(["--endpoints", &running.collect::<Vec<_>>().join(",")]);
-        command.arg("--ca").arg(self.cluster.ca()).kill_on_drop(true);
-        let output = command.output().await.context("run holdfast bench")?;
-        let error = String::from_utf8_lossy(&output.stderr);
-        ensure!(output.status.success(), "holdfast bench {workload}: {error}");
-        serde_json::from_slice(&output.stdout).context("read the output of holdfast bench")
+        command.arg("--ca").arg(self.cluster.ca());
+        serde_json::from_slice(&run(&mut command).await?)
+            .context("read the output of holdfast bench")
     }
 
     /// Runs `holdfast admin`, and returns its result.
@@ -187,13 +185,8 @@ impl Holdfast {
         command.args(["--json", "admin", "--endpoints", &self.cluster.nodes()[0].endpoint]);
         command.arg("--ca").arg(operator.ca).arg("--cert").arg(operator.cert);
         command.arg("--key").arg(operator.key).arg(verb).args(arguments);
-        let output = command.kill_on_drop(true).output().await?;
-        ensure!(
-            output.status.success(),
-            "admin {verb}: {}",
-            String::from_utf8_lossy(&output.stderr)
-        );
-        serde_json::from_slice(&output.stdout).context("read the output of holdfast admin")
+        serde_json::from_slice(&run(&mut command).await?)
+            .context("read the output of holdfast admin")
     }
 
     /// The size of all rows, which is that of a backup.
@@ -217,6 +210,15 @@ impl Holdfast {
         let bytes = nodes.collect::<io::Result<Vec<u64>>>()?.into_iter().max().unwrap_or(0);
         Ok(bytes as f64 / f64::from(1 << 20))
     }
+}
+
+/// Runs a command that must succeed, and returns its output.
+pub(crate) async fn run(command: &mut Command) -> anyhow::Result<Vec<u8>> {
+    let name = format!("{:?}", command.as_std());
+    let output = command.kill_on_drop(true).output().await.context(name.clone())?;
+    let [out, error] = [&output.stdout, &output.stderr].map(|text| String::from_utf8_lossy(text));
+    ensure!(output.status.success(), "{name}: {out}{error}");
+    Ok(output.stdout)
 }
 
 /// Disk space that the files below a directory take, in bytes.

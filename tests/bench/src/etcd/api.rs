@@ -6,9 +6,6 @@ use tonic::{Request, client::Grpc, codegen::http::uri::PathAndQuery, transport::
 use tonic_prost::ProstCodec;
 
 #[derive(Clone, PartialEq, Message)]
-struct StatusRequest {}
-
-#[derive(Clone, PartialEq, Message)]
 struct StatusResponse {
     #[prost(message, optional, tag = "1")]
     header: Option<ResponseHeader>,
@@ -74,8 +71,7 @@ impl Connection {
 
     /// Whether this node leads the cluster.
     pub(crate) async fn is_leader(&mut self) -> anyhow::Result<bool> {
-        let path = "/etcdserverpb.Maintenance/Status";
-        let status: StatusResponse = self.call(path, StatusRequest {}).await?;
+        let status: StatusResponse = self.call("/etcdserverpb.Maintenance/Status", ()).await?;
         let member = status.header.context("a response has no header")?.member_id;
         Ok(status.leader == member)
     }
