@@ -192,11 +192,8 @@ impl Checker<'_> {
         }
         if let Err(issuer) = ::services::StatusPolicy::new(&settings.status.issuers, Duration::ZERO)
         {
-            return Err(self.is(
-                "status.issuers",
-                issuer,
-                "a list of origins such as \"https://issuer.example\"",
-            ));
+            let allowed = "a list of origins such as \"https://issuer.example\"";
+            return Err(self.is("status.issuers", issuer, allowed));
         }
         settings.data_dir = self.absolute(&settings.data_dir);
         self.optional("backup.ca", &mut settings.backup.ca)?;

@@ -50,10 +50,8 @@ fn seal(key: &EpochKeyFile) -> Result<Seal, FileError> {
                 sessions: key.sessions as usize,
                 timeout,
             };
-            return Ok(Seal::new(
-                name,
-                Pkcs11::new(settings).map_err(|error| FileError::new(&key.module, error))?,
-            ));
+            let hsm = Pkcs11::new(settings).map_err(|error| FileError::new(&key.module, error))?;
+            return Ok(Seal::new(name, hsm));
         }
         EpochKeySource::Transit => {
             let is_kubernetes = key.login == TransitLogin::Kubernetes;
@@ -78,19 +76,15 @@ fn key_file(file: &Path, protection: Protection, hint: &str) -> Result<KeyFile, 
     let is_encrypted = EpochKey::is_encrypted_file(bytes.expose());
     match protection {
         Protection::Plain if is_encrypted && PassphraseFront::split(bytes.expose()).is_ok() => {
-            Err(FileError::new(
-                file,
-                format_args!("encrypted with a passphrase or with shares; {hint}"),
-            ))
+            let problem = format!("encrypted with a passphrase or with shares; {hint}");
+            Err(FileError::new(file, problem))
         }
         Protection::Passphrase | Protection::Shares if !is_encrypted => {
             Err(FileError::new(file, format_args!("not encrypted; {hint}")))
         }
         _ => KeyFile::open(file, protection).map_err(|error| {
-            FileError::new(
-                file,
-                format_args!("{error}; copy the epoch.key of another node of this cluster"),
-            )
+            let hint = "copy the epoch.key of another node of this cluster";
+            FileError::new(file, format_args!("{error}; {hint}"))
         }),
     }
 }
@@ -118,11 +112,8 @@ pub enum Opening {
 fn open(path: &Path, opening: &Opening) -> Result<KeyFile, FileError> {
     let protection =
         if matches!(opening, Opening::Plain) { Protection::Plain } else { Protection::Passphrase };
-    let file = key_file(
-        path,
-        protection,
-        "an encrypted file needs --passphrase-file or --share-file, and no other does",
-    )?;
+    let hint = "an encrypted file needs --passphrase-file or --share-file, and no other does";
+    let file = key_file(path, protection, hint)?;
     let missing = match opening {
         Opening::Plain => Ok(0),
         Opening::Passphrase(passphrase) => file.unlock(passphrase).map(|()| 0),
@@ -186,10 +177,8 @@ mod tests {
         let passphrase = Secret::new(b"correct horse".to_vec());
         let (encrypted, _file) = key_file(EpochKeySource::Passphrase, &generate(Some(&passphrase)));
         assert!(keyring(&encrypted).unwrap().is_locked());
-        assert!(
-            open(&encrypted.file, &Opening::Passphrase(Secret::new(b"battery staple".to_vec())))
-                .is_err()
-        );
+        let wrong = Opening::Passphrase(Secret::new(b"battery staple".to_vec()));
+        assert!(open(&encrypted.file, &wrong).is_err());
         assert!(open(&encrypted.file, &Opening::Passphrase(passphrase)).unwrap().key().is_some());
 
         for (key, source) in

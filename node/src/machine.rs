@@ -125,12 +125,8 @@ fn measure_disk(config: &Config) -> io::Result<Disk> {
     let found = rustix::fs::statvfs(directory)?;
     let [free_bytes, total_bytes] =
         [found.f_bavail, found.f_blocks].map(|blocks| blocks.saturating_mul(found.f_frsize));
-    Ok(Disk {
-        sync_ms,
-        free_bytes,
-        total_bytes,
-        reserve_bytes: config.maintenance().reserve(total_bytes),
-    })
+    let reserve_bytes = config.maintenance().reserve(total_bytes);
+    Ok(Disk { sync_ms, free_bytes, total_bytes, reserve_bytes })
 }
 
 /// Sends a request to `HOST:PORT`, and returns how far this clock is ahead of the date in the response.

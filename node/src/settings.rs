@@ -327,12 +327,8 @@ impl Settings {
     /// The text is not TOML, or has an unknown key or a value of another type. The error names file and line.
     pub fn parse(file: &Path, text: &str) -> Result<Settings, FileError> {
         toml::from_str(text).map_err(|error| {
-            let start = error.span().map_or(0, |span| span.start);
-            let line = line_of(text, start);
-            FileError::at(
-                format_args!("{}:{line}", file.display()),
-                in_terms_of_toml(error.message()),
-            )
+            let line = line_of(text, error.span().map_or(0, |span| span.start));
+            FileError::at(format!("{}:{line}", file.display()), in_terms_of_toml(error.message()))
         })
     }
 }

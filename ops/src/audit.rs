@@ -144,16 +144,13 @@ impl Log<'_> {
         let mut tiles = BTreeMap::<Tile, Vec<TreeHash>>::new();
         loop {
             let needed = computation(&|height, index| {
-                let (count, first) = (1 << (height % HEIGHT), index << (height % HEIGHT));
+                let (count, first) = (1_usize << (height % HEIGHT), index << (height % HEIGHT));
                 let tile =
                     Tile::of(Some((height / HEIGHT) as u8), first / WIDTH, self.checkpoint.size)
                         .ok_or(None)?;
                 let hashes = tiles.get(&tile).ok_or(Some(tile))?;
-                hashes
-                    .get((first % WIDTH) as usize..)
-                    .and_then(|rest| rest.get(..count))
-                    .map(tile::subtree)
-                    .ok_or(None)
+                let start = (first % WIDTH) as usize;
+                hashes.get(start..start + count).map(tile::subtree).ok_or(None)
             });
             match needed {
                 Ok(result) => return Ok(result),
@@ -161,10 +158,8 @@ impl Log<'_> {
                     tiles.insert(tile, tile::hashes(&self.source.expect(&self.file(tile)).await?)),
                 ),
                 Err(None) => {
-                    return Err(BackupError::damaged(
-                        &format!("{}/tile", self.checkpoint.group),
-                        "a tile is too short",
-                    ));
+                    let folder = format!("{}/tile", self.checkpoint.group);
+                    return Err(BackupError::damaged(&folder, "a tile is too short"));
                 }
             }
         }
@@ -192,10 +187,8 @@ impl Log<'_> {
             .map_while(|leaf| AuditRecord::parse(leaf).ok())
             .collect();
         if !leaves.iter().map(|leaf| leaf.number).eq(tile.range()) {
-            return Err(BackupError::damaged(
-                &file,
-                "it does not have its leaves; run `holdfast audit verify`",
-            ));
+            let damage = "it does not have its leaves; run `holdfast audit verify`";
+            return Err(BackupError::damaged(&file, damage));
         }
         Ok(leaves.into_iter().skip((first % WIDTH) as usize).collect())
     }

@@ -59,6 +59,10 @@ impl Findings<'_> {
         let (subject, found) = (self.0.to_owned(), found.to_string());
         self.1.push(Finding { subject, check, found, remedy });
     }
+
+    fn problem(&mut self, check: &'static str, found: impl Display, remedy: &str) {
+        self.add(check, found, false, remedy);
+    }
 }
 
 /// Checks one machine.
@@ -72,21 +76,17 @@ pub fn of_machine(machine: &Machine) -> Vec<Finding> {
             offset_s.abs() <= CLOCK_OFFSET_MAX_S,
             "synchronise the clock of this machine, as with `timedatectl set-ntp true`",
         ),
-        None => findings.add(
-            "clock",
-            "no node answers, so it was not compared",
-            false,
-            "start the nodes, and check again",
-        ),
+        None => {
+            let found = "no node answers, so it was not compared";
+            findings.problem("clock", found, "start the nodes, and check again");
+        }
     }
     match &machine.disk {
         Ok(disk) => check_disk(&mut findings, disk),
-        Err(error) => findings.add(
-            "disk",
-            error,
-            false,
-            "make data_dir writable for the node's user, or replace the disk",
-        ),
+        Err(error) => {
+            let remedy = "make data_dir writable for the node's user, or replace the disk";
+            findings.problem("disk", error, remedy);
+        }
     }
     let Machine { open_files, open_files_max, open_files_needed, .. } = machine;
     findings.add(
@@ -102,10 +102,8 @@ pub fn of_machine(machine: &Machine) -> Vec<Finding> {
         (Holder::Authority, "the authority's", machine.authority_ends_s),
     ] {
         let warning = expiry::warning(holder, ends_s, "DIR");
-        let found = format!(
-            "{whose} is valid for {} more days",
-            ends_s.saturating_sub(now_ms() / 1000) / 86_400
-        );
+        let days = ends_s.saturating_sub(now_ms() / 1000) / 86_400;
+        let found = format!("{whose} is valid for {days} more days");
         findings.add("certificate", found, warning.is_none(), warning.unwrap_or_default());
     }
     check_routes(&mut findings, &machine.routes);
@@ -150,7 +148,7 @@ fn check_routes(findings: &mut Findings<'_>, routes: &[(String, Option<RouteProb
                 "give both nodes valid certificates of one authority, with their hosts: `holdfast cluster renew`",
             ),
         };
-        findings.add(check, format_args!("{address}: {error}"), false, remedy);
+        findings.problem(check, format_args!("{address}: {error}"), remedy);
     }
 }
 
@@ -168,10 +166,8 @@ pub async fn of_cluster(nodes: &Nodes) -> Result<Vec<Finding>, RequestError> {
     let status = nodes.status().await?;
     let endpoints = endpoints(nodes, &status);
     let machines = join_all(endpoints.iter().map(async |endpoint| {
-        let file = nodes
-            .get(endpoint, "/support/machine.json")
-            .await
-            .map_err(|error| with_causes(&error))?;
+        let file = nodes.get(endpoint, "/support/machine.json").await;
+        let file = file.map_err(|error| with_causes(&error))?;
         serde_json::from_slice::<Machine>(&file).map_err(|error| format!("{endpoint}: {error}"))
     }));
     let machines = machines.await;
@@ -180,7 +176,7 @@ pub async fn of_cluster(nodes: &Nodes) -> Result<Vec<Finding>, RequestError> {
     for error in machines.iter().filter_map(|machine| machine.as_ref().err()) {
         let remedy =
             "start or upgrade that node; on its machine, run `holdfast doctor --config FILE`";
-        findings.add("node", error, false, remedy);
+        findings.problem("node", error, remedy);
     }
     check_versions(
         &mut findings,
@@ -200,22 +196,14 @@ fn check_versions<'a>(
     versions.for_each(|(version, name)| names.entry(version).or_default().push(name));
     let found: Vec<_> =
         names.iter().map(|(version, names)| format!("{version} on {}", names.join(", "))).collect();
-    findings.add(
-        "versions",
-        found.join("; "),
-        names.len() <= 1,
-        "finish the upgrade, one node after the other",
-    );
+    let remedy = "finish the upgrade, one node after the other";
+    findings.add("versions", found.join("; "), names.len() <= 1, remedy);
 }
 
 fn check_status(findings: &mut Findings<'_>, status: &StatusReply) {
     if !status.bootstrapped {
-        return findings.add(
-            "bootstrap",
-            "there is no cluster",
-            false,
-            "run `holdfast admin bootstrap`",
-        );
+        let remedy = "run `holdfast admin bootstrap`";
+        return findings.problem("bootstrap", "there is no cluster", remedy);
     }
     for (check, promise, remedy) in [
         (
@@ -235,42 +223,23 @@ fn check_status(findings: &mut Findings<'_>, status: &StatusReply) {
             .for_each(|promise| findings.add(check, &promise.reason, promise.held, remedy));
     }
     for warning in &status.warnings {
-        findings.add(
-            "settings",
-            warning,
-            false,
-            "see docs/operating/join-and-replace.md and rotation.md",
-        );
+        let remedy = "see docs/operating/join-and-replace.md and rotation.md";
+        findings.problem("settings", warning, remedy);
     }
-    let mut check_age = |check, note: &Option<BackupNote>, max_h: u64, remedy| {
-        let is_recent = note
-            .as_ref()
-            .is_some_and(|note| now_ms().saturating_sub(note.time_ms) <= max_h * 3_600_000);
-        let found = note
-            .as_ref()
-            .map_or("never".into(), |note| format!("last at {}", time_text(note.time_ms)));
+    let mut check_age = |check, note: Option<&BackupNote>, max_h: u64, command: &str| {
+        let last_ms = note.map(|note| note.time_ms);
+        let is_recent = last_ms.is_some_and(|ms| now_ms().saturating_sub(ms) <= max_h * 3_600_000);
+        let found = last_ms.map_or("never".into(), |ms| format!("last at {}", time_text(ms)));
+        let remedy = format!("run `holdfast admin backup schedule`, or `backup {command} ARCHIVE`");
         findings.add(check, found, is_recent, remedy);
     };
-    check_age(
-        "backup",
-        &status.backup_taken,
-        BACKUP_AGE_MAX_H,
-        "run `holdfast admin backup schedule`, or `backup --to ARCHIVE`",
-    );
-    check_age(
-        "drill",
-        &status.backup_verified,
-        DRILL_AGE_MAX_H,
-        "run `holdfast admin backup schedule`, or `backup verify --from ARCHIVE`",
-    );
+    check_age("backup", status.backup_taken.as_ref(), BACKUP_AGE_MAX_H, "--to");
+    check_age("drill", status.backup_verified.as_ref(), DRILL_AGE_MAX_H, "verify --from");
     if let Some(task) = schedule::describe_task(status) {
         let is_ok = status.backup_task.as_ref().is_none_or(|task| task.error.is_empty());
-        findings.add(
-            "schedule",
-            task,
-            is_ok,
-            "correct the archive, its credentials, or the table `backup` in the node's settings",
-        );
+        let remedy =
+            "correct the archive, its credentials, or the table `backup` in the node's settings";
+        findings.add("schedule", task, is_ok, remedy);
     }
 }
 

@@ -106,13 +106,8 @@ pub async fn request_token(
 ) -> Result<Login, LoginError> {
     let client =
         outbound::client(ca_pem, Duration::from_secs(10)).map_err(LoginError::Unavailable)?;
-    let mut exchange = Exchange {
-        client,
-        provider,
-        metadata: Value::Null,
-        login: Login::begin(&mut rand::rng()),
-        nonce: None,
-    };
+    let login = Login::begin(&mut rand::rng());
+    let mut exchange = Exchange { client, provider, metadata: Value::Null, login, nonce: None };
     exchange.discover().await?;
     let scope = if provider.scope.is_empty() { "openid" } else { &provider.scope };
     let (acr_values, mut request) =
@@ -201,11 +196,8 @@ impl<'a> Exchange<'a> {
             "audience" => Some(("audience", audience)),
             _ => Url::parse(audience).is_ok().then_some(("resource", audience)),
         };
-        [("client_id", self.provider.client_id.as_str())]
-            .into_iter()
-            .chain(resource)
-            .chain(more.iter().copied())
-            .collect()
+        let client = ("client_id", self.provider.client_id.as_str());
+        [client].into_iter().chain(resource).chain(more.iter().copied()).collect()
     }
 
     fn post(&self, url: Url, form: &Form<'_>) -> reqwest::RequestBuilder {
@@ -215,11 +207,9 @@ impl<'a> Exchange<'a> {
 
     async fn send(&mut self, request: reqwest::RequestBuilder) -> Result<Value, LoginError> {
         let answer = outbound::send(request).await.map_err(LoginError::Unavailable)?;
-        self.nonce = answer
-            .headers
-            .get("dpop-nonce")
-            .and_then(|nonce| Some(nonce.to_str().ok()?.to_owned()))
-            .or(self.nonce.take());
+        if let Some(nonce) = answer.headers.get("dpop-nonce").and_then(|it| it.to_str().ok()) {
+            self.nonce = Some(nonce.to_owned());
+        }
         serde_json::from_slice(&answer.body).map_err(|_| {
             LoginError::Unavailable(format!("it answered {} without JSON", answer.status))
         })
@@ -229,21 +219,14 @@ impl<'a> Exchange<'a> {
     async fn token(&mut self, form: &Form<'_>, basic: Option<&str>) -> Result<Value, LoginError> {
         let (url, mut answer) = (self.endpoint("token_endpoint")?, Value::Null);
         for _ in 0..2 {
-            let proof = self.login.proof(
-                &mut rand::rng(),
-                "POST",
-                url.as_str(),
-                self.nonce.as_deref(),
-                now_ms() / 1000,
-            );
-            let request = self
-                .post(url.clone(), form)
-                .header("dpop", proof.map_err(|error| LoginError::Unavailable(error.to_string()))?);
-            answer = self
-                .send(basic.into_iter().fold(request, |request, basic| {
-                    request.header("authorization", format!("Basic {basic}"))
-                }))
-                .await?;
+            let (nonce, now_s) = (self.nonce.as_deref(), now_ms() / 1000);
+            let proof = self.login.proof(&mut rand::rng(), "POST", url.as_str(), nonce, now_s);
+            let proof = proof.map_err(|error| LoginError::Unavailable(error.to_string()))?;
+            let mut request = self.post(url.clone(), form).header("dpop", proof);
+            if let Some(basic) = basic {
+                request = request.header("authorization", format!("Basic {basic}"));
+            }
+            answer = self.send(request).await?;
             if answer["error"] != "use_dpop_nonce" {
                 break;
             }
@@ -320,16 +303,13 @@ impl<'a> Exchange<'a> {
             return Err(LoginError::Refused("the answer names another issuer".into()));
         }
         let code = answer["code"].as_str().ok_or_else(|| refusal(&answer))?;
-        self.token(
-            &self.form(&[
-                ("grant_type", "authorization_code"),
-                ("code", code),
-                ("redirect_uri", &redirect),
-                ("code_verifier", verifier),
-            ]),
-            None,
-        )
-        .await
+        let form = self.form(&[
+            ("grant_type", "authorization_code"),
+            ("code", code),
+            ("redirect_uri", &redirect),
+            ("code_verifier", verifier),
+        ]);
+        self.token(&form, None).await
     }
 }
 

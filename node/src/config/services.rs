@@ -17,20 +17,14 @@ impl Checker<'_> {
         if let Some(second) = &mut settings.second_key {
             self.seal("second_key", second)?;
             if second.seal_name() == settings.epoch_key.seal_name() {
-                return Err(self.is(
-                    "second_key.name",
-                    &second.seal_name(),
-                    "a name that the first seal does not have",
-                ));
+                let allowed = "a name that the first seal does not have";
+                return Err(self.is("second_key.name", &second.seal_name(), allowed));
             }
         }
         let settings::RotationSettings { every_s, keep_s } = settings.rotation;
         if every_s + keep_s > EPOCH_MAX_S {
-            return Err(self.is(
-                "rotation.keep_s",
-                &keep_s,
-                &format!("at most {EPOCH_MAX_S} together with rotation.every_s"),
-            ));
+            let allowed = format!("at most {EPOCH_MAX_S} together with rotation.every_s");
+            return Err(self.is("rotation.keep_s", &keep_s, &allowed));
         }
         Ok(())
     }
@@ -46,11 +40,8 @@ impl Checker<'_> {
         if seal.name.len() > 32
             || !seal.name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
         {
-            return Err(self.is(
-                &key("name"),
-                &seal.name,
-                "at most 32 letters, digits and hyphens",
-            ));
+            let allowed = "at most 32 letters, digits and hyphens";
+            return Err(self.is(&key("name"), &seal.name, allowed));
         }
         self.in_range(&key("sessions"), seal.sessions, 1..=256)?;
         self.in_range(&key("timeout_ms"), seal.timeout_ms, 100..=60_000)?;
@@ -61,11 +52,8 @@ impl Checker<'_> {
             EpochKeySource::Transit
                 if seal.login != TransitLogin::Token && seal.role.is_empty() =>
             {
-                Err(self.is(
-                    &key("role"),
-                    &"",
-                    "the role id of AppRole, or the name of a Kubernetes role",
-                ))
+                let allowed = "the role id of AppRole, or the name of a Kubernetes role";
+                Err(self.is(&key("role"), &"", allowed))
             }
             EpochKeySource::Pkcs11 if seal.token.is_empty() => {
                 Err(self.is(&key("token"), &"", "the label of a token"))
@@ -88,39 +76,27 @@ impl Checker<'_> {
                 return Err(self.invalid(key, "is no such URL", URL_RULE));
             }
             if !issuer.is_empty() && oidc.audience.is_empty() {
-                return Err(self.is(
-                    "oidc.audience",
-                    &"",
-                    "the name of this cluster at the identity provider",
-                ));
+                let allowed = "the name of this cluster at the identity provider";
+                return Err(self.is("oidc.audience", &"", allowed));
             }
         }
         if oidc.algorithms.is_empty()
             || !oidc.algorithms.iter().all(|name| ALGORITHMS.contains(&name.as_str()))
         {
-            return Err(self.is(
-                "oidc.algorithms",
-                &oidc.algorithms,
-                &format!("some of {ALGORITHMS:?}"),
-            ));
+            let allowed = format!("some of {ALGORITHMS:?}");
+            return Err(self.is("oidc.algorithms", &oidc.algorithms, &allowed));
         }
         if !["resource", "audience", "none"].contains(&oidc.resource_parameter.as_str()) {
-            return Err(self.is(
-                "oidc.resource_parameter",
-                &oidc.resource_parameter,
-                "\"resource\", \"audience\" or \"none\"",
-            ));
+            let allowed = "\"resource\", \"audience\" or \"none\"";
+            return Err(self.is("oidc.resource_parameter", &oidc.resource_parameter, allowed));
         }
         if oidc.roles_of_groups().is_none() {
             let allowed = "a list of \"GROUP=ROLE\", with the roles operator, auditor, issuer, support and backend";
             return Err(self.is("oidc.group_roles", &oidc.group_roles, allowed));
         }
         if settings.registration.mode == RegistrationMode::Oidc && oidc.owner_issuer.is_empty() {
-            return Err(self.is(
-                "oidc.owner_issuer",
-                &"",
-                "an identity provider, because registration.mode is \"oidc\"",
-            ));
+            let allowed = "an identity provider, because registration.mode is \"oidc\"";
+            return Err(self.is("oidc.owner_issuer", &"", allowed));
         }
         Ok(())
     }
@@ -128,11 +104,8 @@ impl Checker<'_> {
     pub(super) fn audit(&self, audit: &mut settings::Audit) -> Result<(), FileError> {
         for cosigner in &audit.cosigners {
             services::Cosigner::parse(cosigner).map_err(|error| {
-                self.invalid(
-                    "audit.cosigners",
-                    format_args!("has an invalid entry: {error}"),
-                    "a list of \"URL KEY\"",
-                )
+                let problem = format!("has an invalid entry: {error}");
+                self.invalid("audit.cosigners", problem, "a list of \"URL KEY\"")
             })?;
         }
         self.archive("audit.export_to", &mut audit.export_to)
@@ -151,11 +124,8 @@ impl Checker<'_> {
         let settings::Telemetry { endpoint, ca, sample_ratio, .. } = telemetry;
         if !(0.0..=1.0).contains(sample_ratio) {
             let problem = format!("is {sample_ratio}");
-            return Err(self.invalid(
-                "telemetry.sample_ratio",
-                problem,
-                "a number from 0.0 to 1.0",
-            ));
+            let allowed = "a number from 0.0 to 1.0";
+            return Err(self.invalid("telemetry.sample_ratio", problem, allowed));
         }
         let secure = endpoint.strip_prefix("https://");
         if secure.is_some() == ca.as_os_str().is_empty() {

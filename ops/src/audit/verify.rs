@@ -74,20 +74,13 @@ pub async fn verify(
         // First, because an export may grow meanwhile.
         let hidden = check.versions(&format!("{group}/"), &index.key).await?;
         let mut checkpoints = check.checkpoints(&index.key, cosigners).await?;
-        let newest = checkpoints
-            .iter()
-            .map(|(checkpoint, _)| *checkpoint)
-            .max_by_key(|checkpoint| checkpoint.size);
+        let newest = checkpoints.iter().map(|(known, _)| *known).max_by_key(|known| known.size);
         if group == GroupId::SYSTEM {
             check.versions("index", &index.key).await?;
         }
         checkpoints.extend(hidden);
-        checkpoints.extend(
-            against
-                .iter()
-                .filter(|known| known.group == group)
-                .map(|known| (*known, "--against".to_owned())),
-        );
+        let given = against.iter().filter(|known| known.group == group);
+        checkpoints.extend(given.map(|known| (*known, "--against".to_owned())));
         checkpoints.sort_by_key(|(checkpoint, _)| checkpoint.size);
         if let Some(newest) = newest {
             check.log(newest, &checkpoints).await?;
@@ -144,11 +137,8 @@ impl Check<'_> {
             for cosigner in
                 cosigners.iter().filter(|cosigner| n == 0 && cosigner.open(&note).is_err())
             {
-                self.report(
-                    Kind::Missing,
-                    0..0,
-                    &format!("{file}: the cosignature of {}", cosigner.name()),
-                );
+                let missing = format!("{file}: the cosignature of {}", cosigner.name());
+                self.report(Kind::Missing, 0..0, &missing);
             }
             valid.push((checkpoint, file));
         }
@@ -256,11 +246,8 @@ impl Check<'_> {
         let hashes = match stored {
             Some(stored) if stored.len() as u64 == bundle.width * 32 => tile::hashes(&stored),
             stored => {
-                self.report(
-                    if stored.is_some() { Kind::Changed } else { Kind::Missing },
-                    bundle.range(),
-                    &hash_file,
-                );
+                let kind = if stored.is_some() { Kind::Changed } else { Kind::Missing };
+                self.report(kind, bundle.range(), &hash_file);
                 found.clone()
             }
         };
@@ -307,11 +294,9 @@ impl Check<'_> {
                     }
                 }
             }
-            (level, span, hashes) = (
-                level + 1,
-                span.saturating_mul(WIDTH),
-                hashes.chunks_exact(WIDTH as usize).map(tile::subtree).collect(),
-            );
+            level += 1;
+            span = span.saturating_mul(WIDTH);
+            hashes = hashes.chunks_exact(WIDTH as usize).map(tile::subtree).collect();
         }
         Ok(())
     }

@@ -133,16 +133,8 @@ impl<'a> VerifiedBackup<'a> {
             Some(_) => backup.hash,
             None => types::tagged("holdfast/1 restore without journal", &[&backup.hash]),
         };
-        Ok(VerifiedBackup {
-            id,
-            archive,
-            backup,
-            trust,
-            regions: cluster.regions,
-            slots,
-            keys,
-            journal,
-        })
+        let regions = cluster.regions;
+        Ok(VerifiedBackup { id, archive, backup, trust, regions, slots, keys, journal })
     }
 
     /// Restores these groups of the backup into a fresh cluster. `present` is the result of [`Self::check_target`].
@@ -348,17 +340,15 @@ impl Restoring<'_> {
 
 /// Splits membership deltas into requests of about [`REQUEST_BYTES`].
 fn batches(deltas: Vec<Vec<u8>>) -> Vec<Vec<Vec<u8>>> {
-    let mut batches: Vec<Vec<Vec<u8>>> = Vec::new();
-    let mut length = REQUEST_BYTES;
+    let (mut batches, mut batch, mut length) = (Vec::new(), Vec::new(), 0);
     for delta in deltas {
+        length += delta.len();
+        batch.push(delta);
         if length >= REQUEST_BYTES {
-            batches.push(Vec::new());
+            batches.push(std::mem::take(&mut batch));
             length = 0;
         }
-        length += delta.len();
-        if let Some(batch) = batches.last_mut() {
-            batch.push(delta);
-        }
     }
+    batches.extend((!batch.is_empty()).then_some(batch));
     batches
 }

@@ -184,11 +184,8 @@ impl Leader<'_> {
         let Some(state) = self.local.cluster_state() else { return Ok(()) };
         let (Ok(row), Ok(archives)) = (state.schedule(), state.archives()) else { return Ok(()) };
         // Below format level 7, only the last drill of any archive is known.
-        let drilled = archives.scheduled.drilled.or(state
-            .backup(true)
-            .ok()
-            .flatten()
-            .map(|drill| drill.backup));
+        let last_drill = state.backup(true).ok().flatten();
+        let drilled = archives.scheduled.drilled.or(last_drill.map(|drill| drill.backup));
         drop(state);
         if let Some(retention) = Retention::of(&row.schedule, &taken.manifest, drilled)
             && let Some(needed) = retention::expire(&archive, &trust, &retention).await?
@@ -302,12 +299,8 @@ impl Leader<'_> {
     }
 
     fn progress(&self, task: &str, error: String) -> Change {
-        Change::Report(BackupTask {
-            task: task.into(),
-            node: self.local.config.identity.name.clone(),
-            error,
-            time_ms: 0,
-        })
+        let node = self.local.config.identity.name.clone();
+        Change::Report(BackupTask { task: task.into(), node, error, time_ms: 0 })
     }
 
     async fn report(&self, progress: Change) -> Option<()> {

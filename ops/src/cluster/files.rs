@@ -170,11 +170,8 @@ pub(super) fn hosts_of(dir: &Path, host: &str) -> Result<Vec<String>, FileError>
     };
     let is_loopback = host.parse::<IpAddr>().is_ok_and(|host| host.is_loopback());
     let local = is_loopback.then_some("localhost");
-    Ok(std::iter::once(host)
-        .chain(local)
-        .chain(aliases.split_whitespace())
-        .map(str::to_owned)
-        .collect())
+    let hosts = [host].into_iter().chain(local).chain(aliases.split_whitespace());
+    Ok(hosts.map(str::to_owned).collect())
 }
 
 /// Sets the value of a dotted key.

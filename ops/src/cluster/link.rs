@@ -25,12 +25,8 @@ pub struct Link {
 
 impl Link {
     pub(super) fn new(channel: Channel, endpoint: &str, login: Option<Arc<Login>>) -> Link {
-        Link {
-            channel,
-            endpoint: endpoint.trim_end_matches('/').into(),
-            login,
-            nonce: Arc::default(),
-        }
+        let endpoint = endpoint.trim_end_matches('/').into();
+        Link { channel, endpoint, login, nonce: Arc::default() }
     }
 
     /// A node that asks for a nonce has done nothing, so the request is sent once more.
@@ -42,20 +38,12 @@ impl Link {
         let (head, body) = request.into_parts();
         let (body, mut is_repeated) = (body.collect().await?.to_bytes(), false);
         // A proof names the path of a gRPC method, and the whole URL of a file.
-        let uri = format!(
-            "{}{}",
-            if head.method == "GET" { &self.endpoint } else { "" },
-            head.uri.path()
-        );
+        let origin: &str = if head.method == "GET" { &self.endpoint } else { "" };
+        let (method, uri) = (head.method.as_str(), format!("{origin}{}", head.uri.path()));
         loop {
             let nonce = self.nonce.lock().unwrap_or_else(PoisonError::into_inner).clone();
-            let proof = login.proof(
-                &mut rand::rng(),
-                head.method.as_str(),
-                &uri,
-                nonce.as_deref(),
-                now_ms() / 1000,
-            );
+            let now_s = now_ms() / 1000;
+            let proof = login.proof(&mut rand::rng(), method, &uri, nonce.as_deref(), now_s);
             let mut request = Request::from_parts(head.clone(), Body::new(Full::new(body.clone())));
             for (name, value) in [
                 ("authorization", format!("DPoP {}", *login.token)),

@@ -121,11 +121,8 @@ impl NodeProcess {
     /// # Errors
     /// The process has ended or cannot be signalled.
     pub fn signal(&self, signal: Signal) -> Result<(), ProcessError> {
-        let sent = match i32::try_from(self.child.id()).ok().and_then(Pid::from_raw) {
-            Some(pid) => kill_process(pid, signal).map_err(io::Error::from),
-            None => Err(io::ErrorKind::NotFound.into()),
-        };
-        sent.map_err(|error| self.failed(&error))
+        let sent = kill_process(Pid::from_child(&self.child), signal);
+        sent.map_err(|error| self.failed(&error.into()))
     }
 
     /// Stops the node with SIGTERM and waits until it has drained and ended.

@@ -13,7 +13,7 @@ pub fn of_token(provider: &ProviderReply, token: &str, has_mfa: bool) -> Vec<Fin
     let mut findings = Findings("provider", Vec::new());
     let Some([header, claims]) = jwt::inspect(token) else {
         let remedy = "let the provider issue JWT access tokens with fewer groups, and check oidc.scope and oidc.resource_parameter";
-        findings.add("token", "it is no JWT of at most 8192 bytes", false, remedy);
+        findings.problem("token", "it is no JWT of at most 8192 bytes", remedy);
         return findings.1;
     };
     let [typ, alg] = ["typ", "alg"].map(|name| header[name].as_str().unwrap_or_default());
@@ -41,43 +41,25 @@ pub fn of_token(provider: &ProviderReply, token: &str, has_mfa: bool) -> Vec<Fin
         && jwt::texts(&claims, "aud").contains(&provider.audience.as_str());
     findings.add("aud", shown(&claims["aud"]), is_for_cluster, remedy);
     let is_subject = claims["sub"].as_str().is_some_and(jwt::is_subject);
-    findings.add(
-        "sub",
-        shown(&claims["sub"]),
-        is_subject,
-        "let the provider add a sub of 1 to 255 ASCII characters",
-    );
-    let life_s = claims["exp"]
-        .as_u64()
-        .zip(claims["iat"].as_u64())
-        .map(|(exp, iat)| exp.saturating_sub(iat));
+    let remedy = "let the provider add a sub of 1 to 255 ASCII characters";
+    findings.add("sub", shown(&claims["sub"]), is_subject, remedy);
+    let [exp, iat] = ["exp", "iat"].map(|name| claims[name].as_u64());
+    let life_s = exp.zip(iat).map(|(exp, iat)| exp.saturating_sub(iat));
     let found = life_s.map_or("it lacks exp or iat".into(), |life_s| format!("{life_s} s"));
     let is_short = life_s.is_some_and(|life_s| life_s <= LIFE_MAX_S);
-    findings.add(
-        "lifetime",
-        found,
-        is_short,
-        "let the provider's access tokens last at most a day",
-    );
+    let remedy = "let the provider's access tokens last at most a day";
+    findings.add("lifetime", found, is_short, remedy);
     let [begins_s, ends_s] = ["nbf", "exp"].map(|name| claims[name].as_u64().unwrap_or_default());
     let is_current = (begins_s.saturating_sub(LEEWAY_S)..ends_s).contains(&(now_ms() / 1000));
     let found = format!("it ends at {}", time_text(ends_s.saturating_mul(1000)));
-    findings.add(
-        "validity",
-        found,
-        is_current,
-        "get a new token, and compare the clocks of the provider and this machine",
-    );
+    let remedy = "get a new token, and compare the clocks of the provider and this machine";
+    findings.add("validity", found, is_current, remedy);
     let (found, is_ok) = match claims["cnf"]["jkt"].is_string() {
         true => ("the token is bound to a key", true),
         false => ("it is a bearer token", provider.allows_bearer),
     };
-    findings.add(
-        "dpop",
-        found,
-        is_ok,
-        "enable DPoP for the client, or accept the risk with oidc.allow_bearer",
-    );
+    let remedy = "enable DPoP for the client, or accept the risk with oidc.allow_bearer";
+    findings.add("dpop", found, is_ok, remedy);
     if has_mfa {
         check_factors(&mut findings, provider, &claims);
     }
@@ -139,10 +121,9 @@ pub fn of_answer(roles: Result<Vec<String>, String>) -> Vec<Finding> {
             !roles.is_empty(),
             "run `holdfast admin roles grant`, or name a group in oidc.group_roles",
         ),
-        Err(error) => findings.add(
+        Err(error) => findings.problem(
             "cluster",
             error,
-            false,
             "correct the problems above; if there are none, check oidc.ca, the nodes' way to the provider, and the clocks",
         ),
     }
@@ -151,13 +132,6 @@ pub fn of_answer(roles: Result<Vec<String>, String>) -> Vec<Finding> {
 
 /// A value as JSON, of limited length.
 fn shown(value: &Value) -> String {
-    match value {
-        Value::Null => "none".into(),
-        value => value
-            .to_string()
-            .chars()
-            .map(|letter| if letter.is_control() { ' ' } else { letter })
-            .take(300)
-            .collect(),
-    }
+    let text = if value.is_null() { "none".to_owned() } else { value.to_string() };
+    text.replace(char::is_control, " ").chars().take(300).collect()
 }

@@ -111,21 +111,13 @@ pub(super) async fn run(
             format!("{node} leads group {group}.")
         }
         Action::Join => {
-            let joined = admin
-                .join(JoinRequest { peer: node.trim().to_owned(), request_id })
-                .await?
-                .into_inner()
-                .node
-                .unwrap_or_default();
+            let request = JoinRequest { peer: node.trim().to_owned(), request_id };
+            let joined = admin.join(request).await?.into_inner().node.unwrap_or_default();
             format!("{} is node {} and catches up.", joined.name, joined.id)
         }
         Action::Backup => {
-            admin
-                .schedule_backups(ScheduleBackupsRequest {
-                    request_id,
-                    change: Some(Change::Now(true)),
-                })
-                .await?;
+            let change = Some(Change::Now(true));
+            admin.schedule_backups(ScheduleBackupsRequest { request_id, change }).await?;
             "A backup is requested. The console shows its progress.".to_owned()
         }
     };
