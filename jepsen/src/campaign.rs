@@ -26,8 +26,7 @@ pub struct CampaignError {
 
 impl CampaignError {
     fn at(file: &Path) -> impl Fn(io::Error) -> CampaignError {
-        let file = file.to_path_buf();
-        move |source| CampaignError { file: file.clone(), source }
+        move |source| CampaignError { file: file.to_owned(), source }
     }
 }
 

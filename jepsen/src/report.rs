@@ -175,7 +175,6 @@ pub fn append_row(file: &Path, seed: u64, results: &[RunResult]) -> io::Result<(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::path::PathBuf;
 
     fn result(nemesis: &str, verdict: Verdict) -> RunResult {
         let result =
@@ -203,7 +202,7 @@ mod tests {
         assert!(page.contains("&lt;lost&gt;") && !page.contains("<lost>"), "{page}");
 
         let dir = tempfile::tempdir().unwrap();
-        let file: PathBuf = dir.path().join("RUNS.md");
+        let file = dir.path().join("RUNS.md");
         append_row(&file, 7, &results).unwrap();
         append_row(&file, 8, &results).unwrap();
         let runs = fs::read_to_string(&file).unwrap();

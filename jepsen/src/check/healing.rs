@@ -1,6 +1,5 @@
 //! `healing`: after the last fault is removed, the cluster repairs itself within two minutes.
 
-use super::findings::Findings;
 use crate::{
     history::{History, Phase},
     verdict::Verdict,
@@ -11,21 +10,19 @@ const WITHIN_NS: u64 = 120_000_000_000;
 
 /// Judges the time from the phase `heal` to the phase `healed`.
 pub(super) fn check(history: &History) -> Verdict {
-    let mut findings = Findings::default();
     let [heal, healed] = [Phase::Heal, Phase::Healed].map(|phase| Some(history.reached(phase)?.1));
     let took = heal.map(|heal| healed.unwrap_or(history.end_ns()).saturating_sub(heal));
     match took {
-        None => findings.unclear("no event `heal` shows when all faults had ended"),
-        Some(took) if took > WITHIN_NS => findings.fail(format!(
+        None => Verdict::unknown("no event `heal` shows when all faults had ended"),
+        Some(took) if took > WITHIN_NS => Verdict::fail(format!(
             "the cluster had not healed {} s after all faults had ended",
             took / 1_000_000_000
         )),
         Some(_) if healed.is_none() => {
-            findings.unclear("the history ends before the cluster has healed")
+            Verdict::unknown("the history ends before the cluster has healed")
         }
-        Some(_) => {}
+        Some(_) => Verdict::Pass,
     }
-    findings.verdict()
 }
 
 #[cfg(test)]

@@ -35,7 +35,7 @@ pub struct Planned {
 }
 
 /// State of a fault: the value of a nemesis event whose op is the fault's name.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct FaultEvent {
     /// Phase of the fault.
     pub phase: Phase,
@@ -64,24 +64,16 @@ pub struct FaultEvent {
 impl FaultEvent {
     /// An installed fault in this phase, without any detail.
     pub fn new(phase: Phase) -> FaultEvent {
-        FaultEvent {
-            phase,
-            state: State::Installed,
-            reason: String::new(),
-            targets: Vec::new(),
-            since: None,
-            felt: BTreeMap::new(),
-            refused: BTreeMap::new(),
-            wrong: Vec::new(),
-        }
+        FaultEvent { phase, ..FaultEvent::default() }
     }
 }
 
 /// Phase of one fault, or of all.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Phase {
     /// One fault begins.
+    #[default]
     Start,
     /// One fault was removed.
     Stop,
@@ -92,10 +84,11 @@ pub enum Phase {
 }
 
 /// Whether a planned fault is installed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum State {
     /// It is installed.
+    #[default]
     Installed,
     /// This machine cannot inject it.
     Skipped,

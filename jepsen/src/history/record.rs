@@ -8,6 +8,7 @@
 //! [`Recorder::finish`] reports a failed write; clients continue.
 
 use super::{Event, FaultEvent, Nemesis, Process, Type};
+use crate::lock;
 use serde::Serialize;
 use serde_json::{Value, json};
 use std::{
@@ -15,7 +16,7 @@ use std::{
     io::{self, BufWriter, Write},
     path::{Path, PathBuf},
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc, Mutex,
         atomic::{AtomicU64, Ordering},
     },
     time::Instant,
@@ -41,6 +42,7 @@ struct Shared {
     path: PathBuf,
     began: Instant,
     processes: AtomicU64,
+    /// A task that panicked while it held the lock left at most one unwritten line.
     log: Mutex<Log>,
 }
 
@@ -94,7 +96,7 @@ impl Recorder {
             old: Value::Null,
             time: 0,
         });
-        let mut log = self.lock();
+        let mut log = lock(&self.0.log);
         let flushed = log.file.flush();
         log.keep(flushed);
     }
@@ -102,7 +104,7 @@ impl Recorder {
     /// Flushes all events to the operating system. Open operations still write their ends later: call it again when
     /// all clients have ended.
     pub fn finish(&self) -> Result<(), RecordError> {
-        let mut log = self.lock();
+        let mut log = lock(&self.0.log);
         let flushed = log.file.flush();
         log.keep(flushed);
         match log.lost.take() {
@@ -116,17 +118,12 @@ impl Recorder {
     }
 
     fn write(&self, event: &mut Event) {
-        let mut log = self.lock();
+        let mut log = lock(&self.0.log);
         event.time = self.ns_of(Instant::now());
         let mut line = serde_json::to_vec(event).unwrap_or_default();
         line.push(b'\n');
         let written = log.file.write_all(&line);
         log.keep(written);
-    }
-
-    /// A task that panicked while it held the lock left at most one unwritten line.
-    fn lock(&self) -> MutexGuard<'_, Log> {
-        self.0.log.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -69,6 +69,5 @@ impl Clock {
 /// Path of libfaketime on Debian, for any architecture.
 fn library() -> Option<PathBuf> {
     let machines = fs::read_dir("/usr/lib").ok()?.flatten();
-    let in_each = machines.map(|dir| dir.path().join("faketime/libfaketime.so.1"));
-    in_each.into_iter().find(|path: &PathBuf| Path::exists(path))
+    machines.map(|dir| dir.path().join("faketime/libfaketime.so.1")).find(|path| path.exists())
 }

@@ -63,23 +63,6 @@ async fn transfer_once(operator: &Operator, group: u32) -> Result<(), String> {
     timeout(TRANSFERS_WITHIN, transferring).await.unwrap_or_else(|_| Err("too slow".to_owned()))
 }
 
-/// A request of the operator about a node.
-enum Change {
-    Drain(NodeRequest),
-    Remove(NodeRequest),
-    Join(JoinRequest),
-}
-
-impl Change {
-    async fn request(&self, mut admin: AdminClient<Channel>) -> Result<(), Status> {
-        match self {
-            Change::Drain(request) => admin.drain(request.clone()).await.map(drop),
-            Change::Remove(request) => admin.remove(request.clone()).await.map(drop),
-            Change::Join(request) => admin.join(request.clone()).await.map(drop),
-        }
-    }
-}
-
 /// Drains a node, removes it permanently, wipes its machine, and adds it as a new node.
 pub(super) async fn replace(
     cluster: &mut TestCluster,
@@ -93,12 +76,12 @@ pub(super) async fn replace(
         random.fill_bytes(&mut id);
         id
     };
-    let drain = Change::Drain(NodeRequest { name: name.clone(), request_id: request_id() });
-    let remove = Change::Remove(NodeRequest { name, request_id: request_id() });
-    let join = Change::Join(JoinRequest { peer, request_id: request_id() });
-    ask(cluster, node, &drain).await?;
+    let drain = NodeRequest { name: name.clone(), request_id: request_id() };
+    let remove = NodeRequest { name, request_id: request_id() };
+    let join = JoinRequest { peer, request_id: request_id() };
+    ask(cluster, node, async |mut admin| admin.drain(drain.clone()).await).await?;
     cluster.permit_exit(node, step, ExitReason::Removed);
-    let removed = ask(cluster, node, &remove).await;
+    let removed = ask(cluster, node, async |mut admin| admin.remove(remove.clone()).await).await;
     cluster.take_down(&[node], step)?;
     if removed.is_ok() {
         let data = cluster.data(node);
@@ -108,12 +91,16 @@ pub(super) async fn replace(
     removed?;
     let answering = cluster.cluster.wait_answering(node, HEALS_WITHIN).await;
     answering.map_err(HarnessError::from)?;
-    ask(cluster, node, &join).await?;
+    ask(cluster, node, async |mut admin| admin.join(join.clone()).await).await?;
     Ok(Box::new(|_| Ok(Effects::felt("changes", 3))))
 }
 
 /// Asks the other nodes in turn, with the same request id, until the change is decided.
-async fn ask(cluster: &TestCluster, node: usize, change: &Change) -> Result<(), NotInjected> {
+async fn ask<R>(
+    cluster: &TestCluster,
+    node: usize,
+    request: impl AsyncFn(AdminClient<Channel>) -> Result<R, Status>,
+) -> Result<(), NotInjected> {
     let since = Instant::now();
     let mut last = "no other node answers".to_owned();
     for other in (0..cluster.count()).cycle().filter(|other| *other != node) {
@@ -121,8 +108,8 @@ async fn ask(cluster: &TestCluster, node: usize, change: &Change) -> Result<(), 
             break;
         }
         if let Ok(admin) = cluster.operator.connect(&cluster.name(other)).await {
-            match change.request(admin).await {
-                Ok(()) => return Ok(()),
+            match request(admin).await {
+                Ok(_) => return Ok(()),
                 Err(status) => {
                     last = format!("{:?}: {}", status.code(), status.message());
                     if !is_undecided(&status) {

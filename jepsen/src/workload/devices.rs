@@ -25,10 +25,7 @@ pub(super) async fn run(context: Context, number: usize) -> Result<(), ClientErr
     let Some((key, wallet, code)) = context.wallet(number).await else { return Ok(()) };
     let mut owner = Owner { client: context.client(), key, wallet, writes: 0 };
     let mut revoked = Vec::new();
-    for turn in 0_usize.. {
-        if context.over.is_cancelled() {
-            break;
-        }
+    for turn in (0_usize..).take_while(|_| !context.over.is_cancelled()) {
         let name = format!("{}-{turn}", owner.key);
         let Some(stolen) = Stolen::new(&context, &code, &owner.key, name).await else { continue };
         let (device, name) = (stolen.wallet.device(), stolen.name.clone());
@@ -138,10 +135,7 @@ impl Stolen {
     async fn try_everywhere(mut self, over: CancellationToken) -> Stolen {
         let mut client = self.context.client();
         let mut random = self.context.random(&self.name);
-        for turn in 0_usize.. {
-            if over.is_cancelled() {
-                break;
-            }
+        for turn in (0_usize..).take_while(|_| !over.is_cancelled()) {
             let node = turn % self.readers.len();
             let kind = ["pull", "weak", "push", "session"][turn / self.readers.len() % 4];
             let open = client.invoke("use", &self.key, self.used(node, kind));

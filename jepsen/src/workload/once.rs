@@ -14,10 +14,7 @@ pub(super) async fn run(context: Context, number: usize) -> Result<(), ClientErr
         let first = wallet.summary()?.seq;
         let mut client = context.client();
         let mut random = context.random(&key);
-        for turn in 1..RECORDS_MAX {
-            if context.over.is_cancelled() {
-                break;
-            }
+        for turn in (1..RECORDS_MAX).take_while(|_| !context.over.is_cancelled()) {
             let id = context.value(&key, turn);
             if wallet.put(Record::new("opaque", id.as_str(), id.as_str())).is_err() {
                 break;

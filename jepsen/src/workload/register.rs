@@ -60,10 +60,7 @@ async fn device(context: Context, key: String, mut wallet: Wallet, number: usize
     let mut client = context.client();
     let name = format!("{key}-{number}");
     let mut random = context.random(&name);
-    for turn in 1.. {
-        if context.over.is_cancelled() {
-            break;
-        }
+    for turn in (1..).take_while(|_| !context.over.is_cancelled()) {
         if random.random_bool(0.6) {
             let open = client.invoke("read", &key, Value::Null);
             match wallet.pull().await {

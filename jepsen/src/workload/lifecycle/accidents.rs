@@ -55,9 +55,8 @@ impl Lifecycle {
     }
 
     async fn transfer(&self, group: u32, to: &str) -> Outcome {
-        let call = |mut admin: AdminClient<Channel>| {
-            let request = TransferRequest { group, to: to.to_owned() };
-            async move { admin.transfer(request).await }
+        let call = |mut admin: AdminClient<Channel>| async move {
+            admin.transfer(TransferRequest { group, to: to.to_owned() }).await
         };
         Ok(self.operator().ask(call).await.map(drop)?)
     }

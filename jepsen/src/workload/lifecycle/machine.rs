@@ -120,10 +120,9 @@ impl Machine {
 
 impl Lifecycle {
     pub(super) async fn join(&self, machine: &Machine) -> Option<()> {
-        let call = |mut admin: AdminClient<Channel>| {
-            let request =
-                JoinRequest { peer: machine.files.peer.clone(), request_id: new_request_id() };
-            async move { admin.join(request).await.map(|reply| reply.map(drop)) }
+        let call = |mut admin: AdminClient<Channel>| async move {
+            let peer = machine.files.peer.clone();
+            admin.join(JoinRequest { peer, request_id: new_request_id() }).await
         };
         self.change_node("join", &machine.files.name, Some("active"), call).await
     }
@@ -131,29 +130,22 @@ impl Lifecycle {
     /// Drains a node, and removes it.
     pub(super) async fn remove(&self, name: &str) -> Option<()> {
         let request = || NodeRequest { name: name.to_owned(), request_id: new_request_id() };
-        let drain = |mut admin: AdminClient<Channel>| {
-            let request = request();
-            async move { admin.drain(request).await.map(|reply| reply.map(drop)) }
-        };
+        let drain = |mut admin: AdminClient<Channel>| async move { admin.drain(request()).await };
         self.change_node("drain", name, Some("draining"), drain).await?;
-        let remove = |mut admin: AdminClient<Channel>| {
-            let request = request();
-            async move { admin.remove(request).await.map(|reply| reply.map(drop)) }
-        };
+        let remove = |mut admin: AdminClient<Channel>| async move { admin.remove(request()).await };
         self.change_node("remove", name, Some("removed"), remove).await
     }
 
     /// Tells the cluster that a removed machine has no key any more. Until then it destroys no epoch.
     pub(super) async fn attest_wipe(&self, name: &str) -> Option<()> {
-        let call = |mut admin: AdminClient<Channel>| {
-            let request = EpochRequest { wiped: name.to_owned(), ..about(0) };
-            async move { admin.destroy_epoch(request).await.map(|reply| reply.map(drop)) }
+        let call = |mut admin: AdminClient<Channel>| async move {
+            admin.destroy_epoch(EpochRequest { wiped: name.to_owned(), ..about(0) }).await
         };
         self.change_node("wipe", name, None, call).await
     }
 
     /// Repeats a request until it succeeds, or until an earlier attempt has brought the node into this state.
-    async fn change_node<F>(
+    async fn change_node<R, F>(
         &self,
         op: &'static str,
         name: &str,
@@ -161,12 +153,12 @@ impl Lifecycle {
         call: impl Fn(AdminClient<Channel>) -> F,
     ) -> Option<()>
     where
-        F: Future<Output = Result<tonic::Response<()>, tonic::Status>>,
+        F: Future<Output = Result<tonic::Response<R>, tonic::Status>>,
     {
         let (mut client, mut patience) = (self.context.client(), Patience::default());
         loop {
             let open = client.invoke(op, CLUSTER, json!({"node": name}));
-            let mut answer = self.ask_both(&call).await;
+            let mut answer = self.ask_both(&call).await.map(drop);
             if answer.as_ref().is_err_and(|status| !is_undecided(status))
                 && let Ok(status) = self.status().await
                 // A machine that was replaced has had several ids.
