@@ -11,7 +11,6 @@ mod target;
 mod workloads;
 
 use crate::{failure::Failure, output::Output};
-use anyhow::anyhow;
 use clap::Subcommand;
 use ops::load::Figures;
 use serde::Serialize;
@@ -120,8 +119,8 @@ pub(crate) async fn run(args: BenchArgs, output: &Output) -> Result<(), Failure>
     // Dropping the measurement ends the benchmark's own cluster and removes its files.
     tokio::select! {
         measured = measure(args, output) => measured,
-        _ = terminate.recv() => Err(Failure::refused(anyhow!("interrupted by SIGTERM"))),
-        _ = interrupt.recv() => Err(Failure::refused(anyhow!("interrupted by Ctrl-C"))),
+        _ = terminate.recv() => Err(Failure::refused("interrupted by SIGTERM")),
+        _ = interrupt.recv() => Err(Failure::refused("interrupted by Ctrl-C")),
     }
 }
 

@@ -11,7 +11,6 @@ mod loss;
 mod stage;
 
 use crate::{failure::Failure, output::Output};
-use anyhow::anyhow;
 use cluster::Demo;
 use stage::Stage;
 use tokio::signal::unix::{SignalKind, signal};
@@ -30,20 +29,12 @@ pub(crate) async fn run(args: DemoArgs, output: &Output) -> Result<(), Failure> 
     let mut stage = Stage::new(*output);
     let shown = tokio::select! {
         shown = show(&mut stage, args.keep) => shown,
-        _ = terminate.recv() => Err(Failure::refused(anyhow!("interrupted by SIGTERM"))),
-        _ = interrupt.recv() => Err(Failure::refused(anyhow!("interrupted by Ctrl-C"))),
+        _ = terminate.recv() => Err(Failure::refused("interrupted by SIGTERM")),
+        _ = interrupt.recv() => Err(Failure::refused("interrupted by Ctrl-C")),
     };
-    match shown {
-        Ok(demo) => {
-            let kept = demo.close()?;
-            stage.succeeded(kept.as_ref());
-            Ok(())
-        }
-        Err(failure) => {
-            stage.failed(&failure);
-            Err(failure)
-        }
-    }
+    let kept = shown.inspect_err(|failure| stage.failed(failure))?.close()?;
+    stage.succeeded(kept.as_ref());
+    Ok(())
 }
 
 async fn show(stage: &mut Stage, keep: bool) -> Result<Demo, Failure> {

@@ -9,6 +9,9 @@ use ops::{
 };
 use std::{error::Error, io};
 
+/// Any error, or a text.
+type Cause = Box<dyn Error + Send + Sync>;
+
 /// A command's error with its exit code.
 #[derive(Debug)]
 pub(crate) struct Failure {
@@ -20,27 +23,27 @@ pub(crate) struct Failure {
 
 impl Failure {
     /// The request was refused; a retry does not help (1).
-    pub(crate) fn refused(error: impl Into<anyhow::Error>) -> Failure {
+    pub(crate) fn refused(error: impl Into<Cause>) -> Failure {
         Failure::of(Class::Refused, error)
     }
 
     /// Arguments, a file or a setting must be changed first (2).
-    pub(crate) fn usage(error: impl Into<anyhow::Error>) -> Failure {
+    pub(crate) fn usage(error: impl Into<Cause>) -> Failure {
         Failure::of(Class::Usage, error)
     }
 
     /// A later retry may succeed (3).
-    pub(crate) fn unavailable(error: impl Into<anyhow::Error>) -> Failure {
+    pub(crate) fn unavailable(error: impl Into<Cause>) -> Failure {
         Failure::of(Class::Unavailable, error)
     }
 
     /// Data fails verification (4).
-    pub(crate) fn integrity(error: impl Into<anyhow::Error>) -> Failure {
+    pub(crate) fn integrity(error: impl Into<Cause>) -> Failure {
         Failure::of(Class::Integrity, error)
     }
 
-    fn of(class: Class, error: impl Into<anyhow::Error>) -> Failure {
-        Failure { class, error: error.into(), is_reported: false }
+    fn of(class: Class, error: impl Into<Cause>) -> Failure {
+        Failure { class, error: anyhow::Error::from_boxed(error.into()), is_reported: false }
     }
 
     /// Prefixes the message with the failed operation.
@@ -157,6 +160,6 @@ impl From<tonic::Status> for Failure {
             Code::DataLoss => Class::Integrity,
             _ => Class::Refused,
         };
-        Failure::of(class, anyhow::anyhow!(message))
+        Failure::of(class, message)
     }
 }

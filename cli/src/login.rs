@@ -43,10 +43,8 @@ impl LoginArgs {
         Ok(match &self.client_id {
             Some(id) => {
                 let file = self.client_secret_file.as_deref();
-                let secret = decode(
-                    file.unwrap_or(Path::new("the input")),
-                    &passphrase(file, "the client")?,
-                )?;
+                let source = file.unwrap_or(Path::new("the input"));
+                let secret = decode(source, &passphrase(file, "the client")?)?;
                 Flow::ClientCredentials(id.clone(), secret, self.scope.clone())
             }
             None if self.browser => Flow::Browser(self.port.unwrap_or_default()),

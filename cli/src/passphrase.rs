@@ -4,7 +4,7 @@
 //! Secrets are never arguments, because all users of the machine can see those. Their files may be UTF-8 or UTF-16.
 
 use crate::failure::Failure;
-use anyhow::{Context, anyhow};
+use anyhow::Context;
 use client::{RecoveryCode, credential::composed};
 use node::files::{decode, read_secret};
 use std::{
@@ -37,9 +37,7 @@ pub(crate) fn new_passphrase(file: Option<&Path>, what: &str) -> Result<Secret, 
             let first = from_terminal(&format!("New passphrase of {what}: "), "--passphrase-file")?;
             let again = from_terminal("The same again: ", "--passphrase-file")?;
             if first.expose() != again.expose() {
-                return Err(Failure::usage(anyhow!(
-                    "the two passphrases differ; nothing was done"
-                )));
+                return Err(Failure::usage("the two passphrases differ; nothing was done"));
             }
             first
         }
@@ -48,7 +46,7 @@ pub(crate) fn new_passphrase(file: Option<&Path>, what: &str) -> Result<Secret, 
     let (length, secret) = (text.chars().count(), Secret::new(text.into_bytes()));
     if length < LENGTH_MIN {
         let hint = format!("use at least {LENGTH_MIN} characters, better a sentence");
-        return Err(Failure::usage(anyhow!("the passphrase is too short; {hint}")));
+        return Err(Failure::usage(format!("the passphrase is too short; {hint}")));
     }
     Ok(secret)
 }
@@ -85,7 +83,7 @@ pub(crate) fn text(file: Option<&Path>, prompt: &str, option: &str) -> Result<Co
     });
     if code.as_str().is_empty() {
         let source = file.map_or_else(|| "the input".into(), Path::to_string_lossy);
-        return Err(Failure::usage(anyhow!("{source} is empty; nothing was tried")));
+        return Err(Failure::usage(format!("{source} is empty; nothing was tried")));
     }
     Ok(code)
 }
@@ -121,7 +119,7 @@ fn without_line_end(text: &Secret) -> Secret {
 fn from_terminal(prompt: &str, option: &str) -> Result<Secret, Failure> {
     let typed = rpassword::prompt_password(prompt).map(|text| Secret::new(text.into_bytes()));
     typed.map_err(|error| {
-        Failure::usage(anyhow!(
+        Failure::usage(format!(
             "there is no terminal to ask on; name a file with {option} ({error})"
         ))
     })

@@ -9,7 +9,6 @@ use super::{
     workloads::Content,
 };
 use crate::failure::Failure;
-use anyhow::anyhow;
 use client::{ClientError, Endpoint, ExportedSession, Settings, Wallet, tls::Trust};
 use proto::v1::{PullRequest, pull_reply::Part, wallets_client::WalletsClient};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -80,7 +79,7 @@ impl Reader {
         for (name, value) in
             [("authorization", format!("DPoP {}", self.session.token)), ("dpop", proof)]
         {
-            let value = value.parse().map_err(|_| Failure::refused(anyhow!("invalid {name}")))?;
+            let value = value.parse().map_err(|_| Failure::refused(format!("invalid {name}")))?;
             request.metadata_mut().insert(name, value);
         }
         let (mut frames, mut records) = (self.node.pull(request).await?.into_inner(), 0);
@@ -98,7 +97,7 @@ impl Reader {
         if records != self.records {
             let expected = self.records;
             let text = format!("a pull returned {records} of {expected} changed records");
-            return Err(Failure::integrity(anyhow!(text)));
+            return Err(Failure::integrity(text));
         }
         Ok(())
     }

@@ -2,7 +2,7 @@
 
 use super::BenchOptions;
 use crate::{command::wallet::registration_token, failure::Failure, output::Output};
-use anyhow::{Context, anyhow};
+use anyhow::Context;
 use client::{
     Client, CreateOptions, Endpoint, Protection, RecoveryCode, Settings, Storage, Wallet,
 };
@@ -54,9 +54,9 @@ impl Target {
             }
             (None, true) => Target::start(output).await?,
             _ => {
-                return Err(Failure::usage(anyhow!(
-                    "--endpoints and --ca belong together; give both, or none to have a cluster started"
-                )));
+                return Err(Failure::usage(
+                    "--endpoints and --ca belong together; give both, or none to have a cluster started",
+                ));
             }
         };
         if options.wallets > 0 {
@@ -148,11 +148,8 @@ impl Access {
     }
 
     fn options(&self, device_name: String) -> CreateOptions {
-        let registration_token = self.registration_token.clone();
-        CreateOptions {
-            registration_token,
-            ..CreateOptions::new(device_name, Protection::FileMode)
-        }
+        let usual = CreateOptions::new(device_name, Protection::FileMode);
+        CreateOptions { registration_token: self.registration_token.clone(), ..usual }
     }
 }
 

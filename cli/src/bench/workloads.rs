@@ -5,7 +5,7 @@ use super::{
     target::{Access, CLIENTS_AT_ONCE, Measured, Target, prepare},
 };
 use crate::failure::Failure;
-use anyhow::{Context, anyhow};
+use anyhow::Context;
 use client::{
     Keep, Protection, Record, RecoverOptions, RecoveryCode, Settings, Storage, Wallet,
     credential::Format,
@@ -98,7 +98,7 @@ pub(super) async fn pull(target: &Target, options: &BenchOptions) -> Result<Meas
     let pull = |mut wallet: Wallet| async move {
         match wallet.pull().await?.unchanged {
             true => Ok(wallet),
-            false => Err(Failure::integrity(anyhow!("a pull found an unknown head"))),
+            false => Err(Failure::integrity("a pull found an unknown head")),
         }
     };
     target.measure(options, wallets, pull).await
@@ -154,7 +154,7 @@ impl Lost {
         let records = wallet.list()?.into_iter().filter_map(|info| info.record);
         match records.filter(|record| record.body.len() == self.size).count() {
             CREDENTIALS => Ok(()),
-            n => Err(Failure::integrity(anyhow!("{n} of {CREDENTIALS} credentials came back"))),
+            n => Err(Failure::integrity(format!("{n} of {CREDENTIALS} credentials came back"))),
         }
     }
 }

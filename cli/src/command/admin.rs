@@ -138,15 +138,14 @@ enum AdminCommand {
 }
 
 pub(crate) async fn run(args: AdminArgs, output: &Output) -> Result<(), Failure> {
-    if let AdminCommand::Backup(backup) = args.command {
-        return backup::run(backup, &args.operator, output).await;
-    }
-    if let AdminCommand::Login(login) = args.command {
-        return access::log_in(login, &args.operator, output).await;
-    }
+    let command = match args.command {
+        AdminCommand::Backup(backup) => return backup::run(backup, &args.operator, output).await,
+        AdminCommand::Login(login) => return access::log_in(login, &args.operator, output).await,
+        command => command,
+    };
     let connection = Connection::new(&args.operator)?;
     let nodes = &connection.nodes;
-    match args.command {
+    match command {
         AdminCommand::Bootstrap(cluster) => {
             show::bootstrapped(&nodes.bootstrap(cluster.into()).await?, output);
         }

@@ -2,7 +2,7 @@
 
 use super::wallet::ProfileArgs;
 use crate::{failure::Failure, login, output::Output};
-use anyhow::{Context, anyhow};
+use anyhow::Context;
 use audit::{Verifier, checkpoint::Checkpoint, evidence::Evidence};
 use clap::Subcommand;
 use node::{
@@ -123,12 +123,8 @@ pub(crate) struct SourceArgs {
 impl SourceArgs {
     async fn open(&self) -> Result<(Source, audit::checkpoint::Index), Failure> {
         let (ca, is_url) = (self.ca.clone().unwrap_or_default(), self.from.starts_with("https://"));
-        let node = self
-            .from
-            .trim_end_matches('/')
-            .strip_suffix("/audit")
-            .filter(|_| is_url)
-            .map(|endpoint| vec![endpoint.to_owned()]);
+        let endpoint = self.from.trim_end_matches('/').strip_suffix("/audit").filter(|_| is_url);
+        let node = endpoint.map(|endpoint| vec![endpoint.to_owned()]);
         let source = match (node, &self.login, self.cert.clone().zip(self.key.clone())) {
             (Some(node), Some(file), _) => {
                 Source::Node(Nodes::with_login(node, tls_config(&ca, None)?, login::load(file)?))
@@ -194,24 +190,15 @@ pub(crate) async fn run(command: AuditCommand, output: &Output) -> Result<(), Fa
             facts.extend(leaves.first().map(|leaf| {
                 ("leaf".into(), format!("{} in the log of group {}", leaf.number, leaf.group))
             }));
-            facts.extend(
-                leaves
-                    .iter()
-                    .filter(|leaf| !leaf.text.is_empty())
-                    .map(|leaf| ("event".into(), leaf.text.clone())),
-            );
-            let lines: String = facts
-                .iter()
-                .map(|(name, value)| {
-                    format!("\n{name:<14} {}", value.replace(char::is_control, " "))
-                })
-                .collect();
+            let events = leaves.iter().filter(|leaf| !leaf.text.is_empty());
+            facts.extend(events.map(|leaf| ("event".into(), leaf.text.clone())));
+            let mut text = format!("the {kind} is valid");
+            for (name, value) in &facts {
+                text += &format!("\n{name:<14} {}", value.replace(char::is_control, " "));
+            }
             let facts: Map<_, _> =
                 facts.into_iter().map(|(name, value)| (name, value.into())).collect();
-            output.result(
-                format!("the {kind} is valid{lines}"),
-                &json!({ "kind": kind, "facts": facts }),
-            );
+            output.result(text, &json!({ "kind": kind, "facts": facts }));
         }
     }
     Ok(())
@@ -221,7 +208,7 @@ fn known_group(group: u32, logs: u32) -> Result<GroupId, Failure> {
     if group < logs {
         Ok(GroupId(group))
     } else {
-        Err(Failure::usage(anyhow!("--group is {group}; the cluster has {logs} groups, from 0")))
+        Err(Failure::usage(format!("--group is {group}; the cluster has {logs} groups, from 0")))
     }
 }
 
@@ -237,7 +224,7 @@ async fn prove(command: ProveCommand) -> Result<String, Failure> {
             let mut actions = wallet.history().await?;
             actions.retain(|action| action.id.starts_with(&id));
             let [action] = &actions[..] else {
-                return Err(Failure::usage(anyhow!(
+                return Err(Failure::usage(format!(
                     "{} actions have an id that begins with {id}; see `holdfast wallet history`",
                     actions.len()
                 )));
@@ -271,7 +258,7 @@ async fn verify_log(
     let ((source, index), mut against) = (args.open().await?, Vec::new());
     if cosigners.contains(&index.key) {
         let problem = "--cosigner names the log's own key; name the key of a cosigner";
-        return Err(Failure::usage(anyhow::anyhow!(problem)));
+        return Err(Failure::usage(problem));
     }
     for file in files {
         against.extend(checkpoints(file, &index.key)?);
@@ -301,7 +288,7 @@ async fn verify_log(
         return Ok(());
     }
     output.result(Vec::from_iter(verified.findings.iter().map(line)).join("\n"), &verified);
-    Err(Failure::integrity(anyhow!(
-        "the log is not intact; keep this copy and your checkpoints as evidence"
-    )))
+    Err(Failure::integrity(
+        "the log is not intact; keep this copy and your checkpoints as evidence",
+    ))
 }

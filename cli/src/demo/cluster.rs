@@ -5,7 +5,7 @@ use super::{
     stage::{Kept, Shown},
 };
 use crate::{command::wallet::portability_text, failure::Failure};
-use anyhow::{Context, anyhow};
+use anyhow::Context;
 use client::{
     Codes, CreateOptions, Protection, RecoveryCode, Secret, Settings, Storage, Wallet,
     credential::{Credential, Filing, Prospect, Thumbprint},
@@ -96,10 +96,8 @@ impl Demo {
         let mut credentials = Vec::new();
         let mut keys = BTreeSet::new();
         for (name, _, bytes) in FILES {
-            let credential = Credential::read(bytes);
-            let credential = credential
-                .with_context(|| format!("reading {name}"))
-                .map_err(Failure::integrity)?;
+            let read = Credential::read(bytes).with_context(|| format!("reading {name}"));
+            let credential = read.map_err(Failure::integrity)?;
             if let Credential::HolderKey(key) = &credential {
                 keys.insert(key.thumbprint().to_string());
             }
@@ -131,7 +129,7 @@ impl Demo {
 
     /// Compares every record of a wallet with its expected content and returns the number of bytes.
     pub(super) fn compare(&self, wallet: &Wallet) -> Result<usize, Failure> {
-        let differs = |text: String| Err(Failure::integrity(anyhow!(text)));
+        let differs = |text: String| Err(Failure::integrity(text));
         let mut found = BTreeMap::new();
         for info in wallet.list()? {
             let Some(record) = info.record else {
@@ -142,8 +140,8 @@ impl Demo {
             }
             found.insert(record.name, record.body.to_vec());
         }
-        let names = self.expected.keys().chain(found.keys());
-        match names.into_iter().find(|name| self.expected.get(*name) != found.get(*name)) {
+        let mut names = self.expected.keys().chain(found.keys());
+        match names.find(|name| self.expected.get(*name) != found.get(*name)) {
             Some(name) => differs(format!("record {name:?} is not what was stored")),
             None => Ok(found.values().map(Vec::len).sum()),
         }

@@ -5,7 +5,6 @@ use super::{
     stage::Shown,
 };
 use crate::failure::Failure;
-use anyhow::anyhow;
 use client::{
     Class, ClientError, Keep, Record, RecoverOptions, Recovery, RecoveryCode, RecoveryReport,
     Settings, Wallet, credential::Format,
@@ -98,7 +97,7 @@ impl Demo {
         code: &RecoveryCode,
     ) -> Result<Shown<()>, Failure> {
         if !two.pull().await?.unchanged {
-            return Err(Failure::integrity(anyhow!("device two finds another head than it left")));
+            return Err(Failure::integrity("device two finds another head than it left"));
         }
         let (records, bytes) = (self.expected.len(), self.compare(two)?);
         self.compare(&self.recover("three", code).await?.0)?;
@@ -123,7 +122,7 @@ fn refusal(node: &str, action: &str, outcome: Result<(), ClientError>) -> Result
             Err(Failure::from(error).context(format!("{action} of a revoked device at {node}")))
         }
         Ok(()) => {
-            Err(Failure::integrity(anyhow!("{node} accepted a {action} of a revoked device")))
+            Err(Failure::integrity(format!("{node} accepted a {action} of a revoked device")))
         }
     }
 }

@@ -5,7 +5,6 @@ use super::{
     stage::Shown,
 };
 use crate::failure::Failure;
-use anyhow::anyhow;
 use client::{Record, Wallet, credential::Format};
 use ops::cluster::group_of;
 use rand::Rng;
@@ -33,7 +32,7 @@ impl Demo {
         let group = group_of(&one.id(), WALLET_GROUPS);
         let leader = self.cluster.wait_leader(group, LEADER_WITHIN).await?;
         let victim = self.cluster.find(&leader);
-        let victim = victim.ok_or_else(|| Failure::unavailable(anyhow!("no node is {leader}")))?;
+        let victim = victim.ok_or_else(|| Failure::unavailable(format!("no node is {leader}")))?;
         for n in 0..PUSHES {
             self.put(one, n)?;
             one.push().await?;
@@ -65,7 +64,7 @@ impl Demo {
         let outage_ms = outage.as_millis() as u64;
         if outage > OUTAGE_MAX {
             let limit = OUTAGE_MAX.as_millis();
-            return Err(Failure::refused(anyhow!(
+            return Err(Failure::refused(format!(
                 "writes were refused for {outage_ms} ms after {leader} died; at most {limit} ms are allowed"
             )));
         }

@@ -6,7 +6,6 @@ use super::{
     stage::Shown,
 };
 use crate::failure::Failure;
-use anyhow::anyhow;
 use client::{
     AccessError, Handle, JoinOptions, Joining, Keep, PassphraseAccess, Record, RecoveryCode, Scope,
     Wallet, propose_passphrase,
@@ -67,9 +66,7 @@ impl Demo {
         let handle = Handle::parse(&noted).map_err(Failure::integrity)?;
         let attempt = |words| PassphraseAccess::open(self.settings.clone(), &handle, words);
         if !matches!(attempt("a guess").await, Err(AccessError::WrongPassphrase)) {
-            return Err(Failure::integrity(anyhow!(
-                "a guess at the words was not refused as such"
-            )));
+            return Err(Failure::integrity("a guess at the words was not refused as such"));
         }
         let options = recover_options("new phone", Keep::None);
         let (phone, _) = attempt(&words).await?.recover(self.device("new-phone"), options).await?;

@@ -1,6 +1,6 @@
 //! `admin login` and `admin roles`.
 
-use super::connection::OperatorArgs;
+use super::{Client, connection::OperatorArgs};
 use crate::{
     failure::Failure,
     login::{self, LoginArgs},
@@ -39,12 +39,8 @@ pub(super) struct RoleArgs {
 
 impl From<RoleArgs> for RoleRequest {
     fn from(RoleArgs { subject, role, issuer }: RoleArgs) -> Self {
-        RoleRequest {
-            subject,
-            role,
-            request_id: new_request_id(),
-            issuer: issuer.unwrap_or_default(),
-        }
+        let issuer = issuer.unwrap_or_default();
+        RoleRequest { subject, role, request_id: new_request_id(), issuer }
     }
 }
 
@@ -69,23 +65,16 @@ pub(super) async fn roles(
     let subject = match command.unwrap_or(RolesCommand::List) {
         RolesCommand::List => return list(nodes, output).await,
         RolesCommand::Mine => {
-            nodes
-                .ask(IdentityRequest {}, async |mut node, request| node.identity(request).await)
-                .await?
+            let call = async |mut node: Client, request| node.identity(request).await;
+            nodes.ask(IdentityRequest {}, call).await?
         }
         RolesCommand::Grant(args) => {
-            nodes
-                .ask(args.into(), async |mut node, request: RoleRequest| {
-                    node.grant_role(request).await
-                })
-                .await?
+            let call = async |mut node: Client, request| node.grant_role(request).await;
+            nodes.ask(RoleRequest::from(args), call).await?
         }
         RolesCommand::Revoke(args) => {
-            nodes
-                .ask(args.into(), async |mut node, request: RoleRequest| {
-                    node.revoke_role(request).await
-                })
-                .await?
+            let call = async |mut node: Client, request| node.revoke_role(request).await;
+            nodes.ask(RoleRequest::from(args), call).await?
         }
     };
     output.result(text(&subject), &to_json(&subject));

@@ -6,7 +6,6 @@ use super::{
     schedule,
 };
 use crate::{failure::Failure, output::Output};
-use anyhow::anyhow;
 use clap::Subcommand;
 use indicatif::HumanBytes;
 use ops::backup::{
@@ -136,9 +135,7 @@ pub(super) async fn run(
         (Some(BackupCommand::Now), None) => {
             schedule::request(&Connection::new(operator)?.nodes, output).await
         }
-        _ => Err(Failure::usage(anyhow!(
-            "--to takes a backup; it does not go with a further command"
-        ))),
+        _ => Err(Failure::usage("--to takes a backup; it does not go with a further command")),
     }
 }
 
@@ -192,7 +189,7 @@ async fn verify(
         (None, Some(connection)) => KeySource::Cluster(&connection.nodes),
         (None, None) => {
             let hint = "name the cluster with --endpoints, or its key file with --epoch-key";
-            return Err(Failure::usage(anyhow!("a backup is verified only with its key; {hint}")));
+            return Err(Failure::usage(format!("a backup is verified only with its key; {hint}")));
         }
     };
     let drilled =
@@ -201,10 +198,8 @@ async fn verify(
     // A wrong key file says nothing about the backup.
     let is_about_file = epoch_key.is_some() && matches!(drilled, Err(BackupError::Keys(_)));
     if let Some(connection) = connection.as_ref().filter(|_| !is_about_file) {
-        warn_unless_recorded(
-            backup::record_drill(&connection.nodes, found.hash, &drilled).await,
-            output,
-        );
+        let recorded = backup::record_drill(&connection.nodes, found.hash, &drilled).await;
+        warn_unless_recorded(recorded, output);
     }
     let drilled = drilled?;
     output.result(
@@ -312,16 +307,14 @@ pub(super) async fn restore(
     let (nodes, report) = (&connection.nodes, |event| bar.show(event));
     let restored = backup::restore(&archive, &found, &journal, &trust, nodes, &report).await?;
     bar.clear();
-    let applied = restored.journal.map_or_else(
-        || "without a journal".to_owned(),
-        |reach| {
-            let until = backup::time_text(reach.reaches_ms);
-            format!(
-                "and {} membership changes of the journal, which reaches at least to {until}",
-                reach.deltas
-            )
-        },
-    );
+    let applied = match restored.journal {
+        None => "without a journal".to_owned(),
+        Some(reach) => format!(
+            "and {} membership changes of the journal, which reaches at least to {}",
+            reach.deltas,
+            backup::time_text(reach.reaches_ms)
+        ),
+    };
     // A journal without changes is written once a day.
     let day_before_ms = found.manifest.created_ms.saturating_sub(86_400_000);
     if restored.journal.is_some_and(|reach| reach.reaches_ms < day_before_ms) {

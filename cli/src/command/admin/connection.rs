@@ -1,7 +1,6 @@
 //! Arguments and environment variables that name a cluster and its operator.
 
 use crate::{failure::Failure, login, output::Output};
-use anyhow::anyhow;
 use ops::cluster::{
     Description,
     admin::{OperatorFiles, operator_tls, tls_config},
@@ -44,10 +43,8 @@ impl OperatorArgs {
     }
 
     pub(super) fn login_file(&self) -> PathBuf {
-        login::file_or(
-            self.login.clone().or_else(|| env::var_os("HOLDFAST_LOGIN").map(PathBuf::from)),
-            ".holdfast-login",
-        )
+        let given = self.login.clone().or_else(|| env::var_os("HOLDFAST_LOGIN").map(PathBuf::from));
+        login::file_or(given, ".holdfast-login")
     }
 
     pub(super) fn endpoints(&self) -> Result<Vec<String>, Failure> {
@@ -62,9 +59,9 @@ impl OperatorArgs {
                 .collect(),
         };
         if endpoints.is_empty() {
-            return Err(Failure::usage(anyhow!(
-                "--endpoints is missing; name at least one https://HOST:PORT"
-            )));
+            return Err(Failure::usage(
+                "--endpoints is missing; name at least one https://HOST:PORT",
+            ));
         }
         Ok(endpoints)
     }
@@ -82,7 +79,7 @@ impl OperatorArgs {
 fn file(given: &Option<PathBuf>, option: &str, variable: &str) -> Result<PathBuf, Failure> {
     given.clone().or_else(|| env::var_os(variable).map(PathBuf::from)).ok_or_else(|| {
         let hint = "name the file, or a local cluster with --dev DIR";
-        Failure::usage(anyhow!("{option} is missing; {hint}"))
+        Failure::usage(format!("{option} is missing; {hint}"))
     })
 }
 
@@ -121,7 +118,7 @@ impl Connection {
 
     /// The operator's files, for commands that sign.
     pub(super) fn signer(&self) -> Result<&OperatorFiles, Failure> {
-        self.files.as_ref().ok_or_else(|| Failure::usage(anyhow!("archives are signed with an operator's certificate; name one, or use `admin backup now`")))
+        self.files.as_ref().ok_or_else(|| Failure::usage("archives are signed with an operator's certificate; name one, or use `admin backup now`"))
     }
 
     /// Warns if the cluster is at risk without this node, and returns the other nodes. Requests that drain or remove a

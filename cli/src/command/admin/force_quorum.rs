@@ -2,7 +2,6 @@
 
 use super::{schedule::seconds, show, wait};
 use crate::{failure::Failure, output::Output};
-use anyhow::anyhow;
 use ops::cluster::nodes::Nodes;
 use proto::admin::{GroupRecovery, Node, RecoverReply, RecoverRequest, StatusReply};
 use serde_json::json;
@@ -51,7 +50,7 @@ pub(super) async fn run(
         if reply.plan != plan {
             show_plan(&reply, &surviving, output);
             let current = hex::encode(&reply.plan);
-            return Err(Failure::refused(anyhow!(
+            return Err(Failure::refused(format!(
                 "the plan has changed to {current}: read it again before you approve it"
             )));
         }

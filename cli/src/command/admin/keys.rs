@@ -2,7 +2,6 @@
 
 use super::Client;
 use crate::{failure::Failure, output::Output, passphrase};
-use anyhow::anyhow;
 use clap::{Subcommand, builder::NonEmptyStringValueParser};
 use ops::{
     backup::time_text,
@@ -73,7 +72,7 @@ pub(super) async fn unlock(
     };
     let secret = client::Secret::new(secret);
     if is_share && secret.expose().is_empty() {
-        return Err(Failure::usage(anyhow!("the share is empty; it begins with hfshare1-")));
+        return Err(Failure::usage("the share is empty; it begins with hfshare1-"));
     }
     for endpoint in nodes.endpoints() {
         let secret = secret.expose().to_vec();
@@ -117,9 +116,8 @@ pub(super) async fn run(
         KeysCommand::Rotate => {
             // With its number, a retry does not rotate twice.
             let next = status().await?.epochs.last().map_or(0, |current| current.number + 1);
-            nodes
-                .ask(request(next), async |mut node, request| node.rotate_keys(request).await)
-                .await?
+            let call = async |mut node: Client, request| node.rotate_keys(request).await;
+            nodes.ask(request(next), call).await?
         }
         KeysCommand::Destroy { epoch, wiped } => {
             let request =
@@ -160,7 +158,7 @@ async fn drill(keys: u32, nodes: &Nodes, output: &Output) -> Result<(), Failure>
     if !failures.is_empty() {
         output.result(failures.join("\n"), &json);
         let problem = "the drill failed: the loss of one seal may lose wallets";
-        return Err(Failure::refused(anyhow!(problem)));
+        return Err(Failure::refused(problem));
     }
     let seals = seals.join(" and ");
     let text = format!("each of {seals} opens all epochs on {nodes} nodes, and {keys} data keys");
@@ -170,10 +168,9 @@ async fn drill(keys: u32, nodes: &Nodes, output: &Output) -> Result<(), Failure>
 
 /// The lines of `admin status`.
 pub(super) fn summary(keys: &KeysReply) -> Vec<String> {
-    let progress = if keys.pending > 0 {
-        format!("; at most {} keys wait for their rewrap", keys.pending)
-    } else {
-        String::new()
+    let progress = match keys.pending {
+        0 => String::new(),
+        pending => format!("; at most {pending} keys wait for their rewrap"),
     };
     let current = match keys.epochs.last() {
         Some(current) => format!("epoch {}{progress}", current.number),

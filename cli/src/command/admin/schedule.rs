@@ -1,7 +1,6 @@
 //! `holdfast admin backup schedule` and `now`: backups that the cluster takes itself.
 
 use crate::{failure::Failure, output::Output};
-use anyhow::anyhow;
 use ops::{backup::schedule, cluster::nodes::Nodes};
 use proto::admin::{BackupSchedule, schedule_backups_request::Change};
 use serde_json::{Value, json};
@@ -42,7 +41,7 @@ pub(super) fn seconds(text: &str) -> Result<u64, String> {
 pub(super) async fn set(args: ScheduleArgs, nodes: &Nodes, output: &Output) -> Result<(), Failure> {
     let ScheduleArgs { every, at, keep, drill_every, off } = args;
     if every == Some(0) {
-        return Err(Failure::usage(anyhow!("--every is 0; --off removes the schedule")));
+        return Err(Failure::usage("--every is 0; --off removes the schedule"));
     }
     let stored = nodes.status().await?.backup_schedule.unwrap_or_default();
     let old = match stored {

@@ -2,7 +2,6 @@
 
 use super::connection::{Connection, OperatorArgs};
 use crate::{failure::Failure, login::LoginArgs, output::Output};
-use anyhow::{Context, anyhow};
 use node::{
     config::Config,
     error::with_causes,
@@ -62,16 +61,15 @@ pub(crate) async fn doctor(args: DoctorArgs, output: &Output) -> Result<(), Fail
         None if args.log_in || args.token_file.is_some() => check_provider(&args, output).await?,
         None => {
             let Connection { nodes, files, .. } = Connection::new(&args.operator)?;
-            super::warnings::of_files(files.as_ref())
-                .iter()
-                .for_each(|warning| output.warning(warning));
+            let warnings = super::warnings::of_files(files.as_ref());
+            warnings.iter().for_each(|warning| output.warning(warning));
             doctor::of_cluster(&nodes).await?
         }
     };
     findings.iter().for_each(|finding| output.result(finding, finding));
     match findings.iter().filter(|finding| finding.remedy.is_some()).count() {
         0 => Ok(()),
-        problems => Err(Failure::refused(anyhow!(
+        problems => Err(Failure::refused(format!(
             "{problems} of {} checks found a problem",
             findings.len()
         ))),
@@ -93,9 +91,8 @@ async fn check_provider(args: &DoctorArgs, output: &Output) -> Result<Vec<Findin
     let nodes = Nodes::with_login(endpoints, tls, login);
     let answer =
         nodes.ask(IdentityRequest {}, async |mut node, request| node.identity(request).await).await;
-    findings.extend(doctor::of_answer(
-        answer.map(|subject| subject.roles).map_err(|error| with_causes(&error)),
-    ));
+    let roles = answer.map(|subject| subject.roles).map_err(|error| with_causes(&error));
+    findings.extend(doctor::of_answer(roles));
     Ok(findings)
 }
 
@@ -126,10 +123,9 @@ pub(super) async fn webhook(
     output: &Output,
 ) -> Result<(), Failure> {
     let webhook = Webhook::load(&args.template, &args.token_file)?;
-    let listener = TcpListener::bind(args.listen)
-        .await
-        .with_context(|| format!("cannot listen on {}", args.listen));
-    let listener = listener.map_err(Failure::unavailable)?;
+    let bound = TcpListener::bind(args.listen).await;
+    let context = format!("cannot listen on {}", args.listen);
+    let listener = bound.map_err(|error| Failure::from(error).context(context))?;
     let url = format!("http://{}/", listener.local_addr()?);
     output.result(format!("waiting for Alertmanager at {url}"), &json!({ "url": url }));
     let done = |sent: &Result<String, String>| match sent {

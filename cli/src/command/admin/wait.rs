@@ -1,7 +1,6 @@
 //! Repeats a check until it passes or a deadline is missed.
 
 use crate::failure::Failure;
-use anyhow::anyhow;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
@@ -29,6 +28,6 @@ pub(super) async fn until<T>(
     let deadline_s = deadline_s.max(1);
     let outcome = timeout(Duration::from_secs(deadline_s), checks).await;
     outcome.unwrap_or_else(|_| {
-        Err(Failure::unavailable(anyhow!("waited {deadline_s} s in vain for {goal}: {obstacle}")))
+        Err(Failure::unavailable(format!("waited {deadline_s} s in vain for {goal}: {obstacle}")))
     })
 }

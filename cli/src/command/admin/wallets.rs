@@ -118,12 +118,8 @@ pub(super) async fn run(
         time_text(updated_ms)
     );
     for member in &members {
-        text += &format!(
-            "\n{} {}{}",
-            hex::encode(&member.id),
-            member.kind,
-            if member.active { "" } else { ", revoked" }
-        );
+        let revoked = if member.active { "" } else { ", revoked" };
+        text += &format!("\n{} {}{revoked}", hex::encode(&member.id), member.kind);
     }
     let members = Vec::from_iter(members.iter().map(|member| json!({ "id": hex::encode(&member.id), "kind": member.kind, "active": member.active })));
     output.result(text, &json!({ "state": state, "members": members, "records": records, "bytes": bytes, "seq": seq, "created_ms": created_ms, "updated_ms": updated_ms }));

@@ -1,7 +1,6 @@
 //! `cluster key split` and `cluster key advance`.
 
 use crate::{failure::Failure, output::Output, passphrase::passphrase};
-use anyhow::anyhow;
 use clap::{Subcommand, value_parser};
 use node::{
     epoch_key::{self, Opening},
@@ -64,7 +63,7 @@ impl KeyArgs {
 pub(super) fn run(command: KeyCommand, output: &Output) -> Result<(), Failure> {
     match command {
         KeyCommand::Split { threshold, shares, .. } if shares < threshold => {
-            return Err(Failure::usage(anyhow!("--shares must be at least --threshold")));
+            return Err(Failure::usage("--shares must be at least --threshold"));
         }
         KeyCommand::Split { key, threshold, shares, to } => {
             let (file, texts) = epoch_key::split(&key.file, &key.opening()?, threshold, shares)?;

@@ -1,7 +1,6 @@
 //! Opens the wallet profile and selects its cluster.
 
 use crate::{failure::Failure, output::Output, passphrase};
-use anyhow::anyhow;
 use client::{ClientError, ProfileError, Protection, Secret, Settings, Snapshot, Storage, Wallet};
 use std::path::{Path, PathBuf};
 
@@ -45,7 +44,7 @@ impl ProfileArgs {
         }
         let home = std::env::home_dir().filter(|home| !home.as_os_str().is_empty());
         let hint = "no home directory is known; name the wallet's directory with --profile DIR";
-        Ok(home.ok_or_else(|| Failure::usage(anyhow!(hint)))?.join(".holdfast"))
+        Ok(home.ok_or_else(|| Failure::usage(hint))?.join(".holdfast"))
     }
 
     /// Location for a new wallet.
@@ -108,7 +107,7 @@ impl ProfileArgs {
     /// Returns the given endpoints and CA, and the known ones where none are given.
     pub(super) fn settings(&self, known: Option<&Settings>) -> Result<Settings, Failure> {
         let missing = |option: &str, what: &str| {
-            Failure::usage(anyhow!("{option} is missing; name {what} of the cluster"))
+            Failure::usage(format!("{option} is missing; name {what} of the cluster"))
         };
         let endpoints = match (self.endpoints.is_empty(), known) {
             (false, _) => self.endpoints.clone(),

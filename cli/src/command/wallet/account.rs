@@ -10,7 +10,6 @@ use crate::{
     login::{self, LoginArgs},
     output::Output,
 };
-use anyhow::anyhow;
 use clap::Subcommand;
 use client::{Account, BoundWallet, identity_provider};
 use serde_json::json;
@@ -128,7 +127,7 @@ async fn resolve(
         [..]
     {
         [id] => Ok(*id),
-        _ => Err(Failure::usage(anyhow!(
+        _ => Err(Failure::usage(format!(
             "{text:?} does not begin the id of exactly one active device; `account list` shows them"
         ))),
     };

@@ -2,7 +2,6 @@
 
 use super::{ProfileArgs, access::ProtectionArgs};
 use crate::{failure::Failure, output::Output};
-use anyhow::anyhow;
 use client::{ClientError, Codes, CreateOptions, ProfileError, Refusal, Wallet};
 use node::files::{decode, read_secret};
 use serde_json::json;
@@ -72,10 +71,9 @@ pub(super) async fn run(
         Some(_) => None,
     };
     if let Some(as_begun) = as_begun {
-        let dir = profile.dir()?;
         let note = format!(
             "{as_begun}. Nothing is stored in it yet: for another one, remove {} and create it again",
-            dir.display()
+            profile.dir()?.display()
         );
         text = format!("{text}\n{note}");
         value["note"] = note.into();
@@ -135,7 +133,7 @@ pub(crate) fn registration_token(file: Option<PathBuf>) -> Result<String, Failur
     let secret = decode(&file, &read_secret(&file)?)?;
     let text = str::from_utf8(secret.expose()).unwrap_or_default();
     let token = text.lines().map(str::trim).find(|line| !line.is_empty());
-    let token = token.ok_or_else(|| Failure::usage(anyhow!("{} is empty", file.display())))?;
+    let token = token.ok_or_else(|| Failure::usage(format!("{} is empty", file.display())))?;
     Ok(invitation(text).unwrap_or_else(|| token.to_owned()))
 }
 

@@ -6,7 +6,6 @@ use super::{
     sync::aside::Aside,
 };
 use crate::{failure::Failure, output::Output, passphrase};
-use anyhow::anyhow;
 use client::{Device, Exposure, Keep, Revoker, RevokerCode, Wallet};
 use serde_json::{Value, json};
 use std::path::PathBuf;
@@ -83,11 +82,8 @@ pub(super) async fn revoke(
         }
     };
     let exposure = wallet.members().exposure(id)?;
-    let paired: Vec<_> = exposure
-        .approved
-        .iter()
-        .map(|device| device.name.clone().unwrap_or(device.id.to_string()))
-        .collect();
+    let name = |device: &Device| device.name.clone().unwrap_or(device.id.to_string());
+    let paired = Vec::from_iter(exposure.approved.iter().map(name));
     let text = format!(
         "{} {REVOKED}, and it cannot read later changes.\n{}",
         quoted(&args.device),
@@ -163,7 +159,7 @@ pub(super) fn find(devices: &[Device], text: &str) -> Result<MemberId, Failure> 
         [one] => Ok(one.id),
         [] => {
             let former = called().map(|device| format!("; {} is revoked already", device.id));
-            Err(Failure::refused(anyhow!(
+            Err(Failure::refused(format!(
                 "no active device is {}{}; `devices` shows them",
                 quoted(text),
                 former.collect::<String>()
@@ -171,7 +167,7 @@ pub(super) fn find(devices: &[Device], text: &str) -> Result<MemberId, Failure> 
         }
         several => {
             let ids: Vec<String> = several.iter().map(|device| device.id.to_string()).collect();
-            Err(Failure::usage(anyhow!(
+            Err(Failure::usage(format!(
                 "{} could be {}; give more of the id",
                 quoted(text),
                 ids.join(" or ")

@@ -5,7 +5,6 @@ use super::{
     records::{change_record, stored},
 };
 use crate::{failure::Failure, output::Output};
-use anyhow::anyhow;
 use client::{
     Scope, Sharing, SyncPolicy, Wallet,
     credential::{composed, filing},
@@ -58,7 +57,7 @@ pub(super) fn set(wallet: &mut Wallet, args: &SetArgs, output: &Output) -> Resul
     let mut record = wallet.get(&args.name)?;
     for (field, value) in &args.fields {
         if !record.policy.is_empty() && DERIVED.contains(&field.as_str()) {
-            return Err(Failure::usage(anyhow!(
+            return Err(Failure::usage(format!(
                 "the field {field:?} comes from the credential; choose another name"
             )));
         }
@@ -79,9 +78,9 @@ pub(super) fn policy(
     output: &Output,
 ) -> Result<(), Failure> {
     if args.policy == SyncPolicy::DeviceOnly && !args.devices.is_empty() {
-        return Err(Failure::usage(anyhow!(
-            "a record for this device only cannot be marked for others; leave out --for"
-        )));
+        return Err(Failure::usage(
+            "a record for this device only cannot be marked for others; leave out --for",
+        ));
     }
     let all = wallet.members().list()?;
     let devices =

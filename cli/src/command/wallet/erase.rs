@@ -2,7 +2,6 @@
 
 use super::ProfileArgs;
 use crate::{failure::Failure, output::Output, passphrase};
-use anyhow::anyhow;
 use client::{RecoveryCode, Settings, Wallet, erasure_certificate};
 use serde_json::json;
 use std::path::PathBuf;
@@ -43,7 +42,7 @@ pub(super) fn confirm(wallet: WalletId, is_confirmed: bool) -> Result<(), Failur
     {
         return Ok(());
     }
-    Err(Failure::refused(anyhow!("nothing was erased")))
+    Err(Failure::refused("nothing was erased"))
 }
 
 pub(super) async fn run(

@@ -180,12 +180,10 @@ fn plan(wallet: &Wallet, damaged: &mut Vec<ClientError>) -> Result<Vec<Export>, 
 
 /// Converts a record name to a file name without a path.
 fn file_name(name: &str) -> String {
+    let is_unfit = |letter: char| letter == '/' || letter.is_control();
     match name {
         "" | "." | ".." => format!("_{name}"),
-        _ => cut(
-            &name.replace(|letter: char| letter == '/' || letter.is_control(), "_"),
-            FILE_NAME_MAX,
-        ),
+        _ => cut(&name.replace(is_unfit, "_"), FILE_NAME_MAX),
     }
 }
 

@@ -1,7 +1,7 @@
 //! Reads and writes the files that wallet commands name.
 
 use crate::failure::Failure;
-use anyhow::{Context, anyhow};
+use anyhow::Context;
 use std::{
     fs,
     io::{self, Read, Write},
@@ -32,7 +32,7 @@ pub(super) fn write_private(file: &Path, bytes: &[u8]) -> Result<(), Failure> {
             io::ErrorKind::AlreadyExists => "it is there already; name another file",
             _ => "it cannot be written",
         };
-        Failure::usage(anyhow!("{}: {hint} ({error})", file.display()))
+        Failure::usage(format!("{}: {hint} ({error})", file.display()))
     })
 }
 

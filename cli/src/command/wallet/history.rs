@@ -2,7 +2,6 @@
 
 use super::{ProfileArgs, list::quote_invisible, registration_token, sync};
 use crate::{failure::Failure, output::Output};
-use anyhow::anyhow;
 use client::{ClientError, Comparison, Healed, Violation, Wallet};
 use serde_json::json;
 use std::path::PathBuf;
@@ -52,14 +51,14 @@ pub(super) async fn compare(
             more,
         ),
         Comparison::Behind(more) => {
-            return Err(Failure::integrity(anyhow!(
+            return Err(Failure::integrity(format!(
                 "the servers lack or withhold {more} changes that the other device has; if it has this wallet, run `heal` there"
             )));
         }
         Comparison::Forked => {
-            return Err(Failure::integrity(anyhow!(
-                "the devices have different wallets, or the servers show them different versions of one; ask the operator whether a backup was restored, and if so run `heal --merge` on both"
-            )));
+            return Err(Failure::integrity(
+                "the devices have different wallets, or the servers show them different versions of one; ask the operator whether a backup was restored, and if so run `heal --merge` on both",
+            ));
         }
     };
     output.result(text, &json!({ "same": ahead == 0, "ahead": ahead }));
@@ -75,9 +74,9 @@ pub(super) async fn heal(
     if let (true, Err(ClientError::Integrity(Violation::Follow(FollowRefused::Fork)))) =
         (args.merge, &healed)
     {
-        return Err(Failure::integrity(anyhow!(
-            "fork: the servers' version of the wallet lacks a revocation that this device knows, or has other changes of members, so the two cannot be merged. This device keeps its records: save them with `export-wallet`, and import them into a new wallet"
-        )));
+        return Err(Failure::integrity(
+            "fork: the servers' version of the wallet lacks a revocation that this device knows, or has other changes of members, so the two cannot be merged. This device keeps its records: save them with `export-wallet`, and import them into a new wallet",
+        ));
     }
     match healed? {
         Healed::Nothing => output.result("the servers have lost nothing that this device has", &json!({ "healed": "nothing" })),
@@ -94,9 +93,8 @@ pub(super) async fn list(wallet: &mut Wallet, output: &Output) -> Result<(), Fai
     let actions = wallet.audit().history().await?;
     let devices = wallet.members().list()?;
     for client::Action { id, seq, time_ms, actor, action, .. } in &actions {
-        let device = devices
-            .iter()
-            .find(|device| actor.strip_prefix("member ") == Some(&device.id.to_string()));
+        let member = actor.strip_prefix("member ");
+        let device = devices.iter().find(|device| member == Some(&device.id.to_string()));
         let name =
             device.map(|device| device.name.clone().unwrap_or_else(|| device.kind.to_string()));
         let text = format!(
@@ -107,7 +105,7 @@ pub(super) async fn list(wallet: &mut Wallet, output: &Output) -> Result<(), Fai
         output.result(text, &json!({ "id": id, "seq": seq, "time_ms": time_ms, "actor": actor, "name": name, "action": action }));
     }
     match actions.iter().find(|action| !action.is_known) {
-        Some(action) => Err(Failure::integrity(anyhow::anyhow!(
+        Some(action) => Err(Failure::integrity(format!(
             "the cluster has recorded another head {} than this device has verified; keep this profile as evidence",
             action.seq
         ))),

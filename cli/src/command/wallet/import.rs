@@ -6,7 +6,6 @@ use super::{
     records::{Incomplete, refile},
 };
 use crate::{failure::Failure, output::Output};
-use anyhow::anyhow;
 use client::{
     Class, Wallet,
     credential::{CredentialError, Item, Thumbprint, composed},
@@ -84,11 +83,11 @@ pub(super) fn run(wallet: &mut Wallet, args: &ImportArgs, output: &Output) -> Re
 
 fn read_file(file: &Path, opaque: bool) -> Result<Vec<Result<Item, Failure>>, Failure> {
     let name = file.file_name().and_then(|name| name.to_str()).ok_or_else(|| {
-        Failure::usage(anyhow!("{} has no name that can be stored", file.display()))
+        Failure::usage(format!("{} has no name that can be stored", file.display()))
     })?;
     let bytes = read(file)?;
     let refused = |place: String, error: CredentialError| {
-        Failure::refused(anyhow!("{place}: {error}; {}", error.advice()))
+        Failure::refused(format!("{place}: {error}; {}", error.advice()))
     };
     let items = match opaque {
         true => Ok(vec![Item::unread(name, &bytes)]),

@@ -3,7 +3,6 @@
 use super::files::write_private;
 use super::list::{names_text, waiting_text};
 use crate::{failure::Failure, output::Output, passphrase};
-use anyhow::anyhow;
 use client::Wallet;
 use node::error::FileError;
 use serde_json::json;
@@ -83,11 +82,8 @@ pub(super) fn import(
     output: &Output,
 ) -> Result<(), Failure> {
     let bytes = read(&args.file)?;
-    let password = passphrase::text(
-        args.password_file.as_deref(),
-        "Password of the file: ",
-        "--password-file",
-    )?;
+    let file = args.password_file.as_deref();
+    let password = passphrase::text(file, "Password of the file: ", "--password-file")?;
     let imported = wallet.transfer_mut().import_available(&bytes, password.as_str())?;
     let restored = &imported.restored;
     let reissue = &imported.reissue;
@@ -125,7 +121,7 @@ fn read(path: &Path) -> Result<Vec<u8>, Failure> {
 fn incomplete(what: &str, items: &[String]) -> Result<(), Failure> {
     match items {
         [] => Ok(()),
-        _ => Err(Failure::refused(anyhow!("{what}:\n{}", items.join("\n")))),
+        _ => Err(Failure::refused(format!("{what}:\n{}", items.join("\n")))),
     }
 }
 

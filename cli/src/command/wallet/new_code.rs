@@ -3,7 +3,6 @@
 use super::devices::{self, KeepArg, described};
 use super::{create, set_passphrase::FILE_OPTION};
 use crate::{failure::Failure, output::Output, passphrase};
-use anyhow::anyhow;
 use client::{
     Authority, Codes, Device, Handle, Keep, PassphraseAccess, RecoveryCode, Settings, Wallet,
 };
@@ -101,7 +100,7 @@ fn confirm(admitted: &[Device]) -> Result<(), Failure> {
     if admitted.is_empty() || passphrase::confirm(&question).map_err(unasked)? {
         return Ok(());
     }
-    Err(Failure::refused(anyhow!("nothing was changed; name the devices that stay with --keep")))
+    Err(Failure::refused("nothing was changed; name the devices that stay with --keep"))
 }
 
 /// Shows a new code and makes it the wallet's. Returns the members that this has revoked.

@@ -2,7 +2,6 @@
 
 use super::{ProfileArgs, access::ProtectionArgs, edit::parse_scope};
 use crate::{failure::Failure, output::Output, passphrase};
-use anyhow::anyhow;
 use client::{AccessError, JoinOptions, Joining, Scope, Wallet};
 use qrcode::{QrCode, render::unicode::Dense1x2};
 use serde_json::json;
@@ -61,7 +60,7 @@ pub(super) async fn join(
     let fingerprint = joining.fingerprint();
     if !args.no_camera {
         let picture = QrCode::new(code)
-            .map_err(|error| Failure::usage(anyhow!("{error}")))?
+            .map_err(|error| Failure::usage(error.to_string()))?
             .render::<Dense1x2>()
             .build();
         // Black on white in every colour scheme.
@@ -82,7 +81,7 @@ pub(super) async fn join(
             let question = "Does your other device show the same digits?";
             if !confirm(question, joining.closed(), output).await? {
                 cancel(refusal, output).await;
-                return Err(Failure::refused(anyhow!("this device was not added")));
+                return Err(Failure::refused("this device was not added"));
             }
         }
         output.text("waiting for your confirmation on the other device");
@@ -121,7 +120,7 @@ pub(super) async fn pair(
         let answer = confirm(question, request.closed(), output);
         if !((args.yes && digits.is_none()) || wallet.share_during(answer).await??) {
             cancel(request.decline(), output).await;
-            return Err(Failure::refused(anyhow!("{name:?} was not added")));
+            return Err(Failure::refused(format!("{name:?} was not added")));
         }
         let what = "the confirmation of the new device, for two minutes at most";
         Ok(output.waiting(what, wallet.members_mut().pair(request)).await?)
@@ -142,11 +141,9 @@ async fn interruptible<T>(
     hint: &str,
     output: &Output,
 ) -> Result<T, Failure> {
-    let kinds = [SignalKind::interrupt(), SignalKind::terminate(), SignalKind::hangup()];
-    let [interrupt, terminate, hangup] = kinds.map(signal);
-    let mut interrupt = interrupt?;
-    let mut terminate = terminate?;
-    let mut hangup = hangup?;
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    let mut terminate = signal(SignalKind::terminate())?;
+    let mut hangup = signal(SignalKind::hangup())?;
     tokio::select! {
         result = Box::pin(steps) => return result,
         _ = interrupt.recv() => {}
@@ -154,14 +151,12 @@ async fn interruptible<T>(
         _ = hangup.recv() => {}
     }
     cancel(cancellation, output).await;
-    Err(Failure::refused(anyhow!("the pairing was interrupted; {hint}")))
+    Err(Failure::refused(format!("the pairing was interrupted; {hint}")))
 }
 
 async fn cancel(cancellation: impl Future<Output = Result<(), AccessError>>, output: &Output) {
-    if !matches!(
-        timeout(CANCEL_WITHIN, cancellation).await,
-        Ok(Ok(()) | Err(AccessError::Declined))
-    ) {
+    let told = timeout(CANCEL_WITHIN, cancellation).await;
+    if !matches!(told, Ok(Ok(()) | Err(AccessError::Declined))) {
         output.warning("the other device could not be told; end its command too");
     }
 }

@@ -80,7 +80,7 @@ pub(super) fn put(wallet: &mut Wallet, args: &PutArgs, output: &Output) -> Resul
     } else {
         if !args.replace && wallet.credentials().is_only_here(&name)? {
             if !is_attended(output) {
-                return Err(Failure::usage(anyhow!(
+                return Err(Failure::usage(format!(
                     "the present content of {:?} is on this device only and would be lost; save it with \
                      `get NAME --out FILE`, or repeat this with --replace",
                     args.name
@@ -117,7 +117,7 @@ fn content(wallet: &Wallet, args: &GetArgs) -> Result<Secret, Failure> {
         let aside = number.checked_sub(1).and_then(|at| record.conflicts.get(at)?.record());
         record = aside.ok_or_else(|| {
             let found = record.conflicts.len();
-            Failure::refused(anyhow!(
+            Failure::refused(format!(
                 "{:?} has {found} values set aside, not number {number}",
                 args.name
             ))
@@ -188,7 +188,7 @@ fn confirm_loss(name: &str, output: &Output) -> Result<(), Failure> {
     io::stdin().read_line(&mut answer)?;
     match answer.trim().to_ascii_lowercase().as_str() {
         "y" | "yes" => Ok(()),
-        _ => Err(Failure::refused(anyhow!("{name:?} stays as it was"))),
+        _ => Err(Failure::refused(format!("{name:?} stays as it was"))),
     }
 }
 
@@ -259,7 +259,7 @@ impl Incomplete {
             None => Ok(()),
             // All items failed: keep the exit code of the first, as for a single item.
             Some(first) if messages.len() == total => Err(first.context(text)),
-            Some(_) => Err(Failure::refused(anyhow!(text))),
+            Some(_) => Err(Failure::refused(text)),
         }
     }
 }

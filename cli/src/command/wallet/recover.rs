@@ -5,7 +5,6 @@ use super::devices::{self, KeepArg, described};
 use super::new_code::{self, OwnerSecret};
 use super::{ProfileArgs, access::ProtectionArgs};
 use crate::{failure::Failure, output::Output, passphrase};
-use anyhow::anyhow;
 use client::{Device, Keep, RecoverOptions, Recovery, RecoveryReport, Wallet};
 use serde_json::json;
 use std::{
@@ -160,7 +159,7 @@ fn confirm(plan: &RecoveryReport) -> Result<(), Failure> {
     if passphrase::confirm(&question)? {
         return Ok(());
     }
-    Err(Failure::refused(anyhow!("nothing was changed: no device was revoked, and none was added")))
+    Err(Failure::refused("nothing was changed: no device was revoked, and none was added"))
 }
 
 /// Warns about the revocations if there was no terminal to ask on.

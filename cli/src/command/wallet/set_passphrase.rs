@@ -1,7 +1,6 @@
 //! `wallet set-passphrase`: a second way to recover the wallet.
 
 use crate::{failure::Failure, output::Output, passphrase};
-use anyhow::anyhow;
 use client::{Handle, Wallet, propose_passphrase};
 use serde_json::json;
 use std::path::PathBuf;
@@ -38,7 +37,7 @@ pub(super) async fn run(
     if let (Some(own), None) = (&own, file)
         && own.as_str() != ask("The same again: ")?.as_str()
     {
-        return Err(Failure::usage(anyhow!("the two passphrases differ; nothing was done")));
+        return Err(Failure::usage("the two passphrases differ; nothing was done"));
     }
     let mut is_shown = false;
     let announce = |handle: &Handle| {
@@ -51,12 +50,11 @@ pub(super) async fn run(
         );
     };
     let chosen = own.as_ref().map_or(proposal.as_str(), |own| own.as_str());
-    wallet.recovery().set_passphrase(&code, chosen, announce).await.map_err(
-        |error| match is_shown {
-            true => Failure::from(error).context(UNCONFIRMED),
-            false => error.into(),
-        },
-    )?;
+    let set = wallet.recovery().set_passphrase(&code, chosen, announce).await;
+    set.map_err(|error| match is_shown {
+        true => Failure::from(error).context(UNCONFIRMED),
+        false => error.into(),
+    })?;
     output.text("the recovery passphrase is set, and an earlier one no longer works");
     Ok(())
 }
