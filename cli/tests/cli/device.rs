@@ -113,7 +113,7 @@ fn credentials_are_verified_on_import_and_exported_byte_for_byte() {
     let import = |files: &[&str]| device.run(&[&["import"], files].concat());
     let files = ["pid.sd-jwt", "mdl.mdoc", "holder-key.jwk"].map(credential);
     let notes = dev.file("notes.txt", "not a credential");
-    let all: Vec<&str> = files.iter().map(|file| file.to_str().unwrap()).chain([&*notes]).collect();
+    let all: Vec<&str> = files.iter().map(String::as_str).chain([&*notes]).collect();
     import(&all).done();
 
     let listed = device.run(&["list"]).done().json();

@@ -92,11 +92,11 @@ fn a_new_phone_has_the_announced_records_and_names_the_issuer_of_the_others() {
     let dev = Dev::start();
     let (one, code) = Device::create(&dev, "one");
     let new_phone = || one.run(&["list"]).done().json()["new_phone"].clone();
-    let import = |name: &str| one.run(&["import", credential(name).to_str().unwrap()]).done();
+    let import = |name: &str| one.run(&["import", &credential(name)]).done();
 
     // Import the credential before its key.
     assert_eq!(import("pid.sd-jwt").json()["policy"], "re-issue");
-    one.text(&["import", credential("mdl.mdoc").to_str().unwrap()])
+    one.text(&["import", &credential("mdl.mdoc")])
         .done()
         .shows(&["mdl.mdoc: mso_mdoc; the issuer must reissue it"]);
     let pushed = one.run(&["push"]).done().json();
@@ -164,14 +164,11 @@ fn an_export_writes_everything_it_can_and_can_be_repeated() {
     two.run(&export).done();
     let repeated = two.run(&export).done();
     assert!(repeated.out.contains("\"a/b\""), "the record of each file is named: {}", repeated.out);
-    let mut found: Vec<(String, String)> = fs::read_dir(&out)
-        .unwrap()
-        .map(|entry| entry.unwrap())
-        .map(|entry| {
-            let text = fs::read_to_string(entry.path()).unwrap();
-            (text, entry.file_name().into_string().unwrap())
-        })
-        .collect();
+    let mut found: Vec<(String, String)> = Vec::new();
+    for entry in fs::read_dir(&out).unwrap().map(Result::unwrap) {
+        let text = fs::read_to_string(entry.path()).unwrap();
+        found.push((text, entry.file_name().into_string().unwrap()));
+    }
     found.sort();
     let long = found.iter().position(|(text, _)| text == "long").map(|at| found.remove(at).1);
     assert!(long.unwrap().starts_with("üüü"));
@@ -228,7 +225,7 @@ fn a_list_shows_complete_values_so_that_different_ones_look_different() {
     for name in names {
         one.put(name, "any").done();
     }
-    one.run(&["import", credential("pid.sd-jwt").to_str().unwrap()]).done();
+    one.run(&["import", &credential("pid.sd-jwt")]).done();
     let shown = [names[0], names[1], "\"card \"", "card\\u{200b}"];
     let listed = one.text(&["list"]).done().shows(&shown).out;
     assert_eq!(listed.lines().collect::<BTreeSet<_>>().len(), 1 + names.len() + 1, "{listed}");

@@ -27,10 +27,8 @@ fn a_wallet_survives_pairing_loss_recovery_and_migration() {
     let pair =
         |code: &str| phone.run(&["approve", "--yes", "--code-file", &dev.file("scanned", code)]);
     pair("ABCD").fails(2, &["mistyped"]);
-    assert_eq!(
-        pair(shown["code"].as_str().unwrap()).done().first_json()["fingerprint"],
-        shown["fingerprint"]
-    );
+    let paired = pair(shown["code"].as_str().unwrap()).done();
+    assert_eq!(paired.first_json()["fingerprint"], shown["fingerprint"]);
     assert_eq!(joining.next()["records"], 0);
     phone.run(&["policy", "ticket", "synced", "--for", "smartwatch"]).done();
     phone.run(&["push"]).done();
@@ -44,10 +42,8 @@ fn a_wallet_survives_pairing_loss_recovery_and_migration() {
 
     let set = phone.run(&["set-passphrase", "--code-file", &code]).done().json();
     let lost = smartwatch.run(&["lost", "phone", "--reseal"]).done();
-    assert_eq!(
-        [&lost.first_json()["could_read"], &lost.json()["resealed"]],
-        [&json!(["ticket"]), &json!(4)]
-    );
+    assert_eq!(lost.first_json()["could_read"], json!(["ticket"]));
+    assert_eq!(lost.json()["resealed"], 4);
     phone.run(&["pull"]).fails(1, &["revoked"]);
 
     let new = Device::new(&dev, "new");
@@ -66,10 +62,8 @@ fn a_wallet_survives_pairing_loss_recovery_and_migration() {
             new.run(&[&["export-wallet", &dev.path(name)], options].concat()).done().json();
         let password = dev.file("password", exported["password"].as_str().unwrap());
         let (empty, _) = Device::create(&dev, &format!("for {name}"));
-        let imported = empty
-            .run(&["import-wallet", &dev.path(name), "--password-file", &password])
-            .done()
-            .json();
+        let import = ["import-wallet", &dev.path(name), "--password-file", &password];
+        let imported = empty.run(&import).done().json();
         assert_eq!(imported["restored"].as_array().unwrap().len(), count);
     }
     let before = fs::read(dev.path("object")).unwrap();

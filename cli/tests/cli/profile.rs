@@ -2,10 +2,7 @@
 
 use crate::program::{BackgroundCommand, Dev, Run, holdfast, on_terminal};
 use serde_json::Value;
-use std::{
-    fs,
-    path::{Path, PathBuf},
-};
+use std::fs;
 
 /// A device's profile and its cluster.
 pub(crate) struct Device<'a> {
@@ -109,6 +106,6 @@ fn names(list: &Value, filter: impl Fn(&Value) -> bool) -> Vec<String> {
 }
 
 /// Path of a credential of the demo. `pid.sd-jwt` is bound to `holder-key.jwk`, `mdl.mdoc` to a device key.
-pub(crate) fn credential(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("src/demo/credentials").join(name)
+pub(crate) fn credential(name: &str) -> String {
+    format!("{}/src/demo/credentials/{name}", env!("CARGO_MANIFEST_DIR"))
 }

@@ -16,8 +16,7 @@ fn a_credential_is_promised_only_if_the_cluster_has_it_and_its_key() {
     let (phone, code) = Device::create(&dev, "phone");
     let tablet = Device::add(&dev, "tablet", &code);
     let (key, card) = ("holder-key.jwk", "pid.sd-jwt");
-    let files = [key, card].map(credential);
-    let import = ["import", files[0].to_str().unwrap(), files[1].to_str().unwrap()];
+    let import = ["import", &credential(key), &credential(card)];
     let said = phone.text(&import).done().out;
     assert!(!said.contains("will have") && said.contains("after `push`"), "{said}");
 

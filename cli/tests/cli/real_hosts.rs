@@ -68,12 +68,7 @@ impl Site {
         let ((public, held), (peer, held_too)) = (common_port(), common_port());
         let (public_text, peer_text) = (public.to_string(), peer.to_string());
         let mut new = vec!["--json", "cluster", "new", "--dir", path, "--name", "test.example"];
-        let nodes: Vec<String> = ["a,north", "b,south", "c,west"]
-            .iter()
-            .zip(HOSTS)
-            .map(|(n, h)| format!("{n},{h}"))
-            .collect();
-        for node in &nodes {
+        for node in ["a,north,127.0.0.1", "b,south,127.0.0.2", "c,west,127.0.0.3"] {
             new.extend(["--node", node]);
         }
         new.extend(["--public-port", &public_text, "--peer-port", &peer_text]);

@@ -18,7 +18,7 @@ fn a_revoked_device_exports_what_it_has_and_a_damaged_file_gives_what_is_intact(
     let dev = Dev::start();
     let (phone, code) = Device::create(&dev, "phone");
     let tablet = Device::add(&dev, "tablet", &code);
-    tablet.run(&["import", credential("mdl.mdoc").to_str().unwrap()]).done();
+    tablet.run(&["import", &credential("mdl.mdoc")]).done();
     tablet.run(&["push"]).done();
     phone.run(&["pull"]).done();
     phone.run(&["delete", "mdl.mdoc"]).done();
