@@ -114,6 +114,12 @@ impl TestCluster {
         self.await_answer(node).await;
     }
 
+    /// Kills a node, and starts it again.
+    pub async fn restart_node(&mut self, node: usize) {
+        self.kill(node);
+        self.start_node(node).await;
+    }
+
     pub async fn await_answer(&mut self, node: usize) {
         expect(self.cluster.wait_answering(node, PATIENCE).await);
     }

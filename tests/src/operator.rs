@@ -93,7 +93,12 @@ impl TestCluster {
 
     /// Runs `holdfast --json admin` with all endpoints, as the first operator.
     pub async fn run_admin(&self, arguments: &[&str]) -> Finished {
-        run(self.admin_command(&self.operator(), arguments)).await
+        run(self.operator_command(arguments)).await
+    }
+
+    /// The command that [`TestCluster::run_admin`] runs.
+    pub fn operator_command(&self, arguments: &[&str]) -> Command {
+        self.admin_command(&self.operator(), arguments)
     }
 
     /// `holdfast --json admin` with all endpoints, as this operator.

@@ -64,8 +64,7 @@ impl S3 {
     }
 
     pub async fn admin(&self, cluster: &TestCluster, arguments: &str) -> Finished {
-        self.run(cluster.admin_command(&cluster.operator(), &Vec::from_iter(arguments.split(' '))))
-            .await
+        self.run(cluster.operator_command(&Vec::from_iter(arguments.split(' ')))).await
     }
 
     /// The text before a node's command that lets it use this server.

@@ -86,8 +86,7 @@ async fn nothing_acknowledged_is_lost_with_little_memory() {
     writers.await_pushes(200).await;
     let written = writers.stop().await;
     if cluster.exit_code(0).is_some() {
-        cluster.kill(0);
-        cluster.start_node(0).await;
+        cluster.restart_node(0).await;
     }
     verify(&cluster, &written).await;
 }

@@ -78,7 +78,7 @@ impl FaultyBucket {
 
     /// `holdfast admin` with an archive in this bucket. The library gets all values that it would ask a cloud for.
     fn admin_command(&self, cluster: &TestCluster, arguments: &[&str]) -> Command {
-        let mut command = cluster.admin_command(&cluster.operator(), arguments);
+        let mut command = cluster.operator_command(arguments);
         command
             .env("AWS_ENDPOINT", format!("http://{}", self.address))
             .env("AWS_ALLOW_HTTP", "true");

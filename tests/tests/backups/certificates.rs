@@ -14,7 +14,7 @@ async fn a_writer_whose_certificate_has_expired_leaves_the_journal_intact() {
     let archive = cluster.archive();
     cluster.create_wallet("phone").await;
     let follow = ["journal", "--to", text(&archive), "--follow", "--every", "1"];
-    let follow = cluster.admin_command(&cluster.operator(), &follow);
+    let follow = cluster.operator_command(&follow);
     let mut writer = tokio::process::Command::new("sh");
     writer.args(["-c", &format!("exec env {} \"$@\"", clock.environment()), "sh"]);
     writer.arg(follow.get_program()).args(follow.get_args()).kill_on_drop(true);

@@ -20,8 +20,7 @@ async fn a_drill_takes_groups_in_turns_and_refuses_one_that_does_not_fit() {
     let archive = cluster.archive();
     cluster.back_up().await;
     let drill = async || {
-        let mut command = cluster
-            .admin_command(&cluster.operator(), &["backup", "verify", "--from", text(&archive)]);
+        let mut command = cluster.operator_command(&["backup", "verify", "--from", text(&archive)]);
         command.env("TMPDIR", disk.path());
         run(command).await
     };

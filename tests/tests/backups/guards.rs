@@ -56,14 +56,10 @@ async fn omitted_options_keep_their_values_and_a_shorter_retention_needs_two_peo
     admin(&cluster, "backup schedule --at 1m --keep 400d --drill-every 0").await.succeeded();
     cluster.await_status(0, "a backup", |status| status.backup_taken.is_some()).await;
 
-    assert_eq!(
-        admin(&cluster, "backup schedule --every 1h").await.succeeded(),
-        schedule(3_600, 400 * 86_400)
-    );
-    assert_eq!(
-        two_operators(&cluster, "backup schedule --keep 2h").await.succeeded(),
-        schedule(3_600, 7_200)
-    );
+    let hourly = admin(&cluster, "backup schedule --every 1h").await.succeeded();
+    assert_eq!(hourly, schedule(3_600, 400 * 86_400));
+    let shorter = two_operators(&cluster, "backup schedule --keep 2h").await.succeeded();
+    assert_eq!(shorter, schedule(3_600, 7_200));
 
     // No detour lets one person do it.
     for detour in ["--off", "--keep 0", "--off"] {

@@ -21,10 +21,8 @@ async fn a_backup_across_a_rotation_keeps_its_epoch_and_is_refused_once_that_is_
     }
     let (dir, files) = (text(cluster.scratch()), cluster.operator());
     fs::copy(cluster.key_file(0), format!("{dir}/old.key")).unwrap();
-    let (trust, nodes) = (
-        Trust::load(&files.ca).unwrap(),
-        Nodes::new(cluster.endpoints(), operator_tls(&files).unwrap()),
-    );
+    let trust = Trust::load(&files.ca).unwrap();
+    let nodes = Nodes::new(cluster.endpoints(), operator_tls(&files).unwrap());
     let (archive, signer) =
         (Archive::create(&format!("{dir}/across")).unwrap(), Signer::load(&files, &trust).unwrap());
     let rotate_half_way = |progress| {
@@ -69,10 +67,8 @@ async fn a_restore_with_another_key_is_refused_before_the_first_write() {
     cluster.back_up().await;
     let source = format!("--from {dir}/archive --backup-ca {}", text(&ca));
 
-    foreign
-        .restore(&cluster, "--without-journal")
-        .await
-        .failed(1, "1 of 1 sample wallets do not open");
+    let refused = foreign.restore(&cluster, "--without-journal").await;
+    refused.failed(1, "1 of 1 sample wallets do not open");
 
     foreign.create_wallet("in a cluster that is still open").await;
     let mut without_key = std::process::Command::new(tests::binary());

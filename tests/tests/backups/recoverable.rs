@@ -168,10 +168,8 @@ async fn a_clock_that_is_ahead_once_deletes_no_backup_and_stops_no_schedule() {
     assert!(before.iter().all(|manifest| manifest.exists()));
     await_recoverable(&cluster).await;
     let (target, restored) = restore(cluster, &archive).await;
-    assert!(
-        restored["restored"].as_str().unwrap() < ops::backup::time_text(soon_ms).as_str(),
-        "{restored}"
-    );
+    let soon = ops::backup::time_text(soon_ms);
+    assert!(restored["restored"].as_str().unwrap() < soon.as_str(), "{restored}");
     target.add_device(&code, "tablet").await;
 }
 

@@ -36,7 +36,7 @@ async fn a_backup_under_load_is_restored_although_the_restore_was_killed() {
         target.status(0).await.unwrap().groups.iter().map(|group| group.applied).sum()
     };
     let before = applied().await;
-    let mut killed = target.admin_command(&target.operator(), &restore);
+    let mut killed = target.operator_command(&restore);
     let mut killed = killed.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
     eventually("some rows are restored", async || applied().await >= before + 6).await;
     killed.kill().unwrap();
@@ -124,7 +124,7 @@ async fn the_backup_of_a_restored_cluster_is_newer_than_one_with_a_wrong_date() 
     let archive = lost.archive();
     let backup = ["backup", "--to", text(&archive)];
     clock.turn(40 * 86_400_000).unwrap();
-    let mut ahead = lost.admin_command(&lost.operator(), &backup);
+    let mut ahead = lost.operator_command(&backup);
     let variables = clock.environment();
     ahead.envs(variables.split_whitespace().filter_map(|variable| variable.split_once('=')));
     tests::run(ahead).await.succeeded();

@@ -15,10 +15,8 @@ async fn a_backup_has_each_wallet_once_while_slots_move() {
 
         let target = TestCluster::start_for_restore(&cluster, 2).await;
         target.restore(&cluster, "--without-journal").await.succeeded();
-        assert!(
-            bodies(&target.add_device(&code, "tablet").await) == bodies(&phone),
-            "the records differ"
-        );
+        let tablet = target.add_device(&code, "tablet").await;
+        assert!(bodies(&tablet) == bodies(&phone), "the records differ");
     }
 }
 

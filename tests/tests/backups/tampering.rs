@@ -34,13 +34,13 @@ async fn a_changed_backup_is_refused_before_the_first_write() {
 
     // The status of the cluster reports a verified backup.
     let verify = ["backup", "verify", "--from", text(&archive)];
-    let verified = cluster.run_admin(&verify).await.succeeded();
+    let verified = cluster.drill().await.succeeded();
     assert_eq!(verified["wallets"], 1, "{verified}");
     let status = cluster.status(0).await.unwrap();
     let reported = status.backup_verified.expect("the cluster knows of it").backup;
     assert_eq!(hex::encode(reported), verified["hash"].as_str().unwrap());
     assert!(status.backup_taken.is_some());
-    let mut without_directory = cluster.admin_command(&cluster.operator(), &verify);
+    let mut without_directory = cluster.operator_command(&verify);
     without_directory.env("TMPDIR", "/nowhere");
     run(without_directory).await.failed(2, "/nowhere");
 

@@ -14,11 +14,8 @@ async fn an_owner_without_devices_revokes_them_and_erases_the_wallet() {
         async |arguments: &str| wallet(&cluster, &format!("account --login ada {arguments}")).await;
     wallet(&cluster, "--profile stranger create --no-passphrase").await.failed(1, "registration");
     complete(&cluster, "wallet account login --browser", "ada").await.succeeded();
-    secret_file(
-        cluster.scratch(),
-        "token",
-        account("register").await.succeeded()["token"].as_str().unwrap(),
-    );
+    let registered = account("register").await.succeeded();
+    secret_file(cluster.scratch(), "token", registered["token"].as_str().unwrap());
     let created =
         lines(wallet(&cluster, "create --no-passphrase --registration-token-file token").await);
     let (id, code) =
@@ -69,10 +66,8 @@ async fn only_the_recovery_code_binds_a_wallet_and_only_to_one_account() {
     ada.revoke(phone.id(), &[tablet.device()]).await.unwrap();
     assert_refused(tablet.pull().await, "NotActive");
     phone.bind(&code, &bob).await.unwrap();
-    assert_eq!(
-        (ada.wallets().await.unwrap().len(), bob.wallets().await.unwrap()[0].devices.clone()),
-        (0, vec![phone.device()])
-    );
+    assert!(ada.wallets().await.unwrap().is_empty());
+    assert_eq!(bob.wallets().await.unwrap()[0].devices, [phone.device()]);
     phone.unbind(&code).await.unwrap();
     assert_refused(bob.erase(phone.id()).await, "other_wallet");
     push_record(&mut phone, "still", "there").await;

@@ -95,8 +95,7 @@ async fn of_two_keys_that_race_while_nodes_are_killed_one_gets_the_token_on_ever
             kill
         );
         races.push((logins, [first.is_ok(), second.is_ok()]));
-        cluster.kill(victim);
-        cluster.start_node(victim).await;
+        cluster.restart_node(victim).await;
         cluster.await_leaders().await;
     }
     cluster.join(3).await;

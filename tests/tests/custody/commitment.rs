@@ -2,6 +2,7 @@
 
 use crate::{admin, await_epochs, restart};
 use ops::cluster::files::write_secret;
+use proto::admin::StatusReply;
 use std::fs;
 use tests::{ClusterPlan, TestCluster, create_wallet, eventually, is_healthy, push_record};
 
@@ -33,11 +34,8 @@ async fn a_node_with_another_key_is_excluded_from_the_bootstrap_on() {
     cluster.form(&[0, 1, 2], 1).await;
 
     await_excluded(&cluster, 0, 1).await;
-    cluster
-        .await_status(1, "the key is committed", |status| {
-            status.keys.as_ref().unwrap().epochs.len() == 1
-        })
-        .await;
+    let has_epoch = |status: &StatusReply| status.keys.as_ref().unwrap().epochs.len() == 1;
+    cluster.await_status(1, "the key is committed", has_epoch).await;
     let (_, kept) = create_wallet(cluster.settings(), "kept").await;
     let (mut leaver, code) = create_wallet(cluster.settings(), "leaver").await;
     leaver.erase(&code).await.unwrap();
@@ -90,8 +88,7 @@ async fn a_cluster_with_wallets_commits_to_its_key_when_all_nodes_agree() {
         })
         .await;
         fs::copy(cluster.key_file(0), cluster.key_file(node)).unwrap();
-        cluster.kill(node);
-        cluster.start_node(node).await;
+        cluster.restart_node(node).await;
     }
     assert_eq!(await_epochs(&cluster, &["current"]).await["every_s"], 0);
     cluster.add_device_at(2, &code, "laptop").await;
@@ -130,17 +127,12 @@ async fn a_node_with_another_key_is_a_candidate_only_if_no_other_node_has_its_en
     cluster.start_node(1).await;
     await_leader_of_all(&cluster, 1).await;
     cluster.await_log(2, HAS_LED).await;
-    assert_eq!(
-        cluster.add_device_at(1, &code, "tablet").await.get("ticket").unwrap().body[..],
-        [7]
-    );
+    let tablet = cluster.add_device_at(1, &code, "tablet").await;
+    assert_eq!(tablet.get("ticket").unwrap().body[..], [7]);
 }
 
 async fn await_leader_of_all(cluster: &TestCluster, node: usize) {
     let name = format!("n{}", node + 1);
-    cluster
-        .await_status(node, "it leads all groups", |status| {
-            status.groups.iter().all(|group| group.leader == name)
-        })
-        .await;
+    let leads = |status: &StatusReply| status.groups.iter().all(|group| group.leader == name);
+    cluster.await_status(node, "it leads all groups", leads).await;
 }

@@ -13,10 +13,8 @@ use types::WalletId;
 pub(crate) async fn certified(cluster: &TestCluster, wallet: WalletId) -> Value {
     let certificate = erasure_certificate(&cluster.settings(), wallet).await.unwrap();
     let verified = verify_text(cluster, &certificate, &log_key(cluster).await).await.succeeded();
-    assert_eq!(
-        (&verified["kind"], &verified["facts"]["wallet"]),
-        (&"erasure certificate".into(), &wallet.to_string().into())
-    );
+    assert_eq!(verified["kind"], "erasure certificate");
+    assert_eq!(verified["facts"]["wallet"], wallet.to_string());
     verified["facts"].clone()
 }
 

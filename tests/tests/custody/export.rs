@@ -67,11 +67,8 @@ async fn changes_of_an_exported_directory_are_reported() {
     ] {
         fs::write(bundle, bad).unwrap();
         let found = verify(&cluster, "").await;
-        assert!(
-            found.code == 4
-                && found.out.contains(&format!(r#"[{{"kind":"{kind}","group":{GROUP},"#)),
-            "{kind}: {found:?}"
-        );
+        let expected = format!(r#"[{{"kind":"{kind}","group":{GROUP},"#);
+        assert!(found.code == 4 && found.out.contains(&expected), "{kind}: {found:?}");
     }
 }
 

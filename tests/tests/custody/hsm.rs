@@ -36,12 +36,8 @@ async fn the_hsm_creates_keeps_and_destroys_the_keys_of_epochs() {
     let mut cluster = token.seal(plan, Path::new(MODULE)).start().await;
     let [old, new] = rotate_and_destroy(&mut cluster).await;
     let listed = token.ask("--list-objects").await.out;
-    assert!(
-        listed.contains(&new)
-            && !listed.contains(&old)
-            && listed.matches("Secret Key Object").count() == 1,
-        "{listed}"
-    );
+    assert!(listed.contains(&new) && !listed.contains(&old), "{listed}");
+    assert_eq!(listed.matches("Secret Key Object").count(), 1, "{listed}");
     assert!(listed.contains("always sensitive, never extractable, local"), "{listed}");
     assert_ne!(token.ask(&format!("--read-object --type secrkey --label {new}")).await.code, 0);
 }
@@ -69,11 +65,8 @@ async fn a_token_may_end_the_login_hang_leave_and_refuse_its_pin() {
 
     fs::write(file("logout"), "").unwrap();
     cluster.create_wallet("after a logout").await;
-    assert!(
-        !file("logout").exists() && !cluster.log(0).contains("seal failed"),
-        "{}",
-        cluster.log(0)
-    );
+    let log = cluster.log(0);
+    assert!(!file("logout").exists() && !log.contains("seal failed"), "{log}");
 
     // Wallets whose key is in memory need no token.
     fs::write(file("hang"), "").unwrap();

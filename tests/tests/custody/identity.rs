@@ -16,23 +16,16 @@ async fn people_log_in_by_device_flow_or_browser_and_back_ends_by_secret() {
     admin(&cluster, "roles grant ada auditor").await.succeeded();
     let ada = complete(&cluster, "admin login", "ada").await.succeeded();
     assert_eq!(ada, json!({ "subject": "ada", "issuer": provider.issuer(), "roles": ["auditor"] }));
-    assert_eq!(
-        cluster.scratch().join("ada").metadata().unwrap().permissions().mode() & 0o777,
-        0o600
-    );
+    let mode = cluster.scratch().join("ada").metadata().unwrap().permissions().mode();
+    assert_eq!(mode & 0o777, 0o600);
     admin_as(&cluster, "ada", "status").await.succeeded();
-    let log = format!(
-        "audit verify --from {}/audit --ca {}",
-        cluster.endpoints()[0],
-        cluster.ca().display()
-    );
+    let (node, ca) = (&cluster.endpoints()[0], cluster.ca());
+    let log = format!("audit verify --from {node}/audit --ca {}", ca.display());
     cli(&cluster, &format!("{log} --login ada")).await.succeeded();
     cli(&cluster, &log).await.failed(1, "is not public");
 
-    assert_eq!(
-        complete(&cluster, "admin login --browser", "bob").await.succeeded()["roles"],
-        json!([])
-    );
+    let bob = complete(&cluster, "admin login --browser", "bob").await.succeeded();
+    assert_eq!(bob["roles"], json!([]));
     admin_as(&cluster, "bob", "status").await.failed(1, "needs the permission observe");
     cli(&cluster, &format!("{log} --login bob")).await.failed(1, "read_audit");
     complete(&cluster, "admin login --browser", "unwilling").await.failed(1, "access_denied");
@@ -63,8 +56,7 @@ async fn a_proof_is_accepted_once_and_by_one_node() {
     ] {
         assert_eq!(code(&send(&cluster, 1, path, token, &fresh).await), expected);
     }
-    cluster.kill(0);
-    cluster.start_node(0).await;
+    cluster.restart_node(0).await;
     assert_eq!(code(&send(&cluster, 0, IDENTITY, &token, &used).await), "nonce");
 
     let thief = steal(&ada);

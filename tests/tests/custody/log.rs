@@ -130,10 +130,8 @@ async fn every_action_has_one_leaf_that_only_its_owner_can_link() {
     for action in &history {
         let verified =
             verify_text(&cluster, &phone.prove(action).await.unwrap(), &key).await.succeeded();
-        assert_eq!(
-            (&verified["facts"]["actor"], &verified["facts"]["action"]),
-            (&action.actor.clone().into(), &action.action.clone().into())
-        );
+        assert_eq!(verified["facts"]["actor"], action.actor);
+        assert_eq!(verified["facts"]["action"], action.action);
     }
 
     let staff = lines(audit(&cluster, "list").await);
@@ -141,10 +139,8 @@ async fn every_action_has_one_leaf_that_only_its_owner_can_link() {
         staff.iter().find(|leaf| leaf["text"].as_str().unwrap().contains("InspectWallet")).unwrap();
     assert!(!leaf.to_string().contains(&phone.id().to_string()));
     let proof = audit(&cluster, &format!("prove leaf {}", leaf["leaf"])).await.succeeded();
-    assert_eq!(
-        verify_text(&cluster, proof["proof"].as_str().unwrap(), &key).await.succeeded()["facts"]["event"],
-        leaf["text"]
-    );
+    let verified = verify_text(&cluster, proof["proof"].as_str().unwrap(), &key).await.succeeded();
+    assert_eq!(verified["facts"]["event"], leaf["text"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -169,12 +165,8 @@ async fn receipts_and_proofs_are_verified_offline() {
     let receipt = fs::read_to_string(dir.join("receipt")).unwrap();
     let facts = verify_text(&cluster, &receipt, &key).await.succeeded()["facts"].clone();
     let fact = |name: &str| facts[name].as_str().unwrap();
-    assert!(
-        fact("head").starts_with(&format!("{} ", pushed["seq"]))
-            && fact("raft_position").contains("index")
-            && fact("leaf").contains("group"),
-        "{facts}"
-    );
+    assert!(fact("head").starts_with(&format!("{} ", pushed["seq"])), "{facts}");
+    assert!(fact("raft_position").contains("index") && fact("leaf").contains("group"), "{facts}");
     assert!(fact("data_centres").split(", ").count() >= 2, "{facts}");
     verify_text(&cluster, &receipt.replace("data_centres: ", "data_centres: moon, "), &key)
         .await
@@ -217,11 +209,7 @@ async fn a_request_that_cannot_wait_for_its_leaf_gets_it_after_a_crash() {
     cluster.admin(0).await.transfer(transfer).await.unwrap_err();
 
     for _ in 0..2 {
-        cluster.kill_all();
-        for node in 0..3 {
-            cluster.start_node(node).await;
-        }
-        cluster.await_leaders().await;
+        crate::restart(&mut cluster).await;
         cluster.await_event(1, "operator admin: Transfer", 1).await;
     }
 }

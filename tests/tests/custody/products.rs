@@ -66,11 +66,8 @@ async fn staff_log_in_get_roles_and_step_up_at_each_product() {
         let Some(product) = Product::start(name).await else { return };
         let cluster = product.cluster(1, recipe(name)).await;
 
-        assert_eq!(
-            product.log_in(&cluster, "admin login").await.succeeded()["roles"],
-            json!(["operator"]),
-            "{name}"
-        );
+        let login = product.log_in(&cluster, "admin login").await.succeeded();
+        assert_eq!(login["roles"], json!(["operator"]), "{name}");
         if ["keycloak", "okta", "auth0", "authentik"].contains(&name) {
             admin_as(&cluster, "ada", "keys rotate").await.failed(1, "--mfa");
         }

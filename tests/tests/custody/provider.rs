@@ -55,10 +55,8 @@ impl Provider {
     /// Starts with new keys, and signs tokens with this algorithm.
     pub(crate) async fn restart(&mut self, algorithm: &str) -> Option<()> {
         self.stop().await;
-        self.process = Some(tools::serve(
-            script(&["serve", &self.port.address().port().to_string(), algorithm])?,
-            &self.log,
-        ));
+        let server = script(&["serve", &self.port.address().port().to_string(), algorithm])?;
+        self.process = Some(tools::serve(server, &self.log));
         eventually("the provider is ready", async || self.count("ready\n") > 0).await;
         Some(())
     }
@@ -85,13 +83,8 @@ impl Provider {
         let browse = |page: &str, _: Option<&str>| {
             drop(tokio::spawn(run(script(&["browse", page, person]).unwrap())))
         };
-        tokio::time::timeout(
-            tests::PATIENCE,
-            log_in(&provider, None, Flow::Browser(0), with_mfa, browse),
-        )
-        .await
-        .unwrap()
-        .unwrap()
+        let login = log_in(&provider, None, Flow::Browser(0), with_mfa, browse);
+        tokio::time::timeout(tests::PATIENCE, login).await.unwrap().unwrap()
     }
 
     pub(crate) async fn account(&self, cluster: &TestCluster, person: &str) -> Account {
@@ -116,10 +109,8 @@ pub(crate) async fn complete_with(
     person: &str,
     browse: impl Fn(&str) -> std::process::Command,
 ) -> Finished {
-    let mut command = tokio::process::Command::from(holdfast(
-        cluster,
-        &format!("{command} {} --login {person}", target(cluster)),
-    ));
+    let arguments = format!("{command} {} --login {person}", target(cluster));
+    let mut command = tokio::process::Command::from(holdfast(cluster, &arguments));
     let mut child =
         command.stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
     let (mut notes, mut err) = (BufReader::new(child.stderr.take().unwrap()), String::new());
@@ -164,13 +155,8 @@ pub(crate) async fn send(
     request.metadata_mut().insert("authorization", authorization.parse().unwrap());
     request.metadata_mut().insert("dpop", proof.parse().unwrap());
     grpc.ready().await.map_err(|error| Status::unavailable(error.to_string()))?;
-    grpc.server_streaming::<_, (), _>(
-        request,
-        path.parse().unwrap(),
-        tonic_prost::ProstCodec::default(),
-    )
-    .await
-    .map(drop)
+    let codec = tonic_prost::ProstCodec::default();
+    grpc.server_streaming::<_, (), _>(request, path.parse().unwrap(), codec).await.map(drop)
 }
 
 /// A new proof, with the node's nonce if it gives one to this login.

@@ -138,11 +138,8 @@ async fn sensitive_actions_need_several_factors_and_destructive_ones_two_people(
                 ("staff bob: EraseWallet", 1),
                 ("staff bob: GrantRole", 1),
             ] {
-                assert_eq!(
-                    events.iter().filter(|found| *found == event).count(),
-                    count,
-                    "{event}: {events:#?}"
-                );
+                let found = events.iter().filter(|found| *found == event).count();
+                assert_eq!(found, count, "{event}: {events:#?}");
             }
         }
     }

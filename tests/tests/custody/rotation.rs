@@ -2,6 +2,7 @@
 
 use crate::token::{MODULE, Token};
 use crate::{admin, await_epochs, log_key, restart, set_table, two_operators};
+use proto::admin::StatusReply;
 use std::{fs, path::Path};
 use tests::{ClusterPlan, Writers, eventually};
 
@@ -67,11 +68,8 @@ async fn either_seal_alone_opens_the_cluster() {
     }
     let (_, meanwhile) = cluster.create_wallet("with one seal").await;
     admin(&cluster, "keys drill").await.failed(1, "the drill failed");
-    cluster
-        .await_status(0, "a key waits for its rewrap", |status| {
-            status.keys.as_ref().is_some_and(|keys| keys.pending > 0)
-        })
-        .await;
+    let waits = |status: &StatusReply| status.keys.as_ref().is_some_and(|keys| keys.pending > 0);
+    cluster.await_status(0, "a key waits for its rewrap", waits).await;
     fs::rename(token.dir.join("away"), token.dir.join("tokens")).unwrap();
     eventually("the new key has both seals", async || {
         admin(&cluster, "keys drill").await.code == 0

@@ -45,10 +45,8 @@ async fn the_operator_chooses_the_schedule_and_the_slowest_node_decides() {
     assert_eq!(status.keys.unwrap().keep_s, 86_400);
     let [warning] = &status.warnings[..] else { panic!("{:?}", status.warnings) };
     assert!(warning.starts_with("rotation.keep_s must be equal"), "{warning}");
-    assert!(
-        warning.contains("on n1, n2 and another on n3") && !warning.contains("86400"),
-        "{warning}"
-    );
+    assert!(warning.contains("on n1, n2 and another on n3"), "{warning}");
+    assert!(!warning.contains("86400"), "{warning}");
 
     // Its absence does not help the others.
     cluster.kill(2);
@@ -114,10 +112,8 @@ async fn a_further_node_gets_every_setting_that_nodes_compare() {
 
     let [old, new] = [&cluster.nodes()[0].dir, &added[0].dir]
         .map(|dir| node::config::Config::load(&dir.join("config.toml")).unwrap());
-    assert_eq!(
-        (&new.settings.backup, &new.settings.repair),
-        (&old.settings.backup, &old.settings.repair)
-    );
+    assert_eq!(new.settings.backup, old.settings.backup);
+    assert_eq!(new.settings.repair, old.settings.repair);
     assert!(new.shared.keys().eq(old.shared.keys()) && new.shared.contains_key("rotation.every_s"));
     assert!(new.settings.oidc.ca.starts_with(&added[0].dir));
 }

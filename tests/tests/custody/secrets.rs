@@ -165,10 +165,8 @@ async fn no_pin_token_or_subject_is_in_logs_metrics_traces_errors_or_on_disk() {
             .unwrap();
 
     let thief = steal(&staff);
-    let mut errors = format!(
-        "{:?}",
-        call(&cluster, "/holdfast.admin.v1.Admin/Status", &thief).await.unwrap_err()
-    );
+    let refusal = call(&cluster, "/holdfast.admin.v1.Admin/Status", &thief).await.unwrap_err();
+    let mut texts = format!("{refusal:?}");
     secret_file(cluster.scratch(), "typed", "planted-passphrase");
     for arguments in [
         "unlock --passphrase-file typed",
@@ -177,7 +175,7 @@ async fn no_pin_token_or_subject_is_in_logs_metrics_traces_errors_or_on_disk() {
         "status",
         "report --to report.tar.gz",
     ] {
-        errors += &format!("{:?}", admin_as(&cluster, "ada", arguments).await);
+        texts += &format!("{:?}", admin_as(&cluster, "ada", arguments).await);
     }
     account.erase(phone.id()).await.unwrap();
     let exported =
@@ -203,7 +201,6 @@ async fn no_pin_token_or_subject_is_in_logs_metrics_traces_errors_or_on_disk() {
     let secrets = Vec::from_iter(
         planted.iter().chain(&tokens).flat_map(|(name, text)| printed(name, text.as_bytes())),
     );
-    let mut texts = errors;
     for node in 0..3 {
         texts += &cluster.metrics(node).await.unwrap();
     }
@@ -215,8 +212,6 @@ async fn no_pin_token_or_subject_is_in_logs_metrics_traces_errors_or_on_disk() {
         assert_eq!(find_in_database(&cluster.database(node), &secrets), BTreeSet::new());
     }
     assert_eq!(find_in_files(&export, &unlogged), BTreeSet::new());
-    assert_eq!(
-        find(&[texts.into_bytes(), collector.bytes()].concat(), &unlogged).collect::<Vec<_>>(),
-        [""; 0]
-    );
+    let sent = [texts.into_bytes(), collector.bytes()].concat();
+    assert_eq!(find(&sent, &unlogged).collect::<Vec<_>>(), [""; 0]);
 }

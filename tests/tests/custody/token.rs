@@ -45,13 +45,8 @@ impl Token {
     /// Compiles a library that adds the faults of real tokens.
     pub(crate) async fn faulty_module(&self) -> PathBuf {
         let (mut compile, module) = (tool("gcc").unwrap(), self.dir.join("faulty.so"));
-        compile.args([
-            "-shared",
-            "-fPIC",
-            &format!("-DDIR=\"{}\"", text(&self.dir)),
-            &format!("-DMODULE=\"{MODULE}\""),
-            "-o",
-        ]);
+        compile.args(["-shared", "-fPIC"]).arg(format!("-DDIR=\"{}\"", text(&self.dir)));
+        compile.arg(format!("-DMODULE=\"{MODULE}\"")).arg("-o");
         compile.arg(&module).arg(tests::tools::repository("tests/interop/faulty_token.c"));
         run(compile).await.succeeded();
         module
@@ -60,12 +55,8 @@ impl Token {
     /// The settings of a seal with this token.
     pub(crate) fn settings(&self, module: &Path) -> toml::Table {
         let (module, pin) = (text(module), self.dir.join("pin"));
-        format!(
-            "source = 'pkcs11'\ntoken = 'wallets'\nmodule = '{module}'\nfile = '{}'",
-            text(&pin)
-        )
-        .parse()
-        .unwrap()
+        let source = "source = 'pkcs11'\ntoken = 'wallets'";
+        format!("{source}\nmodule = '{module}'\nfile = '{}'", text(&pin)).parse().unwrap()
     }
 
     /// Makes the token the only seal of a plan.

@@ -29,10 +29,8 @@ async fn devices_of_every_age_accept_the_healed_wallet() {
         }
         assert!(middle.pull().await.unwrap_err().to_string().contains("`heal`"));
 
-        assert_eq!(
-            new.heal("", false).await.unwrap(),
-            Healed::Returned(if has_journal { 2 } else { 6 })
-        );
+        let lost = if has_journal { 2 } else { 6 };
+        assert_eq!(new.heal("", false).await.unwrap(), Healed::Returned(lost));
         assert_eq!(young.heal("", false).await.unwrap(), Healed::Returned(2));
 
         assert_eq!(new.heal("", false).await.unwrap(), Healed::Nothing);
@@ -82,10 +80,8 @@ async fn a_fork_is_detected_and_merged_unless_it_undoes_a_revocation() {
     tablet.pull().await.unwrap();
     let both = tablet.get("both").unwrap();
     assert_eq!(names(&tablet), ["both", "of the phone"]);
-    assert_eq!(
-        [&both.body[..], &both.conflicts[0].record().unwrap().body],
-        [&b"tablet"[..], b"phone"]
-    );
+    assert_eq!(&both.body[..], b"tablet");
+    assert_eq!(&both.conflicts[0].record().unwrap().body[..], b"phone");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -93,10 +89,8 @@ async fn records_of_8_mib_are_synced_restored_and_healed() {
     let cluster = TestCluster::start(3).await;
     let (mut phone, code) = cluster.create_wallet("phone").await;
     let photo = |number: u8| vec![number; 8 << 20];
-    assert_eq!(
-        phone.put(Record::new("opaque", "more", vec![0; (8 << 20) + 1])).unwrap_err().class(),
-        Class::Usage
-    );
+    let too_large = Record::new("opaque", "more", vec![0; (8 << 20) + 1]);
+    assert_eq!(phone.put(too_large).unwrap_err().class(), Class::Usage);
     for number in 0..3 {
         phone.reconnect(cluster.settings_at(number)).unwrap();
         push_record(&mut phone, &number.to_string(), photo(number as u8)).await;

@@ -42,10 +42,9 @@ async fn the_status_comes_through_the_cache_and_is_verified() {
     let (mut wallet, _) = cluster.create_wallet("phone").await;
     let anchors = TrustAnchors::parse(&fs::read(directory.path().join("anchor")).unwrap()).unwrap();
     fs::remove_file(directory.path().join("anchor")).unwrap();
-    testkit::files_below(directory.path())
-        .unwrap()
-        .iter()
-        .for_each(|file| import(&mut wallet, file));
+    for file in testkit::files_below(directory.path()).unwrap() {
+        import(&mut wallet, &file);
+    }
     let check =
         |wallet: &Wallet, name: &str| wallet.status(&wallet.get(name).unwrap()).unwrap().unwrap();
     assert_eq!(check(&wallet, "valid ES256 0").status, Status::Unknown);
@@ -57,11 +56,8 @@ async fn the_status_comes_through_the_cache_and_is_verified() {
     for name in crate::names(&wallet) {
         let check = check(&wallet, &name);
         assert!(name.starts_with(&check.status.to_string()), "{name}: {check:?}");
-        assert!(if check.status == Status::Unknown {
-            check.note.is_some()
-        } else {
-            check.time_s.is_some()
-        });
+        let is_unknown = check.status == Status::Unknown;
+        assert!(if is_unknown { check.note.is_some() } else { check.time_s.is_some() });
     }
     let requests = fs::read_to_string(directory.path().join("requests")).unwrap();
     let requests: Vec<_> = requests.lines().filter(|line| !line.starts_with("/moved")).collect();
@@ -87,8 +83,7 @@ async fn the_status_comes_through_the_cache_and_is_verified() {
     let revoke = directory.path().join("revoke");
     for change in [|file| fs::write(file, ""), fs::remove_file] {
         change(&revoke).unwrap();
-        cluster.kill(0);
-        cluster.start_node(0).await;
+        cluster.restart_node(0).await;
         wallet.refresh_status().await.unwrap();
         assert_eq!(check(&wallet, "valid ES256 0").status, Status::Revoked);
     }

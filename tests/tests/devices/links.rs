@@ -50,19 +50,14 @@ async fn client_server_and_model_agree_on_random_links() {
     // The first device signs all heads and is never revoked.
     let (first, kind, mut outcomes) = (&pool[0], |at: usize| pool[at].member().kind(), [0; 2]);
     for _ in 0..25 {
-        let mut chain = Chain::begin(
-            &[first],
-            Genesis { region: 0, nonce: rng.random(), members: vec![*first.member()] },
-        )
-        .unwrap();
+        let genesis = Genesis { region: 0, nonce: rng.random(), members: vec![*first.member()] };
+        let mut chain = Chain::begin(&[first], genesis).unwrap();
         let mut key = chain.rotate(first, None).unwrap();
         let created = draft::commit(None, chain, RecordChanges::default(), first, 0).unwrap();
-        node.create(v1::CreateRequest {
-            commit: Some((&created.commit).into()),
-            ..Default::default()
-        })
-        .await
-        .unwrap();
+        let first_commit = Some((&created.commit).into());
+        node.create(v1::CreateRequest { commit: first_commit, ..Default::default() })
+            .await
+            .unwrap();
         let (mut known, mut links, mut ever, mut active) =
             (created.after, created.commit.links, vec![0], vec![0]);
         for _ in 0..60 {
@@ -70,20 +65,16 @@ async fn client_server_and_model_agree_on_random_links() {
             let (member, next) = (*pool[on].member(), key.successor(rng));
             let is_code = |at: usize| kind(at) == MemberKind::RecoveryCode;
             let (payload, is_allowed) = match rng.random_range(0..6) {
-                0 => (
-                    LinkPayload::Rotate(
-                        next.rotate(rng, Some(&key), active.iter().map(|at| pool[*at].member()))
-                            .unwrap(),
-                    ),
-                    kind(by) != Revoker,
-                ),
+                0 => {
+                    let members = active.iter().map(|at| pool[*at].member());
+                    let rotate = next.rotate(rng, Some(&key), members).unwrap();
+                    (LinkPayload::Rotate(rotate), kind(by) != Revoker)
+                }
                 1 | 2 => {
                     let may =
                         is_code(by) || (kind(on) == Device && kind(by) != Passphrase && on != by);
-                    (
-                        LinkPayload::Revoke(Revoke { member: member.id(), reason: 0 }),
-                        may && active.contains(&on),
-                    )
+                    let revoke = Revoke { member: member.id(), reason: 0 };
+                    (LinkPayload::Revoke(revoke), may && active.contains(&on))
                 }
                 _ => {
                     let is_first_code =
@@ -92,25 +83,15 @@ async fn client_server_and_model_agree_on_random_links() {
                         || is_first_code
                         || (is_code(on) && kind(by) == Passphrase)
                         || (kind(on) == Device && kind(by) != Revoker);
-                    (
-                        LinkPayload::Add(Add {
-                            member,
-                            generation: key.generation(),
-                            seal: key.grant_to(rng, &member).ok(),
-                        }),
-                        may && !ever.contains(&on),
-                    )
+                    let seal = key.grant_to(rng, &member).ok();
+                    let add = Add { member, generation: key.generation(), seal };
+                    (LinkPayload::Add(add), may && !ever.contains(&on))
                 }
             };
-            let (is_allowed, link) = (
-                is_allowed && active.contains(&by),
-                Chain::of(&known).next_link(pool[by].id(), payload),
-            );
-            let commit = commit(
-                &known,
-                crypto::sign_link(rng, &[&pool[by], &pool[on]], &link).unwrap(),
-                first,
-            );
+            let is_allowed = is_allowed && active.contains(&by);
+            let link = Chain::of(&known).next_link(pool[by].id(), payload);
+            let signed = crypto::sign_link(rng, &[&pool[by], &pool[on]], &link).unwrap();
+            let commit = commit(&known, signed, first);
 
             let request = v1::PushRequest { receipt: false, commit: Some((&commit).into()) };
             let server = match node.push(request.clone()).await {
@@ -118,19 +99,11 @@ async fn client_server_and_model_agree_on_random_links() {
                 Err(status) if status.code() == tonic::Code::Unknown => node.push(request).await,
                 verdict => verdict,
             };
-            let client = verify(
-                link.wallet,
-                Some(&known),
-                &links,
-                first,
-                &Received { links: commit.links, ..Received::new(commit.head, false) },
-            );
+            let received = Received { links: commit.links, ..Received::new(commit.head, false) };
+            let client = verify(link.wallet, Some(&known), &links, first, &received);
 
-            assert_eq!(
-                [server.is_ok(), client.is_ok()],
-                [is_allowed; 2],
-                "{by} on {on}: {link:?}, {server:?}"
-            );
+            let verdicts = [server.is_ok(), client.is_ok()];
+            assert_eq!(verdicts, [is_allowed; 2], "{by} on {on}: {link:?}, {server:?}");
             outcomes[usize::from(is_allowed)] += 1;
             let Ok(verified) = client else { continue };
             match link.payload {
@@ -140,13 +113,8 @@ async fn client_server_and_model_agree_on_random_links() {
             }
             known = verified.known;
             links.extend(verified.links);
-            assert!(
-                known
-                    .membership
-                    .active_members()
-                    .map(|state| state.id)
-                    .eq(active.iter().map(|at| pool[*at].id()))
-            );
+            let members = known.membership.active_members().map(|state| state.id);
+            assert!(members.eq(active.iter().map(|at| pool[*at].id())));
         }
     }
     assert!(outcomes.iter().all(|count| *count > 200), "{outcomes:?}");
@@ -154,10 +122,8 @@ async fn client_server_and_model_agree_on_random_links() {
 
 /// Reads a wallet with its recovery code, and changes nothing.
 async fn pull(code: &SoftwareMember, cluster: &TestCluster) -> Verified {
-    let (mut recovery, key) = (
-        v1::recovery_client::RecoveryClient::new(channel(cluster)),
-        crypto::es256::SoftwareKey::generate(&mut rand::rng()),
-    );
+    let mut recovery = v1::recovery_client::RecoveryClient::new(channel(cluster));
+    let key = crypto::es256::SoftwareKey::generate(&mut rand::rng());
     let issued = recovery.challenge(v1::ChallengeRequest {}).await.unwrap().into_inner();
     let challenge = types::Challenge {
         suite: types::Suite::P256,
@@ -169,15 +135,11 @@ async fn pull(code: &SoftwareMember, cluster: &TestCluster) -> Verified {
         ephemeral: *key.public(),
         expires_s: issued.expires,
     };
-    let signature = crypto::sign_challenge(&mut rand::rng(), code, &challenge)
-        .unwrap()
-        .signature
-        .to_vec()
-        .into();
+    let signed = crypto::sign_challenge(&mut rand::rng(), code, &challenge).unwrap();
     let open = v1::OpenRequest {
         locator: code.member().locator().unwrap().as_ref().to_vec().into(),
         challenge: challenge.encode().into(),
-        signature,
+        signature: signed.signature.to_vec().into(),
     };
     let v1::Session { token, wallet, .. } =
         recovery.open(open).await.unwrap().into_inner().sessions.remove(0);

@@ -51,10 +51,8 @@ async fn the_newest_passphrase_recovers_the_wallet_and_revokes_its_devices() {
         phone.set_passphrase(&code, "summer2026", |_| {}).await,
         Err(AccessError::WeakPassphrase { .. })
     ));
-    let (old, new) = (
-        set_passphrase(&mut phone, &code, RIGHT).await,
-        set_passphrase(&mut phone, &code, RIGHT).await,
-    );
+    let old = set_passphrase(&mut phone, &code, RIGHT).await;
+    let new = set_passphrase(&mut phone, &code, RIGHT).await;
     // Repeating a first message is one failure.
     for request in std::iter::repeat_n(first_message(&new, "wrong"), 4) {
         response(&cluster, request).await;
@@ -84,25 +82,16 @@ async fn the_limit_holds_on_every_node_after_a_failover_and_after_a_restore() {
         [0, 0, 60, 600, 3600, DAY_S, DAY_S, DAY_S, DAY_S].into_iter().enumerate()
     {
         let node = failure % 3;
-        assert_eq!(
-            tokio::join!(
-                opens(&cluster, node, &attacked, "wrong"),
-                opens(&cluster, node, &forgetful, "wrong")
-            ),
-            (false, false)
-        );
+        let guess = |handle| opens(&cluster, node, handle, "wrong");
+        assert_eq!(tokio::join!(guess(&attacked), guess(&forgetful)), (false, false));
         if failure == 4 {
             let leader = cluster.leader_of(1).await;
-            cluster.kill(leader);
-            cluster.start_node(leader).await;
+            cluster.restart_node(leader).await;
         }
         if delay_s > 0 {
             clock.turn((now_s + delay_s - 50) * 1000).unwrap();
-            assert!(
-                !opens(&cluster, (node + 1) % 3, &forgetful, RIGHT).await,
-                "early after failure {}",
-                failure + 1
-            );
+            let is_open = opens(&cluster, (node + 1) % 3, &forgetful, RIGHT).await;
+            assert!(!is_open, "early after failure {}", failure + 1);
         }
         now_s += delay_s;
         clock.turn(now_s * 1000).unwrap();
@@ -118,10 +107,8 @@ async fn the_limit_holds_on_every_node_after_a_failover_and_after_a_restore() {
     [clock, its_clock].iter().for_each(|clock| clock.turn((now_s + 2 * DAY_S) * 1000).unwrap());
     let restored = restore(&cluster, target, true).await;
     for cluster in [&cluster, &restored] {
-        assert!(
-            !opens(cluster, 0, &attacked, RIGHT).await
-                && opens(cluster, 0, &forgetful, RIGHT).await
-        );
+        assert!(!opens(cluster, 0, &attacked, RIGHT).await);
+        assert!(opens(cluster, 0, &forgetful, RIGHT).await);
         cluster.add_device(&code, "the wallet is intact").await;
     }
     let right = response(&cluster, first_message(&forgetful, RIGHT)).await;

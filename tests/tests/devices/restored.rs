@@ -155,12 +155,8 @@ async fn each_device_returns_the_records_that_only_it_stores() {
             merge(device).await;
         }
 
-        let recovered = Wallet::recover(
-            Storage::Memory,
-            target.settings(),
-            &code,
-            recover_options("recovered", Keep::None),
-        );
+        let options = recover_options("recovered", Keep::None);
+        let recovered = Wallet::recover(Storage::Memory, target.settings(), &code, options);
         assert_eq!(names(&recovered.await.unwrap().0), ["of the phone", "of the tablet"]);
     }
 }

@@ -60,11 +60,8 @@ async fn record(cluster: &TestCluster, device: &mut Wallet, paused: Option<usize
             break;
         }
     }
-    Recording {
-        time_s: ops::backup::now_ms() as f64 / 1000.0,
-        before,
-        after: scrape(cluster, paused).await,
-    }
+    let time_s = ops::backup::now_ms() as f64 / 1000.0;
+    Recording { time_s, before, after: scrape(cluster, paused).await }
 }
 
 /// The present metrics at the time of another recording. Counters grow by their whole value in each step.
@@ -256,10 +253,8 @@ async fn a_wrong_clock_an_old_certificate_and_old_backups_raise_their_alerts() {
             (found - offset_ms as f64 / 1000.0).abs() < 1.0
         })
         .await;
-        assert!(
-            cluster.metric(0, "holdfast_clock_offset_seconds").await.abs() < 1.0,
-            "only the wrong clock is blamed"
-        );
+        let own_s = cluster.metric(0, "holdfast_clock_offset_seconds").await;
+        assert!(own_s.abs() < 1.0, "only the wrong clock is blamed");
         recordings.push(record_calm(&cluster, &mut device).await);
     }
     cluster.back_up().await;
@@ -278,24 +273,17 @@ async fn a_wrong_clock_an_old_certificate_and_old_backups_raise_their_alerts() {
     let behind = record_calm(&cluster, &mut device).await;
     fire_and_clear(&["NotRecoverable"], [&backed_up, &behind, &backed_up]).await;
 
-    fire_and_clear(
-        &["ClockOffset", "CertificateExpiring"],
-        [&healthy, &recordings[0], &recordings[1]],
-    )
-    .await;
+    let alerts = ["ClockOffset", "CertificateExpiring"];
+    fire_and_clear(&alerts, [&healthy, &recordings[0], &recordings[1]]).await;
     // Without any backup; a day after one; more than a day after one; after the next. Then the same for drills.
     for (alert, steps) in [("BackupOld", 13), ("DrillOld", 96)] {
-        check(
-            &[alert],
-            &[
-                (&healthy, 2, true),
-                (&backed_up, steps, false),
-                (&backed_up, steps + 3, true),
-                (&backed_up, 2, false),
-            ],
-            true,
-        )
-        .await;
+        let phases = [
+            (&healthy, 2, true),
+            (&backed_up, steps, false),
+            (&backed_up, steps + 3, true),
+            (&backed_up, 2, false),
+        ];
+        check(&[alert], &phases, true).await;
     }
 }
 
@@ -379,8 +367,7 @@ async fn a_token_near_its_end_and_a_sealed_vault_raise_their_alerts() {
     vault.ask("sys/seal", json!({})).await.unwrap();
     await_metric(&cluster, 0, "holdfast_seal_up", |value| value == 0.0).await;
     let idle = snapshot(&cluster, &healthy).await;
-    cluster.kill(0);
-    cluster.start_node(0).await;
+    cluster.restart_node(0).await;
     let refusing = record(&cluster, &mut device, None).await;
 
     fire_and_clear(&["SealTokenExpiring"], [&healthy, &ending, &healthy]).await;

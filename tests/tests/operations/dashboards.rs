@@ -57,11 +57,8 @@ async fn every_panel_and_variable_gets_data() {
             .replace("$group", ".*")
             .replace("$instance", ".*")
             .replace("$__rate_interval", "1m");
-        let url = reqwest::Url::parse_with_params(
-            &format!("http://{}/api/v1/query", port.address()),
-            [("query", &query)],
-        )
-        .unwrap();
+        let api = format!("http://{}/api/v1/query", port.address());
+        let url = reqwest::Url::parse_with_params(&api, [("query", &query)]).unwrap();
         let has_data = |answer: &Value| {
             answer["data"]["result"]
                 .as_array()

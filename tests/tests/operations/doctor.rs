@@ -16,21 +16,18 @@ async fn problems(arguments: [&OsStr; 2], of: &[&str]) -> BTreeSet<String> {
     doctor.args(["--json", "doctor"]).args(arguments);
     let done = run(doctor).await;
     let findings = done.out.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
-    let problems = findings
-        .filter(|finding| finding["remedy"].as_str().is_some_and(|remedy| !remedy.is_empty()));
-    let problems: Vec<_> = problems
-        .map(|one| {
-            format!("{} {}", one["subject"].as_str().unwrap(), one["check"].as_str().unwrap())
-        })
-        .collect();
+    let describe = |finding: Value| {
+        finding["remedy"].as_str().filter(|remedy| !remedy.is_empty())?;
+        let [subject, check] = ["subject", "check"].map(|field| finding[field].as_str().unwrap());
+        Some(format!("{subject} {check}"))
+    };
+    let mut problems: BTreeSet<_> = findings.filter_map(describe).collect();
     assert_eq!(done.code, i32::from(!problems.is_empty()), "{done:?}");
     let varies = |problem: &str| {
         ["fdatasync", "disk", "open_files"].iter().any(|check| problem.ends_with(check))
     };
+    problems.retain(|problem| !varies(problem) || of.contains(&problem.as_str()));
     problems
-        .into_iter()
-        .filter(|problem| !varies(problem) || of.contains(&problem.as_str()))
-        .collect()
 }
 
 async fn await_problems(cluster: &TestCluster, expected: &[&str]) {
@@ -60,13 +57,8 @@ async fn the_faults_of_a_cluster_are_found_also_without_a_quorum() {
         .await;
 
     [1, 2].into_iter().for_each(|node| cluster.kill(node));
-    let Some(_slow) = testkit::available(Injected::into(
-        cluster.nodes()[0].pid().unwrap(),
-        SYNCS,
-        "delay_enter=80000",
-    )) else {
-        return;
-    };
+    let injected = Injected::into(cluster.nodes()[0].pid().unwrap(), SYNCS, "delay_enter=80000");
+    let Some(_slow) = testkit::available(injected) else { return };
     await_problems(
         &cluster,
         &[

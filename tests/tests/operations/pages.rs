@@ -1,5 +1,6 @@
 //! Console and status page, by plain HTTP. The pages have no scripts, so a browser is needed only for screenshots.
 
+use proto::admin::StatusReply;
 use std::fs;
 use tests::{ClusterPlan, TestCluster, Writers, http, run, tools, until, voters};
 
@@ -45,11 +46,8 @@ async fn an_operator_transfers_joins_drains_and_backs_up_and_sees_a_lost_quorum(
     cluster.start_node(3).await;
     let writers = Writers::start_with(&cluster, 1, 100, 1).await;
     writers.slow_down();
-    cluster
-        .await_status(0, "pushes are counted", |status| {
-            status.minutes.iter().any(|minute| minute.p99_us > 0)
-        })
-        .await;
+    let has_pushes = |status: &StatusReply| status.minutes.iter().any(|minute| minute.p99_us > 0);
+    cluster.await_status(0, "pushes are counted", has_pushes).await;
     let written = writers.stop().await;
 
     photograph(&cluster, "console").await;
@@ -67,15 +65,10 @@ async fn an_operator_transfers_joins_drains_and_backs_up_and_sees_a_lost_quorum(
     }
 
     cluster.await_voters(&["n1", "n2", "n4"]).await;
-    cluster
-        .await_status(0, "the backup is taken", |status| {
-            status.backup_taken.is_some() && !status.backup_requested
-        })
-        .await;
-    assert!(
-        cluster.log(0).contains("operator=\"admin\""),
-        "the commands are those of the operator"
-    );
+    let is_taken = |status: &StatusReply| status.backup_taken.is_some() && !status.backup_requested;
+    cluster.await_status(0, "the backup is taken", is_taken).await;
+    let log = cluster.log(0);
+    assert!(log.contains("operator=\"admin\""), "the commands are those of the operator");
     written[0].verify(&cluster, &cluster.endpoints()[..2]).await;
     [1, 3].into_iter().for_each(|node| cluster.kill(node));
     cluster
@@ -114,10 +107,8 @@ async fn only_an_operator_on_a_page_of_the_console_changes_anything() {
     }
 
     let status = cluster.status(0).await.unwrap();
-    assert!(
-        status.nodes.iter().all(|node| node.state == "active")
-            && voters(&status.groups[0]).len() == 3
-    );
+    assert!(status.nodes.iter().all(|node| node.state == "active"));
+    assert_eq!(voters(&status.groups[0]).len(), 3);
     let form = ["--header", &own, "--data", "node=<b>"];
     assert_eq!(code(&cluster, "operator", "/console/join", &form).await, "400");
     assert!(http::send(&cluster, http::get("/status")).await.text.contains("not being measured"));
@@ -148,16 +139,8 @@ async fn the_status_page_shows_an_outage_keeps_it_and_reveals_nothing_else() {
 
     assert_eq!(outage.matches(">fails<").count(), 3, "{outage}");
     let status = cluster.status(0).await.unwrap();
-    for secret in [
-        "n1",
-        "n2",
-        "dc1",
-        "127.0.0.1",
-        "leader",
-        "group",
-        &status.version,
-        &hex::encode(status.cluster),
-    ] {
+    let id = hex::encode(status.cluster);
+    for secret in ["n1", "n2", "dc1", "127.0.0.1", "leader", "group", &status.version, &id] {
         assert!(!outage.contains(secret), "{secret} in {outage}");
     }
     assert!(fs::exists(cluster.data(0).join("uptime.json")).unwrap());

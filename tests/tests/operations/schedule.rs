@@ -74,10 +74,8 @@ async fn the_schedule_outlives_its_leader_and_its_backups_restore_with_the_journ
     assert_eq!(stolen.pull().await.unwrap_err().class(), client::Class::Refused);
     phone.reconnect(target.settings()).unwrap();
     phone.heal("", false).await.unwrap();
-    assert_eq!(
-        *target.add_device(&code, "tablet").await.get("licence").unwrap().body,
-        b"after the failover"
-    );
+    let tablet = target.add_device(&code, "tablet").await;
+    assert_eq!(*tablet.get("licence").unwrap().body, b"after the failover");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -90,14 +88,11 @@ async fn a_failure_shows_in_the_status_until_the_task_succeeds() {
     admin(&cluster, "backup schedule --keep 200y").await.failed(1, "a hundred years");
 
     admin(&cluster, "backup schedule --drill-every 0").await.succeeded();
-    cluster
-        .await_status(0, "a failure", |status| {
-            status
-                .backup_task
-                .as_ref()
-                .is_some_and(|task| task.error.contains("cannot hold an archive"))
-        })
-        .await;
+    let error = async || Some(cluster.status(0).await?.backup_task?.error);
+    until("a failure", async || {
+        error().await.filter(|text| text.contains("cannot hold an archive"))
+    })
+    .await;
     std::fs::remove_file(&archive).unwrap();
 
     cluster
@@ -175,14 +170,8 @@ async fn a_locked_bucket_gets_backups_through_a_proxy_that_fails() {
         s3.delete_object(Bucket='locked', Key=expired['Key'], VersionId=expired['VersionId'])";
     minio.ask(destroy).await.failed(1, "WORM protected");
     let (target, ca) = (TestCluster::start_for_restore(&cluster, 1).await, cluster.ca());
-    let mut restore = target.admin_command(
-        &target.operator(),
-        &["restore", "--from", place, "--without-journal", "--scheduled"],
-    );
-    restore.arg("--backup-ca").arg(ca);
-    minio.run(restore).await.succeeded();
-    assert_eq!(
-        *target.add_device(&code, "tablet").await.get("licence").unwrap().body,
-        b"in a locked bucket"
-    );
+    let restore = format!("restore --from {place} --without-journal --scheduled --backup-ca");
+    minio.admin(&target, &format!("{restore} {}", ca.display())).await.succeeded();
+    let tablet = target.add_device(&code, "tablet").await;
+    assert_eq!(*tablet.get("licence").unwrap().body, b"in a locked bucket");
 }

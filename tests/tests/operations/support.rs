@@ -46,11 +46,8 @@ async fn a_report_has_every_node_that_answers_and_no_secret() {
         (".error", 4),
         ("doctor.txt", 1),
     ] {
-        assert_eq!(
-            names.lines().filter(|line| line.ends_with(name)).count(),
-            count,
-            "{name} in {names}"
-        );
+        let found = names.lines().filter(|line| line.ends_with(name)).count();
+        assert_eq!(found, count, "{name} in {names}");
     }
     for part in [
         "\"zero_loss\"",
@@ -82,15 +79,10 @@ async fn alerts_are_routed_by_their_priority() {
         [("P1", "pager,ticket,team"), ("P2", "ticket,team"), ("P3", "team")]
     {
         let Some(mut amtool) = tools::tool("amtool") else { return };
-        amtool
-            .args(["config", "routes", "test", "--config.file"])
-            .arg(tools::repository("deploy/monitoring/alertmanager.yml"));
-        amtool.args([
-            "--verify.receivers",
-            receivers,
-            "service=holdfast",
-            &format!("priority={priority}"),
-        ]);
+        let routes = tools::repository("deploy/monitoring/alertmanager.yml");
+        amtool.args(["config", "routes", "test", "--config.file"]).arg(routes);
+        amtool.args(["--verify.receivers", receivers, "service=holdfast"]);
+        amtool.arg(format!("priority={priority}"));
         run(amtool).await.succeeded();
     }
 }
@@ -123,10 +115,9 @@ async fn an_alert_opens_a_ticket_with_a_report_although_the_first_request_fails(
             .map(|file| file.display().to_string());
     write_secret(token.as_ref(), b"of-alertmanager\n").unwrap();
     let address = hook.address().to_string();
-    let mut webhook = cluster.admin_command(
-        &cluster.operator(),
-        &["webhook", "--listen", &address, "--template", &template, "--token-file", &token],
-    );
+    let hook_arguments =
+        ["webhook", "--listen", &address, "--template", &template, "--token-file", &token];
+    let mut webhook = cluster.operator_command(&hook_arguments);
     webhook
         .env("TICKET_URL", format!("http://{}", tickets.local_addr().unwrap()))
         .env("TICKET_TOKEN", "of-jira")
@@ -172,14 +163,10 @@ async fn an_alert_opens_a_ticket_with_a_report_although_the_first_request_fails(
     receive(&tickets, 503).await;
     let (head, issue) = receive(&tickets, 201).await;
     let issue: Value = serde_json::from_slice(&issue).unwrap();
-    assert!(
-        head.starts_with("POST /rest/api/2/issue ") && head.contains("Bearer of-jira"),
-        "{head}"
-    );
-    assert_eq!(
-        [&issue["fields"]["summary"], &issue["fields"]["description"]],
-        ["P1 HoldfastWritesFailing", "Pushes \"fail\"."]
-    );
+    assert!(head.starts_with("POST /rest/api/2/issue "), "{head}");
+    assert!(head.contains("Bearer of-jira"), "{head}");
+    assert_eq!(issue["fields"]["summary"], "P1 HoldfastWritesFailing");
+    assert_eq!(issue["fields"]["description"], "Pushes \"fail\".");
     let (head, form) = receive(&tickets, 200).await;
     assert!(head.starts_with("POST /rest/api/2/issue/OPS-7/attachments "), "{head}");
     let content = memchr::memmem::find(&form, b"\r\n\r\n").unwrap() + 4

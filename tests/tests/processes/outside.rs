@@ -68,11 +68,8 @@ impl Outside {
                 .into();
         write_secret(&file, login.to_file().expose()).unwrap();
         let mut status = Command::new(binary());
-        status
-            .args(["admin", "roles", "mine", "--endpoints", endpoint, "--ca"])
-            .arg(ca)
-            .arg("--login")
-            .arg(file);
+        status.args(["admin", "roles", "mine", "--endpoints", endpoint]);
+        status.arg("--ca").arg(ca).arg("--login").arg(file);
         run(status).await;
         cluster.await_newest_level().await;
         cluster.run_admin(&["backup", "schedule"]).await.succeeded();

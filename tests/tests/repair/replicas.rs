@@ -249,10 +249,8 @@ async fn the_directory_of_another_node_is_refused() {
     fs::rename(&own, &aside).unwrap();
     copy_directory(&cluster.data(1), &own);
     let (code, log) = cluster.run_node(2).await;
-    assert!(
-        code == 1 && log.contains("is that of n2, and this node is called n3"),
-        "{code}: {log}"
-    );
+    let reason = "is that of n2, and this node is called n3";
+    assert!(code == 1 && log.contains(reason), "{code}: {log}");
     fs::remove_dir_all(&own).unwrap();
     fs::rename(aside, &own).unwrap();
     cluster.start_node(2).await;
