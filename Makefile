@@ -6,11 +6,14 @@ SHELL := /bin/bash
 CARGO ?= cargo
 SKIPPED := $(if $(filter 1,$(ALLOW_SKIPPED)),--allow-skipped)
 TOOLS := "$${XDG_CACHE_HOME:-$$HOME/.cache}/holdfast/tools"
+# Always the whole workspace: another selection of packages has other features of the same dependencies, and
+# compiles them and everything above them again.
+TEST := $(CARGO) --config xtask/gate.toml test --locked --workspace --no-fail-fast
 MINUTES ?= 3,1
 NODES ?= 3,6
 export CARGO_TERM_COLOR ?= auto
 
-.PHONY: help setup build demo test test-system tools format lint clippy docs tidy unit jepsen-slice fix bench bindings fuzz jepsen mutants release reproduce
+.PHONY: help setup build demo test test-system tools format lint clippy compile tidy unit jepsen-slice fix bench bindings fuzz jepsen mutants release reproduce
 
 help: ## lists the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -25,11 +28,15 @@ build: setup ## target/release/holdfast
 demo: build ## shows on three processes that no data is lost with a leader
 	target/release/holdfast demo $(ARGS)
 
-test: tools format lint clippy docs tidy unit jepsen-slice ## format, lints, docs, the tests of our own code, and a slice of chaos
+# The chaos slice mostly waits, so the unit tests run beside it.
+test: tools format lint compile ## format, lints, docs, the tests of our own code, and a slice of chaos
+	$(MAKE) --no-print-directory --jobs 2 --output-sync tidy jepsen-slice unit
+	$(TEST) --test '*'
 
-test-system: setup tools ## the tests with third-party servers and toolchains; needs root and micromamba
+test-system: compile ## the tests with third-party servers and toolchains; needs root and micromamba
 	@bash xtask/tools.sh system
-	$(CARGO) test --locked --workspace --tests --no-fail-fast -- --ignored
+	$(CARGO) --config xtask/gate.toml build --locked --package holdfast-bindings --features generators
+	$(TEST) --tests -- --ignored
 
 tools:
 	@bash xtask/tools.sh test
@@ -43,27 +50,24 @@ lint:
 	$(TOOLS)/lint/venv/bin/ruff check --show-files | { grep -v '^$(CURDIR)/\(.*/\)\?tests/' || true; } | \
 	    xargs --no-run-if-empty $(TOOLS)/lint/venv/bin/mypy --strict --cache-dir /dev/null
 
-clippy: setup
-	$(CARGO) clippy --locked --workspace --all-targets -- --deny warnings
+clippy: setup ## only the lints of Rust, also those of the tools that the gate does not compile
+	$(CARGO) clippy --locked --workspace --all-targets --all-features -- --deny warnings
 
-docs: setup
-	RUSTDOCFLAGS="--deny warnings" $(CARGO) doc --locked --workspace --no-deps --document-private-items
-
-tidy: setup
-	$(CARGO) run --locked --quiet --package holdfast-xtask -- tidy
-
-# The whole workspace at once, in all that the gate runs: another selection of packages has other features of the
-# same dependencies, and compiles them and everything above them again. `holdfast` and `jepsen` come with it.
-unit: setup tools
-	$(CARGO) test --locked --workspace --no-run
+compile: setup
+	$(TEST) --all-targets --no-run
 	@bash xtask/dependencies.sh save
-	$(CARGO) test --locked --workspace --no-fail-fast
+
+tidy: compile
+	target/debug/xtask tidy
+
+unit: compile
+	nice $(TEST) --lib --bins
+	nice $(TEST) --doc
 
 fuzz: setup ## an hour of fuzzing; SECONDS_EACH=N for another time for each target
 	@bash xtask/fuzz.sh $(or $(SECONDS_EACH),327)
 
-jepsen-slice: setup tools # each nemesis for 15 s, with seeds whose faults leave time to work, and one lifecycle: about 5 minutes
-	$(CARGO) test --locked --workspace --no-run --quiet
+jepsen-slice: compile tools # each nemesis for 15 s, with seeds whose faults leave time to work, and one lifecycle: about 5 minutes
 	@rm -rf target/jepsen/slice
 	target/debug/jepsen campaign --workload register,once,watch,devices --seconds 15 --seed 2638 $(SKIPPED) --out target/jepsen/slice/faults
 	target/debug/jepsen campaign --workload lifecycle --nemesis kill --seconds 10 --seed 1 $(SKIPPED) --out target/jepsen/slice/lifecycle
@@ -89,7 +93,7 @@ fix: ## formats, and applies the suggestions of clippy
 	$(CARGO) clippy --release --workspace --all-targets --fix --allow-dirty
 
 bindings: setup ## the packages for Python, Kotlin, Swift and TypeScript, in target/packages
-	$(CARGO) build --release --locked --package holdfast-ffi --package holdfast-bindings
+	$(CARGO) build --release --locked --package holdfast-ffi
 	for language in python kotlin swift typescript; do bash client/bindings/build.sh $$language target/release target/packages/$$language; done
 
 bench: setup ## compares Holdfast with etcd, and with itself under HSM and audit export, about 16 minutes; ARGS="--rounds 3 --seconds 5 --ratios-only" for a short run

@@ -18,9 +18,10 @@ fi
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
 learned="${XDG_CACHE_HOME:-$HOME/.cache}/holdfast/fuzz"
-# The selection of packages is that of `make unit`, so dependencies are compiled once for both.
+# The selection of packages is that of `make test`, so dependencies are compiled once for both.
 HOLDFAST_FUZZ_SEEDS="$learned" cargo test --locked --quiet --workspace --test corpus
-RUSTC_WORKSPACE_WRAPPER="$PWD/tests/fuzz/instrument.sh" cargo test --locked --quiet --workspace --test corpus --no-run
+RUSTC_WORKSPACE_WRAPPER="$PWD/tests/fuzz/instrument.sh" cargo test --locked --quiet --workspace --test corpus --no-run \
+    --features holdfast-fuzz/libfuzzer
 
 # Runs one target. Prints one line, and the end of the log if the target broke.
 fuzz() {

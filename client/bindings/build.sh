@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds the package of one language: build.sh python|kotlin|swift|typescript BUILD_DIRECTORY OUT
 #
-# BUILD_DIRECTORY is target/release or target/debug, with the crates `ffi` and `bindings`. Compilers that are missing
+# BUILD_DIRECTORY is target/release or target/debug, with the crate `ffi`. Compilers that are missing
 # come from rustup, or from conda-forge with micromamba. Without one, Kotlin and Swift are generated only.
 set -euo pipefail
 language=$1 build=$(realpath "$2")
@@ -24,8 +24,12 @@ from_conda() {
     export PATH="$prefix/bin:$PATH" CONDA_PREFIX="$prefix"
 }
 
+run_generator() {
+    cargo run --quiet --locked --package holdfast-bindings --features generators --target-dir "$build/.." -- "$@"
+}
+
 generate() {
-    "$build/bindings" generate "$build/deps/libholdfast_ffi.so" --language "$language" --no-format --out-dir "$1"
+    run_generator generate "$build/deps/libholdfast_ffi.so" --language "$language" --no-format --out-dir "$1"
     strip -o "$1/libholdfast_ffi.so" "$build/deps/libholdfast_ffi.so"
 }
 
@@ -60,9 +64,9 @@ case $language in
         [ -d "$(rustc --print target-libdir --target $target)" ] ||
             from_conda wasm --no-deps rust=1.96 "rust-std-$target=1.96" "rust-std-$(rustc --print host-tuple)=1.96" ||
             rustup target add $target
-        env -u LD_LIBRARY_PATH CARGO_PROFILE_DEV_OPT_LEVEL=0 cargo build --quiet --locked --package holdfast-wasm \
+        env -u LD_LIBRARY_PATH cargo build --quiet --locked --package holdfast-wasm \
             --target $target --profile "${kind/debug/dev}" --target-dir "$cache/wasm"
-        "$build/bindings" wasm "$cache/wasm/$target/$kind/holdfast_wasm.wasm" "$out"
+        run_generator wasm "$cache/wasm/$target/$kind/holdfast_wasm.wasm" "$out"
         cd "$out"
         npx --yes --package typescript@5.9.3 tsc --strict --declaration --target es2022 --module nodenext \
             --lib esnext,dom ./*.ts

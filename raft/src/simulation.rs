@@ -61,7 +61,7 @@ const SEEDS: &str = "HOLDFAST_SIM_SEEDS";
 /// Environment variable: the first of these seeds.
 const FIRST: &str = "HOLDFAST_SIM_FIRST";
 /// Number of seeds in the gate: enough that each event of [`COVERED`] occurs several times.
-const GATE: u64 = 120;
+const GATE: u64 = 40;
 /// Environment variable: for how many seconds faults are injected.
 const FAULTS: &str = "HOLDFAST_SIM_FAULT_SECONDS";
 

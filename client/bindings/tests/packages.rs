@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 use client::Wallet;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use tests::{TestCluster, push_record};
 use tokio::process::Command;
 
@@ -15,13 +15,13 @@ struct Scene {
 
 impl Scene {
     async fn new(language: &str) -> Self {
-        let build = Path::new(env!("CARGO_BIN_EXE_bindings")).parent().unwrap();
+        let build = tests::binary().parent().unwrap().to_owned();
         let package = build.join("packages").join(language);
         let _ = std::fs::remove_dir_all(&package);
         assert!(
             Command::new("bash")
                 .args(["build.sh", language])
-                .args([build, &package])
+                .args([&build, &package])
                 .status()
                 .await
                 .unwrap()

@@ -23,6 +23,7 @@ fn dependencies() -> Vec<Value> {
     let mut cargo = Command::new(env!("CARGO"));
     cargo.args([
         "metadata",
+        "--all-features",
         "--locked",
         "--format-version=1",
         "--filter-platform=x86_64-unknown-linux-gnu",
@@ -84,6 +85,8 @@ fn only_listed_dependencies_run_code_during_a_build() {
 fn no_crate_has_features() {
     let mut git = Command::new("git");
     git.args(["grep", "--fixed-strings", "[features]", "--", "*Cargo.toml"]);
+    // These two are tools for developers, and in no product.
+    git.args([":!client/bindings/Cargo.toml", ":!tests/fuzz/Cargo.toml"]);
     let found = git.current_dir(repository("")).output().unwrap();
     assert_eq!(found.status.code(), Some(1), "1 means that no manifest matches: {found:?}");
 }
