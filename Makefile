@@ -9,11 +9,14 @@ TOOLS := "$${XDG_CACHE_HOME:-$$HOME/.cache}/holdfast/tools"
 # Always the whole workspace: another selection of packages has other features of the same dependencies, and
 # compiles them and everything above them again.
 TEST := $(CARGO) --config xtask/gate.toml test --locked --workspace --no-fail-fast
+TOGETHER := $(MAKE) --no-print-directory --jobs 2 --keep-going
+# Cargo and rustdoc would take these flags for their own.
+unexport MAKEFLAGS MFLAGS
 MINUTES ?= 3,1
 NODES ?= 3,6
 export CARGO_TERM_COLOR ?= auto
 
-.PHONY: help setup build demo test test-system tools format lint clippy compile tidy unit jepsen-slice fix bench bindings fuzz jepsen mutants release reproduce
+.PHONY: help setup build demo test test-system tools format lint clippy integration checks unit jepsen-slice fix bench bindings fuzz jepsen mutants release reproduce
 
 help: ## lists the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -28,12 +31,13 @@ build: setup ## target/release/holdfast
 demo: build ## shows on three processes that no data is lost with a leader
 	target/release/holdfast demo $(ARGS)
 
-# The chaos slice mostly waits, so the unit tests run beside it.
-test: tools format lint compile ## format, lints, docs, the tests of our own code, and a slice of chaos
-	$(MAKE) --no-print-directory --jobs 2 --output-sync tidy jepsen-slice unit
-	$(TEST) --test '*'
+# Clusters and chaos often wait, so work that only needs a processor runs beside each.
+test: format ## format, lints, docs, the tests of our own code, and a slice of chaos
+	$(TOGETHER) setup tools lint
+	$(TOGETHER) integration checks
+	$(TOGETHER) jepsen-slice unit
 
-test-system: compile ## the tests with third-party servers and toolchains; needs root and micromamba
+test-system: setup tools ## the tests with third-party servers and toolchains; needs root and micromamba
 	@bash xtask/tools.sh system
 	$(CARGO) --config xtask/gate.toml build --locked --package holdfast-bindings --features generators
 	$(TEST) --tests -- --ignored
@@ -53,21 +57,24 @@ lint:
 clippy: setup ## only the lints of Rust, also those of the tools that the gate does not compile
 	$(CARGO) clippy --locked --workspace --all-targets --all-features -- --deny warnings
 
-compile: setup
-	$(TEST) --all-targets --no-run
+integration: setup tools
+	$(TEST) --test '*' -- --test-threads $$(($$(nproc) * 3 / 2))
+
+# The lints of all other Rust code, the docs with their examples, and tidy. `lint` lets `integration` compile first.
+checks: setup lint
+	nice -n 19 $(TEST) --quiet --all-targets --no-run
+	nice -n 19 $(TEST) --quiet --doc
+	target/debug/xtask tidy
 	@bash xtask/dependencies.sh save
 
-tidy: compile
-	target/debug/xtask tidy
-
-unit: compile
-	nice $(TEST) --lib --bins
-	nice $(TEST) --doc
+unit: setup
+	nice $(TEST) --quiet --lib --bins
 
 fuzz: setup ## an hour of fuzzing; SECONDS_EACH=N for another time for each target
 	@bash xtask/fuzz.sh $(or $(SECONDS_EACH),327)
 
-jepsen-slice: compile tools # each nemesis for 15 s, with seeds whose faults leave time to work, and one lifecycle: about 5 minutes
+jepsen-slice: setup tools # each nemesis for 15 s, with seeds whose faults leave time to work, and one lifecycle: about 5 minutes
+	$(TEST) --quiet --test '*' --no-run
 	@rm -rf target/jepsen/slice
 	target/debug/jepsen campaign --workload register,once,watch,devices --seconds 15 --seed 2638 $(SKIPPED) --out target/jepsen/slice/faults
 	target/debug/jepsen campaign --workload lifecycle --nemesis kill --seconds 10 --seed 1 $(SKIPPED) --out target/jepsen/slice/lifecycle

@@ -12,10 +12,10 @@ fail() { say "$*"; exit 1; }
 
 as_root() { if [ "$(id -u)" -eq 0 ]; then "$@"; else sudo -n "$@"; fi; }
 
-# Installs Debian packages; fails without apt or the right to install.
+# Installs Debian packages; fails without apt or the right to install. Scripts that run at the same time take turns.
 apt_install() {
     command -v apt-get >/dev/null && as_root true 2>/dev/null || return 1
     say "installing as root, with apt: $*"
-    as_root apt-get update -qq >&2 &&
-        as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "$@" >&2
+    { flock 7 && as_root apt-get update -qq &&
+        as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "$@"; } 7>"$cache/apt.lock" >&2
 }
