@@ -132,7 +132,8 @@ impl fmt::Display for ForcedQuorum {
             Some(_) if self.restores_rule => "it ends when the voters span data centres again",
             Some(_) => "it ends when the lost nodes are fenced",
         };
-        write!(f, "forced quorum without nodes {}: {stage}", lost.join(", "))
+        // Operators' scripts match these words in the status.
+        write!(f, "recovery without nodes {}: {stage}", lost.join(", "))
     }
 }
 

@@ -45,7 +45,7 @@ async fn await_forced_quorum(cluster: &TestCluster, survivors: [usize; 2], lost:
         fenced.eq(lost)
             && status.groups.iter().all(is_led)
             && !status.zero_loss.as_ref().unwrap().held
-            && status.repair.contains("forced quorum without nodes")
+            && status.repair.contains("recovery without nodes")
     };
     cluster.await_status(survivors[0], "the survivors are the cluster", is_forced).await;
 }
