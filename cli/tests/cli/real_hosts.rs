@@ -128,7 +128,8 @@ fn a_bootstrap_that_fails_half_way_stays_with_its_node() {
     let files = ["wallet", "ca.pem"].map(|name| site.dir.join(name));
     let [profile, ca] = files.each_ref().map(|file| file.to_str().unwrap());
     let create = ["wallet", "create", "--no-passphrase", "--profile", profile];
-    holdfast([&create[..], &["--endpoints", &all, "--ca", ca]].concat()).fails(1, &[]);
+    let create = [&create[..], &["--endpoints", &all, "--ca", ca]].concat();
+    holdfast(create).fails(1, &["registration token"]);
 }
 
 fn logs(dir: &Path) -> String {

@@ -5,7 +5,7 @@ use crate::{
     profile::{Device, credential},
     program::{Dev, holdfast},
 };
-use ops::cluster::Scratch;
+use ops::cluster::{Scratch, ports::ReservedPort};
 use serde_json::json;
 use std::{
     fs::{self, File},
@@ -62,6 +62,26 @@ fn a_revoked_device_exports_what_it_has_and_a_damaged_file_gives_what_is_intact(
 
     phone.run(&["erase", "--yes", "--code-file", &code]).done();
     phone.run(&["export-wallet", &dev.path("erased.hf")]).done();
+}
+
+#[test]
+fn a_device_without_a_cluster_exports_what_it_has_and_names_the_rest() {
+    let dev = Dev::start();
+    let (phone, code) = Device::create(&dev, "phone");
+    let tablet = Device::add(&dev, "tablet", &code);
+    phone.put("scan", "of the phone").done();
+    phone.run(&["policy", "scan", "backup-only"]).done();
+    phone.run(&["push"]).done();
+    tablet.run(&["pull"]).done();
+    tablet.put("note", "only here").done();
+    let (file, silent) = (dev.path("wallet.hf"), ReservedPort::any([127, 0, 0, 1].into()).unwrap());
+
+    let offline = ["export-wallet", &file, "--endpoints", &format!("https://{}", silent.address())];
+    let exported = tablet.text(&offline).fails(1, &["is not on this device"]);
+
+    let (copy, password) = (Device::create(&dev, "copy").0, dev.file("password", &exported.out));
+    copy.run(&["import-wallet", &file, "--password-file", &password]).done();
+    assert_eq!(copy.names(), ["note"]);
 }
 
 #[test]
