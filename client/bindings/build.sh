@@ -24,8 +24,10 @@ from_conda() {
     export PATH="$prefix/bin:$PATH" CONDA_PREFIX="$prefix"
 }
 
+# With the caller's Rust, also after from_conda has put another on the path.
+callers_path=$PATH
 run_generator() {
-    cargo run --quiet --locked --package holdfast-bindings --features generators --target-dir "$build/.." -- "$@"
+    PATH=$callers_path cargo run --quiet --locked --package holdfast-bindings --features generators --target-dir "$build/.." -- "$@"
 }
 
 generate() {
