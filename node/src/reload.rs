@@ -26,7 +26,7 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(24 * 3600);
 
 /// Reloads the certificates until `ended` is cancelled. `known` is the stamp of the files from before they were
 /// first read, `reload` receives SIGHUP.
-pub(crate) async fn watch(
+pub(crate) async fn monitor(
     certificates: Certificates,
     files: Tls,
     mut known: Stamp,

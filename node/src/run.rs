@@ -141,7 +141,7 @@ async fn serve(
         async move { notifier.feed_watchdog(|| node.failed().is_none(), ended).await }
     });
     let files = config.settings.tls.clone();
-    background.spawn(reload::watch(certificates, files, stamp, reload, metrics, ended.clone()));
+    background.spawn(reload::monitor(certificates, files, stamp, reload, metrics, ended.clone()));
     notifier.send(READY);
     info!(
         node = config.identity.name, dc = config.identity.dc, cluster = config.identity.cluster,

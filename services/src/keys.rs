@@ -199,7 +199,7 @@ impl Keys {
         tokio::join!(
             self.follow_epochs(),
             self.await_commitment(),
-            self.watch_seals(),
+            self.monitor_seals(),
             self.renew_credentials(),
             // Group 1 may take hours, and must not hold up the wallets.
             self.sweep_groups(|group| group == GroupId::PUBLIC),
@@ -245,7 +245,7 @@ impl Keys {
         }
     }
 
-    async fn watch_seals(&self) {
+    async fn monitor_seals(&self) {
         let mut ticks = ticks(PROBE);
         let mut failure = None;
         loop {

@@ -28,11 +28,11 @@ impl AdminService {
     pub async fn run_background(&self) {
         tokio::join!(
             self.update_slow_metrics(),
-            self.watch_lock(),
+            self.monitor_lock(),
             self.balance_leaders(),
             self.keys.keep_keys(),
             self.follow_rotation(),
-            self.watch_recoverability(),
+            self.monitor_recoverability(),
             self.archives.trim_journals(),
             self.expire_invitations(),
         );
@@ -114,7 +114,7 @@ impl AdminService {
     }
 
     /// Keeps a locked node from leading.
-    async fn watch_lock(&self) {
+    async fn monitor_lock(&self) {
         let metrics = &self.cx.metrics;
         let mut ticks = ticks(CHECK);
         let mut checks = 0;

@@ -149,7 +149,7 @@ impl AdminService {
     }
 
     /// Keeps the metrics up to date. The leader of group 0 checks, and the others ask it. Never returns.
-    pub(super) async fn watch_recoverability(&self) {
+    pub(super) async fn monitor_recoverability(&self) {
         let mut ticks = ticks(WATCH);
         loop {
             ticks.tick().await;
