@@ -36,6 +36,7 @@ test: format ## format, lints, docs, the tests of our own code, and a slice of c
 	$(TOGETHER) setup tools lint
 	$(TOGETHER) integration checks
 	$(TOGETHER) jepsen-slice unit
+	@bash xtask/dependencies.sh save
 
 test-system: setup tools ## the tests with third-party servers and toolchains; needs root and micromamba
 	@bash xtask/tools.sh system
@@ -58,14 +59,13 @@ clippy: setup ## only the lints of Rust, also those of the tools that the gate d
 	$(CARGO) clippy --locked --workspace --all-targets --all-features -- --deny warnings
 
 integration: setup tools
-	$(TEST) --test '*' -- --test-threads $$(($$(nproc) * 3 / 2))
+	$(TEST) --test '*'
 
 # The lints of all other Rust code, the docs with their examples, and tidy. `lint` lets `integration` compile first.
 checks: setup lint
 	nice -n 19 $(TEST) --quiet --all-targets --no-run
 	nice -n 19 $(TEST) --quiet --doc
 	target/debug/xtask tidy
-	@bash xtask/dependencies.sh save
 
 unit: setup
 	nice $(TEST) --quiet --lib --bins
