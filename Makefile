@@ -16,7 +16,7 @@ MINUTES ?= 3,1
 NODES ?= 3,6
 export CARGO_TERM_COLOR ?= auto
 
-.PHONY: help setup build demo test test-system tools format lint clippy integration checks unit jepsen-slice fix bench bindings fuzz jepsen mutants release reproduce
+.PHONY: help setup build demo test test-system system-tools generators tools format lint clippy integration checks unit jepsen-slice fix bench bindings fuzz jepsen mutants release reproduce
 
 help: ## lists the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -39,9 +39,14 @@ test: format ## format, lints, docs, the tests of our own code, and a slice of c
 	@bash xtask/dependencies.sh save
 
 test-system: setup tools ## the tests with third-party servers and toolchains; needs root and micromamba
-	@bash xtask/tools.sh system
-	$(CARGO) --config xtask/gate.toml build --locked --package holdfast-bindings --features generators
+	$(TOGETHER) system-tools generators
 	$(TEST) --tests -- --ignored
+
+system-tools:
+	@bash xtask/tools.sh system
+
+generators:
+	$(CARGO) --config xtask/gate.toml build --locked --package holdfast-bindings --features generators
 
 tools:
 	@bash xtask/tools.sh test
@@ -61,10 +66,10 @@ clippy: setup ## only the lints of Rust, also those of the tools that the gate d
 integration: setup tools
 	$(TEST) --test '*'
 
-# The lints of all other Rust code, the docs with their examples, and tidy. `lint` lets `integration` compile first.
+# The docs with their examples, the lints of all other Rust code, and tidy. `lint` lets `integration` compile first.
 checks: setup lint
-	nice -n 19 $(TEST) --quiet --all-targets --no-run
 	nice -n 19 $(TEST) --quiet --doc
+	nice -n 19 $(TEST) --quiet --all-targets --no-run
 	target/debug/xtask tidy
 
 unit: setup
