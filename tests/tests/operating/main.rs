@@ -125,8 +125,7 @@ fn pages_have_no_polling_loops_hidden_failures_or_foreign_variables() {
         }
         let is_runbook = name.starts_with("../runbooks/");
         let is_stated = text.contains(if is_runbook { "README.md#prereq" } else { "**Prereq" });
-        let is_generated = name == "metrics.md";
-        assert!(commands.is_empty() || is_stated || is_generated, "{name} has no prerequisites");
+        assert!(commands.is_empty() || is_stated, "{name} has no prerequisites");
     }
 }
 

@@ -18,17 +18,21 @@ const INTRODUCTION: &str = "# Metrics
 <!-- after: bootstrap.md -->
 <!-- Generated: HOLDFAST_BLESS=1 cargo test -p holdfast-tests --test telemetry -->
 
+**Prerequisites:** a running cluster and an [operator's shell](README.md#the-operators-shell).
+
 All metrics of a node, by the [guarantee](../guarantees.md) that they measure. `/metrics` on the public port needs an
 operator certificate. With `listen.metrics`, a node also serves them without TLS on that address, to every caller. The
 format is Prometheus text 0.0.4, or OpenMetrics 1.0 if the client accepts it.
 
 ```sh
 curl --silent --cacert new-cluster/ca.pem --cert new-cluster/operator.pem --key new-cluster/operator.key \\
-    https://10.0.0.1:7600/metrics
+    https://10.0.0.1:7600/metrics | grep holdfast_zero_loss
 ```
 
 ```text
+…
 # TYPE holdfast_zero_loss gauge
+holdfast_zero_loss 1
 ```
 
 No label names a wallet, a member or a caller. Group 0 is the cluster's own; wallets are in groups from 2 on. Counters
