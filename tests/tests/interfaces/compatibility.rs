@@ -188,3 +188,16 @@ fn all_metrics_exist() {
     };
     compare("metrics.txt", &registry.known().iter().map(row).collect());
 }
+
+/// Fails to compile if an alias is missing.
+const _: fn() = || {
+    use crypto::{DataKey, EpochKey, WalletKey};
+    let _ = (WalletKey::seal_record, WalletKey::seal_to, WalletKey::open_seal);
+    let _ = (DataKey::seal, DataKey::seal_hashed, DataKey::seal_activity);
+    let _ = (EpochKey::to_sealed_file, EpochKey::from_sealed_file, EpochKey::is_sealed_file);
+    let _ = (crypto::DeviceKeys::seal, crypto::LocalKey::seal, crypto::FileSeal::seal);
+    let _ = (crypto::approval::Pairing::seal, crypto::approval::Pairing::seal_grant);
+    let _ = (crypto::ServerKeyring::seal_register, types::limits::SEAL_MEMBERS_MAX);
+    let _ = (types::Member::seal, types::Membership::seal_members);
+    let _: Option<(crypto::SealError, types::Sealed, types::WrappedSeal)> = None;
+};
