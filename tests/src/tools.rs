@@ -22,6 +22,11 @@ pub fn buckets() -> Option<PathBuf> {
     Some(directory("HOLDFAST_TOOLS").join("buckets")).filter(|root| root.join("complete").exists())
 }
 
+/// The unpacked packages of PostgreSQL, if they are there.
+pub fn postgres() -> Option<PathBuf> {
+    Some(directory("HOLDFAST_TOOLS").join("postgres")).filter(|root| root.join("complete").exists())
+}
+
 /// Variables with which a process finds `holdfast` and all tools.
 pub fn environment() -> [(&'static str, std::ffi::OsString); 2] {
     let (tools, interop) = (directory("HOLDFAST_TOOLS"), directory("HOLDFAST_INTEROP"));

@@ -1,0 +1,61 @@
+//! Failed requests. Only 504 leaves open whether a write took effect.
+
+use axum::Json;
+use axum::http::StatusCode;
+use axum::response::{IntoResponse, Response};
+use client::{Class, ClientError};
+use serde_json::json;
+
+pub(crate) struct Failure {
+    status: StatusCode,
+    code: String,
+    message: String,
+}
+
+impl Failure {
+    pub(crate) fn new(status: StatusCode, code: &str, message: impl Into<String>) -> Self {
+        Self { status, code: code.to_owned(), message: message.into() }
+    }
+
+    pub(crate) fn no_user() -> Self {
+        Self::new(StatusCode::NOT_FOUND, "no_such_user", "this user has no wallet; POST creates it")
+    }
+
+    pub(crate) fn no_record() -> Self {
+        Self::new(StatusCode::NOT_FOUND, "no_such_record", "the wallet has no record of this name")
+    }
+
+    pub(crate) fn unknown(cause: impl Into<anyhow::Error>) -> Self {
+        let message = format!("the request may have taken effect: {:#}", cause.into());
+        Self::new(StatusCode::GATEWAY_TIMEOUT, "unknown", message)
+    }
+}
+
+impl From<ClientError> for Failure {
+    fn from(error: ClientError) -> Self {
+        let status = match error.class() {
+            Class::Usage => StatusCode::BAD_REQUEST,
+            Class::Refused => StatusCode::CONFLICT,
+            Class::Integrity => StatusCode::BAD_GATEWAY,
+            Class::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
+        };
+        Self::new(status, error.code(), error.to_string())
+    }
+}
+
+/// Errors of the database and of the data keys.
+impl From<anyhow::Error> for Failure {
+    fn from(error: anyhow::Error) -> Self {
+        Self::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", format!("{error:#}"))
+    }
+}
+
+impl IntoResponse for Failure {
+    fn into_response(self) -> Response {
+        let Self { status, code, message } = self;
+        if status.is_server_error() {
+            eprintln!("request failed with {status}: {message}");
+        }
+        (status, Json(json!({ "code": code, "message": message }))).into_response()
+    }
+}

@@ -1,0 +1,125 @@
+//! An HTTP service that keeps a Holdfast wallet for each of its users. docs/back-ends.md explains it.
+//!
+//! Any number of replicas run at once, and none has a disk. All act as the same device of a wallet: they share its
+//! saved state in PostgreSQL, and the data key that opens it.
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "a program")]
+
+mod creation;
+mod database;
+mod failure;
+mod keys;
+mod maintenance;
+mod routes;
+mod wallets;
+
+use std::{fs, net::SocketAddr, num::NonZeroUsize, path::PathBuf, time::Duration};
+
+use anyhow::{Context, Result, ensure};
+use clap::{Parser, Subcommand};
+use client::{Client, Deadlines};
+use tokio::net::TcpListener;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio_util::sync::CancellationToken;
+
+use crate::{database::Database, keys::DataKeys, wallets::Wallets};
+
+/// Time for running requests after a signal to stop.
+const DRAIN: Duration = Duration::from_secs(25);
+
+/// Keeps a Holdfast wallet for each user.
+#[derive(Parser)]
+struct Args {
+    /// The nodes of the cluster, as https://HOST:PORT, separated by commas.
+    #[arg(long, required = true, value_delimiter = ',')]
+    endpoints: Vec<String>,
+    /// The cluster's CA certificate. The default is the system's roots.
+    #[arg(long, value_name = "FILE")]
+    ca: Option<PathBuf>,
+    /// PostgreSQL, as postgres://USER:PASSWORD@HOST/NAME.
+    #[arg(long, value_name = "URL", env = "DATABASE_URL", hide_env_values = true)]
+    database: String,
+    /// Data keys of 64 hex digits, one in each line. The first protects new wallets.
+    #[arg(long, value_name = "FILE")]
+    data_keys: PathBuf,
+    /// Time limit for each call to the cluster, in seconds.
+    #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=600))]
+    deadline_s: u64,
+    /// Most wallets that stay open.
+    #[arg(long, value_name = "N", default_value = "10000")]
+    open_wallets: NonZeroUsize,
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Subcommand)]
+enum Command {
+    /// Runs a replica until SIGTERM or Ctrl-C.
+    Serve {
+        /// The address for HTTP.
+        #[arg(long, default_value = "127.0.0.1:8080")]
+        listen: SocketAddr,
+        /// The bearer token that callers must send.
+        #[arg(long, value_name = "FILE")]
+        token: PathBuf,
+        /// The cluster's registration token, unless its registration is open.
+        #[arg(long, value_name = "FILE")]
+        registration_token: Option<PathBuf>,
+    },
+    /// Protects all wallets with the first data key.
+    RotateKey,
+    /// Accepts the older wallets of a cluster that was restored from a backup.
+    AcceptRestore,
+}
+
+#[tokio::main]
+async fn main() -> Result<()> {
+    let args = Args::parse();
+    let keys = DataKeys::read(&args.data_keys)?;
+    let overall = Duration::from_secs(args.deadline_s);
+    // A silent node must leave time for the others.
+    let deadlines = Deadlines { overall, attempt: overall / 3, ..Deadlines::default() };
+    let mut cluster = Client::builder().endpoints(args.endpoints).deadlines(deadlines);
+    if let Some(ca) = args.ca {
+        cluster = cluster.ca_file(ca)?;
+    }
+    let database = Database::open(&args.database).await?;
+    let wallets = Wallets::new(cluster.build()?, database, keys, args.open_wallets);
+    match args.command {
+        Command::Serve { listen, token, registration_token } => {
+            let registration_token = registration_token.map(read_token).transpose()?;
+            serve(wallets, listen, read_token(token)?, registration_token.unwrap_or_default()).await
+        }
+        Command::RotateKey => maintenance::for_all(&wallets, maintenance::rotate_key).await,
+        Command::AcceptRestore => maintenance::for_all(&wallets, maintenance::accept_restore).await,
+    }
+}
+
+async fn serve(
+    wallets: Wallets,
+    address: SocketAddr,
+    token: String,
+    registration_token: String,
+) -> Result<()> {
+    let mut terminate = signal(SignalKind::terminate())?;
+    let listener = TcpListener::bind(address).await.context(format!("listen at {address}"))?;
+    println!("listening at http://{}", listener.local_addr()?);
+
+    let stopping = CancellationToken::new();
+    let service =
+        routes::Service { wallets, token, registration_token, stopping: stopping.clone() };
+    let server = axum::serve(listener, routes::router(service))
+        .with_graceful_shutdown(stopping.clone().cancelled_owned());
+    let server = tokio::spawn(server.into_future());
+    tokio::select! {
+        _ = terminate.recv() => {}
+        _ = tokio::signal::ctrl_c() => {}
+    }
+    stopping.cancel();
+    Ok(tokio::time::timeout(DRAIN, server).await.context("finish the running requests")???)
+}
+
+fn read_token(file: PathBuf) -> Result<String> {
+    let text = fs::read_to_string(&file).context(format!("read {}", file.display()))?;
+    ensure!(!text.trim().is_empty(), "{} is empty; write a token into it", file.display());
+    Ok(text.trim().to_owned())
+}

@@ -1,0 +1,156 @@
+//! The HTTP interface. A caller with the bearer token may act for every user.
+
+use std::{convert::Infallible, sync::Arc};
+
+use aws_lc_rs::constant_time::verify_slices_are_equal;
+use axum::body::Bytes;
+use axum::extract::{DefaultBodyLimit, Path, RawPathParams, Request, State};
+use axum::http::header::{AUTHORIZATION, CACHE_CONTROL, ETAG, IF_MATCH, WWW_AUTHENTICATE};
+use axum::http::{HeaderMap, StatusCode};
+use axum::middleware::{Next, from_fn_with_state};
+use axum::response::sse::{self, KeepAlive, Sse};
+use axum::response::{IntoResponse, Response};
+use axum::{Json, Router, routing};
+use client::{ClientError, Event, Record, Transaction};
+use futures::StreamExt;
+use serde_json::json;
+use tokio_util::sync::CancellationToken;
+
+use crate::{creation, failure::Failure, wallets::Wallets};
+
+const BODY_MAX: usize = 1 << 20;
+const USER_MAX: usize = 200;
+
+pub(crate) struct Service {
+    pub(crate) wallets: Wallets,
+    pub(crate) token: String,
+    pub(crate) registration_token: String,
+    /// Ends the streams of events, which would delay a stop forever.
+    pub(crate) stopping: CancellationToken,
+}
+
+type Shared = State<Arc<Service>>;
+type Answer = Result<Response, Failure>;
+
+pub(crate) fn router(service: Service) -> Router {
+    let service = Arc::new(service);
+    Router::new()
+        .route("/users/{user}", routing::post(create))
+        .route("/users/{user}/recovery-code", routing::delete(delete_code))
+        .route("/users/{user}/records/{name}", routing::get(get).put(put).delete(delete))
+        .route("/users/{user}/events", routing::get(events))
+        .route_layer(from_fn_with_state(service.clone(), admit))
+        .layer(DefaultBodyLimit::max(BODY_MAX))
+        .with_state(service)
+}
+
+async fn admit(
+    State(service): Shared,
+    path: RawPathParams,
+    request: Request,
+    next: Next,
+) -> Answer {
+    let header = request.headers().get(AUTHORIZATION);
+    let token = header.and_then(|value| value.as_bytes().strip_prefix(b"Bearer "));
+    if verify_slices_are_equal(token.unwrap_or_default(), service.token.as_bytes()).is_err() {
+        let failure = Failure::new(StatusCode::UNAUTHORIZED, "token", "send the bearer token");
+        return Ok(([(WWW_AUTHENTICATE, "Bearer")], failure).into_response());
+    }
+    let is_valid = |user: &str| user.len() <= USER_MAX && !user.contains(char::is_control);
+    if !path.iter().any(|(part, user)| part == "user" && !user.is_empty() && is_valid(user)) {
+        let message = format!("a user's name has 1 to {USER_MAX} bytes, and no control character");
+        return Err(Failure::new(StatusCode::BAD_REQUEST, "usage", message));
+    }
+    Ok(([(CACHE_CONTROL, "no-store")], next.run(request).await).into_response())
+}
+
+/// Every repetition returns the same wallet and code, so a lost response loses nothing.
+async fn create(State(service): Shared, Path(name): Path<String>) -> Answer {
+    let Service { wallets, registration_token, .. } = &*service;
+    let (user, is_new) = creation::create(wallets, &name, registration_token).await?;
+    let key = wallets.keys.find(&user.key_id)?;
+    let code = user.code.map(|code| key.decrypt_code(&name, &code)).transpose()?;
+    let body =
+        json!({ "wallet": user.state.wallet().to_string(), "recovery_code": code.as_deref() });
+    Ok((if is_new { StatusCode::CREATED } else { StatusCode::OK }, Json(body)).into_response())
+}
+
+async fn delete_code(State(service): Shared, Path(user): Path<String>) -> Answer {
+    let exists = service.wallets.database.delete_code(&user).await.map_err(Failure::unknown)?;
+    exists.then(|| StatusCode::NO_CONTENT.into_response()).ok_or_else(Failure::no_user)
+}
+
+async fn get(State(service): Shared, Path((user, name)): Path<(String, String)>) -> Answer {
+    let read = |tx: &Transaction| Ok((tx.seq()?, tx.get(&name)?));
+    let (seq, record) = service.wallets.transact(&user, read).await?;
+    let body = record.map(|record| record.body.to_vec()).ok_or_else(Failure::no_record);
+    Ok(with_etag(seq, body))
+}
+
+async fn put(
+    State(service): Shared,
+    Path((user, name)): Path<(String, String)>,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Answer {
+    let write = |tx: &Transaction| {
+        let seq = check_if_match(tx, &headers)?;
+        if tx.get(&name)?.is_some_and(|record| *record.body == *body) {
+            return Ok(seq);
+        }
+        tx.put(Record::new("opaque", &name, body.to_vec()))?;
+        Ok(seq + 1)
+    };
+    Ok(with_etag(service.wallets.transact(&user, write).await?, StatusCode::NO_CONTENT))
+}
+
+async fn delete(
+    State(service): Shared,
+    Path((user, name)): Path<(String, String)>,
+    headers: HeaderMap,
+) -> Answer {
+    let write = |tx: &Transaction| Ok((check_if_match(tx, &headers)?, tx.delete(&name)?));
+    Ok(match service.wallets.transact(&user, write).await? {
+        (seq, true) => with_etag(seq + 1, StatusCode::NO_CONTENT),
+        (seq, false) => with_etag(seq, Failure::no_record()),
+    })
+}
+
+async fn events(State(service): Shared, Path(user): Path<String>) -> Answer {
+    let (user, wallet) = service.wallets.open(&user).await?;
+    let watch = wallet.watch().take_until(service.stopping.clone().cancelled_owned());
+    service.wallets.store(&user, &wallet).await;
+    let events = watch.map(|event| Ok::<_, Infallible>(describe(event)));
+    Ok(Sse::new(events).keep_alive(KeepAlive::default()).into_response())
+}
+
+fn describe(event: Result<Event, ClientError>) -> sse::Event {
+    let (name, data) = match event {
+        Ok(Event::Changed { seq, changed, deleted }) => {
+            ("changed", json!({ "seq": seq, "changed": changed, "deleted": deleted }))
+        }
+        Ok(Event::Offline(reason)) => ("offline", json!({ "reason": reason })),
+        Ok(Event::Online) => ("online", json!({})),
+        Ok(_) => return sse::Event::default().comment("an event of a newer SDK"),
+        Err(error) => ("error", json!({ "code": error.code(), "message": error.to_string() })),
+    };
+    sse::Event::default().event(name).data(data.to_string())
+}
+
+/// Returns the sequence number that the transaction reads, unless the caller expects another one.
+fn check_if_match(tx: &Transaction, headers: &HeaderMap) -> Result<u64, Failure> {
+    let seq = tx.seq()?;
+    if headers.get(IF_MATCH).is_some_and(|expected| *expected != etag(seq)) {
+        let message = format!("the wallet's ETag is {}; read the record again", etag(seq));
+        return Err(Failure::new(StatusCode::PRECONDITION_FAILED, "precondition", message));
+    }
+    Ok(seq)
+}
+
+fn etag(seq: u64) -> String {
+    format!("\"{seq}\"")
+}
+
+fn with_etag(seq: u64, response: impl IntoResponse) -> Response {
+    ([(ETAG, etag(seq))], response).into_response()
+}
