@@ -2,6 +2,7 @@
 
 use crate::{
     compare::{COMPARED, ratios},
+    embedding::Embedding,
     hardening::Hardening,
     holdfast::Alone,
     plan::{Plan, Round},
@@ -22,6 +23,8 @@ pub(crate) struct Results {
     pub(crate) alone: Option<Alone>,
     /// The cost of HSM, audit export and signatures, unless it was left out.
     pub(crate) hardening: Option<Hardening>,
+    /// The costs of a back end, unless they were left out.
+    pub(crate) embedding: Option<Embedding>,
 }
 
 impl Results {
@@ -38,6 +41,7 @@ impl Results {
             "rounds": { "holdfast": self.holdfast, "etcd": self.etcd },
             "alone": self.alone,
             "hardening": self.hardening.as_ref().map(|hardening| hardening.json(&self.plan)),
+            "embedding": self.embedding.as_ref().map(|embedding| embedding.json(&self.plan)),
         })
     }
 
@@ -70,6 +74,9 @@ impl Results {
         }
         if let Some(hardening) = &self.hardening {
             text = text + "\n" + &hardening.markdown();
+        }
+        if let Some(embedding) = &self.embedding {
+            text = text + "\n" + &embedding.markdown();
         }
         text + "\n![Holdfast and etcd](../tests/bench/results.svg)\n"
     }
@@ -121,6 +128,7 @@ mod tests {
             etcd_version,
             alone: None,
             hardening: None,
+            embedding: None,
         }
     }
 
