@@ -10,26 +10,40 @@ use tonic::Status;
 use types::{MemberId, WalletId};
 
 use crate::client::{Client, Reply, unary};
+use crate::clock;
 use crate::error::Result;
-use crate::profile::Settings;
+use crate::methods::Attempt;
 use crate::session::with_proof;
-use crate::transport::Attempt;
-use crate::{clock, wallet::connection::builder};
+use crate::settings::Settings;
 
-/// Asks the cluster where and how owners log in.
+/// [`Client::identity_provider`] over new connections.
 pub async fn identity_provider(settings: &Settings) -> Result<v1::ProviderReply> {
-    let request = v1::ProviderRequest { for_staff: false };
-    builder(settings).build()?.ask("/holdfast.v1.Accounts/Provider", request, None).await
+    Client::from_settings(settings)?.identity_provider().await
 }
 
-/// Fetches the signed certificate of an erased wallet. It says whether the erasure is final yet.
+/// [`Client::erasure_certificate`] over new connections.
 pub async fn erasure_certificate(settings: &Settings, wallet: WalletId) -> Result<String> {
-    let request = v1::CertificateRequest { wallet: wallet.as_bytes().to_vec().into() };
-    let certificate: v1::SignedText = builder(settings)
-        .build()?
-        .ask("/holdfast.v1.Audit/ErasureCertificate", request, None)
-        .await?;
-    Ok(certificate.text)
+    Client::from_settings(settings)?.erasure_certificate(wallet).await
+}
+
+impl Client {
+    /// Asks the cluster where and how owners log in.
+    pub async fn identity_provider(&self) -> Result<v1::ProviderReply> {
+        let request = v1::ProviderRequest { for_staff: false };
+        self.ask("/holdfast.v1.Accounts/Provider", request, None).await
+    }
+
+    /// Fetches the signed certificate of an erased wallet. It says whether the erasure is final yet.
+    pub async fn erasure_certificate(&self, wallet: WalletId) -> Result<String> {
+        let request = v1::CertificateRequest { wallet: wallet.as_bytes().to_vec().into() };
+        let path = "/holdfast.v1.Audit/ErasureCertificate";
+        Ok(self.ask::<v1::SignedText>(path, request, None).await?.text)
+    }
+
+    /// Uses a login at the provider that [`Client::identity_provider`] names.
+    pub fn account(&self, login: Login) -> Account {
+        Account { client: self.clone(), login: Arc::new(login) }
+    }
 }
 
 /// A wallet that is bound to an account.
@@ -53,9 +67,9 @@ pub struct Account {
 }
 
 impl Account {
-    /// Uses a login at the provider that [`identity_provider`] names. Fails if the settings are invalid.
+    /// [`Client::account`] over new connections. Fails if the settings are invalid.
     pub fn new(settings: &Settings, login: Login) -> Result<Self> {
-        Ok(Self { client: builder(settings).build()?, login: Arc::new(login) })
+        Ok(Client::from_settings(settings)?.account(login))
     }
 
     /// Returns a registration token for one wallet.
@@ -112,7 +126,7 @@ impl Account {
                     .map_err(|error| Status::internal(error.to_string()))?;
                 let request = with_proof(message.clone(), &login.token, &proof)
                     .ok_or_else(|| Status::unauthenticated("the access token is damaged"))?;
-                Ok(unary(client.transport.channel(node), path, request, client.deadlines.attempt))
+                Ok(unary(client.methods.channel(node), path, request, client.deadlines.attempt))
             };
             Box::pin(async move {
                 let first = send(None)?.await;

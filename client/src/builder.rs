@@ -5,21 +5,34 @@ use std::{fs, path::Path, sync::Arc};
 use crate::client::{Client, Deadlines};
 use crate::endpoint::Endpoint;
 use crate::error::{Result, Usage};
-use crate::tls::Trust;
-use crate::transport::grpc::Grpc;
+use crate::methods::grpc::Grpc;
+use crate::settings::Settings;
+use crate::transport::{Channel, Transport};
 
 /// Collects the settings of a [`Client`].
 #[derive(Clone, Debug, Default)]
 pub struct ClientBuilder {
     endpoints: Vec<String>,
-    ca_pem: Vec<u8>,
+    ca_pem: Option<Vec<u8>>,
     deadlines: Deadlines,
+    transport: Option<Arc<dyn Transport>>,
 }
 
 impl Client {
     /// Returns a builder for a client.
     pub fn builder() -> ClientBuilder {
         ClientBuilder::default()
+    }
+
+    /// Returns a client with the default deadlines. Fails like [`ClientBuilder::build`].
+    pub fn from_settings(settings: &Settings) -> Result<Self> {
+        Self::builder().settings(settings).build()
+    }
+
+    /// Returns a builder for new connections with the same transport and deadlines.
+    pub(crate) fn rebuild(&self, settings: &Settings) -> ClientBuilder {
+        let builder = Self::builder().settings(settings).deadlines(self.deadlines);
+        ClientBuilder { transport: self.transport(), ..builder }
     }
 }
 
@@ -37,10 +50,11 @@ impl ClientBuilder {
         self
     }
 
-    /// Sets the cluster's CA certificates, in PEM. The client trusts no other CA.
+    /// Sets the cluster's CA certificates, in PEM. The client then trusts no other CA. By default it trusts
+    /// the system's roots, for nodes with a publicly trusted certificate.
     #[must_use]
     pub fn ca_pem(self, pem: impl Into<Vec<u8>>) -> Self {
-        Self { ca_pem: pem.into(), ..self }
+        Self { ca_pem: Some(pem.into()), ..self }
     }
 
     /// Like [`ClientBuilder::ca_pem`], but reads a file. Fails with [`Usage::Authority`] if the file cannot be read.
@@ -55,7 +69,22 @@ impl ClientBuilder {
         Self { deadlines, ..self }
     }
 
-    /// Validates the settings and returns the client. Connections open on first use. Fails with [`Usage`] if there is
+    /// Adds the endpoints, and sets the CA unless it is empty.
+    #[must_use]
+    pub fn settings(self, settings: &Settings) -> Self {
+        let ca_pem = Some(settings.ca_pem.clone().into_bytes()).filter(|pem| !pem.is_empty());
+        Self { ca_pem, ..self.endpoints(settings.endpoints.clone()) }
+    }
+
+    /// Sends all calls through `transport`, which then decides whom to trust. WebAssembly has no default transport.
+    #[must_use]
+    pub fn transport(self, transport: Arc<dyn Transport>) -> Self {
+        Self { transport: Some(transport), ..self }
+    }
+
+    /// Validates the settings and returns the client. Needs no runtime, because connections open on first use.
+    ///
+    /// Fails with [`Usage`] if there is
     /// no endpoint, or if an endpoint or the CA is invalid.
     pub fn build(self) -> Result<Client> {
         if self.endpoints.is_empty() {
@@ -63,9 +92,26 @@ impl ClientBuilder {
         }
         let endpoints = self.endpoints.iter().map(|url| Endpoint::parse(url));
         let endpoints = endpoints.collect::<Result<Vec<_>, _>>()?;
-        let trust = Trust::from_pem(&self.ca_pem)?;
-        let Deadlines { connect, attempt, .. } = self.deadlines;
-        let transport = Arc::new(Grpc::new(&endpoints, &trust, connect, attempt)?);
-        Ok(Client::new(transport, endpoints, self.deadlines))
+        let transport = self.transport.clone().map_or_else(|| self.default_transport(), Ok)?;
+        let channel =
+            |node: &Endpoint| Channel { transport: transport.clone(), node: node.clone().into() };
+        let channels = endpoints.iter().map(channel).collect();
+        let methods = Arc::new(Grpc { channels, attempt: self.deadlines.attempt });
+        let ca_pem = String::from_utf8_lossy(&self.ca_pem.unwrap_or_default()).into_owned();
+        let settings = Settings { endpoints: self.endpoints, ca_pem };
+        Ok(Client::new(methods, endpoints, self.deadlines, settings, self.transport))
+    }
+
+    #[cfg(not(target_family = "wasm"))]
+    fn default_transport(&self) -> Result<Arc<dyn Transport>, Usage> {
+        use crate::{tls::Trust, transport::connections::Connections};
+
+        let trust = self.ca_pem.as_deref().map_or_else(Trust::system, Trust::from_pem)?;
+        Ok(Arc::new(Connections::new(trust, self.deadlines.connect)))
+    }
+
+    #[cfg(target_family = "wasm")]
+    fn default_transport(&self) -> Result<Arc<dyn Transport>, Usage> {
+        Err(Usage::Invalid("WebAssembly has no sockets: give the client a transport"))
     }
 }

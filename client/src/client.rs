@@ -3,25 +3,25 @@
 //! A request with an unknown outcome is retried with identical bytes or not at all.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use http::uri::PathAndQuery;
+use parking_lot::Mutex;
 use prost::Message;
 use proto::{convert::detail_of, v1};
-use tokio::time;
-use tonic::{Request, Status, client::Grpc, transport::Channel};
-use tonic_prost::ProstCodec;
+use tonic::{Request, Status};
 use types::ids::WalletId;
 
 use crate::clock;
 use crate::endpoint::{Endpoint, Leaders, NodeIndex};
-use crate::error::{Result, Unavailable, Usage};
-use crate::retry::{Failure, backoff, never_connected};
+use crate::error::{ClientError, Result, Unavailable, Usage};
+use crate::methods::{Attempt, Methods, grpc};
+use crate::retry::{Failure, backoff, never_connected, setup_error};
+use crate::runtime::{Instant, sleep, timeout};
 use crate::session::Session;
-use crate::tls::SetupError;
-use crate::transport::{Attempt, Transport, grpc::RESPONSE_MAX};
+use crate::settings::Settings;
+use crate::transport::{Channel, Transport};
 
 mod challenge;
 
@@ -46,12 +46,34 @@ impl Default for Deadlines {
 /// Connection to one cluster. Clones are cheap and share connections and the leader cache.
 #[derive(Clone)]
 pub struct Client {
-    pub(crate) transport: Arc<dyn Transport>,
+    pub(crate) methods: Arc<dyn Methods>,
     pub(crate) deadlines: Deadlines,
+    pub(crate) retries: Retries,
     state: Arc<State>,
 }
 
+/// When a call stops trying.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Retries {
+    /// At a refusal, or at the deadline.
+    UntilDeadline,
+    /// The same, but a refusal does not settle an earlier attempt whose response was lost: the outcome stays unknown.
+    KeepingDoubt,
+    /// After one attempt at each node, for callers that have their own pauses.
+    EachNodeOnce,
+}
+
+/// Shows the endpoints.
+impl std::fmt::Debug for Client {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_tuple("Client").field(&self.settings().endpoints).finish()
+    }
+}
+
 struct State {
+    settings: Settings,
+    /// `None` for the default transport.
+    transport: Option<Arc<dyn Transport>>,
     leaders: Leaders,
     /// Whether any node has answered. If so, the settings are valid, and setup errors of other nodes are retried.
     answered: AtomicBool,
@@ -61,21 +83,46 @@ struct State {
 
 impl Client {
     pub(crate) fn new(
-        transport: Arc<dyn Transport>,
+        methods: Arc<dyn Methods>,
         endpoints: Vec<Endpoint>,
         deadlines: Deadlines,
+        settings: Settings,
+        transport: Option<Arc<dyn Transport>>,
     ) -> Self {
         let state = State {
+            settings,
+            transport,
             leaders: Leaders::new(endpoints),
             answered: AtomicBool::new(false),
             clock_offsets_s: Mutex::default(),
         };
-        Self { transport, deadlines, state: Arc::new(state) }
+        Self { methods, deadlines, retries: Retries::UntilDeadline, state: Arc::new(state) }
+    }
+
+    /// The endpoints and the CA of this client.
+    pub fn settings(&self) -> &Settings {
+        &self.state.settings
+    }
+
+    /// Returns a client with the same connections and other deadlines. The limit for connecting stays as it is.
+    #[must_use]
+    pub fn with_deadlines(&self, deadlines: Deadlines) -> Self {
+        let deadlines = Deadlines { connect: self.deadlines.connect, ..deadlines };
+        Self { methods: self.methods.with_attempt(deadlines.attempt), deadlines, ..self.clone() }
+    }
+
+    pub(crate) fn with_retries(&self, retries: Retries) -> Self {
+        Self { retries, ..self.clone() }
+    }
+
+    /// The caller's own transport, if there is one.
+    pub(crate) fn transport(&self) -> Option<Arc<dyn Transport>> {
+        self.state.transport.clone()
     }
 
     /// Clock offset of a node relative to this device, if the node has rejected the date of a proof.
     pub(crate) fn clock_offset_s(&self, node: NodeIndex) -> Option<i64> {
-        lock(&self.state.clock_offsets_s).get(&node).copied()
+        self.state.clock_offsets_s.lock().get(&node).copied()
     }
 
     /// Returns the node to ask first about a wallet.
@@ -96,7 +143,7 @@ impl Client {
             2 => 0,
             _ => return false,
         };
-        lock(&self.state.clock_offsets_s).insert(node, offset_s);
+        self.state.clock_offsets_s.lock().insert(node, offset_s);
         true
     }
 
@@ -109,7 +156,7 @@ impl Client {
     ) -> Result<()> {
         let push = self.call(self.deadlines, Some(wallet), |node| {
             let token = registration_token.map(str::to_owned);
-            self.transport.push(node, commit.clone(), token)
+            self.methods.push(node, commit.clone(), token)
         });
         push.await.map(drop)
     }
@@ -128,9 +175,9 @@ impl Client {
                 }
                 None => Ok(Request::new(message.clone())),
             };
-            let channel = self.transport.channel(node);
-            let timeout = self.deadlines.attempt;
-            Box::pin(async move { unary(channel, path, request?, timeout).await })
+            let channel = self.methods.channel(node);
+            let limit = self.deadlines.attempt;
+            Box::pin(async move { unary(channel, path, request?, limit).await })
         };
         self.call(self.deadlines, None, attempt).await
     }
@@ -151,16 +198,16 @@ impl Client {
         let mut unreachable = Unreachable::default();
         loop {
             let left = overall.saturating_sub(started.elapsed());
-            let failure = match time::timeout(per_attempt.min(left), attempt(node)).await {
-                Ok(Ok(answer)) => {
+            let failure = match timeout(per_attempt.min(left), attempt(node)).await {
+                Some(Ok(answer)) => {
                     self.state.answered.store(true, Ordering::Relaxed);
                     leaders.answered(node, wallet, answer.leader());
                     return Ok(answer);
                 }
-                Ok(Err(status)) if self.correct_date(node, &status, &mut corrected_dates) => {
+                Some(Err(status)) if self.correct_date(node, &status, &mut corrected_dates) => {
                     continue;
                 }
-                Ok(Err(status)) => {
+                Some(Err(status)) => {
                     unreachable.note(node, &status);
                     if let Some((node, problem)) = unreachable.setup_error(leaders.count())
                         && !self.state.answered.load(Ordering::Relaxed)
@@ -169,9 +216,20 @@ impl Client {
                         let problem = problem.to_string();
                         return Err(Usage::Connection { endpoint, problem }.into());
                     }
-                    Failure::of(&status)?
+                    match Failure::of(&status).map_err(ClientError::from) {
+                        Err(refusal)
+                            if in_doubt
+                                && self.retries == Retries::KeepingDoubt
+                                && !refusal.is_conflict() =>
+                        {
+                            let (seconds, last) =
+                                (started.elapsed().as_secs(), refusal.to_string());
+                            return Err(Unavailable::Unknown { seconds, last }.into());
+                        }
+                        failure => failure?,
+                    }
                 }
-                Err(_) => Failure::timeout(),
+                None => Failure::timeout(),
             };
             in_doubt |= T::CHANGES_WALLET && failure.in_doubt;
             failures += 1;
@@ -181,7 +239,8 @@ impl Client {
             let tried_all = failures as usize >= leaders.count();
             let pause = if tried_all { backoff(failures) } else { Duration::ZERO };
             let pause = failure.wait.max(pause);
-            if started.elapsed() + pause >= overall {
+            let is_last = tried_all && self.retries == Retries::EachNodeOnce;
+            if is_last || started.elapsed() + pause >= overall {
                 let seconds = overall.as_secs();
                 let last = failure.why;
                 return match in_doubt {
@@ -189,7 +248,7 @@ impl Client {
                     false => Err(Unavailable::NotDone { seconds, last }.into()),
                 };
             }
-            time::sleep(pause).await;
+            sleep(pause).await;
         }
     }
 }
@@ -198,41 +257,31 @@ impl Client {
 pub(crate) async fn unary<R: Message + Default + 'static>(
     channel: Option<Channel>,
     path: &'static str,
-    mut request: Request<impl Message + 'static>,
+    request: Request<impl Message + 'static>,
     timeout: Duration,
 ) -> Result<R, Status> {
-    request.set_timeout(timeout);
-    let mut grpc = Grpc::new(channel.ok_or_else(|| Status::unimplemented(path))?)
-        .max_decoding_message_size(RESPONSE_MAX);
-    grpc.ready().await.map_err(|error| Status::from_error(error.into()))?;
-    Ok(grpc
-        .unary(request, PathAndQuery::from_static(path), ProstCodec::default())
-        .await?
-        .into_inner())
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+    let channel = channel.ok_or_else(|| Status::unimplemented(path))?;
+    Ok(grpc::unary(channel, path, request, timeout).await?.into_inner())
 }
 
 /// Connection failures of one call, to decide whether a retry can succeed.
 #[derive(Default)]
 struct Unreachable {
     /// Nodes without a connection, and the setup errors that caused it.
-    nodes: BTreeMap<NodeIndex, Option<SetupError>>,
+    nodes: BTreeMap<NodeIndex, Option<String>>,
     /// Whether any node was connected to. That node is worth a retry.
     connected: bool,
 }
 
 impl Unreachable {
     fn note(&mut self, node: NodeIndex, status: &Status) {
-        let setup_error = SetupError::behind(status).cloned();
+        let setup_error = setup_error(status);
         self.connected |= setup_error.is_none() && !never_connected(status);
         self.nodes.insert(node, setup_error);
     }
 
     /// Returns a node and its setup error if none of the `count` nodes can be reached until a setting changes.
-    fn setup_error(&self, count: usize) -> Option<(NodeIndex, &SetupError)> {
+    fn setup_error(&self, count: usize) -> Option<(NodeIndex, &String)> {
         let mut nodes = self.nodes.iter().filter(|_| !self.connected && self.nodes.len() == count);
         nodes.find_map(|(node, error)| Some((*node, error.as_ref()?)))
     }

@@ -1,10 +1,10 @@
 //! Wall clock of this device, and the clock offset of nodes.
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc2822;
 use tonic::metadata::MetadataMap;
+
+use crate::runtime::{SystemTime, UNIX_EPOCH};
 
 /// Unix time in seconds; 0 before 1970.
 pub(crate) fn now_s() -> u64 {

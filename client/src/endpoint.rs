@@ -2,7 +2,6 @@
 //! leader hint is followed only to a configured endpoint, so a server cannot redirect clients elsewhere.
 
 use std::fmt;
-use std::net::IpAddr;
 use std::sync::atomic::{AtomicU16, AtomicUsize, Ordering};
 
 use types::ids::{Slot, WalletId};
@@ -52,8 +51,9 @@ impl Endpoint {
     }
 
     /// Whether the host is `localhost` or a loopback address.
+    #[cfg(not(target_family = "wasm"))]
     pub(crate) fn is_loopback(&self) -> bool {
-        let address = self.host.parse::<IpAddr>();
+        let address = self.host.parse::<std::net::IpAddr>();
         address.map_or(self.host.eq_ignore_ascii_case("localhost"), |address| address.is_loopback())
     }
 

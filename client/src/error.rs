@@ -2,10 +2,15 @@
 
 use crypto::CryptoError;
 use sync::error::SyncError;
+use types::FollowRefused;
 
-use crate::local::LocalError;
-use crate::profile::ProfileError;
+use crate::store::LocalError;
 
+mod profile;
+
+pub use profile::ProfileError;
+#[cfg(feature = "directory")]
+pub(crate) use profile::lock_holder;
 pub use sync::error::{Found, Refusal, Usage, Violation};
 
 const UNAUTHENTICATED: &str = "unauthenticated";
@@ -92,6 +97,42 @@ impl ClientError {
         }
     }
 
+    /// A stable name for the cause: the cluster's error code, or one that docs/sdk.md lists.
+    pub fn code(&self) -> &str {
+        match self {
+            Self::Refused(Refusal::Cluster { code, .. }) => code,
+            Self::Refused(Refusal::NoSuchRecord(_)) => "no_such_record",
+            Self::Refused(Refusal::NoSuchConflict { .. }) => "no_such_conflict",
+            Self::Refused(Refusal::WrongPassphrase) => "wrong_passphrase",
+            Self::Refused(Refusal::NoWalletForCode) => "no_wallet_for_code",
+            Self::Refused(Refusal::NotActive(_)) => "member_inactive",
+            Self::Refused(Refusal::Link(_)) => "link_refused",
+            Self::Refused(Refusal::Erased) => "erased",
+            Self::Usage(_) => "usage",
+            Self::Unavailable(Unavailable::NotDone { .. }) => "unavailable",
+            Self::Unavailable(Unavailable::Unknown { .. }) => "unknown_outcome",
+            Self::Unavailable(Unavailable::Contended { .. }) => "contended",
+            Self::Integrity(Violation::Follow(FollowRefused::Rollback { .. })) => "rollback",
+            Self::Integrity(Violation::Follow(FollowRefused::Fork)) => "fork",
+            Self::Integrity(_) => "integrity",
+            Self::Keys(_) => "keys_unavailable",
+            Self::Profile(ProfileError::Empty(_)) => "no_wallet",
+            Self::Profile(ProfileError::Taken(_)) => "wallet_exists",
+            Self::Profile(ProfileError::PassphraseNeeded) => "passphrase_needed",
+            Self::Profile(ProfileError::Busy(_)) | Self::Local(LocalError::Busy) => "storage_busy",
+            Self::Profile(ProfileError::Damaged { .. }) | Self::Local(LocalError::Damaged(_)) => {
+                "storage_damaged"
+            }
+            Self::Profile(ProfileError::Open { .. } | ProfileError::Disk { .. })
+            | Self::Local(LocalError::Disk(_)) => "storage_failed",
+        }
+    }
+
+    /// Whether another handle holds the directory.
+    pub(crate) fn is_busy(&self) -> bool {
+        matches!(self, Self::Profile(ProfileError::Busy(_)) | Self::Local(LocalError::Busy))
+    }
+
     /// Whether another device changed the head before the refused commit arrived.
     pub(crate) fn is_conflict(&self) -> bool {
         self.refusal_code() == Some("conflict")
@@ -173,6 +214,21 @@ impl<E: Into<ClientError>> From<E> for AccessError {
 }
 
 impl AccessError {
+    /// A stable name for the cause, as in [`ClientError::code`].
+    pub fn code(&self) -> &str {
+        match self {
+            Self::Client(error) => error.code(),
+            Self::NoAnswer => "no_answer",
+            Self::Declined => "declined",
+            Self::Tampered => "tampered",
+            Self::TooManyApprovals => "too_many_pairings",
+            Self::WeakPassphrase { .. } => "weak_passphrase",
+            Self::WrongPassphrase => "wrong_passphrase",
+            Self::Import(_) => "import_failed",
+            Self::NotEmpty => "not_empty",
+        }
+    }
+
     /// The class of this error, which tells how to react.
     pub fn class(&self) -> Class {
         match self {

@@ -20,7 +20,8 @@ use types::{
 use crate::client::{Client, Deadlines};
 use crate::clock;
 use crate::endpoint::{Endpoint, NodeIndex};
-use crate::transport::{Attempt, Frames, Links, Read, Transport};
+use crate::methods::{Attempt, Frames, Links, Methods, Read};
+use crate::settings::Settings;
 
 mod wallet_state;
 
@@ -70,7 +71,13 @@ impl Fake {
             (1..=3).map(|node| Endpoint::parse(&format!("https://node{node}:7000")).unwrap());
         let [connect, attempt, overall] = [200, 200, 1500].map(Duration::from_millis);
         let deadlines = Deadlines { connect, attempt, overall };
-        Client::new(Arc::new(self.clone()), endpoints.collect(), deadlines)
+        Client::new(
+            Arc::new(self.clone()),
+            endpoints.collect(),
+            deadlines,
+            Settings::default(),
+            None,
+        )
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -252,7 +259,7 @@ pub(crate) fn refusal(detail: v1::ErrorDetail) -> Status {
     status_with_detail(code, &detail)
 }
 
-impl Transport for Fake {
+impl Methods for Fake {
     fn push(
         &self,
         node: NodeIndex,
@@ -287,8 +294,12 @@ impl Transport for Fake {
         .boxed()
     }
 
-    fn channel(&self, _: NodeIndex) -> Option<tonic::transport::Channel> {
+    fn channel(&self, _: NodeIndex) -> Option<crate::transport::Channel> {
         None
+    }
+
+    fn with_attempt(&self, _: Duration) -> Arc<dyn Methods> {
+        Arc::new(self.clone())
     }
 
     fn challenge(&self, _: NodeIndex, _: ChallengeUse) -> Attempt<v1::ChallengeReply> {

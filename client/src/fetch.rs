@@ -4,15 +4,15 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use proto::v1;
-use tokio::time;
 use tonic::Status;
 use types::{HeadHash, SignedLink};
 
 use crate::client::{Client, Deadlines, Reply};
 use crate::error::Result;
 use crate::local::Known;
+use crate::methods::{Frames, LINKS, Read};
+use crate::runtime::timeout;
 use crate::session::Session;
-use crate::transport::{Frames, Read};
 use sync::verify::Received;
 
 mod assembler;
@@ -64,7 +64,7 @@ pub(crate) async fn pull(
     let pull = client.call(deadlines, Some(&session.wallet), |node| {
         let offset_s = client.clock_offset_s(node);
         let request = session.authorize(Read::Pull.path(), request.clone(), offset_s);
-        let frames = request.map(|request| client.transport.read(node, Read::Pull, request));
+        let frames = request.map(|request| client.methods.read(node, Read::Pull, request));
         Box::pin(async move {
             let mut frames = within(attempt, frames?).await??;
             receive(&mut frames, attempt).await
@@ -84,8 +84,8 @@ pub(crate) async fn links(
     let deadlines = Deadlines { attempt: overall, ..client.deadlines };
     let links = client.call(deadlines, Some(&session.wallet), |node| {
         let offset_s = client.clock_offset_s(node);
-        let request = session.authorize("/holdfast.v1.Devices/Links", request.clone(), offset_s);
-        let frames = request.map(|request| client.transport.links(node, request));
+        let request = session.authorize(LINKS, request.clone(), offset_s);
+        let frames = request.map(|request| client.methods.links(node, request));
         Box::pin(async move {
             let mut frames = within(attempt, frames?).await??;
             let mut links = Vec::new();
@@ -117,7 +117,7 @@ pub(crate) async fn watch(
     loop {
         let offset_s = client.clock_offset_s(node);
         let request = session.authorize(Read::Watch.path(), request.clone(), offset_s)?;
-        let frames = client.transport.read(node, Read::Watch, request);
+        let frames = client.methods.read(node, Read::Watch, request);
         match within(client.deadlines.attempt, frames).await? {
             Err(status) if client.correct_date(node, &status, &mut corrected_dates) => {}
             opened => return opened,
@@ -143,7 +143,7 @@ async fn receive(frames: &mut Frames, silence: Duration) -> Result<Result<Receiv
 }
 
 async fn within<T>(limit: Duration, answer: impl Future<Output = T>) -> Result<T, Status> {
-    time::timeout(limit, answer).await.map_err(|_| Status::deadline_exceeded("no answer in time"))
+    timeout(limit, answer).await.ok_or_else(|| Status::deadline_exceeded("no answer in time"))
 }
 
 impl Reply for Result<Vec<SignedLink>> {}

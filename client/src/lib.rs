@@ -1,14 +1,18 @@
 //! Client SDK: an end-to-end encrypted wallet on one device, replicated by a Holdfast cluster.
 //!
 //! ```no_run
-//! # async fn example() -> Result<(), holdfast_client::ClientError> {
-//! use holdfast_client::{Record, Wallet};
+//! # async fn example(saved: &[u8], key: &[u8; 32]) -> Result<(), Box<dyn std::error::Error>> {
+//! use holdfast_client::{Client, Protection, Record, SavedState, Secret32};
 //!
-//! let mut wallet = Wallet::open("/home/ada/.holdfast", None)?;
-//! wallet.put(Record::new("opaque", "licence", b"any bytes".to_vec()))?;
-//! wallet.push().await?;
+//! let cluster = Client::builder().endpoint("https://wallets.example:443").build()?;
+//! let wallet = cluster.load(&SavedState::parse(saved)?, &Protection::Key(Secret32::new(key))).await?;
+//! wallet.transact(|tx| tx.put(Record::new("opaque", "licence", *b"any bytes"))).await?;
 //! # Ok(()) }
 //! ```
+//!
+//! A [`Client`] has the connections to a cluster, and every wallet that it creates or opens shares them. A
+//! [`SharedWallet`] is the handle for tasks: it has transactions and watches, and reaches all methods of a [`Wallet`].
+//! [`Storage`] says where the wallet is on this device, and [`Protection`] where its keys are.
 //!
 //! [`Wallet`] itself creates and opens a wallet, reads and changes its [`Record`]s offline, and synchronizes them with
 //! [`push`](Wallet::push), [`pull`](Wallet::pull) and [`watch`](Wallet::watch). Each other feature has a handle, which
@@ -43,8 +47,20 @@
 //! | [`Joining`] | adds this device by pairing; the other device calls [`Members::pair`] |
 //! | [`Recovery`] | gets a wallet back with the recovery code or the recovery passphrase |
 //! | [`Revoker`], [`Account`] | revoke devices with the revoker code, or after a login at the identity provider |
-//! | [`Client`], [`tls`] | the connections to a cluster, which the wallets of a back end can share |
+//! | [`store`], [`Transport`], [`MemberKeys`] | your own storage, network and keys |
 //! | [`credential`] | parsers for SD-JWT VC, mdoc and W3C credentials |
+//! | [`external`] | other crates whose types appear in signatures |
+//!
+//! # Features
+//!
+//! All are on by default.
+//!
+//! | feature | adds |
+//! |---|---|
+//! | `credentials` | the parsers of credentials, their status, exports and imports |
+//! | `passphrase` | recovery passphrases |
+//! | `directory` | [`Storage::Directory`], on Unix |
+//! | `tracing` | spans for calls, and their context in each request |
 //!
 //! # Errors and guarantees
 //!
@@ -58,17 +74,28 @@ mod account;
 mod builder;
 mod client;
 mod clock;
+#[cfg(feature = "credentials")]
 pub mod credential;
 mod endpoint;
 mod error;
+pub mod external;
 #[cfg(test)]
 mod fake;
 mod fetch;
+mod keys;
 mod local;
 mod mailbox;
+mod methods;
+mod naming;
+mod place;
+#[cfg(feature = "directory")]
 mod profile;
 mod retry;
+mod runtime;
 mod session;
+mod settings;
+pub mod store;
+#[cfg(not(target_family = "wasm"))]
 pub mod tls;
 mod transport;
 mod wallet;
@@ -77,25 +104,43 @@ pub use account::{Account, BoundWallet, erasure_certificate, identity_provider};
 pub use builder::ClientBuilder;
 pub use client::{Client, Deadlines};
 pub use crypto::dpop::Login;
-pub use crypto::{CodeError, CodeText, RecoveryCode, RevokerCode};
-pub use crypto::{export::Password, opaque::Handle};
+pub use crypto::es256::Signature;
+pub use crypto::export::Password;
+#[cfg(feature = "passphrase")]
+pub use crypto::opaque::Handle;
+pub use crypto::{
+    CodeError, CodeText, CryptoError, MemberKeys, RecoveryCode, RevokerCode, Secret32,
+};
 pub use endpoint::Endpoint;
-pub use error::{AccessError, Class, ClientError, Found, Refusal, Unavailable, Usage, Violation};
-pub use local::{LocalError, MergeReport, RecordInfo};
-pub use profile::{ProfileError, Settings};
+pub use error::{
+    AccessError, Class, ClientError, Found, ProfileError, Refusal, Unavailable, Usage, Violation,
+};
+pub use keys::{AsyncKeys, OutsideKeys, Protection};
+pub use local::{MergeReport, RecordInfo};
+pub use place::Storage;
+/// Former name of [`Storage`].
+pub use place::Storage as Place;
 pub use proto::v1::ProviderReply;
+pub use rand::CryptoRng;
 pub use session::export::ExportedSession;
+pub use settings::Settings;
+pub use store::LocalError;
 pub use sync::record::{Conflict, DATA_MAX, NAME_MAX, Record, RecordError};
 pub use sync::sharing::{Scope, Sharing, SyncPolicy};
-pub use types::Secret;
+pub use transport::Transport;
+pub use types::{HeadHash, Member, MemberId, MemberKind, PublicKey, RecordId, Secret, WalletId};
 /// Former name of [`PairingRequest`].
 pub use wallet::PairingRequest as ApprovalRequest;
-/// Former name of [`Storage`].
-pub use wallet::Storage as Place;
+#[cfg(feature = "directory")]
+pub use wallet::Snapshot;
 pub use wallet::{
-    Action, AuditTrail, Authority, Codes, Comparison, CreateOptions, Credentials, Device, Exposure,
-    Freshness, Healed, Imported, JoinOptions, Joining, Keep, Members, OverQuota, Ownership,
-    PairingRequest, PartialPush, PassphraseAccess, Protection, PullReport, PushReport,
-    RecoverOptions, Recovery, RecoveryReport, RecoverySecrets, Revoker, Snapshot, Storage, Summary,
-    Transfer, Wallet, propose_passphrase,
+    Action, AuditTrail, Authority, Codes, Comparison, CreateOptions, Device, Doubt, Event,
+    Exposure, Freshness, Healed, JoinOptions, Joining, Keep, Members, NewWallet, OverQuota,
+    Ownership, PairingRequest, PartialPush, PullReport, PushReport, RecoverOptions, Recovery,
+    RecoveryReport, RecoverySecrets, Revoker, SavedState, SharedWallet, Summary, Transaction,
+    TransactionError, Wallet, Watch,
 };
+#[cfg(feature = "credentials")]
+pub use wallet::{Credentials, Imported, Transfer};
+#[cfg(feature = "passphrase")]
+pub use wallet::{PassphraseAccess, propose_passphrase};

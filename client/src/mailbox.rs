@@ -4,7 +4,7 @@
 //! every wait has a limit.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use crypto::pairing::Pairing;
@@ -14,6 +14,7 @@ use types::limits::INVITATION_S;
 
 use crate::client::Client;
 use crate::error::{AccessError, ClientError};
+use crate::runtime::{Instant, sleep};
 use crate::session::Session;
 
 type Result<T> = std::result::Result<T, AccessError>;
@@ -84,7 +85,7 @@ impl Mailbox {
             if patience.is_zero() {
                 return Err(AccessError::NoAnswer);
             }
-            tokio::time::sleep(POLL).await;
+            sleep(POLL).await;
             patience = patience.saturating_sub(began.elapsed().min(POLL_MAX));
         }
     }

@@ -14,79 +14,27 @@ use std::io::{self, Read, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use types::Secret;
 
+use crate::error::ProfileError;
+use crate::settings::Settings;
+use crate::store::DirectoryStore;
 use lock::Lock;
 
 mod lock;
 
 const SETTINGS: &str = "profile.json";
-pub(crate) const KEYS: &str = "device.keys";
-const COPY: &str = "local.redb";
+const COPY: &str = DirectoryStore::FILE;
 const LOCK: &str = "lock";
-pub(crate) const CODES: &str = "codes";
+const CODES: &str = "codes";
 /// Format version of `profile.json` and of the directory.
 const FORMAT: u32 = 1;
 /// Size limit, in bytes, of every file of a profile except the local copy.
 const FILE_MAX: u64 = 1 << 20;
 
 type Result<T, E = ProfileError> = std::result::Result<T, E>;
-
-/// Error of a profile directory.
-#[derive(Debug, thiserror::Error)]
-pub enum ProfileError {
-    /// Other users of this machine can access the file or directory.
-    #[error("{} is open to other users (mode {mode:04o}): run `chmod {wanted:04o} {}`", path.display(), path.display())]
-    Open {
-        /// The file or directory.
-        path: PathBuf,
-        /// Its current permission bits.
-        mode: u32,
-        /// The required permission bits.
-        wanted: u32,
-    },
-    /// Another process has held the profile's lock for several seconds. The error message names the process.
-    #[error("{} uses the profile {}: wait for it, or end it", holder(.0), .0.display())]
-    Busy(PathBuf),
-    /// The directory contains no wallet.
-    #[error("there is no wallet in {}: `create` makes one, `recover` fetches one", .0.display())]
-    Empty(PathBuf),
-    /// The directory already contains a wallet.
-    #[error("there is a wallet in {} already: choose another directory", .0.display())]
-    Taken(PathBuf),
-    /// A file of the profile is damaged or has an unknown format.
-    #[error("{} {problem}", path.display())]
-    Damaged {
-        /// The file.
-        path: PathBuf,
-        /// The damage.
-        problem: &'static str,
-    },
-    /// The device keys are encrypted, and the caller gave no profile passphrase.
-    #[error("the device keys of this profile are encrypted: give the profile passphrase")]
-    PassphraseNeeded,
-    /// A file operation failed.
-    #[error("{action} {}", path.display())]
-    Disk {
-        /// The operation.
-        action: &'static str,
-        /// The file or directory.
-        path: PathBuf,
-        /// The error of the operating system.
-        #[source]
-        source: io::Error,
-    },
-}
-
-/// Connection settings of a cluster. The profile stores them.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Settings {
-    /// The nodes, each as `https://HOST:PORT`.
-    pub endpoints: Vec<String>,
-    /// The cluster's CA certificates, in PEM.
-    pub ca_pem: String,
-}
 
 #[derive(Serialize, Deserialize)]
 struct SettingsFile {
@@ -99,8 +47,8 @@ struct SettingsFile {
 #[derive(Debug)]
 pub(crate) struct Profile {
     pub(crate) dir: PathBuf,
-    /// `None` if the profile was opened for reading.
-    lock: Option<Lock>,
+    /// `None` if the profile was opened for reading, or is released.
+    lock: Mutex<Option<Lock>>,
 }
 
 impl Profile {
@@ -118,11 +66,9 @@ impl Profile {
             _ => check_mode(dir, 0o700)?,
         }
         let path = dir.join(LOCK);
-        let mut lock = Lock::new(open_private(&path)?);
-        match lock.take(&path).map_err(disk("lock", &path))? {
-            true => Ok(Self { dir: dir.to_owned(), lock: Some(lock) }),
-            false => Err(ProfileError::Busy(dir.to_owned())),
-        }
+        let lock = Lock::take(open_private(&path)?, &path).map_err(disk("lock", &path))?;
+        let lock = lock.ok_or_else(|| ProfileError::Busy(dir.to_owned()))?;
+        Ok(Self { dir: dir.to_owned(), lock: Some(lock).into() })
     }
 
     /// Opens a directory for reading, without the lock.
@@ -131,27 +77,24 @@ impl Profile {
             return Err(ProfileError::Empty(dir.to_owned()));
         }
         check_mode(dir, 0o700)?;
-        Ok(Self { dir: dir.to_owned(), lock: None })
+        Ok(Self { dir: dir.to_owned(), lock: Mutex::default() })
     }
 
     /// Whether this process holds the lock and may change the profile.
     pub(crate) fn is_held(&self) -> bool {
-        self.lock.as_ref().is_some_and(|lock| lock.held)
+        self.lock.lock().is_some()
     }
 
-    pub(crate) fn release(&mut self) {
-        if let Some(lock) = &mut self.lock {
-            lock.release();
-        }
+    pub(crate) fn release(&self) {
+        *self.lock.lock() = None;
     }
 
     /// Takes the lock again, without waiting.
-    pub(crate) fn take_back(&mut self) -> Result<()> {
-        let taken = self.lock.as_mut().map_or(Ok(false), Lock::try_take);
-        match taken.map_err(disk("lock", &self.path(LOCK)))? {
-            true => Ok(()),
-            false => Err(ProfileError::Busy(self.dir.clone())),
-        }
+    pub(crate) fn take_back(&self) -> Result<()> {
+        let path = self.path(LOCK);
+        let lock = Lock::try_take(open_private(&path)?).map_err(disk("lock", &path))?;
+        *self.lock.lock() = Some(lock.ok_or_else(|| ProfileError::Busy(self.dir.clone()))?);
+        Ok(())
     }
 
     pub(crate) fn settings(&self) -> Result<Settings> {
@@ -250,14 +193,6 @@ fn overwrite(mut file: &File) -> io::Result<()> {
     let mut zeros = io::repeat(0).take(file.metadata()?.len());
     io::copy(&mut zeros, &mut file)?;
     file.sync_data()
-}
-
-/// Names the process that holds the profile's lock, for an error message.
-fn holder(dir: &Path) -> String {
-    match lock::holder(&dir.join(LOCK)) {
-        Some(id) => format!("process {id}"),
-        None => "another process".to_owned(),
-    }
 }
 
 /// Opens a file for writing. A new file gets mode 0600.

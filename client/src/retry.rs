@@ -111,6 +111,14 @@ pub(crate) fn never_connected(status: &Status) -> bool {
     causes(status).any(|cause| cause.is::<tonic::ConnectError>())
 }
 
+/// Describes a failure to connect that lasts until a setting changes.
+pub(crate) fn setup_error(status: &Status) -> Option<String> {
+    #[cfg(not(target_family = "wasm"))]
+    return tls::SetupError::behind(status).map(ToString::to_string);
+    #[cfg(target_family = "wasm")]
+    return Some(status).and(None);
+}
+
 /// Returns the exponential backoff after `failures` consecutive failures. Each wait is random within the upper half of
 /// its range, so that clients which failed together do not retry together.
 pub(crate) fn backoff(failures: u32) -> Duration {

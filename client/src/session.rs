@@ -8,7 +8,7 @@
 //! session, or that of the target node once it has rejected the date of a proof.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crypto::{dpop, es256::SoftwareKey};
 use proto::v1;
@@ -17,6 +17,7 @@ use tonic::{Request, Response, Status};
 use types::ids::WalletId;
 
 use crate::clock;
+use crate::runtime::Instant;
 
 pub(crate) mod export;
 
@@ -24,6 +25,7 @@ pub(crate) mod export;
 const USED_FOR: Duration = Duration::from_secs(12 * 60);
 
 /// A session token and the key that it is bound to.
+#[derive(Clone)]
 pub(crate) struct Session {
     token: String,
     pub(crate) wallet: WalletId,

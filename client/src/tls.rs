@@ -1,6 +1,6 @@
 //! TLS 1.3 connections to the cluster, as tonic channels.
 //!
-//! Only the given CA is trusted, never the CAs of the system. Early data is disabled, so that the network cannot
+//! Either the given CA or the roots of the system are trusted. Early data is disabled, so that the network cannot
 //! replay a request. TLS ends at the node, also through a proxy.
 
 use std::sync::Arc;
@@ -10,7 +10,6 @@ use hyper_util::client::proxy::matcher::Matcher;
 use rustls::ClientConfig;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject};
 use tls::ConfigError;
-pub(crate) use tls::SetupError;
 use tonic::transport::{Channel, Endpoint as TonicEndpoint, Uri};
 
 use crate::endpoint::Endpoint;
@@ -34,6 +33,15 @@ impl Trust {
     /// [`Usage::Authority`] if `ca_pem` contains no usable certificate.
     pub fn from_pem(ca_pem: &[u8]) -> Result<Self, Usage> {
         Self::new(ca_pem, None)
+    }
+
+    /// Trusts the root certificates of the operating system, for nodes with a publicly trusted certificate. Except on
+    /// iOS, the variables `SSL_CERT_FILE` and `SSL_CERT_DIR` replace them. Fails with [`Usage::Authority`] if there
+    /// are none.
+    pub fn system() -> Result<Self, Usage> {
+        let config = tls::system_config("this cluster")
+            .ok_or(Usage::Authority("is not given, and the system has no root certificates"))?;
+        Ok(Self { config, proxies: Arc::new(proxy::from_environment()) })
     }
 
     /// Like [`Trust::from_pem`], but presents a client certificate, which identifies an operator. Fails with

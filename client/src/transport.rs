@@ -1,62 +1,57 @@
-//! Requests from a client to a single node, each for one attempt. Tests replace [`grpc`] with a simulated cluster.
+//! Carries gRPC calls to a node. By default that is HTTP/2 over TLS 1.3, and a platform without sockets has its own way.
 
-use futures::{future::BoxFuture, stream::BoxStream};
-use proto::v1;
-use tonic::{Request, Response, Status};
-use types::ChallengeUse;
+use std::fmt;
+use std::sync::Arc;
+use std::task::{Context, Poll};
 
-use crate::endpoint::NodeIndex;
+use futures::future::BoxFuture;
+use http::{Request, Response};
+use tonic::{Status, body::Body};
 
-pub(crate) mod grpc;
+use crate::endpoint::Endpoint;
 
-/// One attempt: the response or the error.
-pub(crate) type Attempt<T> = BoxFuture<'static, Result<T, Status>>;
-/// Frames of a pull or a watch.
-pub(crate) type Frames = BoxStream<'static, Result<v1::PullReply, Status>>;
-/// Frames of a list of links.
-pub(crate) type Links = BoxStream<'static, Result<v1::SignedLink, Status>>;
+#[cfg(not(target_family = "wasm"))]
+pub(crate) mod connections;
 
-/// Methods that read a wallet.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Read {
-    Pull,
-    Watch,
+/// Path of the only call that lasts long.
+pub(crate) const WATCH: &str = "/holdfast.v1.Wallets/Watch";
+
+/// Sends gRPC calls. The client chooses nodes, retries, and keeps deadlines.
+pub trait Transport: Send + Sync {
+    /// Sends one call to a node, and returns when the response's headers have arrived. The request's URI is only a path.
+    ///
+    /// The client drops the future or the response to cancel the call. It assumes that a call may have taken effect if
+    /// it fails as `unavailable`.
+    fn send(
+        &self,
+        node: &Endpoint,
+        request: Request<Body>,
+    ) -> BoxFuture<'static, Result<Response<Body>, Status>>;
 }
 
-impl Read {
-    /// gRPC path of the method, which is also the `htu` of its DPoP proof.
-    pub(crate) const fn path(self) -> &'static str {
-        match self {
-            Read::Pull => "/holdfast.v1.Wallets/Pull",
-            Read::Watch => "/holdfast.v1.Wallets/Watch",
-        }
+impl fmt::Debug for dyn Transport {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Transport")
     }
 }
 
-/// The wallet methods of a node.
-pub(crate) trait Transport: Send + Sync {
-    /// Sends a commit. The first one of a wallet creates it and comes with a registration token, empty if the cluster
-    /// needs none.
-    fn push(
-        &self,
-        node: NodeIndex,
-        commit: v1::Commit,
-        registration_token: Option<String>,
-    ) -> Attempt<v1::PushReply>;
-    /// The connection, for the services beside the wallet methods.
-    fn channel(&self, node: NodeIndex) -> Option<tonic::transport::Channel>;
+/// The way to one node, as tonic uses it.
+#[derive(Clone)]
+pub(crate) struct Channel {
+    pub(crate) transport: Arc<dyn Transport>,
+    pub(crate) node: Arc<Endpoint>,
+}
 
-    fn challenge(&self, node: NodeIndex, usage: ChallengeUse) -> Attempt<v1::ChallengeReply>;
-    /// Opens sessions for the wallets of a code, or for the wallet of a device if the request has no locator. The
-    /// response headers contain the node's time.
-    fn open(&self, node: NodeIndex, request: v1::OpenRequest) -> Attempt<Response<v1::OpenReply>>;
-    /// Reads a wallet. The request contains the session token and its proof.
-    fn read(
-        &self,
-        node: NodeIndex,
-        method: Read,
-        request: Request<v1::PullRequest>,
-    ) -> Attempt<Frames>;
-    /// Lists the links of a wallet. The request contains the session token and its proof.
-    fn links(&self, node: NodeIndex, request: Request<v1::LinksRequest>) -> Attempt<Links>;
+impl tower::Service<Request<Body>> for Channel {
+    type Response = Response<Body>;
+    type Error = Status;
+    type Future = BoxFuture<'static, Result<Response<Body>, Status>>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Status>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, request: Request<Body>) -> Self::Future {
+        self.transport.send(&self.node, request)
+    }
 }

@@ -1,19 +1,19 @@
 //! Opens sessions: the client requests a challenge, and a member of the wallet signs it.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use crypto::{MemberKeys, es256::SoftwareKey, sign_challenge};
+use crypto::{MemberKeys, es256::SoftwareKey};
 use proto::v1;
-use sync::random::rng;
-use tokio::time;
 use tonic::Response;
 use types::ids::{ClusterId, WalletId};
-use types::{Challenge, ChallengeUse, Suite};
+use types::{Challenge, ChallengeUse, Suite, challenge::CHALLENGE_TAG};
 
 use super::{Client, Deadlines, Reply};
 use crate::error::{ClientError, Refusal, Result, Unavailable};
+use crate::keys::Signer;
 use crate::retry::backoff;
+use crate::runtime::{Instant, sleep};
 use crate::session::Session;
 
 /// A challenge is valid once, at the node that issued it. If that node does not accept the answer within this time,
@@ -24,7 +24,7 @@ impl Client {
     /// Opens a session of `wallet`. The token is bound to `key`.
     pub(crate) async fn open_session(
         &self,
-        member: &dyn MemberKeys,
+        member: &Signer,
         wallet: WalletId,
         key: SoftwareKey,
     ) -> Result<Session> {
@@ -37,7 +37,7 @@ impl Client {
     /// the member is a device, and for all wallets of the member if it is a code.
     pub(crate) async fn open_sessions(
         &self,
-        member: &dyn MemberKeys,
+        member: &Signer,
         wallet: Option<WalletId>,
         key: SoftwareKey,
     ) -> Result<Vec<Session>> {
@@ -51,7 +51,7 @@ impl Client {
             let request = answer_challenge(self, member, wallet, &key).await?;
             let once = Deadlines { overall: ANSWER_FOR, ..deadlines };
             let opened =
-                self.call(once, wallet.as_ref(), |node| self.transport.open(node, request.clone()));
+                self.call(once, wallet.as_ref(), |node| self.methods.open(node, request.clone()));
             let last = match opened.await {
                 Ok(reply) => return Ok(Session::from_reply(&reply, &key)),
                 Err(ClientError::Unavailable(error)) => error.to_string(),
@@ -69,7 +69,7 @@ impl Client {
                 let seconds = deadlines.overall.as_secs();
                 return Err(Unavailable::NotDone { seconds, last }.into());
             }
-            time::sleep(pause).await;
+            sleep(pause).await;
         }
     }
 }
@@ -77,7 +77,7 @@ impl Client {
 /// Requests a challenge, completes it and signs it.
 async fn answer_challenge(
     client: &Client,
-    member: &dyn MemberKeys,
+    member: &Signer,
     wallet: Option<WalletId>,
     session_key: &SoftwareKey,
 ) -> Result<v1::OpenRequest> {
@@ -85,7 +85,7 @@ async fn answer_challenge(
     let usage = if locator.is_some() { ChallengeUse::Recovery } else { ChallengeUse::Session };
     // With the wallet, the call goes to the node that will receive the answer, so that no node has to forward it.
     let challenge = client
-        .call(client.deadlines, wallet.as_ref(), |node| client.transport.challenge(node, usage));
+        .call(client.deadlines, wallet.as_ref(), |node| client.methods.challenge(node, usage));
     let v1::ChallengeReply { nonce, cluster, expires } = challenge.await?;
     let unusable = || Refusal::Cluster {
         code: "challenge".to_owned(),
@@ -102,10 +102,12 @@ async fn answer_challenge(
         ephemeral: *session_key.public(),
         expires_s: expires,
     };
-    let signature = sign_challenge(&mut rng(), member, &challenge)?.signature;
+    let challenge = challenge.encode();
+    let signature =
+        member.signature(CHALLENGE_TAG, &challenge, client.deadlines.overall).await?.signature;
     Ok(v1::OpenRequest {
         locator: locator.map_or_else(Vec::new, |locator| locator.as_bytes().to_vec()).into(),
-        challenge: challenge.encode().into(),
+        challenge: challenge.into(),
         signature: signature.to_vec().into(),
     })
 }

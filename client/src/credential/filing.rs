@@ -18,6 +18,8 @@ use credentials::claim::one_line;
 use credentials::{Binding, Credential, Details, Format, Portability, Thumbprint};
 use sync::record::Record;
 
+pub use crate::naming::{REISSUE, with_remark};
+
 /// Field with the credential's type.
 pub const FIELD_TYPE: &str = "type";
 /// Field with the issuer.
@@ -32,8 +34,6 @@ pub const FIELD_HOLDER_KEY: &str = "holder_key";
 pub const FIELD_SIGNATURE: &str = "signature";
 /// Policy of records that work on every device.
 pub const PORTABLE: &str = "portable";
-/// Policy of credentials that the issuer must issue again for each device.
-pub const REISSUE: &str = "re-issue";
 
 /// A file converted for storage in the wallet.
 #[derive(Clone, PartialEq)]
@@ -79,14 +79,6 @@ pub enum Prospect {
     Lost,
     /// This device is revoked, or the key may be among the records that it does not store.
     Unknown,
-}
-
-/// Adds a remark before the file name extension: `card.txt` and `2` give `card (2).txt`.
-pub fn with_remark(name: &str, remark: &str) -> String {
-    match name.rsplit_once('.').filter(|(stem, _)| !stem.is_empty()) {
-        Some((stem, ending)) => format!("{stem} ({remark}).{ending}"),
-        None => format!("{name} ({remark})"),
-    }
 }
 
 /// Shows lengths only, because the content is private.

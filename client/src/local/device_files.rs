@@ -3,6 +3,7 @@
 //! The blinded name of the record is the key of its file. `here names` stores the encrypted names, so that the file
 //! can be found after another device has deleted the record. The first versions wrote no such rows.
 
+#[cfg(feature = "credentials")]
 use std::collections::BTreeSet;
 
 use types::{Secret, ids::RecordId};
@@ -15,18 +16,20 @@ impl Local {
     /// Returns the device-bound file of the record with this name.
     pub(crate) fn device_file(&self, name: &str) -> Result<Option<Secret>> {
         let open = |row: &[u8]| self.cipher.open_row(&row_name(name), row);
-        let file = self.store()?.get(HERE, &self.blind(name), open)?;
+        let file = self.tables.get(HERE, &self.blind(name), open)?;
         file.map(|file| file.ok_or(LocalError::Damaged("a device-bound file"))).transpose()
     }
 
+    #[cfg(feature = "credentials")]
     pub(crate) fn has_device_files(&self) -> Result<bool> {
-        Ok(self.store()?.count(HERE)? > 0)
+        Ok(self.tables.count(HERE)? > 0)
     }
 
     /// Names of the device-bound files, except for those that the first versions stored.
+    #[cfg(feature = "credentials")]
     pub(crate) fn device_file_names(&self) -> Result<BTreeSet<String>> {
         let mut names = BTreeSet::new();
-        self.store()?.scan(HERE_NAMES, None, |_, row| {
+        self.tables.scan(HERE_NAMES, &[], |_, row| {
             let name = self.open_name(NAME_ROW, row);
             names.insert(name.ok_or(LocalError::Damaged("the name of a device-bound file"))?);
             Ok(())
@@ -50,7 +53,7 @@ impl Local {
         (id, change): (&RecordId, Option<&LocalChange>),
         (name, file): (&str, Option<&[u8]>),
     ) -> Result<()> {
-        self.write(|batch| {
+        self.edit(|batch| {
             self.write_change(batch, id, change)?;
             self.write_file(batch, name, file)
         })
@@ -61,23 +64,25 @@ impl Local {
     pub(crate) fn forget_device_file_names(&self) -> Result<()> {
         let names = self.device_file_names()?;
         self.write(|batch| {
-            names.iter().try_for_each(|name| batch.remove(HERE_NAMES, &self.blind(name)))
+            names.iter().for_each(|name| batch.remove(HERE_NAMES, &self.blind(name)));
+            Ok(())
         })
     }
 
-    fn write_file(&self, batch: &mut Batch<'_>, name: &str, file: Option<&[u8]>) -> Result<()> {
+    fn write_file(&self, batch: &mut Batch, name: &str, file: Option<&[u8]>) -> Result<()> {
         let key = self.blind(name);
         match file {
             None => {
-                batch.remove(HERE, &key)?;
-                batch.remove(HERE_NAMES, &key)
+                batch.remove(HERE, &key);
+                batch.remove(HERE_NAMES, &key);
             }
             Some(file) => {
-                batch.insert(HERE, &key, &*self.cipher.encrypt_row(&row_name(name), file)?)?;
+                batch.insert(HERE, &key, &*self.cipher.encrypt_row(&row_name(name), file)?);
                 let name = self.cipher.encrypt_row(NAME_ROW, name.as_bytes())?;
-                batch.insert(HERE_NAMES, &key, &*name)
+                batch.insert(HERE_NAMES, &key, &*name);
             }
         }
+        Ok(())
     }
 }
 

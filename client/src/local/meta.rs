@@ -17,13 +17,11 @@ const DELETED_ROWS: &str = "deleted/";
 /// Maximum number of versions to search for an edit that was made without knowledge of a deletion.
 const VERSIONS_BACK: usize = 1000;
 const MERGED_ROWS: &str = "merged/";
-/// End of the key range that starts with [`MERGED_ROWS`].
-const MERGED_END: &str = "merged0";
 
 impl Local {
     /// Returns a row: a commit in progress as it is sent, or a note of this device.
     pub(crate) fn row(&self, name: &str) -> Result<Option<Vec<u8>>> {
-        self.store()?.get(META, name, <[u8]>::to_vec)
+        self.tables.get(META, name, <[u8]>::to_vec)
     }
 
     /// Stores or removes a row.
@@ -31,9 +29,12 @@ impl Local {
         if value.is_none() && self.row(name)?.is_none() {
             return Ok(());
         }
-        self.write(|batch| match value {
-            Some(value) => batch.insert(META, name, value),
-            None => batch.remove(META, name),
+        self.write(|batch| {
+            match value {
+                Some(value) => batch.insert(META, name, value),
+                None => batch.remove(META, name),
+            }
+            Ok(())
         })
     }
 
@@ -78,8 +79,8 @@ impl Local {
             return Ok(());
         }
         self.write(|batch| {
-            rows.iter()
-                .try_for_each(|(row, value)| batch.insert(META, row.as_str(), value.as_slice()))
+            rows.iter().for_each(|(row, value)| batch.insert(META, row.as_str(), value.as_slice()));
+            Ok(())
         })
     }
 
@@ -110,7 +111,7 @@ impl Local {
                     let blind = RecordId::from_bytes(self.blind(name));
                     let row = format!("{MERGED_ROWS}{kind}/{blind}");
                     let name = self.cipher.encrypt_row(&row, name.as_bytes())?;
-                    batch.insert(META, row.as_str(), &*name)?;
+                    batch.insert(META, row.as_str(), &*name);
                 }
             }
             Ok(())
@@ -121,7 +122,7 @@ impl Local {
     pub(crate) fn take_merged(&self) -> Result<MergeReport> {
         let mut report = MergeReport::default();
         let mut rows = Vec::new();
-        self.store()?.scan(META, Some(MERGED_ROWS..=MERGED_END), |row, encrypted| {
+        self.tables.scan(META, MERGED_ROWS.as_bytes(), |row, encrypted| {
             let name = self
                 .open_name(row, encrypted)
                 .ok_or(LocalError::Damaged("the result of a merge"))?;
@@ -134,7 +135,10 @@ impl Local {
             Ok(())
         })?;
         if !rows.is_empty() {
-            self.write(|batch| rows.iter().try_for_each(|row| batch.remove(META, row.as_str())))?;
+            self.write(|batch| {
+                rows.iter().for_each(|row| batch.remove(META, row.as_str()));
+                Ok(())
+            })?;
         }
         Ok(report)
     }

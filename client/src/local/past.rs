@@ -7,7 +7,7 @@ use types::hash::tagged_16;
 use types::ids::RecordId;
 use types::limits::TOMBSTONES;
 
-use super::{Fresh, Local, LocalError, META, REMOVED, Result, VALUES, store::Batch};
+use super::{Fresh, Local, LocalError, META, REMOVED, Result, VALUES, table::Batch};
 
 /// Number of values per record.
 const VALUES_MAX: usize = 8;
@@ -53,7 +53,7 @@ impl Local {
             Some((u64::from_be_bytes(*seq), digest.try_into().ok()?))
         };
         let read = |row: &[u8]| row.as_chunks().0.iter().filter_map(parse).collect();
-        Ok(Values(self.store()?.get(VALUES, id.as_bytes(), read)?.unwrap_or_default()))
+        Ok(Values(self.tables.get(VALUES, id.as_bytes(), read)?.unwrap_or_default()))
     }
 
     /// The row of `values` for a record that arrives with head `seq`; `None` if it stays as it is. With `is_first`,
@@ -88,7 +88,7 @@ impl Local {
             Some(Removed { id: RecordId::from_bytes(*id), links: u32::from_be_bytes(*links), name })
         };
         let mut all = Vec::new();
-        self.store()?.scan(REMOVED, None, |place, row| {
+        self.tables.scan(REMOVED, &[], |place, row| {
             let removed = self.cipher.open_row(&removed_row(place), row);
             let removed = removed.and_then(|row| parse(row.expose()));
             all.push(removed.ok_or(LocalError::Damaged("the note of a removal"))?);
@@ -106,7 +106,7 @@ impl Local {
     /// Notes removals after `count` earlier ones. The newest replace the oldest.
     pub(super) fn write_removed(
         &self,
-        batch: &mut Batch<'_>,
+        batch: &mut Batch,
         mut count: u64,
         removed: &[Removed],
     ) -> Result<()> {
@@ -114,11 +114,12 @@ impl Local {
             let place = (count % u64::from(TOMBSTONES)) as u32;
             let name = name.as_deref().unwrap_or_default().as_bytes();
             let row = [&id.as_bytes()[..], &links.to_be_bytes(), name].concat();
-            batch.insert(REMOVED, place, &*self.cipher.encrypt_row(&removed_row(place), &row)?)?;
-            batch.remove(VALUES, id.as_bytes())?;
+            batch.insert(REMOVED, place, &*self.cipher.encrypt_row(&removed_row(place), &row)?);
+            batch.remove(VALUES, id.as_bytes());
             count = count.wrapping_add(1);
         }
-        batch.insert(META, REMOVALS_ROW, count.to_be_bytes().as_slice())
+        batch.insert(META, REMOVALS_ROW, count.to_be_bytes().as_slice());
+        Ok(())
     }
 }
 

@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 
 use crypto::WalletKey;
-use redb::{TableDefinition, Value};
 use sync::record::Record;
 use sync::{draft::RecordChanges, sharing::SyncPolicy};
 use types::{Secret, ids::RecordId};
 use zeroize::Zeroizing;
 
+use super::table::{Column, Table};
 use super::{
     AtHead, BASE, Batch, Bytes16, Change, ChangeInfo, ChangeUpdates, Changes, ENTRIES, Known,
     Local, LocalChange, LocalError, NAMES, PRIVATE, RecordInfo, Result, WORK, entry_of,
@@ -40,7 +40,7 @@ impl Local {
                 Some(AtHead { record: None, .. }) if self.is_omitted(id)? => return Ok(None),
                 Some(base) => (false, base.record),
                 None => match self
-                    .store()?
+                    .tables
                     .get(PRIVATE, id.as_bytes(), |row| self.open_change(id, row))?
                 {
                     Some(Some(LocalChange { change: Change::Put(record), .. })) => {
@@ -90,7 +90,7 @@ impl Local {
 
     /// Version and encoding of a record at the head. An omitted record is empty.
     pub(crate) fn data_at_head(&self, id: &RecordId) -> Result<Option<(u64, Secret)>> {
-        let store = self.store()?;
+        let store = &self.tables;
         let version = store.get(ENTRIES, id.as_bytes(), |row| entry_of(*id, row).version)?;
         let Some(version) = version else { return Ok(None) };
         let data = store
@@ -102,13 +102,13 @@ impl Local {
 
     /// Returns the local change of a record.
     pub(crate) fn change(&self, id: &RecordId) -> Result<Option<LocalChange>> {
-        let change = self.store()?.get(WORK, id.as_bytes(), |row| self.open_change(id, row))?;
+        let change = self.tables.get(WORK, id.as_bytes(), |row| self.open_change(id, row))?;
         change.map(|change| change.ok_or(DAMAGED_CHANGE)).transpose()
     }
 
     /// Returns the encoded record of a local change, or `None` if the change is a deletion.
     pub(crate) fn changed_data(&self, id: &RecordId) -> Result<Option<Secret>> {
-        let change = self.store()?.get(WORK, id.as_bytes(), |row| self.decrypt_change(id, row))?;
+        let change = self.tables.get(WORK, id.as_bytes(), |row| self.decrypt_change(id, row))?;
         let (_, data) = change.flatten().ok_or(DAMAGED_CHANGE)?;
         Ok(data)
     }
@@ -116,7 +116,7 @@ impl Local {
     /// Returns all local changes.
     pub(crate) fn changes(&self) -> Result<Changes> {
         let mut changes = Changes::new();
-        self.store()?.scan(WORK, None, |id, row| {
+        self.tables.scan(WORK, &[], |id, row| {
             let id = RecordId::from_bytes(*id);
             changes.insert(id, self.open_change(&id, row).ok_or(DAMAGED_CHANGE)?);
             Ok(())
@@ -148,29 +148,28 @@ impl Local {
         self.ids_in(WORK)
     }
 
-    fn ids_in<V: Value + 'static>(
-        &self,
-        table: TableDefinition<'_, Bytes16, V>,
-    ) -> Result<Vec<RecordId>> {
+    fn ids_in<V: Column>(&self, table: Table<Bytes16, V>) -> Result<Vec<RecordId>> {
         let mut ids = Vec::new();
-        self.store()?.scan(table, None, |id, _| {
+        self.tables.scan(table, &[], |id, _| {
             ids.push(RecordId::from_bytes(*id));
             Ok(())
         })?;
+        ids.sort_unstable();
         Ok(ids)
     }
 
     /// Describes all local changes, ordered by id, without decrypting them.
     pub(crate) fn change_infos(&self) -> Result<Vec<ChangeInfo>> {
-        let store = self.store()?;
+        let store = &self.tables;
         let mut infos = Vec::new();
-        store.scan(WORK, None, |id, row| {
+        store.scan(WORK, &[], |id, row| {
             let (base, encrypted) = parse_change(row).ok_or(DAMAGED_CHANGE)?;
             let growth = encrypted.map_or(0, |encrypted| self.cipher.counted_size(encrypted));
             let (id, is_deletion) = (RecordId::from_bytes(*id), encrypted.is_none());
             infos.push(ChangeInfo { id, base, is_deletion, growth });
             Ok(())
         })?;
+        infos.sort_unstable_by_key(|info| info.id);
         for info in infos.iter_mut().filter(|info| info.base != 0) {
             let size = |encrypted: &[u8]| self.cipher.counted_size(encrypted);
             info.growth -= store.get(BASE, info.id.as_bytes(), size)?.unwrap_or(0);
@@ -179,7 +178,7 @@ impl Local {
     }
 
     pub(crate) fn change_count(&self) -> Result<u64> {
-        self.store()?.count(WORK)
+        self.tables.count(WORK)
     }
 
     /// Compares the stored changes of `ids` with those that replace them, and returns the differences.
@@ -201,7 +200,7 @@ impl Local {
     /// Total size of all records at the head, in bytes.
     pub(crate) fn size(&self) -> Result<i64> {
         let mut bytes = 0;
-        self.store()?.scan(BASE, None, |_, encrypted| {
+        self.tables.scan(BASE, &[], |_, encrypted| {
             bytes += self.cipher.counted_size(encrypted);
             Ok(())
         })?;
@@ -210,37 +209,37 @@ impl Local {
 
     /// Ids of records that have or had this name, at the head or in a local change.
     pub(crate) fn named(&self, name: &str) -> Result<Vec<RecordId>> {
-        let name = self.blind(name);
-        let [first, last] = [[0; 16], [255; 16]].map(|id| name_row(&name, &id));
         let mut ids = Vec::new();
-        self.store()?.scan(NAMES, Some(&first..=&last), |row, ()| {
+        self.tables.scan(NAMES, &self.blind(name), |row, _| {
             let id = row.last_chunk().expect("16 is less than 32");
             ids.push(RecordId::from_bytes(*id));
             Ok(())
         })?;
+        ids.sort_unstable();
         Ok(ids)
     }
 
     /// Stores, replaces or removes one local change in its own transaction.
     pub(crate) fn set_change(&self, id: &RecordId, change: Option<&LocalChange>) -> Result<()> {
-        self.write(|batch| self.write_change(batch, id, change))
+        self.edit(|batch| self.write_change(batch, id, change))
     }
 
     pub(super) fn write_change(
         &self,
-        batch: &mut Batch<'_>,
+        batch: &mut Batch,
         id: &RecordId,
         change: Option<&LocalChange>,
     ) -> Result<()> {
         let Some(LocalChange { base, change }) = change else {
-            batch.remove(PRIVATE, id.as_bytes())?;
-            return batch.remove(WORK, id.as_bytes());
+            batch.remove(PRIVATE, id.as_bytes());
+            batch.remove(WORK, id.as_bytes());
+            return Ok(());
         };
         let version = base.to_be_bytes();
         let row = match change {
             Change::Delete => [&[DELETE][..], &version].concat(),
             Change::Put(record) => {
-                batch.insert(NAMES, &self.name_row(&record.name, id), ())?;
+                batch.insert(NAMES, &self.name_row(&record.name, id), &[]);
                 let data = record.encode();
                 let encrypted = self.cipher.encrypt(id, base | UNVERIFIED, &data)?;
                 [&[PUT][..], &version, &encrypted].concat()
@@ -251,17 +250,14 @@ impl Local {
             if is_private { PRIVATE } else { WORK },
             id.as_bytes(),
             Zeroizing::new(row).as_slice(),
-        )
+        );
+        Ok(())
     }
 
     /// Key of the name index: blinded name and record id.
     pub(crate) fn name_row(&self, name: &str, id: &RecordId) -> [u8; 32] {
-        name_row(&self.blind(name), id.as_bytes())
+        [self.blind(name), *id.as_bytes()].concat().try_into().expect("16 and 16 are 32")
     }
-}
-
-fn name_row(blind: &[u8; 16], id: &[u8; 16]) -> [u8; 32] {
-    [*blind, *id].concat().try_into().expect("16 and 16 are 32")
 }
 
 /// Splits a row of `work` into the base version and the encrypted record, which is missing for a deletion.

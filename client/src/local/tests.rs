@@ -3,10 +3,19 @@ use std::sync::{Arc, Mutex};
 use std::{io, thread};
 
 use rand::{SeedableRng, rngs::StdRng};
-use redb::BackendError;
+use redb::{BackendError, StorageBackend};
 use sync::record::Record;
 
 use super::*;
+use crate::store::DirectoryStore;
+
+fn load(
+    store: Result<DirectoryStore>,
+    key: LocalKey,
+    new: Option<WalletId>,
+) -> Result<Option<Local>> {
+    Local::open(Arc::new(store?), key, new)
+}
 
 /// In-memory disk that keeps an image of its contents at each sync.
 #[derive(Clone, Debug, Default)]
@@ -58,7 +67,7 @@ fn key(seed: u64) -> LocalKey {
 
 /// Creates a copy with a local change for each of `count` records.
 fn create(disk: &Disk, count: u8) -> Local {
-    let local = Local::open_on(disk.clone(), key(1), Some(WALLET)).unwrap().unwrap();
+    let local = load(DirectoryStore::open_on(disk.clone()), key(1), Some(WALLET)).unwrap().unwrap();
     for number in 0..count {
         put(&local, number);
     }
@@ -66,7 +75,7 @@ fn create(disk: &Disk, count: u8) -> Local {
 }
 
 fn open(disk: &Disk) -> Result<Option<Local>, LocalError> {
-    Local::open_on(disk.clone(), key(1), None)
+    load(DirectoryStore::open_on(disk.clone()), key(1), None)
 }
 
 fn id(number: u8) -> RecordId {
@@ -124,15 +133,15 @@ fn a_copy_whose_creation_was_interrupted_is_created_again() {
     for image in images {
         assert!(open(&Disk::with_image(image.clone())).is_err(), "redb does not open it");
         std::fs::write(&path, image).unwrap();
-        assert!(Local::open(&path, key(1), None).unwrap().is_none());
-        Local::open(&path, key(1), Some(WALLET)).unwrap().unwrap();
+        assert!(load(DirectoryStore::open_file(&path), key(1), None).unwrap().is_none());
+        load(DirectoryStore::open_file(&path), key(1), Some(WALLET)).unwrap().unwrap();
     }
 
     // A copy with data is kept, even if its beginning is lost.
     let mut damaged = disk.live.lock().unwrap().clone();
     damaged[..4096].fill(0);
     std::fs::write(&path, &damaged).unwrap();
-    assert!(Local::open(&path, key(1), Some(WALLET)).is_err());
+    assert!(load(DirectoryStore::open_file(&path), key(1), Some(WALLET)).is_err());
     assert!(std::fs::read(&path).unwrap() == damaged);
 }
 
@@ -171,7 +180,7 @@ fn names_and_bodies_are_encrypted_and_another_key_opens_nothing() {
     assert!(!contains(b"planted"));
     assert!(contains(WALLET.as_bytes()), "the search finds plain text");
 
-    let other = Local::open_on(disk.clone(), key(9), None).map(drop);
+    let other = load(DirectoryStore::open_on(disk.clone()), key(9), None).map(drop);
     assert!(matches!(other, Err(LocalError::Damaged(_))));
     assert_eq!(open(&disk).unwrap().unwrap().changes().unwrap()[&id(2)], deletion);
 }
@@ -211,14 +220,14 @@ fn readers_see_complete_and_current_commits_beside_a_writer() {
     const RECORDS: u8 = 200;
     let home = tempfile::tempdir().unwrap();
     let path = home.path().join("copy");
-    let local = Local::open(&path, key(1), Some(WALLET)).unwrap().unwrap();
+    let local = load(DirectoryStore::open_file(&path), key(1), Some(WALLET)).unwrap().unwrap();
     let committed = AtomicUsize::new(0);
     thread::scope(|scope| {
         for _ in 0..3 {
             scope.spawn(|| {
                 while committed.load(Ordering::SeqCst) < usize::from(RECORDS) {
                     let before = committed.load(Ordering::SeqCst);
-                    let read = Local::read(&path, key(1)).unwrap().unwrap();
+                    let read = load(DirectoryStore::read(&path), key(1), None).unwrap().unwrap();
                     let changes = read.changes().unwrap();
                     assert!(changes.len() >= before, "{} of {before}", changes.len());
                     for id in changes.keys() {
@@ -239,11 +248,11 @@ fn readers_see_complete_and_current_commits_beside_a_writer() {
 fn a_reader_does_not_repair_the_file() {
     let home = tempfile::tempdir().unwrap();
     let (path, left) = (home.path().join("copy"), home.path().join("left"));
-    let local = Local::open(&path, key(1), Some(WALLET)).unwrap().unwrap();
+    let local = load(DirectoryStore::open_file(&path), key(1), Some(WALLET)).unwrap().unwrap();
     put(&local, 1);
     std::fs::copy(&path, &left).unwrap();
     let before = std::fs::read(&left).unwrap();
-    let read = Local::read(&left, key(1)).unwrap().unwrap();
+    let read = load(DirectoryStore::read(&left), key(1), None).unwrap().unwrap();
     assert_eq!(read.changes().unwrap(), local.changes().unwrap());
     drop(read);
     assert!(std::fs::read(&left).unwrap() == before);
@@ -253,14 +262,15 @@ fn a_reader_does_not_repair_the_file() {
 fn a_file_that_is_read_in_place_is_current_until_another_process_changes_it() {
     let home = tempfile::tempdir().unwrap();
     let path = home.path().join("copy");
-    let local = Local::open(&path, key(1), Some(WALLET)).unwrap().unwrap();
+    let local = load(DirectoryStore::open_file(&path), key(1), Some(WALLET)).unwrap().unwrap();
     put(&local, 1);
     let changes = local.changes().unwrap();
     drop(local);
-    let read = Local::read_in_place(&path, key(1)).unwrap().unwrap();
+    let file = Arc::new(DirectoryStore::read_in_place(&path).unwrap());
+    let read = Local::open(file.clone(), key(1), None).unwrap().unwrap();
     assert_eq!(read.changes().unwrap(), changes);
     assert!(read.set_change(&id(1), None).is_err());
-    assert!(read.is_current().unwrap());
-    put(&Local::open(&path, key(1), None).unwrap().unwrap(), 2);
-    assert!(!read.is_current().unwrap());
+    assert!(file.is_current().unwrap());
+    put(&load(DirectoryStore::open_file(&path), key(1), None).unwrap().unwrap(), 2);
+    assert!(!file.is_current().unwrap());
 }

@@ -29,10 +29,11 @@ impl Local {
     /// Removes the commits in progress and all local changes.
     pub(crate) fn discard(&self) -> Result<()> {
         let ids = self.changed_ids()?;
-        self.write(|batch| {
-            batch.remove(META, PENDING)?;
-            batch.remove(META, REVOCATION)?;
-            ids.iter().try_for_each(|id| batch.remove(WORK, id.as_bytes()))
+        self.edit(|batch| {
+            batch.remove(META, PENDING);
+            batch.remove(META, REVOCATION);
+            ids.iter().for_each(|id| batch.remove(WORK, id.as_bytes()));
+            Ok(())
         })
     }
 
@@ -54,43 +55,43 @@ impl Local {
         let mut bytes = Vec::new();
         ciborium::into_writer(&state, &mut bytes).expect("a Vec accepts any length");
         self.write(|batch| {
-            batch.insert(META, STATE_ROW, &*self.cipher.encrypt_row(STATE_ROW, &bytes)?)?;
+            batch.insert(META, STATE_ROW, &*self.cipher.encrypt_row(STATE_ROW, &bytes)?);
             // A revocation in progress followed the old head, so the cluster can no longer accept it.
-            batch.remove(META, REVOCATION)?;
+            batch.remove(META, REVOCATION);
             if update.settles_pending {
-                batch.remove(META, PENDING)?;
+                batch.remove(META, PENDING);
             }
             for link in update.links {
                 let (n, link) = (link.link().n, link.to_stored());
-                batch.insert(LINKS, n, &*self.cipher.encrypt_row(&link_row(n), &link)?)?;
+                batch.insert(LINKS, n, &*self.cipher.encrypt_row(&link_row(n), &link)?);
             }
             // The history ends here, also if this device has left a longer one.
-            batch.remove(HEADS, last.saturating_add(1))?;
+            batch.remove(HEADS, last.saturating_add(1));
             for (hash, seq) in update.head_hashes.iter().rev().zip((1..=last).rev()) {
-                batch.insert(HEADS, seq, hash.as_bytes())?;
+                batch.insert(HEADS, seq, hash.as_bytes());
             }
             for (Fresh { entry, data }, values) in update.fresh.iter().zip(&values) {
                 let (id, encoded) = (&entry.id, entry.encode());
                 let row = encoded.last_chunk::<40>().expect("an entry has 56 bytes");
-                batch.insert(ENTRIES, id.as_bytes(), row)?;
+                batch.insert(ENTRIES, id.as_bytes(), row);
                 let encrypted = self.cipher.encrypt(id, entry.version, data.expose())?;
-                batch.insert(BASE, id.as_bytes(), &*encrypted)?;
+                batch.insert(BASE, id.as_bytes(), &*encrypted);
                 if let Some(values) = values {
-                    batch.insert(VALUES, id.as_bytes(), values.as_slice())?;
+                    batch.insert(VALUES, id.as_bytes(), values.as_slice());
                 }
             }
             for row in update.name_rows {
-                batch.insert(NAMES, row, ())?;
+                batch.insert(NAMES, row, &[]);
             }
             for id in update.removed {
-                batch.remove(ENTRIES, id.as_bytes())?;
-                batch.remove(BASE, id.as_bytes())?;
+                batch.remove(ENTRIES, id.as_bytes());
+                batch.remove(BASE, id.as_bytes());
             }
             if let Some(count) = removals {
                 self.write_removed(batch, count, &removed)?;
             }
             for row in &removed_names {
-                batch.remove(NAMES, row)?;
+                batch.remove(NAMES, row);
             }
             for (id, change) in update.changes {
                 self.write_change(batch, id, change.as_ref())?;

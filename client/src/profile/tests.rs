@@ -4,6 +4,7 @@ use tempfile::TempDir;
 
 use super::*;
 use crate::error::{Class, ClientError};
+use crate::place::KEYS;
 
 /// A new profile with settings and keys, and its directory.
 fn profile() -> (TempDir, PathBuf, Profile) {
@@ -55,7 +56,7 @@ fn only_the_owner_can_access_a_profile() {
 
 #[test]
 fn one_process_at_a_time_changes_a_profile_and_any_reads_it() {
-    let (_home, dir, mut profile) = profile();
+    let (_home, dir, profile) = profile();
     let holder = format!("process {} uses", process::id());
     assert_error(Profile::open(&dir).unwrap_err(), &holder, Class::Unavailable);
     assert_eq!(Profile::read_only(&dir).unwrap().settings().unwrap(), settings());

@@ -1,21 +1,28 @@
 //! Methods of released versions. Each one calls a handle or a [`Recovery`], and new methods do not go here.
 
-use std::collections::BTreeSet;
+#[cfg(all(feature = "credentials", feature = "directory"))]
 use std::path::Path;
 
-use crypto::{RecoveryCode, export::Password, opaque::Handle};
+use crypto::RecoveryCode;
 use futures::future::BoxFuture;
-use serde_json::Value;
-use types::{MemberId, Secret};
+use types::MemberId;
+#[cfg(feature = "credentials")]
+use {
+    crate::credential::status::{Check, TrustAnchors},
+    crate::credential::{Filed, Filing, Item, Prospect, Refiled},
+    crate::{Imported, Password, Record, RecordInfo, Secret},
+    serde_json::Value,
+    std::collections::BTreeSet,
+};
 
 use super::{
-    Action, Authority, Device, Exposure, Imported, Keep, PairingRequest, PassphraseAccess,
-    RecoverOptions, Recovery, RecoveryReport, Storage, Wallet,
+    Action, Authority, Device, Exposure, Keep, PairingRequest, RecoverOptions, Recovery,
+    RecoveryReport, Storage, Wallet,
 };
-use crate::credential::status::{Check, TrustAnchors};
-use crate::credential::{Filed, Filing, Item, Prospect, Refiled};
 use crate::error::{AccessError, Result};
-use crate::{Account, Record, RecordInfo, Settings};
+use crate::{Account, Settings};
+#[cfg(feature = "passphrase")]
+use crate::{Handle, PassphraseAccess};
 
 /// Defines a method that passes its arguments to a method of a handle.
 macro_rules! alias {
@@ -52,22 +59,36 @@ impl Wallet {
 
     alias!(async fn renew_recovery_code(&mut self, authority: Authority<'_>, keep: &Keep, announce: impl FnOnce(&RecoveryCode))
         -> Result<()> => recovery().renew_code);
+    #[cfg(feature = "passphrase")]
     alias!(async fn set_passphrase(&mut self, code: &RecoveryCode, passphrase: &str, announce: impl FnOnce(&Handle))
         -> Result<(), AccessError> => recovery().set_passphrase);
 
+    #[cfg(feature = "credentials")]
     alias!(fn file(&mut self, filing: Filing) -> Result<()> => credentials_mut().put);
+    #[cfg(feature = "credentials")]
     alias!(fn add_file(&mut self, filing: Filing) -> Result<Filed> => credentials_mut().add);
+    #[cfg(feature = "credentials")]
     alias!(fn kept_here(&self, name: &str) -> Result<Option<Secret>> => credentials().kept_here);
+    #[cfg(feature = "credentials")]
     alias!(fn content(&self, record: &Record) -> Result<Option<Secret>> => credentials().content);
+    #[cfg(feature = "credentials")]
     alias!(fn stray_files(&self) -> Result<Vec<Filing>> => credentials().stray_files);
+    #[cfg(feature = "credentials")]
     alias!(fn is_only_here(&self, name: &str) -> Result<bool> => credentials().is_only_here);
+    #[cfg(feature = "credentials")]
     alias!(fn holder_keys(&self) -> Result<BTreeSet<String>> => credentials().holder_keys);
+    #[cfg(feature = "credentials")]
     alias!(fn prospects(&self) -> Result<impl FnMut(&RecordInfo) -> Result<Prospect>> => credentials().prospects);
+    #[cfg(feature = "credentials")]
     alias!(fn refile_kept(&mut self) -> Result<Vec<Refiled>> => credentials_mut().refile_kept);
+    #[cfg(feature = "credentials")]
     alias!(fn status(&self, record: &Record) -> Result<Option<Check>> => credentials().status);
+    #[cfg(feature = "credentials")]
     alias!(fn set_trust_anchors(&mut self, anchors: &TrustAnchors)
         -> Result<()> => credentials_mut().set_trust_anchors);
+    #[cfg(feature = "credentials")]
     alias!(async fn refresh_status(&mut self) -> Result<()> => credentials_mut().refresh_status);
+    #[cfg(feature = "credentials")]
     alias!(fn credential(&self, record: &Record) -> Result<Option<Item>> => credentials().parse);
 
     alias!(async fn history(&mut self) -> Result<Vec<Action>> => audit().history);
@@ -79,18 +100,28 @@ impl Wallet {
     alias!(async fn unbind(&mut self, code: &RecoveryCode) -> Result<()> => ownership().unbind);
     alias!(async fn erase(&mut self, code: &RecoveryCode) -> Result<()> => ownership().erase);
 
+    #[cfg(feature = "credentials")]
     alias!(async fn export(&mut self) -> Result<(Vec<u8>, Password)> => transfer_mut().export);
+    #[cfg(feature = "credentials")]
     alias!(async fn export_available(&mut self)
         -> Result<(Vec<u8>, Password, Vec<String>)> => transfer_mut().export_available);
+    #[cfg(feature = "credentials")]
     alias!(fn import(&mut self, file: &[u8], password: &str) -> Result<Imported, AccessError> => transfer_mut().import);
+    #[cfg(feature = "credentials")]
     alias!(fn import_available(&mut self, file: &[u8], password: &str)
         -> Result<Imported, AccessError> => transfer_mut().import_available);
+    #[cfg(feature = "credentials")]
     alias!(fn migration_object(&self) -> Result<(String, Password)> => transfer().migration_object);
+    #[cfg(feature = "credentials")]
     alias!(fn missing_from_migration(&self) -> Result<Vec<String>> => transfer().missing_from_migration);
+    #[cfg(all(feature = "credentials", feature = "directory"))]
     alias!(fn keep_migration_file(&mut self, file: Option<(&Path, &Password)>)
         -> Result<()> => transfer_mut().keep_migration_file);
+    #[cfg(all(feature = "credentials", feature = "directory"))]
     alias!(fn update_migration_file(&mut self) -> Result<()> => transfer_mut().update_migration_file);
+    #[cfg(feature = "credentials")]
     alias!(fn transaction_log(&self) -> Result<Vec<Value>> => transfer().transaction_log);
+    #[cfg(feature = "credentials")]
     alias!(fn set_transaction_log(&mut self, transactions: &[Value])
         -> Result<()> => transfer_mut().set_transaction_log);
 
@@ -136,6 +167,7 @@ impl Wallet {
     }
 }
 
+#[cfg(feature = "passphrase")]
 impl PassphraseAccess {
     /// See [`Recovery::plan`].
     pub async fn plan(

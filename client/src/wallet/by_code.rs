@@ -1,6 +1,6 @@
 //! Finds and verifies the wallet of a member that is no device: a recovery code or passphrase, or a revoker.
 
-use crypto::{MemberKeys, SoftwareMember, es256::SoftwareKey};
+use crypto::{MemberKeys, es256::SoftwareKey};
 use sync::random::rng;
 use sync::restored::preview;
 use sync::verify::{Received, Verified, verify};
@@ -10,6 +10,7 @@ use super::restored::{continue_pull, send_continuation};
 use crate::client::Client;
 use crate::error::{Refusal, Result, Usage, Violation};
 use crate::fetch;
+use crate::keys::Signer;
 use crate::session::Session;
 
 /// The wallet of a code, with its present members.
@@ -21,7 +22,7 @@ pub(super) struct Opened {
 }
 
 impl Opened {
-    async fn read(client: &Client, session: Session, code: &SoftwareMember) -> Result<Self> {
+    async fn read(client: &Client, session: Session, code: &Signer) -> Result<Self> {
         let stored = match fetch::pull(client, &session, &fetch::request(&session, None)).await {
             // Only the journal of a lost cluster knows the wallet.
             Err(error) if error.is_not_found() => None,
@@ -45,7 +46,7 @@ impl Opened {
     }
 
     /// Returns a state that the cluster has. After a restore, commits the journal's links first.
-    pub(super) async fn commit(self, client: &Client, code: &SoftwareMember) -> Result<Verified> {
+    pub(super) async fn commit(self, client: &Client, code: &Signer) -> Result<Verified> {
         let Self { session, verified, continuation } = self;
         let Some(continuation) = continuation else { return Ok(verified) };
         send_continuation(client, &continuation, "").await?;
@@ -57,7 +58,7 @@ impl Opened {
 /// Finds and verifies the only wallet of a code, or the `chosen` one. Changes nothing.
 pub(super) async fn open_by_code(
     client: &Client,
-    code: &SoftwareMember,
+    code: &Signer,
     chosen: Option<WalletId>,
 ) -> Result<Opened> {
     let key = SoftwareKey::generate(&mut rng());
@@ -75,7 +76,7 @@ pub(super) async fn open_by_code(
     }
 }
 
-fn verify_as(code: &SoftwareMember, wallet: WalletId, received: &Received) -> Result<Verified> {
+fn verify_as(code: &Signer, wallet: WalletId, received: &Received) -> Result<Verified> {
     let verified = verify(wallet, None, &[], code, received)?;
     if !signed_itself_in(code.member(), &verified.links) {
         return Err(Violation::ForgedCode.into());

@@ -10,7 +10,7 @@ use sync::random::rng;
 use types::{MemberId, MemberKind, MemberState, Secret};
 
 use super::handles::{Members, RecoverySecrets};
-use super::{Device, Keep, PassphraseAccess, Wallet};
+use super::{Device, Keep, Wallet};
 use crate::error::{Refusal, Result};
 
 /// Codes that the user must write down now. The SDK deletes them once the cluster has confirmed the wallet.
@@ -49,7 +49,8 @@ pub enum Authority<'a> {
     /// The present recovery code.
     Code(&'a RecoveryCode),
     /// The recovery passphrase, for an owner who has lost the code.
-    Passphrase(&'a PassphraseAccess),
+    #[cfg(feature = "passphrase")]
+    Passphrase(&'a super::PassphraseAccess),
 }
 
 impl RecoverySecrets<'_> {
@@ -67,15 +68,32 @@ impl RecoverySecrets<'_> {
         keep: &Keep,
         announce: impl FnOnce(&RecoveryCode),
     ) -> Result<()> {
-        let signer = match authority {
+        let announce = |code: &RecoveryCode| {
+            announce(code);
+            Ok(())
+        };
+        self.try_renew_code(authority, keep, announce).await?
+    }
+
+    /// Like [`Self::renew_code`], but changes nothing if `announce` fails. The inner result is that of `announce`.
+    pub async fn try_renew_code<E>(
+        &mut self,
+        authority: Authority<'_>,
+        keep: &Keep,
+        announce: impl FnOnce(&RecoveryCode) -> Result<(), E>,
+    ) -> Result<Result<(), E>> {
+        let signer: std::sync::Arc<SoftwareMember> = match authority {
             Authority::Code(code) => code.member_keys().into(),
+            #[cfg(feature = "passphrase")]
             Authority::Passphrase(access) => access.member.clone(),
         };
         self.wallet.check_code(&signer).await?;
         keep.check(&self.wallet.known()?.membership)?;
         let new = RecoveryCode::generate(&mut rng());
-        announce(&new);
-        self.replace(&signer, &new.member_keys(), keep).await
+        if let Err(error) = announce(&new) {
+            return Ok(Err(error));
+        }
+        self.replace(&signer, &new.member_keys(), keep).await.map(Ok)
     }
 
     /// Adds a recovery code or passphrase with the authority of `signer`, and revokes the members that it replaces.

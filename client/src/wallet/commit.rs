@@ -5,9 +5,8 @@
 //! records and still accepts revocations. It is stored next to that commit and sent first. Both follow the same head,
 //! so the cluster accepts at most one of them, and the other one is built again on top of it.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use crypto::WalletKey;
@@ -15,19 +14,16 @@ use prost::Message;
 use proto::v1;
 use sync::draft::{self, Chain, Draft, RecordChanges};
 use sync::keyring::Keyring;
-use sync::record::Record;
-use tokio::time;
 use types::commit::RecordHeader;
 use types::ids::RecordId;
 use types::{Commit, LinkPayload, SignedLink, accept};
 
-use super::Wallet;
+use super::{Wallet, sent::SentRecords};
 use crate::clock;
 use crate::error::{ClientError, Result, Unavailable};
-use crate::local::{
-    AtHead, Change, Changes, Fresh, Known, LocalChange, LocalError, PENDING, REVOCATION, Update,
-};
+use crate::local::{Changes, Fresh, Known, LocalError, PENDING, REVOCATION, Update};
 use crate::retry::backoff;
+use crate::runtime::{Instant, sleep};
 
 /// Maximum idle time of a decrypted wallet key in memory.
 const KEY_IDLE: Duration = Duration::from_secs(5 * 60);
@@ -48,13 +44,15 @@ pub(super) struct Pending {
     message: v1::Commit,
     /// The local state after acceptance. `None` if the commit was loaded from the local copy.
     after: Option<(Known, Vec<Fresh>)>,
+    /// [`crate::local::Local::edits`] when the commit was built.
+    edits: Option<u64>,
 }
 
 impl Pending {
     fn parse(bytes: &[u8]) -> Result<Self, LocalError> {
         let message = v1::Commit::decode(bytes).map_err(|_| DAMAGED)?;
         let commit = Commit::try_from(&message).map_err(|_| DAMAGED)?;
-        Ok(Self { commit, message, after: None })
+        Ok(Self { commit, message, after: None, edits: None })
     }
 
     /// Whether the commit revokes a member and changes no record. Such a commit is sent before record commits.
@@ -97,11 +95,33 @@ impl Wallet {
         Ok(draft::commit(self.known.as_ref(), chain, changes, &self.member, clock::now_s())?)
     }
 
+    /// Adds the signatures of an outside key to a commit. Returns whether it lacked any.
+    pub(super) async fn sign(&self, commit: &mut Commit) -> Result<bool> {
+        Ok(self.member.complete(commit, self.client.deadlines.overall).await?)
+    }
+
+    /// Asks an outside key for the agreements that open the wallet key: at the known head, after the commit in progress,
+    /// and after the `further` links.
+    pub(super) async fn prepare_keys(&self, further: &[SignedLink]) -> Result<()> {
+        if self.member.is_outside() {
+            let pending = self.pending_records()?.map(|pending| pending.commit.links);
+            for links in [&self.local.links()?, &pending.unwrap_or_default(), further] {
+                self.member.prepare_grant(links, self.client.deadlines.overall).await?;
+            }
+        }
+        Ok(())
+    }
+
     /// Builds a commit on top of the known head and stores it. After a restart the same bytes are sent again.
     pub(super) fn draft(&mut self, chain: Chain, changes: RecordChanges) -> Result<Pending> {
         let Draft { commit, after, fresh } = self.sign_commit(chain, changes)?;
         let message = v1::Commit::from(&commit);
-        let pending = Pending { commit, message, after: Some((after, fresh)) };
+        let pending = Pending {
+            commit,
+            message,
+            after: Some((after, fresh)),
+            edits: Some(self.local.edits()),
+        };
         let row = if pending.is_revocation() { REVOCATION } else { PENDING };
         self.local.set_row(row, Some(&pending.message.encode_to_vec()))?;
         // Also within a batch: it is on disk before it is sent.
@@ -127,7 +147,9 @@ impl Wallet {
         mut next: impl FnMut(&mut Self) -> Result<Option<Pending>>,
     ) -> Result<Option<Commit>> {
         let (started, mut attempts) = (Instant::now(), 0);
-        while let Some(mut pending) = next(self)? {
+        loop {
+            self.prepare_keys(&[]).await?;
+            let Some(mut pending) = next(self)? else { return Ok(None) };
             match self.send(&mut pending, "").await {
                 Ok(()) => return Ok(Some(pending.commit)),
                 // The next attempt conflicts with the head that this adds.
@@ -143,9 +165,8 @@ impl Wallet {
             if attempts >= ATTEMPTS_MAX && started.elapsed() > self.client.deadlines.overall {
                 return Err(Unavailable::Contended { attempts }.into());
             }
-            time::sleep(backoff(attempts)).await;
+            sleep(backoff(attempts)).await;
         }
-        Ok(None)
     }
 
     /// Completes a revocation that was started earlier. Leaves a record commit in progress alone, because it must not
@@ -164,7 +185,11 @@ impl Wallet {
     pub(super) async fn send(&mut self, pending: &mut Pending, token: &str) -> Result<()> {
         let creates_wallet = pending.commit.head.head().seq == 1;
         let token = creates_wallet.then_some(token);
-        match self.push_commit(&pending.message, token).await {
+        if self.sign(&mut pending.commit).await? {
+            pending.message = (&pending.commit).into();
+        }
+        self.local.flush().await?;
+        match self.push_commit(&self.client.clone(), &pending.message, token).await {
             Ok(()) => {}
             Err(error @ ClientError::Refused(_)) if !error.is_conflict() => {
                 self.forget(pending)?;
@@ -186,14 +211,17 @@ impl Wallet {
     /// same old head.
     fn apply(&mut self, pending: &mut Pending) -> Result<()> {
         let commit = &pending.commit;
-        let (known, fresh, changes) = match pending.after.take() {
-            Some((known, fresh)) => {
-                // The commit was built in this call, so it contains the latest changes of its records.
+        let (mut known, fresh, changes) = match pending.after.take() {
+            // The commit contains the latest changes of its records.
+            Some((known, fresh)) if pending.edits == Some(self.local.edits()) => {
                 let changes = record_ids(commit, &fresh).map(|id| (id, None)).collect();
                 (known, fresh, changes)
             }
-            None => {
-                let (known, fresh) = (self.known_after(commit)?, self.decrypt(commit)?);
+            after => {
+                let (known, fresh) = match after {
+                    Some(after) => after,
+                    None => (self.known_after(commit)?, self.decrypt(commit)?),
+                };
                 let mut changes = Changes::new();
                 for id in record_ids(commit, &fresh) {
                     changes.extend(self.local.change(&id)?.map(|change| (id, change)));
@@ -208,6 +236,8 @@ impl Wallet {
                 (known, fresh, changes)
             }
         };
+        // An outside key signs after the commit is built.
+        known.head = commit.head;
         self.local.note_deleted(&commit.removed)?;
         self.local.apply(&Update {
             known: &known,
@@ -274,49 +304,4 @@ impl Wallet {
 /// Ids of the records that a commit writes or removes.
 fn record_ids(commit: &Commit, fresh: &[Fresh]) -> impl Iterator<Item = RecordId> {
     fresh.iter().map(|fresh| fresh.entry.id).chain(commit.removed.iter().copied())
-}
-
-/// Record changes of an accepted commit. Later local changes are based on them.
-pub(super) struct SentRecords {
-    written: BTreeMap<RecordId, AtHead>,
-    removed: Vec<RecordId>,
-}
-
-impl SentRecords {
-    pub(super) fn new(commit: &Commit, fresh: &[Fresh]) -> Self {
-        let written = fresh.iter().map(|fresh| (fresh.entry.id, fresh.at_head())).collect();
-        Self { written, removed: commit.removed.clone() }
-    }
-
-    /// Returns the record as the commit left it.
-    pub(super) fn at_head(&self, id: &RecordId) -> Option<AtHead> {
-        self.written.get(id).cloned()
-    }
-
-    /// Removes local changes that the commit contains, and rebases later ones on it. `is_taken` tells which record
-    /// ids are in use.
-    pub(super) fn settle(
-        &self,
-        mut changes: Changes,
-        is_taken: impl Fn(&RecordId) -> bool,
-    ) -> Changes {
-        let sent = |id: &RecordId| self.written.get(id)?.record.as_ref().map(Record::encode);
-        changes.retain(|id, change| match &change.change {
-            Change::Put(record) => sent(id).is_none_or(|sent| sent != record.encode()),
-            Change::Delete => !self.removed.contains(id),
-        });
-        for (id, AtHead { version, .. }) in &self.written {
-            if let Some(change) = changes.get_mut(id) {
-                change.base = *version;
-            }
-        }
-        for id in &self.removed {
-            // The record was written again after its deletion was sent. Ids are never reused, so it gets a new one.
-            if let Some(LocalChange { base, change }) = changes.remove(id) {
-                let again = id.again_free(base, |id| is_taken(id) || changes.contains_key(id));
-                changes.insert(again, LocalChange { base: 0, change });
-            }
-        }
-        changes
-    }
 }

@@ -1,15 +1,15 @@
 //! Connection settings of a wallet, how the profile stores them, and the session for reading.
 
-use crypto::{MemberKeys, Secret32, SoftwareMember, es256::SoftwareKey};
+use crypto::{MemberKeys, Secret32, es256::SoftwareKey};
 use futures::future::BoxFuture;
 use sync::random::rng;
 
 use super::Wallet;
-use crate::builder::ClientBuilder;
-use crate::client::{Client, Deadlines};
+use crate::client::Deadlines;
 use crate::error::{ClientError, Refusal, Result};
-use crate::profile::Settings;
+use crate::keys::Signer;
 use crate::session::{Session, export::ExportedSession};
+use crate::settings::Settings;
 
 /// Note that the cluster has called the wallet erased.
 pub(super) const ERASED_NOTE: &str = "erased";
@@ -18,10 +18,8 @@ impl Wallet {
     /// Replaces the endpoints and the CA, and stores them in the profile. Fails with [`crate::Usage`] if the settings
     /// are invalid. Nothing changes then.
     pub fn reconnect(&mut self, settings: Settings) -> Result<()> {
-        let client = builder(&settings).build()?;
-        if let Some(profile) = &self.profile {
-            profile.write_settings(&settings)?;
-        }
+        let client = self.client.rebuild(&settings).build()?;
+        self.place.write_settings(&settings)?;
         (self.settings, self.client, self.session) = (settings, client, None);
         self.unsaved_since = None;
         Ok(())
@@ -31,7 +29,7 @@ impl Wallet {
     /// this wallet: after a successful pull or push, when the wallet is dropped. Fails with [`crate::Usage`] if the
     /// settings are invalid. Nothing changes then.
     pub fn try_settings(&mut self, settings: Settings) -> Result<()> {
-        self.client = builder(&settings).build()?;
+        self.client = self.client.rebuild(&settings).build()?;
         self.unsaved_since = Some(self.known()?.head.hash());
         (self.settings, self.session) = (settings, None);
         Ok(())
@@ -41,17 +39,21 @@ impl Wallet {
     pub(super) fn save_settings_if_reached(&mut self) -> Result<()> {
         let Some(before) = self.unsaved_since else { return Ok(()) };
         let reached = self.session.is_some() || self.known()?.head.hash() != before;
-        if let (true, Some(profile)) = (reached, &self.profile) {
-            profile.write_settings(&self.settings)?;
+        if reached {
+            self.place.write_settings(&self.settings)?;
             self.unsaved_since = None;
         }
         Ok(())
     }
 
-    /// Sets the deadlines of all further calls. The profile does not store them. Fails with [`crate::Usage`] if the
+    /// Sets the deadlines of all further calls. The profile does not store them. Another limit for connecting needs
+    /// connections of its own. Fails with [`crate::Usage`] if the
     /// settings of this wallet are invalid.
     pub fn set_deadlines(&mut self, deadlines: Deadlines) -> Result<()> {
-        self.client = builder(&self.settings).deadlines(deadlines).build()?;
+        self.client = match deadlines.connect == self.client.deadlines.connect {
+            true => self.client.with_deadlines(deadlines),
+            false => self.client.rebuild(&self.settings).deadlines(deadlines).build()?,
+        };
         Ok(())
     }
 
@@ -75,8 +77,8 @@ impl Wallet {
     }
 
     /// The member that reads the wallet.
-    pub(super) fn reader(&self) -> &SoftwareMember {
-        self.code.as_deref().unwrap_or(&self.member)
+    pub(super) fn reader(&self) -> &Signer {
+        self.code.as_ref().unwrap_or(&self.member)
     }
 
     /// Takes the current session, or opens a new one. The caller puts it back if a node accepted it.
@@ -89,12 +91,11 @@ impl Wallet {
     }
 
     async fn open_session(&mut self, key: SoftwareKey) -> Result<Session> {
-        let reader = self.code.as_deref().unwrap_or(&self.member);
         let wallet = self.local.wallet();
-        let opened = self.client.open_session(reader, wallet, key).await;
+        let opened = self.client.open_session(self.reader(), wallet, key).await;
         let session = opened.map_err(|error| self.explain_refusal(error))?;
         // A watch that shares the wallet stores this when it takes the wallet back.
-        if !self.local.is_closed() {
+        if !self.place.is_released() {
             self.local.set_refused(false)?;
         }
         Ok(session)
@@ -106,9 +107,9 @@ impl Wallet {
         let error = match error.refusal_code() {
             Some("denied" | "member_inactive") => Refusal::NotActive(self.reader().id()).into(),
             Some("erased") => Refusal::Erased.into(),
-            Some("not_found") => {
-                error.with_advice("if the operator has restored a backup, run `heal`")
-            }
+            Some("not_found") => error.with_advice(
+                "if the operator has restored a backup, heal the wallet from this device",
+            ),
             _ => error,
         };
         if matches!(&error, ClientError::Refused(Refusal::NotActive(id)) if *id == self.member.id())
@@ -129,8 +130,4 @@ impl Drop for Wallet {
         // A failed write only means that the caller must pass the settings again next time.
         let _ = self.save_settings_if_reached();
     }
-}
-
-pub(crate) fn builder(settings: &Settings) -> ClientBuilder {
-    Client::builder().endpoints(settings.endpoints.clone()).ca_pem(settings.ca_pem.clone())
 }

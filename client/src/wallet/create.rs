@@ -5,21 +5,20 @@
 
 use std::fmt;
 
-use crypto::{DeviceKeys, MemberKeys, RecoveryCode, RevokerCode};
+use crypto::{CryptoError, MemberKeys, RecoveryCode, RevokerCode};
 use futures::future::BoxFuture;
 use rand::Rng;
 use sync::draft::Chain;
 use sync::random::rng;
 use types::Genesis;
 
-use super::{Codes, Env, Loaded, Protection, Storage, Wallet};
+use super::{Codes, Env, Loaded, Protection, SavedState, SharedWallet, Storage, Wallet};
 use crate::client::Client;
 use crate::error::{ClientError, Refusal, Result, Unavailable};
+use crate::keys::Keys;
 use crate::local::PENDING;
-use crate::profile::{self, Settings};
-
-/// Row name under which the codes are encrypted.
-const CODES: &str = "codes";
+use crate::place::CODES;
+use crate::settings::Settings;
 
 /// Options for a new wallet.
 pub struct CreateOptions {
@@ -59,6 +58,45 @@ impl CreateOptions {
     }
 }
 
+/// A wallet that the cluster does not have yet. Store its [codes](Self::codes), then [create](Self::create) it.
+pub struct NewWallet {
+    wallet: Wallet,
+    codes: Option<Codes>,
+    options: CreateOptions,
+}
+
+impl Client {
+    /// Generates the keys, id and codes of a wallet. If an earlier creation in the same storage was interrupted,
+    /// continues it as [`Wallet::create`] does; only then may it ask the cluster.
+    pub async fn new_wallet(&self, storage: Storage, options: CreateOptions) -> Result<NewWallet> {
+        let (wallet, codes) = Wallet::prepare_creation(storage, Env::of(self), &options).await?;
+        Ok(NewWallet { wallet, codes, options })
+    }
+}
+
+impl NewWallet {
+    /// The wallet's id.
+    pub fn id(&self) -> types::WalletId {
+        self.wallet.id()
+    }
+
+    /// The codes. `None` only if a version that stored no codes began this wallet; those that it showed are valid.
+    pub fn codes(&self) -> Option<&Codes> {
+        self.codes.as_ref()
+    }
+
+    /// The state that opens the wallet once it exists. Until then, [`Client::load`] fails with [`Refusal::NotActive`].
+    pub fn save(&self) -> Result<SavedState> {
+        let first = self.wallet.pending()?.ok_or_else(|| self.wallet.taken())?;
+        self.wallet.save_at(1, first.commit.head.hash())
+    }
+
+    /// Sends the wallet to the cluster. Fails like [`Wallet::create`].
+    pub async fn create(self) -> Result<SharedWallet> {
+        Ok(self.wallet.finish_creation(&self.options).await?.into_shared())
+    }
+}
+
 impl Wallet {
     /// Creates a wallet. `announce` receives the codes before the first request to the cluster.
     ///
@@ -75,7 +113,7 @@ impl Wallet {
         options: CreateOptions,
         announce: impl FnOnce(&Codes),
     ) -> Result<Self> {
-        Self::create_in(storage, Env::new(settings, None)?, options, announce).await
+        Self::create_in(storage, Env::new(settings)?, options, announce).await
     }
 
     /// As [`Wallet::create`], over the connections of `client`, which must lead to the cluster of `settings`. A back end
@@ -87,7 +125,7 @@ impl Wallet {
         options: CreateOptions,
         announce: impl FnOnce(&Codes),
     ) -> Result<Self> {
-        Self::create_in(storage, Env { settings, client, profile: None }, options, announce).await
+        Self::create_in(storage, Env { settings, ..Env::of(&client) }, options, announce).await
     }
 
     pub(crate) async fn create_in(
@@ -111,7 +149,7 @@ impl Wallet {
     ) -> BoxFuture<'_, Result<(Self, Option<Codes>)>> {
         Box::pin(async move {
             let mut wallet = match Self::load_from(storage, env, &options.protection)? {
-                Loaded::Nothing(env) => return Self::draft_creation(env, options),
+                Loaded::Nothing(env) => return Self::draft_creation(env, options).await,
                 Loaded::Wallet(wallet) if wallet.known.is_some() => return Err(wallet.taken()),
                 Loaded::Wallet(wallet) => *wallet,
             };
@@ -126,7 +164,7 @@ impl Wallet {
                     return Ok((wallet, codes));
                 }
             }
-            Self::draft_creation(wallet.abandon()?, options)
+            Self::draft_creation(wallet.abandon()?, options).await
         })
     }
 
@@ -134,10 +172,11 @@ impl Wallet {
     fn finish_creation(mut self, options: &CreateOptions) -> BoxFuture<'_, Result<Self>> {
         Box::pin(async move {
             let Some(mut pending) = self.pending()? else { return Err(self.taken()) };
+            self.prepare_keys(&[]).await?;
             let sent = self.send(&mut pending, &options.registration_token).await;
-            if let (None, Some(profile)) = (self.local.row(PENDING)?, &self.profile) {
+            if self.local.row(PENDING)?.is_none() {
                 // The cluster has confirmed the wallet or refused it for good.
-                profile.remove_codes()?;
+                self.place.remove_codes()?;
             }
             match sent {
                 Err(error) if error.is_conflict() => {
@@ -150,6 +189,7 @@ impl Wallet {
             if this.and_then(|device| device.name).as_ref() != Some(&options.device_name) {
                 self.members_mut().name_this_device(&options.device_name)?;
             }
+            self.local.flush().await?;
             Ok(self)
         })
     }
@@ -167,41 +207,44 @@ impl Wallet {
 
     /// Returns the codes of an interrupted creation, or `None` if an older version started it.
     fn codes(&self) -> Result<Option<Codes>> {
-        let Some(profile) = &self.profile else { return Ok(None) };
-        let file = profile.read(profile::CODES)?;
+        let file = self.place.read(CODES)?;
         let lines = file.and_then(|file| self.local.cipher.open_row(CODES, file.expose()));
         Ok(lines.and_then(|lines| Codes::from_lines(&lines)))
     }
 
     /// Builds the first commit and stores it with its codes, before they are announced and sent.
-    fn draft_creation(env: Env, options: &CreateOptions) -> Result<(Self, Option<Codes>)> {
-        let keys = DeviceKeys::generate(&mut rng());
+    async fn draft_creation(env: Env, options: &CreateOptions) -> Result<(Self, Option<Codes>)> {
+        let keys = Keys::generate(&options.protection)?;
         let codes = Codes {
             recovery: options.recovery_code.then(|| RecoveryCode::generate(&mut rng())),
             revoker: options.revoker.then(|| RevokerCode::generate(&mut rng())),
         };
         let recovery = codes.recovery.as_ref().map(RecoveryCode::member_keys);
         let revoker = codes.revoker.as_ref().map(RevokerCode::member_keys);
-        let signers = [Some(&keys.member), recovery.as_ref(), revoker.as_ref()];
+        let on_paper = recovery.iter().chain(&revoker).map(|member| member as &dyn MemberKeys);
         let signers: Vec<_> =
-            signers.into_iter().flatten().map(|member| member as &dyn MemberKeys).collect();
+            [&keys.signer as &dyn MemberKeys].into_iter().chain(on_paper).collect();
         let mut nonce = [0; 32];
         rng().fill_bytes(&mut nonce);
         let members = signers.iter().map(|keys| *keys.member()).collect();
         let genesis = Genesis { region: options.region, nonce, members };
         let mut chain = Chain::begin(&signers, genesis)?;
-        let key = chain.rotate(&keys.member, None)?;
+        let key = chain.rotate(&keys.signer, None)?;
 
         let id = chain.membership.wallet();
-        let mut wallet = Self::prepare(env, &options.protection, keys, id)?;
+        let mut wallet = Self::prepare(env, keys, id)?;
         wallet.members_mut().name_this_device(&options.device_name)?;
-        if let Some(profile) = &wallet.profile {
-            let lines = codes.to_lines();
-            profile
-                .write(profile::CODES, &wallet.local.cipher.encrypt_row(CODES, lines.expose())?)?;
-        }
+        let lines = codes.to_lines();
+        wallet.place.write(CODES, &wallet.local.cipher.encrypt_row(CODES, lines.expose())?)?;
         let changes = wallet.local.encrypt_changes(&wallet.push_order()?, None, &key)?;
-        wallet.draft(chain, changes)?;
+        let first = wallet.draft(chain, changes)?.commit;
+        wallet.prepare_keys(&[]).await?;
+        // With such a key, the device could never read the wallet.
+        if wallet.member.is_outside() && wallet.decrypt(&first).is_err() {
+            let problem = "its key agreement is wrong: it must return the x coordinate, by the encryption key";
+            return Err(CryptoError::KeyUnavailable(problem.to_owned()).into());
+        }
+        wallet.local.flush().await?;
         Ok((wallet, Some(codes)))
     }
 }

@@ -49,7 +49,7 @@ impl Wallet {
             })
         } else {
             (!migration::resembles(start))
-                .then(|| "it is neither a file of `export-wallet` nor a Migration Object".into())
+                .then(|| "it is neither an exported wallet nor a Migration Object".into())
         };
         let too_large = || (size > FILE_MAX).then(|| "it is larger than 1 GiB".into());
         problem.or_else(too_large).map_or(Ok(()), |problem| Err(AccessError::Import(problem)))

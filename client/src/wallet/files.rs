@@ -173,16 +173,6 @@ impl<W: Deref<Target = Wallet>> Credentials<W> {
         pointers.map(|value| self.content(value)).find_map(Result::transpose).transpose()
     }
 
-    /// Whether this device has a device-bound file under the name of a record, in any spelling.
-    pub(super) fn holds_file_of(&self, record: &Record) -> Result<bool> {
-        for name in crypto::typed::spellings(&record.name) {
-            if self.wallet.local.device_file(&name)?.is_some() {
-                return Ok(true);
-            }
-        }
-        Ok(false)
-    }
-
     /// The device-bound files whose records another device has deleted or replaced, each under a free name.
     /// [`Credentials::refile_kept`] gives them new records.
     pub fn stray_files(&self) -> Result<Vec<Filing>> {

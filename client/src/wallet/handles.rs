@@ -21,6 +21,7 @@ pub struct RecoverySecrets<'a> {
 /// Credential files: storage, portability and status.
 ///
 /// `W` is `&Wallet` from [`Wallet::credentials`], or `&mut Wallet` from [`Wallet::credentials_mut`].
+#[cfg(feature = "credentials")]
 pub struct Credentials<W> {
     pub(super) wallet: W,
 }
@@ -38,6 +39,7 @@ pub struct Ownership<'a> {
 /// Export and import of the whole wallet, and Migration Objects for other wallet apps.
 ///
 /// `W` is `&Wallet` from [`Wallet::transfer`], or `&mut Wallet` from [`Wallet::transfer_mut`].
+#[cfg(feature = "credentials")]
 pub struct Transfer<W> {
     pub(super) wallet: W,
 }
@@ -60,11 +62,13 @@ impl Wallet {
     }
 
     /// The read-only handle for credential files.
+    #[cfg(feature = "credentials")]
     pub fn credentials(&self) -> Credentials<&Self> {
         Credentials { wallet: self }
     }
 
     /// Like [`Wallet::credentials`], with the methods that change the wallet.
+    #[cfg(feature = "credentials")]
     pub fn credentials_mut(&mut self) -> Credentials<&mut Self> {
         Credentials { wallet: self }
     }
@@ -80,11 +84,13 @@ impl Wallet {
     }
 
     /// The read-only handle for exports, imports and Migration Objects.
+    #[cfg(feature = "credentials")]
     pub fn transfer(&self) -> Transfer<&Self> {
         Transfer { wallet: self }
     }
 
     /// Like [`Wallet::transfer`], with the methods that change the wallet.
+    #[cfg(feature = "credentials")]
     pub fn transfer_mut(&mut self) -> Transfer<&mut Self> {
         Transfer { wallet: self }
     }

@@ -88,12 +88,13 @@ impl Wallet {
             return Err(Violation::from(FollowRefused::Fork).into());
         }
         links.extend_from_slice(lost_links);
+        self.prepare_keys(&links).await?;
         if !is_forked {
             match self.draft_healing(stored.as_ref(), &links) {
                 // No device need store all lost records. Then each returns its own.
                 Err(ClientError::Usage(_)) if merges_fork => {}
                 commit => {
-                    return self.send_healing(&commit?, token, stored.is_none(), is_member).await;
+                    return self.send_healing(commit?, token, stored.is_none(), is_member).await;
                 }
             }
         }
@@ -101,20 +102,22 @@ impl Wallet {
         if let (Some(stored), true) = (&stored, uncovered.is_empty()) {
             return self.merge_fork(stored).await;
         }
-        let next = continue_pull(self.id(), stored.as_ref(), uncovered, &self.member)?;
+        let mut next = continue_pull(self.id(), stored.as_ref(), uncovered, &self.member)?;
+        self.sign(&mut next).await?;
         let sent = send_continuation(&self.client, &next, token).await;
         sent.map(|()| None).map_err(|error| self.explain_refusal(error))
     }
 
     async fn send_healing(
         &mut self,
-        commit: &Commit,
+        mut commit: Commit,
         token: &str,
         whole: bool,
         is_member: bool,
     ) -> Result<Option<Healed>> {
+        self.sign(&mut commit).await?;
         let request = HealRequest {
-            commit: Some(commit.into()),
+            commit: Some((&commit).into()),
             registration_token: token.to_owned(),
             whole,
         };
@@ -124,8 +127,8 @@ impl Wallet {
             Ok(_) => self.refresh().await.map(|()| Some(Healed::Returned(commit.envelopes.len()))),
             Err(error) if error.is_conflict() && is_member => Ok(None),
             Err(error) if error.is_conflict() => Err(error.with_advice(
-                "the servers do not know this device: run `heal --merge` on an older one first, or \
-                 save this device's records with `export-wallet`",
+                "the servers do not know this device: heal the wallet with a merge on an older \
+                 one first, or save this device's records with an export of the wallet",
             )),
             Err(error) => Err(self.explain_refusal(error)),
         }
@@ -152,7 +155,7 @@ impl Wallet {
             let Some((_, data)) =
                 self.local.data_at_head(&entry.id)?.filter(|(_, data)| !data.is_empty())
             else {
-                let problem = "is missing on this device too; heal from a device that stores it, or use `heal --merge`";
+                let problem = "is missing on this device too; heal from a device that stores it, or heal the wallet with a merge";
                 return Err(Usage::Record { name: entry.id.to_string(), problem }.into());
             };
             changes.add(&entry.id, Some(data), Some(known), &key)?;

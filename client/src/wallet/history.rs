@@ -7,7 +7,7 @@ use proto::v1;
 
 use super::Wallet;
 use super::handles::AuditTrail;
-use crate::client::Reply;
+use crate::client::{Client, Reply};
 use crate::error::Result;
 
 /// One action on a wallet, as the cluster has recorded it.
@@ -96,15 +96,15 @@ impl Wallet {
     /// Sends a commit, and keeps its receipt if one was requested.
     pub(super) async fn push_commit(
         &mut self,
+        client: &Client,
         commit: &v1::Commit,
         registration_token: Option<&str>,
     ) -> Result<()> {
         let Some(receipts) = self.receipts.as_mut().filter(|_| registration_token.is_none()) else {
-            return self.client.push(&self.local.wallet(), commit, registration_token).await;
+            return client.push(&self.local.wallet(), commit, registration_token).await;
         };
         let request = v1::PushRequest { commit: Some(commit.clone()), receipt: true };
-        let reply: v1::PushReply =
-            self.client.ask("/holdfast.v1.Wallets/Push", request, None).await?;
+        let reply: v1::PushReply = client.ask("/holdfast.v1.Wallets/Push", request, None).await?;
         receipts.extend(reply.receipt);
         Ok(())
     }

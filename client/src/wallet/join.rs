@@ -4,17 +4,18 @@
 //! continues this head. So the cluster can neither substitute a wallet nor roll it back.
 
 use crypto::pairing::{Exchange, PairingNumber, PairingSecret};
-use crypto::{CodeText, DeviceKeys, MemberKeys};
+use crypto::{CodeText, MemberKeys};
 use sync::random::rng;
 use sync::verify::verify;
 use types::layout::{Reader, Writer};
-use types::{FollowRefused, Membership, SignedHead, SignedLink};
+use types::{FollowRefused, Membership, PublicKey, SignedHead, SignedLink, link::LINK_TAG};
 
 use super::heal::continues;
-use super::pairing::{fingerprint, sign_link};
+use super::pairing::fingerprint;
 use super::{Env, Loaded, Protection, Storage, Wallet};
+use crate::keys::Keys;
 use crate::mailbox::{Channel, DEVICE_STEP, INVITATION, Mailbox, USER_STEP, tampered};
-use crate::{AccessError, Scope, Settings, Usage, Violation};
+use crate::{AccessError, Client, Scope, Settings, Usage, Violation};
 
 type Result<T> = std::result::Result<T, AccessError>;
 
@@ -35,7 +36,7 @@ pub struct JoinOptions {
 pub struct Joining {
     env: Env,
     options: JoinOptions,
-    keys: DeviceKeys,
+    keys: Keys,
     invitation: CodeText,
     mailbox: Mailbox,
     /// Set once both devices are connected.
@@ -43,11 +44,21 @@ pub struct Joining {
     has_begun: bool,
 }
 
+impl Client {
+    /// Generates the keys of a new device and its invitation. Sends nothing.
+    pub fn join(&self, storage: Storage, options: JoinOptions) -> Result<Joining> {
+        Joining::begin_in(storage, Env::of(self), options)
+    }
+}
+
 impl Joining {
-    /// Generates the keys of the device and an invitation. Sends nothing.
+    /// [`Client::join`] over new connections.
     pub fn begin(storage: Storage, settings: Settings, options: JoinOptions) -> Result<Self> {
-        let Loaded::Nothing(env) =
-            Wallet::interrupted_recovery(storage, Env::new(settings, None)?, &options.protection)?
+        Self::begin_in(storage, Env::new(settings)?, options)
+    }
+
+    fn begin_in(storage: Storage, env: Env, options: JoinOptions) -> Result<Self> {
+        let Loaded::Nothing(env) = Wallet::interrupted_recovery(storage, env, &options.protection)?
         else {
             return Err(Usage::Unfinished("a recovery").into());
         };
@@ -59,7 +70,7 @@ impl Joining {
             (secret.reveal(), secret.pairing().mailbox)
         };
         let mailbox = Mailbox::new(&env.client, id);
-        let keys = DeviceKeys::generate(&mut rng());
+        let keys = Keys::generate(&options.protection)?;
         Ok(Self { env, options, keys, invitation, mailbox, channel: None, has_begun: false })
     }
 
@@ -70,7 +81,7 @@ impl Joining {
 
     /// The fingerprint that the existing device shows too.
     pub fn fingerprint(&self) -> String {
-        fingerprint(self.keys.member.member())
+        fingerprint(self.keys.signer.member())
     }
 
     /// Waits for the other device, once. If this returns six digits, finish only if the user sees the same ones there.
@@ -95,7 +106,7 @@ impl Joining {
         };
         let request = Writer::default()
             .text(&self.options.device_name)
-            .bytes(self.keys.member.member().encode());
+            .bytes(self.keys.signer.member().encode());
         let mut channel = Channel::new(self.mailbox.clone(), pairing);
         channel.send(&request.finish()).await?;
         self.channel = Some(channel);
@@ -130,11 +141,19 @@ impl Joining {
         let Self { env, options, keys, .. } = self;
         let added = async {
             let grant = channel.receive(USER_STEP).await?;
+            let limit = env.client.deadlines.overall;
+            // The grant begins with the sender's point.
+            keys.signer
+                .prepare(grant.expose().get(..PublicKey::LEN).unwrap_or_default(), limit)
+                .await?;
             let grant =
-                channel.pairing.open_grant(&keys.member, grant.expose()).map_err(tampered)?;
-            let (head, signature) = accept(&keys.member, grant.expose()).map_err(tampered)?;
-            let wallet = Wallet::prepare(env, &options.protection, keys, head.head().wallet)?;
+                channel.pairing.open_grant(&keys.signer, grant.expose()).map_err(tampered)?;
+            let link = Reader::new("grant", grant.expose()).sized("link").map_err(tampered)?;
+            let signature = keys.signer.signature(LINK_TAG, link, limit).await?.encode();
+            let head = accept(&signature, grant.expose()).map_err(tampered)?;
+            let wallet = Wallet::prepare(env, keys, head.head().wallet)?;
             wallet.note_scope(options.scope)?;
+            wallet.local.flush().await?;
             channel.send(&signature).await?;
             // The commit can wait for a failover.
             channel.receive(USER_STEP).await?;
@@ -149,20 +168,20 @@ impl Joining {
             return Err(Violation::from(FollowRefused::Fork).into());
         }
         wallet.advance(verified)?;
+        wallet.local.flush().await?;
         Ok(wallet)
     }
 }
 
-/// Verifies link, chain and head of a grant. Returns the head, and this device's signature of the link.
+/// Verifies link, chain and head of a grant. Returns the head. `signature` is this device's, of the link.
 fn accept(
-    keys: &dyn MemberKeys,
+    signature: &[u8],
     grant: &[u8],
-) -> std::result::Result<(SignedHead, Vec<u8>), Box<dyn std::error::Error>> {
+) -> std::result::Result<SignedHead, Box<dyn std::error::Error>> {
     let mut grant = Reader::new("grant", grant);
     let link = grant.sized("link")?;
-    let signature = sign_link(keys, link)?;
     // Only a link that adds this device takes its signature as the second.
-    let link = SignedLink::parse(link, &[grant.sized("signature")?, &signature].concat())?;
+    let link = SignedLink::parse(link, &[grant.sized("signature")?, signature].concat())?;
     let head = SignedHead::from_stored(grant.sized("head")?)?;
     let mut chain = Vec::new();
     while grant.remaining() > 0 {
@@ -172,5 +191,5 @@ fn accept(
     let members = Membership::after(None, &chain).map_err(|(_, why)| why)?;
     chain.iter().try_for_each(|link| crypto::verify_link(&members, link))?;
     crypto::verify_head(&members, &head)?;
-    Ok((head, signature))
+    Ok(head)
 }

@@ -9,9 +9,9 @@ use types::{Envelope, MemberId, Secret};
 
 use super::handles::Members;
 use super::{Device, Wallet};
-use crate::credential::filing::REISSUE;
 use crate::error::Result;
 use crate::local::Fresh;
+use crate::naming::REISSUE;
 
 /// The data that the finder of a device may have, if they can unlock it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -39,7 +39,7 @@ impl<W: Deref<Target = Wallet>> Members<W> {
                 None => exposure.further_records += 1,
                 Some(record) if record.is_reserved() => {}
                 Some(record) if record.policy != REISSUE => exposure.records.push(record.name),
-                Some(record) if self.wallet.credentials().content(&record)?.is_none() => {
+                Some(record) if self.wallet.is_bound_elsewhere(&record)? => {
                     exposure.bound_elsewhere.push(record.name)
                 }
                 Some(_) => {}

@@ -4,43 +4,29 @@
 //! credentials, so its transaction log is the one that was imported or that the app has set.
 
 use std::error::Error;
-use std::fs::{self, File};
-use std::io::{self, Write};
 use std::ops::Deref;
-use std::os::unix::fs::OpenOptionsExt;
-use std::path::{Path, PathBuf};
 
 use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD};
 use crypto::export::Password;
 use crypto::jwe::{self, JweError};
-use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use sync::random::rng;
-use types::{Secret, hash::sha256};
-use zeroize::ZeroizeOnDrop;
+use types::Secret;
 
 use super::handles::Transfer;
 use super::{Wallet, files::Items, records::is_private, status::is_credential};
 use crate::credential::filing::{FIELD_ISSUER, FIELD_TYPE, REISSUE};
 use crate::credential::{Binding, Filing, Format, Item, Pointer, Problem, text};
 use crate::error::Result;
-use crate::{ProfileError, Record, RecordInfo};
+use crate::{Record, RecordInfo};
+
+#[cfg(feature = "directory")]
+mod kept;
 
 /// Name and kind of the record with the transaction log.
 pub(super) const LOG: &str = "holdfast/transaction-log";
 /// Field with an imported `CredentialInfo`, which tells more about the issuer than a credential does.
 const FIELD_INFO: &str = "credential_info";
-const KEPT_NOTE: &str = "migration file";
-
-/// A file that this device keeps current.
-#[derive(Serialize, Deserialize, ZeroizeOnDrop)]
-struct KeptFile {
-    #[zeroize(skip)]
-    path: PathBuf,
-    password: String,
-    /// Hash of the content that the file has.
-    content: [u8; 32],
-}
 
 impl<W: Deref<Target = Wallet>> Transfer<W> {
     /// The Migration Object for the credentials that this device stores, and its new password.
@@ -97,47 +83,6 @@ impl<W: Deref<Target = Wallet>> Transfer<W> {
 }
 
 impl Transfer<&mut Wallet> {
-    /// Sets the file that every push and pull replaces if the credentials have changed. `None` ends that.
-    pub fn keep_migration_file(&mut self, file: Option<(&Path, &Password)>) -> Result<()> {
-        let kept = file.map(|(path, password)| KeptFile {
-            path: std::path::absolute(path).unwrap_or_else(|_| path.to_owned()),
-            password: password.reveal().as_str().to_owned(),
-            content: [0; 32],
-        });
-        self.wallet.local.set_note(KEPT_NOTE, &kept)?;
-        self.update_migration_file()
-    }
-
-    /// Brings that file up to date now, and reports a failure.
-    pub fn update_migration_file(&mut self) -> Result<()> {
-        let Some(mut kept) = self.wallet.local.note::<Option<KeptFile>>(KEPT_NOTE)?.flatten()
-        else {
-            return Ok(());
-        };
-        let data = self.migration_data()?;
-        if std::mem::replace(&mut kept.content, sha256([data.expose()])) == kept.content
-            && kept.path.exists()
-        {
-            return Ok(());
-        }
-        let object =
-            jwe::encrypt(&mut rng(), &Secret::new(kept.password.clone().into()), data.expose());
-        let failed = |source| ProfileError::Disk {
-            action: "update the Migration Object",
-            path: kept.path.clone(),
-            source,
-        };
-        replace_file(&kept.path, &object).map_err(failed)?;
-        Ok(self.wallet.local.set_note(KEPT_NOTE, &kept)?)
-    }
-
-    /// A missing drive must not stop the synchronization.
-    pub(super) fn try_update_migration_file(&mut self) {
-        if let Err(error) = self.update_migration_file() {
-            tracing::warn!(%error, "the Migration Object is out of date");
-        }
-    }
-
     /// Replaces the transaction log. It is synchronized like a record.
     pub fn set_transaction_log(&mut self, transactions: &[Value]) -> Result<()> {
         self.wallet.put_any(Record::new(LOG, LOG, json!(transactions).to_string()))
@@ -243,13 +188,4 @@ fn read_entry(entry: &Value) -> Items {
     });
     let filing = |item: Item| item.filing(|_| true);
     items.into_iter().map(|item| item.map(filing).map_err(|error| error.to_string())).collect()
-}
-
-fn replace_file(path: &Path, text: &str) -> io::Result<()> {
-    let unfinished = path.with_added_extension("new");
-    let mut file =
-        File::options().mode(0o600).write(true).create(true).truncate(true).open(&unfinished)?;
-    file.write_all(text.as_bytes())?;
-    file.sync_all()?;
-    fs::rename(unfinished, path)
 }

@@ -88,7 +88,7 @@ impl Ownership<'_> {
 
 impl Wallet {
     /// The wallet key. Changes it first if that is due.
-    fn current_key(&mut self, chain: &mut Chain) -> Result<Arc<WalletKey>> {
+    pub(super) fn current_key(&mut self, chain: &mut Chain) -> Result<Arc<WalletKey>> {
         let key = self.wallet_key()?;
         Ok(if chain.membership.rotation_due() {
             chain.rotate(&self.member, Some(&key))?.into()

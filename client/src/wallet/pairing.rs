@@ -1,14 +1,12 @@
 //! Pairing with a new device, on the existing one. docs/formats/devices.md lists the messages.
 
-use crypto::MemberKeys;
 use crypto::pairing::{Exchange, PairingNumber, PairingSecret};
 use rand::RngExt;
 use sync::draft::{Chain, RecordChanges, addition};
 use sync::random::rng;
-use types::hash::signed_message;
 use types::layout::{Reader, Writer};
 use types::limits::DIGIT_PAIRINGS_PER_HOUR;
-use types::{Member, MemberId, MemberKind, MemberSignature, Secret, SignedLink, link::LINK_TAG};
+use types::{Member, MemberId, MemberKind, Secret, SignedLink, link::LINK_TAG};
 
 use super::handles::Members;
 use super::{Wallet, records::new_id};
@@ -118,7 +116,8 @@ impl Members<&mut Wallet> {
             .next_link(self.wallet.device(), addition(member, &key)?)
             .encode()
             .map_err(tampered)?;
-        let signature = sign_link(&self.wallet.member, &link)?;
+        let limit = self.wallet.client.deadlines.overall;
+        let signature = self.wallet.member.signature(LINK_TAG, &link, limit).await?.encode();
         let grant = Writer::default().sized(&link).sized(&signature).sized(known.head.to_stored());
         let grant = self
             .wallet
@@ -166,12 +165,6 @@ impl Wallet {
         self.take_back().await?;
         Ok(result)
     }
-}
-
-/// One of the two signatures of the link.
-pub(super) fn sign_link(keys: &dyn MemberKeys, link: &[u8]) -> Result<Vec<u8>> {
-    let signature = keys.sign(&mut rng(), &signed_message(LINK_TAG, link))?;
-    Ok(MemberSignature { member: keys.id(), signature }.encode())
 }
 
 pub(super) fn fingerprint(member: &Member) -> String {

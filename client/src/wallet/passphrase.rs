@@ -11,15 +11,15 @@ use types::Secret;
 use unicode_normalization::UnicodeNormalization;
 use zeroize::Zeroizing;
 
+use super::Keep;
 use super::handles::RecoverySecrets;
-use super::{Keep, connection};
-use crate::{AccessError, ClientError, Refusal, Settings};
+use crate::{AccessError, Client, ClientError, Refusal, Settings};
 
 mod readings;
 
 use readings::readings;
 
-type Result<T> = std::result::Result<T, AccessError>;
+type Result<T, E = AccessError> = std::result::Result<T, E>;
 
 const BEGIN_REGISTRATION: &str = "/holdfast.v1.Passphrases/BeginRegistration";
 const FINISH_REGISTRATION: &str = "/holdfast.v1.Passphrases/FinishRegistration";
@@ -77,6 +77,21 @@ impl RecoverySecrets<'_> {
         passphrase: &str,
         announce: impl FnOnce(&Handle),
     ) -> Result<()> {
+        let announce = |handle: &Handle| {
+            announce(handle);
+            Ok(())
+        };
+        self.try_set_passphrase(code, passphrase, announce).await?
+    }
+
+    /// Like [`Self::set_passphrase`], but the wallet does not accept the passphrase if `announce` fails. The inner result
+    /// is that of `announce`.
+    pub async fn try_set_passphrase<E>(
+        &mut self,
+        code: &RecoveryCode,
+        passphrase: &str,
+        announce: impl FnOnce(&Handle) -> Result<(), E>,
+    ) -> Result<Result<(), E>> {
         let passphrase = readings(passphrase).into_iter().next().unwrap_or_default();
         let code = code.member_keys();
         if let bits @ ..BITS_MIN = strength_bits(&passphrase) {
@@ -99,34 +114,46 @@ impl RecoverySecrets<'_> {
             registration.finish(&mut rng(), &passphrase, &handle, &reply.message)?;
         let last = request(&handle, last, &reply.ticket);
         let _: PassphraseReply = client.ask(FINISH_REGISTRATION, last, session).await?;
-        announce(&handle);
-        Ok(self.replace(&code, &member, &Keep::All).await?)
+        if let Err(error) = announce(&handle) {
+            return Ok(Err(error));
+        }
+        Ok(self.replace(&code, &member, &Keep::All).await.map(Ok)?)
     }
 }
 
 /// The keys that the right recovery passphrase gives. [`crate::Recovery::by_passphrase`] recovers a wallet with them.
 #[derive(Clone)]
 pub struct PassphraseAccess {
-    pub(super) settings: Settings,
+    pub(super) client: Client,
     pub(super) member: Arc<SoftwareMember>,
 }
 
-impl PassphraseAccess {
+impl Client {
     /// Makes one attempt. Generated words may have any case, separators and their label; if they fail in such a form,
     /// a second attempt tries the text as entered. [`AccessError::WrongPassphrase`] does not tell the cause, because the
     /// cluster does not.
-    pub async fn open(settings: Settings, handle: &Handle, passphrase: &str) -> Result<Self> {
+    pub async fn passphrase_access(
+        &self,
+        handle: &Handle,
+        passphrase: &str,
+    ) -> Result<PassphraseAccess> {
         for reading in readings(passphrase) {
-            match Self::attempt(settings.clone(), handle, &reading).await {
+            match PassphraseAccess::attempt(self.clone(), handle, &reading).await {
                 Err(AccessError::WrongPassphrase) => {}
                 opened => return opened,
             }
         }
         Err(AccessError::WrongPassphrase)
     }
+}
 
-    async fn attempt(settings: Settings, handle: &Handle, passphrase: &str) -> Result<Self> {
-        let client = connection::builder(&settings).build()?;
+impl PassphraseAccess {
+    /// [`Client::passphrase_access`] over new connections.
+    pub async fn open(settings: Settings, handle: &Handle, passphrase: &str) -> Result<Self> {
+        Client::from_settings(&settings)?.passphrase_access(handle, passphrase).await
+    }
+
+    async fn attempt(client: Client, handle: &Handle, passphrase: &str) -> Result<Self> {
         let passphrase = Secret::new(passphrase.into());
         let (attempt, first) = Attempt::begin(&mut rng(), &passphrase)?;
         let reply: PassphraseReply =
@@ -139,7 +166,7 @@ impl PassphraseAccess {
         if let Err(error) = client.ask::<PassphraseReply>(FINISH_ATTEMPT, last, None).await {
             tracing::warn!(%error, "the cluster still counts the attempt as a failure");
         }
-        Ok(Self { settings, member: member.into() })
+        Ok(Self { client, member: member.into() })
     }
 }
 

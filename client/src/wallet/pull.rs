@@ -12,7 +12,7 @@ use sync::verify::{Verified, verify};
 use types::ids::{HeadHash, RecordId};
 use types::{Commit, Entries, SignedLink};
 
-use super::{Wallet, commit::SentRecords};
+use super::{Wallet, sent::SentRecords};
 use crate::client::Client;
 use crate::clock;
 use crate::error::Result;
@@ -89,11 +89,13 @@ impl Wallet {
     }
 
     pub(super) async fn fetch_since(&mut self, held: Held, at_least: bool) -> Result<Received> {
-        self.read_in_session(move |client, session| {
+        let received = self.read_in_session(move |client, session| {
             let request = v1::PullRequest { at_least, ..held.request(session) };
             Box::pin(async move { fetch::pull(client, session, &request).await })
-        })
-        .await
+        });
+        let received = received.await?;
+        self.prepare_keys(&received.links).await?;
+        Ok(received)
     }
 
     /// Fetches the links from number `from` on, unverified.
@@ -124,11 +126,11 @@ impl Wallet {
     /// Verifies and stores a pull. Reports all merges since the last report.
     pub(super) fn store_pull(&mut self, received: Received) -> Result<PullReport> {
         let report = self.verify_and_store(&received)?;
-        self.transfer_mut().try_update_migration_file();
+        self.update_kept_file();
         Ok(PullReport { merged: self.local.take_merged()?, ..report })
     }
 
-    fn verify_and_store(&mut self, received: &Received) -> Result<PullReport> {
+    pub(super) fn verify_and_store(&mut self, received: &Received) -> Result<PullReport> {
         if let Some(known) = &self.known
             && known.head.hash() == received.head.hash()
         {
@@ -176,7 +178,7 @@ impl Wallet {
                 Some(record)
                     if scope.covers(&self.device(), record)
                         || changes.contains_key(id)
-                        || self.credentials().holds_file_of(record)? =>
+                        || self.holds_file_of(record)? =>
                 {
                     changed.push(record.name.clone())
                 }

@@ -13,8 +13,8 @@ use crate::local::Known;
 #[derive(Default)]
 struct Unsent {
     ids: Vec<RecordId>,
-    /// The head on which the next commit is based. After another one, a merge may have changed the list.
-    head: Option<HeadHash>,
+    /// The head on which the next commit is based, and the count of edits. A merge or an edit may change the list.
+    since: Option<(HeadHash, u64)>,
 }
 
 impl Wallet {
@@ -79,7 +79,8 @@ impl Wallet {
         const ATTEMPTS: u32 = 20;
         for _ in 0..ATTEMPTS {
             let (chain, changes) = build(self.known()?)?;
-            let commit = self.sign_commit(chain, changes)?.commit;
+            let mut commit = self.sign_commit(chain, changes)?.commit;
+            self.sign(&mut commit).await?;
             match self.client.push(&self.id(), &(&commit).into(), None).await {
                 Ok(()) => return self.refresh().await,
                 Err(error) if error.is_conflict() => self.refresh().await?,
@@ -105,14 +106,14 @@ impl Wallet {
             report.removed += commit.removed.len();
         }
         report.seq = self.known()?.head.head().seq;
-        self.transfer_mut().try_update_migration_file();
+        self.update_kept_file();
         Ok(())
     }
 
     /// Builds the next commit of local changes. `None` if the head contains them all.
     fn draft_records(&mut self, unsent: &mut Unsent) -> Result<Option<Pending>> {
         let known = self.known()?;
-        let head = Some(known.head.hash());
+        let since = Some((known.head.hash(), self.local.edits()));
         let membership = &known.membership;
         if membership.erased() {
             return Err(Refusal::Erased.into());
@@ -120,7 +121,7 @@ impl Wallet {
         if membership.active(&self.member.id()).is_none() {
             return Err(Refusal::NotActive(self.member.id()).into());
         }
-        if unsent.ids.is_empty() || unsent.head != head {
+        if unsent.ids.is_empty() || unsent.since != since {
             unsent.ids = self.push_order()?;
         }
         let rotates = membership.rotation_due();
@@ -136,7 +137,7 @@ impl Wallet {
         let changes = self.local.encrypt_changes(&unsent.ids, known, &key)?;
         unsent.ids.drain(..changes.count());
         let pending = self.draft(chain, changes)?;
-        unsent.head = Some(pending.commit.head.hash());
+        unsent.since = Some((pending.commit.head.hash(), self.local.edits()));
         Ok(Some(pending))
     }
 }

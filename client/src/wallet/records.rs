@@ -191,6 +191,7 @@ impl Wallet {
     }
 
     /// The spelling in which a name is stored, which is also the key of a device-bound file.
+    #[cfg(feature = "credentials")]
     pub(super) fn stored_name(&self, name: &str) -> Result<String> {
         Ok(self.find_record(name)?.map_or_else(|| name.to_owned(), |record| record.name))
     }

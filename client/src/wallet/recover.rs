@@ -7,23 +7,20 @@
 //! wallet has no room for the device's name, the name follows later, so that a stolen device is revoked without
 //! delay.
 
-use std::sync::Arc;
-
-use crypto::{DeviceKeys, MemberKeys, RecoveryCode, SoftwareMember};
+use crypto::{MemberKeys, RecoveryCode};
 use sync::draft::Chain;
-use sync::random::rng;
 use sync::verify::Verified;
 use types::ids::{MemberId, WalletId};
 use types::{LinkPayload, MemberKind};
 
 use super::by_code::open_by_code;
-use super::{
-    Device, Env, Keep, Loaded, PassphraseAccess, Protection, Storage, Wallet, commit::Pending,
-};
+use super::{Device, Env, Keep, Loaded, Protection, Storage, Wallet, commit::Pending};
 use crate::client::Client;
 use crate::error::{AccessError, ClientError, Refusal, Result, Usage};
+use crate::keys::{Keys, Signer};
 use crate::local::PENDING;
-use crate::profile::Settings;
+use crate::place::Place;
+use crate::settings::Settings;
 
 /// Options for a recovery.
 #[derive(Debug)]
@@ -68,21 +65,29 @@ pub struct Recovery {
     settings: Settings,
     client: Client,
     /// The keys of the recovery code or the recovery passphrase.
-    secret: Arc<SoftwareMember>,
+    secret: Signer,
+}
+
+impl Client {
+    /// Prepares a recovery into `storage` with the recovery code. Sends nothing.
+    pub fn recovery(&self, storage: Storage, code: &RecoveryCode) -> Recovery {
+        Recovery::new(storage, Env::of(self), code.member_keys().into())
+    }
 }
 
 impl Recovery {
-    /// Prepares a recovery into `storage` with the recovery code. Sends nothing. Fails if the settings are invalid.
+    /// [`Client::recovery`] over new connections. Fails if the settings are invalid.
     pub fn by_code(storage: Storage, settings: Settings, code: &RecoveryCode) -> Result<Self> {
-        Ok(Self::new(storage, Env::new(settings, None)?, code.member_keys().into()))
+        Ok(Client::from_settings(&settings)?.recovery(storage, code))
     }
 
-    /// Prepares a recovery into `storage` with the keys that [`PassphraseAccess::open`] has derived.
-    pub fn by_passphrase(storage: Storage, access: &PassphraseAccess) -> Result<Self> {
-        Ok(Self::new(storage, Env::new(access.settings.clone(), None)?, access.member.clone()))
+    /// Prepares a recovery into `storage` with the keys and the connections of [`Client::passphrase_access`].
+    #[cfg(feature = "passphrase")]
+    pub fn by_passphrase(storage: Storage, access: &super::PassphraseAccess) -> Result<Self> {
+        Ok(Self::new(storage, Env::of(&access.client), Signer::Software(access.member.clone())))
     }
 
-    pub(super) fn new(storage: Storage, env: Env, secret: Arc<SoftwareMember>) -> Self {
+    pub(super) fn new(storage: Storage, env: Env, secret: Signer) -> Self {
         Self { storage, settings: env.settings, client: env.client, secret }
     }
 
@@ -117,7 +122,7 @@ impl Recovery {
     }
 
     fn env(&self) -> Env {
-        Env { settings: self.settings.clone(), client: self.client.clone(), profile: None }
+        Env { settings: self.settings.clone(), ..Env::of(&self.client) }
     }
 
     fn load(&self, options: &RecoverOptions) -> Result<Loaded> {
@@ -131,11 +136,12 @@ impl Recovery {
             Loaded::Wallet(wallet) => (self.env(), Some(wallet.id()), Some(wallet.device())),
         };
         // Use memory. The profile stays locked meanwhile.
-        let _profile = env.profile.take();
+        let _place = std::mem::replace(&mut env.place, Place::Memory);
         let found = open_by_code(&env.client, &self.secret, chosen).await?.verified;
         options.keep.check(&found.known.membership)?;
+        let keys = Keys::generate(&Protection::FileMode)?;
         let mut report =
-            Wallet::prepare_recovery(env, found, options)?.recovery_report(&options.keep)?;
+            Wallet::prepare_recovery(env, keys, found, options)?.recovery_report(&options.keep)?;
         report.revoked.retain(|id| Some(*id) != own);
         Ok(report)
     }
@@ -151,7 +157,8 @@ impl Recovery {
                 options.keep.check(&opened.verified.known.membership)?;
                 let was_restored = opened.is_restored();
                 let found = opened.commit(&env.client, &self.secret).await?;
-                let mut wallet = Wallet::prepare_recovery(env, found, &options)?;
+                let keys = Keys::generate(&options.protection)?;
+                let mut wallet = Wallet::prepare_recovery(env, keys, found, &options)?;
                 wallet.was_restored = was_restored;
                 wallet
             }
@@ -165,6 +172,7 @@ impl Recovery {
         let mut report = wallet.recovery_report(&options.keep)?;
         wallet.forget_other_choice(&report.revoked)?;
         wallet.join(&options.keep).await?;
+        wallet.local.flush().await?;
         let now = &wallet.known()?.membership;
         let were_active = report.devices.iter().filter(|device| device.active);
         let devices = were_active.filter(|device| device.kind == MemberKind::Device);
@@ -205,10 +213,20 @@ impl Wallet {
     }
 
     /// Prepares the local storage for the wallet of the code. This device is not a member yet.
-    fn prepare_recovery(env: Env, found: Verified, options: &RecoverOptions) -> Result<Self> {
-        let keys = DeviceKeys::generate(&mut rng());
+    fn prepare_recovery(
+        env: Env,
+        keys: Keys,
+        found: Verified,
+        options: &RecoverOptions,
+    ) -> Result<Self> {
+        if found.known.membership.member(&keys.signer.id()).is_some() {
+            return Err(Usage::Invalid(
+                "these keys are or were a device of the wallet: generate new ones",
+            )
+            .into());
+        }
         let id = found.known.membership.wallet();
-        let mut wallet = Self::prepare(env, &options.protection, keys, id)?;
+        let mut wallet = Self::prepare(env, keys, id)?;
         if options.keep != Keep::All {
             wallet.note_scope(crate::Scope::All)?;
         }
@@ -262,7 +280,7 @@ impl Wallet {
         let leaving = self.leaving(keep)?;
         let changes = if with_records { self.push_order()? } else { Vec::new() };
         let mut chain = Chain::of(self.known()?);
-        let code = self.code.as_deref().ok_or(Refusal::NoWalletForCode)?;
+        let code = self.code.as_ref().ok_or(Refusal::NoWalletForCode)?;
         chain.add(&[code, &self.member], self.member.member(), &before)?;
         // A passphrase may not revoke, and the device that it has added may.
         let revoker =

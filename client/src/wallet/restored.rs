@@ -62,7 +62,8 @@ impl Wallet {
         if links.is_empty() {
             return Ok(false);
         }
-        let commit = continuation(self.known.as_ref(), links, self.reader(), clock::now_s())?;
+        let mut commit = continuation(self.known.as_ref(), links, self.reader(), clock::now_s())?;
+        self.sign(&mut commit).await?;
         let sent = send_continuation(&self.client, &commit, "").await;
         sent.map(|()| true).map_err(|error| self.explain_refusal(error))
     }

@@ -6,9 +6,10 @@ use futures::future::BoxFuture;
 use types::ids::{MemberId, WalletId};
 
 use super::{Device, Env, Wallet, by_code::open_by_code};
+use crate::client::Client;
 use crate::error::Result;
 use crate::local::{Known, Local};
-use crate::profile::Settings;
+use crate::settings::Settings;
 
 /// A wallet opened with its revoker code.
 pub struct Revoker {
@@ -16,19 +17,26 @@ pub struct Revoker {
     wallet: Wallet,
 }
 
-impl Revoker {
+impl Client {
     /// Finds the wallet of a revoker code and verifies its membership chain from the genesis on. After a restore,
     /// also commits the journal's links. Fails like [`crate::Recovery::run`].
+    pub async fn revoker(&self, code: &RevokerCode) -> Result<Revoker> {
+        Box::pin(Revoker::open_in(Env::of(self), code)).await
+    }
+}
+
+impl Revoker {
+    /// [`Client::revoker`] over new connections.
     pub fn open(settings: Settings, code: &RevokerCode) -> BoxFuture<'_, Result<Self>> {
-        Box::pin(async move { Self::open_in(Env::new(settings, None)?, code).await })
+        Box::pin(async move { Self::open_in(Env::new(settings)?, code).await })
     }
 
     pub(crate) async fn open_in(env: Env, code: &RevokerCode) -> Result<Self> {
-        let code = code.member_keys();
+        let code = code.member_keys().into();
         let found = open_by_code(&env.client, &code, None).await?;
         let found = found.commit(&env.client, &code).await?;
         let local = Local::in_memory(found.known.membership.wallet());
-        let mut wallet = Wallet::new(env, code, local, None);
+        let mut wallet = Wallet::new(env, code, Default::default(), local);
         wallet.advance(found)?;
         Ok(Self { wallet })
     }

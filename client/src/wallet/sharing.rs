@@ -8,9 +8,9 @@ use crypto::typed;
 use types::RecordId;
 
 use super::{Wallet, records::check_unreserved};
-use crate::credential::filing::with_remark;
 use crate::error::Result;
 use crate::local::{Change, LocalChange};
+use crate::naming::with_remark;
 use crate::{Scope, Sharing, SyncPolicy, Usage};
 
 const SCOPE_ROW: &str = "scope";
@@ -22,9 +22,7 @@ impl Wallet {
     pub fn share(&mut self, name: &str, sharing: Sharing) -> Result<()> {
         check_unreserved(name)?;
         let mut record = self.get(name)?;
-        if sharing.policy == SyncPolicy::DeviceOnly
-            && self.credentials().content(&record)?.is_none()
-        {
+        if sharing.policy == SyncPolicy::DeviceOnly && self.is_bound_elsewhere(&record)? {
             let problem = "is bound to another device; set `device-only` there, or delete it here";
             return Err(Usage::Record { name: record.name, problem }.into());
         }
@@ -65,6 +63,10 @@ impl Wallet {
 
     /// Whether a record outside the scope has this name.
     pub(super) fn is_elsewhere(&self, name: &str) -> Result<bool> {
+        #[cfg(any(target_family = "wasm", test))]
+        if self.was_omitted_in_js(name)? {
+            return Ok(true);
+        }
         for name in typed::spellings(name) {
             for id in self.local.named(&name)? {
                 if self.local.is_omitted(&id)? {

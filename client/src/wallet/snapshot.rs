@@ -1,14 +1,13 @@
 //! Read-only view of a wallet. Works while another process changes the wallet, and on read-only file systems.
 
 use std::ops::Deref;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use types::Secret;
 
-use super::{Env, Wallet};
+use super::{Env, Wallet, open::by_passphrase};
 use crate::error::{ClientError, Result};
-use crate::local::Local;
-use crate::profile::Profile;
+use crate::place::Directory;
 
 /// A wallet as stored in its profile at one moment. Offers all methods of [`Wallet`] that take `&self`.
 pub struct Snapshot(Wallet);
@@ -25,8 +24,8 @@ impl Wallet {
     /// Reads the current state of the wallet in a profile directory. Works offline, waits for no other process and
     /// writes nothing. Fails like [`Wallet::open`].
     pub fn snapshot(dir: impl Into<PathBuf>, passphrase: Option<&Secret>) -> Result<Snapshot> {
-        let env = env(&dir.into())?;
-        Ok(Snapshot(Self::open_with(Local::read, env, passphrase)?))
+        let env = Env::stored_in(Directory::read_only(&dir.into(), false)?)?;
+        Ok(Snapshot(Self::open_in(env, &by_passphrase(passphrase))?))
     }
 
     /// Calls `read` with the current state of the wallet in a profile directory, and returns its result. Like
@@ -38,18 +37,23 @@ impl Wallet {
         read: impl FnMut(&Self) -> T,
     ) -> Result<T> {
         let dir = dir.into();
-        Self::read_in(|| env(&dir), passphrase, read)
+        Self::read_in(
+            |in_place| Env::stored_in(Directory::read_only(&dir, in_place)?),
+            passphrase,
+            read,
+        )
     }
 
     fn read_in<T>(
-        env: impl Fn() -> Result<Env>,
+        env: impl Fn(bool) -> Result<Env>,
         passphrase: Option<&Secret>,
         mut read: impl FnMut(&Self) -> T,
     ) -> Result<T> {
-        match Self::open_with(Local::read_in_place, env()?, passphrase) {
+        let protection = by_passphrase(passphrase);
+        match Self::open_in(env(true)?, &protection) {
             Ok(wallet) => {
                 let result = read(&wallet);
-                if wallet.local.is_current()? {
+                if wallet.place.directory().map_or(Ok(true), |directory| directory.is_current())? {
                     return Ok(result);
                 }
             }
@@ -57,13 +61,8 @@ impl Wallet {
             Err(ClientError::Local(_)) => {}
             Err(error) => return Err(error),
         }
-        Ok(read(&Self::open_with(Local::read, env()?, passphrase)?))
+        Ok(read(&Self::open_in(env(false)?, &protection)?))
     }
-}
-
-fn env(dir: &Path) -> Result<Env> {
-    let profile = Profile::read_only(dir)?;
-    Env::new(profile.settings()?, Some(profile))
 }
 
 #[cfg(test)]

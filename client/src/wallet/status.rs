@@ -5,8 +5,8 @@ use std::ops::Deref;
 
 use proto::v1::{StatusListReply, StatusListRequest};
 
+use super::Wallet;
 use super::handles::Credentials;
-use super::{Wallet, connection};
 use crate::credential::filing::{FIELD_TYPE, FIELD_VALID_FROM, FIELD_VALID_UNTIL};
 use crate::credential::status::{Check, Reference, Status, TrustAnchors};
 use crate::credential::{Item, Moment};
@@ -82,9 +82,7 @@ impl Credentials<&mut Wallet> {
             }
         }
         // These connections carry no session, and so name no wallet.
-        let client = connection::builder(&self.wallet.settings)
-            .deadlines(self.wallet.client.deadlines)
-            .build()?;
+        let client = self.wallet.client.rebuild(&self.wallet.settings).build()?;
         for (uri, items) in by_list {
             let list: Result<StatusListReply, _> = match client
                 .ask("/holdfast.v1.StatusLists/Fetch", StatusListRequest { uri }, None)

@@ -1,13 +1,20 @@
-use std::{fs, ops::ControlFlow, os::unix::fs::PermissionsExt, path::Path};
+use std::{
+    fs,
+    ops::ControlFlow,
+    os::unix::fs::PermissionsExt,
+    path::{Path, PathBuf},
+};
 
 use crypto::RecoveryCode;
-use sync::record::Record;
+use sync::{random::rng, record::Record};
 use tempfile::TempDir;
+use types::Envelope;
 
 use super::*;
-use crate::error::Unavailable;
+use crate::error::{ClientError, ProfileError, Refusal, Unavailable};
 use crate::fake::{Fake, Fault};
 use crate::local::{MergeReport, RecordInfo};
+use crate::{Secret, place::Directory};
 
 /// Asserts that a result is an error of this pattern.
 macro_rules! assert_error {
@@ -31,7 +38,7 @@ mod sharing;
 pub(super) fn env(fake: &Fake) -> Env {
     let endpoints = vec!["https://node1:7000".to_owned()];
     let settings = Settings { endpoints, ca_pem: String::new() };
-    Env { settings, client: fake.client(), profile: None }
+    Env { settings, client: fake.client(), place: Place::Memory }
 }
 
 /// A new cluster, and the path of a profile that does not exist yet.
@@ -103,8 +110,8 @@ pub(super) async fn two_devices() -> (Fake, Wallet, Wallet) {
 
 /// Opens a profile like another process. The lock belongs to the open file, so it also works within one process.
 pub(super) fn open(fake: &Fake, profile: &Path) -> Result<Wallet> {
-    let profile = Some(Profile::existing(profile)?);
-    Wallet::open_in(Env { profile, ..env(fake) }, None)
+    let place = Place::Directory(Directory::open(profile, false)?);
+    Wallet::open_in(Env { place, ..env(fake) }, &Protection::FileMode)
 }
 
 pub(crate) fn record(name: &str, body: &str) -> Record {
@@ -331,8 +338,8 @@ async fn an_encrypted_profile_opens_with_its_passphrase_only() {
     drop(wallet);
 
     let open = |passphrase: Option<&Secret>| {
-        let profile = Some(Profile::existing(&dir).unwrap());
-        Wallet::open_in(Env { profile, ..env(&fake) }, passphrase)
+        let place = Place::Directory(Directory::open(&dir, false).unwrap());
+        Wallet::open_in(Env { place, ..env(&fake) }, &open::by_passphrase(passphrase))
     };
     let wrong = passphrase("correct house");
     assert_error!(open(Some(&wrong)), ClientError::Refused(Refusal::WrongPassphrase));

@@ -7,16 +7,16 @@ use std::{mem, ops::ControlFlow, time::Duration};
 
 use futures::future::BoxFuture;
 use sync::verify::Received;
-use tokio::time;
 use tonic::Status;
+use types::Entries;
 
 use super::{PullReport, Wallet};
 use crate::error::{ClientError, Result};
 use crate::fetch;
-use crate::local::{Known, LocalError, MergeReport};
-use crate::profile::ProfileError;
+use crate::local::{Known, MergeReport};
+use crate::methods::Frames;
 use crate::retry::{Failure, backoff};
-use crate::transport::Frames;
+use crate::runtime::sleep;
 
 /// Interval of attempts to take the profile back from another process.
 const TAKE_BACK_INTERVAL: Duration = Duration::from_millis(20);
@@ -45,7 +45,7 @@ enum Source {
 impl Wallet {
     /// Lets other processes change the wallet in this profile while this one watches, except while `on_change` runs.
     /// The watch reports their changes like any other. If the future of a shared [`Wallet::watch`] is dropped before
-    /// it completes, all further calls fail with [`LocalError::Busy`].
+    /// it completes, all further calls fail with [`crate::LocalError::Busy`].
     pub fn share_while_watching(&mut self) {
         self.shares = true;
     }
@@ -84,7 +84,7 @@ impl Wallet {
                         watch.failures += 1;
                         // Up to half a second: where streams do not get through, this loop polls.
                         let pause = backoff(watch.failures) * watch.failures.min(5);
-                        time::sleep(pause).await;
+                        sleep(pause).await;
                     }
                     Err(error) => {
                         // Store the refusal now, because the local copy was closed when it arrived.
@@ -144,6 +144,7 @@ impl Wallet {
         let head = |known: &Option<Known>| known.as_ref().map(|known| known.head.hash());
         let before = self.take_back().await?;
         self.local.set_refused(false)?;
+        self.prepare_keys(&received.links).await?;
         self.save_settings_if_reached()?;
         Ok(match before {
             Some(before) if head(&self.known) != Some(before.head.hash()) => {
@@ -156,35 +157,29 @@ impl Wallet {
 
     /// Releases the wallet to other processes if it is shared.
     pub(super) fn release(&mut self) {
-        if let (true, Some(profile)) = (self.shares, &mut self.profile) {
-            self.local.close();
-            profile.release();
+        if self.shares {
+            self.place.release();
         }
     }
 
     /// Takes a released wallet back as soon as no other process holds it, and reloads it. Returns the state from
     /// before the release.
     pub(super) async fn take_back(&mut self) -> Result<Option<Known>> {
-        while let (true, Some(profile)) = (self.local.is_closed(), &mut self.profile) {
-            let copy = profile.take_back().and_then(|()| profile.copy());
-            match copy.map_err(ClientError::from).and_then(|copy| Ok(self.local.reopen(&copy)?)) {
+        while self.place.is_released() {
+            match self.place.take_back() {
                 Ok(()) => return Ok(mem::replace(&mut self.known, self.local.known()?)),
-                Err(
-                    ClientError::Profile(ProfileError::Busy(_))
-                    | ClientError::Local(LocalError::Busy),
-                ) => time::sleep(TAKE_BACK_INTERVAL).await,
+                Err(error) if error.is_busy() => sleep(TAKE_BACK_INTERVAL).await,
                 Err(error) => return Err(error),
             }
         }
         Ok(None)
     }
 
-    /// Reports the changes of other processes since `before`.
-    fn changes_since(&self, before: &Known) -> Result<PullReport> {
-        let now = self.known()?;
+    /// Sorted names of the user's records that differ between the head and `before`.
+    pub(super) fn changed_names(&self, before: &Entries) -> Result<Vec<String>> {
         let mut changed = Vec::new();
-        for entry in now.entries.iter() {
-            if before.entries.get(&entry.id) != Some(entry)
+        for entry in self.known()?.entries.iter() {
+            if before.get(&entry.id) != Some(entry)
                 && let Some(record) = self.local.at_head(&entry.id)?.and_then(|found| found.record)
                 && !record.is_reserved()
             {
@@ -192,6 +187,12 @@ impl Wallet {
             }
         }
         changed.sort_unstable();
+        Ok(changed)
+    }
+
+    /// Reports the changes of other processes since `before`.
+    fn changes_since(&self, before: &Known) -> Result<PullReport> {
+        let (now, changed) = (self.known()?, self.changed_names(&before.entries)?);
         let is_gone = |id| now.entries.get(id).is_none();
         let removed = before.entries.iter().filter(|entry| is_gone(&entry.id)).count();
         Ok(PullReport { seq: now.head.head().seq, changed, removed, ..PullReport::default() })

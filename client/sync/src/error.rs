@@ -32,7 +32,7 @@ pub enum Refusal {
         found: Option<Found>,
     },
     /// The wallet has no record with this name.
-    #[error("no record is named {0:?}; `list` shows the names")]
+    #[error("no record is named {0:?}; list the records to see their names")]
     NoSuchRecord(String),
     /// The record has no conflicting value with this number.
     #[error("record {name:?} has no conflict number {number}")]
@@ -113,11 +113,11 @@ pub enum Usage {
     /// The code opens several wallets, and the caller selected none.
     #[error("the recovery code opens {} wallets: choose one of {}", .0.len(), list(.0))]
     SeveralWallets(Vec<WalletId>),
-    /// The file was not written by `holdfast wallet session`.
-    #[error("this is not a session file: `holdfast wallet session` writes one")]
+    /// The file is not an exported session.
+    #[error("this is not a session file: export one from an open wallet")]
     SessionFile,
     /// A device cannot revoke itself.
-    #[error("a device cannot revoke itself: do it on another device, or by `recover`")]
+    #[error("a device cannot revoke itself: do it on another device, or during a recovery")]
     RevokesItself,
     /// The wallet contains data of a newer Holdfast version.
     #[error("this wallet uses {0} of a newer version; update this program to change it")]
@@ -125,6 +125,9 @@ pub enum Usage {
     /// An earlier operation in this profile is incomplete and must finish first.
     #[error("{0} in this profile is incomplete: repeat it first")]
     Unfinished(&'static str),
+    /// Another invalid call. The text says what to do.
+    #[error("{0}")]
+    Invalid(&'static str),
 }
 
 fn list(wallets: &[WalletId]) -> String {

@@ -1,5 +1,5 @@
-//! Private keys of a device at rest: encrypted with a passphrase (purpose 6), or in clear for a file that only its
-//! owner can read.
+//! Private keys of a device at rest: encrypted with a passphrase or a key (purpose 6), or in clear for a file that only
+//! its owner can read.
 //!
 //! ```text
 //! content = "HFdk" ‖ fmt 01 ‖ suite u16 ‖ sign scalar 32 ‖ seal scalar 32 ‖ local copy key 32
@@ -13,7 +13,9 @@ use types::{
     Argon2Cost, EnvelopeHeader, Member, MemberId, Purpose, RecordId, Secret, Suite, WalletId,
 };
 
+use crate::envelope;
 use crate::error::CryptoError;
+use crate::kdf::derive;
 use crate::local::LocalKey;
 use crate::member_keys::{MemberKeys, SoftwareMember};
 use crate::passphrase::Stretched;
@@ -21,6 +23,7 @@ use crate::secret::Secret32;
 
 const MAGIC: &[u8; 4] = b"HFdk";
 const LABEL: &[u8] = b"device";
+const KEY_LABEL: &[u8] = b"device keys";
 const CONTENT_LEN: usize = 4 + 1 + 2 + 3 * 32;
 
 /// All secrets of a device.
@@ -57,6 +60,21 @@ impl DeviceKeys {
         let (_, content) = Stretched::unlock(passphrase, LABEL, &header(device), bytes)?;
         let keys = Self::from_plain(&content).map_err(|_| CryptoError::DoesNotOpen)?;
         if keys.member.id() == *device { Ok(keys) } else { Err(CryptoError::DoesNotOpen) }
+    }
+
+    /// Encrypts the keys with 32 random bytes.
+    pub fn encrypt_with_key(&self, rng: &mut dyn CryptoRng, key: &Secret32) -> Vec<u8> {
+        let (header, content) = (header(&self.member.id()), self.to_plain());
+        envelope::encrypt(rng, &derive(key, &[KEY_LABEL]), &header, content.expose())
+    }
+
+    /// Opens the output of [`DeviceKeys::encrypt_with_key`]. Errors as for [`DeviceKeys::open`].
+    pub fn open_with_key(
+        key: &Secret32,
+        device: &MemberId,
+        bytes: &[u8],
+    ) -> Result<Self, CryptoError> {
+        Self::from_plain(&envelope::open(&derive(key, &[KEY_LABEL]), &header(device), bytes)?)
     }
 
     /// Encodes the keys in clear, for a file that only its owner can read.

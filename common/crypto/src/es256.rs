@@ -59,6 +59,30 @@ pub fn verify_foreign(
     }
 }
 
+/// Converts the signature of a keystore, in DER or as `r ‖ s`, to the form with a low `s`. Does not verify it.
+pub fn normalize(signature: &[u8]) -> Option<Signature> {
+    signature.try_into().ok().or_else(|| from_der(signature)).map(lowered)
+}
+
+/// Reads `SEQUENCE { INTEGER r, INTEGER s }`, whose lengths are all below 128.
+fn from_der(der: &[u8]) -> Option<Signature> {
+    let [0x30, length, integers @ ..] = der else { return None };
+    let (mut signature, mut rest) = ([0; SIGNATURE_LEN], integers);
+    for half in signature.chunks_mut(32) {
+        let [0x02, length, after @ ..] = rest else { return None };
+        let (number, after) = after.split_at_checked(usize::from(*length))?;
+        let number = number.strip_prefix(&[0]).unwrap_or(number);
+        half[32_usize.checked_sub(number.len())?..].copy_from_slice(number);
+        rest = after;
+    }
+    (rest.is_empty() && usize::from(*length) == integers.len()).then_some(signature)
+}
+
+/// Whether a public key is a point of P-256.
+pub fn is_on_curve(key: &PublicKey) -> bool {
+    hazmat::on_curve(key.as_bytes())
+}
+
 /// A P-256 signing key held in memory, wiped on drop.
 pub struct SoftwareKey {
     scalar: Secret32,

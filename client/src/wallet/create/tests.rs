@@ -7,9 +7,9 @@ use std::path::Path;
 use types::Secret;
 
 use super::*;
-use crate::error::Usage;
+use crate::error::{ProfileError, Usage};
 use crate::fake::{Fake, Fault};
-use crate::profile::{Profile, ProfileError};
+use crate::profile::Profile;
 use crate::wallet::Keep;
 use crate::wallet::tests::kill::{Moment, Recording};
 use crate::wallet::tests::{

@@ -5,8 +5,9 @@ use crate::wallet::tests::{self, body, create_on_disk, open, record};
 async fn a_read_is_repeated_if_another_process_changes_the_wallet_meanwhile() {
     let (fake, _home, profile, mut wallet) = create_on_disk().await;
     wallet.put(record("licence", "one")).unwrap();
-    let env = || -> Result<Env> {
-        Ok(Env { profile: Some(Profile::read_only(&profile)?), ..tests::env(&fake) })
+    let env = |in_place| -> Result<Env> {
+        let place = crate::place::Place::Directory(Directory::read_only(&profile, in_place)?);
+        Ok(Env { place, ..tests::env(&fake) })
     };
     let read = |wallet: &Wallet| body(wallet, "licence");
     assert_eq!(Wallet::read_in(env, None, read).unwrap(), "one", "while the wallet is open");

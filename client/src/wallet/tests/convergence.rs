@@ -90,7 +90,7 @@ async fn run(steps: Vec<(usize, Step)>) {
             Step::Crash => {
                 // The files as they are while the wallet is open.
                 let left = home.path().join(number.to_string());
-                copy_profile(&dir(&wallet.profile), &left, &[]);
+                copy_profile(&wallet.place.name(), &left, &[]);
                 *wallet = open(&fake, &left).unwrap();
             }
             Step::RevokeNext { reencrypts } if at != next => {

@@ -10,7 +10,7 @@ use types::LinkPayload;
 
 use super::{kill::Recording, *};
 use crate::local::PENDING;
-use crate::transport::Transport;
+use crate::methods::Methods;
 
 /// Outcome of the push before the revocation.
 #[derive(Clone, Copy, Debug, PartialEq)]

@@ -2,7 +2,11 @@
 
 use std::cell::{Cell, RefCell};
 
+use tokio::time;
+
 use super::*;
+use crate::LocalError;
+use crate::error::ProfileError;
 use crate::profile::Profile;
 use crate::wallet::tests::{assert_error, body, create, create_on_disk, open, push, record};
 

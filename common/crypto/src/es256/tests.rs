@@ -56,3 +56,24 @@ proptest! {
         prop_assert_eq!(refused, Err(CryptoError::BadSignature));
     }
 }
+
+#[test]
+fn signatures_of_keystores_are_converted_from_der_and_lowered() {
+    let mut low = [0; 64];
+    (low[0], low[31], low[63]) = (0x80, 1, 5);
+    let high = other_form(low);
+    let der = |r: &[u8], s: &[u8]| {
+        let integers = [&[2, r.len() as u8], r, &[2, s.len() as u8], s].concat();
+        [&[0x30, integers.len() as u8], &integers[..]].concat()
+    };
+    let (r, high_s) = ([&[0], &low[..32]].concat(), [&[0], &high[32..]].concat());
+    for form in [low.to_vec(), high.to_vec(), der(&r, &[5]), der(&r, &high_s)] {
+        assert_eq!(normalize(&form), Some(low));
+    }
+    let whole = der(&r, &high_s);
+    for length in (0..whole.len()).filter(|length| *length != 64) {
+        assert_eq!(normalize(&whole[..length]), None);
+    }
+    assert_eq!(normalize(&der(&[1; 33], &[5])), None);
+    assert!(is_on_curve(&crate::LocalKey::anchor()));
+}

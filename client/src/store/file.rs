@@ -21,7 +21,9 @@ use std::time::{Duration, Instant};
 use redb::backends::InMemoryBackend;
 use redb::{BackendError, Builder, DatabaseError, ReadOnlyDatabase, StorageBackend};
 
-use super::{FILE, LocalError, Result};
+use super::{FILE, LocalError};
+
+type Result<T, E = LocalError> = std::result::Result<T, E>;
 
 /// Size of the first page, which contains redb's header.
 const PAGE: usize = 4096;
@@ -41,8 +43,16 @@ pub(super) fn open<D>(open: impl FnOnce(&Builder) -> Result<D, DatabaseError>) -
     match catch_unwind(AssertUnwindSafe(|| open(&builder))) {
         Ok(Ok(db)) => Ok(db),
         Ok(Err(DatabaseError::DatabaseAlreadyOpen)) => Err(LocalError::Busy),
-        Ok(Err(error)) => Err(error.into()),
+        Ok(Err(error)) => Err(failed(error)),
         Err(_) => Err(LocalError::Damaged(FILE)),
+    }
+}
+
+/// Tells damage from other errors of redb.
+pub(super) fn failed(error: impl Into<redb::Error>) -> LocalError {
+    match error.into() {
+        redb::Error::Corrupted(_) => LocalError::Damaged(FILE),
+        error => LocalError::Disk(Box::new(error)),
     }
 }
 
@@ -78,8 +88,8 @@ pub(super) fn read(path: &Path) -> Result<InMemoryBackend> {
 /// Returns `None` if the file changed during the read.
 fn read_between_commits(path: &Path) -> Result<Option<InMemoryBackend>> {
     let file = UnchangedFile::open(path)?;
-    let (length, memory) = (file.len()?, InMemoryBackend::new());
-    memory.set_len(length)?;
+    let (length, memory) = (file.len().map_err(failed)?, InMemoryBackend::new());
+    memory.set_len(length).map_err(failed)?;
     let mut part = vec![0; PART];
     let mut start = 0;
     while start < length {
@@ -90,7 +100,7 @@ fn read_between_commits(path: &Path) -> Result<Option<InMemoryBackend>> {
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(None),
             read => read?,
         }
-        memory.write(start, part)?;
+        memory.write(start, part).map_err(failed)?;
         start += part.len() as u64;
     }
     Ok(file.is_unchanged()?.then_some(memory))

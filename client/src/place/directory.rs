@@ -1,0 +1,87 @@
+//! A profile directory with its open local copy. The copy is open only while this process holds the lock.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use crate::error::Result;
+use crate::profile::Profile;
+use crate::store::{DirectoryStore, Store};
+
+pub(crate) struct Directory {
+    pub(crate) profile: Profile,
+    copy: Mutex<Option<Arc<DirectoryStore>>>,
+    /// Whether a reader leaves the rows in the file.
+    reads_in_place: bool,
+}
+
+impl Directory {
+    /// Takes the lock. Creates a missing directory if the wallet `is_new`.
+    pub(crate) fn open(dir: &Path, is_new: bool) -> Result<Arc<Self>> {
+        let profile = if is_new { Profile::open(dir)? } else { Profile::existing(dir)? };
+        Ok(Arc::new(Self { profile, copy: Mutex::default(), reads_in_place: false }))
+    }
+
+    /// Takes no lock. With `reads_in_place`, check [`Directory::is_current`] after the last read.
+    pub(crate) fn read_only(dir: &Path, reads_in_place: bool) -> Result<Arc<Self>> {
+        Ok(Arc::new(Self {
+            profile: Profile::read_only(dir)?,
+            copy: Mutex::default(),
+            reads_in_place,
+        }))
+    }
+
+    pub(super) fn open_copy(&self) -> Result<Option<Arc<dyn Store>>> {
+        let mut open = self.copy.lock();
+        // redb opens a file only once.
+        open.take().inspect(|copy| copy.close());
+        let copy = if self.profile.is_held() {
+            DirectoryStore::open_file(&self.profile.copy()?)?
+        } else {
+            match self.profile.existing_copy()? {
+                None => return Ok(None),
+                Some(path) if self.reads_in_place => DirectoryStore::read_in_place(&path)?,
+                Some(path) => DirectoryStore::read(&path)?,
+            }
+        };
+        Ok(Some(open.insert(Arc::new(copy)).clone()))
+    }
+
+    pub(super) fn remove_copy(&self) -> Result<()> {
+        self.copy.lock().take().inspect(|copy| copy.close());
+        Ok(self.profile.remove_copy()?)
+    }
+
+    /// Whether no other process has changed the copy since it was opened.
+    pub(crate) fn is_current(&self) -> Result<bool> {
+        Ok(self.copy.lock().as_ref().map_or(Ok(true), |copy| copy.is_current())?)
+    }
+
+    pub(super) fn release(&self) {
+        self.copy.lock().as_ref().inspect(|copy| copy.close());
+        self.profile.release();
+    }
+
+    pub(super) fn is_released(&self) -> bool {
+        self.copy.lock().as_ref().is_some_and(|copy| copy.is_closed())
+    }
+
+    pub(super) fn take_back(&self) -> Result<()> {
+        if let Some(copy) = self.copy.lock().as_ref().filter(|copy| copy.is_closed()) {
+            self.profile.take_back()?;
+            let reopened = self.profile.copy().map(|path| copy.reopen(&path));
+            if !matches!(reopened, Ok(Ok(()))) {
+                self.profile.release();
+            }
+            reopened??;
+        }
+        Ok(())
+    }
+}
+
+impl Drop for Directory {
+    fn drop(&mut self) {
+        self.release();
+    }
+}

@@ -1,0 +1,55 @@
+//! Clocks, timers and tasks: those of Tokio, or those of JavaScript in WebAssembly.
+
+use std::pin::pin;
+use std::time::Duration;
+
+use futures::future::{Either, select};
+
+pub(crate) use platform::{Instant, SystemTime, UNIX_EPOCH, run_blocking, sleep, spawn};
+
+/// Returns `None` if `work` takes longer than `limit`.
+pub(crate) async fn timeout<T>(limit: Duration, work: impl Future<Output = T>) -> Option<T> {
+    match select(pin!(work), pin!(sleep(limit))).await {
+        Either::Left((done, _)) => Some(done),
+        Either::Right(_) => None,
+    }
+}
+
+#[cfg(not(target_family = "wasm"))]
+mod platform {
+    pub(crate) use std::time::{Instant, SystemTime, UNIX_EPOCH};
+
+    pub(crate) use tokio::time::sleep;
+
+    pub(crate) fn spawn(task: impl Future<Output = ()> + Send + 'static) {
+        tokio::spawn(task);
+    }
+
+    /// Runs `work` on a thread that may block. Returns `None` if it panics.
+    pub(crate) async fn run_blocking<T: Send + 'static>(
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Option<T> {
+        tokio::task::spawn_blocking(work).await.ok()
+    }
+}
+
+#[cfg(target_family = "wasm")]
+mod platform {
+    use std::time::Duration;
+
+    use send_wrapper::SendWrapper;
+    pub(crate) use wasm_bindgen_futures::spawn_local as spawn;
+    pub(crate) use web_time::{Instant, SystemTime, UNIX_EPOCH};
+
+    /// A timer of JavaScript fires at once if its delay exceeds 31 bits of milliseconds.
+    const DELAY_MAX: Duration = Duration::from_millis(i32::MAX as u64);
+
+    pub(crate) fn sleep(delay: Duration) -> impl Future<Output = ()> + Send {
+        SendWrapper::new(gloo_timers::future::sleep(delay.min(DELAY_MAX)))
+    }
+
+    /// WebAssembly has only one thread.
+    pub(crate) async fn run_blocking<T>(work: impl FnOnce() -> T) -> Option<T> {
+        Some(work())
+    }
+}

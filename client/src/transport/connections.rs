@@ -1,0 +1,91 @@
+//! The default transport: TLS connections that open on first use, so that building a client needs no runtime.
+//!
+//! All requests to a node share one connection. Watches have their own, because a node serves only 128 calls at a time
+//! on a connection, and a watch never ends.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use http::{Request, Response};
+use http_body_util::BodyExt;
+use parking_lot::Mutex;
+use tonic::{Status, body::Body, transport::Channel};
+use tower::{Service, ServiceExt};
+
+use super::{Transport, WATCH};
+use crate::endpoint::Endpoint;
+use crate::tls::Trust;
+
+/// Leaves room for watches whose end the node has not seen yet.
+const WATCHES_PER_CONNECTION: usize = 120;
+
+pub(crate) struct Connections {
+    trust: Trust,
+    connect: Duration,
+    open: Arc<Mutex<Vec<Arc<Connection>>>>,
+}
+
+/// Each watch holds its connection, so the count of references tells their number.
+struct Connection {
+    node: Endpoint,
+    is_for_watches: bool,
+    channel: Channel,
+}
+
+impl Connections {
+    pub(crate) fn new(trust: Trust, connect: Duration) -> Self {
+        Self { trust, connect, open: Arc::default() }
+    }
+
+    fn choose(&self, node: &Endpoint, is_for_watches: bool) -> Result<Arc<Connection>, Status> {
+        let mut open = self.open.lock();
+        let fits = |found: &&Arc<Connection>| {
+            let has_room = !is_for_watches || Arc::strong_count(found) <= WATCHES_PER_CONNECTION;
+            found.is_for_watches == is_for_watches && has_room && found.node == *node
+        };
+        let chosen = match open.iter().find(fits) {
+            Some(found) => found.clone(),
+            None => {
+                let channel = self.trust.channel(node, self.connect);
+                let channel =
+                    channel.map_err(|error| Status::invalid_argument(error.to_string()))?;
+                let new = Arc::new(Connection { node: node.clone(), is_for_watches, channel });
+                open.push(new.clone());
+                new
+            }
+        };
+        open.retain(|kept| !kept.is_for_watches || Arc::strong_count(kept) > 1);
+        Ok(chosen)
+    }
+}
+
+impl Transport for Connections {
+    fn send(
+        &self,
+        node: &Endpoint,
+        request: Request<Body>,
+    ) -> BoxFuture<'static, Result<Response<Body>, Status>> {
+        let (connection, open) =
+            (self.choose(node, request.uri().path() == WATCH), self.open.clone());
+        Box::pin(async move {
+            let connection = connection?;
+            let mut channel = connection.channel.clone();
+            if let Err(error) = channel.ready().await {
+                // The runtime of this connection has ended. The next attempt opens another.
+                open.lock().retain(|kept| !Arc::ptr_eq(kept, &connection));
+                return Err(Status::from_error(tonic::ConnectError(error.into()).into()));
+            }
+            let response = channel.call(request).await;
+            let response = response.map_err(|error| Status::from_error(error.into()))?;
+            if !connection.is_for_watches {
+                return Ok(response);
+            }
+            let holding = move |frame| {
+                let _ = &connection;
+                frame
+            };
+            Ok(response.map(|body| Body::new(body.map_frame(holding))))
+        })
+    }
+}

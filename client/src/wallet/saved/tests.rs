@@ -1,0 +1,89 @@
+use proptest::prelude::*;
+
+use super::*;
+use crate::fake::Fake;
+use crate::wallet::tests::{create, push};
+use crate::{CreateOptions, Secret32, Storage};
+
+fn key(byte: u8) -> Protection {
+    Protection::Key(Secret32::new(&[byte; 32]))
+}
+
+fn fields() -> impl Strategy<Value = Fields> {
+    (0..3_u32, any::<u64>(), any::<[u8; 32]>(), 0..3_usize).prop_map(
+        |(protections, seq, head, scope)| Fields {
+            wallet: WalletId::from_bytes([7; 32]),
+            protections,
+            seq,
+            head: HeadHash::from_bytes(head),
+            scope: SCOPES[scope],
+        },
+    )
+}
+
+proptest! {
+    #[test]
+    fn states_parse_again_sort_by_age_and_show_damage(one in fields(), other in fields(), at in 0..90_usize) {
+        let [first, second] = [one, other].map(|fields| SavedState::new(fields, b"key file"));
+        let parsed = SavedState::parse(first.as_bytes()).unwrap();
+        let again = SavedState::new(parsed.fields, parsed.keys());
+        prop_assert_eq!(again.as_bytes(), first.as_bytes());
+        if (one.protections, one.seq) < (other.protections, other.seq) {
+            prop_assert!(first.as_bytes() < second.as_bytes());
+        }
+        let mut damaged = first.as_bytes().to_vec();
+        damaged[at] ^= 1;
+        prop_assert!(SavedState::parse(&damaged).is_err() && SavedState::parse(&damaged[..at]).is_err());
+    }
+}
+
+#[test]
+fn a_frozen_state_opens() {
+    let bytes = hex::decode(include_str!("../../../tests/formats/v001_saved_state.hex").trim());
+    let saved = SavedState::parse(&bytes.unwrap()).unwrap();
+    assert_eq!((saved.seq(), saved.fields.protections, saved.fields.scope), (2, 1, Scope::Synced));
+    Keys::open(saved.keys(), &key(1), Path::new("")).unwrap();
+}
+
+#[tokio::test]
+async fn a_rollback_or_fork_behind_a_saved_state_is_detected() {
+    let (fake, mut wallet, _) = create().await;
+    let (backup, old) = (fake.wallets(), wallet.save().unwrap());
+    push(&mut wallet, "licence", "lost").await;
+    let (client, saved, plain) = (fake.client(), wallet.save().unwrap(), Protection::FileMode);
+    fake.replace(backup);
+
+    assert_eq!(client.load(&saved, &plain).await.unwrap_err().code(), "rollback");
+    let stale = client.load(&old, &plain).await.unwrap();
+    assert_eq!(stale.require(&saved).await.unwrap_err().code(), "rollback");
+    stale.transact(|tx| tx.put(crate::Record::new("opaque", "other", ""))).await.unwrap();
+    assert_eq!(stale.require(&saved).await.unwrap_err().code(), "fork");
+    assert_eq!(client.load(&saved, &plain).await.unwrap_err().code(), "fork");
+    assert_eq!(client.load(&saved.without_head(), &plain).await.unwrap().list().unwrap().len(), 1);
+}
+
+#[tokio::test]
+async fn a_stale_replica_never_saves_a_greater_state_with_the_old_key() {
+    let client = Fake::default().client();
+    let new =
+        client.new_wallet(Storage::Memory, CreateOptions::new("service", key(1))).await.unwrap();
+    let first = new.save().unwrap();
+    assert_eq!(client.load(&first, &key(1)).await.unwrap_err().code(), "member_inactive");
+    let wallet = new.create().await.unwrap();
+    let stale = client.load(&first, &key(1)).await.unwrap();
+
+    wallet.offline(|wallet| wallet.set_protection(&key(2))).unwrap();
+    let rotated = wallet.save().unwrap();
+    stale.transact(|tx| tx.put(crate::Record::new("opaque", "later", ""))).await.unwrap();
+    assert!(stale.save().unwrap().as_bytes() < rotated.as_bytes());
+    stale.require(&rotated).await.unwrap();
+    let newest = stale.save().unwrap();
+
+    assert!(
+        newest.as_bytes() > rotated.as_bytes() && newest.as_bytes().len() <= SavedState::LEN_MAX
+    );
+    client.load(&newest, &key(2)).await.unwrap();
+    for wrong in [key(1), Protection::FileMode] {
+        assert_eq!(client.load(&newest, &wrong).await.unwrap_err().code(), "usage");
+    }
+}

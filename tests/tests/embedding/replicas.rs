@@ -1,0 +1,123 @@
+//! Replicas without a disk act as one device.
+
+use client::{Client, ClientError, Protection, Record, Storage, TransactionError, Wallet};
+use futures::future::join_all;
+use tests::{ClusterPlan, TestCluster};
+
+use crate::{connect, create, data_key, read, write};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_later_write_on_another_replica_wins_and_no_device_is_added() {
+    let cluster = TestCluster::start(1).await;
+    let (a, _) = create(&connect(&cluster), Storage::Memory, data_key()).await;
+    let (saved, client) = (a.save().unwrap(), connect(&cluster));
+    let b = client.load(&saved, &data_key()).await.unwrap();
+
+    write(&a, "licence", "v1").await;
+    write(&b, "licence", "v2").await;
+
+    assert_eq!([read(&a, "licence").await, read(&b, "licence").await], ["v2", "v2"]);
+    // A wallet has at most 255 members.
+    for _ in 0..256 {
+        let again = client.load(&saved, &data_key()).await.unwrap();
+        assert_eq!(*again.get("licence").unwrap().body, b"v2");
+    }
+    let members = a.online(async |wallet| wallet.members_mut().pull().await).await.unwrap();
+    assert_eq!(members.len(), 2, "the device and the recovery code");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn concurrent_transactions_count_exactly_while_the_leader_is_killed() {
+    const EACH: u32 = 15;
+    let mut cluster = TestCluster::start(3).await;
+    let (first, _) = create(&connect(&cluster), Storage::Memory, data_key()).await;
+    write(&first, "count", "0").await;
+    let second = connect(&cluster).load(&first.save().unwrap(), &data_key()).await.unwrap();
+    let (is_halfway, mut halfway) = tokio::sync::mpsc::unbounded_channel();
+    let tasks = [&first, &first, &second, &second].map(|wallet| {
+        let (wallet, is_halfway) = (wallet.clone(), is_halfway.clone());
+        tokio::spawn(async move {
+            for round in 0..EACH {
+                let counted = wallet.transact(|tx| {
+                    let count = String::from_utf8(tx.get("count")?.unwrap().body.to_vec());
+                    let next = (count.unwrap().parse::<u32>().unwrap() + 1).to_string();
+                    tx.put(Record::new("opaque", "copy", next.clone()))?;
+                    tx.put(Record::new("opaque", "count", next))
+                });
+                counted.await.unwrap();
+                if round == EACH / 3 {
+                    is_halfway.send(()).unwrap();
+                }
+            }
+        })
+    });
+
+    let leader = cluster.leader().await;
+    halfway.recv().await.unwrap();
+    cluster.kill(leader);
+
+    join_all(tasks).await.into_iter().for_each(Result::unwrap);
+    for name in ["count", "copy"] {
+        assert_eq!(read(&second, name).await, (4 * EACH).to_string());
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn replicas_report_a_restore_and_continue_only_when_told_to() {
+    let lost = TestCluster::start(1).await;
+    let (old, code) = create(&connect(&lost), Storage::Memory, data_key()).await;
+    write(&old, "licence", "in the backup").await;
+    lost.back_up().await;
+    let mut stolen = lost.add_device(&code, "stolen").await;
+    let device = stolen.device();
+    old.online(async |wallet| wallet.members_mut().revoke(device).await).await.unwrap();
+    let (young, _) = create(&connect(&lost), Storage::Memory, data_key()).await;
+    lost.write_journal().await;
+    let target = ClusterPlan::of(1).start_with_key_of(&lost).await;
+    target.restore_with_journal(&lost, "").await.succeeded();
+    let client = connect(&target);
+
+    for (wallet, records) in [(old, 1), (young, 0)] {
+        let saved = wallet.save().unwrap();
+        assert_eq!(client.load(&saved, &data_key()).await.unwrap_err().code(), "rollback");
+        let wallet = client.load(&saved.without_head(), &data_key()).await.unwrap();
+        assert_eq!(wallet.list().unwrap().len(), records);
+        write(&wallet, "later", "works").await;
+    }
+    stolen.reconnect(target.settings()).unwrap();
+    assert_eq!(stolen.pull().await.unwrap_err().code(), "member_inactive");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_revoked_replica_is_refused_and_others_follow_the_new_key() {
+    let cluster = TestCluster::start(1).await;
+    let (service, code) = create(&connect(&cluster), Storage::Memory, data_key()).await;
+    let (mut phone, lost) =
+        (cluster.add_device(&code, "phone").await, cluster.add_device(&code, "lost").await);
+    phone.revoke(lost.device()).await.unwrap();
+    write(&service, "licence", "new key").await;
+    phone.pull().await.unwrap();
+    assert_eq!(*phone.get("licence").unwrap().body, b"new key");
+
+    phone.revoke(service.device()).await.unwrap();
+    let refused = service.transact(|tx| tx.delete("licence")).await;
+    assert!(matches!(refused, Err(TransactionError::Failed(ClientError::Refused(_)))));
+}
+
+#[test]
+fn clients_and_wallets_open_without_a_runtime_and_outlive_one() {
+    let runtime = || tokio::runtime::Runtime::new().unwrap();
+    let servers = runtime();
+    let cluster = servers.block_on(TestCluster::start(1));
+    let (client, dir): (Client, _) = (connect(&cluster), cluster.scratch().join("profile"));
+    let created = create(&client, Storage::Directory(dir.clone()), Protection::FileMode);
+    let (wallet, _) = runtime().block_on(created);
+
+    runtime().block_on(write(&wallet, "licence", "on another runtime"));
+    runtime().block_on(wallet.close()).unwrap();
+
+    assert!(Wallet::snapshot(&dir, None).unwrap().get("licence").is_ok());
+    assert!(Wallet::open(&dir, None).unwrap().get("licence").is_ok());
+    let _servers = servers.enter();
+    drop(cluster);
+}
