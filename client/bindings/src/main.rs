@@ -8,7 +8,8 @@ fn main() -> anyhow::Result<()> {
             .input_path(file)
             .web(true)?
             .typescript(true)
-            .omit_default_module_path(false)
+            .omit_default_module_path(true)
+            .remove_name_section(true)
             .generate(directory);
     }
     uniffi::uniffi_bindgen_main();
