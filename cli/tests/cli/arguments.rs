@@ -29,7 +29,7 @@ fn a_wrong_call_ends_with_2_and_an_explanation() {
         "wallet put name",
         "wallet list --profile /nonexistent",
         "wallet create --profile /nonexistent/profile --no-passphrase",
-        "wallet create --profile /nonexistent/profile --no-passphrase --endpoints https://h:1",
+        "wallet create --profile /nonexistent/profile --no-passphrase --endpoints https://127.0.0.1:1 --ca /dev/null",
         "wallet recover --profile /nonexistent --code-file /nonexistent/code",
         "wallet add-device --profile /nonexistent --code-file /nonexistent/code",
         "wallet add-device --keep none",

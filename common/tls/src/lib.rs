@@ -1,7 +1,8 @@
 //! The TLS 1.3 client for gRPC that wallets, operator commands and nodes share.
 //!
-//! Only the given CAs are trusted, never those of the system. Early data is disabled, so that the network cannot
-//! replay a request. A certificate of another CA or for another host fails with a [`SetupError`] that names the remedy.
+//! A client trusts either the given CAs or the roots of the system, never both. Early data is disabled, so that the
+//! network cannot replay a request. A certificate of another CA or for another host fails with a [`SetupError`] that
+//! names the remedy. With the feature `diagnosis`, which is the default, it also names the CAs.
 //!
 //! The SDK links this crate on phones, so it has no server and no HTTP client. Connections between nodes check node
 //! names instead of host names, and are in `net`.
@@ -11,12 +12,18 @@ use std::sync::Arc;
 use std::{io, iter};
 
 use hyper_util::rt::TokioIo;
+use rustls::client::WantsClientCert;
+use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
-use rustls::{CertificateError, ClientConfig, OtherError, RootCertStore};
+use rustls::{CertificateError, ClientConfig, ConfigBuilder, OtherError, RootCertStore};
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsConnector, client::TlsStream};
 
+mod authority;
+mod system;
 mod verifier;
+
+use verifier::Verifier;
 
 /// An open connection, or the reason why there is none, as the connectors of tonic return it.
 pub type Connected = Result<TokioIo<TlsStream<TcpStream>>, Box<dyn Error + Send + Sync>>;
@@ -55,24 +62,41 @@ pub fn client_config(
     if roots.add_parsable_certificates(authorities.iter().cloned()).1 > 0 {
         return Err(ConfigError::Authority("holds something that is not a certificate"));
     }
-    if roots.is_empty() {
-        return Err(ConfigError::Authority("holds no certificate"));
-    }
-    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-    let verifier = verifier::Verifier::new(server, roots, authorities, &provider);
-    let builder = ClientConfig::builder_with_provider(provider)
-        .with_protocol_versions(&[&rustls::version::TLS13])
-        .expect("the provider speaks TLS 1.3")
-        .dangerous()
-        .with_custom_certificate_verifier(Arc::new(verifier));
-    let mut config = match identity {
+    let provider = Arc::new(aws_lc_rs::default_provider());
+    let inner =
+        verifier::webpki(roots, &provider).ok_or(ConfigError::Authority("holds no certificate"))?;
+    let trusted = Some(authorities.iter().filter_map(authority::Authority::of).collect());
+    let builder = builder(provider, Verifier { server, inner, trusted });
+    Ok(for_http2(match identity {
         Some((chain, key)) => {
             builder.with_client_auth_cert(chain, key).map_err(ConfigError::Identity)?
         }
         None => builder.with_no_client_auth(),
-    };
+    }))
+}
+
+/// Like [`client_config`], but trusts the roots of the system and presents no certificate. Returns `None` if the system
+/// has no roots. Except on iOS, the variables `SSL_CERT_FILE` and `SSL_CERT_DIR` replace them.
+pub fn system_config(server: &'static str) -> Option<Arc<ClientConfig>> {
+    let provider = Arc::new(aws_lc_rs::default_provider());
+    let verifier = Verifier { server, inner: system::verifier(&provider)?, trusted: None };
+    Some(for_http2(builder(provider, verifier).with_no_client_auth()))
+}
+
+fn builder(
+    provider: Arc<CryptoProvider>,
+    verifier: Verifier,
+) -> ConfigBuilder<ClientConfig, WantsClientCert> {
+    ClientConfig::builder_with_provider(provider)
+        .with_protocol_versions(&[&rustls::version::TLS13])
+        .expect("the provider speaks TLS 1.3")
+        .dangerous()
+        .with_custom_certificate_verifier(Arc::new(verifier))
+}
+
+fn for_http2(mut config: ClientConfig) -> Arc<ClientConfig> {
     config.alpn_protocols = vec![b"h2".to_vec()];
-    Ok(Arc::new(config))
+    Arc::new(config)
 }
 
 /// Connects to the host and port of `uri` directly, without a proxy.

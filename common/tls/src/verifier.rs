@@ -1,5 +1,5 @@
-//! Verifies server certificates with webpki and explains errors that a setting can fix. If a certificate comes from an
-//! unknown CA, the error names both that CA and the trusted ones.
+//! Verifies server certificates, and explains errors that a setting can fix. If a certificate comes from an unknown CA,
+//! the error names both that CA and the trusted ones, as far as they can be read.
 
 use std::sync::Arc;
 
@@ -9,40 +9,29 @@ use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{CertificateError, DigitallySignedStruct, Error, OtherError, RootCertStore};
 use types::text::printable;
-use x509_parser::extensions::ParsedExtension;
 
 use super::SetupError;
+use super::authority::Authority;
 
-/// Certificate verifier for the given CAs.
+/// Adds explanations to the errors of another verifier.
 #[derive(Debug)]
 pub(super) struct Verifier {
-    server: &'static str,
-    webpki: Arc<WebPkiServerVerifier>,
-    trusted: Vec<Authority>,
+    pub(super) server: &'static str,
+    pub(super) inner: Arc<dyn ServerCertVerifier>,
+    /// The given CAs; `None` for the roots of the system.
+    pub(super) trusted: Option<Vec<Authority>>,
 }
 
-/// A CA, as named by its own certificate or by one that it issued.
-#[derive(Debug, PartialEq, Eq)]
-struct Authority {
-    name: String,
-    /// Key identifier, as shown by `openssl x509 -ext subjectKeyIdentifier`.
-    key: Option<String>,
+/// The verifier for these roots; `None` if there are none.
+pub(super) fn webpki(
+    roots: RootCertStore,
+    provider: &Arc<CryptoProvider>,
+) -> Option<Arc<dyn ServerCertVerifier>> {
+    let builder = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider.clone());
+    Some(builder.build().ok()?)
 }
 
 impl Verifier {
-    /// `roots` must contain the same certificates as `certificates`, at least one.
-    pub(super) fn new(
-        server: &'static str,
-        roots: RootCertStore,
-        certificates: &[CertificateDer<'_>],
-        provider: &Arc<CryptoProvider>,
-    ) -> Self {
-        let webpki = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider.clone())
-            .build()
-            .expect("there are roots, and no revocation lists");
-        Self { server, webpki, trusted: certificates.iter().filter_map(Authority::of).collect() }
-    }
-
     /// Explains a rejected certificate if a changed setting could fix the error.
     fn explain(&self, error: &Error, certificate: &CertificateDer<'_>) -> Option<SetupError> {
         let Error::InvalidCertificate(reason) = error else { return None };
@@ -57,49 +46,29 @@ impl Verifier {
             }
             _ => return None,
         }
-        let signer = Authority::that_signed(certificate)?;
-        let alike = self.trusted.iter().any(|trusted| trusted.name == signer.name);
-        if alike && matches!(reason, CertificateError::Other(_)) {
+        let signer = Authority::that_signed(certificate);
+        let trusted = self.trusted.as_deref().unwrap_or_default();
+        let alike = signer.as_ref().map(|signer| trusted.iter().any(|it| it.name == signer.name));
+        // `Other` also has errors that are not about the CA. Only an unknown name tells them apart.
+        if matches!(reason, CertificateError::Other(_)) && alike != Some(false) {
             return None;
         }
-        let trusted: Vec<_> = self.trusted.iter().map(|trusted| trusted.shown(alike)).collect();
-        Some(SetupError(format!(
-            "its certificate is signed by {}, but the given CA file holds {}; give the CA file of {}",
-            signer.shown(alike),
-            trusted.join(" and "),
-            self.server,
-        )))
-    }
-}
-
-impl Authority {
-    /// The CA that owns a certificate.
-    fn of(certificate: &CertificateDer<'_>) -> Option<Self> {
-        let (_, certificate) = x509_parser::parse_x509_certificate(certificate).ok()?;
-        let key = certificate.extensions().iter().find_map(|it| match it.parsed_extension() {
-            ParsedExtension::SubjectKeyIdentifier(key) => Some(format!("{key:x}")),
-            _ => None,
-        });
-        Some(Self { name: printable(&certificate.subject().to_string()), key })
-    }
-
-    /// The CA that a certificate names as its issuer. This name is unverified.
-    fn that_signed(certificate: &CertificateDer<'_>) -> Option<Self> {
-        let (_, certificate) = x509_parser::parse_x509_certificate(certificate).ok()?;
-        let key = certificate.extensions().iter().find_map(|it| match it.parsed_extension() {
-            ParsedExtension::AuthorityKeyIdentifier(signer) => signer.key_identifier.as_ref(),
-            _ => None,
-        });
-        let key = key.map(|key| printable(&format!("{key:x}")));
-        Some(Self { name: printable(&certificate.issuer().to_string()), key })
-    }
-
-    fn shown(&self, with_key: bool) -> String {
-        match (&self.key, with_key) {
-            (Some(key), true) => format!("\"{}\" with the key {key}", self.name),
-            (None, true) => format!("\"{}\" with another key", self.name),
-            (_, false) => format!("\"{}\"", self.name),
-        }
+        let alike = alike == Some(true);
+        let problem = match (signer.map(|signer| signer.shown(alike)), &self.trusted) {
+            (Some(signer), Some(_)) => {
+                let trusted: Vec<_> = trusted.iter().map(|trusted| trusted.shown(alike)).collect();
+                format!(
+                    "is signed by {signer}, but the given CA file holds {}",
+                    trusted.join(" and ")
+                )
+            }
+            (Some(signer), None) => {
+                format!("is signed by {signer}, which the system does not trust")
+            }
+            (None, Some(_)) => "is not signed by a CA in the given file".to_owned(),
+            (None, None) => "is not signed by a CA that the system trusts".to_owned(),
+        };
+        Some(SetupError(format!("its certificate {problem}; give the CA file of {}", self.server)))
     }
 }
 
@@ -112,7 +81,7 @@ impl ServerCertVerifier for Verifier {
         ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        self.webpki
+        self.inner
             .verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now)
             .map_err(|error| match self.explain(&error, end_entity) {
                 Some(found) => CertificateError::Other(OtherError(Arc::new(found))).into(),
@@ -126,7 +95,7 @@ impl ServerCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.webpki.verify_tls12_signature(message, certificate, signature)
+        self.inner.verify_tls12_signature(message, certificate, signature)
     }
 
     fn verify_tls13_signature(
@@ -135,10 +104,10 @@ impl ServerCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.webpki.verify_tls13_signature(message, certificate, signature)
+        self.inner.verify_tls13_signature(message, certificate, signature)
     }
 
     fn supported_verify_schemes(&self) -> Vec<rustls::SignatureScheme> {
-        self.webpki.supported_verify_schemes()
+        self.inner.supported_verify_schemes()
     }
 }

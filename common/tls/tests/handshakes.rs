@@ -42,13 +42,18 @@ async fn diagnosis(trusted: &Authority, signer: &Authority, host: &str) -> Optio
 async fn a_wrong_ca_or_host_is_explained() {
     let ours = authority("ours");
     assert_eq!(diagnosis(&ours, &ours, "127.0.0.1").await, None);
+    let problem = if cfg!(feature = "diagnosis") {
+        "is signed by \"CN=theirs\", but the given CA file holds \"CN=ours\""
+    } else {
+        "is not signed by a CA in the given file"
+    };
     assert_eq!(
         diagnosis(&ours, &authority("theirs"), "127.0.0.1").await.unwrap(),
-        "its certificate is signed by \"CN=theirs\", but the given CA file holds \"CN=ours\"; \
-         give the CA file of this cluster"
+        format!("its certificate {problem}; give the CA file of this cluster")
     );
     let same_name = diagnosis(&ours, &authority("ours"), "127.0.0.1").await.unwrap();
-    assert!(same_name.contains("holds \"CN=ours\" with the key "), "{same_name}");
+    let names_keys = same_name.contains("holds \"CN=ours\" with the key ");
+    assert_eq!(names_keys, cfg!(feature = "diagnosis"), "{same_name}");
     let other_host = diagnosis(&ours, &ours, "node.example").await.unwrap();
     assert!(other_host.ends_with("use a name that the certificate has"), "{other_host}");
 }

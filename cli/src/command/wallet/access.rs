@@ -20,7 +20,7 @@ pub(crate) struct ProfileArgs {
     /// Public endpoints of the cluster. The profile stores them after a successful connection.
     #[arg(long, global = true, value_name = "URL", value_delimiter = ',')]
     endpoints: Vec<String>,
-    /// CA certificate of the cluster. The profile stores it after a successful connection.
+    /// CA certificate of the cluster. The profile stores it after a successful connection. Default: the system's roots.
     #[arg(long, global = true, value_name = "FILE")]
     ca: Option<PathBuf>,
     /// Read the profile passphrase, which protects the device keys, from this file (mode 0600), not from the terminal.
@@ -106,19 +106,21 @@ impl ProfileArgs {
 
     /// Returns the given endpoints and CA, and the known ones where none are given.
     pub(super) fn settings(&self, known: Option<&Settings>) -> Result<Settings, Failure> {
-        let missing = |option: &str, what: &str| {
-            Failure::usage(format!("{option} is missing; name {what} of the cluster"))
-        };
+        let missing = "--endpoints is missing; name at least one https://HOST:PORT of the cluster";
         let endpoints = match (self.endpoints.is_empty(), known) {
             (false, _) => self.endpoints.clone(),
             (true, Some(known)) => known.endpoints.clone(),
-            (true, None) => return Err(missing("--endpoints", "at least one https://HOST:PORT")),
+            (true, None) => return Err(Failure::usage(missing)),
         };
         let ca_pem = match (&self.ca, known) {
             (Some(file), _) => node::files::read_text(file)?,
             (None, Some(known)) => known.ca_pem.clone(),
-            (None, None) => return Err(missing("--ca", "the CA certificate")),
+            (None, None) => String::new(),
         };
+        // An empty text stands for the system's roots, which a caller with `--ca` does not want.
+        if self.ca.is_some() && ca_pem.is_empty() {
+            return Err(ClientError::from(client::Usage::Authority("holds no certificate")).into());
+        }
         Ok(Settings { endpoints, ca_pem })
     }
 
