@@ -20,6 +20,7 @@ mod relay;
 mod stream;
 pub(crate) mod trace;
 mod wallets;
+pub(crate) mod web;
 
 /// Implements the gRPC services of one node. Clones share their state.
 #[derive(Clone)]

@@ -37,8 +37,8 @@ mod openapi;
 pub(crate) mod probes;
 mod problem;
 mod request;
-mod response;
-mod routes;
+pub(crate) mod response;
+pub(crate) mod routes;
 pub(crate) mod schema;
 
 /// Copies of a body in memory: text, JSON, message, encoded message, and once more if forwarded.

@@ -1,4 +1,4 @@
-//! The gRPC and HTTP/JSON API of a node, in front of the crate `services`.
+//! The gRPC, gRPC-Web and HTTP/JSON API of a node, in front of the crate `services`.
 //!
 //! Guarantees: the size of a request is limited before it is parsed. All requests pass `grpc::gate`, which admits
 //! them, sets their deadline and authenticates their callers. Requests of staff also pass `record`, which adds them to
@@ -10,11 +10,13 @@
 //! [`Service`] builds the routes; its caller serves them.
 
 mod body;
+mod cors;
 mod grpc;
 mod http;
 mod record;
 mod service;
 
+pub use cors::allow_origins;
 pub use service::Service;
 
 /// Fuzz targets for the parsers of this crate.

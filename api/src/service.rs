@@ -29,7 +29,7 @@ use tonic_reflection::server::Builder as Reflection;
 use types::limits::MAIL_MAX;
 
 use crate::grpc::gate::RequestGate;
-use crate::grpc::{Handlers, peer};
+use crate::grpc::{Handlers, peer, web};
 use crate::http::{self, probes};
 use crate::record::record;
 
@@ -56,7 +56,7 @@ impl Service {
         Self { handlers, health: HealthReporter::new(), reflection }
     }
 
-    /// Routes of the public port: gRPC and HTTP/JSON behind the gate, health, reflection, and plain HTTP probes.
+    /// Routes of the public port: gRPC, gRPC-Web and HTTP/JSON behind the gate, health, reflection, and HTTP probes.
     pub fn public_routes(&self) -> Router {
         let handlers = || self.handlers.clone();
         let health = HealthService::from_health_reporter(self.health.clone());
@@ -99,6 +99,7 @@ impl Service {
         methods
             .layer(from_fn_with_state(Arc::clone(&gate), RequestGate::pass))
             .layer(from_fn(http::reject_unless_grpc))
+            .layer(from_fn(web::translate))
             .merge(json)
             .merge(http::logs::routes(gate))
             .merge(probes)

@@ -26,7 +26,7 @@ use super::request::Cursor;
 
 const JSON: &str = "application/json";
 /// Tells nginx and similar proxies to pass events on at once instead of buffering them.
-const X_ACCEL_BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
+pub(crate) const X_ACCEL_BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
 
 /// A response with one object; with status 201 if the request created a resource at `location`.
 pub(super) async fn object(mut reply: Reply, location: Option<String>) -> Result<Response, Status> {

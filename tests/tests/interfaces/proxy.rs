@@ -11,7 +11,8 @@ use std::{
     time::{Duration, Instant},
 };
 use tests::{
-    ClusterPlan, TestCluster, create_wallet, free_port, http, push_record, spawn_watch, until,
+    ClusterPlan, TestCluster, create_wallet, free_port, grpc_web, http, push_record, spawn_watch,
+    until,
 };
 use tokio::{
     io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader},
@@ -24,6 +25,7 @@ use tokio_rustls::client::TlsStream;
 /// Maximum time from a push to its delivery by a watch, on a busy machine. A proxy that buffers delays it for
 /// minutes.
 const DELIVERY_MAX: Duration = Duration::from_secs(5);
+const PAGE: &str = "https://app.example.org";
 /// How long a pooled connection stays idle.
 const IDLE: Duration = Duration::from_secs(12);
 
@@ -125,7 +127,7 @@ async fn clients_work_through_nginx_as_documented() {
     let [port, default_port] = [free_port(), free_port()];
     let endpoint = format!("https://{}", port.address());
     let plan = ClusterPlan::of(3).setting("advertise.public", endpoint.as_str());
-    let cluster = plan.start().await;
+    let cluster = plan.setting("listen.allowed_origins", vec![PAGE]).start().await;
     let _nginx = start(&program, &cluster, [&port, &default_port]).await;
     let ca = cluster.ca();
     let mut pooled = http::connect(&cluster, http::tls(&cluster, &["http/1.1"])).await.unwrap();
@@ -149,6 +151,21 @@ async fn clients_work_through_nginx_as_documented() {
         let mut curl = curl(&session, &ca, &url).stdout(Stdio::piped()).spawn().unwrap();
         watches.push((BufReader::new(curl.stdout.take().unwrap()).lines(), curl));
     }
+    // gRPC-Web: preflight, refusal and watch by both versions of HTTP, and by the defaults of nginx.
+    let [http1, http2] = grpc_web::clients(&cluster);
+    let mut web_watches = Vec::new();
+    for (client, port) in [(&http1, &port), (&http2, &port), (&http1, &default_port)] {
+        let endpoint = format!("https://{}", port.address());
+        let url = format!("{endpoint}{}", grpc_web::WATCH);
+        let preflight = client.request(reqwest::Method::OPTIONS, url).header("origin", PAGE);
+        let preflight = preflight.send().await.unwrap().error_for_status().unwrap();
+        assert_eq!(preflight.headers()["access-control-allow-origin"], PAGE);
+        let anonymous = grpc_web::call(client, &endpoint, grpc_web::WATCH, &());
+        assert_eq!(grpc_web::Reply::to(anonymous).await.code().await, "session");
+        let challenge = grpc_web::call(client, &endpoint, "/holdfast.v1.Devices/Challenge", &());
+        assert_eq!(grpc_web::Reply::to(challenge).await.code().await, "ok");
+        web_watches.push(grpc_web::Reply::to(grpc_web::watch(client, &endpoint, &session)).await);
+    }
     for change in 0..4 {
         let start = Instant::now();
         if change > 0 {
@@ -162,10 +179,13 @@ async fn clients_work_through_nginx_as_documented() {
                 line = next.unwrap().unwrap();
             }
         }
+        for watch in &mut web_watches {
+            timeout(DELIVERY_MAX, watch.change()).await.expect("by gRPC-Web").unwrap();
+        }
         assert!(start.elapsed() < DELIVERY_MAX, "change {change} took {:?}", start.elapsed());
     }
     watching.abort();
-    drop(watches);
+    drop((watches, web_watches));
 
     // A client reads why a large body is refused although it is still sending, also through nginx.
     let body = cluster.scratch().join("body");
