@@ -77,7 +77,7 @@ groups:
           summary: "Node {{ $labels.node }} is more than 1,000 entries behind."
           runbook: docs/runbooks/replica-lagging.md
       - alert: HoldfastCertificateExpiring
-        expr: holdfast_certificate_expiry_timestamp_seconds - time() < 30 * 86400
+        expr: holdfast_certificate_expiry_timestamp_seconds{certificate!="public"} - time() < 30 * 86400 or holdfast_certificate_expiry_timestamp_seconds - time() < 7 * 86400
         for: 15m
         labels: {service: holdfast, priority: P3}
         annotations:

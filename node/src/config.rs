@@ -3,6 +3,7 @@
 //! A [`Config`] has passed every check that one machine can make at start: ranges, addresses, files and relations
 //! between settings. It names secret files by path and does not hold their content.
 
+mod clients;
 mod services;
 pub(crate) mod shared;
 
@@ -202,6 +203,8 @@ impl Checker<'_> {
         self.existing("tls.ca", &mut settings.tls.ca)?;
         self.existing("tls.cert", &mut settings.tls.cert)?;
         self.secret("tls.key", &mut settings.tls.key)?;
+        self.public_certificate(&mut settings.tls)?;
+        self.allowed_origins(&settings.listen.allowed_origins)?;
         self.seals(&mut settings)?;
         self.oidc(&mut settings)?;
         self.audit(&mut settings.audit)?;

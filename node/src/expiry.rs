@@ -5,28 +5,33 @@ use time::OffsetDateTime;
 
 /// A warning is due this long before the expiry.
 const AHEAD_S: u64 = 30 * 24 * 3600;
+/// The same for publicly trusted certificates. They are short-lived, and ACME clients renew them 15 to 30 days ahead.
+const PUBLIC_AHEAD_S: u64 = 7 * 24 * 3600;
 
 /// Holder of a certificate.
 #[derive(Clone, Copy, Debug)]
 pub enum Holder<'a> {
     /// A node, by name.
     Node(&'a str),
+    /// A node, by name, with its publicly trusted certificate.
+    Public(&'a str),
     /// An operator, by name.
     Operator(&'a str),
     /// The cluster's CA.
     Authority,
 }
 
-/// Returns a warning if the certificate expires within 30 days or has expired. `dir` is the directory written by
-/// `holdfast cluster new`, as it appears in commands.
+/// Returns a warning if the certificate expires within 30 days (a public one: 7) or has expired. `dir` is the directory
+/// written by `holdfast cluster new`, as it appears in commands.
 pub fn warning(holder: Holder<'_>, ends_s: u64, dir: &str) -> Option<String> {
     let now_s = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
     warning_at(now_s, holder, ends_s, dir)
 }
 
 fn warning_at(now_s: u64, holder: Holder<'_>, ends_s: u64, dir: &str) -> Option<String> {
+    let ahead_s = if matches!(holder, Holder::Public(_)) { PUBLIC_AHEAD_S } else { AHEAD_S };
     // 0 means that the expiry could not be read.
-    if ends_s == 0 || ends_s > now_s + AHEAD_S {
+    if ends_s == 0 || ends_s > now_s + ahead_s {
         return None;
     }
     let at = OffsetDateTime::from_unix_timestamp(i64::try_from(ends_s).ok()?).ok()?;
@@ -37,6 +42,10 @@ fn warning_at(now_s: u64, holder: Holder<'_>, ends_s: u64, dir: &str) -> Option<
         Holder::Node(name) => format!(
             "the certificate of node {name} {expires}: run `{renew} --node {name}` and copy node.pem and node.key \
              to its machine"
+        ),
+        Holder::Public(name) => format!(
+            "the public certificate of node {name} {expires}: get a new one from its authority, and replace the files \
+             of tls.public_cert and tls.public_cert_key"
         ),
         // `cluster renew` replaces only the first operator's files. Files of other operators are never
         // overwritten.
@@ -63,7 +72,9 @@ mod tests {
         let (ends_s, day_s) = (1_800_000_000, 24 * 3600);
         let at = |now_s, holder| warning_at(now_s, holder, ends_s, "DIR");
         assert_eq!(at(ends_s - 30 * day_s - 1, Holder::Node("a")), None);
+        assert_eq!(at(ends_s - 7 * day_s - 1, Holder::Public("a")), None);
         for (now_s, holder, parts) in [
+            (ends_s - 7 * day_s, Holder::Public("a"), ["of node a expires", "tls.public_cert"]),
             (
                 ends_s - 30 * day_s,
                 Holder::Node("a"),

@@ -46,6 +46,8 @@ pub struct Machine {
     pub certificate_ends_s: u64,
     /// Expiry of the CA certificate, in Unix seconds.
     pub authority_ends_s: u64,
+    /// Expiry of the publicly trusted certificate, in Unix seconds, if the node has one.
+    pub public_certificate_ends_s: Option<u64>,
     /// How far the clock is ahead of the median of the nodes that answered, within half a second.
     pub clock_offset_s: Option<f64>,
     /// Each address, and the problem with it if there is one.
@@ -96,6 +98,7 @@ impl Machine {
         let own = config.clone();
         let disk = tokio::task::spawn_blocking(move || measure_disk(&own)).await;
         let disk = disk.unwrap_or_else(|error| Err(error.into()));
+        let ends = peer.certificates();
         Ok(Machine {
             name: config.identity.name.clone(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -103,8 +106,9 @@ impl Machine {
             open_files: fs::read_dir("/proc/self/fd").map_or(0, |files| files.count() as u64),
             open_files_max: getrlimit(Resource::Nofile).maximum.unwrap_or(u64::MAX),
             open_files_needed: config.settings.limits.connections + RESERVED as u64,
-            certificate_ends_s: peer.certificates().node_ends_s,
-            authority_ends_s: peer.certificates().authority_ends_s,
+            certificate_ends_s: ends.node_ends_s,
+            authority_ends_s: ends.authority_ends_s,
+            public_certificate_ends_s: Some(ends.public_ends_s).filter(|ends_s| *ends_s > 0),
             clock_offset_s: (!answered.is_empty()).then(|| services::median(answered)),
             routes: addresses.into_iter().zip(offsets.into_iter().map(Result::err)).collect(),
         })

@@ -42,7 +42,7 @@ impl ProgramMetrics {
         .by(&["certificate"])
         .in_unit(Unit::Seconds)
         .shows(&[SelfHealing])
-        .alert("less than 30 days ahead: renew it, as `admin status` says");
+        .alert("less than 30 days ahead, or 7 for `public`: renew it, as `admin status` says");
         let export = MetricInfo::new(
             "audit_export_failing",
             "1 if this node exports the audit log, and its last attempt has failed",
@@ -57,7 +57,9 @@ impl ProgramMetrics {
 
     /// Sets the expiry of the certificates in use.
     pub(crate) fn set_expiry(&self, ends: CertificateExpiry) {
-        for (certificate, ends_s) in [("ca", ends.authority_ends_s), ("node", ends.node_ends_s)] {
+        let own = [("ca", ends.authority_ends_s), ("node", ends.node_ends_s)];
+        let public = (ends.public_ends_s > 0).then_some(("public", ends.public_ends_s));
+        for (certificate, ends_s) in own.into_iter().chain(public) {
             self.set_end(certificate, i64::try_from(ends_s).unwrap_or(i64::MAX));
         }
     }

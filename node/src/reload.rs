@@ -3,7 +3,7 @@
 //! The node checks the files every [`INTERVAL`], and at once on SIGHUP. It loads all files or none: if it reads them
 //! between the writes of certificate and key, the old pair stays in use until the files change again.
 //!
-//! The node logs a warning about certificates that expire within 30 days, at start and once a day.
+//! The node logs a warning about certificates that expire soon, at start and once a day.
 
 use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt;
@@ -72,15 +72,21 @@ fn warn_of_expiry(certificates: &Certificates) {
             warn!("{warning}; DIR is the directory that `holdfast cluster new` wrote");
         }
     }
+    if let Some(warning) = warning(Holder::Public(&own.name), ends.public_ends_s, "") {
+        warn!("{warning}");
+    }
 }
 
 /// Inode, modification time and length of each file. Detects a rewrite to the same length within one second.
 #[derive(PartialEq, Eq)]
-pub(crate) struct Stamp([Option<(u64, i64, i64, u64)>; 3]);
+pub(crate) struct Stamp([Option<(u64, i64, i64, u64)>; 5]);
 
 impl Stamp {
     pub(crate) fn of(files: &Tls) -> Stamp {
         let of = |found: Metadata| (found.ino(), found.mtime(), found.mtime_nsec(), found.len());
-        Stamp([&files.ca, &files.cert, &files.key].map(|file| file.metadata().ok().map(of)))
+        let Tls { ca, cert, key, public_cert, public_cert_key } = files;
+        Stamp(
+            [ca, cert, key, public_cert, public_cert_key].map(|file| file.metadata().ok().map(of)),
+        )
     }
 }

@@ -114,7 +114,9 @@ async fn serve(
     listeners.spawn(listener::serve(
         ports.public,
         certificates.public.clone(),
-        local.api.clone().merge(support::routes(local.clone())).merge(services(&local)),
+        api::allow_origins(local.api.clone(), &config.settings.listen.allowed_origins)
+            .merge(support::routes(local.clone()))
+            .merge(services(&local)),
         closed.clone(),
         open_files::limit_connections(config.connection_limits()),
     ));

@@ -184,6 +184,7 @@ settings! {
         peer: String = "127.0.0.1:7601".into();
         metrics: String = String::new();
         reflection: bool = true;
+        allowed_origins: Vec<String> = Vec::new();
     }
     advertise: Advertise {
         public: String = String::new();
@@ -193,6 +194,8 @@ settings! {
         ca: PathBuf = "/etc/holdfast/ca.pem".into();
         cert: PathBuf = "/etc/holdfast/node.pem".into();
         key: PathBuf = "/etc/holdfast/node.key".into();
+        public_cert: PathBuf = PathBuf::new();
+        public_cert_key: PathBuf = PathBuf::new();
     }
     epoch_key: EpochKeyFile {
         source: EpochKeySource = EpochKeySource::File;

@@ -2,6 +2,8 @@
 //!
 //! The public port accepts connections without a server name (SNI), because clients may use addresses.
 
+mod by_name;
+
 use crate::{
     config::Config,
     error::{FileError, with_causes},
@@ -9,10 +11,11 @@ use crate::{
     settings::Tls,
 };
 use arc_swap::ArcSwap;
+use by_name::{ByName, PublicCertificate};
 use net::{PeerTls, TlsError};
 use rustls::{
     CertificateError, RootCertStore, ServerConfig, crypto::aws_lc_rs, server::WebPkiClientVerifier,
-    version,
+    sign::CertifiedKey, version,
 };
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 use std::{error::Error, sync::Arc};
@@ -25,6 +28,8 @@ pub(crate) struct Certificates {
     pub(crate) peer: PeerTls,
     /// TLS for clients and operators. Client certificates are optional and verified if present.
     pub(crate) public: Arc<ArcSwap<ServerConfig>>,
+    /// The setting `advertise.public`.
+    endpoint: String,
 }
 
 /// Content of the certificate files.
@@ -33,23 +38,27 @@ struct Loaded {
     chain: Vec<CertificateDer<'static>>,
     key: PrivateKeyDer<'static>,
     public: ServerConfig,
+    /// Expiry of the publicly trusted certificate; 0 without one.
+    public_ends_s: u64,
 }
 
 impl Certificates {
     /// Loads the configured certificates. Fails if a file is invalid or the files do not match.
     pub(crate) fn load(config: &Config) -> Result<Certificates, FileError> {
-        let files = &config.settings.tls;
-        let Loaded { roots, chain, key, public } = load(files)?;
+        let (files, endpoint) = (&config.settings.tls, config.settings.advertise.public.clone());
+        let Loaded { roots, chain, key, public, public_ends_s } = load(files, &endpoint)?;
         let peer =
             PeerTls::new(&config.identity.cluster, roots, chain, key).map_err(unfit(files))?;
-        Ok(Certificates { peer, public: Arc::new(ArcSwap::from_pointee(public)) })
+        peer.set_public_expiry(public_ends_s);
+        Ok(Certificates { peer, public: Arc::new(ArcSwap::from_pointee(public)), endpoint })
     }
 
     /// Reloads the files for both ports. Open connections keep their certificates. After an error, for example
     /// because the certificate names another node, the old certificates stay in use.
     pub(crate) fn reload(&self, files: &Tls) -> Result<(), FileError> {
-        let Loaded { roots, chain, key, public } = load(files)?;
+        let Loaded { roots, chain, key, public, public_ends_s } = load(files, &self.endpoint)?;
         self.peer.reload(roots, chain, key).map_err(unfit(files))?;
+        self.peer.set_public_expiry(public_ends_s);
         self.public.store(Arc::new(public));
         Ok(())
     }
@@ -61,7 +70,7 @@ fn unfit(files: &Tls) -> impl Fn(TlsError) -> FileError {
     }
 }
 
-fn load(files: &Tls) -> Result<Loaded, FileError> {
+fn load(files: &Tls, endpoint: &str) -> Result<Loaded, FileError> {
     let roots = certificates(&files.ca)?;
     check_authority(&roots).map_err(|problem| {
         FileError::new(&files.ca, format_args!("damaged: {problem}; put an undamaged copy there"))
@@ -69,7 +78,9 @@ fn load(files: &Tls) -> Result<Loaded, FileError> {
     let chain = certificates(&files.cert)?;
     check_secret(&files.key)?;
     let key = private_key(&files.key)?;
-    let public = public(&roots, &chain, &key).map_err(|error| {
+    let trusted = PublicCertificate::load(files, &chain[0], endpoint)?;
+    let public_ends_s = trusted.as_ref().map_or(0, PublicCertificate::ends_s);
+    let public = public(&roots, &chain, &key, trusted).map_err(|error| {
         let ca = files.ca.display();
         let hint = format!("it needs an undamaged certificate from the CA in {ca}, and its key");
         FileError::new(
@@ -77,7 +88,7 @@ fn load(files: &Tls) -> Result<Loaded, FileError> {
             format_args!("cannot be used: {}; {hint}", with_causes(&*error)),
         )
     })?;
-    Ok(Loaded { roots, chain, key, public })
+    Ok(Loaded { roots, chain, key, public, public_ends_s })
 }
 
 /// Checks the signature of self-signed CA certificates. TLS does not verify the signature of a trust anchor, so this
@@ -105,6 +116,7 @@ fn public(
     roots: &[CertificateDer<'static>],
     chain: &[CertificateDer<'static>],
     key: &PrivateKeyDer<'static>,
+    trusted: Option<PublicCertificate>,
 ) -> Result<ServerConfig, Box<dyn Error>> {
     let provider = Arc::new(aws_lc_rs::default_provider());
     let mut store = RootCertStore::empty();
@@ -125,10 +137,11 @@ fn public(
         )) => tracing::warn!(problem = %dates, "this node's certificate is not valid now"),
         Err(error) => return Err(error.into()),
     }
+    let own = Arc::new(CertifiedKey::from_der(chain.to_vec(), key.clone_key(), &provider)?);
     let mut config = ServerConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&version::TLS13])?
         .with_client_cert_verifier(clients)
-        .with_single_cert(chain.to_vec(), key.clone_key())?;
+        .with_cert_resolver(Arc::new(ByName { own, public: trusted }));
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     Ok(config)
 }

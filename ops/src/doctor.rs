@@ -98,9 +98,11 @@ pub fn of_machine(machine: &Machine) -> Vec<Finding> {
         "raise the hard limit of the node's process, as with LimitNOFILE=1048576 in its unit",
     );
     for (holder, whose, ends_s) in [
-        (Holder::Node(&machine.name), "the node's", machine.certificate_ends_s),
-        (Holder::Authority, "the authority's", machine.authority_ends_s),
+        (Holder::Node(&machine.name), "the node's", Some(machine.certificate_ends_s)),
+        (Holder::Authority, "the authority's", Some(machine.authority_ends_s)),
+        (Holder::Public(&machine.name), "the public one", machine.public_certificate_ends_s),
     ] {
+        let Some(ends_s) = ends_s else { continue };
         let warning = expiry::warning(holder, ends_s, "DIR");
         let days = ends_s.saturating_sub(now_ms() / 1000) / 86_400;
         let found = format!("{whose} is valid for {days} more days");

@@ -93,8 +93,9 @@ impl Node {
 
     /// Expiry of the certificates in use.
     pub fn certificates(&self) -> Certificates {
-        let CertificateExpiry { node_ends_s, authority_ends_s } = self.inner.env.tls.certificates();
-        Certificates { node_ends_s, authority_ends_s }
+        let CertificateExpiry { node_ends_s, authority_ends_s, public_ends_s } =
+            self.inner.env.tls.certificates();
+        Certificates { node_ends_s, authority_ends_s, public_ends_s }
     }
 
     /// This node's registry entry; `None` before it joins a cluster.
@@ -252,6 +253,22 @@ impl Node {
     /// Subscribes to the position up to which this node has applied a group's log.
     pub fn applied(&self, group: GroupId) -> Option<watch::Receiver<Option<store::Position>>> {
         self.inner.groups.get(group).map(|group| group.state.applied())
+    }
+
+    /// Subscribes to the entries of a group that may change a wallet.
+    pub fn changes(&self, group: GroupId, wallet: WalletId) -> Option<watch::Receiver<()>> {
+        self.inner.groups.get(group).map(|group| group.state.changes.subscribe(wallet))
+    }
+
+    /// Waits like [`Node::read_recent`], without opening the state.
+    pub fn await_recent(
+        &self,
+        group: GroupId,
+        max_age: Duration,
+    ) -> BoxFuture<'_, Result<(), ReadError>> {
+        Box::pin(async move {
+            self.inner.groups.get(group).ok_or(ReadError::NotHere)?.reads.recent(max_age).await
+        })
     }
 
     /// The leader of a group, as far as this node knows.

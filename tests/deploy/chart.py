@@ -42,6 +42,11 @@ def every_example_is_valid():
         if example == "production":
             pod = next(one for one in found if one["kind"] == "StatefulSet")["spec"]["template"]["spec"]
             assert [sorted(volume) for volume in pod["volumes"] if volume["name"] == "drills"] == [["ephemeral", "name"]]
+            public = next(volume for volume in pod["volumes"] if volume["name"] == "tls")["projected"]["sources"][-1]["secret"]
+            config = next(one["data"] for one in found if one["kind"] == "ConfigMap" and one["metadata"]["name"] == "holdfast")["holdfast-a-0.toml"]
+            assert public["name"] == "wallets-public-tls" and 'listen.allowed_origins = ["https://app.example.org"]' in config
+            for setting, item in zip(["public_cert", "public_cert_key"], public["items"], strict=True):
+                assert f'tls.{setting} = "/etc/holdfast/tls/{item["path"]}"' in config, config
             assert [len(one["data"]) for one in found if one["metadata"]["name"] == "holdfast-dashboards"] == [5]
             policy = next(one["spec"] for one in found if one["kind"] == "NetworkPolicy")
             assert [(rule["ports"][0]["port"], "from" in rule) for rule in policy["ingress"]] == [(7600, False), (7601, True), (7602, True)]

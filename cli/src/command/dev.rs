@@ -23,6 +23,9 @@ pub(crate) struct DevArgs {
     /// Let a new cluster fetch status lists from this origin, such as `https://issuer.example`.
     #[arg(long, value_name = "ORIGIN")]
     status_issuer: Vec<String>,
+    /// Let web pages of this origin call a new cluster, such as `http://localhost:5173`.
+    #[arg(long, value_name = "ORIGIN")]
+    allow_origin: Vec<String>,
     /// Let the nodes of a new cluster probe for the page /status at this interval, in seconds.
     #[arg(long, value_name = "S", value_parser = clap::value_parser!(u32).range(1..=3600))]
     probe_every: Option<u32>,
@@ -82,6 +85,9 @@ async fn start(
     let mut options = Options::dev(nodes, program, dir)?;
     if !args.status_issuer.is_empty() {
         options.overrides.insert("status.issuers".into(), args.status_issuer.clone().into());
+    }
+    if !args.allow_origin.is_empty() {
+        options.overrides.insert("listen.allowed_origins".into(), args.allow_origin.clone().into());
     }
     if let Some(probe_s) = args.probe_every {
         options.overrides.insert("status_page.probe_s".into(), probe_s.into());

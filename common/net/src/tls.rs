@@ -8,6 +8,7 @@
 //! existing connections keep the old ones.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use arc_swap::ArcSwap;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -28,20 +29,24 @@ pub struct PeerTls {
     cluster: Arc<str>,
     current: Arc<ArcSwap<Current>>,
     server: Arc<ArcSwap<ServerConfig>>,
+    public_ends_s: Arc<AtomicU64>,
 }
 
 /// The certificates in use, without the server's settings.
 struct Current {
     own: Arc<ConnectionIdentity>,
-    expiry: CertificateExpiry,
+    node_ends_s: u64,
+    authority_ends_s: u64,
     client: Arc<ClientConfig>,
 }
 
-/// Expiry of a node's certificate and of its CA, in Unix seconds; 0 if it cannot be read.
+/// Expiry of a node's certificates and of its CA, in Unix seconds; 0 if it cannot be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CertificateExpiry {
     pub node_ends_s: u64,
     pub authority_ends_s: u64,
+    /// Of the publicly trusted certificate; 0 if the node has none.
+    pub public_ends_s: u64,
 }
 
 /// Why certificates cannot be used.
@@ -75,6 +80,7 @@ impl PeerTls {
             cluster: cluster.into(),
             current: Arc::new(ArcSwap::from_pointee(current)),
             server: Arc::new(ArcSwap::from_pointee(server)),
+            public_ends_s: Arc::default(),
         })
     }
 
@@ -120,7 +126,14 @@ impl PeerTls {
 
     /// Expiry of the certificates in use.
     pub fn certificates(&self) -> CertificateExpiry {
-        self.current.load().expiry
+        let Current { node_ends_s, authority_ends_s, .. } = **self.current.load();
+        let public_ends_s = self.public_ends_s.load(Ordering::Relaxed);
+        CertificateExpiry { node_ends_s, authority_ends_s, public_ends_s }
+    }
+
+    /// Sets the expiry of the publicly trusted certificate. Nodes report it to each other, but never present it.
+    pub fn set_public_expiry(&self, ends_s: u64) {
+        self.public_ends_s.store(ends_s, Ordering::Relaxed);
     }
 }
 
@@ -137,10 +150,7 @@ fn build(
             "it must name a node of this cluster (spiffe://{cluster}/node/NAME) and its data centre (subject OU)"
         )));
     }
-    let expiry = CertificateExpiry {
-        node_ends_s: ends_s(leaf),
-        authority_ends_s: roots.first().map_or(0, ends_s),
-    };
+    let (node_ends_s, authority_ends_s) = (ends_s(leaf), roots.first().map_or(0, ends_s));
     let mut store = RootCertStore::empty();
     for root in roots {
         store.add(root).map_err(TlsError::Roots)?;
@@ -169,7 +179,8 @@ fn build(
         .with_single_cert(chain, key)
         .map_err(TlsError::Key)?;
     server.alpn_protocols = vec![b"h2".to_vec()];
-    Ok((Current { own: Arc::new(own), expiry, client: Arc::new(client) }, server))
+    let (own, client) = (Arc::new(own), Arc::new(client));
+    Ok((Current { own, node_ends_s, authority_ends_s, client }, server))
 }
 
 /// Verifies a peer's certificate chain, dates and usage as usual, and that it names a node of the cluster

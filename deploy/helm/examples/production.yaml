@@ -5,6 +5,8 @@ dataCentres:
   - {name: c, zone: zone-c, replicas: 3}
 certManager: {enabled: true}
 service: {type: LoadBalancer, hosts: [wallets.example.org]}
+# For api.wallets.example.org, which leads to the same Service.
+publicCertificateSecret: wallets-public-tls
 storage: {size: 1500Gi, className: ssd}
 drillVolume:
   ephemeral:
@@ -14,6 +16,7 @@ resources:
   requests: {cpu: "4", memory: 8Gi}
   limits: {memory: 8Gi}
 settings:
+  listen: {allowed_origins: ["https://app.example.org"]}
   memory: {block_cache_mib: 4096, write_buffer_mib: 64}
   # Erasures become final within 28 days, and backups stay usable for 7 to 28.
   rotation: {every_s: 1814400, keep_s: 604800}

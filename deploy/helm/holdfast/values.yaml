@@ -36,6 +36,10 @@ certManager:
   # An issuer that adds ca.crt, as CA issuers do. Default: a new authority in the Secret RELEASE-ca.
   issuerRef: {}
 
+# A Secret of the type kubernetes.io/tls with a publicly trusted certificate, for browsers and phones. Its names must
+# lead to the Service, and must not be in `service.hosts`.
+publicCertificateSecret: ""
+
 # For clients and operators. It has to pass TLS through.
 service:
   type: ClusterIP

@@ -477,7 +477,7 @@ apiVersion: batch/v1
 kind: Job
 metadata:
   # A Job cannot be changed, so other values make a new one.
-  name: holdfast-form-1e2583b5
+  name: holdfast-form-3df8cde1
   labels:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/instance: holdfast

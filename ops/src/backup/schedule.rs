@@ -342,7 +342,7 @@ impl Leader<'_> {
     }
 
     fn signer(&self) -> Result<Signer, FileError> {
-        let node::settings::Tls { ca, cert, key } = self.local.config.settings.tls.clone();
+        let node::settings::Tls { ca, cert, key, .. } = self.local.config.settings.tls.clone();
         Signer::load(&OperatorFiles { ca, cert, key }, &self.trust()?)
     }
 }

@@ -181,6 +181,7 @@ impl Report {
             reachable: reply.is_some() || self.status.heard.contains(&node.id),
             certificate_ends_s: known(certificates.node_ends_s),
             authority_ends_s: known(certificates.authority_ends_s),
+            public_certificate_ends_s: known(certificates.public_ends_s),
             voters_without: self.voters_without.get(&node.id).copied(),
         }
     }

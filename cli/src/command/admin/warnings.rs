@@ -13,9 +13,13 @@ pub(super) fn of_files(files: Option<&OperatorFiles>) -> Vec<String> {
 pub(super) fn of_nodes(nodes: &[Node], files: Option<&OperatorFiles>) -> Vec<String> {
     let dir = directory(files);
     let serving = nodes.iter().filter(|node| node.state != "removed");
-    serving
-        .filter_map(|node| warning(Holder::Node(&node.name), node.certificate_ends_s?, &dir))
-        .collect()
+    let certificates = serving.flat_map(|node| {
+        [
+            (Holder::Node(&node.name), node.certificate_ends_s),
+            (Holder::Public(&node.name), node.public_certificate_ends_s),
+        ]
+    });
+    certificates.filter_map(|(holder, ends_s)| warning(holder, ends_s?, &dir)).collect()
 }
 
 /// The directory written by `holdfast cluster new`, if the operator's files are still in it.

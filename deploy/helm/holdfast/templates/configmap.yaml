@@ -17,6 +17,10 @@ data:
     "tls" (dict "ca" (print $tls "/ca.crt") "cert" (print $tls "/tls.crt") "key" (print $tls "/tls.key"))
     "epoch_key" (dict "file" (dig "epoch_key" "file" "/etc/holdfast/keys/epoch.key" $.Values.settings))
     "registration" (dict "token_file" "/etc/holdfast/keys/registration.token") }}
+  {{- if $.Values.publicCertificateSecret }}
+  {{- $_ := set $own.tls "public_cert" "/etc/holdfast/tls/public/tls.crt" }}
+  {{- $_ := set $own.tls "public_cert_key" "/etc/holdfast/tls/public/tls.key" }}
+  {{- end }}
   {{ $node.name }}.toml: |
     role = "{{ $node.role }}"
     data_dir = "/var/lib/holdfast/data"

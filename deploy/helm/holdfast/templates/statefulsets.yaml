@@ -89,6 +89,11 @@ spec:
                     - {key: {{ . }}, path: {{ $pod }}/{{ . }}}
                     {{- end }}
               {{- end }}
+              {{- with $.Values.publicCertificateSecret }}
+              - secret:
+                  name: {{ . | quote }}
+                  items: [{key: tls.crt, path: public/tls.crt}, {key: tls.key, path: public/tls.key}]
+              {{- end }}
         {{- range $.Values.extraVolumes }}
         - {{ toJson . }}
         {{- end }}

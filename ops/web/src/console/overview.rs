@@ -181,7 +181,12 @@ fn certificates(status: &StatusReply) -> Markup {
             @for node in in_service(&status.nodes) {
                 tr {
                     th scope="row" { (node.name) }
-                    td { (expires(Holder::Node(&node.name), node.certificate_ends_s)) }
+                    td {
+                        (expires(Holder::Node(&node.name), node.certificate_ends_s))
+                        @if node.public_certificate_ends_s.is_some() {
+                            br; "public: " (expires(Holder::Public(&node.name), node.public_certificate_ends_s))
+                        }
+                    }
                     td { (expires(Holder::Authority, node.authority_ends_s)) }
                 }
             }
