@@ -77,8 +77,15 @@ pub(super) fn fill_dir<T>(
     })
 }
 
-/// Writes the CA and the first operator's credential into the directory of a cluster.
-pub(super) fn write_authority(dir: &Path, authority: &Authority) -> Result<(), ClusterError> {
+/// Writes the CA, the aliases of the nodes and the first operator's credential into the directory of a cluster.
+pub(super) fn write_authority(
+    dir: &Path,
+    authority: &Authority,
+    aliases: &[String],
+) -> Result<(), ClusterError> {
+    if !aliases.is_empty() {
+        write_public(&dir.join(ALIASES), &(aliases.join("\n") + "\n"))?;
+    }
     write_public(&dir.join("ca.pem"), authority.certificate())?;
     write_secret(&dir.join("ca.key"), authority.key().as_bytes())?;
     write_credential(&dir.join("operator"), &authority.operator("admin")?)?;

@@ -62,10 +62,7 @@ pub fn prepare(dir: &Path, hosts: &RealHosts<'_>) -> Result<Vec<PreparedNode>, C
 
 fn write_cluster(dir: &Path, hosts: &RealHosts<'_>) -> Result<Vec<PreparedNode>, ClusterError> {
     let authority = Authority::new(hosts.cluster)?;
-    files::write_authority(dir, &authority)?;
-    if !hosts.aliases.is_empty() {
-        files::write_public(&dir.join(files::ALIASES), &(hosts.aliases.join("\n") + "\n"))?;
-    }
+    files::write_authority(dir, &authority, hosts.aliases)?;
     // 32 random bytes cannot be guessed, and in hex they are one word to copy.
     let token = (!hosts.open_registration).then(|| hex::encode(rand::random::<[u8; 32]>()));
     let shared = Shared {

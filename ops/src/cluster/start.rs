@@ -39,6 +39,8 @@ pub struct Options {
     pub allow_single_dc: bool,
     /// Settings of all nodes that differ from the defaults, by dotted key.
     pub overrides: Overrides,
+    /// Further names or addresses in the certificates of all nodes, such as that of a proxy.
+    pub aliases: Vec<String>,
     /// Whether the nodes outlive this process.
     pub detached: bool,
 }
@@ -67,6 +69,7 @@ impl Options {
             region: 0,
             allow_single_dc: nodes == 1,
             overrides: Overrides::new(),
+            aliases: Vec::new(),
             detached: false,
         })
     }
@@ -85,7 +88,7 @@ impl Cluster {
 
     fn create_in(dir: &Path, options: &Options) -> Result<Cluster, ClusterError> {
         let authority = Authority::new(NAME)?;
-        files::write_authority(dir, &authority)?;
+        files::write_authority(dir, &authority, &options.aliases)?;
         let ports = options.nodes.iter().map(reserve).collect::<Result<Vec<_>, _>>()?;
         let peers: Vec<_> = ports.iter().map(|[_, peer]| peer.address().to_string()).collect();
         let shared = Shared {
