@@ -1,7 +1,7 @@
 //! The command line of the harness.
 
 use clap::{Args as ClapArgs, Parser, Subcommand, ValueEnum};
-use jepsen::{nemesis::Nemesis, workload::Workload};
+use jepsen::{nemesis::Nemesis, net::relay::ClientFault, workload::Workload};
 use std::path::PathBuf;
 
 const NODES: [&str; 3] = ["3", "5", "6"];
@@ -18,11 +18,15 @@ pub(crate) struct Args {
 
 #[derive(Subcommand)]
 pub(crate) enum Command {
-    /// Runs workloads under faults on a new cluster, and judges the run.
+    /// Runs workloads under faults on a new cluster, or on an existing one, and judges the run.
     Run(RunArgs),
     /// Runs workloads under one nemesis after the other, and writes a summary.
     Campaign(CampaignArgs),
-    /// Judges a history that was written before.
+    /// Keeps a cluster under faults for outside clients until Ctrl-C.
+    ///
+    /// Prints the cluster as `holdfast dev --json` does, and the faults as JSON lines on standard error.
+    Serve(ServeArgs),
+    /// Judges a history of a run, or of your own service.
     Check {
         /// A file of JSON lines, as described in history.md.
         history: PathBuf,
@@ -47,8 +51,39 @@ pub(crate) struct RunArgs {
     /// `cluster.json` in it. No faults are injected, and `lifecycle` is left out.
     #[arg(long, value_name = "CONFIG")]
     pub(crate) against: Option<PathBuf>,
+    /// Endpoints of a deployment to use instead of a new cluster, with commas between them. It needs no operator's
+    /// keys. No faults are injected, `lifecycle` is left out, and the wallets of the run are erased at its end.
+    #[arg(long, value_name = "URLS", value_delimiter = ',', conflicts_with_all = ["against", "move_slots", "nodes"])]
+    pub(crate) endpoints: Vec<String>,
+    /// The CA certificate of that deployment; otherwise the system's roots.
+    #[arg(long, value_name = "FILE", requires = "endpoints")]
+    pub(crate) ca: Option<PathBuf>,
+    /// File with its registration token (mode 0600), if it needs one.
+    #[arg(long, value_name = "FILE", requires = "endpoints")]
+    pub(crate) registration_token_file: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) common: CommonArgs,
+}
+
+#[derive(ClapArgs)]
+pub(crate) struct ServeArgs {
+    /// 3 in three data centres, 5 as two, two and one, or 6, where each wallet group is on some of them.
+    #[arg(long, value_name = "N", default_value = "3", value_parser = NODES)]
+    pub(crate) nodes: String,
+    /// Faults of the nodes, and of the links between them.
+    #[arg(long, value_name = "NAME", default_value = "none")]
+    pub(crate) nemesis: Nemesis,
+    /// Faults of the links between clients and nodes, with commas between them. They need no root.
+    #[arg(long, value_name = "NAMES", value_delimiter = ',')]
+    pub(crate) client_faults: Vec<ClientFault>,
+    /// End the faults after this time, and keep serving; otherwise they never end.
+    #[arg(long, value_name = "S", value_parser = clap::value_parser!(u64).range(5..=86_400))]
+    pub(crate) seconds: Option<u64>,
+    /// Seed of the plan.
+    #[arg(long, value_name = "X", default_value_t = 1)]
+    pub(crate) seed: u64,
+    #[command(flatten)]
+    pub(crate) cluster: ClusterArgs,
 }
 
 #[derive(ClapArgs)]
@@ -86,12 +121,18 @@ pub(crate) struct CommonArgs {
     /// Workloads, with commas between them, or `all`.
     #[arg(long, value_name = "NAMES", default_value = "all", value_parser = workloads)]
     pub(crate) workload: Workloads,
-    /// Network of the nodes.
-    #[arg(long, value_name = "KIND", default_value = "auto")]
-    pub(crate) network: Network,
     /// Move the slots of every second wallet between the groups all the time.
     #[arg(long)]
     pub(crate) move_slots: bool,
+    #[command(flatten)]
+    pub(crate) cluster: ClusterArgs,
+}
+
+#[derive(ClapArgs)]
+pub(crate) struct ClusterArgs {
+    /// Network of the nodes.
+    #[arg(long, value_name = "KIND", default_value = "auto")]
+    pub(crate) network: Network,
     /// The `holdfast` to run; otherwise the one next to this program.
     #[arg(long, value_name = "FILE")]
     pub(crate) program: Option<PathBuf>,
@@ -101,7 +142,7 @@ pub(crate) struct CommonArgs {
 pub(crate) enum Network {
     /// A namespace for each node, if they are available.
     Auto,
-    /// Loopback, on which links cannot be harmed.
+    /// Loopback, on which links between nodes cannot be harmed.
     #[value(alias = "proxy")]
     Loopback,
 }

@@ -10,6 +10,7 @@ mod devices;
 mod findings;
 mod healing;
 mod integrity;
+mod kv;
 mod lifecycle;
 mod nemesis;
 mod once;
@@ -39,12 +40,13 @@ pub struct Check {
 type Checker = fn(&History) -> Verdict;
 
 /// Names and functions of the checkers: first one for each workload, then those of the run as a whole.
-const CHECKERS: [(&str, Checker); 10] = [
+const CHECKERS: [(&str, Checker); 11] = [
     ("register", register::check),
     ("once", once::check),
     ("watch", watch::check),
     ("devices", devices::check),
     ("lifecycle", lifecycle::check),
+    ("kv", kv::check),
     ("coverage", coverage::check),
     ("healing", healing::check),
     ("integrity", integrity::check),
@@ -52,14 +54,17 @@ const CHECKERS: [(&str, Checker); 10] = [
     ("service", service::check),
 ];
 /// Number of workloads in [`CHECKERS`].
-const WORKLOADS: usize = 5;
+const WORKLOADS: usize = 6;
 
-/// Judges a whole history. Workloads without any event are left out.
+/// Judges a whole history. Workloads without any event are left out. A history of `kv` alone comes from another
+/// service, not from a run of the harness, so only that checker judges it.
 pub fn history(history: &History) -> Vec<Check> {
+    let workloads: BTreeSet<&str> = history.events().map(|(_, event)| &*event.workload).collect();
+    let is_run = !workloads.iter().filter(|name| **name != "nemesis").eq(&["kv"]);
     let mut checks = Vec::new();
     for (place, (name, check)) in CHECKERS.into_iter().enumerate() {
         let is_workload = place < WORKLOADS;
-        if !is_workload || history.events().any(|(_, event)| event.workload == name) {
+        if (is_workload && workloads.contains(name)) || (!is_workload && is_run) {
             let note = note(history, is_workload.then_some(name));
             checks.push(Check { name, verdict: check(history), note });
         }
@@ -77,5 +82,6 @@ fn note(history: &History, workload: Option<&str>) -> String {
         operations += 1;
         acknowledged += usize::from(operation.outcome() == Type::Ok);
     }
-    format!("{} wallets, {operations} operations, {acknowledged} acknowledged", wallets.len())
+    let unit = if workload == Some("kv") { "keys" } else { "wallets" };
+    format!("{} {unit}, {operations} operations, {acknowledged} acknowledged", wallets.len())
 }

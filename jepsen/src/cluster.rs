@@ -9,10 +9,10 @@ use crate::{
         clock::Clock,
         disk::{Ballast, LossyDisk},
     },
-    net::Net,
+    net::{Net, relay::Relay},
     operator::Operator,
 };
-use ops::cluster::{Cluster, ClusterError, Options, Signal};
+use ops::cluster::{Cluster, ClusterError, NodePlan, Options, Signal};
 use std::{
     collections::BTreeSet,
     fs::File,
@@ -108,6 +108,8 @@ pub struct TestCluster {
     pub net: Arc<Net>,
     /// Its operator.
     pub operator: Operator,
+    /// The relay of each node, if outside clients use the cluster.
+    pub relays: Vec<Relay>,
     /// Exits that no fault explains.
     pub unexpected_exits: Vec<String>,
 }
@@ -137,6 +139,7 @@ impl TestCluster {
             cluster,
             net,
             operator,
+            relays: Vec::new(),
             unexpected_exits: Vec::new(),
             states: Vec::new(),
         };
@@ -366,6 +369,15 @@ impl TestCluster {
             let _ = Ballast::on(disk.path()).free();
         }
     }
+}
+
+/// Options of a cluster of 3, 5 or 6 nodes.
+pub(crate) fn layout(size: usize, program: PathBuf, dir: PathBuf) -> Result<Options, ClusterError> {
+    let mut options = Options::dev(size.min(VOTERS_MAX), program, dir)?;
+    if size > VOTERS_MAX {
+        options.nodes.push(NodePlan::new("n6", "dc3", "127.0.0.1")?);
+    }
+    Ok(options)
 }
 
 /// Settings for short logs and many snapshots, so that a run of minutes covers what takes days elsewhere.

@@ -4,10 +4,12 @@
 //! A campaign makes one [`run`](mod@run) for each [`nemesis`]. A run starts a [`cluster`] on a [`net`], lets clients
 //! execute the operations of each [`workload`], injects faults, and writes a [`history`]. The checkers in [`check`]
 //! judge the history, and `node_checks` the nodes. `history.md` defines what counts as a failure.
+//! [`serve`](mod@serve) injects the same faults for outside clients.
 
 pub mod campaign;
 pub mod check;
 pub mod cluster;
+pub mod existing;
 pub mod faults;
 pub mod history;
 pub mod inject;
@@ -20,6 +22,7 @@ pub mod options;
 pub mod report;
 pub mod result;
 pub mod run;
+pub mod serve;
 pub mod stop;
 pub mod verdict;
 pub mod workload;

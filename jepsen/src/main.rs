@@ -2,23 +2,24 @@
 
 mod args;
 
-use args::{Args, CampaignArgs, Command, CommonArgs, Network, RunArgs};
+use args::{Args, CampaignArgs, Command, CommonArgs, Network, RunArgs, ServeArgs};
 use clap::{Parser, ValueEnum};
 use jepsen::{
     campaign::{Size, campaign},
     check,
+    existing::Existing,
     history::History,
     nemesis::Nemesis,
     options::{Options, find_program},
     result::RunResult,
-    run, stop,
+    run, serve, stop,
     verdict::Verdict,
     workload::Workload,
 };
 use std::{
     error::Error,
     io::{self, Write},
-    path::{Path, absolute},
+    path::{Path, PathBuf, absolute},
     process::ExitCode,
     time::Duration,
 };
@@ -31,6 +32,7 @@ fn main() -> ExitCode {
     let verdict = match command {
         Command::Run(args) => run_once(args),
         Command::Campaign(args) => run_campaign(args),
+        Command::Serve(args) => serve_cluster(args),
         Command::Check { history } => check_history(&history),
     };
     let verdict = verdict.unwrap_or_else(|error| {
@@ -46,6 +48,7 @@ fn main() -> ExitCode {
 /// Options for both kinds of runs, without faults.
 fn options(
     common: CommonArgs,
+    against: Option<Existing>,
     seed: u64,
     (nodes, length): Size,
 ) -> Result<Options, Box<dyn Error>> {
@@ -55,9 +58,12 @@ fn options(
         length,
         seed,
         nodes,
-        loopback: common.network == Network::Loopback,
-        program: find_program(common.program.as_deref())?,
-        against: None,
+        loopback: common.cluster.network == Network::Loopback,
+        program: match against {
+            Some(_) => PathBuf::new(),
+            None => find_program(common.cluster.program.as_deref())?,
+        },
+        against,
         move_slots: common.move_slots,
         allow_skipped: false,
         out: absolute(common.out)?,
@@ -65,19 +71,24 @@ fn options(
 }
 
 fn run_once(args: RunArgs) -> Result<Verdict, Box<dyn Error>> {
-    if args.against.is_some() && args.nemesis != Nemesis::None {
+    let (mut nodes, mut against) = (args.nodes.parse()?, None);
+    if let Some(config) = args.against {
+        against = Some(Existing::Dev(absolute(config)?));
+    } else if !args.endpoints.is_empty() {
+        nodes = args.endpoints.len();
+        let RunArgs { endpoints, ca, registration_token_file: token_file, .. } = args;
+        against = Some(Existing::Deployment { endpoints, ca, token_file });
+    }
+    if against.is_some() && args.nemesis != Nemesis::None {
         return Err("an existing cluster is not harmed: remove --nemesis".into());
     }
-    let size = (args.nodes.parse()?, Duration::from_secs(args.seconds));
-    let mut options = Options {
-        nemesis: args.nemesis,
-        against: args.against.map(absolute).transpose()?,
-        ..options(args.common, args.seed, size)?
-    };
+    let size = (nodes, Duration::from_secs(args.seconds));
+    let mut options =
+        Options { nemesis: args.nemesis, ..options(args.common, against, args.seed, size)? };
     if options.against.is_some() {
         options.workloads.retain(|workload| *workload != Workload::Lifecycle);
         if options.workloads.is_empty() {
-            return Err("`lifecycle` destroys its cluster: remove --against".into());
+            return Err("`lifecycle` destroys its cluster: remove --against or --endpoints".into());
         }
     }
     let result = run::run(&options, &stop::by_signal()?)?;
@@ -96,7 +107,7 @@ fn run_campaign(args: CampaignArgs) -> Result<Verdict, Box<dyn Error>> {
     for (nodes, minutes) in args.nodes.iter().zip(args.minutes.iter().cycle()) {
         sizes.push((nodes.parse()?, Duration::from_secs(args.seconds.unwrap_or(minutes * 60))));
     }
-    let options = options(args.common, args.seed, *sizes.first().ok_or("name --nodes")?)?;
+    let options = options(args.common, None, args.seed, *sizes.first().ok_or("name --nodes")?)?;
     let options = Options { allow_skipped: args.allow_skipped, ..options };
     let runs_file = args.runs_file.as_deref();
     // The campaign continues if standard output is closed.
@@ -104,6 +115,24 @@ fn run_campaign(args: CampaignArgs) -> Result<Verdict, Box<dyn Error>> {
     let verdict = campaign(&options, &nemeses, &sizes, runs_file, &stop::by_signal()?, notify)?;
     let summary = options.out.join("summary.md");
     writeln!(io::stdout(), "{}: {}", verdict.word(), summary.display())?;
+    Ok(verdict)
+}
+
+fn serve_cluster(args: ServeArgs) -> Result<Verdict, Box<dyn Error>> {
+    let options = serve::Options {
+        nemesis: args.nemesis,
+        client_faults: args.client_faults,
+        length: args.seconds.map(Duration::from_secs),
+        seed: args.seed,
+        nodes: args.nodes.parse()?,
+        loopback: args.cluster.network == Network::Loopback,
+        program: find_program(args.cluster.program.as_deref())?,
+    };
+    let served = serve::serve(&options, &stop::by_signal()?);
+    let verdict = served.map_err(|error| error as Box<dyn Error>)?;
+    for reason in verdict.reasons() {
+        writeln!(io::stderr(), "jepsen: {reason}")?;
+    }
     Ok(verdict)
 }
 

@@ -42,6 +42,16 @@ pub enum Nemesis {
 }
 
 impl Nemesis {
+    /// Whether nodes need disks of their own.
+    pub(crate) fn needs_disks(self) -> bool {
+        matches!(self, Nemesis::Power | Nemesis::Disk | Nemesis::Mix)
+    }
+
+    /// Whether nodes need wall clocks of their own.
+    pub(crate) fn needs_clocks(self) -> bool {
+        matches!(self, Nemesis::Clock | Nemesis::Mix)
+    }
+
     /// Its name in histories and on the command line.
     pub fn name(self) -> String {
         self.to_possible_value().map_or(String::new(), |value| value.get_name().to_owned())

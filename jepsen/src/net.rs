@@ -6,6 +6,7 @@
 //! Only open files of this process keep the namespaces, so they disappear with it, however it ends.
 
 mod namespace;
+pub mod relay;
 pub mod shapes;
 
 use crate::inject::Skipped;
@@ -120,14 +121,23 @@ impl Net {
         self.inside(self.namespaces.len().saturating_sub(1), run)
     }
 
+    /// Checks that links between nodes can be harmed.
+    ///
+    /// # Errors
+    /// The nodes share loopback.
+    pub fn can_harm(&self) -> Result<(), Skipped> {
+        match self.namespaces.is_empty() {
+            true => Err(Skipped(format!("links cannot be harmed: {}", self.note))),
+            false => Ok(()),
+        }
+    }
+
     /// Harms links between nodes until [`Net::heal`].
     ///
     /// # Errors
     /// The nodes share loopback, or nft fails.
     pub fn harm(&self, harm: Harm, links: &Links) -> Result<(), Skipped> {
-        if self.namespaces.is_empty() {
-            return Err(Skipped(format!("links cannot be harmed: {}", self.note)));
-        }
+        self.can_harm()?;
         let mut elements: BTreeMap<usize, String> = BTreeMap::new();
         for (from, to) in links {
             // The sender's kernel refuses packets. The receiver's kernel does all other harm.

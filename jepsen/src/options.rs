@@ -1,6 +1,6 @@
 //! Options of a run, and the command that repeats it.
 
-use crate::{nemesis::Nemesis, workload::Workload};
+use crate::{existing::Existing, nemesis::Nemesis, workload::Workload};
 use clap::ValueEnum;
 use std::{
     path::{Path, PathBuf},
@@ -28,7 +28,7 @@ pub struct Options {
     /// The `holdfast` binary.
     pub program: PathBuf,
     /// An existing cluster to use instead of a new one.
-    pub against: Option<PathBuf>,
+    pub against: Option<Existing>,
     /// Do not require faults that this machine cannot inject.
     pub allow_skipped: bool,
     /// A new directory for all files of the run.
@@ -47,8 +47,8 @@ impl Options {
             self.length.as_secs(),
             self.seed
         );
-        if let Some(config) = &self.against {
-            command += &format!(" --against {}", config.display());
+        if let Some(existing) = &self.against {
+            command += &existing.arguments();
         } else {
             command += &format!(" --nemesis {} --nodes {}", self.nemesis.name(), self.nodes);
             if self.loopback {

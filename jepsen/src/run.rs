@@ -3,10 +3,11 @@
 
 use crate::{
     check,
-    cluster::{HEALS_WITHIN, HarnessError, TestCluster, VOTERS_MAX, WALLET_GROUPS},
+    cluster::{HEALS_WITHIN, HarnessError, TestCluster, WALLET_GROUPS, layout},
+    existing::Existing,
     history::{FaultEvent, History, Leader, Phase, RecordError, Recorder, Run},
     inject::disk::IMAGE,
-    nemesis::{self, Nemesis, Plan},
+    nemesis::{self, Plan},
     net::Net,
     node_checks,
     operator::Operator,
@@ -16,15 +17,15 @@ use crate::{
     verdict::Verdict,
     workload::{
         Access, Context, DEADLINES, Running, Workload,
+        erase::erase_wallets,
         lifecycle::{self, Lifecycle},
         slots,
     },
 };
-use ops::cluster::{ClusterError, Description, NodePlan};
 use std::{
     collections::BTreeMap,
     fs, io,
-    path::{Path, PathBuf},
+    path::PathBuf,
     process::Command,
     sync::Arc,
     time::{Duration, Instant},
@@ -92,9 +93,9 @@ async fn within(
     let recorder = Recorder::create(&file)?;
     let mut plan = Plan::default();
     let (mut cluster, (operator, access)) = match &options.against {
-        Some(config) => {
+        Some(existing) => {
             "none".clone_into(&mut result.network);
-            (None, existing(config)?)
+            (None, existing.load()?)
         }
         None => {
             plan = Plan::new(options.nemesis, options.seed, options.length);
@@ -104,7 +105,7 @@ async fn within(
             };
             let access = access(&cluster)?;
             let operator = cluster.operator.clone();
-            (Some(cluster), (operator, access))
+            (Some(cluster), (Some(operator), access))
         }
     };
     recorder.harness(
@@ -121,9 +122,12 @@ async fn within(
     );
     let context = Context::new(recorder.clone(), access, options.seed, options.move_slots);
     let mut verdicts = vec![tokio::select! {
-        verdict = exercise(options, &plan, cluster.as_mut(), &operator, &context) => verdict,
+        verdict = exercise(options, &plan, cluster.as_mut(), operator.as_ref(), &context) => verdict,
         () = stop.cancelled() => ("harness", Verdict::unknown("interrupted")),
     }];
+    if let Some(Existing::Deployment { .. }) = options.against {
+        verdicts.push(("erasure", erase_wallets(&context, &options.out).await));
+    }
     if let Some(cluster) = &mut cluster {
         // Search the disks only when no node writes to them any more.
         cluster.cluster.kill_all().map_err(HarnessError::from)?;
@@ -156,15 +160,11 @@ async fn within(
 
 async fn start(options: &Options, net: Arc<Net>) -> Result<TestCluster, HarnessError> {
     let (program, dir) = (options.program.clone(), options.out.join("cluster"));
-    let mut cluster = ops::cluster::Options::dev(options.nodes.min(VOTERS_MAX), program, dir)?;
-    if options.nodes > VOTERS_MAX {
-        cluster.nodes.push(NodePlan::new("n6", "dc3", "127.0.0.1").map_err(ClusterError::from)?);
-    }
+    let mut cluster = layout(options.nodes, program, dir)?;
     if options.workloads.contains(&Workload::Lifecycle) {
         cluster.overrides = lifecycle::settings(&cluster.dir);
     }
-    let disks = matches!(options.nemesis, Nemesis::Power | Nemesis::Disk | Nemesis::Mix);
-    let clocks = matches!(options.nemesis, Nemesis::Clock | Nemesis::Mix);
+    let (disks, clocks) = (options.nemesis.needs_disks(), options.nemesis.needs_clocks());
     TestCluster::start(net, cluster, disks, clocks).await
 }
 
@@ -174,20 +174,9 @@ fn access(cluster: &TestCluster) -> Result<Access, HarnessError> {
         names: (0..cluster.count()).map(|node| cluster.name(node)).collect(),
         endpoints: cluster.cluster.endpoints(),
         ca_pem: fs::read_to_string(&ca).map_err(HarnessError::file(&ca))?,
+        registration_token: String::new(),
         wallet_groups: Some(WALLET_GROUPS),
     })
-}
-
-/// Loads an existing cluster from the directory of `holdfast dev --dir`, or from the `cluster.json` in it.
-fn existing(config: &Path) -> Result<(Operator, Access), HarnessError> {
-    let dir = if config.is_dir() { config } else { config.parent().unwrap_or(Path::new(".")) };
-    let description = Description::load(dir).map_err(ClusterError::from)?;
-    let files = description.operator();
-    let names: Vec<String> = description.nodes.into_iter().map(|node| node.name).collect();
-    let endpoints = description.endpoints;
-    let operator = Operator::new(&files, names.iter().cloned().zip(endpoints.iter().cloned()))?;
-    let ca_pem = fs::read_to_string(&files.ca).map_err(HarnessError::file(&files.ca))?;
-    Ok((operator, Access { names, endpoints, ca_pem, wallet_groups: None }))
 }
 
 /// Runs everything from the first client to the final reads. Returns the verdict about the cluster's healing, or
@@ -196,9 +185,16 @@ async fn exercise(
     options: &Options,
     plan: &Plan,
     mut cluster: Option<&mut TestCluster>,
-    operator: &Operator,
+    operator: Option<&Operator>,
     context: &Context,
 ) -> (&'static str, Verdict) {
+    // Clients repeat a failed creation silently, which would hide a wrong endpoint, CA or token.
+    if operator.is_none()
+        && let Err(error) = context.create(0).await
+    {
+        let remedy = "check --endpoints, --ca and --registration-token-file";
+        return ("harness", Verdict::unknown(format!("create a wallet: {error}; {remedy}")));
+    }
     let (mut running, mut lifecycle) = (Running::new(), None);
     if let Some(cluster) = cluster.as_deref_mut()
         && options.workloads.contains(&Workload::Lifecycle)
@@ -209,10 +205,12 @@ async fn exercise(
         }
     }
     options.workloads.iter().for_each(|workload| workload.start(context, &mut running));
-    if options.move_slots {
+    let slot_mover = operator.filter(|_| options.move_slots);
+    if let Some(operator) = slot_mover {
         tokio::spawn(slots::run(context.clone(), operator.clone()));
     }
-    let leaders = tokio::spawn(record_leaders(operator.clone(), context.recorder.clone()));
+    let leaders =
+        operator.map(|it| tokio::spawn(record_leaders(it.clone(), context.recorder.clone())));
     let began = Instant::now();
     if let Some(cluster) = cluster.as_deref_mut() {
         let driven = nemesis::drive(cluster, plan, &context.recorder, began).await;
@@ -224,10 +222,12 @@ async fn exercise(
     context.over.cancel();
     context.recorder.fault("heal", &FaultEvent::new(Phase::Heal));
     let mut healed = heal(cluster.as_deref_mut(), operator, context, &mut running).await;
-    if options.move_slots && healed.is_ok() {
+    if let (Some(operator), Ok(())) = (slot_mover, &healed) {
         healed = slots::check(context, operator).await;
     }
-    leaders.abort();
+    if let Some(leaders) = leaders {
+        leaders.abort();
+    }
     running.shutdown().await;
     match healed {
         Ok(()) => {
@@ -242,10 +242,11 @@ async fn exercise(
     }
 }
 
-/// The cluster must repair itself without help, serve every wallet, and agree on its state.
+/// The cluster must repair itself without help, serve every wallet, and agree on its state. Only an operator
+/// sees that state.
 async fn heal(
     cluster: Option<&mut TestCluster>,
-    operator: &Operator,
+    operator: Option<&Operator>,
     context: &Context,
     running: &mut Running,
 ) -> Result<(), String> {
@@ -265,6 +266,7 @@ async fn heal(
     };
     let reads = timeout(FINAL_READS_WITHIN, reads).await;
     reads.unwrap_or_else(|_| Err("the final reads of all wallets were too slow".to_owned()))?;
+    let Some(operator) = operator else { return Ok(()) };
     operator.wait_equal(HEALS_WITHIN).await
 }
 

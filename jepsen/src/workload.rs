@@ -4,6 +4,7 @@
 //! `history.md` has the meaning of the operations, and the rules for them.
 
 mod devices;
+pub(crate) mod erase;
 pub(crate) mod lifecycle;
 mod once;
 mod register;
@@ -97,14 +98,16 @@ impl Workload {
 }
 
 /// How to reach the cluster.
-#[derive(Clone, Debug)]
+#[derive(Clone, Default)]
 pub struct Access {
     /// Names of the nodes.
     pub names: Vec<String>,
     /// Their public endpoints.
     pub endpoints: Vec<String>,
-    /// Certificate of the cluster's CA.
+    /// Certificate of the cluster's CA; empty for the system's roots.
     pub ca_pem: String,
+    /// The registration token; empty if registration is open.
+    pub registration_token: String,
     /// Number of wallet groups, if it is known.
     pub wallet_groups: Option<u32>,
 }
@@ -137,6 +140,7 @@ pub struct Context {
     seed: u64,
     /// Text in every record and device name. It must not appear in clear text on a node.
     canary: String,
+    /// Recovery codes of all wallets that may exist.
     codes: Arc<Mutex<Vec<String>>>,
     moves_slots: bool,
     /// The slots that may move.
@@ -193,17 +197,24 @@ impl Context {
     }
 
     /// Creates a wallet whose device starts with a node. Returns it with its recovery code.
-    async fn create(&self, node: usize) -> Result<(Wallet, RecoveryCode), ClientError> {
-        let mut code = None;
-        let options = CreateOptions::new(format!("first of {}", self.canary), Protection::FileMode);
+    pub(crate) async fn create(&self, node: usize) -> Result<(Wallet, RecoveryCode), ClientError> {
+        let mut code = String::new();
+        let options = CreateOptions {
+            registration_token: self.access.registration_token.clone(),
+            ..CreateOptions::new(format!("first of {}", self.canary), Protection::FileMode)
+        };
         let settings = self.access.starting_with(node);
         let created = Wallet::create(Storage::Memory, settings, options, |codes| {
-            code = codes.recovery.as_ref().map(|code| code.reveal().as_str().to_owned());
+            code.extend(codes.recovery.as_ref().map(|code| code.reveal().as_str().to_owned()));
+            lock(&self.codes).push(code.clone());
         });
-        let (mut wallet, code) = (created.await?, code.unwrap_or_default());
+        let mut wallet = created.await.inspect_err(|error| {
+            if !is_unknown(error) {
+                lock(&self.codes).retain(|other| *other != code);
+            }
+        })?;
         let recovery = RecoveryCode::parse(&code).map_err(|_| Refusal::NoWalletForCode)?;
         wallet.set_deadlines(DEADLINES)?;
-        lock(&self.codes).push(code);
         Ok((wallet, recovery))
     }
 

@@ -11,7 +11,7 @@ use crate::{
 use std::collections::BTreeMap;
 
 /// With fewer acknowledged operations, a workload proves nothing.
-const ACKNOWLEDGED_MIN: usize = 10;
+pub(super) const ACKNOWLEDGED_MIN: usize = 10;
 
 /// Number of acknowledged operations, and of all.
 #[derive(Clone, Copy, Default)]

@@ -58,12 +58,17 @@ impl Recorder {
     pub fn create(path: &Path) -> Result<Recorder, RecordError> {
         let file =
             File::create(path).map_err(|error| RecordError::Create(path.to_owned(), error))?;
-        Ok(Recorder(Arc::new(Shared {
+        Ok(Recorder::new(file, path))
+    }
+
+    /// Starts the clock, and writes to an open file. Errors call it `path`.
+    pub fn new(file: File, path: &Path) -> Recorder {
+        Recorder(Arc::new(Shared {
             path: path.to_owned(),
             began: Instant::now(),
             processes: AtomicU64::new(0),
             log: Mutex::new(Log { file: BufWriter::new(file), lost: None }),
-        })))
+        }))
     }
 
     /// Creates a client of a workload with its own process number.

@@ -10,6 +10,7 @@ use crate::{
     cluster::{HEALS_WITHIN, HarnessError, TestCluster},
     net::{
         Harm,
+        relay::{ClientFault, Relay},
         shapes::{Links, around},
     },
 };
@@ -67,6 +68,7 @@ pub(super) async fn inject(
         FaultKind::Memory(mib) => nodes::memory(cluster, nodes, number, mib)?,
         FaultKind::Replace => admin::replace(cluster, nodes[0], number, &mut random).await?,
         FaultKind::Transfer => admin::transfer(cluster, random),
+        FaultKind::Client(fault) => harm_clients(cluster, fault, &nodes),
     };
     Ok(ActiveFault { targets, since, remove })
 }
@@ -100,6 +102,13 @@ fn harm_links(cluster: &TestCluster, harm: Harm, links: &Links) -> Result<Remove
     let before = cluster.net.harmed();
     cluster.net.harm(harm, links)?;
     Ok(Box::new(move |cluster| heal(cluster, before)))
+}
+
+fn harm_clients(cluster: &TestCluster, fault: ClientFault, nodes: &[usize]) -> Remove {
+    let relays = nodes.iter().filter_map(|node| cluster.relays.get(*node).cloned());
+    let relays: Vec<Relay> = relays.collect();
+    relays.iter().for_each(|relay| relay.harm(fault));
+    Box::new(move |_| Ok(Effects::felt("reads_harmed", relays.iter().map(Relay::heal).sum())))
 }
 
 fn heal(cluster: &TestCluster, before: u64) -> Result<Effects, HarnessError> {

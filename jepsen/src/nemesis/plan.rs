@@ -4,7 +4,11 @@
 //! ones. Later ones are random.
 
 use super::Nemesis;
-use crate::{history::Planned, inject::bytes::Damage, net::shapes::Shape};
+use crate::{
+    history::Planned,
+    inject::bytes::Damage,
+    net::{relay::ClientFault, shapes::Shape},
+};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -16,6 +20,8 @@ const QUIET: Duration = Duration::from_secs(6);
 const LASTS: (Duration, Duration) = (Duration::from_secs(3), Duration::from_secs(12));
 /// Minimum and maximum time between two faults.
 const PAUSE: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(6));
+/// Minimum duration of a fault of the clients' links. The pause after it is at least half as long.
+const CLIENT_LASTS_MIN: Duration = Duration::from_secs(2);
 
 /// Kind of a fault, with its strength.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -55,6 +61,8 @@ pub enum FaultKind {
     Processor(u64),
     /// Limits memory to this many MiB more than the node has.
     Memory(u64),
+    /// Harms the links between outside clients and the target.
+    Client(ClientFault),
 }
 
 /// Target of a fault. It is resolved when the fault begins.
@@ -185,6 +193,34 @@ impl Plan {
         Plan(steps)
     }
 
+    /// Adds faults of the clients' links, and leaves the other steps as they are. Each kind first hits the links to
+    /// all nodes.
+    #[must_use]
+    pub fn with_client_faults(
+        mut self,
+        kinds: &[ClientFault],
+        seed: u64,
+        length: Duration,
+    ) -> Plan {
+        let mut random = StdRng::seed_from_u64(!seed);
+        let quiet = QUIET.min(length / 5);
+        let longest = (length / 8).clamp(CLIENT_LASTS_MIN, LASTS.1);
+        let (mut at, end) = (quiet, length - quiet);
+        for (number, kind) in kinds.iter().cycle().enumerate() {
+            if at + CLIENT_LASTS_MIN > end {
+                break;
+            }
+            let is_all = number < kinds.len() || random.random_bool(0.3);
+            let target = if is_all { Target::All } else { Target::One };
+            let lasts = random.random_range(CLIENT_LASTS_MIN..=longest).min(end - at);
+            let (kind, seed) = (FaultKind::Client(*kind), random.random());
+            self.0.push(Step { at, lasts, kind, target, seed });
+            at += lasts + random.random_range(CLIENT_LASTS_MIN / 2..=longest / 2);
+        }
+        self.0.sort_by_key(|step| step.at);
+        self
+    }
+
     /// Whether all its faults leave the written bytes intact. Then no node may need repair.
     pub fn leaves_bytes_intact(&self) -> bool {
         self.0.iter().all(|step| {
@@ -217,6 +253,9 @@ impl FaultKind {
     pub fn name(self) -> String {
         match (self, json!(self)) {
             (FaultKind::Cut(shape), _) => format!("cut-{}", json!(shape).as_str().unwrap_or("")),
+            (FaultKind::Client(kind), _) => {
+                format!("client-{}", json!(kind).as_str().unwrap_or(""))
+            }
             (_, Value::Object(fields)) => fields.keys().next().cloned().unwrap_or_default(),
             (_, name) => name.as_str().unwrap_or("").to_owned(),
         }
@@ -244,6 +283,20 @@ mod tests {
             }
         }
         assert_eq!(Plan::new(Nemesis::None, 7, Duration::from_secs(240)), Plan::default());
+    }
+
+    #[test]
+    fn client_faults_leave_the_plan_of_a_seed_as_it_is() {
+        let (kinds, length) = (ClientFault::value_variants(), Duration::from_secs(15));
+        let plan = Plan::new(Nemesis::Partition, 7, length);
+
+        let both = plan.clone().with_client_faults(kinds, 7, length).0.into_iter();
+
+        let (added, others): (Vec<_>, Vec<_>) =
+            both.partition(|step| matches!(step.kind, FaultKind::Client(_)));
+        let names: Vec<_> = added.iter().map(|step| step.kind.name()).collect();
+        assert_eq!(names, ["client-cut", "client-delay", "client-half-close"]);
+        assert_eq!(others, plan.0);
     }
 
     #[test]

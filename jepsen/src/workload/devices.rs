@@ -30,13 +30,15 @@ pub(super) async fn run(context: Context, number: usize) -> Result<(), ClientErr
         let Some(stolen) = Stolen::new(&context, &code, &owner.key, name).await else { continue };
         let (device, name) = (stolen.wallet.device(), stolen.name.clone());
         let end = CancellationToken::new();
+        // Also ends both tasks if the run is interrupted.
+        let ending = end.clone().drop_guard();
         let watched = (turn + number) % context.access.names.len();
         let watching = tokio::spawn(stolen.watch(watched, end.clone()));
         let trying = tokio::spawn(stolen.try_everywhere(end.clone()));
         owner.write_for(&context, USED).await;
         owner.revoke(&context, &name, device).await;
         owner.write_for(&context, TRIES_ON).await;
-        end.cancel();
+        drop(ending);
         let _ = watching.await;
         revoked.extend(trying.await.ok());
     }

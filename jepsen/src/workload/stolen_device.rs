@@ -37,7 +37,10 @@ impl Reader {
         session: Arc<ExportedSession>,
     ) -> Result<Reader, ClientError> {
         let endpoint = Endpoint::parse(&access.endpoints[node])?;
-        let trust = Trust::from_pem(access.ca_pem.as_bytes())?;
+        let trust = match access.ca_pem.as_bytes() {
+            [] => Trust::system()?,
+            ca_pem => Trust::from_pem(ca_pem)?,
+        };
         let channel = trust.channel(&endpoint, DEADLINES.connect)?;
         Ok(Reader { wallets: WalletsClient::new(channel), session, held: None })
     }

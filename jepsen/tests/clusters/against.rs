@@ -1,7 +1,6 @@
-//! Workloads on an existing cluster.
+//! `jepsen run --against`: workloads on a cluster of `holdfast dev`.
 
-#![allow(clippy::unwrap_used, clippy::expect_used, reason = "tests")]
-
+use crate::program;
 use ops::cluster::{Cluster, Options, Scratch};
 use std::{
     path::Path,
@@ -18,8 +17,7 @@ fn against(config: &Path, out: &Path) -> Output {
 fn an_existing_cluster_passes_until_it_is_gone() {
     let scratch = Scratch::new("holdfast-test").unwrap();
     let (dir, out) = (scratch.path().join("cluster"), scratch.path().join("out"));
-    let program = std::env::current_exe().unwrap().ancestors().nth(2).unwrap().join("holdfast");
-    let options = Options::dev(3, program, dir.clone()).unwrap();
+    let options = Options::dev(3, program(), dir.clone()).unwrap();
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let cluster = runtime.block_on(Cluster::start(&options)).unwrap();
 
