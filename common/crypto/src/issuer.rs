@@ -1,6 +1,7 @@
-//! Signatures of issuers on credentials and status lists.
+//! Signatures of issuers on credentials and status lists, and of authorities on certificates.
 
-use aws_lc_rs::signature::{self, UnparsedPublicKey, VerificationAlgorithm};
+pub use crate::hazmat::Scheme;
+use crate::hazmat::verify_scheme;
 
 /// A signature algorithm of JOSE and COSE, with its curve.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,12 +26,18 @@ pub struct IssuerKey {
 impl IssuerKey {
     /// Whether this key has signed the message with this algorithm.
     pub fn verifies(&self, algorithm: Algorithm, message: &[u8], signature: &[u8]) -> bool {
-        let verifier: &dyn VerificationAlgorithm = match self.algorithm {
-            Algorithm::Es256 => &signature::ECDSA_P256_SHA256_FIXED,
-            Algorithm::Es384 => &signature::ECDSA_P384_SHA384_FIXED,
-            Algorithm::EdDsa => &signature::ED25519,
+        let scheme = match self.algorithm {
+            Algorithm::Es256 => Scheme::Es256,
+            Algorithm::Es384 => Scheme::Es384,
+            Algorithm::EdDsa => Scheme::Ed25519,
         };
-        algorithm == self.algorithm
-            && UnparsedPublicKey::new(verifier, &self.point).verify(message, signature).is_ok()
+        algorithm == self.algorithm && scheme.verifies(&self.point, message, signature)
+    }
+}
+
+impl Scheme {
+    /// Whether the public key has signed the message with this scheme.
+    pub fn verifies(self, key: &[u8], message: &[u8], signature: &[u8]) -> bool {
+        verify_scheme(self, key, message, signature)
     }
 }

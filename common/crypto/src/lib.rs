@@ -38,10 +38,8 @@ pub mod export;
 mod frozen;
 mod hazmat;
 mod hpke;
-#[cfg(not(target_family = "wasm"))]
 pub mod issuer;
 pub mod json;
-#[cfg(not(target_family = "wasm"))]
 pub mod jwe;
 pub mod jws;
 #[cfg(not(target_family = "wasm"))]
@@ -51,7 +49,7 @@ mod local;
 mod member_keys;
 #[cfg(not(target_family = "wasm"))]
 pub mod note;
-#[cfg(not(target_family = "wasm"))]
+#[cfg(feature = "opaque")]
 pub mod opaque;
 mod padding;
 pub mod pairing;

@@ -1,7 +1,10 @@
 //! Primitives based on aws-lc-rs.
 
-use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
+use std::num::NonZeroU32;
+
+use aws_lc_rs::aead::{self, AES_128_GCM, AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
 use aws_lc_rs::encoding::{AsBigEndian, EcPrivateKeyBin};
+use aws_lc_rs::key_wrap::{AES_128, AesKek, KeyWrap};
 use aws_lc_rs::signature::{
     ECDSA_P256_SHA256_FIXED, ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair,
 };
@@ -9,7 +12,7 @@ use aws_lc_rs::{agreement, hkdf, rand as lc_rand, signature};
 use rand::CryptoRng;
 use types::Secret;
 
-use super::{NONCE_LEN, POINT_LEN, SIGNATURE_LEN, TAG_LEN, is_uncompressed};
+use super::{NONCE_LEN, POINT_LEN, SIGNATURE_LEN, Scheme, TAG_LEN, is_uncompressed};
 use crate::secret::{Secret32, SecretArray};
 
 /// HMAC-SHA-256 (RFC 2104) of the concatenated parts; also HKDF-Extract (RFC 5869) with `key` as salt.
@@ -47,7 +50,26 @@ pub(crate) fn encrypt_gcm(
     aad: &[u8],
     text: &mut [u8],
 ) -> [u8; TAG_LEN] {
-    let tag = gcm(key)
+    encrypt(&gcm(&AES_256_GCM, key), nonce, aad, text)
+}
+
+/// [`encrypt_gcm`] with AES-128.
+pub(crate) fn encrypt_gcm_128(
+    key: &[u8; 16],
+    nonce: &[u8; NONCE_LEN],
+    aad: &[u8],
+    text: &mut [u8],
+) -> [u8; TAG_LEN] {
+    encrypt(&gcm(&AES_128_GCM, key), nonce, aad, text)
+}
+
+fn encrypt(
+    key: &LessSafeKey,
+    nonce: &[u8; NONCE_LEN],
+    aad: &[u8],
+    text: &mut [u8],
+) -> [u8; TAG_LEN] {
+    let tag = key
         .seal_in_place_separate_tag(Nonce::assume_unique_for_key(*nonce), Aad::from(aad), text)
         .expect("the text is shorter than 64 GiB");
     tag.as_ref().try_into().expect("a tag is 16 bytes long")
@@ -60,16 +82,60 @@ pub(crate) fn open_gcm(
     aad: &[u8],
     encrypted: &[u8],
 ) -> Option<Secret> {
+    open(&gcm(&AES_256_GCM, key), nonce, aad, encrypted)
+}
+
+/// [`open_gcm`] with AES-128.
+pub(crate) fn open_gcm_128(
+    key: &[u8; 16],
+    nonce: &[u8; NONCE_LEN],
+    aad: &[u8],
+    encrypted: &[u8],
+) -> Option<Secret> {
+    open(&gcm(&AES_128_GCM, key), nonce, aad, encrypted)
+}
+
+fn open(
+    key: &LessSafeKey,
+    nonce: &[u8; NONCE_LEN],
+    aad: &[u8],
+    encrypted: &[u8],
+) -> Option<Secret> {
     let (text, tag) = encrypted.split_last_chunk::<TAG_LEN>()?;
     let mut text = text.to_vec();
     let nonce = Nonce::assume_unique_for_key(*nonce);
-    let opened = gcm(key).open_in_place_separate_tag(nonce, Aad::from(aad), tag, &mut text).is_ok();
+    let opened = key.open_in_place_separate_tag(nonce, Aad::from(aad), tag, &mut text).is_ok();
     let text = Secret::new(text);
     opened.then_some(text)
 }
 
-fn gcm(key: &[u8; 32]) -> LessSafeKey {
-    LessSafeKey::new(UnboundKey::new(&AES_256_GCM, key).expect("an AES-256 key is 32 bytes long"))
+fn gcm(algorithm: &'static aead::Algorithm, key: &[u8]) -> LessSafeKey {
+    LessSafeKey::new(UnboundKey::new(algorithm, key).expect("the key has the algorithm's length"))
+}
+
+/// PBKDF2 with HMAC-SHA-256 (RFC 8018).
+pub(crate) fn pbkdf2(password: &[u8], salt: &[u8], iterations: NonZeroU32) -> SecretArray<16> {
+    use aws_lc_rs::pbkdf2::{PBKDF2_HMAC_SHA256, derive};
+    SecretArray::filled(|out| derive(PBKDF2_HMAC_SHA256, iterations, salt, password, out))
+}
+
+/// AES-128 key wrap (RFC 3394).
+pub(crate) fn wrap_key(wrapping: &[u8; 16], key: &[u8; 16]) -> [u8; 24] {
+    let mut wrapped = [0; 24];
+    kek(wrapping).wrap(key, &mut wrapped).expect("the lengths fit");
+    wrapped
+}
+
+/// AES-128 key unwrap (RFC 3394); `None` if the integrity check fails.
+pub(crate) fn unwrap_key(wrapping: &[u8; 16], wrapped: &[u8; 24]) -> Option<SecretArray<16>> {
+    let mut is_intact = false;
+    let key =
+        SecretArray::<16>::filled(|out| is_intact = kek(wrapping).unwrap(wrapped, out).is_ok());
+    is_intact.then_some(key)
+}
+
+fn kek(key: &[u8; 16]) -> AesKek {
+    AesKek::new(&AES_128, key).expect("an AES-128 key is 16 bytes long")
 }
 
 /// Whether these bytes are a point of P-256 in uncompressed form (SP 800-56A, 5.6.2.3.3).
@@ -86,6 +152,27 @@ pub(crate) fn verify(
 ) -> bool {
     let key = signature::UnparsedPublicKey::new(&ECDSA_P256_SHA256_FIXED, public);
     is_uncompressed(public) && key.verify(message, signature).is_ok()
+}
+
+/// Verifies a signature of an issuer or an authority. The key may also be wrapped in a `SubjectPublicKeyInfo`.
+pub(crate) fn verify_scheme(scheme: Scheme, key: &[u8], message: &[u8], signature: &[u8]) -> bool {
+    let algorithm: &dyn signature::VerificationAlgorithm = match scheme {
+        Scheme::Es256 => &ECDSA_P256_SHA256_FIXED,
+        Scheme::Es384 => &signature::ECDSA_P384_SHA384_FIXED,
+        Scheme::P256Sha256 => &signature::ECDSA_P256_SHA256_ASN1,
+        Scheme::P256Sha384 => &signature::ECDSA_P256_SHA384_ASN1,
+        Scheme::P384Sha256 => &signature::ECDSA_P384_SHA256_ASN1,
+        Scheme::P384Sha384 => &signature::ECDSA_P384_SHA384_ASN1,
+        Scheme::Ed25519 => &signature::ED25519,
+        Scheme::Pkcs1Sha1 => &signature::RSA_PKCS1_1024_8192_SHA1_FOR_LEGACY_USE_ONLY,
+        Scheme::Pkcs1Sha256 => &signature::RSA_PKCS1_2048_8192_SHA256,
+        Scheme::Pkcs1Sha384 => &signature::RSA_PKCS1_2048_8192_SHA384,
+        Scheme::Pkcs1Sha512 => &signature::RSA_PKCS1_2048_8192_SHA512,
+        Scheme::PssSha256 => &signature::RSA_PSS_2048_8192_SHA256,
+        Scheme::PssSha384 => &signature::RSA_PSS_2048_8192_SHA384,
+        Scheme::PssSha512 => &signature::RSA_PSS_2048_8192_SHA512,
+    };
+    signature::UnparsedPublicKey::new(algorithm, key).verify(message, signature).is_ok()
 }
 
 /// Scalar of a P-256 key in PKCS #8 (RFC 5208, RFC 5915), DER. If the file contains a public key, it must

@@ -1,7 +1,13 @@
 //! Primitives based on RustCrypto, for targets that aws-lc-rs does not support. `aws` documents the functions.
 
+mod schemes;
+
+use std::num::NonZeroU32;
+
 use aes_gcm::aead::AeadInOut;
-use aes_gcm::{Aes256Gcm, KeyInit};
+use aes_gcm::aead::consts::{U12, U16};
+use aes_gcm::{Aes128Gcm, Aes256Gcm, KeyInit};
+use aes_kw::KwAes128;
 use hkdf::Hkdf;
 use hmac::{Hmac, Mac};
 use p256::ecdsa::signature::{RandomizedSigner, Verifier};
@@ -15,6 +21,8 @@ use types::Secret;
 
 use super::{NONCE_LEN, POINT_LEN, SIGNATURE_LEN, TAG_LEN, is_uncompressed};
 use crate::secret::{Secret32, SecretArray};
+
+pub(crate) use schemes::verify_scheme;
 
 pub(crate) fn hmac(key: &[u8], parts: &[&[u8]]) -> Secret32 {
     let mut mac =
@@ -38,7 +46,25 @@ pub(crate) fn encrypt_gcm(
     aad: &[u8],
     text: &mut [u8],
 ) -> [u8; TAG_LEN] {
-    Aes256Gcm::new(key.into())
+    encrypt(&Aes256Gcm::new(key.into()), nonce, aad, text)
+}
+
+pub(crate) fn encrypt_gcm_128(
+    key: &[u8; 16],
+    nonce: &[u8; NONCE_LEN],
+    aad: &[u8],
+    text: &mut [u8],
+) -> [u8; TAG_LEN] {
+    encrypt(&Aes128Gcm::new(key.into()), nonce, aad, text)
+}
+
+fn encrypt(
+    cipher: &impl AeadInOut<NonceSize = U12, TagSize = U16>,
+    nonce: &[u8; NONCE_LEN],
+    aad: &[u8],
+    text: &mut [u8],
+) -> [u8; TAG_LEN] {
+    cipher
         .encrypt_inout_detached(nonce.into(), aad, text.into())
         .expect("the text is shorter than 64 GiB")
         .into()
@@ -50,13 +76,47 @@ pub(crate) fn open_gcm(
     aad: &[u8],
     encrypted: &[u8],
 ) -> Option<Secret> {
+    open(&Aes256Gcm::new(key.into()), nonce, aad, encrypted)
+}
+
+pub(crate) fn open_gcm_128(
+    key: &[u8; 16],
+    nonce: &[u8; NONCE_LEN],
+    aad: &[u8],
+    encrypted: &[u8],
+) -> Option<Secret> {
+    open(&Aes128Gcm::new(key.into()), nonce, aad, encrypted)
+}
+
+fn open(
+    cipher: &impl AeadInOut<NonceSize = U12, TagSize = U16>,
+    nonce: &[u8; NONCE_LEN],
+    aad: &[u8],
+    encrypted: &[u8],
+) -> Option<Secret> {
     let (text, tag) = encrypted.split_last_chunk::<TAG_LEN>()?;
     let mut text = text.to_vec();
-    let opened = Aes256Gcm::new(key.into())
+    let opened = cipher
         .decrypt_inout_detached(nonce.into(), aad, text.as_mut_slice().into(), tag.into())
         .is_ok();
     let text = Secret::new(text);
     opened.then_some(text)
+}
+
+pub(crate) fn pbkdf2(password: &[u8], salt: &[u8], iterations: NonZeroU32) -> SecretArray<16> {
+    SecretArray::filled(|out| pbkdf2::pbkdf2_hmac::<Sha256>(password, salt, iterations.get(), out))
+}
+
+pub(crate) fn wrap_key(wrapping: &[u8; 16], key: &[u8; 16]) -> [u8; 24] {
+    let mut wrapped = [0; 24];
+    KwAes128::new(wrapping.into()).wrap_key(key, &mut wrapped).expect("the lengths fit");
+    wrapped
+}
+
+pub(crate) fn unwrap_key(wrapping: &[u8; 16], wrapped: &[u8; 24]) -> Option<SecretArray<16>> {
+    let (cipher, mut is_intact) = (KwAes128::new(wrapping.into()), false);
+    let key = SecretArray::<16>::filled(|out| is_intact = cipher.unwrap_key(wrapped, out).is_ok());
+    is_intact.then_some(key)
 }
 
 pub(crate) fn on_curve(point: &[u8; POINT_LEN]) -> bool {

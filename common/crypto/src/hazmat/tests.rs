@@ -1,5 +1,7 @@
 //! Tests of both back ends, with published vectors and against each other.
 
+mod jwe;
+mod schemes;
 mod wycheproof;
 
 use proptest::prelude::*;
