@@ -12,6 +12,7 @@
 //! These parsers are our own: the available crates (`sd-jwt-payload`, `identity-kit`, `isomdl` and others)
 //! report no file offsets, and most bring OpenSSL, ring or a second generation of RustCrypto.
 
+mod certificate;
 pub mod claim;
 mod compact;
 pub mod details;

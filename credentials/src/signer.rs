@@ -7,6 +7,7 @@ use crypto::issuer::{Algorithm, IssuerKey};
 use x509_parser::oid_registry::{OID_EC_P256, OID_NIST_EC_P384, OID_SIG_ED25519};
 use x509_parser::prelude::{FromDer, X509Certificate};
 
+use crate::certificate::is_signed_by;
 use crate::encoding::any_base64;
 use crate::error::{Part, Problem, Result, shown};
 
@@ -106,9 +107,7 @@ impl Signer {
         let Ok((_, anchor)) = X509Certificate::from_der(anchor) else { return false };
         let chain = self.certificates();
         for (at, certificate) in chain.iter().enumerate() {
-            let is_by = |issuer: &X509Certificate<'_>| {
-                certificate.verify_signature(Some(issuer.public_key())).is_ok()
-            };
+            let is_by = |issuer: &X509Certificate<'_>| is_signed_by(certificate, issuer);
             if is_by(&anchor) {
                 return true;
             }
@@ -123,9 +122,7 @@ impl Signer {
     pub(crate) fn is_related_to(&self, other: &Self) -> bool {
         let (mine, theirs) = (self.certificates(), other.certificates());
         let issued_both = |authority: &X509Certificate<'_>| {
-            let issued = |leaf: &X509Certificate<'_>| {
-                leaf.verify_signature(Some(authority.public_key())).is_ok()
-            };
+            let issued = |leaf: &X509Certificate<'_>| is_signed_by(leaf, authority);
             mine.first().is_some_and(issued) && theirs.first().is_some_and(issued)
         };
         self.key == other.key || mine.iter().chain(&theirs).any(issued_both)
