@@ -122,6 +122,12 @@ impl Local {
         Self { tables, cipher, name_key, defers_syncs: false, is_unsynced, edits }
     }
 
+    /// Returns bytes that no other copy has, not even one of the same wallet.
+    #[cfg(feature = "directory")]
+    pub(crate) fn identity(store: &dyn Store) -> Result<Option<Vec<u8>>> {
+        Ok(store.get(META.name, NAME_KEY_ROW.as_bytes())?)
+    }
+
     /// Removes the copy of a wallet that never got a head.
     pub(crate) fn clear(store: &dyn Store) -> Result<()> {
         let mut changes = Vec::new();

@@ -1,17 +1,20 @@
 //! A profile directory with its open local copy. The copy is open only while this process holds the lock.
 
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 
-use crate::error::Result;
+use crate::error::{ProfileError, Result};
+use crate::local::Local;
 use crate::profile::Profile;
 use crate::store::{DirectoryStore, Store};
 
 pub(crate) struct Directory {
     pub(crate) profile: Profile,
     copy: Mutex<Option<Arc<DirectoryStore>>>,
+    /// Tells this local copy from one that has replaced it while it was released.
+    identity: OnceLock<Option<Vec<u8>>>,
     /// Whether a reader leaves the rows in the file.
     reads_in_place: bool,
 }
@@ -20,7 +23,12 @@ impl Directory {
     /// Takes the lock. Creates a missing directory if the wallet `is_new`.
     pub(crate) fn open(dir: &Path, is_new: bool) -> Result<Arc<Self>> {
         let profile = if is_new { Profile::open(dir)? } else { Profile::existing(dir)? };
-        Ok(Arc::new(Self { profile, copy: Mutex::default(), reads_in_place: false }))
+        Ok(Arc::new(Self {
+            profile,
+            copy: Mutex::default(),
+            identity: OnceLock::new(),
+            reads_in_place: false,
+        }))
     }
 
     /// Takes no lock. With `reads_in_place`, check [`Directory::is_current`] after the last read.
@@ -28,6 +36,7 @@ impl Directory {
         Ok(Arc::new(Self {
             profile: Profile::read_only(dir)?,
             copy: Mutex::default(),
+            identity: OnceLock::new(),
             reads_in_place,
         }))
     }
@@ -59,7 +68,12 @@ impl Directory {
     }
 
     pub(super) fn release(&self) {
-        self.copy.lock().as_ref().inspect(|copy| copy.close());
+        if let Some(copy) = &*self.copy.lock() {
+            if let Ok(identity) = Local::identity(&**copy) {
+                self.identity.get_or_init(|| identity);
+            }
+            copy.close();
+        }
         self.profile.release();
     }
 
@@ -70,13 +84,19 @@ impl Directory {
     pub(super) fn take_back(&self) -> Result<()> {
         if let Some(copy) = self.copy.lock().as_ref().filter(|copy| copy.is_closed()) {
             self.profile.take_back()?;
-            let reopened = self.profile.copy().map(|path| copy.reopen(&path));
-            if !matches!(reopened, Ok(Ok(()))) {
+            self.reopen(copy).inspect_err(|_| {
+                copy.close();
                 self.profile.release();
-            }
-            reopened??;
+            })?;
         }
         Ok(())
+    }
+
+    fn reopen(&self, copy: &DirectoryStore) -> Result<()> {
+        let gone = || ProfileError::Empty(self.profile.dir.clone());
+        copy.reopen(&self.profile.existing_copy()?.ok_or_else(gone)?)?;
+        let found = Local::identity(copy)?;
+        Ok(self.identity.get().is_none_or(|own| *own == found).then_some(()).ok_or_else(gone)?)
     }
 }
 

@@ -1,7 +1,7 @@
 //! Saved states: all that a process without a disk needs to open a wallet again as the same device.
 //!
 //! ```text
-//! "HFss" ‖ format 01 ‖ wallet 32 ‖ protections u32 ‖ seq u64 ‖ head 32 ‖ scope u8 ‖ key file ‖ checksum 4
+//! "HFss" ‖ format 01 ‖ wallet 32 ‖ device 16 ‖ protections u32 ‖ seq u64 ‖ head 32 ‖ scope u8 ‖ key file ‖ checksum 4
 //! ```
 //!
 //! `protections` counts the changes of protection. It stands before `seq`, so that a replica with an old key file
@@ -12,7 +12,7 @@ use std::path::Path;
 
 use sync::verify::verify;
 use types::layout::{FormatError, Reader, Writer};
-use types::{FollowRefused, HeadHash, Secret, WalletId};
+use types::{FollowRefused, HeadHash, MemberId, Secret, WalletId};
 
 use super::restored::{continue_pull, send_continuation};
 use super::{Env, Wallet};
@@ -20,7 +20,7 @@ use crate::Scope;
 use crate::error::{Result, Usage, Violation};
 use crate::keys::{Keys, Protection};
 use crate::local::Local;
-use crate::place::Place;
+use crate::place::{KEYS, Place};
 
 const MAGIC: &[u8] = b"HFss\x01";
 const SCOPES: [Scope; 3] = [Scope::All, Scope::Synced, Scope::Marked];
@@ -42,6 +42,7 @@ pub struct SavedState {
 #[derive(Clone, Copy, Debug)]
 struct Fields {
     wallet: WalletId,
+    device: MemberId,
     protections: u32,
     /// 0 if the state names no head.
     seq: u64,
@@ -52,12 +53,12 @@ struct Fields {
 impl SavedState {
     /// Maximum length of [`SavedState::as_bytes`].
     pub const LEN_MAX: usize = 1024;
-    const KEYS_AT: usize = MAGIC.len() + 32 + 4 + 8 + 32 + 1;
+    const KEYS_AT: usize = MAGIC.len() + 32 + 16 + 4 + 8 + 32 + 1;
 
     fn new(fields: Fields, keys: &[u8]) -> Self {
-        let Fields { wallet, protections, seq, head, scope } = fields;
+        let Fields { wallet, device, protections, seq, head, scope } = fields;
         let scope = SCOPES.iter().take_while(|other| **other != scope).count() as u8;
-        let writer = Writer::with_capacity(Self::LEN_MAX).bytes(MAGIC).bytes(wallet);
+        let writer = Writer::with_capacity(Self::LEN_MAX).bytes(MAGIC).bytes(wallet).bytes(device);
         let mut bytes = writer.u32(protections).u64(seq).bytes(head).u8(scope).bytes(keys).finish();
         bytes.extend(checksum(&bytes));
         Self { bytes: Secret::new(bytes), fields }
@@ -70,10 +71,11 @@ impl SavedState {
         let content = content.strip_prefix(MAGIC).filter(|_| is_intact).ok_or(INVALID)?;
         let read = |mut reader: Reader<'_>| -> Result<_, FormatError> {
             let wallet = WalletId::from_bytes(reader.fixed("wallet")?);
+            let device = MemberId::from_bytes(reader.fixed("device")?);
             let (protections, seq) = (reader.u32("protections")?, reader.u64("seq")?);
             let head = HeadHash::from_bytes(reader.fixed("head")?);
             let scope = SCOPES.get(usize::from(reader.u8("scope")?));
-            Ok(scope.map(|&scope| Fields { wallet, protections, seq, head, scope }))
+            Ok(scope.map(|&scope| Fields { wallet, device, protections, seq, head, scope }))
         };
         let fields = read(Reader::new("saved state", content)).ok().flatten().ok_or(INVALID)?;
         Ok(Self { bytes: Secret::new(bytes.to_vec()), fields })
@@ -89,6 +91,11 @@ impl SavedState {
         self.fields.wallet
     }
 
+    /// The member id of the device. The states of different devices have no order.
+    pub fn device(&self) -> MemberId {
+        self.fields.device
+    }
+
     /// Sequence number of the head.
     pub fn seq(&self) -> u64 {
         self.fields.seq
@@ -99,6 +106,22 @@ impl SavedState {
     #[must_use]
     pub fn without_head(&self) -> Self {
         Self::new(Fields { seq: 0, head: HeadHash::ZERO, ..self.fields }, self.keys())
+    }
+
+    /// Returns a greater state whose keys have the `new` protection. Works offline, also for a revoked device. Fails like
+    /// [`Wallet::set_protection`], and with [`Usage::Invalid`] if `old` does not open the keys.
+    pub fn with_protection(&self, old: &Protection, new: &Protection) -> Result<Self> {
+        let protections = self.fields.protections.saturating_add(1);
+        let keys = self.open_keys(old)?.file.encode(new)?;
+        Ok(Self::new(Fields { protections, ..self.fields }, keys.expose()))
+    }
+
+    fn open_keys(&self, protection: &Protection) -> Result<Keys> {
+        let keys = Keys::open(self.keys(), protection, Path::new("the saved state"))?;
+        if keys.file.is_plain() && !matches!(protection, Protection::FileMode) {
+            return Err(Usage::Invalid("the saved state has no passphrase: give none").into());
+        }
+        Ok(keys)
     }
 
     fn keys(&self) -> &[u8] {
@@ -136,11 +159,7 @@ impl Wallet {
         protection: &Protection,
     ) -> Result<Self> {
         let Fields { wallet: id, protections, scope, .. } = saved.fields;
-        let Keys { signer, file, .. } =
-            Keys::open(saved.keys(), protection, Path::new("the saved state"))?;
-        if file.is_plain() && !matches!(protection, Protection::FileMode) {
-            return Err(Usage::Invalid("the saved state has no passphrase: give none").into());
-        }
+        let Keys { signer, file, .. } = saved.open_keys(protection)?;
         let mut wallet = Wallet::new(env, signer, file.into(), Local::in_memory(id));
         wallet.note_scope(scope)?;
         wallet.local.set_note(PROTECTIONS, &protections)?;
@@ -156,8 +175,10 @@ impl Wallet {
 
     pub(super) fn save_at(&self, seq: u64, head: HeadHash) -> Result<SavedState> {
         let (wallet, protections, scope) = (self.id(), self.protections()?, self.scope()?);
-        let fields = Fields { wallet, protections, seq, head, scope };
-        Ok(SavedState::new(fields, self.key_file.bytes().expose()))
+        let fields = Fields { wallet, device: self.device(), protections, seq, head, scope };
+        // Another handle of the same directory may have changed the protection.
+        let keys = self.place.read(KEYS)?.unwrap_or_else(|| self.key_file.bytes());
+        Ok(SavedState::new(fields, keys.expose()))
     }
 
     /// Encrypts the device's keys with another passphrase or key, or stores them in clear. Works offline.
@@ -176,10 +197,12 @@ impl Wallet {
 
     /// Returns whether this device has the head of a state that another replica saved. Takes over a newer protection.
     pub(super) fn has_reached(&self, saved: &SavedState) -> Result<bool> {
-        if saved.wallet() != self.id() {
-            return Err(Usage::Invalid("the saved state belongs to another wallet").into());
+        if (saved.wallet(), saved.device()) != (self.id(), self.device()) {
+            let problem = "the saved state belongs to another wallet or device: load it";
+            return Err(Usage::Invalid(problem).into());
         }
-        if matches!(self.place, Place::Memory) && saved.fields.protections > self.protections()? {
+        // If two replicas have changed the protection at once, the stored state decides.
+        if matches!(self.place, Place::Memory) && saved.fields.protections >= self.protections()? {
             self.local.set_note(PROTECTIONS, &saved.fields.protections)?;
             self.key_file.replace(Secret::new(saved.keys().to_vec()));
         }

@@ -10,7 +10,7 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use parking_lot::ReentrantMutex;
-use tokio::sync::{Mutex, watch::Sender};
+use tokio::sync::{MappedMutexGuard, Mutex, MutexGuard, watch::Sender};
 use types::{MemberId, WalletId};
 
 use super::{Env, PullReport, PushReport, SavedState, Wallet};
@@ -25,7 +25,7 @@ mod idle;
 mod transaction;
 mod watch;
 
-use idle::{Idle, when_free};
+use idle::{Hold, Idle, when_free};
 pub use transaction::{Doubt, Transaction, TransactionError};
 pub use watch::{Event, Watch};
 
@@ -33,7 +33,8 @@ const CLOSED: Usage = Usage::Invalid("the wallet is closed: open it again");
 
 /// An open wallet. Clones are cheap, and all use the same state and the connections of one [`Client`].
 ///
-/// While no call is in progress, it holds no lock and no file, so that other processes can use its directory.
+/// While no call is in progress, it holds no lock and no file, so that other processes can use its directory. If one
+/// of them holds it, a call waits for five seconds at most, and one that is not `async` blocks its thread meanwhile.
 #[derive(Clone)]
 pub struct SharedWallet(Arc<Shared>);
 
@@ -130,12 +131,14 @@ impl SharedWallet {
 
     /// See [`Wallet::put`]. Waits for the storage, and not for the cluster.
     pub async fn put(&self, record: Record) -> Result<()> {
+        let _hold = self.hold().await?;
         self.with_view(|wallet| wallet.put(record))?;
         self.flush().await
     }
 
     /// See [`Wallet::delete`]. Waits for the storage, and not for the cluster.
     pub async fn delete(&self, name: &str) -> Result<()> {
+        let _hold = self.hold().await?;
         self.with_view(|wallet| wallet.delete(name))?;
         self.flush().await
     }
@@ -167,7 +170,8 @@ impl SharedWallet {
     /// Makes sure that this handle has the head of a state that another replica has saved, and pulls if it is behind.
     /// Also takes over a newer protection, so that [`SharedWallet::save`] does not return to the old one.
     ///
-    /// Fails with [`ClientError::Integrity`] if the cluster's history lacks that head; otherwise like [`Wallet::pull`].
+    /// Fails with [`ClientError::Integrity`] if the cluster's history lacks that head, and with [`Usage::Invalid`] for the
+    /// state of another device; otherwise like [`Wallet::pull`].
     pub async fn require(&self, saved: &SavedState) -> Result<()> {
         if self.offline(|wallet| wallet.has_reached(saved))? {
             return Ok(());
@@ -182,7 +186,8 @@ impl SharedWallet {
     /// Calls any method of [`Wallet`] that works offline, also while a push is in progress.
     ///
     /// After a change, call [`SharedWallet::flush`] if the store writes asynchronously. Settings, deadlines and receipts
-    /// belong to the connection, so use [`SharedWallet::online`] for them.
+    /// belong to the connection, so use [`SharedWallet::online`] for them. `call` runs under this wallet's lock, so it must
+    /// not use another shared wallet.
     pub fn offline<T, E: From<ClientError>>(
         &self,
         call: impl FnOnce(&mut Wallet) -> Result<T, E>,
@@ -194,7 +199,7 @@ impl SharedWallet {
     }
 
     /// Calls any method of [`Wallet`], after the calls that began earlier. Fails with [`Unavailable::NotDone`] if those
-    /// last beyond the overall deadline.
+    /// last beyond the overall deadline. `call` must not use another shared wallet; a transaction may.
     ///
     /// ```no_run
     /// # async fn example(wallet: holdfast_client::SharedWallet) -> Result<(), holdfast_client::ClientError> {
@@ -205,24 +210,38 @@ impl SharedWallet {
         &self,
         call: impl AsyncFnOnce(&mut Wallet) -> Result<T, E>,
     ) -> Result<T, E> {
-        let (result, flushed) = self.take_turn(call).await?;
+        let mut turn = self.take_turn().await?;
+        let result = self.in_steps(call(&mut turn.wallet)).await;
+        let flushed = turn.wallet.local.flush().await.map_err(ClientError::from);
         let value = result?;
         Ok(flushed.map(|()| value)?)
     }
 
-    /// Waits for the calls in progress, ends all watches, wipes the keys and closes the storage. All later calls of all
+    /// Ends all watches, waits for the call in progress, wipes the keys and closes the storage. All later calls of all
     /// clones fail. Changes that were not pushed stay in the storage.
+    ///
+    /// Fails if the store cannot write them, or if a call lasts beyond the overall deadline. Call it again then.
     pub async fn close(&self) -> Result<()> {
         self.0.is_closed.send_replace(true);
-        let Some(wallet) = self.0.online.lock().await.take() else { return Ok(()) };
+        let mut open = self.await_turn().await?;
         self.0.offline.lock().take();
-        let flushed = wallet.local.flush().await;
+        if let Some(wallet) = &*open {
+            wallet.local.flush().await?;
+        }
         self.0.idle.close();
-        Ok(flushed?)
+        *open = None;
+        Ok(())
     }
 
     fn view(&self) -> Result<Wallet> {
-        Ok(self.0.offline.lock().borrow().as_ref().ok_or(CLOSED)?.view())
+        let model = self.0.offline.lock();
+        let view = model.borrow().as_ref().map(Wallet::view);
+        Ok(view.filter(|_| !*self.0.is_closed.borrow()).ok_or(CLOSED)?)
+    }
+
+    /// Waits for the directory without blocking the thread.
+    async fn hold(&self) -> Result<Hold<'_>> {
+        when_free(|| self.0.idle.hold()).await
     }
 
     /// The view may have an old verified state or none, which records do not need.
@@ -241,32 +260,42 @@ impl SharedWallet {
         result
     }
 
-    /// Runs an online call. Also returns the result of the flush after it.
-    async fn take_turn<T>(
-        &self,
-        call: impl AsyncFnOnce(&mut Wallet) -> T,
-    ) -> Result<(T, Result<()>)> {
+    async fn await_turn(&self) -> Result<MutexGuard<'_, Option<Wallet>>> {
+        if let Ok(turn) = self.0.online.try_lock() {
+            return Ok(turn);
+        }
         let limit = self.0.client.deadlines.overall;
-        let mut turn = match self.0.online.try_lock() {
-            Ok(turn) => turn,
-            Err(_) => runtime::timeout(limit, self.0.online.lock()).await.ok_or_else(|| {
-                let last = "an earlier call of this wallet is still in progress".to_owned();
-                Unavailable::NotDone { seconds: limit.as_secs(), last }
-            })?,
-        };
-        let wallet = turn.as_mut().filter(|_| !*self.0.is_closed.borrow()).ok_or(CLOSED)?;
-        let _hold = when_free(|| self.0.idle.hold()).await?;
-        wallet.reload()?;
-        let result = {
-            let mut call = pin!(call(wallet));
-            poll_fn(|context| {
-                let _step = self.0.offline.lock();
-                call.as_mut().poll(context)
-            })
-            .await
-        };
-        Ok((result, wallet.local.flush().await.map_err(ClientError::from)))
+        runtime::timeout(limit, self.0.online.lock()).await.ok_or_else(|| {
+            let last = "an earlier call of this wallet is still in progress".to_owned();
+            Unavailable::NotDone { seconds: limit.as_secs(), last }.into()
+        })
     }
+
+    async fn take_turn(&self) -> Result<Turn<'_>> {
+        let is_closed = || *self.0.is_closed.borrow();
+        let turn = self.await_turn().await?;
+        let wallet = MutexGuard::try_map(turn, |open| open.as_mut().filter(|_| !is_closed()));
+        let mut wallet = wallet.map_err(|_| CLOSED)?;
+        let hold = self.hold().await?;
+        wallet.reload()?;
+        Ok(Turn { wallet, _hold: hold })
+    }
+
+    /// Runs work of the current turn, and lets offline calls in only while it waits.
+    async fn in_steps<T>(&self, work: impl Future<Output = T>) -> T {
+        let mut work = pin!(work);
+        poll_fn(|context| {
+            let _step = self.0.offline.lock();
+            work.as_mut().poll(context)
+        })
+        .await
+    }
+}
+
+/// The right to move the head.
+struct Turn<'a> {
+    wallet: MappedMutexGuard<'a, Wallet>,
+    _hold: Hold<'a>,
 }
 
 impl fmt::Debug for SharedWallet {

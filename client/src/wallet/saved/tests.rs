@@ -2,7 +2,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::fake::Fake;
-use crate::wallet::tests::{create, push};
+use crate::wallet::tests::{create, push, two_devices};
 use crate::{CreateOptions, Secret32, Storage};
 
 fn key(byte: u8) -> Protection {
@@ -13,6 +13,7 @@ fn fields() -> impl Strategy<Value = Fields> {
     (0..3_u32, any::<u64>(), any::<[u8; 32]>(), 0..3_usize).prop_map(
         |(protections, seq, head, scope)| Fields {
             wallet: WalletId::from_bytes([7; 32]),
+            device: MemberId::from_bytes([8; 16]),
             protections,
             seq,
             head: HeadHash::from_bytes(head),
@@ -23,7 +24,7 @@ fn fields() -> impl Strategy<Value = Fields> {
 
 proptest! {
     #[test]
-    fn states_parse_again_sort_by_age_and_show_damage(one in fields(), other in fields(), at in 0..90_usize) {
+    fn states_parse_again_sort_by_age_and_show_damage(one in fields(), other in fields(), at in 0..106_usize) {
         let [first, second] = [one, other].map(|fields| SavedState::new(fields, b"key file"));
         let parsed = SavedState::parse(first.as_bytes()).unwrap();
         let again = SavedState::new(parsed.fields, parsed.keys());
@@ -83,7 +84,19 @@ async fn a_stale_replica_never_saves_a_greater_state_with_the_old_key() {
         newest.as_bytes() > rotated.as_bytes() && newest.as_bytes().len() <= SavedState::LEN_MAX
     );
     client.load(&newest, &key(2)).await.unwrap();
+    // Another change at the same time loses against the stored one.
+    let stored = newest.with_protection(&key(2), &key(3)).unwrap();
+    stale.offline(|wallet| wallet.set_protection(&key(4))).unwrap();
+    stale.require(&stored).await.unwrap();
+    client.load(&stale.save().unwrap(), &key(3)).await.unwrap();
     for wrong in [key(1), Protection::FileMode] {
         assert_eq!(client.load(&newest, &wrong).await.unwrap_err().code(), "usage");
     }
+}
+
+#[tokio::test]
+async fn a_handle_refuses_the_state_of_another_device() {
+    let (_, phone, tablet) = two_devices().await;
+    let refused = phone.into_shared().require(&tablet.save().unwrap()).await;
+    assert_eq!(refused.unwrap_err().code(), "usage");
 }

@@ -6,7 +6,8 @@ use futures::{FutureExt, StreamExt};
 use super::*;
 use crate::Refusal;
 use crate::fake::{Fake, Fault};
-use crate::wallet::tests::{assert_error, create, create_on_disk, open, record};
+use crate::store::{MemoryStore, RowChange, Store, StoreError};
+use crate::wallet::tests::{assert_error, create, create_at, create_on_disk, open, record};
 
 /// Two replicas of one device. The wallet has the record "licence" with the value "one".
 async fn replicas() -> (Fake, SharedWallet, SharedWallet) {
@@ -148,4 +149,87 @@ async fn a_watch_polls_without_streams_and_ends_with_its_wallet() {
     assert_eq!(event.unwrap().unwrap(), Event::Changed { seq: 3, changed, deleted: Vec::new() });
     wallet.close().await.unwrap();
     assert!(watch.next().await.is_none());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn transactions_of_two_wallets_can_read_each_other() {
+    let (first, second) = (replicas().await.1, replicas().await.1);
+    let both_inside = Arc::new(std::sync::Barrier::new(2));
+    let tasks = [(first.clone(), second.clone()), (second, first)].map(|(own, other)| {
+        let (both_inside, (read, result)) = (both_inside.clone(), std::sync::mpsc::channel());
+        let runtime = tokio::runtime::Handle::current();
+        std::thread::spawn(move || {
+            let inside = own.transact(|_| {
+                both_inside.wait();
+                other.get("licence")
+            });
+            read.send(runtime.block_on(inside).is_ok())
+        });
+        result
+    });
+    assert!(tasks.iter().all(|result| result.recv_timeout(Duration::from_secs(60)).unwrap()));
+}
+
+#[tokio::test]
+async fn an_idle_handle_leaves_a_new_wallet_at_its_path_alone() {
+    let (fake, _home, dir, old) = create_on_disk().await;
+    let old = old.into_shared();
+    drop(when_free(|| open(&fake, &dir)).await.unwrap());
+    std::fs::remove_dir_all(&dir).unwrap();
+    drop(create_at(&fake, Storage::Directory(dir.clone())).await);
+
+    assert_eq!(old.put(record("licence", "old")).await.unwrap_err().code(), "no_wallet");
+    assert!(open(&fake, &dir).unwrap().list().unwrap().is_empty());
+}
+
+#[tokio::test]
+async fn handles_of_one_directory_save_the_same_protection() {
+    let (fake, _home, dir, first) = create_on_disk().await;
+    let (first, key) = (first.into_shared(), Protection::Key(crate::Secret32::new(&[1; 32])));
+    let second = fake.client().open(Storage::Directory(dir), &Protection::FileMode).await.unwrap();
+    first.offline(|wallet| wallet.set_protection(&key)).unwrap();
+    fake.client().load(&second.save().unwrap(), &key).await.unwrap();
+}
+
+/// Fails so many flushes.
+#[derive(Default)]
+struct Flaky(MemoryStore, AtomicU32);
+
+impl Store for Flaky {
+    fn get(&self, table: &str, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
+        self.0.get(table, key)
+    }
+
+    fn scan(
+        &self,
+        table: &str,
+        prefix: &[u8],
+        visit: &mut dyn FnMut(&[u8], &[u8]),
+    ) -> Result<(), StoreError> {
+        self.0.scan(table, prefix, visit)
+    }
+
+    fn write(&self, changes: Vec<RowChange>, is_durable: bool) -> Result<(), StoreError> {
+        self.0.write(changes, is_durable)
+    }
+
+    fn flush(&self) -> futures::future::BoxFuture<'_, Result<(), StoreError>> {
+        let left = self.1.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |n| n.checked_sub(1));
+        Box::pin(async move { left.map_or(Ok(()), |_| Err("the disk is full".into())) })
+    }
+}
+
+#[tokio::test]
+async fn a_watch_outlasts_a_failed_flush_and_close_fails_until_one_succeeds() {
+    let (fake, store) = (Fake::default(), Arc::new(Flaky::default()));
+    let wallet = create_at(&fake, Storage::Custom(store.clone())).await.0.into_shared();
+    let other = fake.client().load(&wallet.save().unwrap(), &Protection::FileMode).await.unwrap();
+    store.1.store(1, Ordering::Relaxed);
+    write(&other, "one").await.unwrap();
+    let mut watch = wallet.watch();
+    while watch.next().await.unwrap().unwrap() != Event::Online {}
+
+    store.1.store(2, Ordering::Relaxed);
+    let closed = [wallet.close().await, wallet.close().await, wallet.close().await];
+    assert_eq!(closed.map(|closed| closed.is_ok()), [false, false, true]);
 }

@@ -130,6 +130,7 @@ impl SharedWallet {
     /// Runs `function` on the latest head, and commits all its changes or none. If another replica or device commits
     /// first, runs it again on that head, so it should have no other effects.
     ///
+    /// A commit counts even if the local copy cannot store it; the next pull then does.
     /// Dropping the future leaves the outcome unknown, without a [`Doubt`]. Fails with [`Unavailable::Contended`] if
     /// conflicts last beyond the overall deadline; otherwise like [`Wallet::push`].
     pub async fn transact<T, E>(
@@ -144,9 +145,40 @@ impl SharedWallet {
         &self,
         function: impl FnMut(Transaction) -> F,
     ) -> Result<T, TransactionError<E>> {
-        let done = self.take_turn(async move |wallet| wallet.transact(function).await).await;
-        // The cluster has the commit, even if the store has failed.
-        done.and_then(|(result, _)| result).map_err(TransactionError::Failed)?
+        self.run_transaction(function).await.map_err(TransactionError::Failed)?
+    }
+
+    async fn run_transaction<T, E, F: Future<Output = Result<T, E>>>(
+        &self,
+        mut function: impl FnMut(Transaction) -> F,
+    ) -> Result<Result<T, TransactionError<E>>> {
+        let mut turn = self.take_turn().await?;
+        let (wallet, started, mut attempts) = (&mut *turn.wallet, Instant::now(), 0);
+        let outcome = loop {
+            self.in_steps(Box::pin(wallet.refresh())).await?;
+            // The function holds no lock, because offline calls change nothing that an overlay shows.
+            let transaction = Transaction(Arc::new(Some(wallet.overlay()).into()));
+            let result = function(transaction.clone()).await;
+            let changed = transaction.0.lock().take().ok_or(ENDED)?;
+            let value = match result {
+                Ok(value) if changed.local.change_count()? == 0 => break Ok(value),
+                Ok(value) => value,
+                Err(error) => break Err(TransactionError::Aborted(error)),
+            };
+            match self.in_steps(Box::pin(wallet.commit_overlay(changed))).await? {
+                Sent::Committed => break Ok(value),
+                Sent::Unknown(doubt) => break Err(TransactionError::Unknown(doubt)),
+                Sent::Overtaken => attempts += 1,
+            }
+            if started.elapsed() > wallet.client.deadlines.overall {
+                return Err(Unavailable::Contended { attempts }.into());
+            }
+            // A pause that grew would favour the replica that has just won.
+            sleep(backoff(1) / 2).await;
+        };
+        // The outcome is that of the cluster, even if the store has failed.
+        let _ = wallet.local.flush().await;
+        Ok(outcome)
     }
 
     /// Returns whether a transaction with an unknown outcome took effect. If it did not, it never will: while its
@@ -159,33 +191,6 @@ impl SharedWallet {
 }
 
 impl Wallet {
-    async fn transact<T, E, F: Future<Output = Result<T, E>>>(
-        &mut self,
-        mut function: impl FnMut(Transaction) -> F,
-    ) -> Result<Result<T, TransactionError<E>>> {
-        let (started, mut attempts) = (Instant::now(), 0);
-        loop {
-            Box::pin(self.refresh()).await?;
-            let transaction = Transaction(Arc::new(Some(self.overlay()).into()));
-            let result = function(transaction.clone()).await;
-            let changed = transaction.0.lock().take().ok_or(ENDED)?;
-            let value = match result {
-                Ok(value) if changed.local.change_count()? == 0 => return Ok(Ok(value)),
-                Ok(value) => value,
-                Err(error) => return Ok(Err(TransactionError::Aborted(error))),
-            };
-            match Box::pin(self.commit_overlay(changed)).await? {
-                Sent::Committed => return Ok(Ok(value)),
-                Sent::Unknown(doubt) => return Ok(Err(TransactionError::Unknown(doubt))),
-                Sent::Overtaken => attempts += 1,
-            }
-            if started.elapsed() > self.client.deadlines.overall {
-                return Err(Unavailable::Contended { attempts }.into());
-            }
-            sleep(backoff(attempts) / 4).await;
-        }
-    }
-
     async fn resolve(&mut self, doubt: &Doubt) -> Result<bool> {
         const ATTEMPTS: u32 = 3;
         if doubt.wallet != self.id() {

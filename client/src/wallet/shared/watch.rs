@@ -19,7 +19,7 @@ use types::Entries;
 
 use super::SharedWallet;
 use crate::client::{Client, Retries};
-use crate::error::{ClientError, Result};
+use crate::error::{Class, ClientError, Result};
 use crate::fetch::{self, Held};
 use crate::keys::Signer;
 use crate::retry::{Failure, backoff};
@@ -113,9 +113,12 @@ impl Reader {
         let mut has_ended = false;
         while !*reader.wallet.0.is_closed.borrow() {
             let link = reader.link.borrow_and_update().clone();
-            match reader.wallet.offline(|wallet| wallet.changes_after(&mut reader.seen)) {
+            let Reader { wallet, seen, .. } = &mut reader;
+            let hold = wallet.hold().await;
+            match hold.and_then(|_hold| wallet.offline(|wallet| wallet.changes_after(seen))) {
                 Ok(Some(event)) => return Some((Ok(event), Some(reader))),
-                Err(error) if !error.is_busy() => return Some((Err(error), None)),
+                Err(_) if *reader.wallet.0.is_closed.borrow() => return None,
+                Err(error) if !is_passing(&error) => return Some((Err(error), None)),
                 _ => {}
             }
             if let Some(event) = link.filter(|link| reader.reported.as_ref() != Some(link)) {
@@ -133,8 +136,10 @@ impl Reader {
 
 /// Stores the cluster's changes until an error that lasts.
 async fn follow(wallet: &SharedWallet, link: &watch::Sender<Link>) -> ClientError {
-    let turn = wallet.take_turn(async |wallet| (wallet.client.clone(), wallet.session.clone()));
-    let (client, session) = turn.await.map_or((wallet.0.client.clone(), None), |(found, _)| found);
+    let (client, session) = match wallet.take_turn().await {
+        Ok(turn) => (turn.wallet.client.clone(), turn.wallet.session.clone()),
+        Err(_) => (wallet.0.client.clone(), None),
+    };
     let member = match wallet.view() {
         Ok(view) => view.member.clone(),
         Err(error) => return error,
@@ -189,14 +194,14 @@ impl Follower<'_> {
             Err(error) if !is_passing(&error) => return Err(error),
             _ => {}
         }
-        let (session, held) = (self.session().await?, self.held()?);
+        let (session, held) = (self.session().await?, self.held().await?);
         let received = fetch::pull(&self.client, &session, &held.request(&session)).await;
         let received = self.keep_session(received)?;
         self.store(held, received).await
     }
 
     async fn stream(&mut self) -> Result<()> {
-        let (session, mut held) = (self.session().await?, self.held()?);
+        let (session, mut held) = (self.session().await?, self.held().await?);
         let broken = |status| Failure::of(&status).map(drop).map_err(ClientError::from);
         let mut frames = match fetch::watch(&self.client, &session, held.request(&session)).await {
             Ok(frames) => frames,
@@ -226,7 +231,8 @@ impl Follower<'_> {
         Ok(())
     }
 
-    fn held(&self) -> Result<Held> {
+    async fn held(&self) -> Result<Held> {
+        let _hold = self.wallet.hold().await?;
         self.wallet.offline(|wallet| Ok(Held::of(wallet.known()?)))
     }
 
@@ -247,9 +253,7 @@ impl Follower<'_> {
 }
 
 fn is_passing(error: &ClientError) -> bool {
-    matches!(error, ClientError::Unavailable(_) | ClientError::Keys(_))
-        || error.is_unauthenticated()
-        || error.is_busy()
+    error.class() == Class::Unavailable || error.is_unauthenticated()
 }
 
 /// The message of a call also names its deadline, which a watch does not have.
