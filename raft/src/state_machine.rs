@@ -26,6 +26,7 @@ use crate::raft_types::{
 use crate::wire::{decode, encode};
 
 pub(crate) mod apply_threads;
+mod changes;
 pub(crate) mod checkpoints;
 pub(crate) mod group_state;
 pub(crate) mod snapshot;
@@ -94,6 +95,7 @@ impl Run {
                 answer.send(reply);
             }
         }
+        state.changes.applied(&self.entries);
         state.applied.send_replace(Some(last));
         Ok(())
     }
@@ -216,6 +218,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             self.state.fatal.raise(reason.clone());
             return Err(io::Error::other(reason));
         }
+        self.state.changes.wake_all();
         self.state.applied.send_replace(applied.as_ref().map(position));
         self.state.metrics.count(|groups| &groups.snapshots_installed);
         Ok(())

@@ -14,6 +14,7 @@ use crate::error::with_causes;
 use crate::fatal::FatalSignal;
 use crate::metrics::group::GroupMetrics;
 use crate::raft_types::checked_log_id;
+use crate::state_machine::changes::Changes;
 use crate::state_machine::checkpoints::Checkpoints;
 use crate::wire::bounds;
 
@@ -23,6 +24,7 @@ pub(crate) struct GroupState {
     engine: Arc<dyn Engine>,
     pub(crate) machine: Mutex<Machine>,
     pub(super) applied: watch::Sender<Option<store::Position>>,
+    pub(crate) changes: Changes,
     /// Cloned by every transfer of the state to another replica.
     sending: Arc<()>,
     /// Recent state digests, for comparison with other replicas.
@@ -46,6 +48,7 @@ impl GroupState {
             engine,
             applied: watch::Sender::new(machine.applied().position),
             machine: Mutex::new(machine),
+            changes: Changes::default(),
             sending: Arc::default(),
             checkpoints: Mutex::default(),
             metrics,

@@ -2,12 +2,15 @@
 //!
 //! A watch only shows data that its member may currently read. A guard runs beside the pulls and checks the member
 //! in a fresh state. So a revocation, a lost majority or a locked node ends the watch within a second.
+//!
+//! Both read the state only after an entry that may concern their wallet, so an idle watch costs four timers a second.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use crypto::Session;
 use proto::v1::PullRequest;
+use tokio::sync::watch::Receiver;
 use tokio::time::{Instant, sleep, timeout_at};
 use types::GroupId;
 
@@ -20,7 +23,7 @@ use crate::error::{Result, ServiceError};
 
 /// How often the guard checks the member, and the largest age of the state in which it does.
 const GUARD: Duration = Duration::from_millis(250);
-/// Shortest time between two checks for a new head. Changes of other wallets in the group wake a watch too.
+/// Shortest time between two checks for a new head.
 const REST: Duration = Duration::from_millis(20);
 
 /// A watch in progress.
@@ -47,11 +50,12 @@ impl Wallets {
     /// Returns the reason within a second after the member may no longer read or this node cannot check it.
     pub async fn guard(&self, session: &Session) -> ServiceError {
         let mut ticks = ticks(GUARD);
-        let mut fresh_at = Instant::now();
+        let (mut fresh_at, mut since_check) = (Instant::now(), None);
         loop {
             ticks.tick().await;
             let checked_at = Instant::now();
-            match timeout_at(fresh_at + RECENT, self.check_session(session)).await {
+            let checked = self.check_session(session, &mut since_check);
+            match timeout_at(fresh_at + RECENT, checked).await {
                 Ok(Ok(())) => fresh_at = checked_at.checked_sub(GUARD).unwrap_or(checked_at),
                 Ok(Err(error)) => return error,
                 Err(_) => {
@@ -63,11 +67,26 @@ impl Wallets {
         }
     }
 
-    async fn check_session(&self, session: &Session) -> Result<()> {
+    /// `since_check` tells whether the wallet has changed since the last call read its members.
+    async fn check_session(
+        &self,
+        session: &Session,
+        since_check: &mut Option<Receiver<()>>,
+    ) -> Result<()> {
         if self.cx.clock.now_s() >= session.expires_s {
             return Err(ServiceError::Session("the session has expired"));
         }
         let group = self.cx.group_of(&session.wallet)?;
+        self.cx.node.await_recent(group, GUARD).await?;
+        let now = self.cx.node.changes(group, session.wallet);
+        // A wallet that has moved to another group or replica has another channel.
+        if let (Some(before), Some(now)) = (&since_check, &now)
+            && before.same_channel(now)
+            && matches!(before.has_changed(), Ok(false))
+        {
+            return Ok(());
+        }
+        *since_check = now;
         let reader = self.cx.read_recent(group, GUARD).await?;
         check_owner(&reader, &session.wallet)?;
         check_reader(reader.membership(session.wallet)?, session.member)
@@ -79,9 +98,9 @@ impl Watch {
     pub async fn next(&mut self) -> Result<Pull> {
         const STOPPING: ServiceError = ServiceError::Unavailable("this node is stopping");
         let node = self.wallets.cx.node.clone();
-        let mut applied = node.applied(self.group).ok_or(STOPPING)?;
+        let mut changes = node.changes(self.group, self.held.wallet).ok_or(STOPPING)?;
         loop {
-            applied.borrow_and_update();
+            changes.borrow_and_update();
             let reader = node.replica(self.group)?;
             check_owner(&reader, &self.held.wallet)?;
             let head = reader.wallet(self.held.wallet)?.map(|row| row.head.hash());
@@ -94,7 +113,7 @@ impl Watch {
                 }
             }
             sleep(REST).await;
-            applied.changed().await.map_err(|_| STOPPING)?;
+            changes.changed().await.map_err(|_| STOPPING)?;
         }
     }
 
