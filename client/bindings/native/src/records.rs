@@ -1,174 +1,208 @@
-//! Records, credentials and exports. Changes work offline, and wait for a push.
+//! Records, and the devices that store them. Changes work offline, and wait for a push.
 
 use std::collections::HashMap;
-use std::sync::Arc;
+use std::fmt;
 
-use client::credential::Item;
-use client::{Record, Scope, Sharing, SyncPolicy};
+use crate::error::{Result, SdkError, parse_all};
+use crate::wallet::{SharedWallet, online};
 
-use crate::{CodeDisplay, HoldfastError, RUNTIME, Result, Wallet, usage};
-
-/// A record without its content.
-#[derive(uniffi::Record)]
-pub struct Entry {
+/// A credential, a document or a setting.
+#[cfg_attr(not(target_family = "wasm"), derive(uniffi::Record))]
+#[cfg_attr(not(target_family = "wasm"), uniffi::export(Display))]
+pub struct Record {
     pub name: String,
+    pub body: Vec<u8>,
+    #[cfg_attr(not(target_family = "wasm"), uniffi(default = "opaque"))]
     pub kind: String,
+    #[cfg_attr(not(target_family = "wasm"), uniffi(default))]
     pub fields: HashMap<String, String>,
-    /// Of a credential: valid, expired, suspended, revoked or unknown.
-    pub status: Option<String>,
-    /// Time of that check, in Unix seconds.
-    pub checked_s: Option<u64>,
-    pub conflicts: u32,
+    /// Whether a credential works on other devices: `portable`, `re-issue`, or empty.
+    #[cfg_attr(not(target_family = "wasm"), uniffi(default = ""))]
+    pub policy: String,
+    /// Without one, `put` keeps the sharing that the record has.
+    #[cfg_attr(not(target_family = "wasm"), uniffi(default = None))]
+    pub sharing: Option<Sharing>,
 }
 
-/// An encrypted wallet that may lack records.
-#[derive(uniffi::Record)]
-pub struct PartialExport {
-    /// The file.
-    pub file: Vec<u8>,
-    /// A sentence about each record that it lacks.
-    pub missing: Vec<String>,
+/// Hides the content.
+impl fmt::Display for Record {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Record of {} bytes", self.body.len())
+    }
 }
 
-#[uniffi::export]
-impl Wallet {
-    pub fn put(&self, name: &str, content: Vec<u8>) -> Result<()> {
-        let mut wallet = self.0.lock();
-        let mut record = Record::new("opaque", name, content);
-        if let Ok(present) = wallet.get(name)
-            && present.kind == record.kind
-        {
-            record.fields = present.fields;
+#[cfg_attr(not(target_family = "wasm"), derive(uniffi::Record))]
+pub struct Sharing {
+    pub policy: SyncPolicy,
+    /// Ids of the devices for which the record is marked.
+    #[cfg_attr(not(target_family = "wasm"), uniffi(default))]
+    pub devices: Vec<String>,
+}
+
+#[cfg_attr(not(target_family = "wasm"), derive(uniffi::Enum))]
+pub enum SyncPolicy {
+    Synced,
+    BackupOnly,
+    DeviceOnly,
+}
+
+/// The records that a device stores.
+#[cfg_attr(not(target_family = "wasm"), derive(uniffi::Enum))]
+pub enum Scope {
+    All,
+    Synced,
+    Marked,
+}
+
+#[cfg_attr(not(target_family = "wasm"), derive(uniffi::Record))]
+pub struct RecordInfo {
+    pub id: String,
+    /// 0 if the record was never pushed.
+    pub version: u64,
+    /// Whether a change waits for a push.
+    pub is_changed: bool,
+    /// Nothing if only a newer version can decode it.
+    pub record: Option<Record>,
+    pub conflicts: Vec<Conflict>,
+}
+
+/// A value that lost against that of another device.
+#[cfg_attr(not(target_family = "wasm"), derive(uniffi::Record))]
+pub struct Conflict {
+    /// The record after `settle` has taken this value.
+    pub record: Option<Record>,
+    pub fields: Vec<String>,
+    pub device: Option<String>,
+    pub time_s: Option<u64>,
+}
+
+#[cfg_attr(not(target_family = "wasm"), uniffi::export)]
+impl SharedWallet {
+    pub fn get(&self, name: String) -> Result<Record, SdkError> {
+        Ok(self.0.get(&name)?.into())
+    }
+
+    /// The record with its version and its conflicts.
+    pub fn info(&self, name: String) -> Result<RecordInfo, SdkError> {
+        self.read(|wallet| Ok(wallet.info(&name)?.into()))
+    }
+
+    /// All records, sorted by name.
+    pub fn list(&self) -> Result<Vec<RecordInfo>, SdkError> {
+        Ok(self.0.list()?.into_iter().map(Into::into).collect())
+    }
+
+    pub async fn put(&self, record: Record) -> Result<(), SdkError> {
+        self.change(move |wallet| Ok(wallet.put(record.try_into()?)?)).await
+    }
+
+    pub async fn delete(&self, name: String) -> Result<(), SdkError> {
+        self.change(move |wallet| Ok(wallet.delete(&name)?)).await
+    }
+
+    /// Puts and deletes with one sync of the disk. Changes before a failed one stay.
+    pub async fn batch(&self, puts: Vec<Record>, deletes: Vec<String>) -> Result<(), SdkError> {
+        let apply = move |wallet: &mut client::Wallet| -> Result<()> {
+            for record in puts {
+                wallet.put(record.try_into()?)?;
+            }
+            Ok(deletes.iter().try_for_each(|name| wallet.delete(name))?)
+        };
+        self.change(move |wallet| wallet.batch(apply)?).await
+    }
+
+    /// Ends the conflicts of a record. Keeps its value, or takes the conflict with this number from 1.
+    pub async fn settle(&self, name: String, take: Option<u32>) -> Result<(), SdkError> {
+        self.change(move |wallet| Ok(wallet.settle(&name, take.map(|take| take as usize))?)).await
+    }
+
+    /// Drops all changes that were not pushed.
+    pub async fn discard(&self) -> Result<(), SdkError> {
+        online!(self, |wallet| wallet.discard()?)
+    }
+
+    pub async fn share(&self, name: String, sharing: Sharing) -> Result<(), SdkError> {
+        self.change(move |wallet| Ok(wallet.share(&name, sharing.try_into()?)?)).await
+    }
+
+    pub fn scope(&self) -> Result<Scope, SdkError> {
+        self.read(|wallet| Ok(wallet.scope()?.into()))
+    }
+
+    pub async fn set_scope(&self, scope: Scope) -> Result<(), SdkError> {
+        online!(self, |wallet| wallet.set_scope(scope.into()).await?)
+    }
+
+    /// Ids of the records outside the scope.
+    pub fn omitted(&self) -> Result<Vec<String>, SdkError> {
+        self.read(|wallet| Ok(wallet.omitted()?.iter().map(ToString::to_string).collect()))
+    }
+}
+
+impl From<client::Record> for Record {
+    fn from(record: client::Record) -> Self {
+        let devices = record.sharing.devices.iter().map(ToString::to_string).collect();
+        Self {
+            sharing: Some(Sharing { policy: record.sharing.policy.into(), devices }),
+            name: record.name,
+            body: record.body.to_vec(),
+            kind: record.kind,
+            fields: record.fields.into_iter().collect(),
+            policy: record.policy,
         }
-        Ok(wallet.put(record)?)
     }
+}
 
-    /// The content, or the conflicting value with this number from 1. Nothing if it is bound to another device.
-    #[uniffi::method(default(conflict = None))]
-    pub fn get(&self, name: &str, conflict: Option<u32>) -> Result<Option<Vec<u8>>> {
-        let wallet = self.0.lock();
-        let mut record = wallet.get(name)?;
-        if let Some(number) = conflict.map(|number| number as usize) {
-            let value = number.checked_sub(1).and_then(|at| record.conflicts.get(at)?.record());
-            record = value.ok_or(client::Refusal::NoSuchConflict { name: name.into(), number })?;
-        }
-        Ok(wallet.credentials().content(&record)?.map(|content| content.expose().to_vec()))
+impl TryFrom<Record> for client::Record {
+    type Error = SdkError;
+
+    fn try_from(Record { name, body, kind, fields, policy, sharing }: Record) -> Result<Self> {
+        let mut record = Self::new(kind, name, body);
+        (record.fields, record.policy) = (fields.into_iter().collect(), policy);
+        record.sharing = sharing.map(TryInto::try_into).transpose()?.unwrap_or_default();
+        Ok(record)
     }
+}
 
-    pub fn set_field(&self, name: &str, field: String, value: String) -> Result<()> {
-        let mut wallet = self.0.lock();
-        let mut record = wallet.get(name)?;
-        record.fields.insert(field, value);
-        Ok(wallet.put(record)?)
+impl TryFrom<Sharing> for client::Sharing {
+    type Error = SdkError;
+
+    fn try_from(Sharing { policy, devices }: Sharing) -> Result<Self> {
+        Ok(Self { policy: policy.into(), devices: parse_all(&devices)? })
     }
+}
 
-    pub fn delete(&self, name: &str) -> Result<()> {
-        Ok(self.0.lock().delete(name)?)
-    }
-
-    pub fn settle(&self, name: &str, take: Option<u32>) -> Result<()> {
-        Ok(self.0.lock().settle(name, take.map(|number| number as usize))?)
-    }
-
-    pub fn entries(&self) -> Result<Vec<Entry>> {
-        let wallet = self.0.lock();
-        let entry = |record: Record| {
-            let (check, Record { name, kind, fields, conflicts, .. }) =
-                (wallet.credentials().status(&record)?, record);
-            let (status, checked_s) =
-                check.map_or((None, None), |check| (Some(check.status.to_string()), check.time_s));
-            Ok(Entry {
-                name,
-                kind,
-                fields: fields.into_iter().collect(),
-                status,
-                checked_s,
-                conflicts: conflicts.len() as u32,
+impl From<client::RecordInfo> for RecordInfo {
+    fn from(client::RecordInfo { id, version, changed, record }: client::RecordInfo) -> Self {
+        let conflicts = record.iter().flat_map(|present| {
+            present.conflicts.iter().map(move |conflict| Conflict {
+                record: conflict.applied_to(present).map(Into::into),
+                fields: conflict.fields().map(Into::into).collect(),
+                device: conflict.device().map(|device| device.to_string()),
+                time_s: conflict.time_s(),
             })
-        };
-        wallet.list()?.into_iter().filter_map(|info| info.record).map(entry).collect()
-    }
-
-    /// Verifies and stores the credentials in a file. Returns the notes on each, by the name of its record.
-    pub fn import_file(&self, name: &str, file: Vec<u8>) -> Result<HashMap<String, Vec<String>>> {
-        let items = Item::read_all(name, &file)
-            .map_err(|error| HoldfastError::Refused(error.to_string()))?;
-        let mut wallet = self.0.lock();
-        let keys = wallet.credentials().holder_keys()?;
-        let add = |item: &Item| {
-            Ok((
-                wallet
-                    .credentials_mut()
-                    .add(item.filing(|key| keys.contains(&key.to_string())))?
-                    .name,
-                item.notes().to_vec(),
-            ))
-        };
-        items.iter().map(add).collect()
-    }
-
-    /// Keeps the certificates with which status lists are verified. Returns false if the file has none in PEM or DER.
-    pub fn set_trust_anchors(&self, file: Vec<u8>) -> Result<bool> {
-        let Some(anchors) = client::credential::status::TrustAnchors::parse(&file) else {
-            return Ok(false);
-        };
-        self.0.lock().credentials_mut().set_trust_anchors(&anchors)?;
-        Ok(true)
-    }
-
-    pub fn refresh_status(&self) -> Result<()> {
-        Ok(RUNTIME.block_on(self.0.lock().credentials_mut().refresh_status())?)
-    }
-
-    /// Sets the policy, and marks the record for the devices with these ids.
-    pub fn share(&self, name: &str, policy: &str, devices: Vec<String>) -> Result<()> {
-        let policy = SyncPolicy::named(policy)
-            .ok_or_else(|| usage("a policy is synced, backup-only or device-only"))?;
-        let devices = devices.iter().map(|id| id.parse().map_err(usage)).collect::<Result<_>>()?;
-        Ok(self.0.lock().share(name, Sharing { policy, devices })?)
-    }
-
-    pub fn set_scope(&self, scope: &str) -> Result<()> {
-        Ok(RUNTIME.block_on(self.0.lock().set_scope(parse_scope(scope)?))?)
-    }
-
-    /// The encrypted wallet, or its Migration Object. `display` gets the password.
-    pub fn export_wallet(
-        &self,
-        as_migration_object: bool,
-        display: Arc<dyn CodeDisplay>,
-    ) -> Result<Vec<u8>> {
-        let (file, password) = match as_migration_object {
-            true => self
-                .0
-                .lock()
-                .transfer()
-                .migration_object()
-                .map(|(object, password)| (object.into(), password))?,
-            false => RUNTIME.block_on(self.0.lock().transfer_mut().export())?,
-        };
-        display.show(password.reveal().as_str().into());
-        Ok(file)
-    }
-
-    pub fn import_wallet(&self, file: Vec<u8>, password: &str) -> Result<()> {
-        Ok(self.0.lock().transfer_mut().import(&file, password).map(drop)?)
-    }
-
-    /// Like `export_wallet`, but also works offline, on a revoked device and after a fork.
-    pub fn export_available(&self, display: Arc<dyn CodeDisplay>) -> Result<PartialExport> {
-        let (file, password, missing) =
-            RUNTIME.block_on(self.0.lock().transfer_mut().export_available())?;
-        display.show(password.reveal().as_str().into());
-        Ok(PartialExport { file, missing })
-    }
-
-    /// Imports the intact items of a file. Returns a sentence about each of the others.
-    pub fn import_available(&self, file: Vec<u8>, password: &str) -> Result<Vec<String>> {
-        Ok(self.0.lock().transfer_mut().import_available(&file, password)?.skipped)
+        });
+        let (id, conflicts) = (id.to_string(), conflicts.collect());
+        Self { id, version, is_changed: changed, record: record.map(Into::into), conflicts }
     }
 }
 
-pub(crate) fn parse_scope(scope: &str) -> Result<Scope> {
-    Scope::named(scope).ok_or_else(|| usage("a scope is synced, all or marked"))
+/// Converts between an enum and the SDK's with the same name and variants.
+macro_rules! same_variants {
+    ($name:ident: $($variant:ident),*) => {
+        impl From<client::$name> for $name {
+            fn from(value: client::$name) -> Self {
+                match value { $(client::$name::$variant => Self::$variant),* }
+            }
+        }
+
+        impl From<$name> for client::$name {
+            fn from(value: $name) -> Self {
+                match value { $($name::$variant => Self::$variant),* }
+            }
+        }
+    };
 }
+
+same_variants!(SyncPolicy: Synced, BackupOnly, DeviceOnly);
+same_variants!(Scope: All, Synced, Marked);

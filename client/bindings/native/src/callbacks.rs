@@ -1,0 +1,62 @@
+//! Interfaces that the caller implements. A callback may use other wallets, and an exception in it fails the call.
+
+use async_trait::async_trait;
+
+use crate::error::CallbackError;
+use crate::platform;
+
+/// Shows or stores a recovery code, a handle or a password. The cluster accepts a secret only after `show` has returned.
+#[cfg_attr(not(target_family = "wasm"), uniffi::export(callback_interface))]
+pub trait CodeDisplay: Send + Sync {
+    fn show(&self, code: String) -> Result<(), CallbackError>;
+}
+
+pub(crate) fn announce(
+    display: &dyn CodeDisplay,
+    code: &client::CodeText,
+) -> Result<(), CallbackError> {
+    platform::blocking(|| display.show(code.as_str().into()))
+}
+
+/// Two P-256 keys in a KMS, an HSM or a keystore. Public keys are uncompressed points of 65 bytes.
+#[cfg_attr(not(target_family = "wasm"), uniffi::export(callback_interface))]
+#[async_trait]
+pub trait DeviceKeys: Send + Sync {
+    /// Signs the message with ECDSA and SHA-256. Returns DER, or r and s in 64 bytes.
+    async fn sign(&self, message: Vec<u8>) -> Result<Vec<u8>, CallbackError>;
+
+    /// ECDH of the encryption key with a public key. Returns the x coordinate in 32 bytes.
+    async fn agree(&self, peer: Vec<u8>) -> Result<Vec<u8>, CallbackError>;
+}
+
+/// A row of a store.
+#[cfg_attr(not(target_family = "wasm"), derive(uniffi::Record))]
+pub struct Row {
+    pub key: Vec<u8>,
+    pub value: Vec<u8>,
+}
+
+/// The new value of a row.
+#[cfg_attr(not(target_family = "wasm"), derive(uniffi::Record))]
+pub struct RowChange {
+    pub table: String,
+    pub key: Vec<u8>,
+    /// Perhaps empty. No value removes the row.
+    pub value: Option<Vec<u8>>,
+}
+
+/// The encrypted local copy of one wallet: a map from table and key to a value. Any thread may call it.
+#[cfg_attr(not(target_family = "wasm"), uniffi::export(callback_interface))]
+#[async_trait]
+pub trait Store: Send + Sync {
+    fn get(&self, table: String, key: Vec<u8>) -> Result<Option<Vec<u8>>, CallbackError>;
+
+    /// The rows whose keys begin with `prefix`, in any order.
+    fn scan(&self, table: String, prefix: Vec<u8>) -> Result<Vec<Row>, CallbackError>;
+
+    /// Applies all changes in their order, or none. Reads see them at once.
+    fn write(&self, changes: Vec<RowChange>, is_durable: bool) -> Result<(), CallbackError>;
+
+    /// Completes when the durable writes, and all before them, survive a crash.
+    async fn flush(&self) -> Result<(), CallbackError>;
+}

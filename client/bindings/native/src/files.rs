@@ -1,0 +1,55 @@
+//! The features that need a file system. JavaScript lacks them.
+
+use std::path::Path;
+
+use client::{Password, Secret};
+
+use crate::error::{Result, SdkError, invalid};
+use crate::platform::{blocking, run};
+use crate::storage::Storage;
+use crate::wallet::SharedWallet;
+
+#[uniffi::export]
+impl Storage {
+    /// A profile directory. Other processes can use it between the wallet's calls.
+    #[uniffi::constructor]
+    pub fn directory(path: String) -> Self {
+        Self(client::Storage::Directory(path.into()))
+    }
+}
+
+/// Opens a profile directory with the endpoints that it has stored, over connections of its own. Works offline.
+#[uniffi::export]
+pub async fn open_profile(
+    directory: String,
+    passphrase: Option<String>,
+) -> Result<SharedWallet, SdkError> {
+    let passphrase = passphrase.map(|text| Secret::new(text.into()));
+    let open = move || client::Wallet::open(directory, passphrase.as_ref());
+    run(async { Ok(SharedWallet(blocking(open)?.into_shared())) }).await
+}
+
+#[uniffi::export]
+impl SharedWallet {
+    /// Keeps a Migration Object up to date in this file. `password` is one that `migration_object` has returned.
+    pub async fn keep_migration_file(
+        &self,
+        path: String,
+        password: String,
+    ) -> Result<(), SdkError> {
+        let password = Password::parse(&password).map_err(invalid)?;
+        self.change(move |wallet| {
+            Ok(wallet.transfer_mut().keep_migration_file(Some((Path::new(&path), &password)))?)
+        })
+        .await
+    }
+
+    pub async fn end_migration_file(&self) -> Result<(), SdkError> {
+        self.change(|wallet| Ok(wallet.transfer_mut().keep_migration_file(None)?)).await
+    }
+
+    /// Writes that file now, and reports a failure.
+    pub async fn update_migration_file(&self) -> Result<(), SdkError> {
+        self.change(|wallet| Ok(wallet.transfer_mut().update_migration_file()?)).await
+    }
+}

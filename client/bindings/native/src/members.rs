@@ -1,0 +1,87 @@
+//! The devices and other members of a wallet.
+
+use crate::error::{Result, SdkError, parse};
+use crate::wallet::{SharedWallet, online};
+
+/// A current or former member.
+#[cfg_attr(not(target_family = "wasm"), derive(uniffi::Record))]
+pub struct Device {
+    pub id: String,
+    pub kind: String,
+    pub name: Option<String>,
+    pub is_active: bool,
+    pub is_this: bool,
+    /// Numbers of the links that added and revoked it.
+    #[cfg_attr(not(target_family = "wasm"), uniffi(default = 0))]
+    pub added: u32,
+    #[cfg_attr(not(target_family = "wasm"), uniffi(default = None))]
+    pub revoked: Option<u32>,
+}
+
+pub(crate) fn devices(devices: Vec<client::Device>) -> Vec<Device> {
+    let convert = |client::Device { id, kind, name, active, this, added, revoked }| Device {
+        id: id.to_string(),
+        kind: kind.to_string(),
+        name,
+        is_active: active,
+        is_this: this,
+        added,
+        revoked,
+    };
+    devices.into_iter().map(convert).collect()
+}
+
+/// The data that a revoked device may still read.
+#[cfg_attr(not(target_family = "wasm"), derive(uniffi::Record))]
+pub struct Exposure {
+    pub records: Vec<String>,
+    pub deleted: Vec<String>,
+    pub further_records: u64,
+    pub bound_elsewhere: Vec<String>,
+    pub approved: Vec<Device>,
+}
+
+#[cfg_attr(not(target_family = "wasm"), uniffi::export)]
+impl SharedWallet {
+    /// The members that this device knows.
+    pub fn devices(&self) -> Result<Vec<Device>, SdkError> {
+        self.read(|wallet| Ok(devices(wallet.members().list()?)))
+    }
+
+    /// Pulls, and lists the members as the cluster has them now.
+    pub async fn present_devices(&self) -> Result<Vec<Device>, SdkError> {
+        online!(self, |wallet| devices(wallet.members_mut().pull().await?))
+    }
+
+    /// The other devices that owe their access to the present recovery code or passphrase.
+    pub fn admitted_by_code(&self) -> Result<Vec<Device>, SdkError> {
+        self.read(|wallet| Ok(devices(wallet.members().admitted_by_code()?)))
+    }
+
+    pub async fn name_this_device(&self, name: String) -> Result<(), SdkError> {
+        self.change(move |wallet| Ok(wallet.members_mut().name_this_device(&name)?)).await
+    }
+
+    /// Locks a device out, and changes the wallet key.
+    pub async fn revoke(&self, device: String) -> Result<(), SdkError> {
+        let device = parse(&device)?;
+        online!(self, |wallet| wallet.members_mut().revoke(device).await?)
+    }
+
+    /// Call it right after `revoke`.
+    pub fn exposure(&self, device: String) -> Result<Exposure, SdkError> {
+        let exposure = self.read(|wallet| Ok(wallet.members().exposure(parse(&device)?)?))?;
+        Ok(Exposure {
+            records: exposure.records,
+            deleted: exposure.deleted,
+            further_records: exposure.further_records as u64,
+            bound_elsewhere: exposure.bound_elsewhere,
+            approved: devices(exposure.approved),
+        })
+    }
+
+    /// Encrypts all records with the current wallet key. Returns how many needed that.
+    pub async fn reencrypt(&self) -> Result<u32, SdkError> {
+        online!(self, |wallet| wallet.members_mut().reencrypt().await? as u32)
+    }
+}
