@@ -4,6 +4,7 @@
 #   xtask/tools.sh lint      ruff and mypy, into the user's cache
 #   xtask/tools.sh test      programs that inject faults, for `make test` and the chaos tests
 #   xtask/tools.sh system    third-party servers, clients and toolchains, for `make test-system`
+#   xtask/tools.sh python    the tools that pack the wheel and test it
 #   xtask/tools.sh bench     etcd and SoftHSM2
 #
 # Servers are only unpacked into the cache, because Debian would start them. A missing tool fails this script, unless
@@ -53,6 +54,14 @@ unpack_with_dependencies() {
     unpack "$1" "${packages[@]}" "${@:2}"
 }
 
+# The package `postgresql` only names the version of this release of Debian.
+unpack_postgres() {
+    local server
+    apt-cache show postgresql >/dev/null 2>&1 || as_root apt-get update -qq || return 1
+    server=$(apt-cache depends postgresql | awk '$1 == "Depends:" { print $2; exit }')
+    unpack_with_dependencies "$1" "$server" "${server/-/-client-}"
+}
+
 from_pypi() {
     say "installing into $1, with pip: ${*:2}"
     python3 -m venv "$1/venv" >/dev/null 2>&1 || { apt_install python3-venv && python3 -m venv --clear "$1/venv"; } &&
@@ -72,7 +81,7 @@ install_clients() {
         (cd "$1" && npm ci --ignore-scripts --silent --no-audit --no-fund)
 }
 
-case "${1:?lint, test, system or bench}" in
+case "${1:?lint, test, system, python or bench}" in
     lint)
         once "$tools/lint" from_pypi ruff==0.17.8 mypy==2.5.0
         ;;
@@ -81,17 +90,24 @@ case "${1:?lint, test, system or bench}" in
             openssl:openssl script:bsdutils '/usr/lib/*/faketime/libfaketime.so.1:faketime'
         ;;
     system)
-        from_apt systemd-analyze:systemd buildah:buildah softhsm2-util:softhsm2 pkcs11-tool:opensc npm:npm \
-            java:default-jre-headless /usr/share/java/jna.jar:libjna-java go:golang-go /usr/bin/python3:python3 \
+        from_apt systemd-analyze:systemd buildah:buildah softhsm2-util:softhsm2 pkcs11-tool:opensc npm:npm chromium:chromium \
+            java:default-jre-headless unzip:unzip /usr/share/java/jna.jar:libjna-java go:golang-go /usr/bin/python3:python3 \
             /usr/share/gocode/src/golang.org/x/mod:golang-golang-x-mod-dev
         once "$tools/debian" unpack prometheus prometheus-alertmanager nginx
         once "$tools/buckets" unpack_with_dependencies radosgw ceph-mon ceph-osd python3-swift memcached
+        once "$tools/postgres" unpack_postgres
         once "$tools/conda" from_conda kubernetes-client=1.34 kubernetes-helm=4.2 docker-compose=5.5 minio-server=2025.01 vault=2.0
+        # The newest version with the standard library for both phones.
+        once "$tools/phones" from_conda rust=1.93.1 "rust-std-$(rustc --print host-tuple)=1.93.1" \
+            rust-std-aarch64-{linux-android,apple-ios}=1.93.1
         once "$interop" install_clients
+        ;;
+    python)
+        once "$tools/python" from_pypi 'auditwheel>=6.4' patchelf wheel mypy==2.5.0 cryptography==50.0.2
         ;;
     bench)
         from_apt softhsm2-util:softhsm2
         once "$tools/etcd" unpack etcd-server
         ;;
-    *) fail "$1 is none of lint, test, system and bench" ;;
+    *) fail "$1 is none of lint, test, system, python and bench" ;;
 esac

@@ -8,7 +8,7 @@ language=$1 build=$(realpath "$2")
 mkdir -p "$3"
 out=$(realpath "$3")
 cd "$(dirname "$0")"
-cp "$language"/* "$out"
+cp -r "$language"/* "$out"
 cache="${XDG_CACHE_HOME:-$HOME/.cache}/holdfast"
 
 say() { printf 'bindings: %s\n' "$*" >&2; }
@@ -31,31 +31,35 @@ run_generator() {
 }
 
 generate() {
-    run_generator generate "$build/deps/libholdfast_ffi.so" --language "$language" --no-format --out-dir "$1"
+    run_generator generate "$build/deps/libholdfast_ffi.so" --language "$language" --no-format --out-dir "$1" \
+        --config native/uniffi.toml
     strip -o "$1/libholdfast_ffi.so" "$build/deps/libholdfast_ffi.so"
 }
 
 case $language in
     python)
         generate "$out/holdfast"
-        mv "$out/holdfast/holdfast.py" "$out/holdfast/__init__.py"
-        python3 -m pip wheel --quiet --disable-pip-version-check --use-pep517 --wheel-dir "$out" "$out"
+        bash python/wheel.sh "$out"
         ;;
     kotlin)
         generate "$out"
         jna=${JNA_JAR:-/usr/share/java/jna.jar}
         if [ -e "$jna" ] && command -v java >/dev/null &&
-            { command -v kotlinc >/dev/null || from_conda kotlin --no-deps kotlin=2.3; }; then
+            { from_conda kotlin-gradle --no-deps kotlin=2.3 gradle=9.3 || type kotlinc gradle >/dev/null; }; then
             cp "$jna" "$out/jna.jar"
-            kotlinc -nowarn -include-runtime -cp "$jna" "$out/uniffi" "$out/Example.kt" -d "$out/holdfast.jar"
+            id=$(cargo pkgid --package holdfast-ffi)
+            printf 'version=%s\nworkspace=%s\n' "${id##*[@#]}" "$(realpath ../..)" >>"$out/gradle.properties"
+            # Further arguments are for Gradle: `publish` makes the AAR.
+            gradle --quiet --no-daemon --project-dir "$out" jvmJar "${@:4}"
         else
-            say "Kotlin is generated and not compiled: java, kotlinc or $jna is missing"
+            say "Kotlin is generated and not compiled: java, kotlinc, gradle or $jna is missing"
         fi
         ;;
     swift)
         generate "$out"
+        bash swift/sources.sh "$out"
         if command -v swiftc >/dev/null; then
-            swiftc "$out"/*.swift -Xcc -fmodule-map-file="$out/holdfastFFI.modulemap" -L "$out" -lholdfast_ffi \
+            swiftc "$out"/{holdfast,main}.swift -Xcc -fmodule-map-file="$out/holdfastFFI.modulemap" -L "$out" -lholdfast_ffi \
                 -Xlinker -rpath -Xlinker "$out" -o "$out/example"
         else
             say "Swift is generated and not compiled: swiftc is missing"
@@ -66,12 +70,12 @@ case $language in
         [ -d "$(rustc --print target-libdir --target $target)" ] ||
             from_conda wasm --no-deps rust=1.96 "rust-std-$target=1.96" "rust-std-$(rustc --print host-tuple)=1.96" ||
             rustup target add $target
-        env -u LD_LIBRARY_PATH cargo build --quiet --locked --package holdfast-wasm \
-            --target $target --profile "${kind/debug/dev}" --target-dir "$cache/wasm"
+        # The build script of the crate generates facade.ts.
+        generated=$(env -u LD_LIBRARY_PATH cargo build --quiet --locked --package holdfast-wasm \
+            --target $target --profile "${kind/debug/dev}" --target-dir "$cache/wasm" \
+            --message-format json-render-diagnostics | sed -n 's|.*"out_dir":"\([^"]*/holdfast-wasm-[^"]*\)".*|\1|p')
+        cp "$generated/facade.ts" ../../LICENSE "$out"
         run_generator wasm "$cache/wasm/$target/$kind/holdfast_wasm.wasm" "$out"
-        cd "$out"
-        npx --yes --package typescript@5.9.3 tsc --strict --declaration --target es2022 --module nodenext \
-            --lib esnext,dom ./*.ts
-        npm pack --silent >/dev/null
+        bash typescript/pack.sh "$out" "$kind"
         ;;
 esac

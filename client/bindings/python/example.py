@@ -1,15 +1,21 @@
 # python example.py https://HOST:PORT ca.pem < recovery-code
+import asyncio
 import sys
 from pathlib import Path
-from holdfast import Setup, Wallet
 
-endpoints, ca_pem = sys.argv[1].split(","), Path(sys.argv[2]).read_text()
-setup = Setup(endpoints=endpoints, ca_pem=ca_pem, device_name="Python")
-wallet = Wallet.recover(setup, input(), revokes_others=False)
+from holdfast.aio import Cluster, KeptDevices, Protection, Record, RecoverOptions, Settings, Storage
 
-wallet.put("greeting", b"hello from Python")
-wallet.push()
-wallet.pull()
 
-for entry in wallet.entries():
-    print(entry.name, len(wallet.get(entry.name) or b""))
+async def main(cluster: Cluster, code: str) -> None:
+    options = RecoverOptions(device_name="Python", keep=KeptDevices(all=True))
+    async with await cluster.recovery(code).run(Storage.memory(), Protection.file_mode(), options) as wallet:
+        await wallet.put(Record(name="greeting", body=b"hello from Python"))
+        await wallet.push()
+
+        for info in wallet.list():
+            if info.record:
+                print(info.record.name, len(info.record.body))
+
+
+settings = Settings(endpoints=sys.argv[1].split(","), ca_pem=Path(sys.argv[2]).read_text())
+asyncio.run(main(Cluster(settings), input()))

@@ -2,6 +2,13 @@
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+#[path = "packages/parity.rs"]
+mod parity;
+#[path = "packages/phones.rs"]
+mod phones;
+#[path = "packages/typescript.rs"]
+mod typescript;
+
 use client::Wallet;
 use std::path::PathBuf;
 use tests::{TestCluster, push_record};
@@ -15,6 +22,11 @@ struct Scene {
 
 impl Scene {
     async fn new(language: &str) -> Self {
+        Self::with_arguments(language, &[]).await
+    }
+
+    /// Passes further arguments to build.sh.
+    async fn with_arguments(language: &str, arguments: &[&str]) -> Self {
         let build = tests::binary().parent().unwrap().to_owned();
         let package = build.join("packages").join(language);
         let _ = std::fs::remove_dir_all(&package);
@@ -22,11 +34,13 @@ impl Scene {
             Command::new("bash")
                 .args(["build.sh", language])
                 .args([&build, &package])
+                .args(arguments)
                 .status()
                 .await
                 .unwrap()
                 .success()
         );
+        parity::check_package(language, &package);
         let cluster = TestCluster::start(3).await;
         let (mut rust, code) = cluster.create_wallet("Rust").await;
         push_record(&mut rust, "licence", "B").await;
@@ -74,62 +88,15 @@ impl Scene {
 #[ignore = "make test-system"]
 async fn python_syncs_with_a_rust_device() {
     let mut scene = Scene::new("python").await;
-    let install = "python3 -m pip install -q --no-index --target . $PACKAGE/*.whl; cp $PACKAGE/example.py $TESTS/devices.py .";
-    scene.check_example("Python", &format!("{install}; python3 example.py")).await;
-    scene.check_script("python3 devices.py").await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "make test-system"]
-async fn node_syncs_with_a_rust_device() {
-    let mut scene = Scene::new("typescript").await;
-    let install = "npm install --silent --offline --prefix . $PACKAGE/*.tgz; cp $PACKAGE/example.mjs $TESTS/devices.mjs .";
-    scene
-        .check_example("Node.js", &format!("{install}; NODE_EXTRA_CA_CERTS=$CA node example.mjs"))
-        .await;
-    scene.check_script("NODE_EXTRA_CA_CERTS=$CA node devices.mjs").await;
-
-    // The journal has a further device of one wallet, and all that is known of another.
-    let lost = TestCluster::start(1).await;
-    let [archive, ca] =
-        [lost.scratch().join("archive"), lost.ca()].map(|path| path.display().to_string());
-    let (_, old) = lost.create_wallet("old").await;
-    lost.run_admin(&["backup", "--to", &archive]).await.succeeded();
-    lost.add_device(&old, "later").await;
-    let (_, young) = lost.create_wallet("young").await;
-    lost.run_admin(&["journal", "--to", &archive]).await.succeeded();
-    let target = TestCluster::start_for_restore(&lost, 1).await;
-    let restore = ["restore", "--from", &archive, "--journal", &archive, "--backup-ca", &ca];
-    target.run_admin(&restore).await.succeeded();
-    for code in [old, young] {
-        std::fs::write(scene.cluster.scratch().join("code"), code.reveal().as_str()).unwrap();
-        let (ca, endpoint) = (target.ca(), &target.endpoints()[0]);
-        let example = format!("NODE_EXTRA_CA_CERTS={} node example.mjs {endpoint}", ca.display());
-        assert!(scene.run(&example).await.starts_with("greeting "));
+    let install = "python3 -m pip install -q --no-index --target site $PACKAGE/*.whl; cp $PACKAGE/example.py $TESTS/*.py .";
+    // This Python has mypy and cryptography.
+    let python = "PYTHONPATH=site ${XDG_CACHE_HOME:-$HOME/.cache}/holdfast/tools/python/venv/bin/python";
+    let types = format!("{python} -m mypy --strict typed.py example.py >&2");
+    scene.check_example("Python", &format!("{install}; {types}; {python} example.py")).await;
+    for script in ["blocking_calls", "asyncio_calls", "process"] {
+        scene.run(&format!("{python} {script}.py")).await;
     }
-}
-
-/// Debian 12 and conda-forge have no compiler for Swift.
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "make test-system"]
-async fn kotlin_and_swift_are_generated_and_sync_where_they_compile() {
-    for (name, source, program, command) in [
-        (
-            "Kotlin",
-            "uniffi/holdfast/holdfast.kt",
-            "holdfast.jar",
-            "java -Djna.library.path=$PACKAGE -cp \"$PACKAGE/*\" ExampleKt",
-        ),
-        ("Swift", "holdfast.swift", "example", "$PACKAGE/example"),
-    ] {
-        let mut scene = Scene::new(&name.to_lowercase()).await;
-        assert!(
-            std::fs::read_to_string(scene.package.join(source)).unwrap().contains("class Wallet")
-        );
-        if scene.package.join(program).exists() {
-            scene.check_example(name, command).await;
-        } else if name == "Kotlin" {
-            testkit::skip("the compiler of Kotlin is missing");
-        }
-    }
+    let (endpoint, ca) = (&scene.cluster.endpoints()[0], scene.cluster.ca());
+    scene.run(&format!("{python} released.py {endpoint} {}", ca.display())).await;
+    scene.check_script(&format!("{python} devices.py")).await;
 }

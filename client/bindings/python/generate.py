@@ -1,0 +1,153 @@
+"""Completes the package around the module that UniFFI has generated: generate.py PACKAGE_DIRECTORY.
+
+Each class and function gets a typed wrapper that blocks, in `holdfast`, and one for asyncio, in `holdfast.aio`.
+"""
+
+import ast
+import re
+import sys
+from pathlib import Path
+from textwrap import indent
+
+Function = ast.FunctionDef | ast.AsyncFunctionDef
+
+INTERFACES = ["CodeDisplay", "Confirmation", "DeviceKeys", "HoldfastError", "Store"]
+# The classes of released versions, which only block.
+RELEASED = {"Wallet", "Setup", "Entry", "PartialExport", "Confirmation"}
+HEADER = f"""
+from __future__ import annotations
+
+import typing
+
+from . import _calls, _native, _objects
+from ._interfaces import {", ".join(INTERFACES)}
+
+_T = typing.TypeVar("_T")
+"""
+TRANSACT_DOC = '''"""Commits the writes of `body` or none, and returns its result. It runs again after a conflict."""'''
+TRANSACT = f"""def transact(self, body: typing.Callable[[Transaction], _T]) -> _T:
+    {TRANSACT_DOC}
+    return _objects.transact(self, Transaction, body)
+"""
+TRANSACT_ASYNC = f"""@typing.overload
+async def transact(self, body: typing.Callable[[Transaction], typing.Awaitable[_T]]) -> _T: ...
+@typing.overload
+async def transact(self, body: typing.Callable[[Transaction], _T]) -> _T: ...
+async def transact(self, body: typing.Callable[[Transaction], typing.Any]) -> typing.Any:
+    {TRANSACT_DOC}
+    return await _objects.transact_async(self, Transaction, body)
+"""
+
+
+def functions(body: list[ast.stmt]) -> dict[str, Function]:
+    return {node.name: node for node in body if isinstance(node, Function)}
+
+
+def type_of(annotation: ast.expr | None) -> str:
+    """UniFFI adds `object` to the type of an argument with a default."""
+    text = ast.unparse(annotation).strip("'") if annotation else "None"
+    return re.sub(r"^typing\.Union\[object, (.*)\]$", r"\1", text)
+
+
+def doc(node: ast.ClassDef | Function) -> str:
+    text = (ast.get_docstring(node) or "").strip()
+    return indent(f'"""{text}"""\n', "    ") if text else ""
+
+
+def stub(node: ast.ClassDef) -> str:
+    """The types of a record or an enum."""
+    if node.bases:
+        variants = (ast.unparse(each) for each in node.body if isinstance(each, ast.Assign))
+        return f"class {node.name}(enum.Enum):\n" + "".join(f"    {variant}\n" for variant in variants)
+    arguments = functions(node.body)["__init__"].args
+    fields = [f"{field.arg}: {type_of(field.annotation)}" for field in arguments.kwonlyargs]
+    parameters = [field + " = ..." * bool(default) for field, default in zip(fields, arguments.kw_defaults, strict=True)]
+    lines = [*fields, f"def __init__(self, *, {', '.join(parameters)}) -> None: ..."]
+    return f"class {node.name}:\n" + "".join(f"    {line}\n" for line in lines)
+
+
+def parameters(function: Function) -> list[str]:
+    """Optional values at the end default to `None`."""
+    arguments, listed, is_trailing = function.args, [], True
+    defaults = dict(zip(reversed(arguments.args), reversed(arguments.defaults), strict=False))
+    for argument in reversed(arguments.args):
+        kind = type_of(argument.annotation)
+        text = f"{argument.arg}: {kind}" if argument.annotation else argument.arg
+        if argument in defaults:
+            text += " = " + ast.unparse(defaults[argument]).replace("_DEFAULT", "_native._DEFAULT")
+        elif is_trailing := is_trailing and kind.startswith("typing.Optional"):
+            text += " = None"
+        listed.append(text)
+    return listed[::-1]
+
+
+def wrapper(function: Function, owner: str, objects: set[str], is_aio: bool) -> str:
+    """A function that passes its arguments to the library, and waits in the way of its module."""
+    name, result = function.name, type_of(function.returns)
+    if name == "transact":
+        return TRANSACT_ASYNC if is_aio else TRANSACT
+    is_constructor, is_async = bool(function.decorator_list), isinstance(function, ast.AsyncFunctionDef)
+    if name == "__init__":
+        arguments = [f"_native.{owner}"]
+    elif is_constructor:
+        arguments = [f"_native.{owner}.{name}"]
+    else:
+        arguments = [f"_objects.handle(self).{name}" if owner else f"_native.{name}"]
+    for argument in filter(lambda argument: argument.annotation, function.args.args):
+        forms = dict.fromkeys(objects, "_objects.handle({})")
+        forms |= dict.fromkeys(["CodeDisplay", "Confirmation"], "_calls.Prompt(_call, {})")
+        forms |= dict.fromkeys(["DeviceKeys", "Store"], "_calls.Service({})")
+        arguments.append(forms.get(type_of(argument.annotation), "{}").format(argument.arg))
+    if is_aio:
+        call = "await (_call := _calls.Async()).run" if is_async else "_calls.direct"
+    else:
+        call = "(_call := _calls.Blocking())." + ("run" if is_async else "interruptibly" if owner == "Wallet" else "read")
+    call += f"({', '.join(arguments)})"
+    if name == "__init__":
+        body = f"self._handle = {call}"
+    elif result in objects:
+        body = f"return {'cls' if is_constructor else result}._of({call})"
+    else:
+        body = call if result == "None" else f"return typing.cast({result!r}, {call})"
+    head = "@classmethod\n" * is_constructor + "async " * (is_async and is_aio)
+    return f"{head}def {name}({', '.join(parameters(function))}) -> {result}:\n{doc(function)}    {body}\n"
+
+
+def wrapper_class(node: ast.ClassDef, objects: set[str], is_aio: bool) -> str:
+    methods = functions(node.body)
+    base = "Async" if is_aio else "Blocking"
+    if node.name == "Watch":
+        base += "Events"
+        del methods["next"]
+    else:
+        base = base + "Closing" if "close" in methods or node.name == "Wallet" else "Object"
+    public = [each for name, each in methods.items() if name[0] != "_" or name == "__init__" and not each.args.vararg]
+    body = "\n".join(indent(wrapper(each, node.name, objects, is_aio), "    ") for each in public)
+    return f"class {node.name}(_objects.{base}):\n{doc(node)}\n{body}"
+
+
+def main(package: Path) -> None:
+    tree = ast.parse((package / "_native.py").read_text()).body
+    classes = [node for node in tree if isinstance(node, ast.ClassDef) and node.name[0] != "_"]
+    data = [node for node in classes if node.decorator_list or "enum.Enum" in map(ast.unparse, node.bases)]
+    objects = [node for node in classes if "_uniffi_make_instance" in functions(node.body)]
+    objects = [node for node in objects if node.name != "Interruption"]
+    free = [each for name, each in functions(tree).items() if not name.startswith(("_", "uniffi_"))]
+    names = {node.name for node in objects}
+
+    with (package / "_native.pyi").open("a") as file:
+        file.write("".join("\n" + stub(node) for node in data))
+    (package / "aio.py").write_text('"""The classes of `holdfast`, for asyncio."""\n')
+    for module, is_aio in [("__init__.py", False), ("aio.py", True)]:
+        hidden = RELEASED if is_aio else set()
+        imported = ["InternalError", *(node.name for node in data if node.name not in hidden)]
+        exported = {*INTERFACES, *imported, *names, *(each.name for each in free)} - hidden
+        parts = [HEADER + f"from ._native import {', '.join(imported)}\n", f"__all__ = {sorted(exported)}\n"]
+        parts += [wrapper_class(node, names, is_aio) for node in objects if node.name not in hidden]
+        parts += [wrapper(each, "", names, is_aio) for each in free]
+        with (package / module).open("a") as file:
+            file.write("\n\n".join(parts) + ("" if is_aio else "\n\nWalletProtocol = Wallet\n"))
+
+
+if __name__ == "__main__":
+    main(Path(sys.argv[1]))

@@ -1,0 +1,79 @@
+"""The error, and the interfaces that a program implements."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable
+from typing import ClassVar, Protocol
+
+from . import _native
+
+
+class HoldfastError(Exception):
+    """An error. Its subclass tells how to react."""
+
+    Refused: ClassVar[type[HoldfastError]]
+    """A retry is refused again."""
+    Usage: ClassVar[type[HoldfastError]]
+    """The call must change first."""
+    Unavailable: ClassVar[type[HoldfastError]]
+    """Try again later. No data is lost."""
+    Integrity: ClassVar[type[HoldfastError]]
+    """The data is not what the wallet's devices signed."""
+
+    def __init__(self, reason: str = "", code: str = "", doubt: str | None = None) -> None:
+        super().__init__(reason)
+        self.code = code
+        """Stable, such as `no_such_record`. Empty in the errors of `Wallet`."""
+        self.doubt = doubt
+        """For `resolve`, if a transaction may have been committed."""
+
+
+for _name in ("Refused", "Usage", "Unavailable", "Integrity"):
+    _members = {"__qualname__": f"HoldfastError.{_name}", "__module__": "holdfast"}
+    setattr(HoldfastError, _name, type(_name, (HoldfastError,), _members))
+
+
+class CodeDisplay(Protocol):
+    """Shows or stores a recovery code, a handle or a password. It must not use the wallet that calls it."""
+
+    def show(self, code: str) -> None:
+        """The cluster accepts the secret only after this has returned."""
+        raise NotImplementedError
+
+
+class Confirmation(Protocol):
+    """Asks the user whether the other device shows the same fingerprint and digits."""
+
+    def confirm(self, device_name: str, fingerprint: str, digits: str | None) -> bool:
+        raise NotImplementedError
+
+
+class DeviceKeys(Protocol):
+    """Two P-256 keys in a KMS, an HSM or a keystore. The methods may block, or be `async`."""
+
+    def sign(self, message: bytes) -> bytes | Awaitable[bytes]:
+        """Signs with ECDSA and SHA-256. Returns DER, or r and s in 64 bytes."""
+        raise NotImplementedError
+
+    def agree(self, peer: bytes) -> bytes | Awaitable[bytes]:
+        """ECDH of the encryption key with an uncompressed point. Returns the x coordinate."""
+        raise NotImplementedError
+
+
+class Store(Protocol):
+    """The encrypted local copy of one wallet. Any thread may call it. Only `flush` may be `async`."""
+
+    def get(self, table: str, key: bytes) -> bytes | None:
+        raise NotImplementedError
+
+    def scan(self, table: str, prefix: bytes) -> list[_native.Row]:
+        """The rows whose keys begin with `prefix`, in any order."""
+        raise NotImplementedError
+
+    def write(self, changes: list[_native.RowChange], is_durable: bool) -> None:
+        """Applies all changes in their order, or none. A change without a value removes its row."""
+        raise NotImplementedError
+
+    def flush(self) -> Awaitable[None] | None:
+        """Returns when the durable writes, and all before them, survive a crash."""
+        raise NotImplementedError

@@ -1,0 +1,130 @@
+"""Base classes of the generated classes. They add the protocols of Python: `with`, iteration and pickling."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from concurrent.futures import Future
+from typing import TYPE_CHECKING, Any, NoReturn, TypeVar, cast
+
+from . import _native, _process
+from ._calls import Async, Blocking, Body, start, until_done
+from ._interfaces import HoldfastError
+
+if TYPE_CHECKING:
+    from typing_extensions import Self  # noqa: UP035 (Python 3.10 lacks it)
+
+T = TypeVar("T")
+U = TypeVar("U", bound="Object")
+
+
+class Object:
+    """Owns an object of the library."""
+
+    _handle: Any
+
+    def __init__(self) -> None:
+        raise ValueError(f"{type(self).__name__} has no default constructor")
+
+    @classmethod
+    def _of(cls, handle: Any) -> Self:
+        this = cls.__new__(cls)
+        this._handle = handle
+        return this
+
+    def __reduce__(self) -> NoReturn:
+        raise TypeError(f"cannot pickle {type(self).__name__}: it lives in this process; pass a saved state instead")
+
+
+def handle(value: Object) -> Any:
+    if not isinstance(value, Object):
+        raise TypeError(f"expected an object of holdfast, got {type(value).__name__}")
+    if value._handle is None:
+        raise HoldfastError.Usage("the wallet is closed: open it again", "usage")
+    return value._handle
+
+
+class BlockingClosing(Object):
+    def close(self) -> None:
+        """Releases the wallet and its directory. Later calls fail."""
+        self._handle = None
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+
+class AsyncClosing(Object):
+    async def close(self) -> None:
+        raise NotImplementedError
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
+
+
+def transact(wallet: Object, transaction: type[U], body: Callable[[U], T]) -> T:
+    call = Blocking()
+    attempt = Body(call, body, transaction._of)
+    call.run(handle(wallet).transact, attempt)
+    return cast(T, attempt.result)
+
+
+async def transact_async(wallet: Object, transaction: type[U], body: Callable[[U], Any]) -> Any:
+    call = Async()
+    attempt = Body(call, body, transaction._of)
+    await call.run(handle(wallet).transact, attempt)
+    return attempt.result
+
+
+class Events(Object):
+    """A wait that is interrupted goes on in the background, so that the next one gets its event."""
+
+    _next: Future[Any] | None = None
+
+    def _begin(self) -> Future[Any]:
+        _process.check()
+        _process.watches.add(self._handle)
+        self._next = self._next or start(self._handle.next)
+        return self._next
+
+    def _end(self) -> _native.Event | None:
+        done, self._next = self._next, None
+        return done.result() if done else None
+
+    def __del__(self) -> None:
+        if self._next and not _process.is_forked():
+            self._next.cancel()
+
+
+class BlockingEvents(Events, BlockingClosing):
+    def next(self) -> _native.Event | None:
+        """Waits for the next event. Returns `None` once the watch or its wallet is closed."""
+        self._begin().exception()
+        return self._end()
+
+    def __iter__(self) -> Self:
+        return self
+
+    def __next__(self) -> _native.Event:
+        if event := self.next():
+            return event
+        raise StopIteration
+
+
+class AsyncEvents(Events, AsyncClosing):
+    async def next(self) -> _native.Event | None:
+        """Waits for the next event. Returns `None` once the watch or its wallet is closed."""
+        await until_done(self._begin())
+        return self._end()
+
+    def __aiter__(self) -> Self:
+        return self
+
+    async def __anext__(self) -> _native.Event:
+        if event := await self.next():
+            return event
+        raise StopAsyncIteration

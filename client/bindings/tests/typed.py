@@ -1,0 +1,39 @@
+"""A user's program for `mypy --strict`, which also fails if an ignored error disappears. It is never run."""
+
+import holdfast
+from holdfast import HoldfastError, Record, aio
+
+
+class Display(holdfast.CodeDisplay):
+    def show(self, code: str) -> None:
+        print(code)
+
+
+def blocking(cluster: holdfast.Cluster, state: bytes) -> int:
+    with cluster.load(state, holdfast.Protection.key(bytes(32))) as wallet:
+        wallet.put(Record(name="a", body="text"))  # type: ignore[arg-type]
+        wallet.push().missing()  # type: ignore[attr-defined]
+        for event in wallet.watch():
+            if event.kind is holdfast.EventKind.CHANGED:
+                return len(wallet.get(event.changed[0]).body)
+        try:
+            return wallet.transact(lambda transaction: transaction.seq())
+        except HoldfastError.Unavailable as error:
+            return wallet.resolve(error.doubt) if error.doubt else len(error.code)
+
+
+async def waiting(wallet: aio.SharedWallet) -> str:
+    async def first_name(transaction: aio.Transaction) -> str:
+        return transaction.list()[0].name
+
+    wallet.push()  # type: ignore[unused-coroutine]
+    async with wallet.watch() as watch:
+        async for event in watch:
+            return event.deleted[0]
+    return await wallet.transact(first_name)
+
+
+def released(setup: holdfast.Setup) -> bytes | None:
+    wallet = holdfast.Wallet.create(setup, Display(), device_passphrase="key")
+    wallet.get("a", conflict="one")  # type: ignore[arg-type]
+    return wallet.get(wallet.entries()[0].name)
