@@ -2,7 +2,9 @@
 
 use std::fmt;
 
+#[cfg(feature = "services")]
 use crate::admin::{InviteReply, UnlockRequest, UnlockShareRequest};
+#[cfg(feature = "services")]
 use crate::peer::{ReadRequest, RevokeTask};
 use crate::v1::{BindRequest, CreateRequest, HealRequest, Invitation, Session};
 
@@ -25,15 +27,20 @@ debug_only! {
     CreateRequest { commit }
     HealRequest { commit, whole }
     Invitation {}
+    Session { expires, wallet }
+}
+
+#[cfg(feature = "services")]
+debug_only! {
     InviteReply {}
     ReadRequest { request }
     RevokeTask {}
-    Session { expires, wallet }
     UnlockRequest {}
     UnlockShareRequest {}
 }
 
 #[cfg(test)]
+#[cfg(feature = "services")]
 mod tests {
     use super::*;
 

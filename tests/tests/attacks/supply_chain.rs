@@ -18,8 +18,8 @@ const LICENCES: [&str; 10] = [
     "Zlib",
 ];
 
-/// The crates from outside the workspace that a build for Linux may use.
-fn dependencies() -> Vec<Value> {
+/// The crates that a build for Linux may use.
+fn packages() -> Vec<Value> {
     let mut cargo = Command::new(env!("CARGO"));
     cargo.args([
         "metadata",
@@ -31,8 +31,12 @@ fn dependencies() -> Vec<Value> {
     let output = cargo.current_dir(repository("")).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let metadata: Value = serde_json::from_slice(&output.stdout).unwrap();
-    let packages = metadata["packages"].as_array().unwrap().iter();
-    packages.filter(|package| !package["source"].is_null()).cloned().collect()
+    metadata["packages"].as_array().unwrap().clone()
+}
+
+/// Those from outside the workspace.
+fn dependencies() -> Vec<Value> {
+    packages().into_iter().filter(|package| !package["source"].is_null()).collect()
 }
 
 /// Whether an SPDX expression can be met with [`LICENCES`]. In those of crates, parentheses enclose only alternatives.
@@ -80,15 +84,30 @@ fn only_listed_dependencies_run_code_during_a_build() {
     );
 }
 
-/// Attack 93: no build has a switch that weakens it.
+/// Attack 93: no build has a switch that weakens it. Each listed feature adds a part that is otherwise absent.
 #[test]
-fn no_crate_has_features() {
-    let mut git = Command::new("git");
-    git.args(["grep", "--fixed-strings", "[features]", "--", "*Cargo.toml"]);
-    // These two are tools for developers, and in no product.
-    git.args([":!client/bindings/Cargo.toml", ":!tests/fuzz/Cargo.toml"]);
-    let found = git.current_dir(repository("")).output().unwrap();
-    assert_eq!(found.status.code(), Some(1), "1 means that no manifest matches: {found:?}");
+fn only_listed_parts_of_the_sdk_are_features() {
+    let mut found = Vec::new();
+    for package in packages().iter().filter(|package| package["source"].is_null()) {
+        let name = package["name"].as_str().unwrap();
+        // These two are tools for developers, and in no product.
+        if !["holdfast-bindings", "holdfast-fuzz"].contains(&name) {
+            let features = package["features"].as_object().unwrap().keys();
+            found.extend(features.filter(|it| *it != "default").map(|it| format!("{name}/{it}")));
+        }
+    }
+    found.sort();
+    let listed = [
+        "holdfast-client/credentials",
+        "holdfast-client/directory",
+        "holdfast-client/passphrase",
+        "holdfast-client/tracing",
+        "holdfast-crypto/opaque",
+        "holdfast-proto/services",
+        "holdfast-proto/trace",
+        "holdfast-tls/diagnosis",
+    ];
+    assert_eq!(found, listed, "a feature must not turn off a check");
 }
 
 /// Attack 98.

@@ -5,6 +5,9 @@ use super::File;
 /// Maximum length of a file, to keep it to one topic.
 const LINES_MAX: usize = 400;
 
+/// Output of a generator, which a test compares with its source.
+const GENERATED: &str = "common/proto/generated";
+
 /// Markers of unfinished work, split so that this file does not match them.
 const LEFTOVERS: [(&str, &str); 7] = [
     ("todo", "!("),
@@ -26,7 +29,7 @@ pub(super) fn check(files: &[File]) -> Vec<String> {
 fn file(file: &File) -> Vec<String> {
     let place = file.path.display();
     let mut findings = Vec::new();
-    if file.is("rs") {
+    if file.is("rs") && !file.under(GENERATED) {
         findings.extend(rust(file));
     }
     if file.is("rs") || file.is("md") || file.is("sh") || file.is("toml") || file.is("proto") {
