@@ -1,5 +1,6 @@
 //! Errors of commands and their exit codes.
 
+use crate::advice::with_commands;
 use client::{AccessError, Class, ClientError};
 use node::error::{FileError, with_causes};
 use ops::{
@@ -55,9 +56,9 @@ impl Failure {
         self.class.exit_code()
     }
 
-    /// The error and its causes in one line.
+    /// The error and its causes in one line, with the commands that help.
     pub(crate) fn message(&self) -> String {
-        with_causes(&*self.error)
+        with_commands(&with_causes(&*self.error))
     }
 }
 

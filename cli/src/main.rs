@@ -1,6 +1,7 @@
 //! The `holdfast` command. Runs one command and returns an exit code for scripts: 0 done, 1 refused, 2 usage, 3
 //! unavailable, 4 integrity violation.
 
+mod advice;
 mod bench;
 mod command;
 mod demo;

@@ -263,7 +263,7 @@ fn read_token(token: &[u8]) -> Result<Content> {
         None => Ok(opaque("its text is no JWT, mdoc or JSON")),
         Some(_) if sd_jwt::resembles(token) || is_w3c() => read_jwt(token),
         Some(header) if header["enc"].is_string() => {
-            Ok(opaque("it is encrypted; a Migration Object needs `import-wallet`"))
+            Ok(opaque("it is encrypted; a Migration Object needs a wallet import"))
         }
         Some(_) => Ok(opaque("it is a JWT without a credential")),
     }

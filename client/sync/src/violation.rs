@@ -66,11 +66,11 @@ fn with_cause(refused: &FollowRefused) -> String {
         FollowRefused::Link { why, .. } => format!("{refused}: {why}"),
         FollowRefused::BodyFormat { error, .. } => format!("{refused}: {error}"),
         FollowRefused::Rollback { .. } => {
-            format!("{refused}; if its operator has restored a backup, run `heal`")
+            format!("{refused}; if its operator has restored a backup, heal the wallet from this device")
         }
         FollowRefused::Fork => {
             format!(
-                "{refused}; if the operator has restored a backup, run `heal --merge`. If that refuses, `export-wallet` saves this device's records for a new wallet"
+                "{refused}; if the operator has restored a backup, heal the wallet with a merge. If that refuses, an export of the wallet saves this device's records for a new wallet"
             )
         }
         _ => refused.to_string(),

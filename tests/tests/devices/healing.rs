@@ -27,7 +27,7 @@ async fn devices_of_every_age_accept_the_healed_wallet() {
         for device in [&mut old, &mut middle, &mut stolen, &mut new, &mut young] {
             device.reconnect(target.settings()).unwrap();
         }
-        assert!(middle.pull().await.unwrap_err().to_string().contains("`heal`"));
+        assert!(middle.pull().await.unwrap_err().to_string().contains("heal the wallet from"));
 
         let lost = if has_journal { 2 } else { 6 };
         assert_eq!(new.heal("", false).await.unwrap(), Healed::Returned(lost));
@@ -67,7 +67,7 @@ async fn a_fork_is_detected_and_merged_unless_it_undoes_a_revocation() {
     let refused = laptop.heal("", true).await.unwrap_err();
     assert_eq!(refused.class(), Class::Integrity);
     let text = refused.to_string();
-    assert!(text.contains("`export-wallet`") && !text.contains("forged"), "{text}");
+    assert!(text.contains("an export of") && !text.contains("forged"), "{text}");
     let (file, password, missing) = laptop.export_available().await.unwrap();
     assert!(missing.is_empty(), "{missing:?}");
     let (mut moved, _) = target.create_wallet("laptop").await;

@@ -85,7 +85,7 @@ async fn codes_and_passphrases_from_after_the_backup_recover_the_wallet() {
         access.recover(Storage::Memory, recover_options("recovered", Keep::None)).await.unwrap();
     assert_eq!(contents(&by_words), ["licence=B"]);
 
-    assert!(young.pull().await.unwrap_err().to_string().contains("`heal`"));
+    assert!(young.pull().await.unwrap_err().to_string().contains("heal the wallet from"));
     let (mut second, _) = recover(&young_code, Keep::All).await.unwrap();
     merge(&mut young).await;
     second.pull().await.unwrap();

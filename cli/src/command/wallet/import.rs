@@ -5,7 +5,7 @@ use super::{
     list::{portability_text, quote_invisible, waiting_text},
     records::{Incomplete, refile},
 };
-use crate::{failure::Failure, output::Output};
+use crate::{advice::with_commands, failure::Failure, output::Output};
 use client::{
     Class, Wallet,
     credential::{CredentialError, Item, Thumbprint, composed},
@@ -67,15 +67,16 @@ pub(super) fn run(wallet: &mut Wallet, args: &ImportArgs, output: &Output) -> Re
         } else if composed(&filed.name) != composed(&item.name) {
             text.push_str(&format!(", beside other content named {}", quote_invisible(&item.name)));
         }
+        let notes = Vec::from_iter(item.notes().iter().map(|note| with_commands(note)));
         output.result(
             format!("{text}; {}", portability_text(prospect(&info)?)),
             &json!({
                 "name": filed.name, "kind": record.kind, "policy": record.policy,
                 "file": file,
-                "notes": item.notes(), "stored_before": filed.stored_before,
+                "notes": notes, "stored_before": filed.stored_before,
             }),
         );
-        item.notes().iter().for_each(|note| output.text(format!("    {note}")));
+        notes.iter().for_each(|note| output.text(format!("    {note}")));
     }
     output.text(waiting_text(wallet.summary()?.changes));
     refused.end(total, "imported")

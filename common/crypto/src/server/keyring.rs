@@ -15,7 +15,7 @@ use crate::secret::Secret32;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[expect(missing_docs, reason = "the messages describe the variants")]
 pub enum KeyringError {
-    #[error("the server is locked: unlock it with `holdfast admin unlock`")]
+    #[error("the server is locked: an operator must unlock it")]
     Locked,
     /// The key was destroyed, or not yet given to this server.
     #[error("the key of epoch {0} is not held by this server")]
