@@ -90,7 +90,8 @@ async fn python_syncs_with_a_rust_device() {
     let mut scene = Scene::new("python").await;
     let install = "python3 -m pip install -q --no-index --target site $PACKAGE/*.whl; cp $PACKAGE/example.py $TESTS/*.py .";
     // This Python has mypy and cryptography.
-    let python = "PYTHONPATH=site ${XDG_CACHE_HOME:-$HOME/.cache}/holdfast/tools/python/venv/bin/python";
+    let python =
+        "PYTHONPATH=site ${XDG_CACHE_HOME:-$HOME/.cache}/holdfast/tools/python/venv/bin/python";
     let types = format!("{python} -m mypy --strict typed.py example.py >&2");
     scene.check_example("Python", &format!("{install}; {types}; {python} example.py")).await;
     for script in ["blocking_calls", "asyncio_calls", "process"] {

@@ -254,12 +254,13 @@ class Service:
             self._loop = None
 
     async def _call(self, name: str, kind: type, *arguments: Any) -> Any:
+        result: Any = None
+
         async def finish() -> None:
             # The debug mode of asyncio logs the results of tasks, and this one may be a secret.
             nonlocal result
             result = await result
 
-        result: Any
         with _as_callback():
             method = getattr(self._service, name)
             if inspect.iscoroutinefunction(method):
