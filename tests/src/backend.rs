@@ -1,7 +1,8 @@
 //! The example in client/examples/backend: its database, its replicas, and HTTP callers.
 
 use crate::{Finished, PATIENCE, binary, free_port, postgres::Postgres, run, tools, until};
-use client::Settings;
+use aws_lc_rs::hmac;
+use client::{Protection, Secret32, Settings};
 use ops::cluster::{Scratch, ports::ReservedPort};
 use reqwest::{Method, RequestBuilder};
 use rustix::process::{Pid, Signal, kill_process};
@@ -17,6 +18,12 @@ use tokio::process::Child;
 pub const TOKEN: &str = "planted-caller-token";
 /// The data key at the start.
 pub const DATA_KEY: &str = "1f1e1d1c1b1a191817161514131211100f0e0d0c0b0a09080706050403020100";
+
+/// The protection that the example derives from a data key.
+pub fn protection(data_key: &str) -> Protection {
+    let key = hmac::Key::new(hmac::HMAC_SHA256, &hex::decode(data_key).unwrap());
+    Protection::Key(Secret32::from_slice(hmac::sign(&key, b"saved states").as_ref()).unwrap())
+}
 
 /// Dropping it ends all processes and removes their files.
 pub struct Backend {

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use std::sync::{Arc, Mutex};
 use tests::{
     PATIENCE, TestCluster,
-    backend::{Answer, Backend, Caller, DATA_KEY, send},
+    backend::{Answer, Backend, Caller, DATA_KEY, protection, send},
     eventually, free_port, push_record, until,
 };
 use tokio::{
@@ -91,14 +91,17 @@ async fn replicas_serve_one_history_of_each_wallet() {
     let mut statuses = Vec::from_iter(answers.into_iter().map(|answer| answer.unwrap().status));
     statuses.sort_unstable();
     assert_eq!(statuses, [204, 412, 412, 412]);
+    let if_exists = |name| send(a.record(Method::PUT, "ada", name).header("if-match", "*"));
+    expect(if_exists("missing").await, 412);
+    expect(if_exists("k").await, 204);
 
     // A stream reports the other replica and the owner's phone, and does not delay a stop.
     let mut stream = a.request(Method::GET, "ada/events").send().await.unwrap();
     assert_eq!(next_event(&mut stream).await.unwrap(), "online {}");
-    assert_eq!(expect(b.delete("ada", "k").await, 204).seq, Some(5));
-    let deleted = json!({ "seq": 5, "changed": [], "deleted": ["k"] });
+    assert_eq!(expect(b.delete("ada", "k").await, 204).seq, Some(6));
+    let deleted = json!({ "seq": 6, "changed": [], "deleted": ["k"] });
     assert_eq!(next_event(&mut stream).await.unwrap(), format!("changed {deleted}"));
-    assert_eq!(expect(a.get("ada", "k").await, 404).seq, Some(5));
+    assert_eq!(expect(a.get("ada", "k").await, 404).seq, Some(6));
     expect(a.delete("ada", "k").await, 404);
     let mut phone = cluster.add_device(&code_of(&created), "phone").await;
     let seq = push_record(&mut phone, "visa", "by the phone").await;
@@ -118,6 +121,42 @@ async fn replicas_serve_one_history_of_each_wallet() {
     }
     let members = phone.members_mut().pull().await.unwrap();
     assert_eq!(members.len(), 3, "back end, recovery code and phone: {members:?}");
+
+    // A user has four streams on a replica.
+    let listen =
+        async |user| a.request(Method::GET, &format!("{user}/events")).send().await.unwrap();
+    let mut streams = join_all(["ada"; 4].map(&listen)).await;
+    assert!(streams.iter().all(|stream| stream.status() == 200));
+    assert_eq!(listen("ada").await.status(), 429);
+    assert_eq!(listen("u1").await.status(), 200);
+    streams.pop();
+    eventually("a stream is free", async || listen("ada").await.status() == 200).await;
+
+    // The cache follows a row that gets another wallet or device in the same revision.
+    backend.database.sql("DELETE FROM users WHERE name = 'u4'").await;
+    let again = expect(b.create("u4").await, 201).json();
+    expect(b.put("u4", "k", "new wallet").await, 204);
+    let mut next = cluster.add_device(&code_of(&again), "next").await;
+    next.set_protection(&protection(DATA_KEY)).unwrap();
+    let (old, state) = (stored(&backend, "u4").await, hex::encode(next.save().unwrap().as_bytes()));
+    backend.database.sql(&format!("UPDATE users SET state = '\\x{state}' WHERE name = 'u4'")).await;
+    next.revoke(old.device()).await.unwrap();
+    assert_eq!(expect(b.get("u4", "k").await, 200).body, "new wallet");
+
+    // A locked row leaves no statement waiting on the connection of all users.
+    let database = &backend.database;
+    let write = async {
+        let sleeping = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'";
+        eventually("the row is locked", async || database.sql(sleeping).await == "1").await;
+        expect(a.put("u1", "k", "v").await, 204);
+        assert_eq!(database.sql("SELECT count(*) FROM pg_locks WHERE NOT granted").await, "0");
+        database
+            .sql("SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'PgSleep'")
+            .await;
+    };
+    let lock = "DO $$ BEGIN PERFORM FROM users WHERE name = 'u1' FOR UPDATE; PERFORM pg_sleep(600);
+        EXCEPTION WHEN query_canceled THEN END $$";
+    tokio::join!(database.sql(lock), write);
 
     // Without the database nothing is written, and replicas reconnect.
     backend.database.kill();
@@ -148,6 +187,10 @@ async fn a_user_gets_one_wallet_despite_races_and_crashes() {
     cluster.kill(0);
     let (died, stalled) = (spawn_create(&a, "bob"), spawn_create(&b, "eve"));
     let drafts = [stored(&backend, "bob").await, stored(&backend, "eve").await];
+    // This draft gets another key in the same revision, as after a lost update.
+    let rekeyed = spawn_create(&b, "fay");
+    stored(&backend, "fay").await;
+    backend.database.sql("UPDATE users SET key_id = 'other' WHERE name = 'fay'").await;
     backend.restart(0).await;
     backend.signal(1, Signal::STOP);
     cluster.start_node(0).await;
@@ -157,6 +200,8 @@ async fn a_user_gets_one_wallet_despite_races_and_crashes() {
 
     assert!(died.await.unwrap().is_err());
     assert_eq!(expect(stalled.await.unwrap(), 200).json(), eve);
+    expect(rekeyed.await.unwrap(), 201);
+    expect(a.put("fay", "k", "v").await, 204);
     let client = connect(&cluster);
     client.erasure_certificate(drafts[1].wallet()).await.unwrap();
     assert_ne!(bob["wallet"], drafts[0].wallet().to_string());
@@ -180,11 +225,31 @@ async fn wallets_outlast_a_new_data_key_and_a_restore_of_the_cluster() {
     let Some((lost, mut backend, [a, b])) = start().await else { return };
     let ada = expect(a.create("ada").await, 201).json();
     expect(a.create("bob").await, 201);
+    expect(a.create("draft").await, 201);
+    backend.database.sql("UPDATE users SET is_created = false WHERE name = 'draft'").await;
+    let code = code_of(&expect(a.create("erased").await, 201).json());
+    lost.add_device(&code, "phone").await.ownership().erase(&code).await.unwrap();
+    let code = code_of(&expect(a.create("revoked").await, 201).json());
+    let device = stored(&backend, "revoked").await.device();
+    lost.add_device(&code, "phone").await.revoke(device).await.unwrap();
 
     backend.set_data_keys(&[NEW_KEY, DATA_KEY]);
     backend.restart_all().await;
     expect(a.put("ada", "k", "old key").await, 204);
+    backend.database.sql("CREATE TABLE standby AS SELECT * FROM users WHERE name = 'bob'").await;
     backend.run("rotate-key").await.succeeded();
+
+    // A failover loses the rotation of one row, whose next revision then has the old key.
+    expect(a.put("bob", "k", "new key").await, 204);
+    let failover = "DELETE FROM users WHERE name = 'bob'; INSERT INTO users SELECT * FROM standby";
+    backend.database.sql(failover).await;
+    expect(send(a.request(Method::DELETE, "bob/recovery-code")).await, 204);
+    expect(a.put("bob", "k", "old key").await, 204);
+    assert_eq!(stored(&backend, "bob").await.seq(), 3);
+    expect(b.get("bob", "k").await, 200);
+    backend.run("rotate-key").await.succeeded();
+
+    expect(a.create("draft").await, 201);
     expect(a.put("ada", "k", "in the backup").await, 204);
     backend.set_data_keys(&[DATA_KEY]);
     backend.restart(1).await;
@@ -193,6 +258,10 @@ async fn wallets_outlast_a_new_data_key_and_a_restore_of_the_cluster() {
     backend.restart(1).await;
     assert_eq!(expect(b.get("ada", "k").await, 200).body, "in the backup");
     assert_eq!(expect(b.create("ada").await, 200).json(), ada);
+    expect(b.put("draft", "k", "v").await, 204);
+    for user in ["erased", "revoked"] {
+        expect(b.get(user, "k").await, 409);
+    }
 
     lost.back_up().await;
     expect(a.put("ada", "k", "after the backup").await, 204);
@@ -209,8 +278,9 @@ async fn wallets_outlast_a_new_data_key_and_a_restore_of_the_cluster() {
 
     let accepted = backend.run("accept-restore").await;
 
-    let named = accepted.out.lines().map(|line| line.split(' ').next().unwrap());
-    assert_eq!(Vec::from_iter(named), ["\"ada\"", "\"eve\""], "{accepted:?}");
+    let named = accepted.out.lines().map(|line| line.split(':').next().unwrap().replace('"', ""));
+    let expected = ["ada lost changes", "erased skipped", "eve lost changes", "revoked skipped"];
+    assert_eq!(Vec::from_iter(named), expected, "{accepted:?}");
     accepted.succeeded();
     assert_eq!(expect(a.get("ada", "k").await, 200).body, "in the backup");
     for user in ["ada", "eve"] {

@@ -37,8 +37,11 @@ pub(crate) async fn create(
 }
 
 async fn has_arrived(wallets: &Wallets, draft: &User) -> Result<bool, Failure> {
-    // A rotation of the data key leaves drafts behind.
-    let Ok(key) = wallets.keys.find(&draft.key_id) else { return Ok(false) };
+    // A rotation skips drafts, so one that is confirmed later must have the first key.
+    let key = wallets.keys.first();
+    if draft.key_id != key.id {
+        return Ok(false);
+    }
     match wallets.cluster.load(&draft.state, &key.protection()).await {
         Ok(_) => Ok(true),
         Err(ClientError::Refused(Refusal::NotActive(_))) => Ok(false),

@@ -11,8 +11,12 @@ use tokio_postgres::{Client, Config, NoTls, Row, types::ToSql};
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 
+/// The connection runs its statements in order, so one that waits delays all users.
+const SESSION: &str = "SET lock_timeout = '250ms'; SET statement_timeout = '2s'";
+
 /// The lock lets replicas start at the same time.
 const SCHEMA: &str = "
+    SET LOCAL lock_timeout = 0;
     SELECT pg_advisory_xact_lock(hashtext('users'));
     CREATE TABLE IF NOT EXISTS users (
         name       text PRIMARY KEY,
@@ -70,10 +74,12 @@ impl Database {
     }
 
     /// Stores a state of a created wallet, unless the stored one is newer. Returns `false` if the row was replaced.
+    /// Revisions repeat after the database has lost an update, so the key must match too.
     pub(crate) async fn advance(&self, user: &User, state: &SavedState) -> Result<bool> {
         let sql = "UPDATE users SET state = GREATEST(state, $3), is_created = true
-            WHERE name = $1 AND revision = $2 RETURNING name";
-        Ok(self.query(sql, &[&user.name, &user.revision, &state.as_bytes()]).await?.is_some())
+            WHERE name = $1 AND revision = $2 AND key_id = $4 RETURNING name";
+        let User { name, revision, key_id, .. } = user;
+        Ok(self.query(sql, &[name, revision, &state.as_bytes(), key_id]).await?.is_some())
     }
 
     /// Returns `false` if the user has no wallet. The new revision keeps a rotation from storing the code again.
@@ -106,6 +112,7 @@ impl Database {
         }
         let (client, driver) = self.config.connect(NoTls).await?;
         tokio::spawn(driver);
+        client.batch_execute(SESSION).await?;
         Ok(connection.insert(Arc::new(client)).clone())
     }
 }

@@ -105,8 +105,9 @@ async fn serve(
     println!("listening at http://{}", listener.local_addr()?);
 
     let stopping = CancellationToken::new();
+    let streams = Default::default();
     let service =
-        routes::Service { wallets, token, registration_token, stopping: stopping.clone() };
+        routes::Service { wallets, token, registration_token, streams, stopping: stopping.clone() };
     let server = axum::serve(listener, routes::router(service))
         .with_graceful_shutdown(stopping.clone().cancelled_owned());
     let server = tokio::spawn(server.into_future());

@@ -1,7 +1,7 @@
 //! Commands that replace the rows of all users, while the replicas keep running. Both can be repeated.
 
 use anyhow::{Context, Result, ensure};
-use client::ClientError;
+use client::{ClientError, Refusal};
 
 use crate::{database::User, wallets::Wallets};
 
@@ -30,35 +30,35 @@ pub(crate) async fn for_all(
     Ok(())
 }
 
+/// Needs no cluster, so it also covers wallets that refuse the back end.
 pub(crate) async fn rotate_key(wallets: &Wallets, user: User) -> Result<Option<User>> {
     let (old, new) = (wallets.keys.find(&user.key_id)?, wallets.keys.first());
     if old.id == new.id {
         return Ok(None);
     }
-    let wallet = wallets.cluster.load(&user.state, &old.protection()).await?;
-    wallet.offline(|wallet| wallet.set_protection(&new.protection()))?;
+    let state = user.state.with_protection(&old.protection(), &new.protection())?;
     let encrypt = |code: &[u8]| new.encrypt_code(&user.name, &old.decrypt_code(&user.name, code)?);
     let code = user.code.as_deref().map(encrypt).transpose()?;
-    Ok(Some(User { key_id: new.id.clone(), state: wallet.save()?, code, ..user }))
+    Ok(Some(User { key_id: new.id.clone(), state, code, ..user }))
 }
 
 /// Also replaces the rows that the cluster agrees with, because a replica may have seen a head that it did not store.
 pub(crate) async fn accept_restore(wallets: &Wallets, user: User) -> Result<Option<User>> {
     let protection = wallets.keys.find(&user.key_id)?.protection();
-    let is_lost = |error: &ClientError| matches!(error.code(), "rollback" | "fork");
-    let state = match wallets.cluster.load(&user.state, &protection).await {
-        Err(error) if is_lost(&error) => {
-            let state =
-                wallets.cluster.load(&user.state.without_head(), &protection).await?.save()?;
-            println!(
-                "{:?} lost changes: head {} is now {}",
-                user.name,
-                user.state.seq(),
-                state.seq()
-            );
-            state
+    let mut loaded = wallets.cluster.load(&user.state, &protection).await;
+    let is_lost = loaded.as_ref().is_err_and(|error| matches!(error.code(), "rollback" | "fork"));
+    if is_lost {
+        loaded = wallets.cluster.load(&user.state.without_head(), &protection).await;
+    }
+    let state = match loaded {
+        Err(error @ ClientError::Refused(Refusal::NotActive(_) | Refusal::Erased)) => {
+            println!("{:?} skipped: {}", user.name, error.code());
+            return Ok(None);
         }
         loaded => loaded?.save()?,
     };
+    if is_lost {
+        println!("{:?} lost changes: head {} is now {}", user.name, user.state.seq(), state.seq());
+    }
     Ok(Some(User { state, ..user }))
 }

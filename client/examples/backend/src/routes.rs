@@ -1,6 +1,6 @@
 //! The HTTP interface. A caller with the bearer token may act for every user.
 
-use std::{convert::Infallible, sync::Arc};
+use std::{collections::HashMap, convert::Infallible, sync::Arc};
 
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 use axum::body::Bytes;
@@ -14,17 +14,22 @@ use axum::{Json, Router, routing};
 use client::{ClientError, Event, Record, Transaction};
 use futures::StreamExt;
 use serde_json::json;
+use tokio::sync::{Mutex, Semaphore};
 use tokio_util::sync::CancellationToken;
 
 use crate::{creation, failure::Failure, wallets::Wallets};
 
 const BODY_MAX: usize = 1 << 20;
 const USER_MAX: usize = 200;
+/// Streams of one user on this replica. A node allows all replicas together 16 watches and pulls of a wallet.
+const STREAMS_MAX: usize = 4;
 
 pub(crate) struct Service {
     pub(crate) wallets: Wallets,
     pub(crate) token: String,
     pub(crate) registration_token: String,
+    /// By user. Each stream of events holds a permit.
+    pub(crate) streams: Mutex<HashMap<String, Arc<Semaphore>>>,
     /// Ends the streams of events, which would delay a stop forever.
     pub(crate) stopping: CancellationToken,
 }
@@ -94,7 +99,7 @@ async fn put(
     body: Bytes,
 ) -> Answer {
     let write = |tx: &Transaction| {
-        let seq = check_if_match(tx, &headers)?;
+        let seq = check_if_match(tx, &name, &headers)?;
         if tx.get(&name)?.is_some_and(|record| *record.body == *body) {
             return Ok(seq);
         }
@@ -109,7 +114,7 @@ async fn delete(
     Path((user, name)): Path<(String, String)>,
     headers: HeaderMap,
 ) -> Answer {
-    let write = |tx: &Transaction| Ok((check_if_match(tx, &headers)?, tx.delete(&name)?));
+    let write = |tx: &Transaction| Ok((check_if_match(tx, &name, &headers)?, tx.delete(&name)?));
     Ok(match service.wallets.transact(&user, write).await? {
         (seq, true) => with_etag(seq + 1, StatusCode::NO_CONTENT),
         (seq, false) => with_etag(seq, Failure::no_record()),
@@ -117,10 +122,22 @@ async fn delete(
 }
 
 async fn events(State(service): Shared, Path(user): Path<String>) -> Answer {
+    let permit = {
+        let mut streams = service.streams.lock().await;
+        streams.retain(|_, permits| permits.available_permits() < STREAMS_MAX);
+        let permits = streams.entry(user.clone()).or_insert(Semaphore::new(STREAMS_MAX).into());
+        permits.clone().try_acquire_owned().map_err(|_| {
+            let message = format!("this user has {STREAMS_MAX} streams of events; close one");
+            Failure::new(StatusCode::TOO_MANY_REQUESTS, "too_many_streams", message)
+        })?
+    };
     let (user, wallet) = service.wallets.open(&user).await?;
     let watch = wallet.watch().take_until(service.stopping.clone().cancelled_owned());
     service.wallets.store(&user, &wallet).await;
-    let events = watch.map(|event| Ok::<_, Infallible>(describe(event)));
+    let events = watch.map(move |event| {
+        let _held = &permit;
+        Ok::<_, Infallible>(describe(event))
+    });
     Ok(Sse::new(events).keep_alive(KeepAlive::default()).into_response())
 }
 
@@ -137,10 +154,15 @@ fn describe(event: Result<Event, ClientError>) -> sse::Event {
     sse::Event::default().event(name).data(data.to_string())
 }
 
-/// Returns the sequence number that the transaction reads, unless the caller expects another one.
-fn check_if_match(tx: &Transaction, headers: &HeaderMap) -> Result<u64, Failure> {
+/// Returns the sequence number that the transaction reads, unless the caller expects another one. `*` expects
+/// only that the record exists.
+fn check_if_match(tx: &Transaction, name: &str, headers: &HeaderMap) -> Result<u64, Failure> {
     let seq = tx.seq()?;
-    if headers.get(IF_MATCH).is_some_and(|expected| *expected != etag(seq)) {
+    let is_met = match headers.get(IF_MATCH) {
+        Some(expected) if expected == "*" => tx.get(name)?.is_some(),
+        expected => expected.is_none_or(|expected| *expected == etag(seq)),
+    };
+    if !is_met {
         let message = format!("the wallet's ETag is {}; read the record again", etag(seq));
         return Err(Failure::new(StatusCode::PRECONDITION_FAILED, "precondition", message));
     }

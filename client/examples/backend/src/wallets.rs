@@ -6,7 +6,7 @@
 use std::{num::NonZeroUsize, sync::Arc};
 
 use axum::http::StatusCode;
-use client::{Client, SharedWallet, Transaction, TransactionError};
+use client::{Client, MemberId, SharedWallet, Transaction, TransactionError, WalletId};
 use lru::LruCache;
 use tokio::sync::{Mutex, OnceCell};
 
@@ -15,13 +15,15 @@ use crate::{failure::Failure, keys::DataKeys};
 
 /// Concurrent requests of one user share one `load`.
 type Slot = Arc<OnceCell<SharedWallet>>;
+/// Wallet, device, data key and revision. Revisions repeat after a row was deleted, or the database lost an update.
+type CacheKey = (WalletId, MemberId, String, i64);
 
 pub(crate) struct Wallets {
     pub(crate) cluster: Client,
     pub(crate) database: Database,
     pub(crate) keys: DataKeys,
-    /// By name and revision. An evicted wallet closes when its last request ends.
-    open: Mutex<LruCache<(String, i64), Slot>>,
+    /// An evicted wallet closes when its last request ends.
+    open: Mutex<LruCache<CacheKey, Slot>>,
 }
 
 impl Wallets {
@@ -39,7 +41,7 @@ impl Wallets {
         let user = self.database.get(name).await?.filter(|user| user.is_created);
         let user = user.ok_or_else(Failure::no_user)?;
         let protection = self.keys.find(&user.key_id)?.protection();
-        let id = (user.name.clone(), user.revision);
+        let id = (user.state.wallet(), user.state.device(), user.key_id.clone(), user.revision);
         let slot = self.open.lock().await.get_or_insert(id, Slot::default).clone();
         let wallet = slot.get_or_try_init(|| self.cluster.load(&user.state, &protection)).await?;
         wallet.require(&user.state).await?;
