@@ -5,14 +5,17 @@
 
 #![allow(clippy::expect_used, clippy::unwrap_used, clippy::panic, missing_docs, reason = "tests")]
 
+pub mod backend;
 mod backups;
 pub mod certificates;
 mod cluster;
 pub mod collector;
 pub mod damage;
+pub mod grpc_web;
 pub mod http;
 mod operator;
 mod plan;
+pub mod postgres;
 pub mod s3;
 pub mod tools;
 pub mod vault;
@@ -37,5 +40,13 @@ pub const GROUP: u32 = 2;
 mod readme {}
 
 #[cfg(doctest)]
+#[doc = include_str!("../../client/README.md")]
+mod client_readme {}
+
+#[cfg(doctest)]
 #[doc = include_str!("../../docs/sdk.md")]
 mod sdk {}
+
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/back-ends.md")]
+mod back_ends {}

@@ -66,7 +66,9 @@ fn with_cause(refused: &FollowRefused) -> String {
         FollowRefused::Link { why, .. } => format!("{refused}: {why}"),
         FollowRefused::BodyFormat { error, .. } => format!("{refused}: {error}"),
         FollowRefused::Rollback { .. } => {
-            format!("{refused}; if its operator has restored a backup, heal the wallet from this device")
+            format!(
+                "{refused}; if its operator has restored a backup, heal the wallet from this device"
+            )
         }
         FollowRefused::Fork => {
             format!(
