@@ -40,12 +40,21 @@ target=$(rustc -vV | awk '/^host:/ { print $2 }')
 compiler=$(g++ -dumpfullversion)
 rocksdb="$cache/librocksdb-$version-$features-$target-gcc$compiler"
 
-# RocksDB's 340 sources share their headers, so 24 sources at a time compile several times as fast. RocksDB keeps its
-# sources fit for that. Code that no request runs, such as utilities and options, is optimised less.
+# Features of RocksDB that Holdfast does not call. If the linker misses a symbol of RocksDB, take its source off this list.
+unused='^(tools/|test_util/transaction|db/(repair|experimental)|table/sst_file_dumper|utilities/(agg_merge|backup|blob_db'
+unused+='|cache_dump|checkpoint|copy_engine|debug|env_mirror|fault_injection|leveldb|memory|option|persistent_cache'
+unused+='|secondary_index|simulator|sorted_run|transactions/[^s]|types_util))'
+# Code in which nodes spend little time, and which is optimised less.
+cold='^(utilities|trace_replay|options|logging|env/(mock|env_|fs_remap|fs_on|file_system_tracer)'
+cold+='|db/(blob|db_impl|wide|compaction/compaction_(picker|service)|external|import|internal_stats|version_(builder|edit))'
+cold+='|table/(plain|cuckoo|adaptive|sst_file|external))'
+
+# RocksDB's sources share their headers, so 24 sources at a time compile several times as fast. RocksDB keeps its
+# sources fit for that.
 join_sources() {
     local list=$1/rocksdb_lib_sources.txt
-    grep -v '^util/build_version.cc' "$list" | awk -v directory="$1/rocksdb" '{
-        kind = /^(utilities|tools|trace_replay|options|logging|db\/(blob|db_impl|wide)|table\/(plain|cuckoo|adaptive))/ ? "cold" : "hot"
+    grep -Ev "^util/build_version.cc|$unused" "$list" | awk -v directory="$1/rocksdb" -v cold="$cold" '{
+        kind = $1 ~ cold ? "cold" : "hot"
         joined = sprintf("%s_%02d.cc", kind, int(count[kind] / 24))
         count[kind] += 1
         printf "#include \"%s\"\n", $1 >(directory "/" joined)
@@ -54,6 +63,9 @@ join_sources() {
     mv "$list.joined" "$list"
     cat >"$1/c++" <<'EOF'
 #!/bin/sh
+# The compiler collects its garbage less often, and faults fewer pages.
+export GLIBC_TUNABLES=glibc.malloc.hugetlb=1
+set -- "$@" --param ggc-min-heapsize=1000000
 case " $* " in *cold_*) exec g++ "$@" -O1 ;; esac
 exec g++ "$@"
 EOF
@@ -96,7 +108,7 @@ librocksdb-sys = { path = "librocksdb-sys" }
 EOF
     # Hardware checksums; every x86-64 server since 2010 has them.
     case "$target" in x86_64-*) flags="-Ctarget-feature=+sse4.2,+pclmulqdq" ;; esac
-    say "compiling RocksDB ${version#*+} once, about 5 minutes on two cores, into $rocksdb"
+    say "compiling RocksDB ${version#*+} once, about 6 minutes on two cores, into $rocksdb"
     show_progress "$work" 9>&- &
     trap "kill $!; rm -rf '$work'" EXIT
     (cd "$work" && CXX="$work/librocksdb-sys/c++" LIBCLANG_PATH="$libclang" RUSTFLAGS="$flags" \
