@@ -4,6 +4,10 @@
 export type ErrorClass = "refused" | "usage" | "unavailable" | "integrity";
 
 export class HoldfastError extends Error {
+  static {
+    this.prototype.name = "HoldfastError";
+  }
+
   readonly class: ErrorClass;
   /** Stable, such as `no_such_record` or `member_inactive`. */
   readonly code: string;
@@ -18,6 +22,10 @@ export class HoldfastError extends Error {
 
 /** From the class `Wallet`: a refusal by the cluster with its code, or `unavailable` if no node answered in time. */
 export class ClusterError extends HoldfastError {
+  static {
+    this.prototype.name = "ClusterError";
+  }
+
   constructor(code: string, message: string) {
     super(code === "unavailable" ? code : "refused", code, message);
   }

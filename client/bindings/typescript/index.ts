@@ -39,10 +39,18 @@ SharedWallet.prototype.transact = async function <T>(
   return last;
 };
 
-Watch.prototype[Symbol.asyncIterator] = async function* (this: Watch) {
+async function* eventsOf(watch: Watch): AsyncGenerator<Event, void> {
   try {
-    for (let event; (event = await this.next()); ) yield event;
+    for (let event; (event = await watch.next()); ) yield event;
   } finally {
-    await this.close();
+    await watch.close();
   }
+}
+
+Watch.prototype[Symbol.asyncIterator] = function (this: Watch) {
+  const events = eventsOf(this);
+  const finish = events.return.bind(events);
+  // A generator returns only after a pending `next`, which closing the watch ends.
+  events.return = (value) => this.close().then(() => finish(value));
+  return events;
 };

@@ -16,6 +16,11 @@ export function handleOf(value: object): Handle | undefined {
   return handles.get(value)?.duplicate();
 }
 
+/** Unlike `instanceof`, this accepts a `Uint8Array` of another realm, as in Jest or a frame. */
+export function isBytes(value: unknown): boolean {
+  return ArrayBuffer.isView(value) && Object.prototype.toString.call(value) === "[object Uint8Array]";
+}
+
 /** Whether a value is an object, and no array, map, buffer or promise. */
 export function isOrdinary(value: unknown): boolean {
   return Object.prototype.toString.call(value) === "[object Object]";

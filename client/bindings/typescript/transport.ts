@@ -11,8 +11,8 @@ const TRAILERS_MAX_BYTES = 64 << 10;
 /** Returns the endpoint as `https://HOST:PORT`. The client reports why anything else is invalid. */
 export function withPort(endpoint: string): string {
   try {
-    const { protocol, hostname, port } = new URL(endpoint);
-    return protocol === "https:" ? `https://${hostname}:${port || 443}` : endpoint;
+    const { href, host, hostname, port } = new URL(endpoint);
+    return href === `https://${host}/` ? `https://${hostname}:${port || 443}` : endpoint;
   } catch {
     return endpoint;
   }

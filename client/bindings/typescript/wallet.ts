@@ -21,6 +21,15 @@ function throwAsClusterError(error: unknown): never {
   throw new ClusterError(error.code === "no_wallet_for_code" ? "denied" : error.code, error.message);
 }
 
+/** Programs of earlier releases may give endpoints with a path, which this class ignores. The client checks the rest. */
+function origins(endpoints: string[]): string[] {
+  try {
+    return endpoints.map((endpoint) => (endpoint.startsWith("https://") ? new URL(endpoint).origin : endpoint));
+  } catch {
+    return endpoints;
+  }
+}
+
 /** A wallet in memory. Changes work offline, and `sync` sends them. `SharedWallet` has more features. */
 export class Wallet {
   readonly #wallet: MemoryWallet;
@@ -37,22 +46,26 @@ export class Wallet {
     options: { registrationToken?: string; region?: number } = {},
   ): Promise<Wallet> {
     if (!isOrdinary(options)) throw new TypeError("Wallet.create: options must be an object");
-    const { registrationToken = "", region = 0 } = options;
+    const { registrationToken = "", region = 0, ...others } = options;
+    const [unknown] = Object.keys(others);
+    if (unknown !== undefined) {
+      throw new TypeError(`Wallet.create: options.${unknown} must be one of the properties registrationToken, region`);
+    }
     await init();
-    const given = { endpoints, deviceName, showCode, registrationToken, region };
+    const given = { endpoints: origins(endpoints), deviceName, showCode, registrationToken, region };
     return new Wallet(await core().MemoryWallet.create(given).catch(throwAsClusterError));
   }
 
   /** Adds this device with the recovery code. The other devices stay. */
   static async addDevice(endpoints: string[], deviceName: string, recoveryCode: string): Promise<Wallet> {
     await init();
-    const given = { endpoints, deviceName, recoveryCode };
+    const given = { endpoints: origins(endpoints), deviceName, recoveryCode };
     return new Wallet(await core().MemoryWallet.addDevice(given).catch(throwAsClusterError));
   }
 
   /** Continues from the result of `save`. Works offline. */
   static load(endpoints: string[], saved: Uint8Array): Wallet {
-    return new Wallet(core().MemoryWallet.load({ endpoints, saved }));
+    return new Wallet(core().MemoryWallet.load({ endpoints: origins(endpoints), saved }));
   }
 
   /** The device's keys, records and unsent changes. The keys are unencrypted, so store this as you would a private key. */
@@ -61,6 +74,9 @@ export class Wallet {
   }
 
   put(name: string, content: Uint8Array | string): void {
+    if (typeof content === "string" && /\p{Surrogate}/u.test(content)) {
+      throw new TypeError("Wallet.put: content must be a string without lone surrogates");
+    }
     this.#wallet.put({ name, content: typeof content === "string" ? new TextEncoder().encode(content) : content });
   }
 

@@ -2,8 +2,9 @@
 import assert from "node:assert/strict";
 import { createECDH, generateKeyPairSync, randomBytes, sign } from "node:crypto";
 import { afterEach, test } from "node:test";
+import { runInNewContext } from "node:vm";
 import * as holdfast from "holdfast";
-import { checkStore, Cluster, HoldfastError, Protection, Storage } from "holdfast";
+import { checkStore, Cluster, HoldfastError, Protection, Storage, Wallet } from "holdfast";
 
 const [endpoints, realFetch] = [process.argv[2].split(","), fetch];
 const cluster = new Cluster({ endpoints });
@@ -35,11 +36,38 @@ test("every method refuses arguments of a wrong type", async () => {
     [{ body }, "record.name must be a string"],
     [{ name: "a", body, fields: new Map([["b", "c"]]) }, "record.fields must be an object"],
     [{ name: "a", body, sharing: { policy: "synced", devices: [1] } }, "record.sharing.devices[0] must be a string"],
+    [{ name: "a", body: new Int8Array(1) }, "record.body must be a Uint8Array"],
+    [{ name: "a", body, shareing: {} }, "record.shareing must be one of the properties name, body, kind, fields, policy, sharing"],
+    [{ name: "a\ud800", body }, "record.name must be a string without lone surrogates"],
+    [{ name: "a", body, fields: { "\udc00": "b" } }, "record.fields.keys()[0] must be a string without lone surrogates"],
   ]) {
     await assert.rejects(wallet.put(wrong), { name: "TypeError", message: `SharedWallet.put: ${message}` });
   }
   await assert.rejects(cluster.open(key, key), /storage must be an instance of Storage/);
+  for (const keep of [{}, { All: true }, { devices: [wallet.device()] }, { all: false, devices: [wallet.device()] }]) {
+    await assert.rejects(recovery.run(Storage.memory(), key, { deviceName: "second", keep }), TypeError);
+  }
+  await assert.rejects(Wallet.create(endpoints, "first", () => {}, { Region: 1 }), { name: "TypeError", message: /options.Region/ });
+  await wallet.pull();
   assert.deepEqual(wallet.list(), []);
+});
+
+test("any well-formed name and the bytes of another realm are accepted", async () => {
+  const [wallet] = await create();
+
+  await wallet.put({ name: "\ufffd😀", body: runInNewContext("Uint8Array.of(97, 98, 99).subarray(1)") });
+
+  assert.equal(text(wallet.get("\ufffd😀")), "bc");
+});
+
+test("`Cluster` refuses an endpoint with a path, and `Wallet` ignores the path", async () => {
+  const withPath = endpoints.map((endpoint) => `${endpoint}/api`);
+  assert.throws(() => new Cluster({ endpoints: withPath }), { name: "HoldfastError", class: "usage", message: /a path/ });
+
+  const wallet = await Wallet.create(withPath, "first", () => {});
+
+  await Wallet.load(withPath, wallet.save()).sync();
+  assert.throws(() => wallet.put("a", "\ud800"), { name: "TypeError", message: /lone surrogates/ });
 });
 
 test("replicas of one device count together in transactions", async () => {
@@ -96,6 +124,16 @@ test("a watch names changes and deletions, and leaving its loop aborts its reque
   assert.deepEqual(events, [{ changed: ["a"], deleted: [] }, { changed: [], deleted: ["a"] }]);
   assert.ok(requests.length > 0);
   await Promise.all(requests.map((signal) => signal.aborted || new Promise((done) => (signal.onabort = done))));
+});
+
+test("the iterator of a watch returns while `next` is pending", { timeout: 30_000 }, async () => {
+  const [wallet] = await create();
+  const isWaiting = new Promise((done) => (globalThis.fetch = () => (done(), new Promise(() => {}))));
+  const events = wallet.watch()[Symbol.asyncIterator]();
+  const pending = events.next();
+  await isWaiting;
+
+  assert.deepEqual([(await events.return()).done, (await pending).done], [true, true]);
 });
 
 test("a signal stops a call, and `close` ends watches and all later calls", async () => {
@@ -176,13 +214,15 @@ test("a passphrase recovers a wallet, and a code that was not shown never become
   const passphrase = holdfast.proposePassphrase();
   let handle;
   await wallet.setPassphrase(code, passphrase, (shown) => (handle = shown));
-  for (const display of [() => assert.fail("no screen"), async () => {}]) {
+  // The test runner fails on an unhandled rejection.
+  const fail = () => assert.fail("no screen");
+  for (const display of [fail, async () => {}, async () => fail(), runInNewContext("async () => {}")]) {
     await assert.rejects(wallet.renewCode(cluster.recovery(code), { all: true }, display), { code: "callback_failed" });
   }
   assert.equal((await wallet.push()).commits, 0);
 
   const access = await cluster.passphraseAccess(handle, passphrase);
-  const recovered = await access.run(Storage.memory(), key, { deviceName: "second", keep: {} });
+  const recovered = await access.run(Storage.memory(), key, { deviceName: "second", keep: { all: false } });
 
   assert.equal(recovered.id(), wallet.id());
   assert.ok((await recovered.history()).length > 1);

@@ -53,7 +53,13 @@ fn record(name: &str, fields: &[Field]) -> String {
     let writes = each(fields, |Field { name, .. }| {
         format!("({:?}, self.{name}.to_js()),", name.to_lower_camel_case())
     });
-    let from_js = format!("let given = Fields::new(value, path)?; Ok(Self {{ {reads} }})");
+    // If all fields are required, a misspelt one fails as missing. So a store may return a `RowChange` as a `Row`.
+    let mut check = String::new();
+    if fields.iter().any(|field| field.default.is_some() || split(&field.ty).0 == "Option") {
+        let keys = each(fields, |field| format!("{:?},", field.name.to_lower_camel_case()));
+        check = format!("given.allow_only(&[{keys}])?;");
+    }
+    let from_js = format!("let given = Fields::new(value, path)?; {check} Ok(Self {{ {reads} }})");
     conversions(name, &from_js, &format!("object([{writes}])"))
 }
 

@@ -31,11 +31,16 @@ impl Callback {
         name: &str,
         arguments: Vec<JsValue>,
     ) -> Result<T, CallbackError> {
-        let value =
-            self.apply(name, arguments).and_then(|value| match value.has_type::<Promise>() {
-                true => Err(wrong_type(&format!("`{name}`"), "synchronous").into()),
-                false => Ok(value),
-            });
+        let value = self.apply(name, arguments).and_then(|value| {
+            // `instanceof` would miss a promise of another realm.
+            if !value.is_object() || !Reflect::get(&value, &"then".into())?.is_function() {
+                return Ok(value);
+            }
+            // The future handles a rejection, which would otherwise end Node.js.
+            let promise: Promise = Promise::resolve(&value);
+            drop(JsFuture::from(promise));
+            Err(wrong_type(&format!("`{name}`"), "synchronous").into())
+        });
         convert(name, value)
     }
 

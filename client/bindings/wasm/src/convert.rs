@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use ffi::error::SdkError;
-use js_sys::{Array, Object, Reflect, TypeError, Uint8Array};
+use js_sys::{Array, JsString, Object, Reflect, TypeError, Uint8Array};
 use wasm_bindgen::prelude::*;
 
 pub(crate) type Result<T, E = Thrown> = std::result::Result<T, E>;
@@ -27,6 +27,9 @@ extern "C" {
 
     #[wasm_bindgen(js_name = isOrdinary)]
     fn is_ordinary(value: &JsValue) -> bool;
+
+    #[wasm_bindgen(js_name = isBytes)]
+    fn is_bytes(value: &JsValue) -> bool;
 }
 
 /// An exception for JavaScript.
@@ -92,6 +95,20 @@ impl Fields {
         Self { object, prefix: format!("{function}: ") }
     }
 
+    /// Otherwise a misspelt property would leave the intended one at its default.
+    pub(crate) fn allow_only(&self, known: &[&str]) -> Result<()> {
+        let Some(key) = self.keys()?.into_iter().find(|key| !known.contains(&key.as_str())) else {
+            return Ok(());
+        };
+        let expected = format!("one of the properties {}", known.join(", "));
+        Err(wrong_type(&format!("{}{key}", self.prefix), &expected))
+    }
+
+    fn keys(&self) -> Result<Vec<String>> {
+        let keys = Object::keys(self.object.unchecked_ref::<Object>());
+        Vec::from_js(keys.into(), &format!("{}keys()", self.prefix))
+    }
+
     pub(crate) fn get<T: FromJs>(&self, key: &str) -> Result<T> {
         let value = Reflect::get(&self.object, &key.into()).map_err(Thrown)?;
         T::from_js(value, &format!("{}{key}", self.prefix))
@@ -126,7 +143,6 @@ primitives! {
     JsValue: "anything", |value: &JsValue| Some(value.clone()), |value| value;
     (): "anything", |_| Some(()), |()| JsValue::UNDEFINED;
     bool: "a boolean", JsValue::as_bool, JsValue::from;
-    String: "a string", JsValue::as_string, JsValue::from;
     u32: "an integer from 0 to 2^32 - 1", integer, JsValue::from;
     u64: "an integer from 0 to 2^53 - 1", integer, |number| JsValue::from(number as f64);
     i64: "an integer", integer, |number| JsValue::from(number as f64);
@@ -137,14 +153,35 @@ fn integer<T: TryFrom<i64>>(value: &JsValue) -> Option<T> {
     T::try_from(number as i64).ok()
 }
 
+impl FromJs for String {
+    fn from_js(value: JsValue, path: &str) -> Result<Self> {
+        let text = value.as_string().ok_or_else(|| wrong_type(path, "a string"))?;
+        // UTF-8 has no lone surrogates. Each becomes the replacement character, so two names would become one.
+        if text.contains(char::REPLACEMENT_CHARACTER)
+            && !value.unchecked_ref::<JsString>().is_valid_utf16()
+        {
+            return Err(wrong_type(path, "a string without lone surrogates"));
+        }
+        Ok(text)
+    }
+}
+
+impl ToJs for String {
+    fn to_js(self) -> JsValue {
+        self.into()
+    }
+}
+
 impl FromJs for u8 {
     fn from_js(value: JsValue, path: &str) -> Result<Self> {
         integer(&value).ok_or_else(|| wrong_type(path, "an integer from 0 to 255"))
     }
 
     fn list_from_js(value: JsValue, path: &str) -> Result<Vec<Self>> {
-        let bytes: Uint8Array = value.dyn_into().map_err(|_| wrong_type(path, "a Uint8Array"))?;
-        Ok(bytes.to_vec())
+        match is_bytes(&value) {
+            true => Ok(value.unchecked_ref::<Uint8Array>().to_vec()),
+            false => Err(wrong_type(path, "a Uint8Array")),
+        }
     }
 }
 
@@ -186,9 +223,8 @@ impl<T: ToJs> ToJs for Option<T> {
 impl<T: FromJs> FromJs for HashMap<String, T> {
     fn from_js(value: JsValue, path: &str) -> Result<Self> {
         let given = Fields::new(value, path)?;
-        let keys = Object::keys(given.object.unchecked_ref::<Object>());
         let entry = |key: String| given.get(&key).map(|value| (key, value));
-        keys.iter().filter_map(|key| key.as_string()).map(entry).collect()
+        given.keys()?.into_iter().map(entry).collect()
     }
 }
 
