@@ -27,7 +27,7 @@ pub(crate) fn parse_code(code: &str) -> Result<RecoveryCode> {
 /// The other devices that keep their access: all, or those with these ids.
 #[cfg_attr(not(target_family = "wasm"), derive(uniffi::Record))]
 pub struct KeptDevices {
-    #[cfg_attr(not(target_family = "wasm"), uniffi(default = false))]
+    /// If this is false, every other device that is not in `ids` is revoked.
     pub all: bool,
     #[cfg_attr(not(target_family = "wasm"), uniffi(default))]
     pub ids: Vec<String>,
