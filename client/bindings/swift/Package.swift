@@ -17,7 +17,12 @@ let package = Package(
         .target(
             name: "Holdfast",
             dependencies: ["holdfastFFI"],
-            linkerSettings: [.linkedLibrary("holdfast_ffi", .when(platforms: [.linux]))]
+            linkerSettings: [
+                .linkedLibrary("holdfast_ffi", .when(platforms: [.linux])),
+                // The library reads the system's root certificates.
+                .linkedFramework("Security", .when(platforms: [.iOS, .macOS])),
+                .linkedFramework("CoreFoundation", .when(platforms: [.iOS, .macOS])),
+            ]
         ),
     ]
 )
