@@ -14,9 +14,13 @@ Function = ast.FunctionDef | ast.AsyncFunctionDef
 INTERFACES = ["CodeDisplay", "Confirmation", "DeviceKeys", "HoldfastError", "Store"]
 # The classes of released versions, which only block.
 RELEASED = {"Wallet", "Setup", "Entry", "PartialExport", "Confirmation"}
+# The wallet is locked while these call their display.
+LOCKING = {"renew_code", "set_passphrase"}
+PATHS = {"directory", "path"}
 HEADER = f"""
 from __future__ import annotations
 
+import os
 import typing
 
 from . import _calls, _native, _objects
@@ -72,6 +76,7 @@ def parameters(function: Function) -> list[str]:
     defaults = dict(zip(reversed(arguments.args), reversed(arguments.defaults), strict=False))
     for argument in reversed(arguments.args):
         kind = type_of(argument.annotation)
+        kind += " | os.PathLike[str]" * (argument.arg in PATHS)
         text = f"{argument.arg}: {kind}" if argument.annotation else argument.arg
         if argument in defaults:
             text += " = " + ast.unparse(defaults[argument]).replace("_DEFAULT", "_native._DEFAULT")
@@ -95,8 +100,9 @@ def wrapper(function: Function, owner: str, objects: set[str], is_aio: bool) -> 
         arguments = [f"_objects.handle(self).{name}" if owner else f"_native.{name}"]
     for argument in filter(lambda argument: argument.annotation, function.args.args):
         forms = dict.fromkeys(objects, "_objects.handle({})")
-        forms |= dict.fromkeys(["CodeDisplay", "Confirmation"], "_calls.Prompt(_call, {})")
-        forms |= dict.fromkeys(["DeviceKeys", "Store"], "_calls.Service({})")
+        forms |= dict.fromkeys(["CodeDisplay", "Confirmation"], "_calls.Prompt(_call, {}" + ", self" * (name in LOCKING) + ")")
+        forms |= dict.fromkeys(["DeviceKeys", "Store"], f"_calls.Service({{}}, is_aio={is_aio})")
+        forms["str"] = "os.fspath({})" if argument.arg in PATHS else "{}"
         arguments.append(forms.get(type_of(argument.annotation), "{}").format(argument.arg))
     if is_aio:
         call = "await (_call := _calls.Async()).run" if is_async else "_calls.direct"
@@ -132,7 +138,7 @@ def main(package: Path) -> None:
     data = [node for node in classes if node.decorator_list or "enum.Enum" in map(ast.unparse, node.bases)]
     objects = [node for node in classes if "_uniffi_make_instance" in functions(node.body)]
     objects = [node for node in objects if node.name != "Interruption"]
-    free = [each for name, each in functions(tree).items() if not name.startswith(("_", "uniffi_"))]
+    free = [each for name, each in functions(tree).items() if not name.startswith(("_", "uniffi_", "stop_runtime"))]
     names = {node.name for node in objects}
 
     with (package / "_native.pyi").open("a") as file:

@@ -4,6 +4,7 @@ import asyncio
 import contextvars
 import unittest
 
+import holdfast
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
@@ -70,6 +71,19 @@ class Asyncio(Test, unittest.IsolatedAsyncioTestCase):
         with self.fails("Usage", "usage"):
             await wallet.pull()
 
+    async def test_two_waiters_of_a_watch_get_one_event_each(self):
+        async with await create() as wallet, wallet.watch() as watch:
+            waiters = [asyncio.create_task(watch.next()) for _ in range(2)]
+            (first,), (second,) = await asyncio.wait(waiters, return_when=asyncio.FIRST_COMPLETED)
+            await wallet.transact(lambda transaction: transaction.put(record("a")))
+            self.assertEqual((first.result().kind, (await second).changed), (EventKind.ONLINE, ["a"]))
+
+    async def test_blocking_calls_inside_a_loop_run_async_callbacks_elsewhere(self):
+        keystore = Keystore()
+        protection = holdfast.Protection.outside(keystore, *keystore.public)
+        holdfast.Cluster(SETTINGS).new_wallet(holdfast.Storage.memory(), protection, OPTIONS).create()
+        self.assertEqual([loop is asyncio.get_running_loop() for loop in keystore.loops], [False])
+
     async def test_cancellation_stops_a_push_and_get_never_waits_for_it(self):
         link = Link()
         wallet = await create(Cluster(link.settings, Deadlines(attempt_ms=600_000, overall_ms=600_000)))
@@ -113,9 +127,13 @@ class Asyncio(Test, unittest.IsolatedAsyncioTestCase):
             async def show(self, code):
                 pass
 
+        class Reader:
+            def show(self, code):
+                wallet.list()
+
         new = await cluster.new_wallet(Storage.memory(), KEY, OPTIONS)
         authority, wallet = cluster.recovery(new.recovery_code()), await new.create()
-        for display, error in [(BrokenDisplay(), OSError), (Unawaited(), TypeError)]:
+        for display, error in [(BrokenDisplay(), OSError), (Unawaited(), TypeError), (Reader(), holdfast.HoldfastError.Usage)]:
             with self.assertRaises(error):
                 await wallet.renew_code(authority, KeptDevices(all=True), display)
         self.assertEqual((await wallet.pull()).seq, 1)

@@ -1,8 +1,10 @@
 """The features of the client, through blocking calls."""
 
+import array
 import tempfile
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import holdfast
 from holdfast import (
@@ -54,6 +56,13 @@ class Records(Test):
         self.assertNotIn("secret", str(replica.get("a")))
         with self.fails("Usage", "used_up"):
             new.create()
+
+    def test_paths_and_memory_views_are_accepted(self):
+        numbers = array.array("I", [1, 2, 3])
+        with tempfile.TemporaryDirectory() as parent, create(cluster, Storage.directory(Path(parent, "a")))[0] as wallet:
+            wallet.put(record("a", memoryview(numbers)))
+            self.assertEqual(wallet.get("a").body, numbers.tobytes())
+            self.assertEqual(cluster.load(memoryview(wallet.save()), KEY).id(), wallet.id())
 
     def test_conflicts_are_reported_and_settled(self):
         first, code = create(cluster)
@@ -160,7 +169,9 @@ class Members(Test):
     def test_a_recovery_is_planned_and_keeps_the_named_devices(self):
         first, code = create(cluster)
         second = recover(code)
-        options = RecoverOptions(device_name="third", keep=KeptDevices(ids=[second.device()]), wallet=first.id())
+        self.assertRaises(TypeError, KeptDevices)
+        keep = KeptDevices(all=False, ids=[second.device()])
+        options = RecoverOptions(device_name="third", keep=keep, wallet=first.id())
         self.assertEqual(cluster.recovery(code).plan(Storage.memory(), KEY, options).revoked, [first.device()])
         cluster.recovery(code).run(Storage.memory(), KEY, options)
         active = [each.name for each in second.present_devices() if each.is_active and each.name]
@@ -186,6 +197,19 @@ class Callbacks(Test):
         self.assertEqual(wallet.push().commits, 0)
         wallet.renew_code(cluster.recovery(code), keep, display)
         self.assertEqual(recover(display.code).id(), wallet.id())
+
+    def test_a_display_cannot_use_its_wallet_and_a_transaction_cannot_yield(self):
+        class Reader:
+            def show(self, code):
+                wallet.save()
+
+        wallet, code = create(cluster)
+        with self.fails("Usage", "usage"):
+            wallet.renew_code(cluster.recovery(code), KeptDevices(all=True), Reader())
+        with self.fails("Usage", "usage"):
+            wallet.set_passphrase(code, holdfast.propose_passphrase(), Reader())
+        self.assertRaises(TypeError, wallet.transact, lambda transaction: (yield transaction.put(record("a"))))
+        self.assertEqual(wallet.list(), [])
 
     def test_a_display_of_the_released_wallet_may_raise_or_use_another_wallet(self):
         setup = Setup(endpoints=SETTINGS.endpoints, ca_pem=SETTINGS.ca_pem, device_name="old")

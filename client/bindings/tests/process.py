@@ -66,8 +66,8 @@ class Process(Test):
         self.assertEqual(process.exitcode, 0)
         self.assertTrue(wallet.pull().is_unchanged)
 
-    def run_script(self, script):
-        command = [sys.executable, "-c", f"import os\nfrom scene import *\n{script}", *sys.argv[1:3]]
+    def run_script(self, script, first=""):
+        command = [sys.executable, "-c", f"{first}\nimport os\nfrom scene import *\n{script}", *sys.argv[1:3]]
         done = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE_S, check=False)
         self.assertEqual((done.returncode, done.stderr), (0, ""))
         return done.stdout
@@ -79,6 +79,36 @@ class Process(Test):
     def test_a_process_and_its_child_exit_cleanly_with_an_open_watch_and_store(self):
         script = "watch = create(storage=Storage.custom(DictStore()))[0].watch()\nnext(watch)\n"
         self.assertEqual(self.run_script(script + "if os.fork(): print(os.wait()[1])"), "0\n")
+
+    def test_the_exit_waits_for_callbacks_and_ends_daemon_threads(self):
+        script = """
+import itertools
+class Busy(DictStore):
+    def write(self, changes, is_durable):
+        super().write(changes, is_durable)
+        if next(writes) == 8:
+            is_busy.set()
+def forever(call):
+    threading.Thread(target=lambda: [call() for _ in itertools.count()], daemon=True).start()
+writes, is_busy = itertools.count(), threading.Event()
+wallet = create(storage=Storage.custom(Busy()))[0]
+forever(wallet.watch().next)
+forever(wallet.list)
+forever(lambda: wallet.transact(lambda transaction: transaction.put(record("a", os.urandom(4)))))
+is_busy.wait()
+"""
+        for _ in range(3):
+            self.run_script(script)
+
+    def test_a_call_after_the_exit_has_begun_is_refused(self):
+        script = """
+def late():
+    with Test().fails("Usage", "exiting"):
+        wallet.push()
+    print("refused")
+wallet = create()[0]
+"""
+        self.assertEqual(self.run_script(script, "import atexit; atexit.register(lambda: late())"), "refused\n")
 
     def test_objects_cannot_be_pickled_and_errors_can(self):
         wallet, _ = create()

@@ -1,18 +1,32 @@
 //! The native platform: a Tokio runtime for all wallets, and callbacks through UniFFI.
 
 use std::sync::LazyLock;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use client::ClientBuilder;
 use futures::FutureExt;
-use tokio::runtime::{Builder, Runtime};
+use parking_lot::Mutex;
+use tokio::runtime::{Builder, Handle, Runtime};
 
 use crate::error::{CallbackError, Result};
 
-pub(crate) static RUNTIME: LazyLock<Runtime> = LazyLock::new(|| {
+static STARTED: Mutex<Option<Runtime>> = Mutex::new(None);
+
+pub(crate) static RUNTIME: LazyLock<Handle> = LazyLock::new(|| {
     let runtime = Builder::new_multi_thread().thread_name("holdfast").enable_all().build();
-    runtime.expect("the process can start threads")
+    STARTED.lock().insert(runtime.expect("the process can start threads")).handle().clone()
 });
+
+/// Only for the end of the process: drops all tasks, and waits for their threads. No call works afterwards.
+///
+/// Python does that, because a task that calls or frees a callback of a finalized interpreter aborts the process.
+#[uniffi::export]
+fn stop_runtime(limit_ms: u64) {
+    let Some(runtime) = STARTED.lock().take() else { return };
+    // A task that returns from a callback finds the timers gone. Tokio catches that panic, and it is no news.
+    std::panic::set_hook(Box::new(|_| {}));
+    runtime.shutdown_timeout(Duration::from_millis(limit_ms));
+}
 
 /// Runs `work` on the runtime, until it ends or the returned future is dropped.
 pub(crate) fn run<T: Send + 'static>(

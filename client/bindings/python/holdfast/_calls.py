@@ -11,7 +11,7 @@ import inspect
 import threading
 from collections.abc import Callable, Iterator
 from concurrent import futures
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from queue import SimpleQueue
 from typing import Any
 
@@ -20,6 +20,13 @@ from ._interfaces import HoldfastError
 
 Function = Callable[..., Any]
 Job = tuple["futures.Future[Any]", Function, tuple[Any, ...]]
+
+locked: list[tuple[int, object]] = []
+"""Threads that run a callback, each with the wallet that stays locked until it returns."""
+
+# UniFFI takes `len` for the number of bytes, which is wrong for a `memoryview` of wider items.
+_write_bytes = _native._UniffiFfiConverterBytes.write
+_native._UniffiFfiConverterBytes.write = lambda value, buffer: _write_bytes(bytes(value), buffer)
 
 
 @contextmanager
@@ -58,12 +65,13 @@ def _expect(kind: type, value: Any) -> Any:
 
 def direct(function: Function, *arguments: Any) -> Any:
     """Makes a call that does not wait, on this thread."""
-    _process.check()
-    with _own_errors():
+    with _process.visit(), _own_errors():
         return function(*arguments)
 
 
 async def _awaited(function: Function, arguments: tuple[Any, ...]) -> Any:
+    if _process.is_stopped:
+        raise asyncio.CancelledError
     with _own_errors():
         return await function(*arguments)
 
@@ -101,6 +109,7 @@ class Call:
 
     def _result(self, work: futures.Future[Any]) -> Any:
         try:
+            _process.check()
             if self.errors:
                 raise self.errors.pop()
             return work.result()
@@ -219,12 +228,19 @@ async def until_done(work: futures.Future[Any]) -> None:
 class Prompt:
     """A `CodeDisplay` or a `Confirmation`."""
 
-    def __init__(self, call: Call, user: Any) -> None:
-        self._call, self._user = call, user
+    def __init__(self, call: Call, user: Any, locked_wallet: object = None) -> None:
+        self._call, self._user, self._locked_wallet = call, user, locked_wallet
 
     def show(self, code: str) -> None:
         with _as_callback():
-            self._call.answer(self._user.show, code)
+            self._call.answer(self._show, code)
+
+    def _show(self, code: str) -> None:
+        locked.append(entry := (threading.get_ident(), self._locked_wallet))
+        try:
+            _plain(self._user.show, code)
+        finally:
+            locked.remove(entry)
 
     def confirm(self, *arguments: Any) -> bool:
         with _as_callback():
@@ -235,6 +251,8 @@ class Body:
     """The function of a transaction. Keeps the result of its last attempt."""
 
     def __init__(self, call: Call, function: Function, wrap: Function) -> None:
+        if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
+            raise TypeError("the function of a transaction cannot be a generator: return a list instead")
         self._call, self._function, self._wrap = call, function, wrap
         self.result: Any = None
 
@@ -244,14 +262,15 @@ class Body:
 
 
 class Service:
-    """A `Store` or `DeviceKeys`. Its `async` methods run on the event loop in which it was passed."""
+    """A `Store` or `DeviceKeys`. Its `async` methods run on the loop that passed it to `aio`, or on the library's."""
 
-    def __init__(self, service: Any) -> None:
+    def __init__(self, service: Any, is_aio: bool) -> None:
         self._service = service
-        try:
-            self._loop: asyncio.AbstractEventLoop | None = asyncio.get_running_loop()
-        except RuntimeError:
-            self._loop = None
+        self._loop: asyncio.AbstractEventLoop | None = None
+        # A blocking call would stop the loop that has to answer it.
+        if is_aio:
+            with suppress(RuntimeError):
+                self._loop = asyncio.get_running_loop()
 
     async def _call(self, name: str, kind: type, *arguments: Any) -> Any:
         result: Any = None

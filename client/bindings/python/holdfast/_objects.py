@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import threading
 from collections.abc import Callable
-from concurrent.futures import Future
+from concurrent.futures import CancelledError, Future
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any, NoReturn, TypeVar, cast
 
 from . import _native, _process
-from ._calls import Async, Blocking, Body, start, until_done
+from ._calls import Async, Blocking, Body, locked, start, until_done
 from ._interfaces import HoldfastError
 
 if TYPE_CHECKING:
@@ -40,6 +42,8 @@ def handle(value: Object) -> Any:
         raise TypeError(f"expected an object of holdfast, got {type(value).__name__}")
     if value._handle is None:
         raise HoldfastError.Usage("the wallet is closed: open it again", "usage")
+    if (threading.get_ident(), value) in locked:
+        raise HoldfastError.Usage("`show` cannot use the wallet that calls it: do that after the call", "usage")
     return value._handle
 
 
@@ -81,19 +85,27 @@ async def transact_async(wallet: Object, transaction: type[U], body: Callable[[U
 
 
 class Events(Object):
-    """A wait that is interrupted goes on in the background, so that the next one gets its event."""
+    """A wait that is interrupted goes on in the background, so that the next one gets its event.
+
+    All waiters share that wait. One of them takes its event, and the others wait again.
+    """
 
     _next: Future[Any] | None = None
+    _turn = threading.Lock()
 
     def _begin(self) -> Future[Any]:
         _process.check()
-        _process.watches.add(self._handle)
-        self._next = self._next or start(self._handle.next)
-        return self._next
+        with self._turn:
+            _process.watches.add(self._handle)
+            self._next = self._next or start(self._handle.next)
+            return self._next
 
-    def _end(self) -> _native.Event | None:
-        done, self._next = self._next, None
-        return done.result() if done else None
+    def _take(self, done: Future[Any]) -> bool:
+        _process.check()
+        with self._turn:
+            if is_first := self._next is done:
+                self._next = None
+            return is_first
 
     def __del__(self) -> None:
         if self._next and not _process.is_forked():
@@ -103,8 +115,12 @@ class Events(Object):
 class BlockingEvents(Events, BlockingClosing):
     def next(self) -> _native.Event | None:
         """Waits for the next event. Returns `None` once the watch or its wallet is closed."""
-        self._begin().exception()
-        return self._end()
+        while True:
+            work = self._begin()
+            with suppress(CancelledError):
+                work.exception()
+            if self._take(work):
+                return cast("_native.Event | None", work.result())
 
     def __iter__(self) -> Self:
         return self
@@ -118,8 +134,10 @@ class BlockingEvents(Events, BlockingClosing):
 class AsyncEvents(Events, AsyncClosing):
     async def next(self) -> _native.Event | None:
         """Waits for the next event. Returns `None` once the watch or its wallet is closed."""
-        await until_done(self._begin())
-        return self._end()
+        while True:
+            await until_done(work := self._begin())
+            if self._take(work):
+                return cast("_native.Event | None", work.result())
 
     def __aiter__(self) -> Self:
         return self
