@@ -46,11 +46,7 @@ export class Wallet {
     options: { registrationToken?: string; region?: number } = {},
   ): Promise<Wallet> {
     if (!isOrdinary(options)) throw new TypeError("Wallet.create: options must be an object");
-    const { registrationToken = "", region = 0, ...others } = options;
-    const [unknown] = Object.keys(others);
-    if (unknown !== undefined) {
-      throw new TypeError(`Wallet.create: options.${unknown} must be one of the properties registrationToken, region`);
-    }
+    const { registrationToken = "", region = 0 } = options;
     await init();
     const given = { endpoints: origins(endpoints), deviceName, showCode, registrationToken, region };
     return new Wallet(await core().MemoryWallet.create(given).catch(throwAsClusterError));
@@ -74,9 +70,6 @@ export class Wallet {
   }
 
   put(name: string, content: Uint8Array | string): void {
-    if (typeof content === "string" && /\p{Surrogate}/u.test(content)) {
-      throw new TypeError("Wallet.put: content must be a string without lone surrogates");
-    }
     this.#wallet.put({ name, content: typeof content === "string" ? new TextEncoder().encode(content) : content });
   }
 
