@@ -1,6 +1,6 @@
 //! The costs of a back end: many open wallets, their watches, and the opening of a wallet on another replica.
 //!
-//! This process is the back end, with one `Client`. The cluster has three nodes and default limits. Memory and file
+//! This process is the back end, with one `Client`. The cluster has three nodes and default settings. Memory and file
 //! descriptors are those of the whole process, so they include the control of the cluster.
 
 use crate::{
@@ -91,7 +91,8 @@ impl Replica {
 impl Embedding {
     pub(crate) async fn measure(program: &Path, plan: &Plan, count: u32) -> anyhow::Result<Self> {
         let scratch = Scratch::new("holdfast-bench")?;
-        let options = Options::dev(3, program.to_owned(), scratch.path().join("cluster"))?;
+        let mut options = Options::dev(3, program.to_owned(), scratch.path().join("cluster"))?;
+        options.wallet_groups = crate::holdfast::PRODUCTION_GROUPS;
         let (cluster, key) = (Cluster::start(&options).await?, rand::random());
         let settings = Load {
             duration: Duration::from_secs(plan.seconds),

@@ -17,7 +17,7 @@ use tokio::process::Command;
 /// Wallet groups of the clusters, as in `holdfast dev`. Two more groups hold the cluster's own data.
 const WALLET_GROUPS: u32 = 4;
 /// The default of `admin bootstrap`, with which memory and disk are measured.
-const PRODUCTION_GROUPS: u32 = 64;
+pub(crate) const PRODUCTION_GROUPS: u32 = 64;
 /// Number of pushes after which memory and disk are measured.
 const PUSHES: u64 = 35_000;
 /// Records of a full wallet: the default limit of 10,000, less those that the benchmark and the device write.
