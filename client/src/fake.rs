@@ -323,7 +323,8 @@ impl Methods for Fake {
             {
                 let token = format!("token{}", state.sessions.len() + sessions.len());
                 let wallet = id.as_bytes().to_vec().into();
-                sessions.push(v1::Session { token, expires: u64::MAX, wallet });
+                let data_centres = Vec::new();
+                sessions.push(v1::Session { token, expires: u64::MAX, wallet, data_centres });
             }
         }
         if sessions.is_empty() {

@@ -134,6 +134,19 @@ impl Node {
         self.inner.env.cluster.metadata.borrow().group_of(wallet)
     }
 
+    /// The data centres with a replica of a wallet, learners and witnesses included. A node without a replica goes by
+    /// the group's placement, which is ahead of its membership while replicas move.
+    pub fn data_centres_of(&self, wallet: &WalletId) -> BTreeSet<String> {
+        let Some(group) = self.group_of(wallet) else { return BTreeSet::new() };
+        if let Some(held) = self.inner.groups.get(group).filter(|_| !self.is_remote(group)) {
+            let members = held.report().now().membership_config.clone();
+            return members.membership().nodes().map(|(_, replica)| replica.dc.clone()).collect();
+        }
+        let placed = self.inner.env.cluster.metadata.borrow().placements.get(&group).cloned();
+        let nodes = placed.iter().flat_map(|placed| placed.voters.iter().chain(&placed.learners));
+        nodes.filter_map(|id| Some(self.node(*id)?.dc)).collect()
+    }
+
     /// Whether this node has applied the bootstrap of the cluster. Until then, `None` from [`Node::group_of`]
     /// does not mean that no group owns the wallet.
     pub fn knows_cluster(&self) -> bool {

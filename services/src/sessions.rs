@@ -78,7 +78,8 @@ impl Sessions {
             let members = self.cx.members_of(signed.challenge.wallet).await?;
             let members = signed.signed_by_member_of(members)?;
             self.spend(&signed)?;
-            self.issue(&members, &signed)
+            let data_centres = Vec::from_iter(self.cx.node.data_centres_of(&members.wallet()));
+            Ok(v1::Session { data_centres, ..self.issue(&members, &signed)? })
         })
         .await
     }
@@ -128,7 +129,7 @@ impl Sessions {
             ChallengeUse::Recovery => "recovery",
         });
         let wallet = wallet.as_bytes().to_vec().into();
-        Ok(v1::Session { token, expires: expires_s, wallet })
+        Ok(v1::Session { token, expires: expires_s, wallet, data_centres: Vec::new() })
     }
 }
 

@@ -32,7 +32,7 @@ async fn open(cluster: &Cluster, owner: &Owner) -> Held {
     let opened = cluster.send(with_json(request("POST", "/v1/sessions"), &body)).await.body;
     let token = opened["token"].as_str().unwrap().to_owned();
     let (expires, wallet) = (opened["expires"].as_u64().unwrap(), bytes(&opened["wallet"]).into());
-    Held { session: Session { token, expires, wallet }, key }
+    Held { session: Session { token, expires, wallet, ..Session::default() }, key }
 }
 
 /// The entity tag of the held head.

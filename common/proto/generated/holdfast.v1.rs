@@ -423,6 +423,9 @@ pub struct Session {
     pub expires: u64,
     #[prost(bytes = "bytes", tag = "3")]
     pub wallet: ::prost::bytes::Bytes,
+    /// The data centres that hold the wallet, sorted. Empty if the node is too old to say, and in Recovery.Open.
+    #[prost(string, repeated, tag = "4")]
+    pub data_centres: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LinksRequest {
