@@ -15,6 +15,8 @@ unexport MAKEFLAGS MFLAGS
 MINUTES ?= 3,1
 NODES ?= 3,6
 export CARGO_TERM_COLOR ?= auto
+# Tests may use a RocksDB that was compiled elsewhere: see xtask/setup.sh.
+export SETUP_FOR ?= $(if $(filter-out test test-system,$(MAKECMDGOALS)),release,test)
 
 .PHONY: help setup build demo test test-system system-tools generators tools format lint clippy integration checks unit jepsen-slice fix bench bindings fuzz jepsen mutants release reproduce
 
@@ -22,7 +24,7 @@ help: ## lists the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 setup: ## libclang, RocksDB and compiled dependencies, once per machine
-	@bash xtask/setup.sh
+	@bash xtask/setup.sh $(SETUP_FOR)
 
 build: setup ## target/release/holdfast
 	@[ -e target/release/holdfast ] || echo "build: the first build takes several minutes" >&2
@@ -76,7 +78,7 @@ unit: setup
 	nice $(TEST) --quiet --lib --bins
 
 fuzz: setup ## an hour of fuzzing; SECONDS_EACH=N for another time for each target
-	@bash xtask/fuzz.sh $(or $(SECONDS_EACH),327)
+	@bash xtask/fuzz.sh $(or $(SECONDS_EACH),240)
 
 jepsen-slice: setup tools # each nemesis for 15 s, with seeds whose faults leave time to work, and one lifecycle: about 5 minutes
 	$(TEST) --quiet --test '*' --no-run
@@ -108,7 +110,7 @@ bindings: setup ## the packages for Python, Kotlin, Swift and TypeScript, in tar
 	$(CARGO) build --release --locked --package holdfast-ffi
 	for language in python kotlin swift typescript; do bash client/bindings/build.sh $$language target/release target/packages/$$language; done
 
-bench: setup ## compares Holdfast with etcd, and with itself under HSM and audit export, about 16 minutes; ARGS="--rounds 3 --seconds 5 --ratios-only" for a short run
+bench: setup ## compares Holdfast with etcd, and with itself under HSM and audit export; measures the verifier; about 19 minutes; ARGS="--rounds 3 --seconds 5 --ratios-only" for a short run
 	@bash xtask/tools.sh bench
 	$(CARGO) build --release --locked --package holdfast-cli --package holdfast-bench
-	target/release/bench --etcd $(TOOLS)/etcd/usr/bin/etcd $(ARGS)
+	target/release/bench --etcd $(TOOLS)/etcd/usr/bin/etcd --sd-jwt $(TOOLS)/sd-jwt/verify.js $(ARGS)

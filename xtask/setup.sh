@@ -3,7 +3,8 @@
 #
 # 1. libclang, which bindgen needs: from apt with the right to install, else from the `libclang` wheel.
 # 2. RocksDB, compiled once for all profiles and checkouts into the user's cache, because the C++
-#    takes minutes and cargo would repeat them for every profile and feature.
+#    takes minutes and cargo would repeat them for every profile and feature. Until then, `setup.sh test`
+#    takes conda-forge's build of the same version, if micromamba is there. Only tests use that one.
 # 3. .cargo/config.toml (not committed), which tells cargo where both are.
 # 4. Compiled dependencies, taken over from another checkout where one has them: see dependencies.sh.
 #
@@ -123,9 +124,26 @@ EOF
     rm -rf "$work"
 }
 
+# One archive with the compressors and the C++ library that conda-forge's build calls, so that programs need no other file.
+download_rocksdb() (
+    command -v micromamba >/dev/null && apt_install libsnappy-dev libzstd-dev zlib1g-dev || return 1
+    work=$(mktemp -d "$cache/build.XXXXXX")
+    trap 'rm -rf "$work"' EXIT
+    say "installing into $1, from conda-forge: RocksDB ${version#*+}"
+    micromamba create -q -y -p "$work/conda" -c conda-forge --no-deps "rocksdb=${version#*+}=*default" libstdcxx-devel_linux-64=15 >&2 &&
+        cd "$work" && mkdir lib &&
+        cp conda/lib/librocksdb.a /usr/lib/x86_64-linux-gnu/lib{snappy,zstd,z}.a . && cp conda/lib/gcc/*/*/libstdc++.a libcxx.a &&
+        { echo "create lib/librocksdb.a"; printf 'addlib %s\n' ./*.a; echo save; } | ar -M &&
+        sync lib/librocksdb.a && mv -T lib "$1"
+)
+
 if [ ! -f "$rocksdb/librocksdb.a" ]; then
     exec 9>"$cache/lock"
     flock 9
+    downloaded="$cache/librocksdb-$version-conda"
+    if [ "${1:-}" = test ] && [ "$target" = x86_64-unknown-linux-gnu ] && { [ -d "$downloaded" ] || download_rocksdb "$downloaded"; }; then
+        rocksdb=$downloaded
+    fi
     [ -f "$rocksdb/librocksdb.a" ] || build_rocksdb
     exec 9>&-
 fi
