@@ -2,44 +2,23 @@
 
 use crate::error::FileError;
 use crypto::typed;
+use net::secret_file::{self, SECRET_MAX};
 use rustls_pki_types::{
     CertificateDer, PrivateKeyDer,
     pem::{self, PemObject},
 };
-use std::{
-    fs::{self, File},
-    io::Read,
-    os::unix::fs::{MetadataExt, PermissionsExt},
-    path::Path,
-};
+use std::{fs::File, io::Read, path::Path};
 use types::Secret;
 
-/// Maximum size of a secret file, in bytes. A larger file is the wrong one.
-const SECRET_MAX: u64 = 64 * 1024;
 /// Maximum size of a text file, in bytes: certificates, settings or a proof.
 const TEXT_MAX: u64 = 64 << 20;
 
 /// Checks that only the owner has access to a file, and that it is not too large.
 ///
-/// Kubernetes mounts secrets as root's, readable for the pod's group. So that is allowed for processes of other users.
-///
 /// # Errors
 /// The file is missing, gives group or others access, or is too large.
 pub fn check_secret(file: &Path) -> Result<(), FileError> {
-    let found = fs::metadata(file).map_err(FileError::unreadable(file))?;
-    let mode = found.permissions().mode() & 0o7777;
-    let is_provided_by_root = found.uid() == 0 && !rustix::process::geteuid().is_root();
-    if mode & if is_provided_by_root { 0o037 } else { 0o077 } != 0 {
-        let path = file.display();
-        let problem = format!("mode {mode:04o} gives other users access; run `chmod 0600 {path}`");
-        return Err(FileError::new(file, problem));
-    }
-    if found.len() > SECRET_MAX {
-        let problem =
-            format!("{} bytes are too many for a secret; it is the wrong file", found.len());
-        return Err(FileError::new(file, problem));
-    }
-    Ok(())
+    secret_file::check(file).map_err(|problem| FileError::new(file, problem))
 }
 
 /// Reads a secret file into memory that is wiped on drop.

@@ -20,7 +20,7 @@ pub mod machine;
 pub mod metrics;
 mod reload;
 pub mod run;
-mod sd_notify;
+pub mod sd_notify;
 pub mod settings;
 pub mod signals;
 mod support;

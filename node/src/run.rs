@@ -2,7 +2,7 @@
 //! Shutdown goes in reverse order.
 
 mod error;
-pub(crate) mod open_files;
+pub mod open_files;
 mod policy;
 
 pub use error::{Ending, RunError};

@@ -28,19 +28,19 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 /// The state "ports are open".
-pub(crate) const READY: &str = "READY=1";
+pub const READY: &str = "READY=1";
 /// The state "the node drains".
-pub(crate) const STOPPING: &str = "STOPPING=1";
+pub const STOPPING: &str = "STOPPING=1";
 
 /// Connection to the supervisor, if there is one.
-pub(crate) struct Notifier {
+pub struct Notifier {
     socket: Option<UnixDatagram>,
     watchdog: Option<Duration>,
 }
 
 impl Notifier {
     /// Reads `NOTIFY_SOCKET`, `WATCHDOG_PID` and `WATCHDOG_USEC`.
-    pub(crate) fn from_environment() -> Notifier {
+    pub fn from_environment() -> Notifier {
         let socket = env::var_os("NOTIFY_SOCKET").and_then(|name| {
             connect(&name).inspect_err(|error| warn!(%error, "no connection to NOTIFY_SOCKET")).ok()
         });
@@ -51,7 +51,7 @@ impl Notifier {
     }
 
     /// Sends a state such as [`READY`].
-    pub(crate) fn send(&self, state: &str) {
+    pub fn send(&self, state: &str) {
         let Some(socket) = &self.socket else { return };
         if let Err(error) = socket.send(state.as_bytes()) {
             warn!(%error, state, "the supervisor could not be notified");
@@ -59,11 +59,7 @@ impl Notifier {
     }
 
     /// Feeds the watchdog while `is_healthy` returns true, until `ended` is cancelled.
-    pub(crate) async fn feed_watchdog(
-        &self,
-        is_healthy: impl Fn() -> bool,
-        ended: CancellationToken,
-    ) {
+    pub async fn feed_watchdog(&self, is_healthy: impl Fn() -> bool, ended: CancellationToken) {
         let Some(period) = self.watchdog else { return };
         info!(period_ms = period.as_millis(), "the supervisor watches this process");
         let mut ticks = tokio::time::interval((period / 2).max(Duration::from_millis(1)));

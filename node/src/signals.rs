@@ -20,9 +20,9 @@ const TERMINATED: u8 = 128 + 15;
 /// Signals received since [`Signals::catch`].
 pub struct Signals {
     /// Cancelled when the node is to drain.
-    pub(crate) drain: CancellationToken,
+    pub drain: CancellationToken,
     /// SIGHUP. A signal that arrives before the first `recv` is kept.
-    pub(crate) reload: Signal,
+    pub reload: Signal,
     started: Arc<AtomicBool>,
 }
 
@@ -59,7 +59,7 @@ impl Signals {
     }
 
     /// Marks the node as started: from now on, the first signal drains it.
-    pub(crate) fn started(&self) {
+    pub fn started(&self) {
         self.started.store(true, Ordering::Release);
     }
 }

@@ -33,26 +33,34 @@ pub fn init(config: &Config) -> Result<Telemetry, FileError> {
         Ok(traces) => (traces, None),
         Err(error) => (None, Some(error)),
     };
-    let spans = traces.as_ref().map(|traces| {
+    let log = &config.settings.log;
+    install(&log.filter, log.format, &config.identity.name, traces.as_ref());
+    failed.map_or(Ok(Telemetry { traces }), Err)
+}
+
+/// Starts the same logging, without traces, in a process that is no node.
+pub fn init_logs(filter: &str, format: LogFormat, name: &str) {
+    install(filter, format, name, None);
+}
+
+fn install(filter: &str, format: LogFormat, node: &str, traces: Option<&SdkTracerProvider>) {
+    let spans = traces.map(|traces| {
         traces::layer(traces).with_filter(Targets::new().with_target(TARGET, tracing::Level::INFO))
     });
-    let log = &config.settings.log;
     // openraft logs every heartbeat as information.
-    let openraft = if log.filter.contains("openraft") { "" } else { ",openraft=warn" };
+    let openraft = if filter.contains("openraft") { "" } else { ",openraft=warn" };
     // The configuration check has already parsed this filter.
-    let filter = EnvFilter::new(format!("{}{openraft},{TARGET}=off", with_services(&log.filter)));
+    let filter = EnvFilter::new(format!("{}{openraft},{TARGET}=off", with_services(filter)));
     let lines = fmt::layer().with_writer(|| recent::Tee).with_ansi(false);
-    let lines = match log.format {
+    let lines = match format {
         LogFormat::Plain => lines.boxed(),
         LogFormat::Json => {
-            let node = &config.identity.name;
             ecs::log_panics(node);
-            lines.event_format(ecs::Ecs { node: node.clone() }).boxed()
+            lines.event_format(ecs::Ecs { node: node.to_owned() }).boxed()
         }
     };
     // Fails only if a subscriber is already installed, as in tests.
     let _ = tracing_subscriber::registry().with(spans).with(lines.with_filter(filter)).try_init();
-    failed.map_or(Ok(Telemetry { traces }), Err)
 }
 
 /// Repeats each directive for `api` for `services`, so that `api=debug` shows the whole path of a request. The copies

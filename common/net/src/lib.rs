@@ -13,6 +13,7 @@ pub mod certificate;
 pub mod listener;
 pub mod metrics;
 pub mod outbound;
+pub mod secret_file;
 mod tls;
 
 pub use certificate::{ConnectionIdentity, IdentityKind};

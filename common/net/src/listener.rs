@@ -1,4 +1,4 @@
-//! Accepts and serves TLS connections, for the peer port and the public port.
+//! Accepts and serves connections: with TLS on the ports of a node, and also without it for a verifier.
 //!
 //! * Connections are closed if the handshake takes too long, the client does not read its responses, or it
 //!   floods the server with HTTP/2 frames that carry no request.
@@ -25,6 +25,7 @@ use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use hyper_util::server::graceful::GracefulShutdown;
 use rustls::ServerConfig;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -63,6 +64,26 @@ pub fn serve(
     shutdown: CancellationToken,
     limits: ConnectionLimits,
 ) -> BoxFuture<'static, ()> {
+    accept(listener, Some(tls), router, shutdown, limits)
+}
+
+/// As [`serve`], without TLS: for loopback addresses, or behind a proxy that ends TLS.
+pub fn serve_plain(
+    listener: TcpListener,
+    router: Router,
+    shutdown: CancellationToken,
+    limits: ConnectionLimits,
+) -> BoxFuture<'static, ()> {
+    accept(listener, None, router, shutdown, limits)
+}
+
+fn accept(
+    listener: TcpListener,
+    tls: Option<Arc<ArcSwap<ServerConfig>>>,
+    router: Router,
+    shutdown: CancellationToken,
+    limits: ConnectionLimits,
+) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         let slots = ConnectionSlots::new(limits.connections, limits.connections_per_address);
         let mut rejected = RejectedConnections::default();
@@ -89,11 +110,22 @@ pub fn serve(
                     continue;
                 }
             };
+            // Without this, small frames wait for the acknowledgement of earlier ones.
+            let _ = stream.set_nodelay(true);
             let connection =
-                Connection { tls: tls.load_full(), router: router.clone(), limits, address };
-            let end = graceful.clone();
+                Connection { router: router.clone(), limits, address, end: graceful.clone() };
+            let tls = tls.as_ref().map(|tls| tls.load_full());
             connections.spawn(async move {
-                connection.serve(stream, &end).await;
+                // Each stage is boxed, so that a connection holds the memory of its present stage only.
+                match tls {
+                    None => Box::pin(connection.serve(stream, None, false)).await,
+                    Some(tls) => {
+                        let serving = Box::pin(connection.handshake(stream, tls)).await;
+                        if let Some(serving) = serving {
+                            serving.await;
+                        }
+                    }
+                }
                 drop(slot);
             });
             while connections.try_join_next().is_some() {}
@@ -124,34 +156,46 @@ impl RejectedConnections {
 }
 
 struct Connection {
-    tls: Arc<ServerConfig>,
     router: Router,
     limits: ConnectionLimits,
     address: SocketAddr,
+    end: CancellationToken,
 }
 
 impl Connection {
-    async fn serve(self, stream: TcpStream, end: &CancellationToken) {
+    /// Completes the TLS handshake, and returns the future that serves the connection.
+    async fn handshake(
+        &self,
+        stream: TcpStream,
+        tls: Arc<ServerConfig>,
+    ) -> Option<BoxFuture<'_, ()>> {
         let address = self.address;
-        // Without this, small frames wait for the acknowledgement of earlier ones.
-        let _ = stream.set_nodelay(true);
-        let handshake =
-            timeout(self.limits.handshake, TlsAcceptor::from(self.tls.clone()).accept(stream));
-        let stream = match handshake.await {
-            Ok(Ok(stream)) => stream,
-            Ok(Err(error)) => return tracing::debug!(%address, %error, "TLS handshake"),
-            Err(_) => return tracing::debug!(%address, "TLS handshake took too long"),
-        };
+        let stream = timeout(self.limits.handshake, TlsAcceptor::from(tls).accept(stream))
+            .await
+            .inspect_err(|_| tracing::debug!(%address, "TLS handshake took too long"))
+            .ok()?
+            .inspect_err(|error| tracing::debug!(%address, %error, "TLS handshake"))
+            .ok()?;
         let leaf = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
         let identity = match leaf.map(ConnectionIdentity::of) {
             None => None,
             Some(Ok(identity)) => Some(identity),
             Some(Err(error)) => {
                 tracing::warn!(%address, %error, "a client's certificate has no valid identity");
-                return;
+                return None;
             }
         };
         let is_http2 = stream.get_ref().1.alpn_protocol() == Some(b"h2");
+        Some(Box::pin(self.serve(Box::new(stream), identity, is_http2)))
+    }
+
+    async fn serve(
+        &self,
+        stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+        identity: Option<ConnectionIdentity>,
+        is_http2: bool,
+    ) {
+        let address = self.address;
         let has_request = Arc::new(AtomicBool::new(false));
         let stream = GuardedStream::new(stream, &self.limits, has_request.clone());
         let (router, limits) = (self.router.clone(), self.limits);
@@ -181,7 +225,7 @@ impl Connection {
         let mut serving = std::pin::pin!(serving);
         let served = tokio::select! {
             served = serving.as_mut() => served,
-            () = end.cancelled() => {
+            () = self.end.cancelled() => {
                 tokio::select! { served = serving => served, () = graceful.shutdown() => Ok(()) }
             }
         };

@@ -10,6 +10,11 @@ pub(crate) const RESERVED: usize = 512;
 
 /// Raises the limit of open files to the maximum and bounds the number of connections by it.
 pub(super) fn limit_connections(limits: ConnectionLimits) -> ConnectionLimits {
+    ConnectionLimits { connections: allowed_connections(limits.connections), ..limits }
+}
+
+/// Raises the limit of open files, and returns how many of the configured connections it allows.
+pub fn allowed_connections(configured: usize) -> usize {
     let mut files = getrlimit(Resource::Nofile);
     let raised = Rlimit { current: files.maximum, ..files };
     match setrlimit(Resource::Nofile, raised) {
@@ -17,9 +22,8 @@ pub(super) fn limit_connections(limits: ConnectionLimits) -> ConnectionLimits {
         Err(error) => warn!(%error, "the limit of open files could not be raised"),
     }
     let files = files.current.and_then(|files| usize::try_from(files).ok()).unwrap_or(usize::MAX);
-    let connections = limits.connections.min(connections_for(files));
-    if connections < limits.connections {
-        let configured = limits.connections;
+    let connections = configured.min(connections_for(files));
+    if connections < configured {
         info!(
             files,
             configured,
@@ -27,7 +31,7 @@ pub(super) fn limit_connections(limits: ConnectionLimits) -> ConnectionLimits {
             "fewer connections than limits.connections: too few open files are allowed"
         );
     }
-    ConnectionLimits { connections, ..limits }
+    connections
 }
 
 /// Number of connections for this limit: all files except [`RESERVED`], but at least a quarter.
