@@ -4,6 +4,7 @@
 //! Back ends use their client credentials.
 
 use std::collections::HashMap;
+use std::future::ready;
 use std::time::Duration;
 
 use axum::{Router, extract::RawQuery, routing::get};
@@ -22,7 +23,7 @@ use types::{Secret, hash::sha256};
 use crate::backup::now_ms;
 
 /// Longest wait for the person.
-const PATIENCE: Duration = Duration::from_secs(600);
+pub const PATIENCE: Duration = Duration::from_secs(600);
 
 /// How to log in.
 pub enum Flow {
@@ -282,22 +283,8 @@ impl<'a> Exchange<'a> {
         page.query_pairs_mut().extend_pairs(request).extend_pairs(for_code);
         show(page.as_str(), None);
 
-        let (sender, mut answers) = mpsc::channel(1);
-        let callback = async move |RawQuery(query): RawQuery| {
-            let query: HashMap<String, String> =
-                form_urlencoded::parse(query.unwrap_or_default().as_bytes()).into_owned().collect();
-            let is_expected = query.get("state") == Some(&state) && sender.try_send(query).is_ok();
-            if is_expected {
-                "Return to the terminal."
-            } else {
-                "This is not the login that holdfast began."
-            }
-        };
-        let server = tokio::spawn(
-            axum::serve(listener, Router::new().route("/callback", get(callback))).into_future(),
-        );
-        let answer = serde_json::json!(answers.recv().await);
-        server.abort();
+        let query = redirected_query(listener, move |query| query.get("state") == Some(&state));
+        let answer = serde_json::json!(parameters(&query.await));
         // RFC 9207: another provider must not answer in this one's place.
         if answer.get("iss").is_some_and(|issuer| *issuer != self.provider.issuer) {
             return Err(LoginError::Refused("the answer names another issuer".into()));
@@ -311,6 +298,30 @@ impl<'a> Exchange<'a> {
         ]);
         self.token(&form, None).await
     }
+}
+
+/// Answers a browser until it returns with parameters that `is_expected` accepts. Returns that query.
+pub async fn redirected_query(
+    listener: TcpListener,
+    is_expected: impl Fn(&HashMap<String, String>) -> bool + Clone + Send + Sync + 'static,
+) -> String {
+    let (sender, mut answers) = mpsc::channel(1);
+    let callback = move |RawQuery(query): RawQuery| {
+        let query = query.unwrap_or_default();
+        ready(match is_expected(&parameters(&query)) && sender.try_send(query).is_ok() {
+            true => "Return to the terminal.",
+            false => "This is not the login that holdfast began.",
+        })
+    };
+    let server = axum::serve(listener, Router::new().fallback(get(callback))).into_future();
+    tokio::select! {
+        answer = answers.recv() => answer.unwrap_or_default(),
+        _ = server => String::new(),
+    }
+}
+
+fn parameters(query: &str) -> HashMap<String, String> {
+    form_urlencoded::parse(query.as_bytes()).into_owned().collect()
 }
 
 fn url_in(value: &Value, name: &str) -> Result<Url, LoginError> {
