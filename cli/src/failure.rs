@@ -1,7 +1,7 @@
 //! Errors of commands and their exit codes.
 
-use crate::advice::with_commands;
-use client::{AccessError, Class, ClientError};
+use crate::{advice::with_commands, output::escape_hidden};
+use client::{AccessError, Class, ClientError, HolderError};
 use node::error::{FileError, with_causes};
 use ops::{
     backup::BackupError,
@@ -71,6 +71,13 @@ impl From<ClientError> for Failure {
 impl From<AccessError> for Failure {
     fn from(error: AccessError) -> Failure {
         Failure::of(error.class(), error)
+    }
+}
+
+/// The message can quote an issuer or a verifier.
+impl From<HolderError> for Failure {
+    fn from(error: HolderError) -> Failure {
+        Failure::of(error.class(), escape_hidden(&with_causes(&error)))
     }
 }
 

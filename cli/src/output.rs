@@ -102,6 +102,15 @@ impl Output {
     }
 }
 
+/// Escapes the characters with which another party's text could begin a line, control the terminal, or hide text.
+pub(crate) fn escape_hidden(text: &str) -> String {
+    let escape = |letter: char| match letter {
+        '"' | '\'' | '\\' => letter.to_string(),
+        _ => letter.escape_debug().to_string(),
+    };
+    unescape_marks(&text.chars().map(escape).collect::<String>())
+}
+
 /// Unescapes the vowel signs, accents and joiners that `{:?}` has escaped. Many scripts are unreadable without them.
 /// Characters that hide or reorder text stay escaped.
 pub(crate) fn unescape_marks(text: &str) -> String {
@@ -148,7 +157,14 @@ fn exit_if_closed(written: io::Result<()>) {
 
 #[cfg(test)]
 mod tests {
-    use super::unescape_marks;
+    use super::{escape_hidden, unescape_marks};
+
+    #[test]
+    fn foreign_text_stays_on_its_line_and_keeps_its_letters() {
+        let hostile = "a\nb\r\x1b[2J\u{9b}\u{202e}\u{2028}";
+        assert_eq!(escape_hidden(hostile), r"a\nb\r\u{1b}[2J\u{9b}\u{202e}\u{2028}");
+        assert_eq!(escape_hidden("\"Köln\" हिन्दी"), "\"Köln\" हिन्दी");
+    }
 
     #[test]
     fn marks_are_shown_and_hidden_characters_are_not() {

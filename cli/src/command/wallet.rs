@@ -2,6 +2,7 @@
 
 mod access;
 mod account;
+mod batches;
 mod create;
 mod devices;
 mod edit;
@@ -10,15 +11,21 @@ mod export;
 mod files;
 mod history;
 mod import;
+mod info;
 mod list;
 mod migration;
 mod new_code;
 mod pairing;
+mod present;
+mod receive;
 mod records;
 mod recover;
+mod region;
+mod renew;
 mod session;
 mod set_passphrase;
 mod sync;
+mod transactions;
 
 use crate::{failure::Failure, output::Output};
 pub(crate) use access::ProfileArgs;
@@ -39,6 +46,19 @@ pub(crate) struct WalletArgs {
 enum WalletCommand {
     /// Create a wallet with this device as its first.
     Create(create::CreateArgs),
+    /// Show the wallet's id, its region, and the data centres that hold it.
+    Info(info::InfoArgs),
+    /// Receive credentials from an issuer, by its offer or by a new login.
+    Receive(receive::ReceiveArgs),
+    /// Show claims to a verifier, after your consent. Works without the cluster.
+    Present(present::PresentArgs),
+    /// Check the status of received credentials at their issuers, and renew those that are due.
+    Renew {
+        /// Renew this credential now, even if it is not due.
+        name: Option<String>,
+    },
+    /// Show the log of presentations: when, to whom, and which claims.
+    Transactions,
     /// Store a file under a name, unread. `push` sends it.
     Put(records::PutArgs),
     /// Write a stored file to standard output.
@@ -69,11 +89,11 @@ enum WalletCommand {
     },
     /// Fetch and verify the changes of other devices.
     Pull,
-    /// Follow the changes of other devices, until Ctrl-C.
-    Watch,
+    /// Follow the changes of other devices, and keep received credentials current, until Ctrl-C.
+    Watch(sync::WatchArgs),
     /// List all active and revoked members of the wallet.
     Devices,
-    /// Lock a lost device out, change the wallet key, and show what the device could read.
+    /// Lock a lost device out, change the wallet key, renew credentials, and show what the device could read.
     #[command(visible_alias = "lost")]
     Revoke(devices::RevokeArgs),
     /// Encrypt all records with the current wallet key.
@@ -120,6 +140,11 @@ pub(crate) async fn run(args: WalletArgs, output: &Output) -> Result<(), Failure
     let profile = args.profile;
     match args.command {
         WalletCommand::Create(args) => create::run(&profile, args, output).await,
+        WalletCommand::Info(args) => info::run(&profile, &args, output).await,
+        WalletCommand::Receive(args) => receive::run(&profile, &args, output).await,
+        WalletCommand::Present(args) => present::run(&profile, &args, output).await,
+        WalletCommand::Renew { name } => renew::run(&profile, name.as_deref(), output).await,
+        WalletCommand::Transactions => transactions::run(&*profile.open_to_read()?, output),
         WalletCommand::Put(args) => profile.change(records::put, &args, output),
         WalletCommand::Get(args) => records::get(&profile, &args, output),
         WalletCommand::List => list::run(&*profile.open_to_read()?, output),
@@ -134,10 +159,8 @@ pub(crate) async fn run(args: WalletArgs, output: &Output) -> Result<(), Failure
         WalletCommand::Reencrypt => devices::reencrypt(&mut profile.open()?, output).await,
         WalletCommand::Join(args) => pairing::join(&profile, args, output).await,
         WalletCommand::Pair(args) => pairing::pair(&mut profile.open()?, &args, output).await,
-        WalletCommand::SetPassphrase(args) => {
-            set_passphrase::run(&mut profile.open()?, &args, output).await
-        }
-        WalletCommand::NewCode(args) => new_code::run(&mut profile.open()?, &args, output).await,
+        WalletCommand::SetPassphrase(args) => set_passphrase::run(&profile, &args, output).await,
+        WalletCommand::NewCode(args) => new_code::run(&profile, &args, output).await,
         WalletCommand::Compare(args) => history::compare(&profile, &args, output).await,
         WalletCommand::Heal(args) => history::heal(&mut profile.open()?, args, output).await,
         WalletCommand::ExportWallet(args) => {
@@ -153,7 +176,7 @@ pub(crate) async fn run(args: WalletArgs, output: &Output) -> Result<(), Failure
         WalletCommand::Erase(args) => erase::run(&mut profile.open()?, &args, output).await,
         WalletCommand::Certificate(args) => erase::certificate(&profile, &args, output).await,
         WalletCommand::Pull => sync::pull(&mut profile.open()?, output).await,
-        WalletCommand::Watch => sync::watch(&mut profile.open()?, output).await,
+        WalletCommand::Watch(args) => sync::watch(&profile, args, output).await,
         WalletCommand::Devices => devices::list(&*profile.open_to_read()?, output),
         WalletCommand::Revoke(args) => devices::revoke(&profile, args, output).await,
         WalletCommand::AddDevice(args) => recover::add_device(&profile, args, output).await,

@@ -1,8 +1,15 @@
 //! Opens the wallet profile and selects its cluster.
 
+use super::region::{self, Label, RegionArgs};
 use crate::{failure::Failure, output::Output, passphrase};
-use client::{ClientError, ProfileError, Protection, Secret, Settings, Snapshot, Storage, Wallet};
-use std::path::{Path, PathBuf};
+use client::{
+    ClientError, ProfileError, Protection, Region, Secret, Settings, Snapshot, Storage, Wallet,
+    WalletId,
+};
+use std::{
+    path::{Path, PathBuf},
+    sync::OnceLock,
+};
 
 /// Where the wallet is, and how it is reached.
 #[derive(Debug, clap::Args)]
@@ -26,6 +33,11 @@ pub(crate) struct ProfileArgs {
     /// Read the profile passphrase, which protects the device keys, from this file (mode 0600), not from the terminal.
     #[arg(long, global = true, value_name = "FILE")]
     passphrase_file: Option<PathBuf>,
+    #[command(flatten)]
+    regions: RegionArgs,
+    /// The profile passphrase, so that a command that opens the wallet twice asks once.
+    #[arg(skip)]
+    passphrase: OnceLock<Secret>,
 }
 
 /// How the keys of a new device rest.
@@ -94,18 +106,40 @@ impl ProfileArgs {
         mut open: impl FnMut(&Path, Option<&Secret>) -> Result<T, ClientError>,
     ) -> Result<T, Failure> {
         let dir = self.dir()?;
-        match open(&dir, None) {
+        match open(&dir, self.passphrase.get()) {
             Err(ClientError::Profile(ProfileError::PassphraseNeeded)) => {
                 let file = self.passphrase_file.as_deref();
                 let secret = passphrase::passphrase(file, &dir.display().to_string())?;
-                Ok(open(&dir, Some(&secret))?)
+                Ok(open(&dir, Some(self.passphrase.get_or_init(|| secret)))?)
             }
             opened => Ok(opened?),
         }
     }
 
-    /// Returns the given endpoints and CA, and the known ones where none are given.
+    /// The region of the file of regions that a command without a wallet asks.
+    pub(super) fn region(&self) -> Result<Option<Region>, Failure> {
+        self.regions.chosen(!self.endpoints.is_empty())
+    }
+
+    /// The region of a new wallet.
+    pub(super) fn new_region(&self) -> Result<Label, Failure> {
+        Ok(match self.region()? {
+            Some(region) => Label { id: region.id, name: Some(region.name) },
+            None => Label { id: self.regions.number()?, name: None },
+        })
+    }
+
+    /// The region of a wallet, with its name if the file of regions has it.
+    pub(super) fn label(&self, wallet: &WalletId) -> Result<Label, Failure> {
+        let regions = self.regions.all()?;
+        let region = regions.as_ref().and_then(|regions| regions.of_wallet(wallet));
+        Ok(Label { id: wallet.region(), name: region.map(|region| region.name.clone()) })
+    }
+
+    /// Returns the given endpoints and CA. Where none are given: the known ones, or those of the chosen region.
     pub(super) fn settings(&self, known: Option<&Settings>) -> Result<Settings, Failure> {
+        let region = if known.is_none() { self.region()? } else { None };
+        let known = known.or(region.as_ref().map(|region| &region.settings));
         let missing = "--endpoints is missing; name at least one https://HOST:PORT of the cluster";
         let endpoints = match (self.endpoints.is_empty(), known) {
             (false, _) => self.endpoints.clone(),
@@ -113,14 +147,10 @@ impl ProfileArgs {
             (true, None) => return Err(Failure::usage(missing)),
         };
         let ca_pem = match (&self.ca, known) {
-            (Some(file), _) => node::files::read_text(file)?,
+            (Some(file), _) => region::read_ca(file)?,
             (None, Some(known)) => known.ca_pem.clone(),
             (None, None) => String::new(),
         };
-        // An empty text stands for the system's roots, which a caller with `--ca` does not want.
-        if self.ca.is_some() && ca_pem.is_empty() {
-            return Err(ClientError::from(client::Usage::Authority("holds no certificate")).into());
-        }
         Ok(Settings { endpoints, ca_pem })
     }
 

@@ -3,6 +3,7 @@
 use super::{
     ProfileArgs,
     list::{all_names, names_text, quote_invisible},
+    receive, renew,
     sync::aside::Aside,
 };
 use crate::{failure::Failure, output::Output, passphrase};
@@ -94,8 +95,14 @@ pub(super) async fn revoke(
         "further_records": exposure.further_records, "bound_elsewhere": exposure.bound_elsewhere,
         "approved": paired,
     }));
+    let wallet = wallet.into_shared();
+    renew::after_revocation(&wallet, output).await;
+    let _ = wallet.offline(|wallet| {
+        receive::advise(wallet, output);
+        Ok::<_, Failure>(())
+    });
     if args.reencrypt {
-        reencrypt(&mut wallet, output).await.map_err(|failure| {
+        wallet.online(async |wallet| reencrypt(wallet, output).await).await.map_err(|failure| {
             failure.context("the device is revoked; run `reencrypt` to finish")
         })?;
     }

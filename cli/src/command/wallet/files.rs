@@ -2,6 +2,8 @@
 
 use crate::failure::Failure;
 use anyhow::Context;
+use client::credential::status::TrustAnchors;
+use node::{error::FileError, files::read_text};
 use std::{
     fs,
     io::{self, Read, Write},
@@ -23,6 +25,20 @@ pub(super) fn read(file: &Path) -> Result<Vec<u8>, Failure> {
         _ => fs::File::open(file).and_then(|mut file| read(&mut file)),
     };
     bytes.with_context(|| format!("{} cannot be read", file.display())).map_err(Failure::usage)
+}
+
+/// Returns an argument, or the text on standard input for `-`.
+pub(super) fn argument_or_input(argument: &str) -> Result<String, Failure> {
+    let bytes = if argument == "-" { read(Path::new("-"))? } else { argument.into() };
+    let text = String::from_utf8(bytes).map_err(|_| Failure::usage("the input is not UTF-8"))?;
+    Ok(text.trim_start_matches('\u{feff}').trim().to_owned())
+}
+
+/// Reads certificates of authorities, in PEM.
+pub(super) fn read_anchors(file: &Path) -> Result<TrustAnchors, Failure> {
+    let anchors = TrustAnchors::parse(read_text(file)?.as_bytes());
+    Ok(anchors
+        .ok_or_else(|| FileError::new(file, "has something else than certificates in PEM"))?)
 }
 
 /// Writes a new file with mode 0600.

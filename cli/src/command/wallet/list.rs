@@ -1,21 +1,19 @@
 //! `wallet list`: shows the stored records, decoded on this device, and which of them a new phone will
 //! have.
 
-use super::sync::aside::Aside;
+use super::{files::read_anchors, sync::aside::Aside};
 use crate::{
     failure::Failure,
-    output::{Output, unescape_marks},
+    output::{Output, escape_hidden, unescape_marks},
 };
-use client::credential::status::TrustAnchors;
 use client::{
-    ClientError, Device, RecordInfo, SyncPolicy, Wallet,
+    BatchInfo, ClientError, Device, RecordInfo, SyncPolicy, Wallet,
     credential::{
-        Moment, Prospect, composed,
+        BATCH_KIND, Moment, Prospect, composed,
         filing::{FIELD_ISSUER, FIELD_TYPE, FIELD_VALID_UNTIL, REISSUE},
         status::{Check, Status},
     },
 };
-use node::{error::FileError, files::read_text};
 use serde::Serialize;
 use serde_json::json;
 use std::{
@@ -37,10 +35,7 @@ pub(super) async fn refresh(
     output: &Output,
 ) -> Result<(), Failure> {
     if let Some(file) = anchors {
-        let anchors = TrustAnchors::parse(read_text(file)?.as_bytes());
-        wallet.credentials_mut().set_trust_anchors(&anchors.ok_or_else(|| {
-            FileError::new(file, "has something else than certificates in PEM")
-        })?)?;
+        wallet.credentials_mut().set_trust_anchors(&read_anchors(file)?)?;
     }
     output
         .waiting("the cluster and the issuers", wallet.credentials_mut().refresh_status())
@@ -115,23 +110,47 @@ struct LocalState {
     here: bool,
     check: Option<Check>,
     prospect: Prospect,
+    /// `None` unless it is a received credential.
+    batch: Option<BatchInfo>,
 }
 
 impl LocalState {
     fn of(wallet: &Wallet, info: &RecordInfo, prospect: Prospect) -> Result<Self, Failure> {
         let Some(record) = &info.record else {
-            return Ok(Self { here: false, check: None, prospect });
+            return Ok(Self { here: false, check: None, prospect, batch: None });
         };
         Ok(Self {
             here: record.policy != REISSUE || wallet.credentials().content(record)?.is_some(),
             check: wallet.credentials().status(record)?,
             prospect,
+            batch: wallet.credentials().batch(record)?,
         })
     }
 }
 
 fn checked_at(check: &Check) -> Option<String> {
-    Some(Moment::from_unix_s(check.time_s?.try_into().ok()?)?.to_string())
+    time_text(check.time_s?)
+}
+
+/// A Unix time in the format of RFC 3339.
+pub(super) fn time_text(time_s: u64) -> Option<String> {
+    Some(Moment::from_unix_s(time_s.try_into().ok()?)?.to_string())
+}
+
+/// The state of a received credential, with the command that helps.
+fn batch_note(batch: &BatchInfo) -> String {
+    let copies = format!("{} of {} copies unused", batch.unused, batch.copies);
+    match batch {
+        BatchInfo { needs_login: Some(_), .. } => {
+            format!("{copies}, NEEDS A LOGIN: `receive --again`")
+        }
+        BatchInfo { is_deferred: true, copies: 0, .. } => {
+            "deferred: `renew` collects it".to_owned()
+        }
+        BatchInfo { is_deferred: true, .. } => format!("{copies}, renewal deferred"),
+        BatchInfo { is_renewable: false, .. } => format!("{copies}, not renewable"),
+        _ => copies,
+    }
 }
 
 /// All names of a list, quoted where necessary.
@@ -151,7 +170,7 @@ pub(super) fn names_text(names: &[String]) -> String {
 
 fn as_row(
     info: &RecordInfo,
-    LocalState { here, check, prospect }: LocalState,
+    LocalState { here, check, prospect, batch }: LocalState,
     now: Option<Moment>,
 ) -> [String; COLUMNS.len()] {
     let Some(record) = &info.record else {
@@ -179,6 +198,10 @@ fn as_row(
     if !here {
         notes.push("not on this device".to_owned());
     }
+    if !here && record.kind == BATCH_KIND {
+        notes.push("`receive --again` gets it".to_owned());
+    }
+    notes.extend(batch.as_ref().map(batch_note));
     if record.sharing.policy != SyncPolicy::Synced {
         notes.push(record.sharing.policy.name().to_owned());
     }
@@ -205,13 +228,13 @@ fn as_row(
         quote_invisible(until),
         status.unwrap_or_default(),
         new_phone.to_owned(),
-        notes.join(", "),
+        escape_hidden(&notes.join(", ")),
     ]
 }
 
 fn as_json(
     info: &RecordInfo,
-    LocalState { here, check, prospect }: LocalState,
+    LocalState { here, check, prospect, batch }: LocalState,
     devices: &[Device],
 ) -> serde_json::Value {
     let record = info.record.as_ref();
@@ -234,6 +257,11 @@ fn as_json(
         "marked_for": record.map(|record| &record.sharing.devices),
         "fields": record.map(|record| &record.fields),
         "bytes": record.map(|record| record.body.len()),
+        "batch": batch.map(|batch| json!({
+            "copies": batch.copies, "unused": batch.unused, "renewable": batch.is_renewable,
+            "deferred": batch.is_deferred, "device_bound": batch.is_device_bound,
+            "needs_login": batch.needs_login,
+        })),
     })
 }
 

@@ -3,7 +3,7 @@
 use super::files::write_private;
 use super::list::{names_text, waiting_text};
 use crate::{failure::Failure, output::Output, passphrase};
-use client::Wallet;
+use client::{SharedWallet, Wallet};
 use node::error::FileError;
 use serde_json::json;
 use std::{
@@ -122,6 +122,13 @@ fn incomplete(what: &str, items: &[String]) -> Result<(), Failure> {
     match items {
         [] => Ok(()),
         _ => Err(Failure::refused(format!("{what}:\n{}", items.join("\n")))),
+    }
+}
+
+/// As [`update`], for a shared wallet.
+pub(super) fn update_shared(wallet: &SharedWallet, output: &Output) {
+    if let Err(error) = wallet.offline(|wallet| wallet.transfer_mut().update_migration_file()) {
+        output.warning(&Failure::from(error).message());
     }
 }
 

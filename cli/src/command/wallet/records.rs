@@ -10,7 +10,7 @@ use anyhow::anyhow;
 use client::{
     ClientError, Record, Secret, Wallet,
     credential::{
-        Filing, Format, Prospect, Refiled,
+        BATCH_KIND, Filing, Format, Prospect, Refiled,
         filing::{FIELD_HOLDER_KEY, FIELD_ISSUER, FIELD_TYPE},
     },
 };
@@ -43,6 +43,9 @@ pub(super) struct GetArgs {
     /// Get the Nth value that was set aside, counted from 1.
     #[arg(long, value_name = "N")]
     conflict: Option<usize>,
+    /// For a received credential: write its whole record, with private keys and tokens, not one copy.
+    #[arg(long)]
+    with_secrets: bool,
 }
 
 /// Arguments of `holdfast wallet delete`.
@@ -123,14 +126,22 @@ fn content(wallet: &Wallet, args: &GetArgs) -> Result<Secret, Failure> {
             ))
         })?;
     }
-    wallet.credentials().content(&record)?.ok_or_else(|| Failure::refused(to_reissue(&record)))
+    let content = wallet.credentials().content(&record)?;
+    let content = content.ok_or_else(|| Failure::refused(to_reissue(&record)))?;
+    if record.kind != BATCH_KIND || args.with_secrets {
+        return Ok(content);
+    }
+    let copy = wallet.credentials().parse(&record)?;
+    let copy = copy.and_then(|copy| Some(Secret::new(copy.token()?.into())));
+    copy.ok_or_else(|| Failure::refused(format!("{:?} has no copy yet; run `renew`", args.name)))
 }
 
 /// Error for a credential that is bound to another device. Names the issuer, who can issue it again.
 pub(super) fn to_reissue(record: &Record) -> anyhow::Error {
-    let field = |name: &str| record.fields.get(name).map_or("unknown", String::as_str);
+    let field = |name| quote_invisible(record.fields.get(name).map_or("unknown", String::as_str));
+    let advice = if record.kind == BATCH_KIND { "; run `receive --again`" } else { "" };
     anyhow!(
-        "{:?} is bound to another device; the issuer has to issue it again for this one (issuer: {}, type: {})",
+        "{:?} is bound to another device; the issuer has to issue it again for this one (issuer: {}, type: {}){advice}",
         record.name,
         field(FIELD_ISSUER),
         field(FIELD_TYPE)

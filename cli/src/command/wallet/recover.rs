@@ -67,6 +67,7 @@ pub(super) async fn add_device(
     args: AddDeviceArgs,
     output: &Output,
 ) -> Result<(), Failure> {
+    let hint = region_hint(profile)?;
     let code = passphrase::recovery_code(args.code_file.as_deref())?;
     let options = RecoverOptions {
         device_name: args.name,
@@ -76,7 +77,7 @@ pub(super) async fn add_device(
     };
     let settings = profile.settings(None)?;
     let recovery = Recovery::by_code(profile.location()?, settings, &code)?;
-    let (wallet, report) = recovery.run(options).await?;
+    let (wallet, report) = recovery.run(options).await.map_err(|error| hint(error.into()))?;
     warn_if_restored(&wallet, output);
     show(&wallet, &report, |_| true, output)
 }
@@ -86,6 +87,7 @@ pub(super) async fn run(
     args: RecoverArgs,
     output: &Output,
 ) -> Result<(), Failure> {
+    let hint = region_hint(profile)?;
     // A code that was typed proves a terminal. With a code file, check for one.
     let file = args.code_file.as_deref().or(args.recovery_passphrase_file.as_deref());
     let at_terminal = file.is_none() || (io::stdin().is_terminal() && !output.is_json());
@@ -98,7 +100,7 @@ pub(super) async fn run(
     };
     let location = profile.location()?;
     let settings = profile.settings(None)?;
-    let secret = typed.open(&settings).await?;
+    let secret = typed.open(&settings).await.map_err(&hint)?;
     let recovery = match &secret {
         OwnerSecret::Code(code) => Recovery::by_code(location, settings, code)?,
         OwnerSecret::Passphrase(access) => Recovery::by_passphrase(location, access)?,
@@ -106,7 +108,7 @@ pub(super) async fn run(
     let keep = args.keep.as_ref().unwrap_or(&KeepArg::None);
     let asks = at_terminal && !args.yes && !matches!(keep, KeepArg::All);
     if asks || matches!(keep, KeepArg::Devices(_)) {
-        let mut plan = recovery.plan(&options).await?;
+        let mut plan = recovery.plan(&options).await.map_err(|error| hint(error.into()))?;
         options.keep = keep.resolve(&plan.devices)?;
         if let Keep::Devices(kept) = &options.keep {
             plan.revoked.retain(|id| !kept.contains(id));
@@ -117,7 +119,7 @@ pub(super) async fn run(
     } else {
         options.keep = keep.resolve(&[])?;
     }
-    let (mut wallet, report) = recovery.run(options).await?;
+    let (mut wallet, report) = recovery.run(options).await.map_err(|error| hint(error.into()))?;
     if args.keep.is_none() && !at_terminal && !args.yes && !report.revoked.is_empty() {
         warn(&report, output);
     }
@@ -138,11 +140,22 @@ pub(super) async fn run(
     }
     // A device that the old code adds from now on does not stay.
     let kept = wallet.members().admitted_by_code()?.iter().map(|device| device.id).collect();
-    let replaced = new_code::replace(&mut wallet, &secret, &Keep::Devices(kept), output).await;
+    let replaced =
+        new_code::replace(profile, &mut wallet, &secret, &Keep::Devices(kept), output).await;
     if !output.is_json() {
         show(&wallet, &report, |_| true, output)?;
     }
     replaced.map(drop).map_err(|failure| failure.context("the wallet is recovered"))
+}
+
+/// Checks the choice of a region before the user types a secret. The function adds that region to a failure, because
+/// the wallet may be in another one.
+fn region_hint(profile: &ProfileArgs) -> Result<impl Fn(Failure) -> Failure, Failure> {
+    let region = profile.region()?;
+    Ok(move |failure: Failure| match &region {
+        Some(region) => failure.context(format!("only region {} was asked", region.name)),
+        None => failure,
+    })
 }
 
 /// Asks the user to confirm the revocations, if there are any.
@@ -193,6 +206,7 @@ fn show(
     let mut members = wallet.members().list()?;
     members.retain(|now| is_shown(now) && report.devices.iter().any(|found| found.id == now.id));
     let records = wallet.list()?.len();
+    super::receive::advise(wallet, output);
     if output.is_json() {
         output.value(&json!({
             "wallet": report.wallet.to_string(),
@@ -217,6 +231,9 @@ fn show(
     }
     if !report.revoked.is_empty() {
         output.line(format!("the recovery has revoked {} of these devices", report.revoked.len()));
+        if super::batches::has_any(wallet)? {
+            output.line("they may have the keys of your credentials; `renew` replaces those");
+        }
     }
     Ok(())
 }

@@ -2,17 +2,32 @@
 
 pub(super) mod aside;
 
-use super::{list::NewPhone, records::refile};
+use super::{ProfileArgs, batches, list::NewPhone, records::refile, renew};
 use crate::{failure::Failure, output::Output};
 use aside::Aside;
-use client::{MergeReport, PullReport, PushReport, Wallet};
+use client::{
+    Deadlines, HolderOptions, MergeReport, PullReport, PushReport, Wallet, credential::BATCH_KIND,
+};
 use ops::cluster::files::write_secret;
 use serde_json::{Value, json};
-use std::{ops::ControlFlow, path::Path};
+use std::{ops::ControlFlow, path::Path, time::Duration};
 use tokio::signal;
 
 /// Maximum number of unsent records that are listed by name.
 const NAMES_SHOWN: usize = 10;
+/// An automatic update holds the profile during each call to the cluster. Other processes wait five seconds for it.
+const UPDATE_DEADLINE: Duration = Duration::from_secs(4);
+
+/// Arguments of `holdfast wallet watch`.
+#[derive(Debug, clap::Args)]
+pub(super) struct WatchArgs {
+    /// Wait at this edge for changes of status lists. Default: ask the issuers, as often as their lists say.
+    #[arg(long, value_name = "URL", env = "HOLDFAST_EDGE", hide_env_values = true)]
+    edge: Option<String>,
+    /// Longest random wait before work that is not urgent. It hides the time of presentations. Default: 5m.
+    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
+    delay: Option<Duration>,
+}
 
 pub(super) async fn push(wallet: &mut Wallet, output: &Output) -> Result<(), Failure> {
     refile(wallet, output)?;
@@ -101,10 +116,29 @@ pub(super) async fn pull(wallet: &mut Wallet, output: &Output) -> Result<(), Fai
     refile(wallet, output)
 }
 
-pub(super) async fn watch(wallet: &mut Wallet, output: &Output) -> Result<(), Failure> {
+pub(super) async fn watch(
+    profile: &ProfileArgs,
+    args: WatchArgs,
+    output: &Output,
+) -> Result<(), Failure> {
+    let mut options = HolderOptions { edge: args.edge, ..HolderOptions::default() };
+    options.delay = args.delay.unwrap_or(options.delay);
+    let wallet = &mut profile.open()?;
+    // The updates use the profile like another process, so the loop below also reports their changes.
+    let second = async {
+        let mut second = profile.open()?;
+        second.set_deadlines(Deadlines { overall: UPDATE_DEADLINE, ..Deadlines::default() })?;
+        Ok::<_, Failure>(second.into_shared())
+    };
+    let shared = wallet.share_during(second).await??;
+    let mut holder = Some(shared.holder(options)?);
     output.text(format!("watching wallet {}; Ctrl-C ends it", wallet.id()));
     let follow = async {
+        let mut has_received = batches::has_any(wallet)?;
         loop {
+            if let Some(holder) = holder.take_if(|_| has_received) {
+                tokio::spawn(renew::follow(holder, *output));
+            }
             // Return after each change, so that other processes can use the wallet in between.
             let mut change = None;
             let next = wallet.watch(|report| {
@@ -114,6 +148,8 @@ pub(super) async fn watch(wallet: &mut Wallet, output: &Output) -> Result<(), Fa
             next.await?;
             if let Some(report) = change {
                 show_pulled(wallet, &report, output)?;
+                let mut changed = report.changed.iter().filter_map(|name| wallet.get(name).ok());
+                has_received = has_received || changed.any(|record| record.kind == BATCH_KIND);
             }
         }
     };

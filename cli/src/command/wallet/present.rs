@@ -1,0 +1,173 @@
+//! `wallet present`: answers an OpenID4VP request after the user's consent.
+//!
+//! The command makes no request to the cluster. Other processes can use the wallet while it waits for the user.
+
+use super::{
+    ProfileArgs,
+    files::{argument_or_input, read_anchors},
+    list::{all_names, quote_invisible},
+    migration,
+};
+use crate::{
+    failure::Failure,
+    output::{Output, escape_hidden, unescape_marks},
+    passphrase,
+};
+use client::{CopyUse, Disclosure, HolderOptions, Presentation};
+use serde_json::{Value, json};
+use std::{
+    io::{self, IsTerminal},
+    path::PathBuf,
+};
+
+/// Arguments of `holdfast wallet present`.
+#[derive(Debug, clap::Args)]
+pub(super) struct PresentArgs {
+    /// The verifier's link; `-` for standard input.
+    request: String,
+    /// Prefer this credential if several fit. Can be repeated.
+    #[arg(long = "use", value_name = "NAME")]
+    preferred: Vec<String>,
+    /// Send without asking, if the verifier is trusted.
+    #[arg(long, group = "answer")]
+    yes: bool,
+    /// With --yes, also send to a verifier that is not trusted.
+    #[arg(long, requires = "yes")]
+    allow_untrusted: bool,
+    /// Tell the verifier that you refuse, without asking.
+    #[arg(long, group = "answer")]
+    decline: bool,
+    /// Only show who asks, and which claims would leave.
+    #[arg(long, group = "answer")]
+    dry_run: bool,
+    /// Certificates of the verifiers' authorities, in PEM. They replace those that this device has kept.
+    #[arg(long, value_name = "FILE")]
+    verifier_anchors: Option<PathBuf>,
+}
+
+pub(super) async fn run(
+    profile: &ProfileArgs,
+    args: &PresentArgs,
+    output: &Output,
+) -> Result<(), Failure> {
+    let request = argument_or_input(&args.request)?;
+    let mut wallet = profile.open()?;
+    if let Some(file) = &args.verifier_anchors {
+        wallet.credentials_mut().set_verifier_anchors(&read_anchors(file)?)?;
+    }
+    let stored_names = args.preferred.iter().map(|name| wallet.get(name).map(|record| record.name));
+    let preferred = stored_names.collect::<Result<Vec<_>, _>>()?;
+    let wallet = wallet.into_shared();
+    let holder = wallet.holder(HolderOptions::default())?;
+    let presentation = holder.request_with(&request, &preferred);
+    let presentation = output.waiting("the verifier", presentation).await?;
+    let summary = as_text(&presentation);
+    output.result(&summary, &as_json(&presentation));
+    let is_chosen = |name: &String| presentation.credentials.iter().any(|one| one.name == *name);
+    if let Some(name) = preferred.iter().find(|name| !is_chosen(name)) {
+        return Err(Failure::refused(format!("--use: {name:?} does not fit; nothing was sent")));
+    }
+    if args.dry_run {
+        return Ok(());
+    }
+    if !has_consent(&presentation, &summary, args, output)? {
+        let declined = output.waiting("the verifier", holder.decline(presentation)).await;
+        migration::update_shared(&wallet, output);
+        declined.map_err(|error| Failure::from(error).context("no claim was sent"))?;
+        output.result("declined; no claim was sent", &json!({ "outcome": "declined" }));
+        return if args.decline { Ok(()) } else { Err(Failure::refused("you have declined")) };
+    }
+    let sent = output.waiting("the verifier", holder.present(presentation)).await;
+    migration::update_shared(&wallet, output);
+    let redirect_uri = sent?;
+    let next = redirect_uri.as_ref().map(|uri| format!("; continue at {}", quote_invisible(uri)));
+    output.result(
+        format!("sent{}", next.unwrap_or_default()),
+        &json!({ "outcome": "sent", "redirect_uri": redirect_uri }),
+    );
+    Ok(())
+}
+
+/// The user's answer, from the flags or the terminal. Fails if there is none.
+fn has_consent(
+    presentation: &Presentation,
+    summary: &str,
+    args: &PresentArgs,
+    output: &Output,
+) -> Result<bool, Failure> {
+    let is_trusted = presentation.verifier.is_trusted;
+    if args.yes && !is_trusted && !args.allow_untrusted {
+        return Err(Failure::refused(
+            "the verifier is not trusted, so nothing was sent; name its authority with --verifier-anchors, or add --allow-untrusted",
+        ));
+    }
+    if args.yes || args.decline {
+        return Ok(args.yes);
+    }
+    // The last line repeats the verdict, which long claims may have pushed off the screen.
+    let verifier = if is_trusted { "trusted" } else { "UNTRUSTED" };
+    let mut question = format!("Send these claims to this {verifier} verifier?");
+    if output.is_json() || !io::stdout().is_terminal() {
+        question = format!("{}\n{question}", unescape_marks(summary));
+    }
+    passphrase::confirm(&question)
+        .map_err(|failure| failure.context("nothing was sent; --yes gives your consent"))
+}
+
+fn as_text(Presentation { verifier, credentials, .. }: &Presentation) -> String {
+    let mut text = format!("verifier:  {}", quote_invisible(&verifier.client_id));
+    if let Some(name) = &verifier.name {
+        text += &format!("\nname:      {}", quote_invisible(name));
+    }
+    text += if verifier.is_trusted { "\nidentity:  trusted" } else { "\nidentity:  NOT TRUSTED" };
+    if let Some(note) = &verifier.note {
+        text += &format!(": {}", escape_hidden(note));
+    }
+    text += &format!("\nanswer to: {}", quote_invisible(&verifier.response_uri));
+    for one in credentials {
+        let [name, kind, issuer] =
+            [&one.name, &one.credential_type, &one.issuer].map(|text| quote_invisible(text));
+        text += &format!("\nfrom {name} ({kind}, issued by {issuer}), these claims leave:");
+        for (path, value) in &one.claims {
+            text += &format!("\n    {}: {}", quote_invisible(path), escape_hidden(value));
+        }
+        if let (_, Some(warning)) = copy_use(one) {
+            text += &format!("\n  warning: {warning}");
+        }
+        if !one.alternatives.is_empty() {
+            text += &format!("\n  --use chooses another: {}", all_names(&one.alternatives));
+        }
+    }
+    text
+}
+
+fn as_json(Presentation { verifier, credentials, .. }: &Presentation) -> Value {
+    let credential = |one: &Disclosure| {
+        let claims = one.claims.iter().map(|(path, value)| json!({ "path": path, "value": value }));
+        json!({
+            "name": one.name, "type": one.credential_type, "issuer": one.issuer,
+            "claims": Vec::from_iter(claims), "copy": copy_use(one).0, "alternatives": one.alternatives,
+        })
+    };
+    json!({
+        "verifier": {
+            "client_id": verifier.client_id, "name": verifier.name, "response_uri": verifier.response_uri,
+            "trusted": verifier.is_trusted, "note": verifier.note,
+        },
+        "credentials": Vec::from_iter(credentials.iter().map(credential)),
+    })
+}
+
+/// The state of the chosen copy in JSON, and the warning about it.
+fn copy_use(disclosure: &Disclosure) -> (&'static str, Option<&'static str>) {
+    match disclosure.copy {
+        CopyUse::Unused => ("unused", None),
+        CopyUse::Borrowed => (
+            "borrowed",
+            Some("this copy is another device's; if both use it, verifiers can link the two"),
+        ),
+        CopyUse::Reused => {
+            ("reused", Some("this copy was shown before, so verifiers can link the two"))
+        }
+    }
+}
