@@ -5,8 +5,6 @@
 //! as an argument. The caller must refuse a `jti` that it has seen within the window, and a key whose
 //! thumbprint is not the token's.
 
-use base64::Engine as _;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64URL;
 use rand::CryptoRng;
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
@@ -16,6 +14,7 @@ use types::hash::sha256;
 
 use crate::error::CryptoError;
 use crate::es256::{self, SoftwareKey};
+use crate::jwk;
 use crate::jws::{self, Segments};
 
 mod login;
@@ -76,19 +75,9 @@ pub enum DpopError {
 struct Header {
     typ: String,
     alg: String,
-    jwk: Jwk,
+    jwk: Value,
     /// Critical extensions; none are supported.
     crit: Option<IgnoredAny>,
-}
-
-#[derive(Deserialize)]
-struct Jwk {
-    crv: String,
-    kty: String,
-    x: String,
-    y: String,
-    /// Private key, which a proof must not contain (RFC 9449, 4.2).
-    d: Option<IgnoredAny>,
 }
 
 #[derive(Deserialize)]
@@ -98,7 +87,7 @@ struct Claims {
     htu: String,
     /// Seconds, with or without a fraction (RFC 7519, section 2).
     iat: f64,
-    ath: String,
+    ath: Option<String>,
     nonce: Option<Value>,
 }
 
@@ -130,14 +119,9 @@ pub fn build_with_nonce(
 ) -> Result<String, CryptoError> {
     let mut jti = [0; JTI_BYTES];
     rng.fill_bytes(&mut jti);
-    let (x, y) = coordinates(key.public());
-    let header = json!({
-        "typ": "dpop+jwt",
-        "alg": "ES256",
-        "jwk": { "kty": "EC", "crv": "P-256", "x": x, "y": y },
-    });
+    let header = json!({ "typ": "dpop+jwt", "jwk": jwk::encode(key.public()) });
     let mut claims = json!({
-        "jti": BASE64URL.encode(jti),
+        "jti": jws::encode(jti),
         "htm": request.method,
         "htu": without_query(request.uri),
         "iat": now_s,
@@ -148,12 +132,7 @@ pub fn build_with_nonce(
     if let Some(nonce) = nonce {
         claims["nonce"] = nonce.into();
     }
-    let (header, claims) = (header.to_string(), claims.to_string());
-    let mut proof = format!("{}.{}", BASE64URL.encode(header), BASE64URL.encode(claims));
-    let signature = key.sign(rng, proof.as_bytes())?;
-    proof.push('.');
-    BASE64URL.encode_string(signature, &mut proof);
-    Ok(proof)
+    jws::sign(rng, key, &header, &claims)
 }
 
 /// Checks a proof against its request (RFC 9449, 4.3). The caller must still check for replay, and that the
@@ -184,24 +163,15 @@ fn check_header(header: &Header) -> Result<PublicKey, DpopError> {
     if header.typ != "dpop+jwt" {
         return Err(DpopError::Malformed("typ is not dpop+jwt"));
     }
-    if header.alg != "ES256" || header.jwk.kty != "EC" || header.jwk.crv != "P-256" {
-        return Err(DpopError::Malformed("only ES256 with a P-256 key is accepted"));
-    }
     if header.crit.is_some() {
         return Err(DpopError::Malformed("unknown critical extension"));
     }
-    if header.jwk.d.is_some() {
+    // A proof must not contain the private key (RFC 9449, 4.2).
+    if !header.jwk["d"].is_null() {
         return Err(DpopError::Malformed("the key is private"));
     }
-    let mut point = [0x04; PublicKey::LEN];
-    for (to, coordinate) in [(1..33, &header.jwk.x), (33..65, &header.jwk.y)] {
-        let bytes = jws::decode(coordinate).or(Err(NOT_BASE64))?;
-        if bytes.len() != 32 {
-            return Err(DpopError::Malformed("a coordinate is not 32 bytes long"));
-        }
-        point[to].copy_from_slice(&bytes);
-    }
-    PublicKey::parse(&point).map_err(|_| DpopError::Malformed("key"))
+    let key = jwk::decode(&header.jwk).filter(|_| header.alg == "ES256");
+    key.ok_or(DpopError::Malformed("only ES256 with a P-256 key is accepted"))
 }
 
 fn check_claims(claims: &Claims, request: &Request<'_>, now_s: u64) -> Result<(), DpopError> {
@@ -214,8 +184,12 @@ fn check_claims(claims: &Claims, request: &Request<'_>, now_s: u64) -> Result<()
     if !target::is_same(&claims.htu, request.uri) {
         return Err(DpopError::OtherRequest("target"));
     }
-    if claims.ath != token_hash(request.token) {
-        return Err(DpopError::OtherRequest("token"));
+    match &claims.ath {
+        // The proof of a request for a token has no hash (RFC 9449, 4.2).
+        None if request.token.is_empty() => {}
+        None => return Err(DpopError::Malformed("claims")),
+        Some(hash) if *hash == token_hash(request.token) => {}
+        Some(_) => return Err(DpopError::OtherRequest("token")),
     }
     let age_s = now_s as f64 - claims.iat;
     if age_s > AGE_MAX_S as f64 || -age_s > AHEAD_MAX_S as f64 {
@@ -228,18 +202,13 @@ fn check_claims(claims: &Claims, request: &Request<'_>, now_s: u64) -> Result<()
 
 /// The RFC 7638 thumbprint of a P-256 key: SHA-256 of its canonical JWK.
 pub fn thumbprint(key: &PublicKey) -> [u8; 32] {
-    let (x, y) = coordinates(key);
+    let (x, y) = jwk::coordinates(key);
     let jwk = format!(r#"{{"crv":"P-256","kty":"EC","x":"{x}","y":"{y}"}}"#);
     sha256([jwk.as_bytes()])
 }
 
-fn coordinates(key: &PublicKey) -> (String, String) {
-    let point = key.as_bytes();
-    (BASE64URL.encode(&point[1..33]), BASE64URL.encode(&point[33..]))
-}
-
 fn token_hash(token: &str) -> String {
-    BASE64URL.encode(sha256([token.as_bytes()]))
+    jws::encode(sha256([token.as_bytes()]))
 }
 
 fn without_query(uri: &str) -> &str {

@@ -10,6 +10,7 @@
 //!           Handle and passphrase: a member whose keys need the cluster               opaque
 //!           Pairing: a channel to a new device                                        pairing
 //!           exports, Migration Objects, signatures of issuers                         export, jwe, issuer
+//!           proofs, presentations and their encrypted responses                       jws, jwk, ecdh_es
 //!           secrets and names as people type and save them                            typed
 //!           DeviceKeys, LocalKey: at rest                                             device_keys, local
 //! server    EpochKey ─► DataKey of a wallet ─► outer envelopes, audit tokens          server
@@ -30,6 +31,7 @@ pub mod archive;
 mod code;
 mod device_keys;
 pub mod dpop;
+pub mod ecdh_es;
 mod envelope;
 mod error;
 pub mod es256;
@@ -41,6 +43,7 @@ mod hpke;
 pub mod issuer;
 pub mod json;
 pub mod jwe;
+pub mod jwk;
 pub mod jws;
 #[cfg(not(target_family = "wasm"))]
 pub mod jwt;
