@@ -42,6 +42,24 @@ pub enum ClaimValue {
     Map(Vec<(String, ClaimValue)>),
 }
 
+impl ClaimValue {
+    /// Converts to JSON, with bytes in base64url (RFC 8949, 6.1).
+    pub(crate) fn to_json(&self) -> serde_json::Value {
+        use serde_json::Value;
+        match self {
+            Self::Null => Value::Null,
+            Self::Truth(value) => (*value).into(),
+            Self::Number(digits) => digits.parse().map_or(Value::Null, Value::Number),
+            Self::Text(text) => text.as_str().into(),
+            Self::Bytes(bytes) => crypto::jws::encode(bytes).into(),
+            Self::List(values) => values.iter().map(Self::to_json).collect(),
+            Self::Map(members) => {
+                members.iter().map(|(name, value)| (name.as_str(), value.to_json())).collect()
+            }
+        }
+    }
+}
+
 impl fmt::Debug for ClaimValue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("ClaimValue(…)")
@@ -111,4 +129,9 @@ impl From<ciborium::Value> for ClaimValue {
 /// Replaces control characters in untrusted text, so that it cannot send commands to a terminal.
 pub fn one_line(text: &str) -> String {
     text.chars().map(|c| if c.is_control() { char::REPLACEMENT_CHARACTER } else { c }).collect()
+}
+
+/// [`one_line`] of the first 200 characters.
+pub(crate) fn excerpt(text: &str) -> String {
+    one_line(&text.chars().take(200).collect::<String>())
 }

@@ -56,6 +56,11 @@ impl<'f> Compact<'f> {
             Some(last) if last.text.is_empty() => {}
             _ => return Err(Part::File.at(start + token.len()).refused(Problem::Cut)),
         }
+        Ok(Self { disclosures, ..Self::of_jwt(start, jwt)? })
+    }
+
+    /// Splits a JWT without disclosures, which stands at the file offset `start`.
+    pub(crate) fn of_jwt(start: usize, jwt: &'f [u8]) -> Result<Self> {
         let Segments { header, payload, signature, signed, excess_at } = Segments::split(jwt)
             .map_err(|missing| {
                 let part = match missing {
@@ -73,7 +78,7 @@ impl<'f> Compact<'f> {
             payload: segment(Part::JwtPayload, header.len() + 1, payload),
             signature: segment(Part::JwtSignature, signed.len() + 1, signature),
             signed,
-            disclosures,
+            disclosures: Vec::new(),
         })
     }
 }

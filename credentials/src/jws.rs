@@ -1,5 +1,6 @@
 //! Finds the key of the issuer that signed a JWT, and verifies the signature. [`crypto::jws`] splits the token.
 
+use crypto::issuer::{Algorithm, IssuerKey};
 use serde_json::{Map, Value};
 
 use crate::compact::{Compact, Segment};
@@ -30,7 +31,6 @@ impl Jws {
         supplied: Option<Signer>,
         issuer: fn(&Map<String, Value>) -> Option<&str>,
     ) -> Result<Self> {
-        let object = |segment: &Segment<'_>| json::object(&segment.location, &segment.decode()?);
         let header = object(&compact.header)?;
         let location = &compact.header.location;
         let name = algorithm_name(&header).map_err(|problem| location.refused(problem))?;
@@ -71,6 +71,37 @@ impl Jws {
         }
         Ok(Self { header, payload, signer, checked, unsupported: None })
     }
+
+    /// Leaves the signature to the caller. Fails for an algorithm that cannot be verified.
+    pub(crate) fn read_unverified<'f>(compact: &Compact<'f>) -> Result<(Self, Signature<'f>)> {
+        let header = object(&compact.header)?;
+        let algorithm = algorithm_name(&header).and_then(|name| {
+            let unsupported = || Problem::Unsupported { what: "alg", found: shown(name) };
+            signer::algorithm(name).ok_or_else(unsupported)
+        });
+        let algorithm = algorithm.map_err(|problem| compact.header.location.refused(problem))?;
+        let (payload, bytes) = (object(&compact.payload)?, compact.signature.decode()?);
+        let jws =
+            Self { header, payload, signer: None, checked: Checked::NoKey, unsupported: None };
+        Ok((jws, Signature { algorithm, signed: compact.signed, bytes }))
+    }
+}
+
+/// A signature that is not checked yet.
+pub(crate) struct Signature<'f> {
+    algorithm: Algorithm,
+    signed: &'f [u8],
+    bytes: Vec<u8>,
+}
+
+impl Signature<'_> {
+    pub(crate) fn is_by(&self, key: &IssuerKey) -> bool {
+        key.verifies(self.algorithm, self.signed, &self.bytes)
+    }
+}
+
+fn object(segment: &Segment<'_>) -> Result<Map<String, Value>> {
+    json::object(&segment.location, &segment.decode()?)
 }
 
 fn algorithm_name(header: &Map<String, Value>) -> Result<&str, Problem> {
@@ -87,11 +118,16 @@ fn algorithm_name(header: &Map<String, Value>) -> Result<&str, Problem> {
 
 /// The signer that the `x5c` header names (RFC 7515, 4.1.6).
 fn certified(header: &Map<String, Value>, segment: &Segment<'_>) -> Result<Option<Signer>> {
-    let Some(chain) = header.get("x5c") else { return Ok(None) };
+    let chain = chain(header, segment)?;
+    (!chain.is_empty()).then(|| Signer::of_chain(segment.location.at, chain)).transpose()
+}
+
+/// The certificates of the `x5c` header in DER; empty without that header.
+pub(crate) fn chain(header: &Map<String, Value>, segment: &Segment<'_>) -> Result<Vec<Vec<u8>>> {
+    let Some(chain) = header.get("x5c") else { return Ok(Vec::new()) };
     let texts = chain.as_array().into_iter().flatten().map_while(Value::as_str);
     let mut chain = texts.map(|text| encoding::certificate(segment.location.at, text));
     let wrong = Problem::Wrong { what: "x5c", expected: "a list of certificates in base64" };
     let leaf = chain.next().ok_or_else(|| segment.location.refused(wrong))??;
-    Signer::of_chain(segment.location.at, [leaf].into_iter().chain(chain.flatten()).collect())
-        .map(Some)
+    Ok([leaf].into_iter().chain(chain.flatten()).collect())
 }

@@ -2,8 +2,7 @@
 
 use std::fmt;
 
-use coset::{AsCborValue, CoseKey, iana};
-
+use coset::iana;
 use serde_json::{Map, Value};
 use sha2::{Digest, Sha256};
 use types::PublicKey;
@@ -46,18 +45,15 @@ pub(crate) fn p256(x: &[u8], y: &[u8]) -> Option<PublicKey> {
     PublicKey::parse(&[&[4], x, y].concat()).ok()
 }
 
-/// The thumbprint of a `COSE_Key`; `None` unless it is a P-256 key with both coordinates.
-pub(crate) fn thumbprint_of_cose(value: ciborium::Value) -> Option<Thumbprint> {
-    let key = CoseKey::from_cbor_value(value).ok()?;
-    let parameter = |label: iana::Ec2KeyParameter| {
-        let label = coset::Label::Int(label as i64);
-        key.params.iter().find(|(name, _)| *name == label).map(|(_, value)| value)
+/// Reads a `COSE_Key`; `None` unless it is a P-256 key with both coordinates. Other parameters are ignored: some
+/// issuers write `kid` as text, which coset refuses.
+pub(crate) fn of_cose(key: &ciborium::Value) -> Option<PublicKey> {
+    use iana::Ec2KeyParameter::{Crv, X, Y};
+    let parameter = |label: i64| {
+        let mut found = key.as_map()?.iter().filter(|(name, _)| *name == label.into());
+        found.next().filter(|_| found.next().is_none()).map(|(_, value)| value)
     };
-    let curve = parameter(iana::Ec2KeyParameter::Crv)?.as_integer()?;
-    let is_p256 = key.kty == coset::KeyType::Assigned(iana::KeyType::EC2)
-        && i128::from(curve) == iana::EllipticCurve::P_256 as i128;
-    is_p256.then_some(())?;
-    let x = parameter(iana::Ec2KeyParameter::X)?.as_bytes()?;
-    let y = parameter(iana::Ec2KeyParameter::Y)?.as_bytes()?;
-    p256(x, y).map(|key| Thumbprint::of(&key))
+    let is_p256 = *parameter(iana::KeyParameter::Kty as i64)? == (iana::KeyType::EC2 as i64).into()
+        && *parameter(Crv as i64)? == (iana::EllipticCurve::P_256 as i64).into();
+    p256(parameter(X as i64)?.as_bytes()?, parameter(Y as i64)?.as_bytes()?).filter(|_| is_p256)
 }

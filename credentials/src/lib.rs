@@ -9,12 +9,16 @@
 //! Checked: the format, the digest of every claim, and the issuer's signature if its key is at hand. Not checked:
 //! trust in that key. [`status`] tells whether a credential is expired or revoked.
 //!
+//! [`dcql`], [`present`] and [`openid4vp`] have the queries, presentations and messages of wallets and verifiers.
+//! [`trust`] validates certificate paths and trusted lists, and [`verify`] gives the verdict on a presentation.
+//!
 //! These parsers are our own: the available crates (`sd-jwt-payload`, `identity-kit`, `isomdl` and others)
 //! report no file offsets, and most bring OpenSSL, ring or a second generation of RustCrypto.
 
 mod certificate;
 pub mod claim;
 mod compact;
+pub mod dcql;
 pub mod details;
 mod encoding;
 pub mod error;
@@ -28,12 +32,16 @@ mod jws;
 pub mod key;
 pub mod mdoc;
 pub mod moment;
+pub mod openid4vp;
 mod parsed;
 pub mod portability;
+pub mod present;
 pub mod sd_jwt;
 mod signer;
 pub mod status;
 pub mod text;
+pub mod trust;
+pub mod verify;
 mod w3c;
 
 use error::Result;

@@ -7,8 +7,10 @@
 //! certificate, so changes to parts of it other than the key go unnoticed.
 
 mod cbor;
+pub(crate) mod device;
 mod issuer_auth;
 mod mso;
+pub(crate) mod write;
 
 use std::collections::{BTreeMap, HashSet};
 use std::ops::Range;
@@ -22,7 +24,7 @@ use crate::parsed::Parsed;
 use crate::signer::Signer;
 
 use cbor::Cursor;
-use issuer_auth::IssuerAuth;
+use issuer_auth::Sign1;
 use mso::Mso;
 
 const NAME_SPACES: &str = "nameSpaces";
@@ -65,20 +67,9 @@ impl Mdoc {
     }
 
     fn read_cbor(file: &[u8]) -> Result<Self> {
-        let mut cursor = Cursor::new(file, issuer_signed(file)?, Part::IssuerSigned);
-        let outer = cursor.members("IssuerSigned")?;
-        // The standard allows no other members, so an unknown name means damage.
-        if let Some((name, at)) = outer.unknown(&[NAME_SPACES, ISSUER_AUTH]) {
-            let problem = Problem::Unsupported { what: "the member", found: shown(name) };
-            return Err(cursor.refused(at, problem));
-        }
-        cursor.finish()?;
-        let auth = IssuerAuth::read(file, outer.get(ISSUER_AUTH)?.skip()?, None)?;
-        let mso = Mso::read(Cursor::new(file, auth.mso, Part::Mso))?;
-        let mut claims = Vec::new();
-        for (space, items) in name_spaces(outer.find(NAME_SPACES))? {
-            claims.extend(read_items(file, space, items, &mso)?);
-        }
+        let (auth, spaces) = IssuerSigned::split(file, issuer_signed(file)?)?;
+        let signer = auth.verify(file, None)?;
+        let IssuerSigned { auth, mso, claims, .. } = IssuerSigned::join(file, auth, spaces)?;
         let signed: usize = mso.digests.values().map(BTreeMap::len).sum();
         let deviations = [
             auth.is_bare.then_some("the payload of issuerAuth is not a byte string"),
@@ -88,7 +79,7 @@ impl Mdoc {
             deviations.iter().flatten().map(|what| format!("verifiers may refuse it: {what}"));
         let details = Details {
             credential_type: mso.doc_type,
-            issuer: auth.signer.name.clone(),
+            issuer: signer.name.clone(),
             valid_from: Some(mso.valid_from),
             valid_until: Some(mso.valid_until),
             withheld: signed - claims.len(),
@@ -102,8 +93,46 @@ impl Mdoc {
             has_unknown_date: false,
             notes: notes.collect(),
             status: mso.status,
-            signer: Some(auth.signer),
+            signer: Some(signer),
         }))
+    }
+}
+
+/// The issuer's part of an mdoc. Its digests match; its signature is unchecked.
+pub(crate) struct IssuerSigned {
+    pub(crate) auth: Sign1,
+    pub(crate) mso: Mso,
+    pub(crate) claims: Vec<Claim>,
+    /// The item of each claim.
+    items: Items,
+}
+
+impl IssuerSigned {
+    pub(crate) fn read(file: &[u8], range: Range<usize>) -> Result<Self> {
+        let (auth, spaces) = Self::split(file, range)?;
+        Self::join(file, auth, spaces)
+    }
+
+    fn split(file: &[u8], range: Range<usize>) -> Result<(Sign1, Option<Cursor<'_>>)> {
+        let mut cursor = Cursor::new(file, range, Part::IssuerSigned);
+        let outer = cursor.members("IssuerSigned")?;
+        // The standard allows no other members, so an unknown name means damage.
+        if let Some((name, at)) = outer.unknown(&[NAME_SPACES, ISSUER_AUTH]) {
+            let problem = Problem::Unsupported { what: "the member", found: shown(name) };
+            return Err(cursor.refused(at, problem));
+        }
+        cursor.finish()?;
+        Ok((Sign1::read(file, outer.get(ISSUER_AUTH)?.skip()?, false)?, outer.find(NAME_SPACES)))
+    }
+
+    fn join(file: &[u8], auth: Sign1, spaces: Option<Cursor<'_>>) -> Result<Self> {
+        let mso = Mso::read(Cursor::new(file, auth.payload.clone(), Part::Mso))?;
+        let (mut claims, mut items) = (Vec::new(), Items::new());
+        for (space, found) in name_spaces(spaces)? {
+            items.extend_from_slice(&found);
+            claims.extend(read_items(file, space, found, &mso)?);
+        }
+        Ok(Self { auth, mso, claims, items })
     }
 }
 
@@ -168,8 +197,8 @@ pub(crate) fn issuer_signed(file: &[u8]) -> Result<Range<usize>> {
 
 /// Verifies a CWT (RFC 8392) with its certificate, or else with `known`. Returns signer and claims.
 pub(crate) fn read_cwt(file: &[u8], known: Option<&Signer>) -> Result<(Signer, ciborium::Value)> {
-    let IssuerAuth { signer, mso, .. } = IssuerAuth::read(file, 0..file.len(), known)?;
-    Ok((signer, Cursor::new(file, mso, Part::File).value()?))
+    let token = Sign1::read(file, 0..file.len(), false)?;
+    Ok((token.verify(file, known)?, Cursor::new(file, token.payload, Part::File).value()?))
 }
 
 /// File ranges of the `IssuerSignedItemBytes` in a name space.

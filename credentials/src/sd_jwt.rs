@@ -9,6 +9,7 @@
 
 mod disclosure;
 mod payload;
+mod places;
 mod resemblance;
 
 use std::fmt;
@@ -23,7 +24,7 @@ use crate::details::{Binding, Details};
 use crate::encoding::HashAlgorithm;
 use crate::error::{CredentialError, Problem, Result, shown};
 use crate::format::Format;
-use crate::jws::Jws;
+use crate::jws::{self, Jws, Signature};
 use crate::key::Thumbprint;
 use crate::moment::Moment;
 use crate::parsed::{Parsed, Reference};
@@ -41,7 +42,7 @@ pub(crate) const TYPES: [&str; 2] = ["dc+sd-jwt", "vc+sd-jwt"];
 const SIGNED_ONLY: [&str; 6] = ["iss", "nbf", "exp", "cnf", "vct", "status"];
 
 /// Claims about the credential itself, which are not returned as [`Claim`].
-const ABOUT_ITSELF: [&str; 8] =
+pub(crate) const ABOUT_ITSELF: [&str; 8] =
     ["iss", "iat", "nbf", "exp", "cnf", "vct", "vct#integrity", "status"];
 
 /// A parsed SD-JWT VC.
@@ -60,8 +61,7 @@ impl SdJwtVc {
             return Err(token.compact.header.location.refused(problem));
         }
         token.require_signed_claims()?;
-        let details =
-            token.details(token.text("vct")?.ok_or(token.refused(Problem::Missing("vct")))?)?;
+        let details = token.details(token.vct()?)?;
         Ok(Self { payload: token.expanded.payload, details })
     }
 
@@ -127,30 +127,57 @@ pub(crate) fn read_any(file: &[u8], is_plain: bool) -> Result<Parsed> {
 }
 
 /// An SD-JWT of any type, checked by RFC 9901 only.
-struct SdJwt<'f> {
+pub(crate) struct SdJwt<'f> {
     /// Its payload has moved to `expanded`.
     jws: Jws,
     compact: Compact<'f>,
     expanded: Expanded,
+    pub(crate) hash: HashAlgorithm,
 }
 
 impl<'f> SdJwt<'f> {
     /// Follows the steps of RFC 9901, 7.1, except for the validity period, which is reported and not enforced.
-    fn read(file: &'f [u8], issuer_key: Option<&PublicKey>) -> Result<Self> {
+    pub(crate) fn read(file: &'f [u8], issuer_key: Option<&PublicKey>) -> Result<Self> {
         let compact = Compact::split(file)?;
-        let mut jws = Jws::read(
+        let jws = Jws::read(
             &compact,
             issuer_key.map(|key| Signer::of_key(Algorithm::Es256, key.as_bytes())),
             w3c::issuer,
         )?;
-        let payload = std::mem::take(&mut jws.payload);
-        let algorithm = hash_algorithm(&payload);
-        let algorithm = algorithm.map_err(|problem| compact.payload.location.refused(problem))?;
-        let disclosures =
-            compact.disclosures.iter().map(|segment| Disclosure::new(segment, algorithm));
+        Self::expand(compact, jws, false)
+    }
+
+    /// Reads an SD-JWT VC for a verifier, who checks the signature. Withheld array elements leave gaps.
+    pub(crate) fn read_presented(file: &'f [u8]) -> Result<(Self, Signature<'f>)> {
+        let compact = Compact::split(file)?;
+        let (jws, signature) = Jws::read_unverified(&compact)?;
+        let token = Self::expand(compact, jws, true)?;
+        if let Some(problem) = token.other_type() {
+            return Err(token.compact.header.location.refused(problem));
+        }
+        token.require_signed_claims()?;
+        Ok((token, signature))
+    }
+
+    fn expand(compact: Compact<'f>, mut jws: Jws, keeps_gaps: bool) -> Result<Self> {
+        let (payload, location) = (std::mem::take(&mut jws.payload), &compact.payload.location);
+        let hash = hash_algorithm(&payload).map_err(|problem| location.refused(problem))?;
+        let disclosures = compact.disclosures.iter().map(|segment| Disclosure::new(segment, hash));
         let disclosures = disclosures.collect::<Result<Vec<_>, _>>()?;
-        let expanded = payload::expand(payload, &compact.payload.location, &disclosures)?;
-        Ok(Self { jws, compact, expanded })
+        let expanded = payload::expand(payload, location, &disclosures, keeps_gaps)?;
+        Ok(Self { jws, compact, expanded, hash })
+    }
+
+    pub(crate) fn into_payload(self) -> Value {
+        self.expanded.payload.into()
+    }
+
+    pub(crate) fn chain(&self) -> Result<Vec<Vec<u8>>> {
+        jws::chain(&self.jws.header, &self.compact.header)
+    }
+
+    pub(crate) fn vct(&self) -> Result<String> {
+        self.text("vct")?.ok_or(self.refused(Problem::Missing("vct")))
     }
 
     fn other_type(&self) -> Option<Problem> {
@@ -206,7 +233,7 @@ impl<'f> SdJwt<'f> {
         Ok(Binding::Key(thumbprint))
     }
 
-    fn text(&self, name: &'static str) -> Result<Option<String>> {
+    pub(crate) fn text(&self, name: &'static str) -> Result<Option<String>> {
         match self.expanded.payload.get(name) {
             None => Ok(None),
             Some(Value::String(text)) if !text.is_empty() => Ok(Some(text.clone())),
@@ -215,7 +242,7 @@ impl<'f> SdJwt<'f> {
     }
 
     /// Reads a NumericDate (RFC 7519, 2) and drops fractions of a second.
-    fn moment(&self, what: &'static str) -> Result<Option<Moment>> {
+    pub(crate) fn moment(&self, what: &'static str) -> Result<Option<Moment>> {
         let Some(value) = self.expanded.payload.get(what) else { return Ok(None) };
         let seconds = value.as_i64().or(value.as_f64().map(|seconds| seconds.floor() as i64));
         let expected = "a number of seconds until the year 9999";

@@ -1,31 +1,39 @@
-//! `issuerAuth`: the `COSE_Sign1` (RFC 9052, 4.2) that signs the mobile security object. coset does not parse the
-//! headers, because its parser recurses into nested counter signatures without a limit.
+//! `issuerAuth`: the `COSE_Sign1` (RFC 9052, 4.2) that signs the mobile security object. Status lists and device
+//! signatures have the same form. coset does not parse the headers, because its parser recurses into nested counter
+//! signatures without a limit.
 
 use std::ops::Range;
 
 use ciborium_ll::Header;
-use coset::{ProtectedHeader, SignatureContext, iana, sig_structure_data};
-use crypto::issuer::Algorithm;
+use coset::iana;
+use crypto::issuer::{Algorithm, IssuerKey};
 
 use super::cbor::Cursor;
+use super::write::{array, bytes, text};
 use crate::error::{Part, Problem, Result};
 use crate::signer::{self, Signer};
 
 /// Optional tag of a `COSE_Sign1`. ISO 18013-5 omits it.
 const COSE_SIGN1: u64 = 18;
 
-pub(super) struct IssuerAuth {
-    pub(super) signer: Signer,
-    /// File range of the encoded mobile security object, including its tag.
-    pub(super) mso: Range<usize>,
+/// A `COSE_Sign1` whose signature is not checked yet. All ranges are those of the file.
+pub(crate) struct Sign1 {
+    pub(super) range: Range<usize>,
+    /// The payload: for an issuer, the encoded mobile security object, including its tag.
+    pub(super) payload: Range<usize>,
     /// Whether the byte string around it is missing, as in the example of OpenID4VCI.
     pub(super) is_bare: bool,
+    algorithm: Algorithm,
+    protected: Range<usize>,
+    unprotected_at: usize,
+    chain: Option<Vec<Range<usize>>>,
+    signature: Range<usize>,
 }
 
-impl IssuerAuth {
-    /// Parses the item in `range`, and verifies it with its certificate, or else with `known`.
-    pub(super) fn read(file: &[u8], range: Range<usize>, known: Option<&Signer>) -> Result<Self> {
-        let mut cursor = Cursor::new(file, range, Part::IssuerAuth);
+impl Sign1 {
+    /// Parses the item in `range`. A detached payload is ignored.
+    pub(super) fn read(file: &[u8], range: Range<usize>, is_detached: bool) -> Result<Self> {
+        let mut cursor = Cursor::new(file, range.clone(), Part::IssuerAuth);
         cursor.skip_head(|head| head == Header::Tag(COSE_SIGN1))?;
         let wrong = Problem::Wrong { what: "issuerAuth", expected: "an array of four" };
         let wrong = cursor.refused(cursor.at, wrong);
@@ -35,7 +43,7 @@ impl IssuerAuth {
         let protected = cursor.item(protected).bytes("the protected header")?;
         let what = "the payload of issuerAuth";
         let is_bare = cursor.item(mso.clone()).embedded(what).is_ok();
-        let mso = if is_bare { mso } else { cursor.item(mso).bytes(what)? };
+        let payload = if is_bare || is_detached { mso } else { cursor.item(mso).bytes(what)? };
         let signature = cursor.item(signature).bytes("the signature")?;
 
         let signed_headers = Headers::read(cursor.item(protected.clone()))?;
@@ -43,29 +51,41 @@ impl IssuerAuth {
         let algorithm = signed_headers.algorithm(&cursor.item(protected.clone()))?;
         let refused = |problem| cursor.refused(signature.start, problem);
         signer::check_length(algorithm, &file[signature.clone()]).map_err(refused)?;
-        let missing = Problem::Missing("the header x5chain");
-        let signer = match headers.chain.or(signed_headers.chain) {
-            Some(chain) => Signer::of_chain(
-                chain[0].start,
-                chain.into_iter().map(|range| file[range].to_vec()).collect(),
-            )?,
-            None => known.cloned().ok_or_else(|| cursor.refused(unprotected.start, missing))?,
+        let (chain, unprotected_at) = (headers.chain.or(signed_headers.chain), unprotected.start);
+        Ok(Self { range, payload, is_bare, algorithm, protected, unprotected_at, chain, signature })
+    }
+
+    /// Verifies the signature with its certificate, or else with `known`.
+    pub(super) fn verify(&self, file: &[u8], known: Option<&Signer>) -> Result<Signer> {
+        let refused = |at, problem| Part::IssuerAuth.at(at).refused(problem);
+        let missing = || refused(self.unprotected_at, Problem::Missing("the header x5chain"));
+        let signer = match &self.chain {
+            Some(chain) => Signer::of_chain(chain[0].start, self.chain(file))?,
+            None => known.cloned().ok_or_else(missing)?,
         };
-        let original_data = Some(file[protected].to_vec());
-        let protected = ProtectedHeader { original_data, header: coset::Header::default() };
-        let context = SignatureContext::CoseSign1;
-        let payload = &file[mso.clone()];
-        let mut signed =
-            sig_structure_data(context, protected, None, &[], if is_bare { &[] } else { payload });
-        if is_bare {
-            // The item takes the place of the empty byte string at the end.
-            signed.pop();
-            signed.extend(payload);
+        if !self.is_by(file, &signer.key, None) {
+            return Err(refused(self.signature.start, Problem::BadSignature));
         }
-        if !signer.key.verifies(algorithm, &signed, &file[signature.clone()]) {
-            return Err(refused(Problem::BadSignature));
-        }
-        Ok(Self { signer, mso, is_bare })
+        Ok(signer)
+    }
+
+    /// The certificates in DER, the signer's first.
+    pub(crate) fn chain(&self, file: &[u8]) -> Vec<Vec<u8>> {
+        self.chain.iter().flatten().map(|range| file[range.clone()].to_vec()).collect()
+    }
+
+    pub(crate) fn is_by(&self, file: &[u8], key: &IssuerKey, detached: Option<&[u8]>) -> bool {
+        let payload = match (detached, &file[self.payload.clone()]) {
+            (None, payload) if self.is_bare => payload.to_vec(),
+            (Some(payload), _) | (None, payload) => bytes(payload),
+        };
+        let message = Self::message(&file[self.protected.clone()], &payload);
+        key.verifies(self.algorithm, &message, &file[self.signature.clone()])
+    }
+
+    /// The `Sig_structure` (RFC 9052, 4.4) for a payload that is an encoded item.
+    pub(super) fn message(protected: &[u8], payload: &[u8]) -> Vec<u8> {
+        array(&[&text("Signature1"), &bytes(protected), &bytes(&[]), payload])
     }
 }
 

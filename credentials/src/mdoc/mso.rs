@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use types::PublicKey;
+
 use super::cbor::Cursor;
 use crate::details::Binding;
 use crate::encoding::HashAlgorithm;
 use crate::error::{Problem, Result, shown};
-use crate::key::thumbprint_of_cose;
+use crate::key::{self, Thumbprint};
 use crate::moment::Moment;
 use crate::parsed::Reference;
 
@@ -18,14 +20,15 @@ const HASH_ALGORITHMS: [&str; 3] = ["SHA-256", "SHA-384", "SHA-512"];
 /// File range of each digest, by name space and digest id.
 pub(super) type Digests = BTreeMap<String, BTreeMap<u64, Range<usize>>>;
 
-pub(super) struct Mso {
+pub(crate) struct Mso {
     pub(super) hash: HashAlgorithm,
     pub(super) digests: Digests,
     pub(super) binding: Binding,
-    pub(super) doc_type: String,
-    pub(super) status: Option<Reference>,
-    pub(super) valid_from: Moment,
-    pub(super) valid_until: Moment,
+    pub(crate) device_key: Option<PublicKey>,
+    pub(crate) doc_type: String,
+    pub(crate) status: Option<Reference>,
+    pub(crate) valid_from: Moment,
+    pub(crate) valid_until: Moment,
 }
 
 impl Mso {
@@ -36,18 +39,19 @@ impl Mso {
         supported(members.get("version")?, "version", |text| text.starts_with("1.").then_some(()))?;
         let hash = |text: &str| HashAlgorithm::find(HASH_ALGORITHMS, text);
         let validity = members.get("validityInfo")?.members("validityInfo")?;
-        let binding = match members.find("deviceKeyInfo") {
+        let (device_key, binding) = match members.find("deviceKeyInfo") {
             // Only P-256 keys have a thumbprint here. A credential with another key is device-bound too.
             Some(mut info) => {
-                thumbprint_of_cose(info.members("deviceKeyInfo")?.get("deviceKey")?.value()?)
-                    .map_or(Binding::Unnamed, Binding::Key)
+                let key = key::of_cose(&info.members("deviceKeyInfo")?.get("deviceKey")?.value()?);
+                (key, key.map_or(Binding::Unnamed, |key| Binding::Key(Thumbprint::of(&key))))
             }
-            None => Binding::None,
+            None => (None, Binding::None),
         };
         Ok(Self {
             hash: supported(members.get("digestAlgorithm")?, "digestAlgorithm", hash)?,
             digests: value_digests(members.get("valueDigests")?)?,
             binding,
+            device_key,
             status: members
                 .find("status")
                 .map(|mut status| Reference::of_cbor(status.value().ok())),

@@ -3,19 +3,20 @@
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 use super::disclosure::{Disclosed, Disclosure};
+use crate::dcql::path::GAP;
 use crate::error::{Location, Part, Problem, Result};
 
 /// Maximum nesting of objects and arrays, including nested disclosures.
 const MAX_DEPTH: usize = 64;
 
 /// Member that holds the digests of an object's members.
-const DIGESTS: &str = "_sd";
+pub(super) const DIGESTS: &str = "_sd";
 
 /// Member that holds the digest of an array element.
-const ELEMENT: &str = "...";
+pub(super) const ELEMENT: &str = "...";
 
 /// A payload with all disclosures inserted.
 pub(super) struct Expanded {
@@ -29,11 +30,12 @@ pub(super) struct Expanded {
     pub(super) withheld: usize,
 }
 
-/// Expands the signed payload.
+/// Expands the signed payload. With `keeps_gaps`, a [`GAP`] takes the place of each withheld array element.
 pub(super) fn expand(
     payload: Map<String, Value>,
     location: &Location,
     disclosures: &[Disclosure],
+    keeps_gaps: bool,
 ) -> Result<Expanded> {
     let mut by_digest = HashMap::new();
     for disclosure in disclosures {
@@ -41,7 +43,7 @@ pub(super) fn expand(
             return Err(disclosure.location.refused(Problem::Repeated("this disclosure")));
         }
     }
-    let mut expander = Expander { by_digest, seen: HashSet::new(), withheld: 0 };
+    let mut expander = Expander { by_digest, seen: HashSet::new(), withheld: 0, keeps_gaps };
     let mut expanded = Map::new();
     let mut disclosed = Vec::new();
     let mut disclosable = BTreeSet::new();
@@ -93,6 +95,7 @@ struct Expander<'d> {
     by_digest: HashMap<&'d str, &'d Disclosure>,
     seen: HashSet<String>,
     withheld: usize,
+    keeps_gaps: bool,
 }
 
 impl<'d> Expander<'d> {
@@ -110,6 +113,8 @@ impl<'d> Expander<'d> {
                 for element in elements {
                     if let Some((element, origin)) = self.element(element, origin)? {
                         expanded.push(self.value(element, origin.deeper()?)?);
+                    } else if self.keeps_gaps {
+                        expanded.push(json!({ GAP: null }));
                     }
                 }
                 Ok(Value::Array(expanded))
