@@ -29,6 +29,9 @@ use types::{
 };
 
 mod custody;
+mod presentations;
+
+pub use presentations::{lists, messages, presentations, selections};
 
 /// Signed and encrypted objects, and their stored forms.
 pub fn signed(data: &[u8]) {

@@ -12,10 +12,12 @@ use std::path::{Path, PathBuf};
 use libfuzzer_sys as _;
 use rand::rngs::StdRng;
 use rand::{Rng, RngExt, SeedableRng};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 /// Damaged copies for each frozen input: some seconds for all targets.
 const DAMAGED: usize = 2_000;
+/// The same for targets that check signatures.
+const DAMAGED_SIGNED: usize = 200;
 
 fn workspace() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
@@ -73,13 +75,17 @@ fn damaged(seeds: &[Vec<u8>], random: &mut StdRng) -> Vec<u8> {
 }
 
 fn run(target: &str, seeds: &[Vec<u8>], parse: fn(&[u8])) {
+    run_with(DAMAGED, target, seeds, parse);
+}
+
+fn run_with(copies: usize, target: &str, seeds: &[Vec<u8>], parse: fn(&[u8])) {
     assert!(!seeds.is_empty(), "{target} has nothing to begin with");
     files(&format!("tests/fuzz/corpus/{target}"))
         .iter()
         .for_each(|path| parse(&fs::read(path).unwrap()));
     seeds.iter().for_each(|seed| parse(seed));
     let mut random = StdRng::seed_from_u64(1);
-    for _ in 0..DAMAGED * seeds.len().min(200) {
+    for _ in 0..copies * seeds.len().min(200) {
         parse(&damaged(seeds, &mut random));
     }
     if let Some(into) = std::env::var_os("HOLDFAST_FUZZ_SEEDS") {
@@ -182,6 +188,89 @@ fn credentials() {
         })
         .collect();
     run("credentials", &seeds, fuzz::credentials);
+}
+
+fn credo(name: &str) -> String {
+    let path = workspace().join(format!("credentials/tests/vectors/credo/credo_{name}"));
+    fs::read_to_string(path).unwrap().trim().to_owned()
+}
+
+/// The header or the payload of the frozen request object.
+fn credo_request(segment: usize) -> Value {
+    let object = credo("request.jwt");
+    crypto::jws::json(object.split('.').nth(segment).unwrap().as_bytes()).unwrap().unwrap()
+}
+
+#[test]
+fn presentations() {
+    let mdoc = crypto::jws::decode(credo("mdoc_valid.b64u")).unwrap();
+    let seeds = [credo("sd_jwt_valid.txt").into_bytes(), mdoc];
+    run_with(DAMAGED_SIGNED, "presentations", &seeds, fuzz::presentations);
+}
+
+fn query() -> Value {
+    let claims = json!([
+        {"id": "x", "path": ["a", null, "b"], "values": [1, "c", true]},
+        {"id": "y", "path": ["a", 1]},
+    ]);
+    json!({
+        "credentials": [{
+            "id": "q", "format": "dc+sd-jwt", "meta": {"vct_values": ["t"]}, "claims": claims,
+            "claim_sets": [["x"], ["y"]], "require_cryptographic_holder_binding": false,
+        }],
+        "credential_sets": [{"options": [["q"]], "required": false}],
+    })
+}
+
+#[test]
+fn selections() {
+    let credential = r##"{"vct":"t","_sd":["#3","decoy"]}
+        ["s","a",[{"...":"#2"},{"b":2}]]
+        ["s",{"_sd":["#1"],"c":[]}]
+        ["s","b",1]"##;
+    let seed = format!("{}\n{credential}", query()).into_bytes();
+    run("selections", &[seed], fuzz::selections);
+}
+
+#[test]
+fn messages() {
+    let mut unsigned = credo_request(1);
+    let client_id = format!("redirect_uri:{}", unsigned["response_uri"].as_str().unwrap());
+    unsigned["client_id"] = client_id.into();
+    let seeds = [
+        query().to_string(),
+        unsigned.to_string(),
+        credo("request.jwt"),
+        format!("response={}", credo("response.jwe")),
+        "haip://?client_id=x509_hash:a&request_uri=http://[::1]:1/&request_uri_method=post".into(),
+        r#"vp_token={"q":["a~"]}&state=%C3%A4&wallet_nonce=n"#.into(),
+    ];
+    run_with(DAMAGED_SIGNED, "messages", &seeds.map(String::into_bytes), fuzz::messages);
+}
+
+#[test]
+fn lists() {
+    use base64::prelude::{BASE64_STANDARD, Engine};
+    let certificate = &credo_request(0)["x5c"][0];
+    let status = json!({
+        "sub": "https://a/1", "iat": 1, "exp": 2, "ttl": 3,
+        "status_list": {"bits": 1, "lst": "eNrbuRgAAhcBXQ"},
+    });
+    let trusted = json!({"LoTE": {
+        "ListAndSchemeInformation": {
+            "LoTEVersionIdentifier": 1, "LoTESequenceNumber": 1,
+            "ListIssueDateTime": "2026-01-01T00:00:00Z", "NextUpdate": "2027-01-01T00:00:00Z",
+        },
+        "TrustedEntitiesList": [{"TrustedEntityServices": [{"ServiceInformation": {
+            "ServiceTypeIdentifier": "http://uri.etsi.org/19602/SvcType/PID/Issuance",
+            "ServiceDigitalIdentity": {"X509Certificates": [{"val": certificate}]},
+        }}]}],
+    }});
+    let mut seeds = [status, trusted].map(|json| json.to_string().into_bytes()).to_vec();
+    assert!(credentials::trust::TrustedList::parse_unverified(&seeds[1]).is_ok());
+    seeds.push(BASE64_STANDARD.decode(certificate.as_str().unwrap()).unwrap());
+    seeds.push(credo("request.jwt").into_bytes());
+    run_with(DAMAGED_SIGNED, "lists", &seeds, fuzz::lists);
 }
 
 #[test]
