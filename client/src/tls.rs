@@ -15,7 +15,7 @@ use tonic::transport::{Channel, Endpoint as TonicEndpoint, Uri};
 use crate::endpoint::Endpoint;
 use crate::error::Usage;
 
-mod proxy;
+pub(crate) mod proxy;
 
 /// Interval of HTTP/2 keep-alive pings on idle connections.
 const KEEP_ALIVE: Duration = Duration::from_secs(10);

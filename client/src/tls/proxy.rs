@@ -14,7 +14,7 @@ use tower::ServiceExt;
 use crate::endpoint::Endpoint;
 
 /// Reads the proxy settings from `HTTPS_PROXY` and `NO_PROXY`. Lower-case names take precedence, as in curl.
-pub(super) fn from_environment() -> Matcher {
+pub(crate) fn from_environment() -> Matcher {
     let value = |name: &str| {
         let names = [name.to_ascii_lowercase(), name.to_owned()];
         let values = names.iter().filter_map(|name| env::var(name).ok());
@@ -25,7 +25,7 @@ pub(super) fn from_environment() -> Matcher {
 
 /// Address of a node and the proxy that leads to it.
 #[derive(Clone)]
-pub(super) struct Route {
+pub(crate) struct Route {
     host: String,
     origin: Uri,
     proxy: Option<Intercept>,
@@ -41,7 +41,7 @@ struct ProxyError {
 
 impl Route {
     /// `origin` is the endpoint as a URI.
-    pub(super) fn to(endpoint: &Endpoint, origin: Uri, proxies: &Matcher) -> Self {
+    pub(crate) fn to(endpoint: &Endpoint, origin: Uri, proxies: &Matcher) -> Self {
         let proxy = proxies.intercept(&origin).filter(|_| !endpoint.is_loopback());
         Self { host: endpoint.host().to_owned(), origin, proxy }
     }
@@ -52,7 +52,7 @@ impl Route {
     }
 
     /// Opens a TLS connection to the node.
-    pub(super) async fn connect(self, config: Arc<ClientConfig>) -> Connected {
+    pub(crate) async fn connect(self, config: Arc<ClientConfig>) -> Connected {
         let Some(proxy) = self.proxy else { return tls::connect(self.origin, config).await };
         let uri = proxy.uri().clone();
         if uri.scheme_str() != Some("http") {

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::{io, iter};
 
 use hyper_util::rt::TokioIo;
-use rustls::client::WantsClientCert;
+use rustls::client::{Resumption, WantsClientCert};
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::{CertificateError, ClientConfig, ConfigBuilder, OtherError, RootCertStore};
@@ -81,6 +81,23 @@ pub fn system_config(server: &'static str) -> Option<Arc<ClientConfig>> {
     let provider = Arc::new(aws_lc_rs::default_provider());
     let verifier = Verifier { server, inner: system::verifier(&provider)?, trusted: None };
     Some(for_http2(builder(provider, verifier).with_no_client_auth()))
+}
+
+/// Like [`system_config`], but for HTTP/1.1 with web servers. It also speaks TLS 1.2 if rustls is built with it, and
+/// resumes no session, because a ticket would link two connections.
+pub fn web_config() -> Option<Arc<ClientConfig>> {
+    let provider = Arc::new(aws_lc_rs::default_provider());
+    let inner = system::verifier(&provider)?;
+    let verifier = Verifier { server: "this server in SSL_CERT_FILE", inner, trusted: None };
+    let mut config = ClientConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .ok()?
+        .dangerous()
+        .with_custom_certificate_verifier(Arc::new(verifier))
+        .with_no_client_auth();
+    config.alpn_protocols = vec![b"http/1.1".to_vec()];
+    config.resumption = Resumption::disabled();
+    Some(Arc::new(config))
 }
 
 fn builder(

@@ -1,0 +1,338 @@
+//! Tokens: the token endpoint, DPoP (RFC 9449), wallet attestations, refresh and revocation (RFC 7009).
+//!
+//! A request is sent again only after `use_dpop_nonce`, which says that it had no effect. A server that rotates refresh
+//! tokens ends the whole grant when it sees one twice.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use http::Request;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use sync::random::rng;
+
+use super::agent::{Agent, MESSAGE_MAX, TIMEOUT};
+use super::error::{HolderError, Result, invalid};
+use super::keys::{Key, Token, attested_claims, attester_failed};
+use super::metadata::Metadata;
+use super::offer::{Offer, PRE_AUTHORIZED};
+use super::web::{self, form, has, header, post_form, set_secret, strings, success, unreachable};
+use crate::clock::now_s;
+
+/// An access token counts as expired so many seconds early.
+const MARGIN_S: u64 = 10;
+/// Lifetime of the proof for a wallet attestation, in seconds.
+const PROOF_LIFETIME_S: u64 = 300;
+
+/// The right to ask an issuer for the credentials of one offer.
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Grant {
+    authorization_server: String,
+    /// Empty for anonymous access.
+    client_id: String,
+    is_attested: bool,
+    pub(super) dpop_key: Option<Key>,
+    access_token: Option<Token>,
+    access_until_s: Option<u64>,
+    is_bearer: bool,
+    refresh_token: Option<Token>,
+    is_rotated: bool,
+    /// The credential identifier of each configuration that has one.
+    pub(super) identifiers: BTreeMap<String, String>,
+}
+
+impl Grant {
+    pub(crate) fn client_id(&self) -> &str {
+        &self.client_id
+    }
+
+    pub(crate) fn has_refresh_token(&self) -> bool {
+        self.refresh_token.is_some()
+    }
+
+    pub(crate) fn has_access(&self) -> bool {
+        self.access_token.is_some()
+            && self.access_until_s.is_none_or(|until_s| now_s() + MARGIN_S <= until_s)
+    }
+
+    /// Whether the refresh that made this grant replaced the refresh token.
+    pub(crate) fn is_rotated(&self) -> bool {
+        self.is_rotated
+    }
+
+    /// Whether it used a wallet attestation, so that only that device can refresh it.
+    pub(crate) fn is_attested(&self) -> bool {
+        self.is_attested
+    }
+
+    pub(crate) fn forget_refresh_token(&mut self) {
+        self.refresh_token = None;
+    }
+
+    /// Takes each usable member of a token response, so that an odd one cannot lose the refresh token.
+    fn accept(&mut self, response: &Value) {
+        let successor = Token::of(&response["refresh_token"]);
+        self.is_rotated =
+            self.has_refresh_token() && successor.is_some() && successor != self.refresh_token;
+        self.refresh_token = successor.or(self.refresh_token.take());
+
+        let token_type = response["token_type"].as_str().unwrap_or_default();
+        self.is_bearer = token_type.eq_ignore_ascii_case("bearer");
+        let is_dpop = token_type.eq_ignore_ascii_case("dpop") && self.dpop_key.is_some();
+        self.access_token =
+            Token::of(&response["access_token"]).filter(|_| self.is_bearer || is_dpop);
+        self.access_until_s = response["expires_in"].as_u64().map(|it| now_s().saturating_add(it));
+
+        for details in response["authorization_details"].as_array().into_iter().flatten() {
+            let identifiers = &details["credential_identifiers"];
+            if let Some(id) = details["credential_configuration_id"].as_str()
+                && let Some(first) = strings(identifiers).next()
+                // A renewal stays with its data set.
+                && !self.identifiers.get(id).is_some_and(|known| has(identifiers, known))
+            {
+                self.identifiers.insert(id.to_owned(), first.to_owned());
+            }
+        }
+    }
+}
+
+/// A wallet attestation, with the client id and the key that it names.
+pub(super) struct Attestation {
+    jwt: String,
+    client_id: String,
+    key: Key,
+}
+
+impl Agent {
+    /// A grant without tokens. It uses DPoP and a wallet attestation if the server and the app have them.
+    pub(super) async fn begin(
+        &self,
+        metadata: &Metadata,
+        client_id: &str,
+    ) -> Result<(Grant, Option<Attestation>)> {
+        let methods = &metadata.server["token_endpoint_auth_methods_supported"];
+        let attestation = match self.has_attester() && has(methods, "attest_jwt_client_auth") {
+            true => self.attest_wallet(metadata).await?,
+            false => None,
+        };
+        let has_dpop = has(&metadata.server["dpop_signing_alg_values_supported"], "ES256");
+        let grant = Grant {
+            authorization_server: metadata.server_id().to_owned(),
+            client_id: attestation.as_ref().map_or(client_id, |it| &it.client_id).to_owned(),
+            is_attested: attestation.is_some(),
+            dpop_key: has_dpop.then(Key::generate),
+            ..Grant::default()
+        };
+        Ok((grant, attestation))
+    }
+
+    async fn attest_wallet(&self, metadata: &Metadata) -> Result<Option<Attestation>> {
+        let jwt = self.attester()?.attest_wallet(metadata.server_id()).await;
+        let Some(jwt) = jwt.map_err(attester_failed)? else { return Ok(None) };
+        let claims = attested_claims(&jwt)?;
+        let client_id = claims["sub"].as_str();
+        let client_id =
+            client_id.ok_or_else(|| attester_failed("its wallet attestation has no sub"))?;
+        Ok(Some(Attestation {
+            client_id: client_id.to_owned(),
+            key: Key::attested(&claims["cnf"]["jwk"])?,
+            jwt,
+        }))
+    }
+
+    /// Prepares another request for a grant: checks the server, and gets an attestation if the grant began with one.
+    pub(super) async fn resume(
+        &self,
+        metadata: &Metadata,
+        grant: &Grant,
+    ) -> Result<Option<Attestation>> {
+        if grant.authorization_server != metadata.server_id() {
+            return Err(invalid("the tokens are of another authorization server; log in again"));
+        }
+        if !grant.is_attested {
+            return Ok(None);
+        }
+        let attestation = self.attest_wallet(metadata).await?;
+        let attestation = attestation.filter(|it| it.client_id == grant.client_id);
+        attestation.map(Some).ok_or_else(|| attester_failed("it no longer attests this client id"))
+    }
+
+    /// Builds a request to the authorization server, with the client id and the proof for the attestation.
+    pub(super) async fn client_request(
+        &self,
+        metadata: &Metadata,
+        (grant, attestation): (&Grant, Option<&Attestation>),
+        url: &str,
+        pairs: &[(&str, &str)],
+    ) -> Result<Request<Bytes>> {
+        let mut pairs = pairs.to_vec();
+        pairs.extend(Some(("client_id", grant.client_id())).filter(|(_, id)| !id.is_empty()));
+        let mut request = post_form(url, form(&pairs))?;
+        let Some(attestation) = attestation else { return Ok(request) };
+        let mut claims = json!({
+            "iss": grant.client_id,
+            "aud": metadata.server_id(),
+            "jti": Token::random(),
+            "iat": now_s(),
+            "exp": now_s() + PROOF_LIFETIME_S,
+        });
+        if metadata.server["challenge_endpoint"].is_string() {
+            let request =
+                post_form(metadata.server_endpoint("challenge_endpoint")?, String::new())?;
+            let answer = self.fetch_object("the challenge", request, MESSAGE_MAX).await?;
+            claims["challenge"] = answer["attestation_challenge"].clone();
+        }
+        let header = json!({ "typ": "oauth-client-attestation-pop+jwt" });
+        let proof = self.sign_jwt(&attestation.key, header, &claims).await?;
+        set_secret(&mut request, "oauth-client-attestation", &attestation.jwt)?;
+        set_secret(&mut request, "oauth-client-attestation-pop", &proof)?;
+        Ok(request)
+    }
+
+    /// Sends a POST with a DPoP proof, if there is a key. Returns `None` if the server asks for the nonce that it has
+    /// sent, which is then in `nonce`.
+    async fn attempt(
+        &self,
+        mut request: Request<Bytes>,
+        (key, token): (Option<&Key>, &str),
+        nonce: &mut Option<String>,
+        limit: usize,
+    ) -> Result<Option<Bytes>> {
+        let url = request.uri().to_string();
+        if let Some(key) = key {
+            let target = crypto::dpop::Request { method: "POST", uri: &url, token };
+            let (key, nonce) = (key.software()?, nonce.as_deref());
+            let proof = crypto::dpop::build_with_nonce(&mut rng(), &key, &target, nonce, now_s())?;
+            set_secret(&mut request, "dpop", &proof)?;
+        }
+        let response = self.fetch(request, limit, TIMEOUT).await?;
+        *nonce = header(&response, "dpop-nonce").map(str::to_owned);
+        match success(&url, response) {
+            Err(error) if error.is_refusal("use_dpop_nonce") && nonce.is_some() => Ok(None),
+            answer => answer.map(Some),
+        }
+    }
+
+    /// Asks the token endpoint, and returns the grant with the new tokens.
+    async fn token(
+        &self,
+        metadata: &Metadata,
+        client: (&Grant, Option<&Attestation>),
+        pairs: &[(&str, &str)],
+    ) -> Result<Grant> {
+        let url = metadata.server_endpoint("token_endpoint")?;
+        let (mut grant, mut nonce) = (client.0.clone(), None);
+        for _ in 0..NONCE_ATTEMPTS {
+            let request = self.client_request(metadata, client, url, pairs).await?;
+            let proof = (client.0.dpop_key.as_ref(), "");
+            if let Some(body) = self.attempt(request, proof, &mut nonce, MESSAGE_MAX).await? {
+                // The lenient parser: a member that occurs twice must not lose the refresh token.
+                let response = serde_json::from_slice(&body).ok().filter(Value::is_object);
+                grant.accept(
+                    &response.ok_or_else(|| unreachable(url, "its token response is no JSON"))?,
+                );
+                return Ok(grant);
+            }
+        }
+        Err(nonces_refused(url))
+    }
+
+    /// Redeems a code of either kind.
+    pub(super) async fn redeem(
+        &self,
+        metadata: &Metadata,
+        client: (&Grant, Option<&Attestation>),
+        pairs: &[(&str, &str)],
+    ) -> Result<Grant> {
+        let grant = self.token(metadata, client, pairs).await?;
+        grant.access_token.as_ref().ok_or_else(no_access_token)?;
+        Ok(grant)
+    }
+
+    /// Redeems the pre-authorized code of an offer. An empty `client_id` is not sent.
+    pub(crate) async fn redeem_code(
+        &self,
+        offer: &Offer,
+        client_id: &str,
+        transaction_code: Option<&str>,
+    ) -> Result<Grant> {
+        let usage = |message: &str| HolderError::Usage(message.to_owned());
+        let code =
+            offer.code.as_ref().ok_or_else(|| usage("this offer needs a login at the issuer"))?;
+        let mut pairs =
+            vec![("grant_type", PRE_AUTHORIZED), ("pre-authorized_code", code.expose())];
+        if offer.transaction_code.is_some() {
+            let entered = transaction_code.map(str::trim).filter(|entered| !entered.is_empty());
+            let missing =
+                "this offer needs the transaction code that the issuer has sent separately";
+            pairs.push(("tx_code", entered.ok_or_else(|| usage(missing))?));
+        }
+        self.require_receivable(offer)?;
+        let (grant, attestation) = self.begin(&offer.metadata, client_id).await?;
+        self.redeem(&offer.metadata, (&grant, attestation.as_ref()), &pairs).await
+    }
+
+    /// Uses the refresh token. The new grant may lack an access token. After [`HolderError::Unreachable`], the token
+    /// may be spent; after any other error, this call has not spent it.
+    pub(crate) async fn refresh(&self, metadata: &Metadata, grant: &Grant) -> Result<Grant> {
+        let missing =
+            || HolderError::Usage("the issuer gave no refresh token; log in again".into());
+        let token = grant.refresh_token.as_ref().ok_or_else(missing)?;
+        let attestation = self.resume(metadata, grant).await?;
+        let pairs = [("grant_type", "refresh_token"), ("refresh_token", token.expose())];
+        self.token(metadata, (grant, attestation.as_ref()), &pairs).await
+    }
+
+    /// Revokes the refresh token. Returns false if there is none, or the server cannot revoke.
+    pub(crate) async fn revoke(&self, metadata: &Metadata, grant: &Grant) -> Result<bool> {
+        let Some(token) = grant.refresh_token.as_ref().filter(|_| metadata.can_revoke()) else {
+            return Ok(false);
+        };
+        let url = metadata.server_endpoint("revocation_endpoint")?;
+        let attestation = self.resume(metadata, grant).await?;
+        let pairs = [("token", token.expose()), ("token_type_hint", "refresh_token")];
+        let request =
+            self.client_request(metadata, (grant, attestation.as_ref()), url, &pairs).await?;
+        success(url, self.fetch(request, MESSAGE_MAX, TIMEOUT).await?).map(|_| true)
+    }
+
+    /// Posts JSON to an endpoint of the issuer, with the access token.
+    pub(super) async fn post_authorized(
+        &self,
+        grant: &Grant,
+        url: &str,
+        body: &Value,
+        mut nonce: Option<String>,
+        limit: usize,
+    ) -> Result<Value> {
+        let token = grant.access_token.as_ref().ok_or_else(no_access_token)?.expose();
+        let key = grant.dpop_key.as_ref().filter(|_| !grant.is_bearer);
+        let scheme = if key.is_some() { "DPoP" } else { "Bearer" };
+        let mut request = web::post(url, web::JSON, body.to_string())?;
+        set_secret(&mut request, "authorization", &format!("{scheme} {token}"))?;
+        for _ in 0..NONCE_ATTEMPTS {
+            if let Some(body) =
+                self.attempt(request.clone(), (key, token), &mut nonce, limit).await?
+            {
+                return web::object("the issuer's answer", &body);
+            }
+        }
+        Err(nonces_refused(url))
+    }
+}
+
+/// The first attempt learns the nonce, and the server may replace it once more.
+const NONCE_ATTEMPTS: usize = 3;
+
+fn nonces_refused(url: &str) -> HolderError {
+    web::refusal(
+        url,
+        "use_dpop_nonce",
+        &json!({ "error_description": "it refuses its own nonces" }),
+    )
+}
+
+fn no_access_token() -> HolderError {
+    invalid("the token response has no access token of the type DPoP or Bearer")
+}

@@ -1,0 +1,203 @@
+//! Credential requests: nonces, proofs of keys, batches and deferral (OpenID4VCI, sections 7 to 9).
+//!
+//! Every credential is parsed, must have the type of its configuration, and is paired with the key that it names.
+//! Trust in its issuer is not checked here.
+
+use credentials::{Binding, Credential, Format, Thumbprint};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use types::limits::BODY_MAX;
+
+use super::agent::{Agent, MESSAGE_MAX, TIMEOUT};
+use super::error::{Result, invalid};
+use super::grant::Grant;
+use super::keys::{Key, KeyRequest, Token, attested_claims, attester_failed};
+use super::metadata::{BATCH_MAX, Metadata, Offered};
+use super::web::{header, object, post_form, strings, success};
+use crate::clock::now_s;
+
+/// The wait for a deferred credential if the issuer names none, and the longest one, in seconds.
+const INTERVAL_S: u64 = 5;
+const INTERVAL_MAX_S: u64 = 24 * 60 * 60;
+
+/// One credential of a batch.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Copy {
+    /// An SD-JWT, or the `IssuerSigned` of an mdoc in base64url.
+    pub credential: String,
+    /// `None` if the credential is bound to no key.
+    pub key: Option<Key>,
+}
+
+/// A batch that the issuer will make later.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Deferred {
+    /// Unix time of the next attempt.
+    pub due_s: u64,
+    transaction_id: Token,
+    keys: Vec<Key>,
+}
+
+pub(crate) enum Issued {
+    /// At least one, each with another key.
+    Copies(Vec<Copy>),
+    Deferred(Deferred),
+}
+
+impl Agent {
+    /// Asks for a batch with new keys.
+    pub(crate) async fn request(
+        &self,
+        metadata: &Metadata,
+        grant: &Grant,
+        id: &str,
+    ) -> Result<Issued> {
+        let offered = metadata.offered(id)?;
+        match self.request_once(metadata, grant, &offered).await {
+            Err(error) if error.is_refusal("invalid_nonce") => {
+                self.request_once(metadata, grant, &offered).await
+            }
+            issued => issued,
+        }
+    }
+
+    async fn request_once(
+        &self,
+        metadata: &Metadata,
+        grant: &Grant,
+        offered: &Offered,
+    ) -> Result<Issued> {
+        let url = metadata.issuer_endpoint("credential_endpoint")?;
+        let mut body = match grant.identifiers.get(&offered.id) {
+            Some(identifier) => json!({ "credential_identifier": identifier }),
+            None => json!({ "credential_configuration_id": offered.id }),
+        };
+        let (mut keys, mut dpop_nonce) = (Vec::new(), None);
+        if metadata.key_count(&offered.id) > 0 {
+            let mut claims = json!({ "aud": metadata.issuer_id() });
+            if !grant.client_id().is_empty() {
+                claims["iss"] = grant.client_id().into();
+            }
+            if metadata.issuer["nonce_endpoint"].is_string() {
+                let url = metadata.issuer_endpoint("nonce_endpoint")?;
+                let response =
+                    self.fetch(post_form(url, String::new())?, MESSAGE_MAX, TIMEOUT).await?;
+                dpop_nonce = header(&response, "dpop-nonce").map(str::to_owned);
+                let answer = object("the nonce response", &success(url, response)?)?;
+                let missing = || invalid("the nonce response has no c_nonce");
+                claims["nonce"] = answer["c_nonce"].as_str().ok_or_else(missing)?.into();
+            }
+            let proofs;
+            (keys, proofs) = self.prove_new_keys(metadata, offered, claims).await?;
+            body["proofs"] = json!({ "jwt": proofs });
+        }
+        let answer = self.post_authorized(grant, url, &body, dpop_nonce, BODY_MAX).await?;
+        read_answer(&answer, offered, keys, None)
+    }
+
+    /// Creates the keys of a batch. Each software key signs a proof. For attested keys, one proof has the attestation
+    /// of all.
+    async fn prove_new_keys(
+        &self,
+        metadata: &Metadata,
+        offered: &Offered,
+        mut claims: Value,
+    ) -> Result<(Vec<Key>, Vec<String>)> {
+        let count = metadata.key_count(&offered.id);
+        let mut header = json!({ "typ": "openid4vci-proof+jwt" });
+        let (keys, signers): (Vec<_>, _) = if offered.needs_attested_keys {
+            let demands = metadata.key_demands(&offered.id);
+            let accepted = |name: &str| strings(&demands[name]).map(str::to_owned).collect();
+            let request = KeyRequest {
+                issuer: metadata.issuer_id().to_owned(),
+                count,
+                nonce: claims["nonce"].as_str().map(str::to_owned),
+                key_storage: accepted("key_storage"),
+                user_authentication: accepted("user_authentication"),
+            };
+            let attestation =
+                self.attester()?.attest_keys(request).await.map_err(attester_failed)?;
+            let attested = attested_claims(&attestation)?;
+            let keys = attested["attested_keys"]
+                .as_array()
+                .filter(|keys| (1..=count).contains(&keys.len()));
+            let keys =
+                keys.ok_or_else(|| attester_failed(format!("it must attest 1 to {count} keys")))?;
+            header["key_attestation"] = attestation.into();
+            (keys.iter().map(Key::attested).collect::<Result<_>>()?, 1)
+        } else {
+            ((0..count).map(|_| Key::generate()).collect(), count)
+        };
+        claims["iat"] = now_s().into();
+        let mut proofs = Vec::new();
+        for key in &keys[..signers] {
+            header["jwk"] = crypto::jwk::encode(key.public());
+            proofs.push(self.sign_jwt(key, header.clone(), &claims).await?);
+        }
+        Ok((keys, proofs))
+    }
+
+    /// Asks for a deferred batch. It may be deferred again.
+    pub(crate) async fn collect(
+        &self,
+        metadata: &Metadata,
+        grant: &Grant,
+        id: &str,
+        deferred: &Deferred,
+    ) -> Result<Issued> {
+        let offered = metadata.offered(id)?;
+        let url = metadata.issuer_endpoint("deferred_credential_endpoint")?;
+        let body = json!({ "transaction_id": deferred.transaction_id });
+        let answer = self.post_authorized(grant, url, &body, None, BODY_MAX).await?;
+        read_answer(&answer, &offered, deferred.keys.clone(), Some(&deferred.transaction_id))
+    }
+}
+
+/// Reads a credential response. `pending` is the transaction that was asked for.
+fn read_answer(
+    answer: &Value,
+    offered: &Offered,
+    mut keys: Vec<Key>,
+    pending: Option<&Token>,
+) -> Result<Issued> {
+    let Some(credentials) = answer["credentials"].as_array() else {
+        let interval_s = answer["interval"].as_u64();
+        let transaction_id =
+            Token::of(&answer["transaction_id"]).or(interval_s.and(pending).cloned());
+        let transaction_id = transaction_id.ok_or_else(|| {
+            invalid("the issuer's answer has neither credentials nor a transaction_id")
+        })?;
+        let due_s = now_s() + interval_s.unwrap_or(INTERVAL_S).clamp(1, INTERVAL_MAX_S);
+        return Ok(Issued::Deferred(Deferred { due_s, transaction_id, keys }));
+    };
+    if !(1..=BATCH_MAX).contains(&credentials.len()) {
+        return Err(invalid(format!("the issuer's answer must have 1 to {BATCH_MAX} credentials")));
+    }
+    let is_bound = !keys.is_empty();
+    let copies = credentials.iter().map(|entry| {
+        let credential = entry["credential"].as_str().unwrap_or_default().to_owned();
+        let binding = check_credential(&credential, offered)?;
+        let is_named = |key: &Key| binding == Binding::Key(Thumbprint::of(key.public()));
+        match keys.iter().position(is_named) {
+            Some(at) => Ok(Copy { credential, key: Some(keys.swap_remove(at)) }),
+            None if !is_bound && binding == Binding::None => Ok(Copy { credential, key: None }),
+            None => Err(invalid("the issuer sent a credential that is not bound to a key of its own from the request")),
+        }
+    });
+    copies.collect::<Result<_>>().map(Issued::Copies)
+}
+
+fn check_credential(text: &str, offered: &Offered) -> Result<Binding> {
+    let parsed = Credential::read_as(offered.format, text.as_bytes())
+        .map_err(|error| invalid(format!("the issuer sent an unusable credential: {error}")))?;
+    if offered.format == Format::SdJwtVc && !text.ends_with('~') {
+        return Err(invalid("the issuer sent an SD-JWT that does not end with ~"));
+    }
+    let details = parsed.details().filter(|it| it.credential_type == offered.credential_type);
+    details.map(|details| details.binding).ok_or_else(|| {
+        invalid(format!(
+            "the issuer sent a credential of another type than {}",
+            offered.credential_type
+        ))
+    })
+}
