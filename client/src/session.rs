@@ -34,6 +34,8 @@ pub(crate) struct Session {
     expires_s: u64,
     /// Clock offset of the node that opened the session, relative to this device.
     clock_offset_s: i64,
+    /// The data centres that hold the wallet, if the node has named them.
+    pub(crate) data_centres: Vec<String>,
 }
 
 impl Session {
@@ -49,6 +51,7 @@ impl Session {
                 opened: Instant::now(),
                 expires_s: session.expires,
                 clock_offset_s,
+                data_centres: printable(&session.data_centres),
             })
         };
         reply.get_ref().sessions.iter().filter_map(session).collect()
@@ -74,6 +77,12 @@ impl Session {
         let request = with_proof(message, &self.token, &proof);
         request.ok_or_else(|| Status::internal("the session token is not a header"))
     }
+}
+
+/// Cuts and escapes names from a node. Those of an honest one stay as they are.
+fn printable(names: &[String]) -> Vec<String> {
+    const MAX: usize = 100;
+    names.iter().take(MAX).map(|name| name.escape_default().take(MAX).collect()).collect()
 }
 
 /// A request with a token and its proof. `None` if one of them is no valid header.

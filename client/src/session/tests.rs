@@ -29,3 +29,11 @@ fn a_session_file_of_an_earlier_version_opens() {
     let text = format!(r#"{{"wallet":"{wallet}","token":"t","expires_s":1,"key":"{key}"}}"#);
     ExportedSession::from_file(text.as_bytes()).unwrap().proof("GET", "https://node/").unwrap();
 }
+
+#[test]
+fn the_names_of_data_centres_are_bounded_and_printable() {
+    let names = ["fra-1.a_b", "\x1b[2J", &"x".repeat(999)].map(str::to_owned);
+
+    assert_eq!(super::printable(&names), ["fra-1.a_b", "\\u{1b}[2J", &"x".repeat(100)]);
+    assert_eq!(super::printable(&vec![String::new(); 999]).len(), 100);
+}

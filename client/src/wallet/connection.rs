@@ -97,6 +97,7 @@ impl Wallet {
         // A watch that shares the wallet stores this when it takes the wallet back.
         if !self.place.is_released() {
             self.local.set_refused(false)?;
+            self.note_data_centres(&session.data_centres)?;
         }
         Ok(session)
     }

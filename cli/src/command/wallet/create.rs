@@ -1,6 +1,6 @@
 //! `wallet create`: creates a wallet and shows its codes.
 
-use super::{ProfileArgs, access::ProtectionArgs};
+use super::{ProfileArgs, access::ProtectionArgs, region::Label};
 use crate::{failure::Failure, output::Output};
 use client::{ClientError, Codes, CreateOptions, ProfileError, Refusal, Wallet};
 use node::files::{decode, read_secret};
@@ -21,9 +21,6 @@ pub(super) struct CreateArgs {
     /// Also create a code that can only revoke devices.
     #[arg(long)]
     revoker: bool,
-    /// Residency region of the wallet, which cannot be changed.
-    #[arg(long, value_name = "N", default_value_t = 0)]
-    region: u8,
     /// File with the registration token (mode 0600), if the cluster needs one.
     #[arg(long, value_name = "FILE")]
     registration_token_file: Option<PathBuf>,
@@ -34,19 +31,20 @@ pub(super) async fn run(
     args: CreateArgs,
     output: &Output,
 ) -> Result<(), Failure> {
+    let region = profile.new_region()?;
     let options = CreateOptions {
         device_name: args.name,
         protection: profile.protection(&args.protection)?,
         recovery_code: !args.no_recovery_code,
         revoker: args.revoker,
-        region: args.region,
+        region: region.id,
         registration_token: registration_token(args.registration_token_file)?,
     };
     let asked = Kinds { recovery: options.recovery_code, revoker: options.revoker };
     let settings = profile.settings(None)?;
     let mut shown = None;
     let announce = |codes: &Codes| {
-        announce(codes, output);
+        announce(codes, &region, output);
         shown =
             Some(Kinds { recovery: codes.recovery.is_some(), revoker: codes.revoker.is_some() });
     };
@@ -65,7 +63,7 @@ pub(super) async fn run(
     });
     let as_begun = match shown {
         None => Some("an older version began this wallet: the codes that it showed are valid"),
-        Some(shown) if shown != asked || summary.wallet.region() != args.region => Some(
+        Some(shown) if shown != asked || summary.wallet.region() != region.id => Some(
             "an earlier attempt had reached the cluster: the wallet has the options of that attempt",
         ),
         Some(_) => None,
@@ -106,13 +104,15 @@ const NOT_YET: &str = "the wallet is not confirmed yet. Repeat `create`: it show
                        last are valid";
 
 /// Shows the codes before they are sent to the cluster, so that no accepted code is lost.
-pub(super) fn announce(codes: &Codes, output: &Output) {
+pub(super) fn announce(codes: &Codes, region: &Label, output: &Output) {
     let recovery = codes.recovery.as_ref().map(|code| code.reveal());
     let revoker = codes.revoker.as_ref().map(|code| code.reveal());
     if output.is_json() {
         output.value(&json!({
             "recovery_code": recovery.as_ref().map(|code| code.as_str()),
             "revoker_code": revoker.as_ref().map(|code| code.as_str()),
+            "region": region.id,
+            "region_name": region.name,
         }));
         return;
     }
@@ -123,6 +123,7 @@ pub(super) fn announce(codes: &Codes, output: &Output) {
         output.line(format!("revoker code:  {}", code.as_str()));
     }
     if recovery.is_some() || revoker.is_some() {
+        output.line(format!("region:        {region}"));
         output.line("Write this down now and keep it away from the device. It is not shown again.");
     }
 }

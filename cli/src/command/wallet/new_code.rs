@@ -1,7 +1,7 @@
 //! `wallet new-code`: replaces the recovery code, with the old one or with the recovery passphrase.
 
 use super::devices::{self, KeepArg, described};
-use super::{create, set_passphrase::FILE_OPTION};
+use super::{ProfileArgs, create, set_passphrase::FILE_OPTION};
 use crate::{failure::Failure, output::Output, passphrase};
 use client::{
     Authority, Codes, Device, Handle, Keep, PassphraseAccess, RecoveryCode, Settings, Wallet,
@@ -68,10 +68,11 @@ impl TypedSecret {
 }
 
 pub(super) async fn run(
-    wallet: &mut Wallet,
+    profile: &ProfileArgs,
     args: &NewCodeArgs,
     output: &Output,
 ) -> Result<(), Failure> {
+    let wallet = &mut profile.open()?;
     let file = args.code_file.as_deref().or(args.recovery_passphrase_file.as_deref());
     let typed = TypedSecret::read(args.handle.as_deref(), file)?;
     let present = wallet.members_mut().pull().await?;
@@ -80,7 +81,7 @@ pub(super) async fn run(
         confirm(&wallet.members().admitted_by_code()?)?;
     }
     let secret = typed.open(wallet.settings()).await?;
-    let ended = replace(wallet, &secret, &keep, output).await?;
+    let ended = replace(profile, wallet, &secret, &keep, output).await?;
     let lines: String =
         ended.iter().map(|member| format!("\n{}", devices::as_text(member))).collect();
     output.result(
@@ -105,6 +106,7 @@ fn confirm(admitted: &[Device]) -> Result<(), Failure> {
 
 /// Shows a new code and makes it the wallet's. Returns the members that this has revoked.
 pub(super) async fn replace(
+    profile: &ProfileArgs,
     wallet: &mut Wallet,
     secret: &OwnerSecret,
     keep: &Keep,
@@ -114,10 +116,11 @@ pub(super) async fn replace(
         OwnerSecret::Code(code) => Authority::Code(code),
         OwnerSecret::Passphrase(access) => Authority::Passphrase(access),
     };
+    let region = profile.label(&wallet.id())?;
     let mut shown = None;
     let announce = |fresh: &RecoveryCode| {
         let recovery = RecoveryCode::parse(fresh.reveal().as_str()).ok();
-        create::announce(&Codes { recovery, revoker: None }, output);
+        create::announce(&Codes { recovery, revoker: None }, &region, output);
         shown = Some(ONE_IS_VALID);
     };
     let admitted = wallet.members().admitted_by_code()?;

@@ -1,7 +1,8 @@
 //! `wallet set-passphrase`: a second way to recover the wallet.
 
+use super::ProfileArgs;
 use crate::{failure::Failure, output::Output, passphrase};
-use client::{Handle, Wallet, propose_passphrase};
+use client::{Handle, propose_passphrase};
 use serde_json::json;
 use std::path::PathBuf;
 
@@ -25,10 +26,12 @@ pub(super) struct SetPassphraseArgs {
 }
 
 pub(super) async fn run(
-    wallet: &mut Wallet,
+    profile: &ProfileArgs,
     args: &SetPassphraseArgs,
     output: &Output,
 ) -> Result<(), Failure> {
+    let mut wallet = profile.open()?;
+    let region = profile.label(&wallet.id())?;
     let code = passphrase::recovery_code(args.code_file.as_deref())?;
     let file = args.recovery_passphrase_file.as_deref();
     let proposal = propose_passphrase();
@@ -45,8 +48,8 @@ pub(super) async fn run(
         let handle = handle.reveal();
         let proposed = own.is_none().then_some(proposal.as_str());
         output.result(
-            format!("passphrase: {}\nhandle:     {}\nRemember the recovery passphrase. Keep the handle where you find it without this device; it does not open the wallet.", proposed.unwrap_or("your own"), handle.as_str()),
-            &json!({ "passphrase": proposed, "handle": handle.as_str() }),
+            format!("passphrase: {}\nhandle:     {}\nregion:     {region}\nRemember the recovery passphrase. Keep handle and region where you find them without this device; they do not open the wallet.", proposed.unwrap_or("your own"), handle.as_str()),
+            &json!({ "passphrase": proposed, "handle": handle.as_str(), "region": region.id }),
         );
     };
     let chosen = own.as_ref().map_or(proposal.as_str(), |own| own.as_str());
