@@ -5,4 +5,5 @@ pub(crate) mod audit;
 pub(crate) mod cluster;
 pub(crate) mod dev;
 pub(crate) mod node;
+pub(crate) mod verifier;
 pub(crate) mod wallet;

@@ -20,5 +20,6 @@ mod program;
 mod promises;
 mod real_hosts;
 mod transfer;
+mod verifier;
 mod waiting;
 mod words;
