@@ -1,7 +1,7 @@
 //! The key that signed a credential or a status list, from its certificates or from a DID that contains it.
 //!
-//! Trust anchors only tie the signer of a status list to an issuer. Validity periods and revocations of certificates are
-//! not checked.
+//! Here, trust anchors only tie the signer of a status list to an issuer, without regard to validity periods. The module
+//! `trust` validates certificate paths.
 
 use crypto::issuer::{Algorithm, IssuerKey};
 use x509_parser::oid_registry::{OID_EC_P256, OID_NIST_EC_P384, OID_SIG_ED25519};
@@ -35,7 +35,7 @@ pub(crate) fn check_length(algorithm: Algorithm, signature: &[u8]) -> Result<(),
     }
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Signer {
     pub(crate) key: IssuerKey,
     /// Common name of the certificate's subject, or the whole subject if it has none.
@@ -78,19 +78,23 @@ impl Signer {
         Ok(Self { key, name, chain })
     }
 
+    /// Reads a public key on P-256, P-384 or Ed25519.
+    pub(crate) fn of_jwk(jwk: &serde_json::Value) -> Option<Self> {
+        let part = |name: &str| any_base64(jwk[name].as_str()?.as_bytes());
+        let point = || Some([vec![4], part("x")?, part("y")?].concat());
+        match jwk["crv"].as_str()? {
+            "P-256" => Some(Self::of_key(Algorithm::Es256, &point()?)),
+            "P-384" => Some(Self::of_key(Algorithm::Es384, &point()?)),
+            "Ed25519" => Some(Self::of_key(Algorithm::EdDsa, &part("x")?)),
+            _ => None,
+        }
+    }
+
     /// Reads the key in a `did:jwk` or a `did:key`.
     pub(crate) fn of_did(did: &str) -> Option<Self> {
         let did = did.split('#').next()?;
         if let Some(jwk) = did.strip_prefix("did:jwk:") {
-            let jwk = crypto::json::parse(&any_base64(jwk.as_bytes())?).ok()?;
-            let part = |name: &str| any_base64(jwk[name].as_str()?.as_bytes());
-            let point = || Some([vec![4], part("x")?, part("y")?].concat());
-            return match jwk["crv"].as_str()? {
-                "P-256" => Some(Self::of_key(Algorithm::Es256, &point()?)),
-                "P-384" => Some(Self::of_key(Algorithm::Es384, &point()?)),
-                "Ed25519" => Some(Self::of_key(Algorithm::EdDsa, &part("x")?)),
-                _ => None,
-            };
+            return Self::of_jwk(&crypto::json::parse(&any_base64(jwk.as_bytes())?).ok()?);
         }
         // Decoding takes quadratic time. The first two bytes are the key's multicodec.
         let text = did.strip_prefix("did:key:z").filter(|text| text.len() < 200)?;
@@ -100,6 +104,11 @@ impl Signer {
             [0xed, 0x01, point @ ..] => Some(Self::of_key(Algorithm::EdDsa, point)),
             _ => None,
         }
+    }
+
+    /// Certificates in DER, the signer's first. Empty for a bare key.
+    pub(crate) fn chain(&self) -> &[Vec<u8>] {
+        &self.chain
     }
 
     /// Whether the chain leads to this certificate, through authorities only.

@@ -1,0 +1,31 @@
+//! Trust in issuers, signers of status lists and verifiers.
+//!
+//! A verifier's [`Trust`] holds pinned anchors and the anchors of [`TrustedList`]s. Each is bound to roles and to
+//! credential types. A wallet asks [`check_verifier`] about the access certificate of a request.
+//!
+//! Not supported: revocation of certificates (CRL, OCSP), certificate policies, Brainpool and P-521, and lists in XML.
+
+mod anchor;
+mod cache;
+mod list;
+mod path;
+mod store;
+
+pub use anchor::{Role, Scope, TrustError};
+pub use list::{TRUSTED_LIST_MAX, TrustedList};
+pub use path::{PathError, subject_name};
+pub use store::Trust;
+pub(crate) use store::{Issuer, Listed, Purpose};
+
+use crate::status::TrustAnchors;
+
+/// Validates the certificates of a verifier, its own first, under any of the anchors.
+pub fn check_verifier(
+    chain: &[Vec<u8>],
+    anchors: &TrustAnchors,
+    now_s: u64,
+) -> Result<(), PathError> {
+    let chain = path::Chain::read(chain)?;
+    let results = anchors.certificates().iter().map(|anchor| chain.validate(anchor, now_s));
+    chain.best_of(results)
+}
