@@ -7,6 +7,7 @@ mod cluster;
 mod credentials;
 mod devices;
 mod faults;
+mod lifecycle;
 mod loss;
 mod stage;
 
@@ -52,5 +53,9 @@ async fn show(stage: &mut Stage, keep: bool) -> Result<Demo, Failure> {
     let mut tablet = stage.step("approval", demo.pair_tablet(&mut two)).await?;
     stage.step("lost phone", demo.lose_phone(two, &mut tablet)).await?;
     stage.step("passphrase", demo.recover_by_passphrase(tablet, &code)).await?;
+    let parties = stage.step("issuance", demo.receive_on_phone()).await?;
+    stage.step("presentation", demo.present_from_tablet(&parties)).await?;
+    stage.step("update", demo.update_on_both(&parties)).await?;
+    stage.step("new phone", demo.present_from_new_phone(parties)).await?;
     Ok(demo)
 }

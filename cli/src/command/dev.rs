@@ -1,8 +1,16 @@
-//! `holdfast dev`: runs a cluster of node processes on loopback until Ctrl-C.
+//! `holdfast dev`: runs a cluster of node processes on loopback until Ctrl-C, with an issuer and a verifier if asked.
 
-use crate::{failure::Failure, output::Output};
+use crate::{
+    failure::Failure,
+    output::Output,
+    trial::{self, Trial},
+};
 use ops::cluster::{Cluster, Description, Options, Scratch};
-use std::{path::PathBuf, time::Duration};
+use serde_json::json;
+use std::{
+    path::{Path, PathBuf},
+    time::Duration,
+};
 use tokio::signal::unix::{SignalKind, signal};
 
 /// Deadline for draining when the cluster stops.
@@ -20,6 +28,10 @@ pub(crate) struct DevArgs {
     /// TMPDIR, which is removed at the end.
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
+    /// Also run an issuer of made-up credentials, and a verifier that is its edge. Their files are in DIR/issuer. A
+    /// restart keeps only the issuer's address: keys and tokens are new, and earlier credentials no longer verify.
+    #[arg(long)]
+    issuer: bool,
     /// Let a new cluster fetch status lists from this origin, such as `https://issuer.example`.
     #[arg(long, value_name = "ORIGIN")]
     status_issuer: Vec<String>,
@@ -31,7 +43,7 @@ pub(crate) struct DevArgs {
     probe_every: Option<u32>,
 }
 
-pub(crate) async fn run(args: DevArgs, output: &Output) -> Result<(), Failure> {
+pub(crate) async fn run(mut args: DevArgs, output: &Output) -> Result<(), Failure> {
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
     let nodes = args.nodes.parse().unwrap_or(3);
@@ -45,12 +57,25 @@ pub(crate) async fn run(args: DevArgs, output: &Output) -> Result<(), Failure> {
         }
     };
 
+    let files = std::path::absolute(dir.join("issuer"))?;
+    let trial = if args.issuer { Some(Trial::start(&files).await?) } else { None };
+    args.status_issuer.extend(trial.iter().map(|trial| trial.issuer.url().to_owned()));
+    if args.issuer && Description::exists(&dir) && !files.exists() {
+        output.warning("this cluster began without --issuer, so its nodes do not fetch the issuer's status list");
+    }
+
     let mut cluster = tokio::select! {
         started = start(nodes, program, dir, &args) => started?,
         _ = terminate.recv() => return Ok(()),
         _ = interrupt.recv() => return Ok(()),
     };
-    show(&cluster.description(), output);
+    let verifier = match &trial {
+        Some(trial) => Some(trial.start_verifier(&files).await?),
+        None => None,
+    };
+    let parties = trial.as_ref().zip(verifier.as_ref());
+    let urls = parties.map(|(trial, verifier)| (trial.issuer.url(), verifier.url()));
+    show(&cluster.description(), urls, &files, output);
 
     let mut ended = Vec::new();
     loop {
@@ -95,7 +120,8 @@ async fn start(
     Ok(Cluster::start(&options).await?)
 }
 
-fn show(cluster: &Description, output: &Output) {
+/// Prints the next steps. `urls` are those of the issuer and the verifier, whose directory is `files`.
+fn show(cluster: &Description, urls: Option<(&str, &str)>, files: &Path, output: &Output) {
     let mut text = String::new();
     for node in &cluster.nodes {
         let (pid, dir) = (node.pid.unwrap_or_default(), node.dir.display());
@@ -108,10 +134,23 @@ fn show(cluster: &Description, output: &Output) {
     let dir = cluster.ca.parent().unwrap_or(&cluster.ca).display();
     text += &format!(
         "\nA wallet:    holdfast wallet create --profile ./phone --endpoints {endpoints} --ca {ca}\n\
-         The cluster: holdfast admin status --dev {dir}\n\
-         Ctrl-C ends it."
+         The cluster: holdfast admin status --dev {dir}\n"
     );
-    output.result(text, cluster);
+    let mut facts = json!(cluster);
+    if let Some((issuer, verifier)) = urls {
+        let [anchor, token, query] = [trial::ANCHOR, trial::TOKEN, trial::QUERY]
+            .map(|name| files.join(name).display().to_string());
+        text += &format!(
+            "Receive:     holdfast wallet receive --profile ./phone \"$(curl -s -X POST {issuer}/control/offers)\"\n\
+             Ask for it:  curl -H \"Authorization: Bearer $(cat {token})\" --json @{query} {verifier}/v1/verifications\n\
+             Present:     holdfast wallet present --profile ./phone --verifier-anchors {anchor} 'LINK'\n\
+             Watch:       holdfast wallet watch --profile ./phone --edge {verifier}\n\
+             Update it:   curl -d '{{\"family_name\":\"Gabler\"}}' {issuer}/control/holders/erika/update\n"
+        );
+        facts["issuer"] = json!({ "url": issuer, "anchor": anchor });
+        facts["verifier"] = json!({ "url": verifier, "token_file": token, "query_file": query });
+    }
+    output.result(text + "Ctrl-C ends it.", &facts);
 }
 
 /// Reports each ended node once. Nodes are not restarted, so that users can kill one and watch the effect.

@@ -4,7 +4,7 @@ use super::{
     credentials::FILES,
     stage::{Kept, Shown},
 };
-use crate::{command::wallet::portability_text, failure::Failure};
+use crate::{command::wallet::portability_text, failure::Failure, trial::Trial};
 use anyhow::Context;
 use client::{
     Codes, CreateOptions, Protection, RecoveryCode, Secret, Settings, Storage, Wallet,
@@ -27,6 +27,7 @@ pub(super) const WALLET_GROUPS: u32 = 4;
 pub(super) struct Demo {
     pub(super) cluster: Cluster,
     pub(super) settings: Settings,
+    pub(super) trial: Trial,
     scratch: Scratch,
     keep: bool,
     /// Expected content of every record, by name.
@@ -50,7 +51,8 @@ impl Demo {
         });
         let (lines, facts) = (lines.collect(), json!({ "nodes": cluster.description().nodes }));
         let text = "three node processes in three data centres form a cluster, over mutual TLS";
-        let demo = Demo { cluster, settings, scratch, keep, expected: BTreeMap::new() };
+        let trial = Trial::start(&scratch.path().join("issuer")).await?;
+        let demo = Demo { cluster, settings, trial, scratch, keep, expected: BTreeMap::new() };
         Ok(Shown::new(demo, text, facts).with(lines))
     }
 
@@ -72,17 +74,25 @@ impl Demo {
         self.scratch.path().join("credentials")
     }
 
-    /// Creates a wallet on device one, with a recovery code.
-    pub(super) async fn create_wallet(&self) -> Result<Shown<(Wallet, RecoveryCode)>, Failure> {
+    pub(super) fn issuer_files(&self) -> PathBuf {
+        self.scratch.path().join("issuer")
+    }
+
+    /// Creates a wallet with a recovery code on a new device.
+    pub(super) async fn create(&self, device: &str) -> Result<(Wallet, RecoveryCode), Failure> {
         let mut code = None;
         let announce = |codes: &Codes| {
             let text = codes.recovery.as_ref().map(RecoveryCode::reveal);
             code = text.and_then(|text| RecoveryCode::parse(text.as_str()).ok());
         };
-        let options = CreateOptions::new("device one", passphrase());
+        let options = CreateOptions::new(format!("device {device}"), passphrase());
         let wallet =
-            Wallet::create(self.device("one"), self.settings.clone(), options, announce).await?;
-        let code = code.context("no recovery code was announced").map_err(Failure::refused)?;
+            Wallet::create(self.device(device), self.settings.clone(), options, announce).await?;
+        Ok((wallet, code.context("no recovery code was announced").map_err(Failure::refused)?))
+    }
+
+    pub(super) async fn create_wallet(&self) -> Result<Shown<(Wallet, RecoveryCode)>, Failure> {
+        let (wallet, code) = self.create("one").await?;
         let (id, device) = (wallet.id().to_string(), wallet.device().to_string());
         let text = format!("device one made wallet {}…", &id[..16]);
         Ok(Shown::new((wallet, code), text, json!({ "wallet": id, "device": device })))

@@ -21,7 +21,7 @@ impl Demo {
         &self,
         code: &RecoveryCode,
     ) -> Result<Shown<Wallet>, Failure> {
-        let (two, report) = self.recover("two", code).await?;
+        let (two, report) = self.recover("two", code, Keep::All).await?;
         let (records, bytes) = (self.expected.len(), self.compare(&two)?);
         let text = format!(
             "device two has all {records} records from the recovery code alone: {bytes} bytes, every one compared"
@@ -32,13 +32,14 @@ impl Demo {
         Ok(Shown::new(two, text, facts))
     }
 
-    async fn recover(
+    pub(super) async fn recover(
         &self,
         device: &str,
         code: &RecoveryCode,
+        keep: Keep,
     ) -> Result<(Wallet, RecoveryReport), Failure> {
         let recovery = Recovery::by_code(self.device(device), self.settings.clone(), code)?;
-        Ok(recovery.run(recover_options(&format!("device {device}"), Keep::All)).await?)
+        Ok(recovery.run(recover_options(&format!("device {device}"), keep)).await?)
     }
 
     /// Revokes device one from device two. All running nodes refuse device one from then on.
@@ -100,7 +101,7 @@ impl Demo {
             return Err(Failure::integrity("device two finds another head than it left"));
         }
         let (records, bytes) = (self.expected.len(), self.compare(two)?);
-        self.compare(&self.recover("three", code).await?.0)?;
+        self.compare(&self.recover("three", code, Keep::All).await?.0)?;
         self.cluster.wait_equal(EQUAL_WITHIN).await?;
         let text = format!(
             "nothing was lost: {bytes} bytes in {records} records are the same on device two and, from the \

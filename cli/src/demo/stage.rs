@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 
 /// Number of steps in the demo.
-const STEPS: u64 = 14;
+const STEPS: u64 = 18;
 /// Refresh interval of the progress bar.
 const TICK: Duration = Duration::from_millis(100);
 
