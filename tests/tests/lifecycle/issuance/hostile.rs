@@ -1,0 +1,266 @@
+//! Issuers whose answers are changed on the way. The wallet reaches them in memory, whatever URL they name.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+
+use bytes::Bytes;
+use client::{Holder, HolderOptions, Http, ReceiveOptions, SharedWallet, Update};
+use futures::future::BoxFuture;
+use http::{Request, Response};
+use issuer::{Authority, Flow, Format, Issuer, OfferOptions, Settings};
+use serde_json::{Value, json};
+use tests::TestCluster;
+
+use super::{assert_fails, assert_presents, assert_renewed, new_wallet, receive};
+use crate::support::{InMemory, World};
+
+const URL: &str = "https://issuer.example/tenant";
+const ISSUER: &str = "/openid-credential-issuer";
+const SERVER: &str = "/oauth-authorization-server";
+const PID: &str = "/credential_configurations_supported/pid-sd-jwt";
+const LOOPBACK: &str = "http://127.0.0.1:9/x";
+
+type Rule = Arc<dyn Fn(&str, &mut Response<Bytes>) + Send + Sync>;
+
+/// Lets a rule change each answer, and notes each request.
+struct Tampering {
+    issuer: InMemory,
+    rule: Mutex<Rule>,
+    requests: Mutex<Vec<Request<Bytes>>>,
+}
+
+impl Http for Tampering {
+    fn send(
+        &self,
+        request: Request<Bytes>,
+        limit: usize,
+    ) -> BoxFuture<'static, Result<Response<Bytes>, String>> {
+        self.requests.lock().unwrap().push(request.clone());
+        let (path, rule) = (request.uri().path().to_owned(), self.rule.lock().unwrap().clone());
+        let response = self.issuer.send(request, limit);
+        Box::pin(async move {
+            let mut response = response.await?;
+            rule(&path, &mut response);
+            Ok(response)
+        })
+    }
+}
+
+struct Scene {
+    issuer: Issuer,
+    holder: Holder,
+    network: Arc<Tampering>,
+}
+
+impl Scene {
+    fn new(issuer: Issuer, wallet: &SharedWallet) -> Self {
+        issuer.configure(|settings| settings.batch_size = 3);
+        let rule: Rule = Arc::new(|_, _| {});
+        let network = Arc::new(Tampering {
+            issuer: InMemory(issuer.router()),
+            rule: rule.into(),
+            requests: Mutex::default(),
+        });
+        let options = HolderOptions { http: Some(network.clone()), ..HolderOptions::default() };
+        Self { issuer, holder: wallet.holder(options).unwrap(), network }
+    }
+
+    /// Replaces the rule, and forgets the requests.
+    fn rule(&self, rule: impl Fn(&str, &mut Response<Bytes>) + Send + Sync + 'static) {
+        *self.network.rule.lock().unwrap() = Arc::new(rule);
+        self.network.requests.lock().unwrap().clear();
+    }
+
+    /// Changes the JSON of the successful answers whose path contains `part`.
+    fn edit(&self, part: &'static str, edit: impl Fn(&mut Value) + Send + Sync + 'static) {
+        self.rule(move |path, response| {
+            if path.contains(part) && response.status().is_success() {
+                let mut body = serde_json::from_slice(response.body()).unwrap();
+                edit(&mut body);
+                *response.body_mut() = body.to_string().into();
+            }
+        });
+    }
+
+    /// Sets the member at a JSON pointer whose parent exists.
+    fn set(&self, part: &'static str, pointer: &str, value: Value) {
+        let (parent, name) = pointer.rsplit_once('/').unwrap();
+        let (parent, name) = (parent.to_owned(), name.to_owned());
+        self.edit(part, move |body| body.pointer_mut(&parent).unwrap()[&name] = value.clone());
+    }
+
+    fn sent(&self, part: &str) -> Vec<Request<Bytes>> {
+        let requests = self.network.requests.lock().unwrap();
+        requests.iter().filter(|request| request.uri().path().contains(part)).cloned().collect()
+    }
+
+    async fn receive(&self) -> Result<client::Received, client::HolderError> {
+        let link =
+            self.issuer.offer(OfferOptions { by_reference: true, ..OfferOptions::default() });
+        Ok(receive(&self.holder, &link).await?.remove(0))
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn hostile_and_unsupported_offers_and_answers_are_refused_by_name() {
+    let (cluster, authority) = (TestCluster::start(1).await, Authority::new("Hostile").unwrap());
+    let issuer = Issuer::new(URL, &authority, Settings::default()).unwrap();
+    let scene = Scene::new(issuer, &new_wallet(&cluster).await);
+    let of_pid = |member: &str| format!("{PID}/{member}");
+    let required = json!({ "encryption_required": true });
+    let eddsa = json!({ "jwt": { "proof_signing_alg_values_supported": ["EdDSA"] } });
+    for (part, pointer, value, text) in [
+        (
+            ISSUER,
+            "/credential_issuer".into(),
+            json!("https://other.example"),
+            "another credential_issuer",
+        ),
+        (SERVER, "/issuer".into(), json!("https://other.example"), "another issuer"),
+        (ISSUER, "/authorization_servers".into(), json!([LOOPBACK]), "uses https"),
+        (SERVER, "/token_endpoint".into(), json!(LOOPBACK), "uses https"),
+        (ISSUER, "/credential_endpoint".into(), json!("http://issuer.example/c"), "neither https"),
+        (
+            ISSUER,
+            "/credential_response_encryption".into(),
+            required.clone(),
+            "credential_response_encryption",
+        ),
+        (
+            ISSUER,
+            "/credential_request_encryption".into(),
+            required,
+            "credential_request_encryption",
+        ),
+        (ISSUER, of_pid("format"), json!("ldp_vc\u{1b}"), "format ldp_vc ;"),
+        (ISSUER, of_pid("proof_types_supported"), json!({ "di_vp": {} }), "proof type di_vp"),
+        (ISSUER, of_pid("proof_types_supported"), eddsa, "proof algorithm EdDSA"),
+        (ISSUER, of_pid("cryptographic_binding_methods_supported"), json!(["did:web"]), "did:web"),
+    ] {
+        scene.set(part, &pointer, value);
+        assert_fails(scene.receive().await, "invalid_message", text);
+        assert!(scene.sent("/token").is_empty(), "{pointer}");
+    }
+    for (part, pointer, value, text) in [
+        ("/token", "/token_type".into(), json!("mac"), "no access token"),
+        ("/token", "/access_token".into(), json!("a\r\nb: c"), "header"),
+        ("/nonce", "/c_nonce".into(), json!(1), "no c_nonce"),
+        (ISSUER, of_pid("vct"), json!("urn:example:other"), "another type"),
+        ("/credential", "/credentials".into(), json!([]), "1 to 32"),
+        ("/credential", "/credentials".into(), Value::Null, "neither credentials"),
+        ("/credential", "/credentials/1/credential".into(), json!("e30.e30.AA~"), "unusable"),
+    ] {
+        scene.set(part, &pointer, value);
+        assert_fails(scene.receive().await, "invalid_message", text);
+    }
+    scene.edit("/credential", |body| body["credentials"][1] = body["credentials"][0].clone());
+    assert_fails(scene.receive().await, "invalid_message", "key of its own");
+
+    scene.rule(|path, response| {
+        if path.contains("/offers/") {
+            *response.body_mut() = response.body().escape_ascii().to_string().into();
+        }
+    });
+    assert_fails(scene.receive().await, "invalid_message", "no JSON object");
+    scene.rule(|_, response| {
+        *response.body_mut() = json!({ "credential_issuer": LOOPBACK }).to_string().into()
+    });
+    assert_fails(scene.receive().await, "invalid_message", "uses https");
+    scene.rule(|_, response| {
+        *response = Response::builder()
+            .status(302)
+            .header("location", LOOPBACK)
+            .body(Bytes::new())
+            .unwrap();
+    });
+    assert_fails(scene.receive().await, "invalid_message", "uses https");
+    assert_eq!(scene.sent("").len(), 1);
+    for (link, text) in [
+        ("openid4vp://?client_id=x", "no offer"),
+        ("x://?credential_offer={}&credential_offer_uri=x", "no offer"),
+        ("x://?credential_offer=[]", "no JSON object"),
+        ("x://?credential_offer_uri=file:///offer", "neither https"),
+        (
+            r#"x://?credential_offer={"credential_issuer":"https://issuer.example","credentials":[]}"#,
+            "drafts",
+        ),
+        (&"x".repeat(200_000), "bytes"),
+    ] {
+        assert_fails(scene.holder.offer(link).await, "invalid_message", text);
+    }
+    assert_eq!(scene.sent("").len(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn other_choices_of_an_issuer_work_and_no_token_is_sent_twice() {
+    let world = World::start().await;
+    let wallet = new_wallet(&world.cluster).await;
+    let scene = Scene::new(world.issuer.clone(), &wallet);
+
+    // The order of the credentials says nothing about their keys.
+    scene.edit("/credential", |body| body["credentials"].as_array_mut().unwrap().rotate_left(1));
+    let name = scene.receive().await.unwrap().name;
+    assert_presents(&world, &wallet.holder(HolderOptions::default()).unwrap(), Format::SdJwt).await;
+
+    // An odd refresh response gives no batch, but its refresh token is kept.
+    scene.set("/token", "/token_type", json!(["odd"]));
+    assert!(!matches!(scene.holder.renew(&name).await, Ok(Update::Renewed { .. })));
+    scene.rule(|_, _| {});
+    assert_renewed(scene.holder.renew(&name).await);
+    assert_eq!((scene.issuer.counters().refreshes, scene.issuer.counters().reuses), (2, 0));
+
+    // The first request only learns the DPoP nonce. The answer to the second is lost.
+    scene.rule(|path, response| {
+        if path.ends_with("/token") && response.status().is_success() {
+            *response.status_mut() = http::StatusCode::BAD_GATEWAY;
+        }
+    });
+    assert_fails(scene.receive().await, "unreachable", "502");
+    assert_eq!(scene.sent("/token").len(), 2);
+
+    let is_first = AtomicBool::new(true);
+    scene.edit("/nonce", move |body| {
+        if is_first.swap(false, Ordering::Relaxed) {
+            body["c_nonce"] = "stale".into();
+        }
+    });
+    assert_eq!(scene.receive().await.unwrap().copies, 3);
+    scene.set("/nonce", "/c_nonce", json!("stale"));
+    assert_fails(scene.receive().await, "invalid_nonce", "refused");
+    assert_eq!(scene.sent("/credential").len(), 2);
+
+    let policy = json!({ "options": [{ "details": ["once_only"], "batch_size": 2, "reissue_trigger_unused": 1 }] });
+    scene.set(ISSUER, &format!("{PID}/credential_metadata/credential_reuse_policy"), policy);
+    assert_eq!(scene.receive().await.unwrap().copies, 2);
+
+    // This issuer refuses what follows, so only the requests are checked.
+    scene.set(SERVER, "/dpop_signing_alg_values_supported", Value::Null);
+    assert!(scene.receive().await.is_err());
+    assert!(!scene.sent("/token")[0].headers().contains_key("dpop"));
+    scene.set("/token", "/token_type", json!("bearer"));
+    assert_fails(scene.receive().await, "invalid_token", "refused");
+    let headers = scene.sent("/credential").remove(0).into_parts().0.headers;
+    assert!(
+        headers["authorization"].as_bytes().starts_with(b"Bearer ")
+            && !headers.contains_key("dpop")
+    );
+
+    let link = scene.issuer.offer(OfferOptions { flow: Flow::Login, ..OfferOptions::default() });
+    let authorize = async || {
+        let offer = scene.holder.offer(&link).await.unwrap();
+        scene.holder.authorize(&offer, &ReceiveOptions::default()).await
+    };
+    scene.set(ISSUER, &format!("{PID}/scope"), Value::Null);
+    authorize().await.unwrap();
+    assert!(
+        scene.sent("/par")[0].body().escape_ascii().to_string().contains("authorization_details=")
+    );
+    scene.set(SERVER, "/pushed_authorization_request_endpoint", Value::Null);
+    let url = authorize().await.unwrap().url;
+    assert!(
+        ["code_challenge=", "dpop_jkt=", "issuer_state="].iter().all(|it| url.contains(it)),
+        "{url}"
+    );
+    scene.set(SERVER, "/code_challenge_methods_supported", json!(["plain"]));
+    assert_fails(authorize().await, "invalid_message", "S256");
+}
