@@ -11,11 +11,13 @@ from textwrap import indent
 
 Function = ast.FunctionDef | ast.AsyncFunctionDef
 
-INTERFACES = ["CodeDisplay", "Confirmation", "DeviceKeys", "HoldfastError", "Store"]
+INTERFACES = ["Attester", "CodeDisplay", "Confirmation", "DeviceKeys", "HoldfastError", "Store"]
 # The classes of released versions, which only block.
 RELEASED = {"Wallet", "Setup", "Entry", "PartialExport", "Confirmation"}
 # The wallet is locked while these call their display.
 LOCKING = {"renew_code", "set_passphrase"}
+# Classes to iterate over, with their items.
+STREAMS = {"Watch": "Event", "Updates": "Update"}
 PATHS = {"directory", "path"}
 HEADER = f"""
 from __future__ import annotations
@@ -102,6 +104,7 @@ def wrapper(function: Function, owner: str, objects: set[str], is_aio: bool) -> 
         forms = dict.fromkeys(objects, "_objects.handle({})")
         forms |= dict.fromkeys(["CodeDisplay", "Confirmation"], "_calls.Prompt(_call, {}" + ", self" * (name in LOCKING) + ")")
         forms |= dict.fromkeys(["DeviceKeys", "Store"], f"_calls.Service({{}}, is_aio={is_aio})")
+        forms["typing.Optional[Attester]"] = f"None if {{0}} is None else _calls.Service({{0}}, is_aio={is_aio})"
         forms["str"] = "os.fspath({})" if argument.arg in PATHS else "{}"
         arguments.append(forms.get(type_of(argument.annotation), "{}").format(argument.arg))
     if is_aio:
@@ -122,8 +125,8 @@ def wrapper(function: Function, owner: str, objects: set[str], is_aio: bool) -> 
 def wrapper_class(node: ast.ClassDef, objects: set[str], is_aio: bool) -> str:
     methods = functions(node.body)
     base = "Async" if is_aio else "Blocking"
-    if node.name == "Watch":
-        base += "Events"
+    if node.name in STREAMS:
+        base += f"Events[{STREAMS[node.name]}]"
         del methods["next"]
     else:
         base = base + "Closing" if "close" in methods or node.name == "Wallet" else "Object"

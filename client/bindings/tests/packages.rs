@@ -10,8 +10,9 @@ mod phones;
 mod typescript;
 
 use client::Wallet;
-use std::path::PathBuf;
+use std::{path::PathBuf, process::Stdio};
 use tests::{TestCluster, push_record};
+use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::Command;
 
 struct Scene {
@@ -72,6 +73,18 @@ impl Scene {
         assert_eq!(*self.rust.get("greeting").unwrap().body, greeting.as_bytes());
     }
 
+    /// Runs a script that gets the output of `holdfast dev --issuer` in the file `parties.json`.
+    async fn check_holder(&mut self, command: &str) {
+        let mut dev = Command::new(tests::binary());
+        dev.args(["--json", "dev", "--issuer", "--nodes", "1", "--dir"]);
+        dev.arg(self.cluster.scratch().join("dev")).stdout(Stdio::piped()).kill_on_drop(true);
+        let mut dev = dev.spawn().unwrap();
+        let mut lines = BufReader::new(dev.stdout.take().unwrap()).lines();
+        let parties = lines.next_line().await.unwrap().unwrap();
+        std::fs::write(self.cluster.scratch().join("parties.json"), parties).unwrap();
+        self.run(command).await;
+    }
+
     /// The script has edited one record on two devices, with a node down, and has deleted the greeting.
     async fn check_script(&mut self, command: &str) {
         self.cluster.kill(0);
@@ -97,6 +110,7 @@ async fn python_syncs_with_a_rust_device() {
     for script in ["blocking_calls", "asyncio_calls", "process"] {
         scene.run(&format!("{python} {script}.py")).await;
     }
+    scene.check_holder(&format!("{python} holder.py")).await;
     let (endpoint, ca) = (&scene.cluster.endpoints()[0], scene.cluster.ca());
     scene.run(&format!("{python} released.py {endpoint} {}", ca.display())).await;
     scene.check_script(&format!("{python} devices.py")).await;

@@ -33,6 +33,15 @@ async def waiting(wallet: aio.SharedWallet) -> str:
     return await wallet.transact(first_name)
 
 
+def presenting(wallet: holdfast.SharedWallet, attester: holdfast.Attester, link: str) -> str | None:
+    holder = wallet.holder(attester=attester)
+    holder.receive(link)  # type: ignore[arg-type]
+    for update in holder.updates():
+        update.deleted  # type: ignore[attr-defined]  # noqa: B018
+        return update.changed_claims[0]
+    return holder.present(holder.request(link))
+
+
 def released(setup: holdfast.Setup) -> bytes | None:
     wallet = holdfast.Wallet.create(setup, Display(), device_passphrase="key")
     wallet.get("a", conflict="one")  # type: ignore[arg-type]

@@ -1,6 +1,6 @@
 // The package. facade.ts is generated from the crate `ffi`; this file adds the idioms of JavaScript to it.
 
-import { type Event, SharedWallet, type Transaction, Watch } from "./facade.js";
+import { type Event, SharedWallet, type Transaction, type Update, Updates, Watch } from "./facade.js";
 
 export { init } from "./core.js";
 export * from "./errors.js";
@@ -17,6 +17,11 @@ declare module "./facade.js" {
   interface Watch {
     /** Leaving the loop closes the watch. */
     [Symbol.asyncIterator](): AsyncIterator<Event>;
+  }
+
+  interface Updates {
+    /** Leaving the loop ends the automatic updates. */
+    [Symbol.asyncIterator](): AsyncIterator<Update>;
   }
 }
 
@@ -39,7 +44,12 @@ SharedWallet.prototype.transact = async function <T>(
   return last;
 };
 
-async function* eventsOf(watch: Watch): AsyncGenerator<Event, void> {
+interface Source<T> {
+  next(): Promise<T | undefined>;
+  close(): Promise<void>;
+}
+
+async function* eventsOf<T>(watch: Source<T>): AsyncGenerator<T, void> {
   try {
     for (let event; (event = await watch.next()); ) yield event;
   } finally {
@@ -47,10 +57,13 @@ async function* eventsOf(watch: Watch): AsyncGenerator<Event, void> {
   }
 }
 
-Watch.prototype[Symbol.asyncIterator] = function (this: Watch) {
+function iterate<T>(this: Source<T>): AsyncIterator<T> {
   const events = eventsOf(this);
   const finish = events.return.bind(events);
   // A generator returns only after a pending `next`, which closing the watch ends.
   events.return = (value) => this.close().then(() => finish(value));
   return events;
-};
+}
+
+Watch.prototype[Symbol.asyncIterator] = iterate<Event>;
+Updates.prototype[Symbol.asyncIterator] = iterate<Update>;

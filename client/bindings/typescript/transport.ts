@@ -1,4 +1,5 @@
-// One gRPC call as binary gRPC-Web over `fetch`. The client in WebAssembly chooses the node, retries and sets deadlines.
+// One call over `fetch`: binary gRPC-Web to a node, or plain HTTP to an issuer, a verifier or an edge. The client in
+// WebAssembly chooses the node, retries and sets deadlines.
 //
 // Messages pass through in pieces, so the client refuses one that is too large before it is buffered.
 
@@ -22,11 +23,14 @@ export class Call {
   readonly #abort = new AbortController();
   readonly #parts: AsyncGenerator<string | Uint8Array, undefined>;
 
-  /** `headers` has the lines `name: value`. */
-  constructor(url: string, headers: string[], body: Uint8Array<ArrayBuffer>) {
-    const pairs = headers.map((line) => line.split(/: (.*)/, 2));
-    const all = { ...Object.fromEntries(pairs), "content-type": `${CONTENT_TYPE}+proto`, "x-grpc-web": "1" };
-    this.#parts = exchange(url, { method: "POST", headers: all, body, signal: this.#abort.signal, redirect: "error" });
+  /** `headers` has the lines `name: value`. With a `method`, the call is plain HTTP. */
+  constructor(url: string, headers: string[], body: Uint8Array<ArrayBuffer>, method?: string) {
+    const given = Object.fromEntries(headers.map((line) => line.split(/: (.*)/, 2)));
+    const all = { ...given, "content-type": `${CONTENT_TYPE}+proto`, "x-grpc-web": "1" };
+    const { signal } = this.#abort;
+    this.#parts = method
+      ? exchangePlain(url, { method, headers: given, body: method === "GET" ? null : body, signal })
+      : exchange(url, { method: "POST", headers: all, body, signal, redirect: "error" });
   }
 
   /** Returns the lines of the headers, then pieces of messages, then the lines of the trailers, then nothing. */
@@ -39,11 +43,25 @@ export class Call {
   }
 }
 
-async function* exchange(url: string, request: RequestInit): AsyncGenerator<string | Uint8Array, undefined> {
-  const { status, headers, body } = await fetch(url, request).catch((error) => {
-    const advice = "location" in globalThis ? "; check that the node is up and allows this origin" : "";
+function send(party: string, url: string, request: RequestInit): Promise<Response> {
+  return fetch(url, request).catch((error) => {
+    const advice = "location" in globalThis ? `; check that the ${party} is up and allows this origin` : "";
     throw new Error(`${error.cause?.message || error.cause?.code || error.message}${advice}`);
   });
+}
+
+/** The first line of the headers has the status. */
+async function* exchangePlain(url: string, request: RequestInit): AsyncGenerator<string | Uint8Array, undefined> {
+  const rules: RequestInit = { redirect: "manual", credentials: "omit", referrerPolicy: "no-referrer", cache: "no-store" };
+  const { type, status, headers, body } = await send("server", url, { ...request, ...rules });
+  if (type === "opaqueredirect") throw new Error("it redirects, and browsers hide the target");
+  yield [["status", status], ...headers].map((header) => header.join(": ")).join("\n");
+  const reader = body?.getReader();
+  for (let piece; (piece = (await reader?.read())?.value); ) yield piece;
+}
+
+async function* exchange(url: string, request: RequestInit): AsyncGenerator<string | Uint8Array, undefined> {
+  const { status, headers, body } = await send("node", url, request);
   const isComplete = headers.has("grpc-status");
   if (!isComplete && !headers.get("content-type")?.startsWith(CONTENT_TYPE)) {
     throw new Error(`the answer has HTTP status ${status} and is not gRPC-Web; check the endpoint and its proxy`);

@@ -29,6 +29,34 @@ pub trait DeviceKeys: Send + Sync {
     async fn agree(&self, peer: Vec<u8>) -> Result<Vec<u8>, CallbackError>;
 }
 
+/// Supplies the attestations of the wallet provider, and signs with the attested P-256 keys.
+#[cfg_attr(not(target_family = "wasm"), uniffi::export(callback_interface))]
+#[async_trait]
+pub trait Attester: Send + Sync {
+    /// Returns a JWT `oauth-client-attestation+jwt` with `sub` and `cnf.jwk`, or nothing. Use one key for each server.
+    async fn attest_wallet(
+        &self,
+        authorization_server: String,
+    ) -> Result<Option<String>, CallbackError>;
+
+    /// Creates new keys, and returns a JWT `key-attestation+jwt` with them in `attested_keys`.
+    async fn attest_keys(&self, request: KeyRequest) -> Result<String, CallbackError>;
+
+    /// Signs with ES256 and an attested key, given as an uncompressed point. Returns DER, or r and s in 64 bytes.
+    async fn sign(&self, key: Vec<u8>, message: Vec<u8>) -> Result<Vec<u8>, CallbackError>;
+}
+
+/// An issuer's demand for attested keys. An empty list accepts any value.
+#[cfg_attr(not(target_family = "wasm"), derive(uniffi::Record))]
+pub struct KeyRequest {
+    pub issuer: String,
+    /// The most keys that the attestation may have.
+    pub count: u32,
+    pub nonce: Option<String>,
+    pub key_storage: Vec<String>,
+    pub user_authentication: Vec<String>,
+}
+
 /// A row of a store.
 #[cfg_attr(not(target_family = "wasm"), derive(uniffi::Record))]
 pub struct Row {

@@ -1,6 +1,6 @@
 //! Credential files, their content and their status.
 
-use client::credential::status::TrustAnchors;
+use client::credential::status::{Check, TrustAnchors};
 use client::credential::{self, Binding, Item};
 use client::{Class, Refusal};
 
@@ -87,6 +87,10 @@ pub enum Prospect {
 fn read_all(name: &str, file: &[u8]) -> Result<Vec<Item>> {
     Item::read_all(name, file)
         .map_err(|error| SdkError::new(Class::Refused, "invalid_credential", error))
+}
+
+pub(crate) fn parse_anchors(file: &[u8]) -> Result<TrustAnchors> {
+    TrustAnchors::parse(file).ok_or_else(|| invalid("the file has no certificate in PEM or DER"))
 }
 
 /// Parses and verifies a file without storing it.
@@ -196,23 +200,24 @@ impl SharedWallet {
     /// The status of a credential by its dates and the last refresh. Nothing for other records.
     pub fn status(&self, name: String) -> Result<Option<StatusCheck>, SdkError> {
         let check = self.read(|wallet| Ok(wallet.credentials().status(&wallet.get(&name)?)?))?;
-        Ok(check.map(|check| StatusCheck {
-            status: check.status.to_string(),
-            time_s: check.time_s,
-            note: check.note,
-        }))
+        Ok(check.map(Into::into))
     }
 
     /// Keeps the certificates with which status lists are verified, from a file in PEM or DER.
     pub async fn set_trust_anchors(&self, file: Vec<u8>) -> Result<(), SdkError> {
-        let anchors = TrustAnchors::parse(&file)
-            .ok_or_else(|| invalid("the file has no certificate in PEM or DER"))?;
+        let anchors = parse_anchors(&file)?;
         self.change(move |wallet| Ok(wallet.credentials_mut().set_trust_anchors(&anchors)?)).await
     }
 
     /// Fetches the status lists of all credentials.
     pub async fn refresh_status(&self) -> Result<(), SdkError> {
         online!(self, |wallet| wallet.credentials_mut().refresh_status().await?)
+    }
+}
+
+impl From<Check> for StatusCheck {
+    fn from(check: Check) -> Self {
+        Self { status: check.status.to_string(), time_s: check.time_s, note: check.note }
     }
 }
 

@@ -3,7 +3,7 @@
 use std::fmt::Display;
 use std::str::FromStr;
 
-use client::{AccessError, Class};
+use client::{AccessError, Class, HolderError};
 
 pub(crate) type Result<T, E = SdkError> = std::result::Result<T, E>;
 
@@ -44,6 +44,14 @@ impl<E: Into<AccessError>> From<E> for SdkError {
         let causes = std::iter::successors(Some(first), |error| (*error).source());
         let reason = causes.map(ToString::to_string).collect::<Vec<_>>().join(": ");
         Self::new(error.class(), error.code(), reason)
+    }
+}
+
+/// A second `From` would overlap with the one above.
+pub(crate) fn of_holder(error: HolderError) -> SdkError {
+    match error {
+        HolderError::Wallet(error) => error.into(),
+        error => SdkError::new(error.class(), error.code(), &error),
     }
 }
 

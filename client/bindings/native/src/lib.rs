@@ -16,6 +16,8 @@ pub mod credentials;
 pub mod error;
 #[cfg(not(target_family = "wasm"))]
 pub mod files;
+pub mod holder;
+pub mod issuance;
 pub mod keys;
 #[cfg(not(target_family = "wasm"))]
 mod legacy;
@@ -23,13 +25,16 @@ pub mod members;
 pub mod pairing;
 #[cfg(not(target_family = "wasm"))]
 pub mod platform;
+pub mod presentation;
 pub mod records;
 pub mod recovery;
+pub mod regions;
 pub mod session;
 pub mod storage;
 pub mod synchronization;
 pub mod transaction;
 pub mod transfer;
+pub mod updates;
 pub mod wallet;
 #[cfg(target_family = "wasm")]
 pub mod wasm;

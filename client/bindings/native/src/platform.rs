@@ -1,9 +1,9 @@
 //! The native platform: a Tokio runtime for all wallets, and callbacks through UniFFI.
 
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use client::ClientBuilder;
+use client::{ClientBuilder, Http};
 use futures::FutureExt;
 use parking_lot::Mutex;
 use tokio::runtime::{Builder, Handle, Runtime};
@@ -46,6 +46,11 @@ pub(crate) fn blocking<T>(call: impl FnOnce() -> T) -> T {
 /// The SDK's own transport fits.
 pub(crate) fn client_builder() -> ClientBuilder {
     client::Client::builder()
+}
+
+/// The SDK's own HTTP client fits.
+pub(crate) fn http() -> Option<Arc<dyn Http>> {
+    None
 }
 
 pub(crate) fn now_s() -> u64 {

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use client::{ClientBuilder, Endpoint, Transport};
+use client::{ClientBuilder, Endpoint, Http, Transport};
 use futures::future::BoxFuture;
 use futures::stream;
 use http::{HeaderMap, HeaderName, Request, Response};
@@ -27,7 +27,7 @@ extern "C" {
     type Call;
 
     #[wasm_bindgen(constructor)]
-    fn new(url: &str, headers: Vec<String>, body: Uint8Array) -> Call;
+    fn new(url: &str, headers: Vec<String>, body: Uint8Array, method: Option<&str>) -> Call;
 
     #[wasm_bindgen(method, catch)]
     async fn next(this: &Call) -> Result<JsValue, JsValue>;
@@ -49,6 +49,10 @@ pub(crate) fn blocking<T>(call: impl FnOnce() -> T) -> T {
 /// With `fetch` as the transport, which decides whom to trust.
 pub fn client_builder() -> ClientBuilder {
     client::Client::builder().transport(Arc::new(Fetch))
+}
+
+pub(crate) fn http() -> Option<Arc<dyn Http>> {
+    Some(Arc::new(Fetch))
 }
 
 pub(crate) fn now_s() -> u64 {
@@ -73,12 +77,9 @@ impl Transport for Fetch {
         let url = format!("{node}{}", request.uri().path());
         Box::pin(SendWrapper::new(async move {
             let (head, body) = request.into_parts();
-            // `te` belongs to HTTP/2, and browsers forbid it.
-            let headers = head.headers.iter().filter(|(name, _)| name.as_str() != "te");
-            let lines =
-                headers.filter_map(|(name, it)| Some(format!("{name}: {}", it.to_str().ok()?)));
             let body = body.collect().await?.to_bytes();
-            let call = OpenCall(Call::new(&url, lines.collect(), body[..].into()));
+            let call =
+                OpenCall(Call::new(&url, header_lines(&head.headers), body[..].into(), None));
             let headers = call.next().await?.and_then(|frame| frame.into_trailers().ok());
             let frames = stream::try_unfold(call, async |call| {
                 Ok::<_, Status>(call.next().await?.map(|frame| (frame, call)))
@@ -88,6 +89,46 @@ impl Transport for Fetch {
             Ok(response)
         }))
     }
+}
+
+impl Http for Fetch {
+    fn send(
+        &self,
+        request: Request<Bytes>,
+        limit: usize,
+    ) -> BoxFuture<'static, Result<Response<Bytes>, String>> {
+        Box::pin(SendWrapper::new(async move {
+            let (url, method) = (request.uri().to_string(), Some(request.method().as_str()));
+            let call = OpenCall(Call::new(
+                &url,
+                header_lines(request.headers()),
+                request.body()[..].into(),
+                method,
+            ));
+            let (mut response, mut body) = (Response::new(()), Vec::new());
+            while let Some(frame) = call.next().await.map_err(|error| error.message().to_owned())? {
+                match frame.into_data() {
+                    Ok(piece) if body.len() + piece.len() <= limit => {
+                        body.extend_from_slice(&piece)
+                    }
+                    Ok(_) => return Err(format!("the answer has more than {limit} bytes")),
+                    Err(frame) => {
+                        *response.headers_mut() = frame.into_trailers().unwrap_or_default()
+                    }
+                }
+            }
+            let status = response.headers_mut().remove("status");
+            let status = status.and_then(|status| status.as_bytes().try_into().ok());
+            *response.status_mut() = status.ok_or("the answer has no valid status")?;
+            Ok(response.map(|()| body.into()))
+        }))
+    }
+}
+
+fn header_lines(headers: &HeaderMap) -> Vec<String> {
+    // `te` belongs to HTTP/2, and browsers forbid it.
+    let headers = headers.iter().filter(|(name, _)| name.as_str() != "te");
+    headers.filter_map(|(name, it)| Some(format!("{name}: {}", it.to_str().ok()?))).collect()
 }
 
 /// Aborts its call when it is dropped.

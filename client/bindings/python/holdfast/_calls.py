@@ -262,7 +262,7 @@ class Body:
 
 
 class Service:
-    """A `Store` or `DeviceKeys`. Its `async` methods run on the loop that passed it to `aio`, or on the library's."""
+    """A `Store`, `DeviceKeys` or `Attester`. Its `async` methods run on the loop that gave it to `aio`, or the library's."""
 
     def __init__(self, service: Any, is_aio: bool) -> None:
         self._service = service
@@ -292,8 +292,16 @@ class Service:
             # UniFFI never completes a call whose result has another type.
             return _expect(kind, result)
 
-    async def sign(self, message: bytes) -> Any:
-        return await self._call("sign", bytes, message)
+    async def sign(self, *arguments: bytes) -> Any:
+        return await self._call("sign", bytes, *arguments)
+
+    async def attest_wallet(self, authorization_server: str) -> Any:
+        attestation = await self._call("attest_wallet", object, authorization_server)
+        with _as_callback():
+            return None if attestation is None else _expect(str, attestation)
+
+    async def attest_keys(self, request: Any) -> Any:
+        return await self._call("attest_keys", str, request)
 
     async def agree(self, peer: bytes) -> Any:
         return await self._call("agree", bytes, peer)

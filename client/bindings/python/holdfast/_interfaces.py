@@ -60,6 +60,22 @@ class DeviceKeys(Protocol):
         raise NotImplementedError
 
 
+class Attester(Protocol):
+    """Supplies the attestations of the wallet provider, and signs with attested keys. The methods may block, or be `async`."""
+
+    def attest_wallet(self, authorization_server: str) -> str | None | Awaitable[str | None]:
+        """Returns a JWT `oauth-client-attestation+jwt` with `sub` and `cnf.jwk`, or `None`. Use one key for each server."""
+        raise NotImplementedError
+
+    def attest_keys(self, request: _native.KeyRequest) -> str | Awaitable[str]:
+        """Creates new P-256 keys, and returns a JWT `key-attestation+jwt` with them in `attested_keys`."""
+        raise NotImplementedError
+
+    def sign(self, key: bytes, message: bytes) -> bytes | Awaitable[bytes]:
+        """Signs with ES256 and an attested key, given as an uncompressed point. Returns DER, or r and s in 64 bytes."""
+        raise NotImplementedError
+
+
 class Store(Protocol):
     """The encrypted local copy of one wallet. Any thread may call it. Only `flush` may be `async`."""
 

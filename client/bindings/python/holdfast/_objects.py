@@ -6,9 +6,9 @@ import threading
 from collections.abc import Callable
 from concurrent.futures import CancelledError, Future
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, NoReturn, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Generic, NoReturn, TypeVar, cast
 
-from . import _native, _process
+from . import _process
 from ._calls import Async, Blocking, Body, locked, start, until_done
 from ._interfaces import HoldfastError
 
@@ -84,7 +84,7 @@ async def transact_async(wallet: Object, transaction: type[U], body: Callable[[U
     return attempt.result
 
 
-class Events(Object):
+class Events(Object, Generic[T]):
     """A wait that is interrupted goes on in the background, so that the next one gets its event.
 
     All waiters share that wait. One of them takes its event, and the others wait again.
@@ -112,37 +112,37 @@ class Events(Object):
             self._next.cancel()
 
 
-class BlockingEvents(Events, BlockingClosing):
-    def next(self) -> _native.Event | None:
+class BlockingEvents(Events[T], BlockingClosing):
+    def next(self) -> T | None:
         """Waits for the next event. Returns `None` once the watch or its wallet is closed."""
         while True:
             work = self._begin()
             with suppress(CancelledError):
                 work.exception()
             if self._take(work):
-                return cast("_native.Event | None", work.result())
+                return cast("T | None", work.result())
 
     def __iter__(self) -> Self:
         return self
 
-    def __next__(self) -> _native.Event:
+    def __next__(self) -> T:
         if event := self.next():
             return event
         raise StopIteration
 
 
-class AsyncEvents(Events, AsyncClosing):
-    async def next(self) -> _native.Event | None:
+class AsyncEvents(Events[T], AsyncClosing):
+    async def next(self) -> T | None:
         """Waits for the next event. Returns `None` once the watch or its wallet is closed."""
         while True:
             await until_done(work := self._begin())
             if self._take(work):
-                return cast("_native.Event | None", work.result())
+                return cast("T | None", work.result())
 
     def __aiter__(self) -> Self:
         return self
 
-    async def __anext__(self) -> _native.Event:
+    async def __anext__(self) -> T:
         if event := await self.next():
             return event
         raise StopAsyncIteration

@@ -26,6 +26,7 @@ const RENAMED: &[(&str, &str)] = &[
     ("Credentials.add Credentials.put", "SharedWallet.add_file"),
     ("RecoverySecrets.try_renew_code", "SharedWallet.renew_code"),
     ("RecoverySecrets.try_set_passphrase", "SharedWallet.set_passphrase"),
+    ("Credentials.batch", "SharedWallet.batch_info"),
     ("Credentials.parse", "SharedWallet.credential"),
     ("Credentials.prospects", "SharedWallet.prospect"),
     ("Transfer.export", "SharedWallet.export_wallet"),
@@ -47,6 +48,7 @@ const RENAMED: &[(&str, &str)] = &[
     ("Account.new", "Cluster.account"),
     (".identity_provider", "Cluster.identity_provider"),
     (".erasure_certificate", "Cluster.erasure_certificate"),
+    ("Holder.request_with", "Holder.request"),
     ("Item.*", ".read_file"),
     (".check", ".check_store"),
 ];
@@ -64,7 +66,8 @@ const EXCEPTIONS: &[(&str, &str)] = &[
         "a shared wallet holds no lock while it is idle",
     ),
     (
-        "ClientError.* AccessError.* Class.* Device.* CreateOptions.* RowChange.* Endpoint.*",
+        "ClientError.* AccessError.* Class.* Device.* CreateOptions.* RowChange.* Endpoint.* \
+         HolderError.* Region.*",
         "constructors and accessors of data that is a record or an error",
     ),
     ("Client.load_released_js", "only the class `Wallet` of TypeScript has such saves"),
@@ -155,7 +158,7 @@ pub(crate) fn check_package(language: &str, package: &Path) {
             let name = match (language, owner, name) {
                 (_, _, "new") => return class(&text, owner).is_none(),
                 // A base class has it.
-                ("python", "Watch", "next") => return false,
+                ("python", "Watch" | "Updates", "next") => return false,
                 ("python", ..) => name.to_owned(),
                 ("kotlin", _, "close") => "shutdown".to_owned(),
                 _ => camel_case(name),

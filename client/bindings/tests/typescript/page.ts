@@ -52,6 +52,10 @@ const app = {
     await IndexedDbProfile.delete("user");
   },
 
+  async changedClaims(): Promise<string[] | undefined> {
+    for await (const update of wallet.holder().updates()) return update.changedClaims;
+  },
+
   // @ts-expect-error: the types refuse what the method refuses.
   putBuffer: () => wallet.put({ name: "a", body: new ArrayBuffer(1) }).catch((error) => error.name),
 };
