@@ -3,12 +3,14 @@
 //! [`Item`] reads a file in any of the forms in which users have it, and [`Item::filing`] converts it for
 //! [`Credentials::add`](crate::Credentials::add). The wallet stores the original bytes.
 
+pub(crate) mod batch;
 pub mod filing;
 #[cfg(test)]
 #[path = "../../credentials/src/forge.rs"]
 #[expect(dead_code, reason = "the tests of the parsers use the rest")]
 pub(crate) mod forge;
 mod item;
+pub(crate) mod shares;
 
 /// Whether a credential works on other devices.
 pub mod portability {
@@ -17,6 +19,7 @@ pub mod portability {
 }
 
 // `Item` and `portability` of this module hide those of the glob.
+pub use batch::KIND as BATCH_KIND;
 pub use credentials::*;
 pub use crypto::typed::composed;
 pub use filing::{Filed, Filing, Prospect, Refiled};

@@ -14,6 +14,9 @@
 //! [`SharedWallet`] is the handle for tasks: it has transactions and watches, and reaches all methods of a [`Wallet`].
 //! [`Storage`] says where the wallet is on this device, and [`Protection`] where its keys are.
 //!
+//! [`SharedWallet::holder`] returns the [`Holder`], which receives credentials from issuers, keeps them current and
+//! presents them to verifiers.
+//!
 //! [`Wallet`] itself creates and opens a wallet, reads and changes its [`Record`]s offline, and synchronizes them with
 //! [`push`](Wallet::push), [`pull`](Wallet::pull) and [`watch`](Wallet::watch). Each other feature has a handle, which
 //! borrows the wallet:
@@ -44,6 +47,7 @@
 //!
 //! | type | purpose |
 //! |---|---|
+//! | [`Regions`] | lets the user choose among the clusters of several residency regions |
 //! | [`Joining`] | adds this device by pairing; the other device calls [`Members::pair`] |
 //! | [`Recovery`] | gets a wallet back with the recovery code or the recovery passphrase |
 //! | [`Revoker`], [`Account`] | revoke devices with the revoker code, or after a login at the identity provider |
@@ -57,7 +61,7 @@
 //!
 //! | feature | adds |
 //! |---|---|
-//! | `credentials` | the parsers of credentials, their status, exports and imports |
+//! | `credentials` | the parsers of credentials, their status, the [`Holder`], exports and imports |
 //! | `passphrase` | recovery passphrases |
 //! | `directory` | [`Storage::Directory`], on Unix |
 //! | `tracing` | spans for calls, and their context in each request |
@@ -82,14 +86,19 @@ pub mod external;
 #[cfg(test)]
 mod fake;
 mod fetch;
+#[cfg(feature = "credentials")]
+mod holder;
 mod keys;
 mod local;
 mod mailbox;
 mod methods;
 mod naming;
+#[cfg(feature = "credentials")]
+mod openid;
 mod place;
 #[cfg(feature = "directory")]
 mod profile;
+mod region;
 mod retry;
 mod runtime;
 mod session;
@@ -103,6 +112,8 @@ mod wallet;
 pub use account::{Account, BoundWallet, erasure_certificate, identity_provider};
 pub use builder::ClientBuilder;
 pub use client::{Client, Deadlines};
+#[cfg(feature = "credentials")]
+pub use credential::shares::CopyUse;
 pub use crypto::dpop::Login;
 pub use crypto::es256::Signature;
 pub use crypto::export::Password;
@@ -115,13 +126,23 @@ pub use endpoint::Endpoint;
 pub use error::{
     AccessError, Class, ClientError, Found, ProfileError, Refusal, Unavailable, Usage, Violation,
 };
+#[cfg(feature = "credentials")]
+pub use holder::{
+    Access, Disclosure, Holder, HolderOptions, Presentation, ReceiveOptions, Received, Update,
+    Updates, Verifier,
+};
 pub use keys::{AsyncKeys, OutsideKeys, Protection};
 pub use local::{MergeReport, RecordInfo};
+#[cfg(feature = "credentials")]
+pub use openid::{
+    Attester, Authorization, HolderError, Http, KeyRequest, Offer, Offered, TransactionCode,
+};
 pub use place::Storage;
 /// Former name of [`Storage`].
 pub use place::Storage as Place;
 pub use proto::v1::ProviderReply;
 pub use rand::CryptoRng;
+pub use region::{Region, RegionError, Regions};
 pub use session::export::ExportedSession;
 pub use settings::Settings;
 pub use store::LocalError;
@@ -131,6 +152,7 @@ pub use transport::Transport;
 pub use types::{HeadHash, Member, MemberId, MemberKind, PublicKey, RecordId, Secret, WalletId};
 /// Former name of [`PairingRequest`].
 pub use wallet::PairingRequest as ApprovalRequest;
+pub use wallet::Residency;
 #[cfg(feature = "directory")]
 pub use wallet::Snapshot;
 pub use wallet::{
@@ -141,6 +163,6 @@ pub use wallet::{
     TransactionError, Wallet, Watch,
 };
 #[cfg(feature = "credentials")]
-pub use wallet::{Credentials, Imported, Transfer};
+pub use wallet::{BatchInfo, Credentials, Imported, LogEntry, Logged, Outcome, Transfer};
 #[cfg(feature = "passphrase")]
 pub use wallet::{PassphraseAccess, propose_passphrase};

@@ -21,6 +21,8 @@ use crate::session::Session;
 use crate::settings::Settings;
 
 mod aliases;
+#[cfg(feature = "credentials")]
+mod batches;
 mod bound;
 mod by_code;
 mod codes;
@@ -46,6 +48,8 @@ mod ownership;
 mod pairing;
 #[cfg(feature = "passphrase")]
 mod passphrase;
+#[cfg(feature = "credentials")]
+mod presentations;
 mod pull;
 mod push;
 mod quota;
@@ -53,6 +57,7 @@ mod records;
 mod recover;
 #[cfg(any(target_family = "wasm", test))]
 mod released_js;
+mod residency;
 mod restored;
 mod revoker;
 mod saved;
@@ -63,8 +68,12 @@ mod sharing;
 mod snapshot;
 #[cfg(feature = "credentials")]
 mod status;
+#[cfg(feature = "credentials")]
+mod survey;
 mod watch;
 
+#[cfg(feature = "credentials")]
+pub use batches::BatchInfo;
 pub use codes::{Authority, Codes};
 pub use compare::Comparison;
 pub use create::{CreateOptions, NewWallet};
@@ -82,14 +91,19 @@ pub use lost::Exposure;
 pub use pairing::PairingRequest;
 #[cfg(feature = "passphrase")]
 pub use passphrase::{PassphraseAccess, propose_passphrase};
+#[cfg(feature = "credentials")]
+pub use presentations::{LogEntry, Logged, Outcome};
 pub use pull::PullReport;
 pub use quota::{OverQuota, PartialPush, PushReport};
 pub use recover::{Freshness, RecoverOptions, Recovery, RecoveryReport};
+pub use residency::Residency;
 pub use revoker::Revoker;
 pub use saved::SavedState;
 pub use shared::{Doubt, Event, SharedWallet, Transaction, TransactionError, Watch};
 #[cfg(feature = "directory")]
 pub use snapshot::Snapshot;
+#[cfg(feature = "credentials")]
+pub(crate) use survey::{Due, Held, Survey};
 
 use open::{Env, Loaded};
 

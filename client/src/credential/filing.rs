@@ -4,6 +4,7 @@
 //! |---|---|---|---|
 //! | portable credential | `dc+sd-jwt`, `mso_mdoc`, `jwt_vc_json`, `vc+jwt`, `vc+sd-jwt`, `ldp_vc` | `portable` | the file, byte for byte |
 //! | device-bound credential | the same | `re-issue` | a [`Pointer`](super::portability::Pointer) as JSON |
+//! | received credential | `credential-batch` | either | its copies, keys and tokens, or where to get them |
 //! | holder's key | `holder-key` | `portable` | the file |
 //! | any other file | `opaque` | empty | the file |
 //!
@@ -24,6 +25,8 @@ pub use crate::naming::{REISSUE, with_remark};
 pub const FIELD_TYPE: &str = "type";
 /// Field with the issuer.
 pub const FIELD_ISSUER: &str = "issuer";
+/// Field with the format of a received credential: `dc+sd-jwt` or `mso_mdoc`.
+pub const FIELD_FORMAT: &str = "format";
 /// Field with the start of the validity period.
 pub const FIELD_VALID_FROM: &str = "valid_from";
 /// Field with the end of the validity period.

@@ -14,7 +14,7 @@ use sync::random::rng;
 use types::Secret;
 
 use super::handles::Transfer;
-use super::{Wallet, files::Items, migration};
+use super::{Wallet, files::Items, migration, presentations};
 use crate::Record;
 use crate::credential::filing::with_remark;
 use crate::credential::{Filing, Item};
@@ -138,7 +138,7 @@ impl Transfer<&mut Wallet> {
                         &mut imported.reissue
                     };
                     names.push(record.name.clone());
-                } else if record.name != migration::LOG {
+                } else if !is_log(&record) {
                     continue;
                 }
                 record.sharing.devices.clear();
@@ -160,12 +160,10 @@ impl<W: Deref<Target = Wallet>> Transfer<W> {
         let mut parts: Vec<_> = fetched.into_iter().flat_map(|data| [data, nothing()]).collect();
         let parts_of = |id| -> Result<Option<[Secret; 2]>> {
             Ok(match self.wallet.local.record(id)?.map(|info| info.record) {
-                Some(Some(record)) if !record.is_reserved() || record.name == migration::LOG => {
-                    Some([
-                        encoded(&record),
-                        self.wallet.credentials().bound_file(&record)?.unwrap_or_else(nothing),
-                    ])
-                }
+                Some(Some(record)) if !record.is_reserved() || is_log(&record) => Some([
+                    encoded(&record),
+                    self.wallet.credentials().bound_file(&record)?.unwrap_or_else(nothing),
+                ]),
                 // A newer version wrote it, and can import it.
                 Some(None) => {
                     self.wallet.local.data_at_head(id)?.map(|(_, data)| [data, nothing()])
@@ -211,6 +209,10 @@ impl<W: Deref<Target = Wallet>> Transfer<W> {
         let items = items.map_err(|error| AccessError::Import(error.to_string()))?;
         Ok(items.into_iter().map(checked).collect())
     }
+}
+
+fn is_log(record: &Record) -> bool {
+    record.name == migration::LOG || record.name.starts_with(presentations::PAGES)
 }
 
 fn read(file: &[u8], password: &Secret) -> Result<Items, Box<dyn Error>> {

@@ -13,8 +13,10 @@ use types::Secret;
 use super::handles::Credentials;
 use super::{Wallet, connection::ERASED_NOTE, records::is_private, status::is_credential};
 use crate::RecordInfo;
-use crate::credential::filing::{FIELD_HOLDER_KEY, FIELD_ISSUER, FIELD_TYPE, REISSUE, with_remark};
-use crate::credential::{Filed, Filing, Format, Item, Prospect, Refiled};
+use crate::credential::filing::{
+    FIELD_FORMAT, FIELD_HOLDER_KEY, FIELD_ISSUER, FIELD_TYPE, REISSUE, with_remark,
+};
+use crate::credential::{BATCH_KIND, Filed, Filing, Format, Item, Prospect, Refiled};
 use crate::error::{ClientError, Result};
 
 /// The items of a file, each converted or with the reason why it is not.
@@ -273,7 +275,11 @@ fn parse(name: &str, file: &Secret, holder_keys: &BTreeSet<String>) -> Option<Fi
 /// Whether a record only references this credential for a new issuance: same type, same issuer.
 fn is_pointer_to(value: &Record, filed: &Record) -> bool {
     let same = |field| value.fields.get(field) == filed.fields.get(field);
-    value.policy == REISSUE && value.kind == filed.kind && same(FIELD_TYPE) && same(FIELD_ISSUER)
+    value.policy == REISSUE
+        && value.kind == filed.kind
+        && same(FIELD_TYPE)
+        && same(FIELD_ISSUER)
+        && (value.kind != BATCH_KIND || same(FIELD_FORMAT))
 }
 
 #[cfg(test)]

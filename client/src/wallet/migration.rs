@@ -1,7 +1,7 @@
 //! The Migration Object of the European wallet framework (TS10, version 1.2).
 //!
-//! It has the credentials that are bound to no key, and lists the others for a new issuance. Holdfast presents no
-//! credentials, so its transaction log is the one that was imported or that the app has set.
+//! It has the credentials that are bound to no key, and lists the others for a new issuance. Its transaction log
+//! is the one that was imported or that the app has set, followed by the presentations of this wallet.
 
 use std::error::Error;
 use std::ops::Deref;
@@ -15,8 +15,8 @@ use types::Secret;
 
 use super::handles::Transfer;
 use super::{Wallet, files::Items, records::is_private, status::is_credential};
-use crate::credential::filing::{FIELD_ISSUER, FIELD_TYPE, REISSUE};
-use crate::credential::{Binding, Filing, Format, Item, Pointer, Problem, text};
+use crate::credential::filing::{FIELD_FORMAT, FIELD_ISSUER, FIELD_TYPE, REISSUE};
+use crate::credential::{BATCH_KIND, Binding, Filing, Format, Item, Pointer, Problem, text};
 use crate::error::Result;
 use crate::{Record, RecordInfo};
 
@@ -53,7 +53,8 @@ impl<W: Deref<Target = Wallet>> Transfer<W> {
         Ok(missing)
     }
 
-    /// The transactions of TS10, section 3.1.
+    /// The transactions of TS10, section 3.1, that were imported or set. [`crate::Credentials::transactions`] has this
+    /// wallet's own presentations.
     pub fn transaction_log(&self) -> Result<Vec<Value>> {
         let log = self.wallet.find_record(LOG)?;
         Ok(log.and_then(|log| serde_json::from_slice(&log.body).ok()).unwrap_or_default())
@@ -71,13 +72,13 @@ impl<W: Deref<Target = Wallet>> Transfer<W> {
             match self.wallet.credentials().parse(&record).ok().flatten().filter(|item| {
                 item.details().is_some_and(|details| details.binding == Binding::None)
             }) {
-                Some(item) => {
-                    unbound.push(json!({ "format": record.kind, "credential": item.token() }))
-                }
+                Some(item) => unbound
+                    .push(json!({ "format": format_of(&record), "credential": item.token() })),
                 None => bound.push(credential_info(&record)),
             }
         }
-        let data = json!({ "transactionLog": self.transaction_log()?, "listOfCredentials": bound, "nonDeviceBoundCredentials": unbound });
+        let log = [self.transaction_log()?, self.wallet.presentations_for_migration()?].concat();
+        let data = json!({ "transactionLog": log, "listOfCredentials": bound, "nonDeviceBoundCredentials": unbound });
         Ok(Secret::new(data.to_string().into()))
     }
 }
@@ -89,6 +90,10 @@ impl Transfer<&mut Wallet> {
     }
 }
 
+fn format_of(record: &Record) -> &str {
+    record.fields.get(FIELD_FORMAT).filter(|_| record.kind == BATCH_KIND).unwrap_or(&record.kind)
+}
+
 /// A credential names neither the legal identifier nor the class of its issuer, so these are derived from it.
 fn credential_info(record: &Record) -> Value {
     let field = |name: &str| record.fields.get(name).map_or("", String::as_str);
@@ -98,7 +103,7 @@ fn credential_info(record: &Record) -> Value {
     serde_json::from_str(field(FIELD_INFO)).unwrap_or_else(|_| {
         json!({
             "credentialIdentifier": kind,
-            "format": record.kind,
+            "format": format_of(record),
             // The types are those of the table in section 3.19.1. The language is undetermined.
             "issuerName": { "lang": "und", "content": issuer },
             "issuerIdentifier": [{ "type": "urn:holdfast:issuer", "identifier": issuer }],

@@ -13,6 +13,8 @@ use crate::local::Known;
 #[derive(Default)]
 struct Unsent {
     ids: Vec<RecordId>,
+    /// Names of the records to send; `None` for all.
+    only: Option<Vec<String>>,
     /// The head on which the next commit is based, and the count of edits. A merge or an edit may change the list.
     since: Option<(HeadHash, u64)>,
 }
@@ -29,7 +31,7 @@ impl Wallet {
     pub fn push(&mut self) -> BoxFuture<'_, Result<PushReport>> {
         Box::pin(async move {
             let mut report = PushReport::default();
-            let sent = self.send_changes(&mut report, true).await;
+            let sent = self.send_changes(&mut report, true, None).await;
             sent.map_err(|error| self.explain_quota(error).0)?;
             report.merged = self.local.take_merged()?;
             Ok(report)
@@ -41,7 +43,7 @@ impl Wallet {
     pub fn push_or_explain(&mut self) -> BoxFuture<'_, Result<PushReport, Box<PartialPush>>> {
         Box::pin(async move {
             let mut report = PushReport::default();
-            let sent = self.send_changes(&mut report, true).await;
+            let sent = self.send_changes(&mut report, true, None).await;
             let merged = self.local.take_merged().map(|merged| report.merged = merged);
             match sent.and(merged.map_err(ClientError::from)) {
                 Ok(()) => Ok(report),
@@ -58,12 +60,20 @@ impl Wallet {
     pub fn push_unmerged(&mut self) -> BoxFuture<'_, Result<PushReport>> {
         Box::pin(async move {
             let mut report = PushReport::default();
-            self.send_changes(&mut report, false).await?;
+            self.send_changes(&mut report, false, None).await?;
             Ok(report)
         })
     }
 
-    /// Drops all local changes that were not pushed. A push whose response was lost may still have taken effect; the
+    /// Like [`Wallet::push`], for the records with these names only.
+    #[cfg(feature = "credentials")]
+    pub(crate) fn push_only(&mut self, names: Vec<String>) -> BoxFuture<'_, Result<()>> {
+        Box::pin(
+            async move { self.send_changes(&mut PushReport::default(), true, Some(names)).await },
+        )
+    }
+
+    /// Drops all local changes that were not pushed, also received credentials and entries of the transaction log. A push whose response was lost may still have taken effect; the
     /// next pull shows it.
     pub fn discard(&mut self) -> Result<()> {
         Ok(self.local.discard()?)
@@ -94,8 +104,13 @@ impl Wallet {
     }
 
     /// Sends commits until the head contains every local change, and counts the accepted ones.
-    async fn send_changes(&mut self, report: &mut PushReport, merges: bool) -> Result<()> {
-        let mut unsent = Unsent::default();
+    async fn send_changes(
+        &mut self,
+        report: &mut PushReport,
+        merges: bool,
+        only: Option<Vec<String>>,
+    ) -> Result<()> {
+        let mut unsent = Unsent { only, ..Unsent::default() };
         let mut next = |wallet: &mut Self| match wallet.pending()? {
             None => wallet.draft_records(&mut unsent),
             pending => Ok(pending),
@@ -123,6 +138,14 @@ impl Wallet {
         }
         if unsent.ids.is_empty() || unsent.since != since {
             unsent.ids = self.push_order()?;
+            if let Some(names) = &unsent.only {
+                let named = names
+                    .iter()
+                    .map(|name| self.local.named(name))
+                    .collect::<Result<Vec<_>, _>>()?
+                    .concat();
+                unsent.ids.retain(|id| named.contains(id));
+            }
         }
         let rotates = membership.rotation_due();
         if unsent.ids.is_empty() && !rotates {

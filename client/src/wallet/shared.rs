@@ -233,14 +233,18 @@ impl SharedWallet {
         Ok(())
     }
 
+    pub(crate) fn is_closed(&self) -> bool {
+        *self.0.is_closed.borrow()
+    }
+
     fn view(&self) -> Result<Wallet> {
         let model = self.0.offline.lock();
         let view = model.borrow().as_ref().map(Wallet::view);
-        Ok(view.filter(|_| !*self.0.is_closed.borrow()).ok_or(CLOSED)?)
+        Ok(view.filter(|_| !self.is_closed()).ok_or(CLOSED)?)
     }
 
     /// Waits for the directory without blocking the thread.
-    async fn hold(&self) -> Result<Hold<'_>> {
+    pub(crate) async fn hold(&self) -> Result<Hold<'_>> {
         when_free(|| self.0.idle.hold()).await
     }
 
@@ -272,9 +276,8 @@ impl SharedWallet {
     }
 
     async fn take_turn(&self) -> Result<Turn<'_>> {
-        let is_closed = || *self.0.is_closed.borrow();
         let turn = self.await_turn().await?;
-        let wallet = MutexGuard::try_map(turn, |open| open.as_mut().filter(|_| !is_closed()));
+        let wallet = MutexGuard::try_map(turn, |open| open.as_mut().filter(|_| !self.is_closed()));
         let mut wallet = wallet.map_err(|_| CLOSED)?;
         let hold = self.hold().await?;
         wallet.reload()?;

@@ -32,7 +32,7 @@ struct State {
 }
 
 /// Keeps the directory open.
-pub(super) struct Hold<'a>(&'a Arc<Idle>);
+pub(crate) struct Hold<'a>(&'a Arc<Idle>);
 
 impl Idle {
     pub(super) fn new(place: Place) -> Arc<Self> {

@@ -114,7 +114,14 @@ impl Transaction {
     }
 
     fn with<T>(&self, call: impl FnOnce(&mut Wallet) -> Result<T>) -> Result<T> {
-        call(self.0.lock().as_mut().ok_or(ENDED)?)
+        self.overlay(call)
+    }
+
+    pub(crate) fn overlay<T, E: From<ClientError>>(
+        &self,
+        call: impl FnOnce(&mut Wallet) -> Result<T, E>,
+    ) -> Result<T, E> {
+        call(self.0.lock().as_mut().ok_or(ClientError::from(ENDED))?)
     }
 }
 

@@ -68,11 +68,23 @@ type Link = Option<Event>;
 impl SharedWallet {
     /// Follows the wallet, and reports every change after the present head.
     pub fn watch(&self) -> Watch {
+        self.watch_with(false)
+    }
+
+    /// Like [`SharedWallet::watch`], and repeats [`Event::Online`] after each head, also one that only changes members.
+    #[cfg(feature = "credentials")]
+    pub(crate) fn watch_heads(&self) -> Watch {
+        self.watch_with(true)
+    }
+
+    fn watch_with(&self, repeats: bool) -> Watch {
         let wallet = self.clone();
         let seen = self.offline(|wallet| Ok(wallet.known()?.entries.clone()));
         let events = stream::once(async move {
             match seen {
-                Ok(seen) => stream::unfold(Reader::start(wallet, seen), Reader::next).boxed(),
+                Ok(seen) => {
+                    stream::unfold(Reader::start(wallet, seen, repeats), Reader::next).boxed()
+                }
                 Err(error) => stream::iter([Err(error)]).boxed(),
             }
         });
@@ -84,13 +96,14 @@ struct Reader {
     wallet: SharedWallet,
     seen: Entries,
     reported: Link,
+    repeats: bool,
     /// Dropping this ends the task.
     link: watch::Receiver<Link>,
     error: oneshot::Receiver<ClientError>,
 }
 
 impl Reader {
-    fn start(wallet: SharedWallet, seen: Entries) -> Option<Self> {
+    fn start(wallet: SharedWallet, seen: Entries, repeats: bool) -> Option<Self> {
         let ((sender, link), (failed, error)) = (watch::channel(None), oneshot::channel());
         let followed = wallet.clone();
         runtime::spawn(async move {
@@ -105,7 +118,7 @@ impl Reader {
                 let _ = failed.send(error);
             }
         });
-        Some(Self { wallet, seen, reported: None, link, error })
+        Some(Self { wallet, seen, reported: None, repeats, link, error })
     }
 
     async fn next(reader: Option<Self>) -> Option<(Result<Event>, Option<Self>)> {
@@ -129,6 +142,7 @@ impl Reader {
                 return reader.error.try_recv().ok().map(|error| (Err(error), None));
             }
             has_ended = reader.link.changed().await.is_err();
+            reader.reported.take_if(|_| reader.repeats);
         }
         None
     }

@@ -1,0 +1,265 @@
+//! Answers the request of a verifier, in two steps with the user's consent between them. Neither uses the cluster.
+//!
+//! The device logs a presentation before it sends it, so a crash cannot make a used copy look unused.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::time::Duration;
+
+use credentials::dcql::VpToken;
+use credentials::openid4vp::{
+    self, Answer, Link, ProtocolError, REQUEST_MAX, REQUEST_MEDIA_TYPE, Request,
+};
+use credentials::present::Challenge;
+use credentials::{claim::one_line, trust};
+use http::header::{ACCEPT, HeaderValue};
+use sync::random::rng;
+
+use super::handle::{Holder, Result};
+use super::select::{Choice, Disclosure, records, resembles, select};
+use crate::credential::batch::new_id;
+use crate::openid::{HolderError, TIMEOUT, check_link, get, post_form, success};
+use crate::runtime::{SystemTime, UNIX_EPOCH, timeout};
+use crate::wallet::{LogEntry, Logged, Outcome};
+use crate::{Wallet, clock};
+
+/// The user does not wait longer for stale status lists.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The party that asks.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Verifier {
+    /// Its client id, with the prefix.
+    pub client_id: String,
+    /// The name in its certificate. Unless it is trusted, it has chosen that name itself.
+    pub name: Option<String>,
+    /// Where the answer goes.
+    pub response_uri: String,
+    /// Whether it has signed the request with a certificate from one of this device's verifier anchors.
+    pub is_trusted: bool,
+    /// Why it is not trusted.
+    pub note: Option<String>,
+}
+
+/// A request with the wallet's answer, to be shown to the user.
+pub struct Presentation {
+    /// The party that asks.
+    pub verifier: Verifier,
+    /// The credentials and claims that will leave.
+    pub credentials: Vec<Disclosure>,
+    request: Request,
+    /// The caller can change the public fields, so the consent refers to these.
+    asking: Verifier,
+    choices: Vec<Choice>,
+}
+
+impl fmt::Debug for Presentation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Presentation({:?}, {:?})", self.verifier, self.credentials)
+    }
+}
+
+fn invalid(error: ProtocolError) -> HolderError {
+    HolderError::Invalid(format!("the verifier's request cannot be used: {error}"))
+}
+
+impl Holder {
+    /// Fetches and checks a request, and chooses the credentials and claims for it. Sends nothing about the user.
+    ///
+    /// Reads the status lists of the credentials in question, unless this device has done so within their `ttl`. Fails
+    /// with [`HolderError::NoCredential`] if none fits, or those that do are expired, suspended or revoked.
+    pub async fn request(&self, link: &str) -> Result<Presentation> {
+        self.request_with(link, &[]).await
+    }
+
+    /// Like [`Holder::request`], and takes the records with these names where they fit.
+    pub async fn request_with(&self, link: &str, preferred: &[String]) -> Result<Presentation> {
+        let openid4vp::Received { request, chain, name, .. } = self.fetch_request(link).await?;
+        timeout(STATUS_TIMEOUT, self.check_stale_lists(&request)).await.transpose()?;
+        let (anchors, choices) = self
+            .locally(|wallet| {
+                let stored = preferred
+                    .iter()
+                    .map(|name| Ok(wallet.get(name)?.name))
+                    .collect::<Result<Vec<_>>>()?;
+                Ok((
+                    wallet.verifier_anchors()?,
+                    select(wallet, &request.query, &stored, self.agent.has_attester())?,
+                ))
+            })
+            .await?;
+        let note = if chain.is_empty() {
+            Some("the request is not signed".to_owned())
+        } else if anchors.is_empty() {
+            Some("this device has no trust anchors for verifiers".to_owned())
+        } else {
+            trust::check_verifier(&chain, &anchors, clock::now_s())
+                .err()
+                .map(|error| error.to_string())
+        };
+        let (client_id, response_uri) =
+            (one_line(&request.client_id), one_line(&request.response_uri));
+        let verifier = Verifier { client_id, name, response_uri, is_trusted: note.is_none(), note };
+        let credentials = choices.iter().map(|choice| choice.disclosure.clone()).collect();
+        Ok(Presentation { asking: verifier.clone(), verifier, credentials, request, choices })
+    }
+
+    async fn fetch_request(&self, link: &str) -> Result<openid4vp::Received> {
+        let mut link = Link::parse(link).map_err(invalid)?;
+        let Some(uri) = link.request_uri().map(str::to_owned) else {
+            return link.read(None, clock::now_s()).map_err(invalid);
+        };
+        let form = link.post_form(&mut rng());
+        let mut request =
+            form.map_or_else(|| get(&uri, REQUEST_MEDIA_TYPE), |form| post_form(&uri, form))?;
+        request.headers_mut().insert(ACCEPT, HeaderValue::from_static(REQUEST_MEDIA_TYPE));
+        let object = success(&uri, self.agent.fetch(request, REQUEST_MAX, TIMEOUT).await?)?;
+        let received = link.read(Some(&object), clock::now_s()).map_err(invalid)?;
+        check_link(&uri, &received.request.response_uri)?;
+        Ok(received)
+    }
+
+    /// If a list does not arrive, the last status counts.
+    async fn check_stale_lists(&self, request: &Request) -> Result<()> {
+        let (survey, mut records) =
+            self.locally(|wallet| Ok((wallet.survey()?, records(wallet)?))).await?;
+        records.retain(|record| {
+            request.query.credentials().iter().any(|query| resembles(record, query))
+        });
+        let mut stale = BTreeSet::new();
+        for held in records.iter().filter_map(|record| survey.find(&record.name)) {
+            stale
+                .extend(held.stale_lists(survey.now_s).map(|uri| (&held.batch.source.issuer, uri)));
+        }
+        for (issuer, uri) in stale {
+            let _ = self.check_list(issuer, uri).await;
+        }
+        Ok(())
+    }
+
+    /// Sends the claims. Call it only after the user has agreed to them. Returns the URL to which the verifier wants the
+    /// browser to go.
+    ///
+    /// Fails with [`HolderError::NoCredential`], and sends nothing, if a credential has changed or was withdrawn since
+    /// the request. After [`HolderError::Unreachable`] the verifier may have the claims.
+    pub async fn present(&self, presentation: Presentation) -> Result<Option<String>> {
+        let Presentation { request, asking, choices: agreed, .. } = presentation;
+        let (id, has_attester) = (entry_id(), self.agent.has_attester());
+        // Another presentation may have taken the copies meanwhile.
+        let take = |wallet: &mut Wallet| {
+            let names = Vec::from_iter(agreed.iter().map(|choice| choice.disclosure.name.clone()));
+            let choices = select(wallet, &request.query, &names, has_attester)?;
+            let is_agreed = |(now, before): (&Choice, &Choice)| {
+                (&now.query_id, &now.disclosure.name) == (&before.query_id, &before.disclosure.name)
+                    && now.selection.holder_claims() == before.selection.holder_claims()
+                    && now.disclosure.copy <= before.disclosure.copy
+            };
+            if choices.len() != agreed.len() || !choices.iter().zip(&agreed).all(is_agreed) {
+                let changed =
+                    "a credential has changed since the request was shown: open the request again";
+                return Err(HolderError::NoCredential(changed.into()));
+            }
+            wallet.log_presentation(&id, &entry(wallet, &asking, &choices, Outcome::Unknown))?;
+            Ok(choices)
+        };
+        let choices = self.locally(take).await?;
+        let (outcome, answer) = match self.sign(&request, &choices).await {
+            Ok(token) => {
+                let answer = self.respond(&request, &Answer::Presentations(token)).await;
+                let outcome = match &answer {
+                    Ok(_) => Outcome::Sent,
+                    Err(HolderError::Unreachable { .. }) => Outcome::Unknown,
+                    Err(_) => Outcome::Failed,
+                };
+                (outcome, answer)
+            }
+            // Such as a user who cancels the prompt of a hardware key.
+            Err(error) => (Outcome::Declined, Err(error)),
+        };
+        // The verifier's answer counts, even if the log keeps an unknown outcome.
+        let _ = self
+            .locally(|wallet| {
+                Ok(wallet.log_presentation(&id, &entry(wallet, &asking, &choices, outcome))?)
+            })
+            .await;
+        answer
+    }
+
+    /// Tells the verifier that the user has refused, and logs that. No claim leaves, and no copy is used.
+    pub async fn decline(&self, presentation: Presentation) -> Result<()> {
+        let Presentation { request, asking, choices, .. } = presentation;
+        self.locally(|wallet| {
+            Ok(wallet.log_presentation(
+                &entry_id(),
+                &entry(wallet, &asking, &choices, Outcome::Declined),
+            )?)
+        })
+        .await?;
+        self.respond(&request, &Answer::Error { code: "access_denied".into(), description: None })
+            .await
+            .map(drop)
+    }
+
+    async fn sign(&self, request: &Request, choices: &[Choice]) -> Result<VpToken> {
+        let (mut token, transcript) = (VpToken::new(), request.transcript());
+        let challenge = Challenge {
+            audience: &request.client_id,
+            nonce: &request.nonce,
+            transcript: &transcript,
+        };
+        for Choice { query_id, selection, key, .. } in choices {
+            let presented = match key.as_ref().filter(|_| selection.holder_key().is_some()) {
+                Some(key) => {
+                    let unsigned = selection.prepare(&challenge, clock::now_s());
+                    let signature = self.agent.sign(key, unsigned.message()).await?;
+                    unsigned.finish(&signature)
+                }
+                None => selection.without_binding(),
+            };
+            token.insert(query_id.clone(), vec![presented]);
+        }
+        Ok(token)
+    }
+
+    async fn respond(&self, request: &Request, answer: &Answer) -> Result<Option<String>> {
+        let (uri, form) =
+            (&request.response_uri, request.respond(&mut rng(), answer).map_err(invalid)?);
+        let body =
+            success(uri, self.agent.fetch(post_form(uri, form)?, REQUEST_MAX, TIMEOUT).await?)?;
+        Ok(openid4vp::redirect_uri(&body).filter(|next| check_link(uri, next).is_ok()))
+    }
+}
+
+/// Ids sort by time.
+fn entry_id() -> String {
+    let time_us = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_micros());
+    format!("{time_us:016x}-{}", new_id())
+}
+
+/// The limits keep a page of the log within a record, whatever a verifier or an issuer sends.
+fn entry(wallet: &Wallet, verifier: &Verifier, choices: &[Choice], outcome: Outcome) -> LogEntry {
+    let short = |text: &String| String::from_iter(text.chars().take(200));
+    let mut room = 256;
+    let logged = |Choice { disclosure, selection, copy, .. }: &Choice| {
+        let claims = Vec::from_iter(
+            selection.holder_claims().iter().take(room).map(|(path, _)| short(path)),
+        );
+        room -= claims.len();
+        Logged {
+            credential_type: short(&disclosure.credential_type),
+            issuer: short(&disclosure.issuer),
+            claims,
+            copy: copy.clone(),
+        }
+    };
+    LogEntry {
+        time_s: clock::now_s(),
+        device: wallet.device(),
+        verifier: short(&verifier.client_id),
+        verifier_name: verifier.name.as_ref().map(short),
+        is_trusted: verifier.is_trusted,
+        outcome,
+        credentials: choices.iter().map(logged).collect(),
+    }
+}

@@ -1,0 +1,272 @@
+//! Takes an offer, and stores each of its credentials as one record.
+
+use credentials::claim::one_line;
+use sync::record::Record;
+
+use super::handle::{Holder, Result, detached};
+use crate::credential::batch::{self, Batch, Holders};
+use crate::credential::filing::{FIELD_FORMAT, FIELD_TYPE, REISSUE};
+use crate::openid::{Authorization, Grant, HolderError, Issued, Metadata, Offer, Offered};
+use crate::{Class, ClientError, Refusal, Usage, Wallet, clock};
+
+/// How a credential is received.
+#[derive(Clone, Debug)]
+pub struct ReceiveOptions {
+    /// Name of the record. It replaces a received credential of the same name, type and format. Any other record stays,
+    /// and the new one gets a number. By default the issuer's name for the credential, which replaces nothing.
+    pub name: Option<String>,
+    /// Keeps the holder keys on this device, although the issuer does not demand that.
+    pub device_keys: bool,
+    /// The name under which issuers know the app.
+    pub client_id: String,
+    /// Where the browser returns after a login.
+    pub redirect_uri: String,
+}
+
+impl Default for ReceiveOptions {
+    fn default() -> Self {
+        let (client_id, redirect_uri) = ("holdfast".into(), "http://127.0.0.1/callback".into());
+        Self { name: None, device_keys: false, client_id, redirect_uri }
+    }
+}
+
+/// The user's right to an offer.
+#[derive(Clone, Copy)]
+pub enum Access<'a> {
+    /// The offer has a pre-authorized code.
+    PreAuthorized {
+        /// The code that the issuer has sent on another way, if [`Offer::transaction_code`] asks for one.
+        transaction_code: Option<&'a str>,
+    },
+    /// The user has logged in.
+    Login {
+        /// The result of [`Holder::authorize`].
+        authorization: &'a Authorization,
+        /// The whole URL to which the browser was sent afterwards.
+        redirect: &'a str,
+    },
+}
+
+/// One credential of an offer.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Received {
+    /// Name of its record.
+    pub name: String,
+    /// `vct` or `docType`.
+    pub credential_type: String,
+    /// The issuer's URL.
+    pub issuer: String,
+    /// Number of copies that have arrived.
+    pub copies: usize,
+    /// Whether the copies will come later, with an update.
+    pub is_deferred: bool,
+    /// Whether only this device has the keys.
+    pub is_device_bound: bool,
+    /// Whether the issuer has given a refresh token.
+    pub is_renewable: bool,
+    /// Whether the cluster has the record. If not, the next push or update sends it.
+    pub is_pushed: bool,
+    /// Why the issuer has refused this credential, while it gave others. There is no record then.
+    pub error: Option<String>,
+}
+
+impl Holder {
+    /// Reads an offer, as a link or JSON, and fetches the issuer's metadata. The offer stays unused.
+    pub async fn offer(&self, text: &str) -> Result<Offer> {
+        self.agent.offer(text).await
+    }
+
+    /// Makes an offer, with a login, for a received credential that is bound to another device or cannot be renewed.
+    /// Receive it under the same name.
+    pub async fn offer_again(&self, name: &str) -> Result<Offer> {
+        let record = self.locally(|wallet| Ok(wallet.get(name)?)).await?;
+        let source = Batch::source_of(&record).ok_or_else(|| not_received(name))?;
+        self.agent.offer_of(&source).await
+    }
+
+    /// Begins the login for an offer. Open [`Authorization::url`] in a browser.
+    pub async fn authorize(
+        &self,
+        offer: &Offer,
+        options: &ReceiveOptions,
+    ) -> Result<Authorization> {
+        check_name(options)?;
+        self.agent.authorize(offer, &options.client_id, &options.redirect_uri).await
+    }
+
+    /// Redeems an offer, stores its credentials on this device, and pushes them. Works without the cluster.
+    ///
+    /// After a wrong transaction code, call it again. Fails if the issuer refuses all credentials.
+    pub async fn receive(
+        &self,
+        offer: &Offer,
+        access: Access<'_>,
+        options: &ReceiveOptions,
+    ) -> Result<Vec<Received>> {
+        check_name(options)?;
+        // An offer works once, so the wallet must be usable before.
+        let holders = Holders::of(&self.survey().await?.membership);
+        let grant = match access {
+            Access::PreAuthorized { transaction_code } => {
+                self.agent.redeem_code(offer, &options.client_id, transaction_code).await?
+            }
+            Access::Login { authorization, redirect } => {
+                self.agent.redeem_login(authorization, redirect).await?
+            }
+        };
+        let (holder, offer, options) = (self.clone(), offer.clone(), options.clone());
+        detached(async move { holder.receive_all(&offer, grant, holders, &options).await }).await
+    }
+
+    async fn receive_all(
+        &self,
+        offer: &Offer,
+        grant: Grant,
+        holders: Holders,
+        options: &ReceiveOptions,
+    ) -> Result<Vec<Received>> {
+        let access = batch::Access::new(grant, self.wallet.device().to_string());
+        let (mut received, mut refusal) = (Vec::new(), None);
+        for offered in &offer.credentials {
+            let is_bound = options.device_keys || offered.needs_attested_keys;
+            let mut batch =
+                Batch::new(offer.source(&offered.id), offered, is_bound, access.clone());
+            // After an outage, the tokens let an update ask again.
+            let error = self.obtain(offer.metadata(), &mut batch, &holders).await.err();
+            let error = error.filter(|error| !matches!(error, HolderError::Unreachable { .. }));
+            let (copies, is_deferred) = (
+                batch.content.issue.iter().map(|issue| issue.copies.len()).sum(),
+                batch.is_waiting(),
+            );
+            let mut name = options.name.clone().unwrap_or_else(|| default_name(offered));
+            if error.is_none() {
+                name = self
+                    .locally(|wallet| file(wallet, &name, &mut batch, options.name.is_some()))
+                    .await?;
+            }
+            received.push(Received {
+                name,
+                credential_type: batch.credential_type,
+                issuer: batch.source.issuer,
+                copies,
+                is_deferred: is_deferred && error.is_none(),
+                is_device_bound: batch.is_device_bound,
+                is_renewable: access.grant.has_refresh_token(),
+                is_pushed: false,
+                error: error.as_ref().map(HolderError::to_string),
+            });
+            refusal = refusal.or(error);
+        }
+        let stored =
+            Vec::from_iter(received.iter_mut().filter(|received| received.error.is_none()));
+        if let Some(refusal) = refusal.filter(|_| stored.is_empty()) {
+            return Err(refusal);
+        }
+        let pushed = self.push(stored.iter().map(|received| received.name.clone()).collect()).await;
+        if let Err(error) = &pushed
+            && error.class() != Class::Unavailable
+        {
+            tracing::warn!(%error, "a received credential is only on this device");
+        }
+        stored.into_iter().for_each(|received| received.is_pushed = pushed.is_ok());
+        Ok(received)
+    }
+
+    /// Asks the issuer for new copies, or for those that it has deferred.
+    pub(super) async fn obtain(
+        &self,
+        metadata: &Metadata,
+        batch: &mut Batch,
+        holders: &Holders,
+    ) -> Result<()> {
+        let (grant, configuration) = (&batch.access.grant, &batch.source.configuration);
+        let offered = metadata.offered(configuration)?;
+        if offered.credential_type != batch.credential_type || offered.format.kind() != batch.format
+        {
+            return Err(HolderError::Invalid(
+                "the issuer now gives another type of credential".into(),
+            ));
+        } else if offered.needs_attested_keys && !batch.is_device_bound {
+            return Err(HolderError::Invalid(
+                "the issuer now demands keys that stay on one device".into(),
+            ));
+        }
+        let issued = match &batch.content.deferred {
+            Some(deferred) => self.agent.collect(metadata, grant, configuration, deferred).await?,
+            None => self.agent.request(metadata, grant, configuration).await?,
+        };
+        let policy = metadata.reuse_policy(configuration).unwrap_or_default();
+        match issued {
+            Issued::Copies(copies) => {
+                batch.set_copies(copies, policy, holders.clone(), clock::now_s())
+            }
+            Issued::Deferred(deferred) => batch.set_answer(Some(deferred), None),
+        }
+        Ok(())
+    }
+}
+
+pub(super) fn not_received(name: &str) -> HolderError {
+    HolderError::Usage(format!(
+        "{name:?} was not received from an issuer: ask the issuer for an offer"
+    ))
+}
+
+fn check_name(options: &ReceiveOptions) -> Result<()> {
+    let Some(name) = &options.name else { return Ok(()) };
+    // A number may follow the name.
+    let record = Record::new(
+        batch::KIND,
+        format!("{name}{}", if name.is_empty() { "" } else { " (1000)" }),
+        [],
+    );
+    if record.is_reserved() {
+        return Err(Usage::ReservedName(name.clone()).into());
+    }
+    Ok(record.check()?)
+}
+
+fn default_name(offered: &Offered) -> String {
+    let names = offered.name.iter().chain([&offered.id]).map(|name| name.trim());
+    let name = names.into_iter().find(|name| !name.is_empty()).unwrap_or("credential");
+    one_line(name).replace('/', "-").chars().take(100).collect()
+}
+
+/// Stores a new batch, and returns the name of its record.
+fn file(wallet: &mut Wallet, name: &str, batch: &mut Batch, replaces: bool) -> Result<String> {
+    let has = |record: &Record, field, value: &str| {
+        record.fields.get(field).is_some_and(|found| *found == one_line(value))
+    };
+    let present = match wallet.get(name) {
+        Err(ClientError::Refused(Refusal::NoSuchRecord(_))) => None,
+        record => Some(record?),
+    };
+    let replaced = present.filter(|record| {
+        replaces
+            && record.kind == batch::KIND
+            && has(record, FIELD_TYPE, &batch.credential_type)
+            && has(record, FIELD_FORMAT, &batch.format)
+    });
+    let Some(replaced) = replaced else {
+        return Ok(wallet.credentials_mut().add(batch.filing(name))?.name);
+    };
+    // The user's choice of device keys stays, and so do the old copies until new ones arrive.
+    batch.is_device_bound |= replaced.policy == REISSUE;
+    if batch.content.issue.is_none() {
+        batch.content.issue =
+            wallet.survey()?.find(name).and_then(|old| old.batch.content.issue.clone());
+    }
+    let mut filing = batch.filing(name);
+    // Other devices can still use a portable credential.
+    if filing.record.policy != replaced.policy {
+        return Ok(wallet.credentials_mut().add(filing)?.name);
+    }
+    for (field, value) in
+        replaced.fields.into_iter().filter(|(field, _)| !field.starts_with("valid_"))
+    {
+        filing.record.fields.entry(field).or_insert(value);
+    }
+    wallet.credentials_mut().put(filing)?;
+    Ok(replaced.name)
+}

@@ -1,0 +1,344 @@
+//! Renewal by refresh token. Many issuers end a grant if a token is used twice, so one attempt of one device uses it.
+//!
+//! 1. A transaction writes a lease beside the tokens. Transactions are linearizable, so one attempt gets it.
+//! 2. That attempt uses the token. It stores the successor on the device, and then in the cluster.
+//! 3. It asks for copies, and stores them in the same way. The transaction that replaces the old ones ends the lease.
+//!
+//! The old copies stay until then. A device that dies between sending the token and storing the answer loses the
+//! successor. A later attempt takes the lease over and sends the spent token, and the user must log in.
+
+use credentials::status::Status;
+
+use super::handle::{Holder, Result, Update, detached};
+use super::receive::not_received;
+use crate::credential::batch::{Access, Batch, Holders, Lease, new_id};
+use crate::openid::{HolderError, Metadata};
+use crate::runtime::Instant;
+use crate::wallet::{Held, Survey};
+use crate::{TransactionError, Wallet, clock};
+
+/// An attempt that has paused for so long, as on a sleeping phone, does not use the token.
+const START_MAX_S: u64 = 45;
+/// A lease is taken over so long after a device first saw it. By then its attempt has ended.
+const TAKEOVER_S: u64 = 120;
+/// The same, if another active device may have the successor of the token.
+const TAKEOVER_FROM_OTHER_S: u64 = 3600;
+
+enum Leased {
+    /// With the batches that are still to renew.
+    Yes(Vec<Batch>),
+    Busy,
+    /// Another attempt has finished meanwhile.
+    Needless,
+}
+
+impl Holder {
+    /// Renews a received credential now, whether it is due or not, or asks for its deferred copies.
+    ///
+    /// Fails if it cannot be renewed from here, or if the cluster or the issuer cannot be reached. Nothing is lost then.
+    pub async fn renew(&self, name: &str) -> Result<Update> {
+        let survey = self.survey().await?;
+        let Some(held) = survey.find(name) else {
+            let record = self.locally(|wallet| Ok(wallet.get(name)?)).await?;
+            Batch::source_of(&record).ok_or_else(|| not_received(name))?;
+            return Ok(Update::NeedsLogin {
+                name: record.name,
+                reason: "it is bound to another device".into(),
+            });
+        };
+        if survey.is_renewable(held) && !survey.renews_here(held) {
+            return Err(HolderError::Usage(format!(
+                "the issuer renews {name:?} only on the device that received it"
+            )));
+        }
+        let mut updates = self.renew_all(vec![held.clone()]).await?;
+        updates.pop().ok_or_else(|| {
+            HolderError::NoCredential(format!("another device has deleted or replaced {name:?}"))
+        })
+    }
+
+    /// Renews credentials that share their tokens, and reports on each that still exists.
+    pub(super) async fn renew_all(&self, wanted: Vec<Held>) -> Result<Vec<Update>> {
+        let holder = self.clone();
+        detached(async move {
+            let is_busy = Box::pin(holder.attempt(&wanted)).await?;
+            let survey = holder.survey().await?;
+            let report = |before: &Held| {
+                let held = survey.held.iter().find(|held| held.batch.id == before.batch.id)?;
+                let (name, issue_id) = (held.name.clone(), |held: &Held| {
+                    Some(held.batch.content.issue.as_ref()?.id.clone())
+                });
+                Some(match (&held.batch.content.issue, survey.needs_login(held)) {
+                    (Some(issue), _) if issue_id(held) != issue_id(before) => {
+                        Update::Renewed { name, changed_claims: issue.changed_claims.clone() }
+                    }
+                    _ if is_busy => Update::Busy { name },
+                    (_, Some(reason)) => Update::NeedsLogin { name, reason },
+                    _ if held.batch.is_waiting() => Update::Deferred { name },
+                    _ => Update::NeedsLogin {
+                        name,
+                        reason: "the wallet has no token that renews it".into(),
+                    },
+                })
+            };
+            Ok(wanted.iter().filter_map(report).collect())
+        })
+        .await
+    }
+
+    /// Returns whether another attempt has the lease.
+    async fn attempt(&self, wanted: &[Held]) -> Result<bool> {
+        let survey = self.survey().await?;
+        let Some(first) = wanted.iter().find(|held| survey.renews_here(held)) else {
+            return Ok(false);
+        };
+        // A device that cannot reach the issuer leaves the lease to the others.
+        let metadata = self.agent.metadata(&first.batch.source).await?;
+        let (access_id, started) = (&first.batch.access.id, (clock::now_s(), Instant::now()));
+        let lease = Lease { id: new_id(), device: survey.device, may_spend: true };
+        let mut batches = match self.take_lease(wanted, &lease).await {
+            Ok(Leased::Yes(batches)) => batches,
+            Ok(leased) => return Ok(matches!(leased, Leased::Busy)),
+            Err(error) => {
+                self.abandon(access_id, &lease).await?;
+                return Err(error);
+            }
+        };
+        let mut access = batches[0].access.clone();
+        let is_late =
+            clock::now_s() > started.0 + START_MAX_S || started.1.elapsed().as_secs() > START_MAX_S;
+        let result = match is_late {
+            true => {
+                Err(HolderError::Usage("the device paused during the renewal: try again".into()))
+            }
+            false => self.use_lease(&metadata, &mut access, &mut batches).await,
+        };
+        let may_be_spent = access.lease.as_ref().is_some_and(|lease| lease.may_spend);
+        if is_late || may_be_spent && matches!(result, Err(HolderError::Unreachable { .. })) {
+            // The lease stays, so that only this device sends that token again.
+            self.abandon(access_id, &lease).await?;
+            return result.map(|()| false);
+        }
+        access.set_lease(None);
+        self.note(&access, &batches).await?;
+        let shared = self.share(access_id).await;
+        result.and(shared).map(|()| false)
+    }
+
+    async fn take_lease(&self, wanted: &[Held], lease: &Lease) -> Result<Leased> {
+        let access_id = &wanted[0].batch.access.id;
+        let is_wanted = |held: &&Held| {
+            let is_same = |before: &Held| {
+                before.batch.id == held.batch.id
+                    && before.batch.content.version == held.batch.content.version
+            };
+            wanted.iter().any(is_same)
+        };
+        let take = |wallet: &Wallet, survey: &Survey, group: &mut [Held]| {
+            let is_done = |before: &Held| {
+                group.iter().any(|held| {
+                    held.batch.id == before.batch.id
+                        && !(is_wanted(&held) && survey.renews_here(held))
+                })
+            };
+            if group.is_empty() || wanted.iter().all(is_done) {
+                return Ok(Some(Leased::Needless));
+            } else if is_taken(wallet, survey, &group[0].batch.access)? {
+                return Ok(Some(Leased::Busy));
+            }
+            group.iter_mut().for_each(|held| held.batch.access.set_lease(Some(lease.clone())));
+            Ok(None)
+        };
+        let refused = self.edit(access_id, take).await?;
+        self.locally(|wallet| {
+            let survey = wallet.survey()?;
+            let group = Vec::from_iter(
+                survey.held.iter().filter(|held| held.batch.access.id == *access_id),
+            );
+            let present = group.first().and_then(|held| held.batch.access.lease.clone());
+            wallet.note_renewals(|renewals| {
+                let seen = renewals.leases.get(access_id);
+                if let Some(present) = &present
+                    && !seen
+                        .is_some_and(|(id, time_s)| *id == present.id && *time_s <= survey.now_s)
+                {
+                    renewals.leases.insert(access_id.clone(), (present.id.clone(), survey.now_s));
+                }
+            })?;
+            let batches =
+                Vec::from_iter(group.into_iter().filter(is_wanted).map(|held| held.batch.clone()));
+            let is_own =
+                present.is_some_and(|present| present.id == lease.id) && !batches.is_empty();
+            Ok(refused.unwrap_or(if is_own { Leased::Yes(batches) } else { Leased::Busy }))
+        })
+        .await
+    }
+
+    /// Lets the next attempt of this device take the lease at once.
+    async fn abandon(&self, access_id: &str, lease: &Lease) -> Result<()> {
+        let abandoned = (access_id.to_owned(), (lease.id.clone(), 0));
+        self.locally(|wallet| {
+            Ok(wallet.note_renewals(|renewals| renewals.leases.extend([abandoned]))?)
+        })
+        .await
+    }
+
+    async fn use_lease(
+        &self,
+        metadata: &Metadata,
+        access: &mut Access,
+        batches: &mut [Batch],
+    ) -> Result<()> {
+        let survey = self.survey().await?;
+        let group =
+            Vec::from_iter(survey.held.iter().filter(|held| held.batch.access.id == access.id));
+        let can_collect = batches.iter().all(Batch::is_waiting)
+            && access.grant.has_access()
+            && !access.needs_refresh;
+        if !can_collect {
+            match self.agent.refresh(metadata, &access.grant).await {
+                Err(error) if error.is_invalid_grant() => {
+                    access.end("the issuer no longer takes its refresh token".into());
+                    return Ok(());
+                }
+                grant => access.set_grant(grant?),
+            }
+            self.note(access, batches).await?;
+            // Without the cluster, the note has the token, and the lease keeps other devices away.
+            let _ = self.share(&access.id).await;
+        }
+        access.lease.iter_mut().for_each(|lease| lease.may_spend = false);
+        let (holders, mut failure) = (Holders::of(&survey.membership), None);
+        for index in 0..batches.len() {
+            let batch = &mut batches[index];
+            batch.access = access.clone();
+            let status = group
+                .iter()
+                .find(|held| held.batch.id == batch.id)
+                .and_then(|held| held.listed_status());
+            let is_last_try =
+                batch.is_waiting() || status.is_some_and(|check| check.status == Status::Revoked);
+            match self.obtain(metadata, batch, &holders).await {
+                Ok(()) => {}
+                Err(error) if error.code() == "invalid_token" => {
+                    (access.needs_refresh, failure) = (true, Some(error))
+                }
+                Err(error @ HolderError::Refused { .. }) if is_last_try => {
+                    batch.set_answer(None, Some(error.to_string()))
+                }
+                Err(error) => failure = Some(error),
+            }
+            self.note(access, batches).await?;
+        }
+        if let Some(error) = failure {
+            return Err(error);
+        }
+        if !can_collect
+            && !access.grant.is_rotated()
+            && group.iter().any(|held| survey.is_exposed(held))
+        {
+            // The finder of a lost device has the same token.
+            access.end(match self.agent.revoke(metadata, &access.grant).await {
+                Ok(true) => "the wallet has revoked its refresh token, which a revoked device had".into(),
+                _ => "a revoked device has its refresh token, which the issuer has not revoked: tell the issuer".into(),
+            });
+        }
+        Ok(())
+    }
+
+    /// Stores the progress of an attempt on this device.
+    async fn note(&self, access: &Access, batches: &[Batch]) -> Result<()> {
+        self.locally(|wallet| {
+            Ok(wallet.note_renewals(|renewals| {
+                renewals.unsent.retain(|noted| batches.iter().all(|batch| batch.id != noted.id));
+                for mut batch in batches.iter().cloned() {
+                    batch.access = access.clone();
+                    renewals.unsent.push(batch);
+                }
+            })?)
+        })
+        .await
+    }
+
+    /// Tells the other devices all that this one knows about the credentials with these tokens.
+    pub(super) async fn share(&self, access_id: &str) -> Result<()> {
+        self.edit(access_id, |_, _, _| Ok(())).await
+    }
+
+    /// Changes the batches with these tokens in one step: in a transaction if other devices have one of them.
+    async fn edit<T>(
+        &self,
+        access_id: &str,
+        change: impl Fn(&Wallet, &Survey, &mut [Held]) -> Result<T>,
+    ) -> Result<T> {
+        let step = |wallet: &mut Wallet, is_shared: bool| -> Result<T> {
+            let survey = wallet.survey()?;
+            let before =
+                Vec::from_iter(survey.held.iter().filter(|held| held.batch.access.id == access_id));
+            let mut group = Vec::from_iter(before.iter().copied().cloned());
+            // A transaction does not show a credential that has become device-only.
+            let is_in_reach = group.iter().any(|held| held.is_shared) == is_shared;
+            let value = change(wallet, &survey, if is_in_reach { &mut group } else { &mut [] })?;
+            for (held, before) in
+                group.iter_mut().zip(before).filter(|(held, _)| held.is_shared == is_shared)
+            {
+                if held.pass_status_on()
+                    | held.is_behind
+                    | (held.batch.access.version != before.batch.access.version)
+                {
+                    wallet.store_batch(&held.name, &held.batch)?;
+                }
+            }
+            Ok(value)
+        };
+        let mut shared = self.survey().await?.held;
+        shared.retain(|held| held.is_shared && held.batch.access.id == access_id);
+        let value = if shared.is_empty() {
+            self.locally(|wallet| step(wallet, false)).await?
+        } else {
+            shared.retain(|held| held.is_changed);
+            if !shared.is_empty() {
+                self.push(shared.into_iter().map(|held| held.name).collect()).await?;
+            }
+            self.transact(|wallet| step(wallet, true)).await?
+        };
+        self.locally(|wallet| Ok(wallet.settle_renewals()?)).await?;
+        Ok(value)
+    }
+
+    /// Commits a step once, also if the leader fails meanwhile.
+    async fn transact<T>(&self, step: impl Fn(&mut Wallet) -> Result<T>) -> Result<T> {
+        loop {
+            let mut last = None;
+            let mut keep = |value| last = Some(value);
+            let ended = self
+                .wallet
+                .transact(|transaction| transaction.overlay(|wallet| step(wallet).map(&mut keep)))
+                .await;
+            match ended {
+                Ok(()) => {}
+                Err(TransactionError::Aborted(error)) => return Err(error),
+                Err(TransactionError::Failed(error)) => return Err(error.into()),
+                Err(TransactionError::Unknown(doubt)) if self.wallet.resolve(&doubt).await? => {}
+                Err(TransactionError::Unknown(_)) => continue,
+            }
+            if let Some(value) = last {
+                return Ok(value);
+            }
+        }
+    }
+}
+
+/// Whether another attempt has the lease, and this device has not waited long enough for it.
+fn is_taken(wallet: &Wallet, survey: &Survey, access: &Access) -> Result<bool> {
+    let Some(lease) = &access.lease else { return Ok(false) };
+    let is_active =
+        survey.membership.active_members().any(|state| state.id.to_string() == lease.device);
+    let wait_s = if lease.may_spend && lease.device != survey.device {
+        TAKEOVER_FROM_OTHER_S
+    } else {
+        TAKEOVER_S
+    };
+    let seen = wallet.renewals()?.leases.remove(&access.id).filter(|(id, _)| *id == lease.id);
+    Ok(is_active && seen.is_none_or(|(_, seen_s)| survey.now_s < seen_s.saturating_add(wait_s)))
+}

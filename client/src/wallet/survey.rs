@@ -1,0 +1,274 @@
+//! The received credentials of a wallet at one moment: the status of each, its next copy, and when it is due.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use credentials::status::{Check, Status};
+use types::{MemberKind, Membership};
+
+use crate::credential::batch::{Batch, Issue, Reading, Readings};
+use crate::credential::shares::{self, CopyUse};
+
+/// A credential is renewed in the last fifth of its lifetime, and at most so long before its end.
+const LEAD_MAX_S: i64 = 30 * 86_400;
+
+pub(crate) struct Survey {
+    pub(crate) held: Vec<Held>,
+    /// The issue and the index of the copy in each known presentation.
+    pub(super) uses: Vec<(String, usize)>,
+    /// Records of the transaction log that wait for a push.
+    pub(crate) unsent_log: Vec<String>,
+    pub(crate) membership: Membership,
+    pub(crate) device: String,
+    pub(crate) now_s: u64,
+}
+
+/// A batch with the newest parts that this device knows.
+#[derive(Clone)]
+pub(crate) struct Held {
+    pub(crate) name: String,
+    pub(crate) batch: Batch,
+    /// Whether other devices get the batch.
+    pub(crate) is_shared: bool,
+    /// Whether the record waits for a push.
+    pub(crate) is_changed: bool,
+    /// Whether the cluster has no version of the batch yet.
+    pub(crate) is_new: bool,
+    /// Whether the record lacks a part of `batch`.
+    pub(crate) is_behind: bool,
+    /// This device's own readings of the status lists.
+    pub(crate) readings: Readings,
+}
+
+/// Why a credential needs new copies.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Due {
+    Waiting,
+    DeviceLost,
+    Revoked,
+    Outdated,
+    Expired,
+    /// With the seconds that are left.
+    Expiring(u64),
+    FewCopies,
+}
+
+impl fmt::Display for Due {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Waiting => "the issuer has not delivered it",
+            Self::DeviceLost => "a revoked device has its keys",
+            Self::Revoked => "the issuer has revoked it",
+            Self::Outdated => "the issuer has changed it",
+            Self::Expired => "it has expired",
+            Self::Expiring(_) => "it expires soon",
+            Self::FewCopies => "few unused copies are left",
+        })
+    }
+}
+
+impl Held {
+    fn reading(&self, uri: &str) -> Option<&Reading> {
+        let shared = self.batch.content.issue.as_ref()?.status.get(uri);
+        shared.into_iter().chain(self.readings.get(uri)).max_by_key(|reading| reading.rank())
+    }
+
+    /// The status by the lists alone. `None` if the copies name no list.
+    pub(crate) fn listed_status(&self) -> Option<Check> {
+        let check = |uri: &String| match self.reading(uri) {
+            Some(reading) => reading.check.clone(),
+            None => Check::unknown("not checked yet"),
+        };
+        self.batch.content.issue.as_ref()?.lists.iter().map(check).max_by_key(Reading::severity)
+    }
+
+    /// The lists that this device has not read within their `ttl`.
+    pub(crate) fn stale_lists(&self, now_s: u64) -> impl Iterator<Item = &String> {
+        let is_fresh = move |own: &Reading| {
+            (own.check.time_s.unwrap_or(0)..own.fresh_until_s).contains(&now_s)
+        };
+        let lists = self.batch.content.issue.iter().flat_map(|issue| &issue.lists);
+        lists.filter(move |uri| !self.readings.get(*uri).is_some_and(is_fresh))
+    }
+
+    /// Copies this device's verified changes of the status into the batch. Returns whether there were any.
+    pub(crate) fn pass_status_on(&mut self) -> bool {
+        let Some(issue) = self.batch.content.issue.as_mut().filter(|_| self.is_shared) else {
+            return false;
+        };
+        let mut has_news = false;
+        for (uri, own) in &self.readings {
+            let (shared, severity) = (issue.status.get(uri), Reading::severity(&own.check));
+            if (own.check.status != Status::Unknown || own.check.is_outdated)
+                && severity != shared.map_or(0, |shared| Reading::severity(&shared.check))
+                && shared.is_none_or(|shared| own.rank() > shared.rank())
+            {
+                issue.status.insert(uri.clone(), own.clone());
+                has_news = true;
+            }
+        }
+        has_news
+    }
+}
+
+impl Survey {
+    pub(crate) fn without_credentials(&self) -> Self {
+        let (membership, device) = (self.membership.clone(), self.device.clone());
+        Self {
+            held: Vec::new(),
+            uses: Vec::new(),
+            unsent_log: Vec::new(),
+            membership,
+            device,
+            ..*self
+        }
+    }
+
+    /// Whether any copy of an issue was presented.
+    pub(crate) fn is_used(&self, issue_id: &str) -> bool {
+        self.uses.iter().any(|(id, _)| id == issue_id)
+    }
+
+    pub(crate) fn find(&self, name: &str) -> Option<&Held> {
+        let name = crypto::typed::composed(name);
+        self.held.iter().find(|held| crypto::typed::composed(&held.name) == name)
+    }
+
+    /// Each device that may have got the copies, in the order of their shares, and whether it is active. That is `None`
+    /// for a device of the wallet from which the credential was imported.
+    fn devices(&self, held: &Held, issue: &Issue) -> Vec<(String, Option<bool>)> {
+        if held.batch.is_device_bound {
+            return vec![(self.device.clone(), Some(true))];
+        }
+        let is_own = issue.holders.wallet == self.membership.wallet().to_string();
+        let links = if is_own { issue.holders.links } else { 0 };
+        let mut devices = Vec::from_iter(issue.holders.devices.iter().map(|id| (id.clone(), None)));
+        for state in self.membership.members() {
+            let id = state.id.to_string();
+            let is_holder = state.member.kind() == MemberKind::Device
+                && state.revoked.is_none_or(|link| link > links);
+            match devices.iter_mut().find(|(known, _)| *known == id) {
+                Some((_, is_active)) => *is_active = Some(state.is_active()),
+                None if is_holder => devices.push((id, Some(state.is_active()))),
+                None => {}
+            }
+        }
+        devices
+    }
+
+    /// The number of known uses of each copy.
+    pub(crate) fn uses(&self, issue: &Issue) -> Vec<usize> {
+        let mut counts = BTreeMap::<usize, usize>::new();
+        for (_, index) in self.uses.iter().filter(|(id, _)| *id == issue.id) {
+            *counts.entry(*index).or_default() += 1;
+        }
+        (0..issue.copies.len()).map(|index| counts.get(&index).copied().unwrap_or(0)).collect()
+    }
+
+    /// The copy that this device presents next.
+    pub(crate) fn next_copy(&self, held: &Held) -> Option<(usize, CopyUse)> {
+        let issue = held.batch.content.issue.as_ref()?;
+        let devices = self.devices(held, issue);
+        let own = devices.iter().position(|(id, _)| *id == self.device)?;
+        let is_active =
+            Vec::from_iter(devices.iter().map(|(_, is_active)| *is_active == Some(true)));
+        shares::choose(own, &is_active, &self.uses(issue))
+    }
+
+    /// Whether an active device has used most of its share. A single copy is meant for repeated use.
+    fn has_few_copies(&self, held: &Held, issue: &Issue) -> bool {
+        let (devices, uses) = (self.devices(held, issue), self.uses(issue));
+        let is_low = |(share, (_, is_active)): (&Vec<usize>, &(String, Option<bool>))| {
+            let unused = share.iter().filter(|copy| uses[**copy] == 0).count();
+            let named = issue.policy.reissue_unused.map(|all| all as usize / devices.len());
+            *is_active == Some(true)
+                && unused < share.len()
+                && unused <= named.unwrap_or(share.len() / 4)
+        };
+        (uses.len() > 1 || issue.policy.is_once_only)
+            && (!uses.contains(&0)
+                || shares::divide(uses.len(), devices.len()).iter().zip(&devices).any(is_low))
+    }
+
+    /// When the batch becomes due by the clock alone.
+    pub(crate) fn due_s(&self, held: &Held) -> Option<u64> {
+        let content = &held.batch.content;
+        if let Some(deferred) = &content.deferred {
+            // A time beyond the longest interval comes from a wrong clock.
+            return Some(if deferred.due_s > self.now_s + 86_400 { 0 } else { deferred.due_s });
+        }
+        let issue = content.issue.as_ref()?;
+        let until_s = issue.valid_until_s?;
+        let received_s = Some(issue.received_s).filter(|time_s| *time_s <= self.now_s + 60);
+        let from_s = received_s.map(|time_s| time_s as i64).max(issue.valid_from_s).unwrap_or(0);
+        let lifetime_s = until_s.saturating_sub(from_s);
+        let lead_s = match issue.policy.reissue_lifetime_left_s {
+            Some(named_s) => i64::try_from(named_s).unwrap_or(i64::MAX).min(lifetime_s / 2),
+            None => (lifetime_s / 5).min(LEAD_MAX_S),
+        };
+        // If the last renewal brought expired copies, so would the next.
+        (lifetime_s > 0).then(|| (until_s - lead_s).max(0) as u64)
+    }
+
+    pub(crate) fn due(&self, held: &Held) -> Option<Due> {
+        let is_time = self.due_s(held).is_some_and(|due_s| due_s <= self.now_s);
+        let content = &held.batch.content;
+        let Some(issue) = &content.issue else {
+            return (content.deferred.is_none() || is_time).then_some(Due::Waiting);
+        };
+        let check = held.listed_status().unwrap_or(Check::new(Status::Valid));
+        let left_s =
+            issue.valid_until_s.map_or(0, |until_s| until_s.saturating_sub_unsigned(self.now_s));
+        if content.deferred.is_some() {
+            is_time.then_some(Due::Waiting)
+        } else if self.is_exposed(held) {
+            Some(Due::DeviceLost)
+        } else if check.status == Status::Revoked {
+            Some(Due::Revoked)
+        } else if check.status == Status::Suspended {
+            None
+        } else if check.is_outdated {
+            Some(Due::Outdated)
+        } else if is_time {
+            Some(if left_s > 0 { Due::Expiring(left_s as u64) } else { Due::Expired })
+        } else {
+            self.has_few_copies(held, issue).then_some(Due::FewCopies)
+        }
+    }
+
+    /// Whether a device that may have the keys and tokens was revoked.
+    pub(crate) fn is_exposed(&self, held: &Held) -> bool {
+        let has_revoked = |issue| {
+            self.devices(held, issue).iter().any(|(_, is_active)| *is_active == Some(false))
+        };
+        held.is_shared && held.batch.content.issue.as_ref().is_some_and(has_revoked)
+    }
+
+    /// Whether some device of the wallet can get further copies without the user.
+    pub(crate) fn is_renewable(&self, held: &Held) -> bool {
+        let access = &held.batch.access;
+        let has_receiver =
+            self.membership.active_members().any(|state| state.id.to_string() == access.receiver);
+        let may_collect =
+            held.batch.is_waiting() && access.grant.has_access() && !access.needs_refresh;
+        may_collect
+            || access.grant.has_refresh_token() && (has_receiver || !access.grant.is_attested())
+    }
+
+    /// Whether this device can. An issuer that knows the app by a wallet attestation takes the token only from there.
+    pub(crate) fn renews_here(&self, held: &Held) -> bool {
+        let access = &held.batch.access;
+        self.is_renewable(held) && (access.receiver == self.device || !access.grant.is_attested())
+    }
+
+    /// Why only a login brings new copies, if the credential needs them or has lost its refresh token.
+    pub(crate) fn needs_login(&self, held: &Held) -> Option<String> {
+        let ended = held.batch.content.refusal.clone().or(held.batch.access.ended.clone());
+        let due = self.due(held).filter(|_| !self.is_renewable(held));
+        match (due, ended) {
+            (Some(due), Some(ended)) => Some(format!("{due}, and {ended}")),
+            (Some(due), None) => Some(format!("{due}, and the wallet has no token that renews it")),
+            (None, ended) => ended,
+        }
+    }
+}
