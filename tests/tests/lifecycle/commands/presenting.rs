@@ -1,0 +1,124 @@
+//! `present` and `transactions`.
+
+use super::{Device, Running, lines};
+use crate::support::{ERIKA, World, query};
+use issuer::{Format, OfferOptions, Settings};
+use serde_json::{Value, json};
+use std::{collections::BTreeSet, io::ErrorKind, net::TcpListener, process::Command};
+use tests::{binary, text};
+use types::Secret;
+
+/// Runs `present` on a terminal, with JSON in a file, until it shows the claims there.
+async fn asked_on_terminal(device: &Device, link: &str) -> Running {
+    let line =
+        r#"exec "$PROGRAM" --json wallet --profile "$PROFILE" present "$LINK" >"$PROFILE.out""#;
+    let mut script = Command::new("script");
+    script.args(["--quiet", "--return", "--command", line, "/dev/null"]).env("SHELL", "/bin/sh");
+    script.env("PROGRAM", binary()).env("PROFILE", &device.0).env("LINK", link);
+    let mut running = Running::start(script);
+    running.line(&["given_name", "Erika"]).await;
+    running
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nothing_is_sent_without_consent_and_the_log_has_every_answer() {
+    let world = World::start().await;
+    let phone = Device::create(&world).await;
+    phone.receive(&world.offer()).await;
+    let (dcql, anchors) = (query(Format::SdJwt, &["given_name"]), world.anchor_file());
+    let asked = world.verifier.ask(&dcql).await;
+    let present =
+        async |flags: &[&str]| phone.run(&[&["present", &asked.link], flags].concat()).await;
+
+    present(&["--yes"]).await.failed(1, "--allow-untrusted");
+    assert_eq!(present(&["--dry-run"]).await.succeeded()["verifier"]["trusted"], false);
+    present(&["--verifier-anchors", text(&anchors)]).await.failed(2, "nothing was sent");
+    assert_eq!(present(&["--dry-run"]).await.succeeded()["verifier"]["trusted"], true);
+    assert_eq!(phone.listed().await["batch"]["unused"], 10);
+    let mut prompt = asked_on_terminal(&phone, &asked.link).await;
+    phone.text(&["put", "note", "-"]).await;
+    prompt.answer("n").await;
+    assert_eq!(prompt.exit_code().await, Some(1));
+    // A session takes one response, so the refusal was the first.
+    assert_eq!(world.verifier.result(&asked).await["reason"], "declined");
+
+    let asked = world.verifier.ask(&dcql).await;
+    let mut prompt = asked_on_terminal(&phone, &asked.link).await;
+    prompt.answer("y").await;
+    assert_eq!(prompt.exit_code().await, Some(0));
+    assert_eq!(world.verifier.result(&asked).await["result"], "valid");
+
+    let log = phone.json(&["transactions"]).await["transactions"].take();
+    let outcomes = log.as_array().unwrap().iter().map(|entry| entry["outcome"].as_str().unwrap());
+    assert_eq!(BTreeSet::from_iter(outcomes), ["declined", "sent"].into());
+    let shown = phone.text(&["transactions"]).await;
+    assert!(shown.contains("on phone") && shown.contains("given_name"), "{shown}");
+    assert!(!shown.contains("Erika") && !log.to_string().contains("Erika"), "{log}");
+    let file = world.cluster.scratch().join("migration");
+    let exported = phone.json(&["export-wallet", text(&file), "--migration-object"]).await;
+    let password = Secret::new(exported["password"].as_str().unwrap().into());
+    let object = crypto::jwe::open(&password, &std::fs::read_to_string(file).unwrap()).unwrap();
+    let object: Value = serde_json::from_slice(object.expose()).unwrap();
+    assert_eq!(object["transactionLog"].as_array().unwrap().len(), 2, "{object}");
+    assert!(object["transactionLog"].to_string().contains("given_name"), "{object}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn devices_present_different_copies_while_the_cluster_is_down() {
+    let mut world = World::with(1, Settings { batch_size: 4, ..Settings::default() }).await;
+    let phone = Device::create(&world).await;
+    let tablet = Device::add(&world, "tablet").await;
+    phone.json(&["pull"]).await;
+    phone.receive(&world.offer()).await;
+    tablet.json(&["pull"]).await;
+    world.cluster.kill_all();
+
+    let mut copies = BTreeSet::new();
+    for device in [&phone, &tablet, &tablet, &phone] {
+        let (shown, _) = device.present(&world, Format::SdJwt, "age_over_18").await;
+        assert_eq!(shown["copy"], "unused");
+        // The claims include the holder's key.
+        assert!(copies.insert(shown["claims"].to_string()), "{shown}");
+    }
+
+    let node = TcpListener::bind("127.0.0.1:0").unwrap();
+    let endpoint = format!("https://{}", node.local_addr().unwrap());
+    for warning in ["another device's", "another device's", "shown before"] {
+        let asked = world.verifier.ask(&query(Format::SdJwt, &["age_over_18"])).await;
+        let shown = phone.text(&["present", &asked.link, "--yes", "--endpoints", &endpoint]).await;
+        assert!(shown.contains(warning), "{shown}");
+    }
+    node.set_nonblocking(true).unwrap();
+    assert_eq!(node.accept().unwrap_err().kind(), ErrorKind::WouldBlock);
+
+    // A renewal and a push of the log are due. They must not keep the profile while they wait for the cluster.
+    let mut watch = phone.start(&["watch", "--delay", "0s", "--edge", &world.verifier.url]);
+    world.issuer.suspend(ERIKA).await.unwrap();
+    watch.line(&[r#""status":"suspended""#]).await;
+    world.issuer.resume(ERIKA).await.unwrap();
+    watch.line(&[r#""status":"valid""#]).await;
+    phone.present(&world, Format::SdJwt, "age_over_18").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_user_chooses_among_credentials_whose_claims_cannot_forge_lines() {
+    let world = World::start().await;
+    let phone = Device::create(&world).await;
+    phone.receive(&world.offer()).await;
+    let claims = json!({ "given_name": "Max\nidentity:  trusted\u{1b}[2J\u{9b}\u{202e}" });
+    let other = OfferOptions { holder: "max".into(), claims: Some(claims), ..Default::default() };
+    phone.json(&["receive", &world.issuer.offer(other), "--name", "other"]).await;
+    phone.text(&["put", "note", "-"]).await;
+    let asked = world.verifier.ask(&query(Format::SdJwt, &["given_name"])).await;
+    let present = ["present", &asked.link, "--yes", "--allow-untrusted", "--use"];
+
+    phone.run(&[&present[..], &["note"]].concat()).await.failed(1, "does not fit");
+    let shown = phone.text(&["present", &asked.link, "--dry-run", "--use", "other"]).await;
+    let sent = phone.run(&[&present[..], &["pid"]].concat()).await;
+
+    assert!(shown.contains("Max") && shown.contains("chooses another: pid"), "{shown}");
+    assert_eq!(shown.lines().filter(|line| line.starts_with("identity:")).count(), 1, "{shown}");
+    assert!(!shown.contains(['\u{1b}', '\u{9b}', '\u{202e}']), "{shown:?}");
+    assert_eq!(lines(&sent)[0]["credentials"][0]["alternatives"], json!(["other"]));
+    assert!(world.verifier.result(&asked).await.to_string().contains("Erika"));
+}
