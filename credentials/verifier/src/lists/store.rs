@@ -1,0 +1,158 @@
+//! Decides which tokens become the current version of a list, and keeps memory, disk and trust in step.
+//!
+//! A token passes the same checks from disk as from its origin. A new version is on disk before any verdict uses it, so
+//! a restart cannot bring an older one back. Reading and writing block.
+
+use std::fs;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Instant;
+
+use bytes::Bytes;
+use credentials::status::List;
+use credentials::trust::{Role, Trust, TrustedList};
+use parking_lot::{Mutex, RwLock};
+
+use super::cache::{Cache, Demand, Entry};
+use super::disk::{self, Stamp};
+use super::metrics::Metrics;
+use super::settings::CacheSettings;
+use super::version::{Content, Version};
+use crate::clock::now_s;
+
+/// How far an issuer's clock may be ahead. A list from a later time would block all its successors.
+const AHEAD_MAX_S: u64 = 300;
+/// Whole seconds of two clocks differ by up to this much.
+const ROUNDING_S: u64 = 2;
+
+/// The outcome for the metric, and the cause for the log.
+pub(super) type Failure = (&'static str, String);
+
+pub(super) struct Store {
+    pub(super) settings: CacheSettings,
+    pub(super) directory: PathBuf,
+    pub(super) cache: Arc<Mutex<Cache>>,
+    pub(super) metrics: Metrics,
+    pub(super) pins: Trust,
+    /// The credential types of all anchors and trusted lists.
+    pub(super) types: Vec<String>,
+    pub(super) trusted_lists: Vec<Arc<Entry>>,
+    pub(super) trust: RwLock<Arc<Trust>>,
+    /// Lets one list inflate at a time, which bounds the memory beside the cache.
+    pub(super) inflating: Mutex<()>,
+}
+
+impl Store {
+    /// Joins the pinned anchors and the trusted lists as they are now.
+    pub(super) fn rebuild_trust(&self) {
+        let (mut current, mut trust) = (self.trust.write(), self.pins.clone());
+        for entry in &self.trusted_lists {
+            let Some((_, scope)) = &entry.trusted else { continue };
+            let version = entry.version();
+            let list = version.as_ref().and_then(|version| match &version.content {
+                Content::Trusted(list) => Some((&**list, version.fetched_as_of(now_s())?)),
+                Content::Status(_) => None,
+            });
+            trust.add_list(&entry.uri, list, scope);
+        }
+        *current = Arc::new(trust);
+    }
+
+    /// Verifies a token as of the time of its fetch.
+    fn read(&self, entry: &Entry, token: Bytes, fetched_s: u64) -> Result<Version, String> {
+        let _turn = self.inflating.lock();
+        if let Some((signers, _)) = &entry.trusted {
+            let list = TrustedList::read(&token, signers, 0).map_err(|error| error.to_string())?;
+            return Ok(Version::new(token, Content::Trusted(Arc::new(list)), fetched_s));
+        }
+        let list = List::read(&token, (self.settings.memory_mib << 20) / 4)?;
+        if list.subject() != entry.uri {
+            return Err("the status list names another URI as its subject".into());
+        }
+        let trust = self.trust.read().clone();
+        let is_signer =
+            |kind: &String| trust.check(list.chain(), Role::StatusSigner, kind, fetched_s).is_ok();
+        if !self.types.iter().any(is_signer) {
+            return Err("its certificates lead to no anchor with the role status_signer".into());
+        }
+        Ok(Version::new(token, Content::Status(Arc::new(list)), fetched_s))
+    }
+
+    /// Makes room for a list of this size.
+    pub(super) fn reserve(&self, cache: &mut Cache, entry: &Arc<Entry>, bytes: usize) -> bool {
+        let has_room = cache.reserve(entry, bytes);
+        if !has_room && entry.usage().0 != Demand::Device {
+            self.metrics.cache_errors.inc();
+        }
+        has_room
+    }
+
+    /// Takes a version from disk.
+    pub(super) fn restore(
+        &self,
+        entry: &Arc<Entry>,
+        stamp: &Stamp,
+        token: Bytes,
+    ) -> Result<(), String> {
+        let mut version = self.read(entry, token, stamp.fetched_s)?;
+        // If the clock is behind the file, the time since is unknown. The version still bars older ones.
+        let is_clock_behind = now_s() + ROUNDING_S < stamp.fetched_s.saturating_add(stamp.age_s);
+        let least_s = if is_clock_behind { self.settings.offline_s + 1 } else { 0 };
+        version.age_at = (version.age_s(now_s()).max(stamp.age_s).max(least_s), Instant::now());
+        if !self.cache.lock().reserve(entry, version.size()) {
+            return Err(FULL.into());
+        }
+        entry.state.send_modify(|state| state.version = Some(version));
+        Ok(())
+    }
+
+    /// Checks what an origin has sent. Returns the version that counts from now on, and whether it is a new one.
+    pub(super) fn accept(
+        &self,
+        entry: &Arc<Entry>,
+        token: Bytes,
+        is_announced: bool,
+    ) -> Result<(Version, bool), Failure> {
+        let (held, now_s) = (entry.version(), now_s());
+        if let Some(held) = held.clone().filter(|held| held.token == token) {
+            return Ok((Version { fetched_s: now_s, age_at: (0, Instant::now()), ..held }, false));
+        }
+        let version = self.read(entry, token, now_s).map_err(|cause| ("invalid", cause))?;
+        // The last trusted list of a closed scheme has ended, and must replace the one before.
+        let has_expired = entry.trusted.is_none() && version.remaining_s(now_s) == 0;
+        if held.as_ref().is_some_and(|held| version.is_older_than(held, is_announced)) {
+            Err(("older", "the origin sent an older version than the cached one".into()))
+        } else if version.rank().1 > now_s + AHEAD_MAX_S {
+            Err(("invalid", "it was issued in the future; check the clocks".into()))
+        } else if has_expired && held.is_some_and(|held| held.remaining_s(now_s) > 0) {
+            Err(("invalid", "it has expired".into()))
+        } else if !self.reserve(&mut self.cache.lock(), entry, version.size()) {
+            Err(("full", FULL.into()))
+        } else {
+            Ok((version, true))
+        }
+    }
+
+    /// Writes a version to disk. If that fails for a new one, the file of its predecessor must not stay.
+    pub(super) fn save(&self, entry: &Entry, version: &Version, is_new: bool) {
+        let stamp = Stamp {
+            uri: entry.uri.clone(),
+            fetched_s: version.fetched_s,
+            age_s: version.age_s(now_s()),
+            is_needed: entry.usage().0 != Demand::Device,
+        };
+        if let Err(error) = disk::write(&self.directory, &stamp, &version.token) {
+            self.metrics.cache_errors.inc();
+            tracing::warn!(list = entry.uri, %error, "list not written to the cache");
+            if is_new {
+                self.delete(entry);
+            }
+        }
+    }
+
+    pub(super) fn delete(&self, entry: &Entry) {
+        let _ = fs::remove_file(disk::path(&self.directory, &entry.uri));
+    }
+}
+
+pub(super) const FULL: &str = "the cache is full; raise cache.memory_mib or cache.lists";
