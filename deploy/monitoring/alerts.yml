@@ -1,4 +1,5 @@
 # Alerts of Holdfast, for Prometheus. The label `job` tells clusters apart, and must contain "holdfast".
+# The job of verifiers must begin with "holdfast-verifier".
 #
 # priority P1: respond within 30 minutes, recover within 4 hours. P2: the same working day. P3: this week.
 groups:
@@ -35,7 +36,7 @@ groups:
           max by (job) (job_method:holdfast_requests_failed:rate1m{method="Wallets/Push"} / job_method:holdfast_requests:rate1m) > 0.05
           or count by (job) (max by (job, group) (holdfast_raft_leader) == 0) > 0
           or max by (job) (holdfast_seal_up) == 0
-          or max by (job) (up{job=~".*holdfast.*"}) == 0
+          or max by (job) (up{job=~".*holdfast.*",job!~"holdfast-verifier.*"}) == 0
         for: 2m
         labels: {service: holdfast, priority: P1}
         annotations:
@@ -63,7 +64,7 @@ groups:
           summary: "The loss of one data centre could lose acknowledged writes."
           runbook: docs/runbooks/zero-loss-violated.md
       - alert: HoldfastNodeDown
-        expr: up{job=~".*holdfast.*"} == 0
+        expr: up{job=~".*holdfast.*",job!~"holdfast-verifier.*"} == 0
         for: 5m
         labels: {service: holdfast, priority: P2}
         annotations:
@@ -153,3 +154,46 @@ groups:
         annotations:
           summary: "A key epoch is older than 29 days, so erasures may not become final within 30."
           runbook: docs/runbooks/epoch-old.md
+
+  - name: holdfast-verifier
+    rules:
+      - alert: HoldfastVerificationsFailing
+        expr: >-
+          sum by (job) (rate(holdfast_verifier_results_total{reason=~"(status|trusted)_list_.*"}[5m]))
+          / sum by (job) (rate(holdfast_verifier_results_total[5m])) > 0.05
+          or max by (job) (up{job=~"holdfast-verifier.*"}) == 0
+        for: 5m
+        labels: {service: holdfast, priority: P1}
+        annotations:
+          summary: "More than 5 % of the results are unknown for want of a list, or no verifier answers."
+          runbook: docs/runbooks/verifications-failing.md
+      - alert: HoldfastVerifierDown
+        expr: up{job=~"holdfast-verifier.*"} == 0
+        for: 5m
+        labels: {service: holdfast, priority: P2}
+        annotations:
+          summary: "The verifier {{ $labels.instance }} does not answer."
+          runbook: docs/runbooks/verifier-down.md
+      - alert: HoldfastVerifierListsOverdue
+        expr: sum by (job, instance) (holdfast_verifier_lists{kind!="device",state!="fresh"}) > 0
+        for: 15m
+        labels: {service: holdfast, priority: P2}
+        annotations:
+          summary: "{{ $labels.instance }} cannot refresh a list that verification needs."
+          runbook: docs/runbooks/verifier-lists-overdue.md
+      - alert: HoldfastVerifierCacheFailing
+        expr: increase(holdfast_verifier_cache_errors_total[15m]) > 0
+        for: 1m
+        labels: {service: holdfast, priority: P2}
+        annotations:
+          summary: "The cache of {{ $labels.instance }} is full, or cannot be written."
+          runbook: docs/runbooks/verifier-cache-failing.md
+      - alert: HoldfastVerifierCertificateExpiring
+        expr: >-
+          holdfast_verifier_certificate_expiry_seconds{certificate="identity"} - time() < 30 * 86400
+          or holdfast_verifier_certificate_expiry_seconds - time() < 7 * 86400
+        for: 15m
+        labels: {service: holdfast, priority: P3}
+        annotations:
+          summary: "The {{ $labels.certificate }} certificate of the verifier {{ $labels.instance }} expires soon."
+          runbook: docs/runbooks/verifier-certificate-expiring.md

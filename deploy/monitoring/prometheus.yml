@@ -11,3 +11,7 @@ scrape_configs:
   - job_name: holdfast
     static_configs:
       - targets: ["10.0.0.1:7602", "10.0.1.1:7602", "10.0.2.1:7602"]
+  # Verifiers with metrics_listen = "ADDRESS:7701".
+  # - job_name: holdfast-verifier
+  #   static_configs:
+  #     - targets: ["10.0.9.1:7701"]

@@ -11,7 +11,7 @@ REPOSITORY = Path(__file__).resolve().parents[2]
 WORK = Path.cwd()
 CHART = "deploy/helm/holdfast"
 # The pods that an eviction may take at once, by value file.
-SPARE = {"five-nodes": 2, "witness": 2, "two-data-centres": 1, "production": 1, "shared-backup-volume": 1, "one-node": 1}
+SPARE = {"five-nodes": 2, "witness": 2, "two-data-centres": 1, "production": 1, "shared-backup-volume": 1, "one-node": 1, "verifiers": 1}
 # Packages with the types of custom resources, generated from their definitions.
 TYPES = {"cert-manager.io/v1": "cert-manager", "monitoring.coreos.com/v1": "prometheus-operator"}
 
@@ -66,6 +66,10 @@ def wrong_values_are_refused():
     for values, reason in [
         ({"dataCentres": [{"name": "a", "zone": "x", "replicas": 2}, {"name": "b", "zone": "y", "replicas": 1}]}, "a has a majority"),
         ({"dataCentres": [{"name": name, "zone": "x", "replicas": 1} for name in "abc"]}, "two have the zone x"),
+        ({"dataCentres": []}, "set verifier.enabled"),
+        ({"verifier": {"enabled": True, "filesSecret": "files"}}, "verifier.publicUrl"),
+        ({"verifier": {"enabled": True, "publicUrl": "https://v.example", "service": {"type": "LoadBalancer"}}}, "set verifier.tlsSecret"),
+        ({"verifier": {"settings": {"cache": {"directory": "/elsewhere"}}}}, "cache"),
         ({"storage": {"sise": "1Gi"}}, "sise"),
         ({"settings": {"tls": {"key": "/elsewhere"}}}, "tls"),
     ]:
@@ -111,8 +115,38 @@ def settings_and_certificates_start_a_node():
         https://{host}/metrics""".split())
 
 
+def verifiers_stand_alone_or_apart_from_the_nodes():
+    alone = objects("verifiers", "shop")
+    assert {one["metadata"]["name"] for one in alone if one["kind"] != "PrometheusRule"} == {"holdfast-verifier", "holdfast-verifiers"}
+    policy = next(one["spec"] for one in alone if one["kind"] == "NetworkPolicy")
+    assert [(rule["ports"][0]["port"], "from" in rule) for rule in policy["ingress"]] == [(7700, False), (7701, True)]
+    assert [(rule["ports"][0]["port"], "to" in rule) for rule in policy["egress"]] == [(53, False), (7700, True), (443, False)]
+    beside = list(yaml.safe_load_all(render("--set", "verifier.enabled=true,verifier.publicUrl=https://v.example,verifier.filesSecret=files")))
+    nodes = [one for one in beside if not one["metadata"]["name"].startswith("holdfast-verifier")]
+    assert nodes == list(yaml.safe_load_all(render()))
+    pod = next(one for one in alone if one["kind"] == "StatefulSet")["spec"]["template"]
+    for one in nodes:
+        if one["kind"] == "NetworkPolicy":
+            assert not one["spec"]["podSelector"]["matchLabels"].items() <= pod["metadata"]["labels"].items()
+
+    Path("verifier/tls").mkdir(parents=True)
+    for name, source in {"tls/tls.crt": "crt", "access.pem": "crt", "issuer-ca.pem": "crt", "tls/ca.crt": "crt", "tls/tls.key": "key", "access.key": "key"}.items():
+        run("install", "-m", "600", f"holdfast-dev-0-tls.{source}", f"verifier/{name}")
+    for name in ["shop", "notice"]:
+        run("install", "-m", "600", "keys/a/registration.token", f"verifier/{name}.token")
+    for found in [beside, alone]:
+        config = next(one["data"]["verifier.toml"] for one in found if "verifier.toml" in one.get("data", {}))
+        Path("verifier/verifier.toml").write_text(config.replace("/var/lib/holdfast-verifier", "cache"))
+        command = ["holdfast", "verifier", "--config", "verifier/verifier.toml", "--instance", "holdfast-verifier-1"]
+        run(*command, "--check")
+    assert '"holdfast-verifier-2" = "https://holdfast-verifier-2.holdfast-verifiers.shop.svc:7700"' in config, config
+    subprocess.Popen(command)
+    run("curl", "--fail", "--silent", "--noproxy", "*", "--retry", "60", "--retry-delay", "1", "--retry-connrefused", "http://127.0.0.1:7701/readyz")
+
+
 (WORK / "deploy").symlink_to(REPOSITORY / "deploy")
 every_example_is_valid()
 wrong_values_are_refused()
 the_kustomize_base_is_the_chart()
 settings_and_certificates_start_a_node()
+verifiers_stand_alone_or_apart_from_the_nodes()

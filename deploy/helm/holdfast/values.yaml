@@ -8,6 +8,7 @@ image:
   pullSecrets: []
 
 # One StatefulSet each, bound to the machines whose label `zoneLabel` has the value `zone`. Optional: `role: witness`.
+# An empty list installs only verifiers.
 dataCentres:
   - {name: a, zone: zone-a, replicas: 1}
   - {name: b, zone: zone-b, replicas: 1}
@@ -90,3 +91,32 @@ monitoring:
   dashboards: false
   # Labels by which Prometheus and Grafana select all three.
   labels: {}
+
+# docs/operating/verifier.md explains verifiers. They also obey image, ipv6, tolerations, zoneLabel, monitoring,
+# networkPolicy.enabled and networkPolicy.monitoring.
+verifier:
+  enabled: false
+  replicas: 2
+  # The URL under which wallets and callers reach the Service RELEASE-verifier. Required.
+  publicUrl: ""
+  # Tables of deploy/verifier.example.toml. The chart sets addresses, peers, TLS and the cache's directory.
+  settings: {}
+  # A Secret with the files that the settings name, by their keys: anchors, tokens, the access certificate. Required.
+  filesSecret: ""
+  # A Secret with tls.crt, tls.key and ca.crt, for the public name and *.RELEASE-verifiers.NAMESPACE.svc. Without it,
+  # verifiers speak plain HTTP, also to each other, and a proxy in front of the Service must end TLS.
+  tlsSecret: ""
+  service: {type: ClusterIP, annotations: {}}
+  # The cache of each pod.
+  storage: {size: 1Gi, className: ""}
+  resources:
+    requests: {cpu: 250m, memory: 256Mi}
+    limits: {memory: 768Mi}
+  # Sources of environment variables, such as HTTPS_PROXY.
+  envFrom: []
+  networkPolicy:
+    # Peers that may reach the Service. Default: all.
+    clients: []
+    # Egress rules for the origins of lists.
+    egress:
+      - ports: [{port: 443}]

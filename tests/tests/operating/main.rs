@@ -49,6 +49,7 @@ pages! {
     console "console.md",
     doctor "doctor.md",
     scheduled_backups "scheduled-backups.md",
+    verifier "verifier.md",
     audit_export_failing "../runbooks/audit-export-failing.md",
     backup_old "../runbooks/backup-old.md",
     certificate_expiring "../runbooks/certificate-expiring.md",
@@ -65,6 +66,11 @@ pages! {
     #[ignore = "make test-system"]
     seal_failing "../runbooks/seal-failing.md",
     seal_token_expiring "../runbooks/seal-token-expiring.md",
+    verifications_failing "../runbooks/verifications-failing.md",
+    verifier_cache_failing "../runbooks/verifier-cache-failing.md",
+    verifier_certificate_expiring "../runbooks/verifier-certificate-expiring.md",
+    verifier_down "../runbooks/verifier-down.md",
+    verifier_lists_overdue "../runbooks/verifier-lists-overdue.md",
     writes_failing "../runbooks/writes-failing.md",
     zero_loss_violated "../runbooks/zero-loss-violated.md",
 }

@@ -19,33 +19,39 @@ use tests::{
 };
 
 /// Values by series, with the labels that Prometheus adds.
-type Samples = BTreeMap<String, f64>;
+pub(crate) type Samples = BTreeMap<String, f64>;
 
-struct Recording {
-    time_s: f64,
-    before: Samples,
-    after: Samples,
+pub(crate) struct Recording {
+    pub(crate) time_s: f64,
+    pub(crate) before: Samples,
+    pub(crate) after: Samples,
 }
 
 fn rules() -> String {
     fs::read_to_string(tools::repository("deploy/monitoring/alerts.yml")).unwrap()
 }
 
-async fn scrape(cluster: &TestCluster, paused: Option<usize>) -> Samples {
+/// The series of one target that the rules use. `text` is `None` if it does not answer.
+pub(crate) fn samples(target: &str, text: Option<String>) -> Samples {
     let (rules, mut samples) = (rules(), Samples::new());
-    for node in 0..cluster.nodes().len() {
-        let target = format!("job=\"holdfast\",instance=\"{node}\"");
-        let text = if paused == Some(node) { None } else { cluster.metrics(node).await };
-        samples.insert(format!("up{{{target}}}"), f64::from(u8::from(text.is_some())));
-        for line in text.unwrap_or_default().lines().filter(|line| !line.starts_with('#')) {
-            let (series, value) = line.rsplit_once(' ').unwrap();
-            let (name, labels) = series.split_once('{').unwrap_or((series, "}"));
-            if rules.contains(name) {
-                samples.insert(format!("{name}{{{target},{labels}"), value.parse().unwrap());
-            }
+    samples.insert(format!("up{{{target}}}"), f64::from(u8::from(text.is_some())));
+    for line in text.unwrap_or_default().lines().filter(|line| !line.starts_with('#')) {
+        let (series, value) = line.rsplit_once(' ').unwrap();
+        let (name, labels) = series.split_once('{').unwrap_or((series, "}"));
+        if rules.contains(name) {
+            samples.insert(format!("{name}{{{target},{labels}"), value.parse().unwrap());
         }
     }
     samples
+}
+
+async fn scrape(cluster: &TestCluster, paused: Option<usize>) -> Samples {
+    let mut all = Samples::new();
+    for node in 0..cluster.nodes().len() {
+        let text = if paused == Some(node) { None } else { cluster.metrics(node).await };
+        all.extend(samples(&format!("job=\"holdfast\",instance=\"{node}\""), text));
+    }
+    all
 }
 
 /// Records while a device tries to push a few times.
@@ -103,7 +109,7 @@ fn stretch(phases: &[(&Recording, usize, bool)], step_s: usize) -> Vec<Value> {
 }
 
 /// Checks for each phase whether these alerts fire at its end. A step of the series lasts 30 s, or for `is_slow` 2 h.
-async fn check(alerts: &[&str], phases: &[(&Recording, usize, bool)], is_slow: bool) {
+pub(crate) async fn check(alerts: &[&str], phases: &[(&Recording, usize, bool)], is_slow: bool) {
     let Some(mut promtool) = tools::tool("promtool") else { return };
     let (step_s, mut steps, mut expected) = (if is_slow { 7200 } else { 30 }, 0, Vec::new());
     for (_, more, fires) in phases {
@@ -129,7 +135,7 @@ async fn check(alerts: &[&str], phases: &[(&Recording, usize, bool)], is_slow: b
 }
 
 /// The alerts are silent for 20 minutes, fire after 20 under the fault, and have cleared after 35 without it.
-async fn fire_and_clear(alerts: &[&str], [healthy, fault, mended]: [&Recording; 3]) {
+pub(crate) async fn fire_and_clear(alerts: &[&str], [healthy, fault, mended]: [&Recording; 3]) {
     check(alerts, &[(healthy, 40, false), (fault, 40, true), (mended, 70, false)], false).await;
 }
 
@@ -172,7 +178,8 @@ fn every_alert_has_a_runbook_and_a_test() {
         ] {
             assert!(page.contains(part), "{name}: no {part:?}");
         }
-        assert!(include_str!("alerts.rs").contains(&format!("\"{name}\"")), "no test fires {name}");
+        let tests = concat!(include_str!("alerts.rs"), include_str!("verifier.rs"));
+        assert!(tests.contains(&format!("\"{name}\"")), "no test fires {name}");
     }
 }
 

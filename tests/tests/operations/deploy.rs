@@ -6,7 +6,7 @@ use tests::{run, tools};
 
 #[tokio::test]
 #[ignore = "make test-system"]
-async fn the_chart_is_valid_and_its_settings_and_certificates_start_a_node() {
+async fn the_chart_is_valid_and_its_settings_and_certificates_start_a_node_and_a_verifier() {
     let Some(mut script) = tools::tool("helm").and(tools::tool("unshare")) else { return };
     let work = Scratch::new("holdfast-deploy").unwrap();
     // The node has the chart's ports in a network of its own, and ends with the script.

@@ -9,6 +9,7 @@ mod doctor;
 mod pages;
 mod schedule;
 mod support;
+mod verifier;
 
 use jepsen::inject::clock::Clock;
 use tests::{TestCluster, binary, free_port, write_script};

@@ -28,12 +28,24 @@ fn analyze(arguments: &[&str]) -> Option<(bool, String)> {
 
 #[test]
 #[ignore = "make test-system"]
-fn the_unit_is_valid_and_leaves_little_exposed() {
+fn the_units_are_valid_and_leave_little_exposed() {
+    judge("holdfast.service");
+    judge("holdfast-verifier.service");
+}
+
+#[test]
+fn the_verifier_is_confined_like_a_node() {
+    let [node, verifier] = [unit(), unit().with_file_name("holdfast-verifier.service")]
+        .map(|file| fs::read_to_string(file).unwrap());
+    assert!(verifier.ends_with(&node[node.find("NoNewPrivileges").unwrap()..]));
+}
+
+fn judge(name: &str) {
     let directory = tempfile::tempdir().unwrap();
     // systemd checks that the program exists, and on this machine it is elsewhere.
-    let text = fs::read_to_string(unit()).unwrap();
+    let text = fs::read_to_string(unit().with_file_name(name)).unwrap();
     let text = text.replace("/usr/bin/holdfast", binary().to_str().unwrap());
-    let file = directory.path().join("holdfast.service");
+    let file = directory.path().join(name);
     fs::write(&file, text).unwrap();
     let file = file.to_str().unwrap();
 

@@ -8,6 +8,12 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 app.kubernetes.io/component: node
 {{- end }}
 
+{{- /* Another name, so that no selector of the nodes matches a verifier. */}}
+{{- define "holdfast.verifierLabels" -}}
+app.kubernetes.io/name: holdfast-verifier
+app.kubernetes.io/instance: {{ .Release.Name }}
+{{- end }}
+
 {{- define "holdfast.image" -}}
 {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
 {{- end }}
@@ -28,6 +34,7 @@ app.kubernetes.io/component: node
 {{- /* Refuses data centres that break the zero-loss rule. */}}
 {{- define "holdfast.check" -}}
 {{- $count := len (include "holdfast.nodes" . | fromJsonArray) }}
+{{- if not (or $count .Values.verifier.enabled) }}{{ fail "dataCentres: name one, or set verifier.enabled" }}{{ end }}
 {{- if gt $count 32 }}{{ fail "dataCentres: a cluster has at most 32 nodes" }}{{ end }}
 {{- $seen := dict }}
 {{- range $dc := .Values.dataCentres }}

@@ -1,4 +1,4 @@
-{{- if .Values.certManager.enabled }}
+{{- if and .Values.dataCentres .Values.certManager.enabled }}
 {{- $issuer := .Values.certManager.issuerRef | default (dict "name" (print .Release.Name "-ca")) }}
 {{- if not .Values.certManager.issuerRef }}
 ---

@@ -1,4 +1,5 @@
 {{- include "holdfast.check" . }}
+{{- if .Values.dataCentres }}
 {{- $any := ternary "[::]" "0.0.0.0" (default false .Values.ipv6) }}
 {{- $nodes := include "holdfast.nodes" . | fromJsonArray -}}
 apiVersion: v1
@@ -32,3 +33,4 @@ data:
     {{- end }}
     {{- end }}
   {{- end }}
+{{- end }}

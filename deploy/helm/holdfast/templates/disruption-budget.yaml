@@ -1,3 +1,4 @@
+{{- if .Values.dataCentres }}
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -7,3 +8,4 @@ spec:
   maxUnavailable: {{ include "holdfast.spare" . }}
   selector:
     matchLabels: {{- include "holdfast.nodeLabels" . | nindent 6 }}
+{{- end }}

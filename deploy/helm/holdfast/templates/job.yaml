@@ -1,3 +1,4 @@
+{{- if .Values.dataCentres }}
 {{- $nodes := include "holdfast.nodes" . | fromJsonArray }}
 {{- $endpoints := list }}
 {{- range $nodes }}{{ $endpoints = append $endpoints (print "https://" .host ":7600") }}{{ end -}}
@@ -6,7 +7,7 @@ apiVersion: batch/v1
 kind: Job
 metadata:
   # A Job cannot be changed, so other values make a new one.
-  name: {{ .Release.Name }}-form-{{ list .Values .Chart.Version | toJson | sha256sum | trunc 8 }}
+  name: {{ .Release.Name }}-form-{{ list (omit .Values "verifier") .Chart.Version | toJson | sha256sum | trunc 8 }}
   labels: {{- include "holdfast.labels" . | nindent 4 }}
 spec:
   template:
@@ -38,3 +39,4 @@ spec:
             - {name: operator, mountPath: /operator, readOnly: true}
       volumes:
         - {name: operator, secret: {secretName: {{ .Release.Name }}-operator-tls, defaultMode: 288}}
+{{- end }}

@@ -1,5 +1,5 @@
 {{- $labels := merge (include "holdfast.labels" . | fromYaml) .Values.monitoring.labels }}
-{{- if .Values.monitoring.serviceMonitor }}
+{{- if and .Values.dataCentres .Values.monitoring.serviceMonitor }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
@@ -25,7 +25,7 @@ metadata:
   labels: {{ toJson $labels }}
 spec: {{- .Files.Get "monitoring/alerts.yml" | nindent 2 }}
 {{- end }}
-{{- if .Values.monitoring.dashboards }}
+{{- if and .Values.dataCentres .Values.monitoring.dashboards }}
 ---
 apiVersion: v1
 kind: ConfigMap

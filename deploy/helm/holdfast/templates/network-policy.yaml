@@ -1,4 +1,4 @@
-{{- if .Values.networkPolicy.enabled }}
+{{- if and .Values.dataCentres .Values.networkPolicy.enabled }}
 {{- $own := dict "podSelector" (dict "matchLabels" (include "holdfast.labels" . | fromYaml)) }}
 {{- $nodes := dict "podSelector" (dict "matchLabels" (include "holdfast.nodeLabels" . | fromYaml)) -}}
 apiVersion: networking.k8s.io/v1

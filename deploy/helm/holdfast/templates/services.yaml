@@ -1,3 +1,4 @@
+{{- if .Values.dataCentres }}
 # The names of the pods. Nodes need each other to become ready.
 apiVersion: v1
 kind: Service
@@ -31,3 +32,4 @@ spec:
     holdfast/role: data
   ports:
     - {name: public, port: 7600}
+{{- end }}
