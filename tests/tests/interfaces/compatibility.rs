@@ -57,9 +57,11 @@ fn list_command(path: &[&str], found: &mut BTreeSet<String>) {
         };
         let name = entry.trim_start().split("  ").next().unwrap();
         let is_argument = section == "Arguments:" && entry.starts_with(['<', '[']);
+        // A wrapped description is indented further, and may begin with the name of a flag.
+        let is_flag = name.starts_with('-') && !entry.starts_with("     ");
         if section == "Commands:" && !entry.starts_with(' ') && name != "help" {
             list_command(&[path, &[name]].concat(), found);
-        } else if is_argument || section != "Commands:" && name.starts_with('-') {
+        } else if is_argument || section != "Commands:" && is_flag {
             found.insert(format!("{command} {name}"));
             value = name.find(" <").map_or("", |at| &name[at..]);
         }
@@ -127,6 +129,10 @@ fn list_enums(parent: &str, enums: &[EnumDescriptorProto], found: &mut BTreeSet<
 async fn all_operations_and_fields_of_http_exist() {
     let cluster = TestCluster::start(1).await;
     let described = http::send(&cluster, http::get("/openapi.json")).await.json();
+    compare("http.txt", &list_operations(&described));
+}
+
+fn list_operations(described: &Value) -> BTreeSet<String> {
     let mut found = BTreeSet::new();
     for (path, operations) in described["paths"].as_object().unwrap() {
         for (verb, operation) in operations.as_object().unwrap() {
@@ -136,7 +142,7 @@ async fn all_operations_and_fields_of_http_exist() {
     for (name, schema) in described["components"]["schemas"].as_object().unwrap() {
         list_leaves(name, schema, &mut found);
     }
-    compare("http.txt", &found);
+    found
 }
 
 /// Lists parameters and properties with their types, and the possible answers, without texts for people.
@@ -182,11 +188,35 @@ fn list_settings(parent: &str, table: &toml::Table, found: &mut BTreeSet<String>
 
 #[test]
 fn all_metrics_exist() {
-    let registry = node::metrics::all();
+    let (node, verifier) =
+        (node::metrics::all(), verifier::Verifier::new(Default::default()).unwrap());
     let row = |metric: &net::metrics::Known| {
         format!("{} {} {{{}}}", metric.kind, metric.name(), metric.about.labels.join(","))
     };
-    compare("metrics.txt", &registry.known().iter().map(row).collect());
+    compare(
+        "metrics.txt",
+        &node.known().iter().chain(verifier.metrics().known()).map(row).collect(),
+    );
+}
+
+#[test]
+fn all_operations_and_settings_of_the_verifier_exist() {
+    let described = include_str!("../../../credentials/verifier/src/openapi.json");
+    let mut found = list_operations(&serde_json::from_str(described).unwrap());
+    let without_default = "
+        public_url = ''
+        metrics_listen = '127.0.0.1:0'
+        tls = { cert = '', key = '' }
+        identity = { cert = '', key = '' }
+        callers.NAME = ''
+        peers = { urls.NAME = '', ca = '' }
+        cache.ca = ''
+        anchors = [{ file = '', types = [], roles = [] }]
+        trusted_lists = [{ url = '', signer = '', types = [], roles = [] }]
+        origins = [{ url = '', notice_token = '', lists = [] }]";
+    let settings = verifier::Settings::parse(without_default, Path::new("")).unwrap();
+    list_settings("setting ", &toml::Table::try_from(settings).unwrap(), &mut found);
+    compare("verifier.txt", &found);
 }
 
 /// Fails to compile if an alias is missing.

@@ -63,9 +63,13 @@ fn number(guarantee: Guarantee) -> &'static str {
     guarantee.name().split(' ').next().unwrap()
 }
 
+fn verifier_metrics() -> Vec<Known> {
+    verifier::Verifier::new(Default::default()).unwrap().metrics().known().to_vec()
+}
+
 fn page(known: &[Known]) -> String {
     let mut page = INTRODUCTION.to_owned();
-    let mut section = |title: &str, guarantee: Option<Guarantee>| {
+    let mut section = |title: &str, known: &[Known], guarantee: Option<Guarantee>| {
         let rows = known.iter().filter(|metric| metric.about.shows.first() == guarantee.as_ref());
         let rows: String = rows.map(row).collect();
         if !rows.is_empty() {
@@ -74,8 +78,11 @@ fn page(known: &[Known]) -> String {
             page += &format!("\n## {title}\n\n{head}{rows}");
         }
     };
-    Guarantee::ALL.into_iter().for_each(|guarantee| section(guarantee.name(), Some(guarantee)));
-    section("Load", None);
+    Guarantee::ALL
+        .into_iter()
+        .for_each(|guarantee| section(guarantee.name(), known, Some(guarantee)));
+    section("Load", known, None);
+    section("Verifiers, on their port `metrics_listen`", &verifier_metrics(), None);
     page
 }
 
@@ -160,7 +167,11 @@ async fn promtool_accepts_the_metrics() {
     push_record(&mut cluster.create_wallet("phone").await.0, "one", "counted").await;
     promtool.args(["check", "metrics"]).stdin(Stdio::piped());
     promtool.stdout(Stdio::piped()).stderr(Stdio::piped());
-    for text in [samples(node::metrics::all().known()), cluster.metrics(0).await.unwrap()] {
+    for text in [
+        samples(node::metrics::all().known()),
+        samples(&verifier_metrics()),
+        cluster.metrics(0).await.unwrap(),
+    ] {
         assert_accepted(promtool.spawn().unwrap(), &text);
     }
 }
