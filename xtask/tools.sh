@@ -5,7 +5,7 @@
 #   xtask/tools.sh test      programs that inject faults, for `make test` and the chaos tests
 #   xtask/tools.sh system    third-party servers, clients and toolchains, for `make test-system`
 #   xtask/tools.sh python    the tools that pack the wheel and test it
-#   xtask/tools.sh bench     etcd and SoftHSM2
+#   xtask/tools.sh bench     etcd, SoftHSM2 and an SD-JWT library
 #
 # Servers are only unpacked into the cache, because Debian would start them. A missing tool fails this script, unless
 # ALLOW_SKIPPED=1.
@@ -81,6 +81,12 @@ install_clients() {
         (cd "$1" && npm ci --ignore-scripts --silent --no-audit --no-fund)
 }
 
+install_sd_jwt() {
+    say "installing into $1, with npm: tests/bench/sd-jwt/package.json"
+    cp -r tests/bench/sd-jwt "$1" &&
+        (cd "$1" && npm ci --ignore-scripts --silent --no-audit --no-fund && npm run --silent build)
+}
+
 case "${1:?lint, test, system, python or bench}" in
     lint)
         once "$tools/lint" from_pypi ruff==0.17.8 mypy==2.5.0
@@ -106,8 +112,12 @@ case "${1:?lint, test, system, python or bench}" in
         once "$tools/python" from_pypi 'auditwheel>=6.4' patchelf wheel mypy==2.5.0 cryptography==50.0.2
         ;;
     bench)
-        from_apt softhsm2-util:softhsm2
+        from_apt softhsm2-util:softhsm2 npm:npm
         once "$tools/etcd" unpack etcd-server
+        for file in tests/bench/sd-jwt/*; do
+            cmp -s "$file" "$tools/sd-jwt/${file##*/}" || rm -f "$tools/sd-jwt/complete"
+        done
+        once "$tools/sd-jwt" install_sd_jwt
         ;;
     *) fail "$1 is none of lint, test, system, python and bench" ;;
 esac

@@ -6,6 +6,7 @@ use crate::{
     hardening::Hardening,
     holdfast::Alone,
     plan::{Plan, Round},
+    presentations::Presentations,
     text::{commit, machine, number},
 };
 use serde_json::{Value, json};
@@ -25,6 +26,8 @@ pub(crate) struct Results {
     pub(crate) hardening: Option<Hardening>,
     /// The costs of a back end, unless they were left out.
     pub(crate) embedding: Option<Embedding>,
+    /// The speed of verification, unless it was left out.
+    pub(crate) credentials: Option<Presentations>,
 }
 
 impl Results {
@@ -42,6 +45,7 @@ impl Results {
             "alone": self.alone,
             "hardening": self.hardening.as_ref().map(|hardening| hardening.json(&self.plan)),
             "embedding": self.embedding.as_ref().map(|embedding| embedding.json(&self.plan)),
+            "credentials": self.credentials.as_ref().map(|figures| figures.json(&self.plan)),
         })
     }
 
@@ -77,6 +81,9 @@ impl Results {
         }
         if let Some(embedding) = &self.embedding {
             text = text + "\n" + &embedding.markdown();
+        }
+        if let Some(credentials) = &self.credentials {
+            text = text + "\n" + &credentials.markdown();
         }
         text + "\n![Holdfast and etcd](../tests/bench/results.svg)\n"
     }
@@ -129,6 +136,7 @@ mod tests {
             alone: None,
             hardening: None,
             embedding: None,
+            credentials: None,
         }
     }
 
