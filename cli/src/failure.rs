@@ -1,6 +1,6 @@
 //! Errors of commands and their exit codes.
 
-use crate::{advice::with_commands, output::escape_hidden};
+use crate::{advice::with_commands, escape::escape_hidden};
 use client::{AccessError, Class, ClientError, HolderError};
 use node::error::{FileError, with_causes};
 use ops::{

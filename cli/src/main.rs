@@ -5,10 +5,12 @@ mod advice;
 mod bench;
 mod command;
 mod demo;
+mod escape;
 mod failure;
 mod login;
 mod output;
 mod passphrase;
+mod trial;
 
 use clap::{Parser, Subcommand};
 use failure::Failure;
@@ -42,6 +44,8 @@ enum Command {
     Cluster(command::cluster::ClusterCommand),
     /// Run one node.
     Node(command::node::NodeArgs),
+    /// Verify presentations of credentials, and serve status lists to devices.
+    Verifier(command::verifier::VerifierArgs),
     /// Use a wallet from this device.
     Wallet(command::wallet::WalletArgs),
     /// Operate a cluster, with an operator's certificate or a login.
@@ -77,6 +81,7 @@ fn run(command: Command, output: &Output) -> Result<(), Failure> {
             Command::Dev(args) => command::dev::run(args, output).await,
             Command::Cluster(command) => command::cluster::run(command, output),
             Command::Node(args) => command::node::run(args).await,
+            Command::Verifier(args) => command::verifier::run(args, output).await,
             Command::Wallet(args) => command::wallet::run(args, output).await,
             Command::Admin(args) => command::admin::run(args, output).await,
             Command::Audit(command) => command::audit::run(command, output).await,

@@ -3,8 +3,9 @@
 
 use super::{files::read_anchors, sync::aside::Aside};
 use crate::{
+    escape::{escape_hidden, unescape_marks},
     failure::Failure,
-    output::{Output, escape_hidden, unescape_marks},
+    output::Output,
 };
 use client::{
     BatchInfo, ClientError, Device, RecordInfo, SyncPolicy, Wallet,

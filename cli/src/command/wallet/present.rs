@@ -9,8 +9,9 @@ use super::{
     migration,
 };
 use crate::{
+    escape::{escape_hidden, unescape_marks},
     failure::Failure,
-    output::{Output, escape_hidden, unescape_marks},
+    output::Output,
     passphrase,
 };
 use client::{CopyUse, Disclosure, HolderOptions, Presentation};

@@ -9,10 +9,7 @@ use super::{
     migration,
     records::Incomplete,
 };
-use crate::{
-    failure::Failure,
-    output::{Output, escape_hidden},
-};
+use crate::{escape::escape_hidden, failure::Failure, output::Output};
 use client::{Access, Holder, HolderOptions, Offer, ReceiveOptions, Received, Wallet};
 use redirect::Redirect;
 use serde_json::json;

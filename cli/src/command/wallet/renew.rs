@@ -5,10 +5,7 @@ use super::{
     list::{all_names, quote_invisible},
     migration,
 };
-use crate::{
-    failure::Failure,
-    output::{Output, escape_hidden},
-};
+use crate::{escape::escape_hidden, failure::Failure, output::Output};
 use client::{Holder, HolderOptions, SharedWallet, Update};
 use futures::StreamExt;
 use serde_json::{Value, json};
