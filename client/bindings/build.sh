@@ -71,7 +71,7 @@ case $language in
             from_conda wasm --no-deps rust=1.96 "rust-std-$target=1.96" "rust-std-$(rustc --print host-tuple)=1.96" ||
             rustup target add $target
         # The build script of the crate generates facade.ts.
-        generated=$(env -u LD_LIBRARY_PATH cargo build --quiet --locked --package holdfast-wasm \
+        generated=$(env -u LD_LIBRARY_PATH cargo build --quiet --locked --package holdfast-wasm --config wasm/small.toml \
             --target $target --profile "${kind/debug/dev}" --target-dir "$cache/wasm" \
             --message-format json-render-diagnostics | sed -n 's|.*"out_dir":"\([^"]*/holdfast-wasm-[^"]*\)".*|\1|p')
         cp "$generated/facade.ts" ../../LICENSE "$out"
