@@ -1,0 +1,299 @@
+//! Random histories of three devices: renewals, presentations, crashes and offline periods.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use client::store::{MemoryStore, RowChange, Store, StoreError};
+use client::{
+    Access, Client, CopyUse, Deadlines, Holder, HolderOptions, Keep, Outcome, Protection,
+    ReceiveOptions, SharedWallet, Storage, Update,
+};
+use futures::future::{BoxFuture, join_all};
+use issuer::{Format, Settings};
+use proptest::prelude::*;
+use proptest::strategy::ValueTree;
+use proptest::test_runner::TestRunner;
+use serde_json::json;
+
+use crate::support::{ERIKA, World, http, query};
+
+const DEVICES: usize = 3;
+const COPIES: usize = 6;
+const NAME: &str = "pid";
+
+#[derive(Clone, Debug)]
+enum Step {
+    Present(usize),
+    Update(usize),
+    /// All devices at the same moment.
+    Renew,
+    /// The device dies in a renewal, after so many writes and messages, and starts again.
+    Crash(usize, i64),
+    Offline(usize),
+    Online(usize),
+    ChangeClaim,
+}
+
+fn steps() -> impl Strategy<Value = Vec<Step>> {
+    let step = prop_oneof![
+        6 => (0..DEVICES).prop_map(Step::Present),
+        3 => (0..DEVICES).prop_map(Step::Update),
+        2 => Just(Step::Renew),
+        1 => (0..DEVICES, 0..28_i64).prop_map(|(device, events)| Step::Crash(device, events)),
+        1 => (0..DEVICES).prop_map(Step::Offline),
+        2 => (0..DEVICES).prop_map(Step::Online),
+        1 => Just(Step::ChangeClaim),
+    ];
+    prop::collection::vec(step, 16..24)
+}
+
+/// The disk and the network of one run of an app. Both fail for good after `events` uses.
+struct Run {
+    disk: Arc<MemoryStore>,
+    events: Arc<AtomicI64>,
+}
+
+fn survives(events: &AtomicI64) -> Result<(), String> {
+    (events.fetch_sub(1, Ordering::SeqCst) > 0).then_some(()).ok_or("the device is dead".into())
+}
+
+impl Store for Run {
+    fn get(&self, table: &str, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
+        self.disk.get(table, key)
+    }
+
+    fn scan(
+        &self,
+        table: &str,
+        prefix: &[u8],
+        visit: &mut dyn FnMut(&[u8], &[u8]),
+    ) -> Result<(), StoreError> {
+        self.disk.scan(table, prefix, visit)
+    }
+
+    fn write(&self, changes: Vec<RowChange>, is_durable: bool) -> Result<(), StoreError> {
+        survives(&self.events)?;
+        self.disk.write(changes, is_durable)
+    }
+}
+
+impl client::Http for Run {
+    fn send(
+        &self,
+        request: http::Request<Bytes>,
+        _: usize,
+    ) -> BoxFuture<'static, Result<http::Response<Bytes>, String>> {
+        let events = self.events.clone();
+        Box::pin(async move {
+            survives(&events)?;
+            let (head, body) =
+                http::Response::from(http().execute(request.try_into().unwrap()).await.unwrap())
+                    .into_parts();
+            let body = axum::body::to_bytes(axum::body::Body::new(body), usize::MAX).await.unwrap();
+            survives(&events).map(|()| http::Response::from_parts(head, body))
+        })
+    }
+}
+
+struct Device {
+    disk: Arc<MemoryStore>,
+    events: Arc<AtomicI64>,
+    wallet: SharedWallet,
+    holder: Holder,
+}
+
+impl Device {
+    async fn start(cluster: &Client, disk: Arc<MemoryStore>) -> Device {
+        let events = Arc::new(AtomicI64::new(i64::MAX));
+        let run = Arc::new(Run { disk: disk.clone(), events: events.clone() });
+        let wallet =
+            cluster.open(Storage::Custom(run.clone()), &Protection::FileMode).await.unwrap();
+        let holder =
+            wallet.holder(HolderOptions { http: Some(run), ..HolderOptions::default() }).unwrap();
+        Device { disk, events, wallet, holder }
+    }
+
+    async fn restart(&mut self, cluster: &Client) {
+        *self = Device::start(cluster, self.disk.clone()).await;
+    }
+}
+
+struct Scene {
+    world: World,
+    online: Client,
+    offline: Client,
+    _unreachable: ops::cluster::ports::ReservedPort,
+}
+
+impl Scene {
+    async fn new() -> Scene {
+        let world = World::with(1, Settings { batch_size: COPIES, ..Settings::default() }).await;
+        let online = Client::from_settings(&world.cluster.settings()).unwrap();
+        let port = tests::free_port();
+        let deadlines = Deadlines { overall: Duration::from_millis(10), ..Deadlines::default() };
+        let nowhere = world.cluster.settings_for(&[format!("https://{}", port.address())]);
+        let offline = Client::builder().settings(&nowhere).deadlines(deadlines).build().unwrap();
+        Scene { world, online, offline, _unreachable: port }
+    }
+
+    /// A new wallet whose devices have the credential.
+    async fn devices(&self) -> Vec<Device> {
+        let (_, code) = self.world.cluster.create_wallet("first").await;
+        let mut devices = Vec::new();
+        for number in 0..DEVICES {
+            let disk = Arc::new(MemoryStore::default());
+            let options =
+                tests::recover_options("device", if number == 0 { Keep::None } else { Keep::All });
+            self.online.recovery(Storage::Custom(disk.clone()), &code).run(options).await.unwrap();
+            devices.push(Device::start(&self.online, disk).await);
+        }
+        let Device { wallet, holder, .. } = &devices[0];
+        wallet.pull().await.unwrap();
+        let offer = holder.offer(&self.world.offer()).await.unwrap();
+        let options = ReceiveOptions { name: Some(NAME.into()), ..ReceiveOptions::default() };
+        holder
+            .receive(&offer, Access::PreAuthorized { transaction_code: None }, &options)
+            .await
+            .unwrap();
+        for device in &devices {
+            device.wallet.pull().await.unwrap();
+        }
+        devices
+    }
+
+    /// Returns the copy's entry in the issuer's list, how the device calls it, and the verifier's reason.
+    async fn present(&self, device: &Device) -> (String, CopyUse, String) {
+        let verification = self.world.verifier.ask(&query(Format::SdJwt, &["family_name"])).await;
+        let presentation = device.holder.request(&verification.link).await.unwrap();
+        let shown = presentation.credentials[0].clone();
+        device.holder.present(presentation).await.unwrap();
+        let (_, entry) = shown.claims.iter().find(|(path, _)| path == "status").unwrap().clone();
+        (
+            entry,
+            shown.copy,
+            self.world.verifier.result(&verification).await["reason"].as_str().unwrap().into(),
+        )
+    }
+
+    async fn play(&self, steps: &[Step]) {
+        let mut devices = self.devices().await;
+        let (mut shown, mut has_crashed) = (Vec::new(), false);
+        for (number, step) in steps.iter().enumerate() {
+            match *step {
+                Step::Present(device) => shown.push(self.present(&devices[device]).await),
+                Step::Update(device) => drop(devices[device].holder.update().await),
+                Step::Renew => {
+                    drop(join_all(devices.iter().map(|device| device.holder.renew(NAME))).await)
+                }
+                Step::Crash(device, events) => {
+                    has_crashed = true;
+                    devices[device].events.store(events, Ordering::SeqCst);
+                    let _ = devices[device].holder.renew(NAME).await;
+                    devices[device].restart(&self.online).await;
+                }
+                Step::Offline(device) => devices[device].restart(&self.offline).await,
+                Step::Online(device) => devices[device].restart(&self.online).await,
+                Step::ChangeClaim => self
+                    .world
+                    .issuer
+                    .update(ERIKA, json!({ "family_name": format!("Muster {number}") }))
+                    .await
+                    .unwrap(),
+            }
+        }
+
+        assert!(
+            shown.iter().all(|(.., reason)| ["ok", "outdated"].contains(&reason.as_str())),
+            "{shown:?}"
+        );
+        let mut uses = BTreeMap::<_, Vec<_>>::new();
+        shown
+            .iter()
+            .for_each(|(entry, copy_use, _)| uses.entry(entry).or_default().push(*copy_use));
+        for uses in uses.values() {
+            assert!(
+                uses.iter().filter(|copy_use| **copy_use == CopyUse::Unused).count() <= 1,
+                "{shown:?}"
+            );
+        }
+        for device in &mut devices {
+            device.restart(&self.online).await;
+            device.holder.update().await.unwrap();
+        }
+        let mut states = Vec::new();
+        for device in &devices {
+            device.wallet.pull().await.unwrap();
+            let log = device.wallet.offline(|wallet| wallet.credentials().transactions()).unwrap();
+            assert_eq!(
+                log.iter().filter(|entry| entry.outcome == Outcome::Sent).count(),
+                shown.len()
+            );
+            states.push((
+                device.wallet.list().unwrap().len(),
+                device.wallet.get(NAME).unwrap(),
+                log,
+            ));
+        }
+        assert!(
+            states
+                .iter()
+                .all(|state| *state == states[0] && state.0 == 1 && state.1.conflicts.is_empty())
+        );
+        // The lease of a crashed attempt lasts for minutes.
+        for device in &devices {
+            let reason = self.present(device).await.2;
+            assert!(reason == "ok" || has_crashed && reason == "outdated", "{reason}");
+        }
+        let counters = self.world.issuer.counters();
+        assert!(counters.refresh_uses.values().all(|uses| *uses == 1), "a token was used twice");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_credential_is_lost_no_token_is_used_twice_and_devices_converge() {
+    let (scene, mut runner) = (Scene::new().await, TestRunner::deterministic());
+    let cases = std::env::var("HOLDFAST_CASES").map_or(6, |cases| cases.parse().unwrap());
+    for _ in 0..cases {
+        let steps = steps().new_tree(&mut runner).unwrap().current();
+        eprintln!("{steps:?}");
+        scene.play(&steps).await;
+    }
+    assert!(scene.world.issuer.counters().refreshes >= cases);
+}
+
+/// The revocation ends the wait for the lease.
+#[tokio::test(flavor = "multi_thread")]
+async fn after_a_crash_at_any_point_of_a_renewal_another_device_has_a_valid_credential() {
+    let scene = Scene::new().await;
+    let mut logins = 0;
+    for events in 0.. {
+        let mut devices = scene.devices().await;
+        devices[0].events.store(events, Ordering::SeqCst);
+        let is_renewed = devices[0].holder.renew(NAME).await.is_ok();
+        devices[0].restart(&scene.online).await;
+        devices[0].holder.update().await.unwrap();
+        let crashed = devices[0].wallet.device();
+
+        devices[1]
+            .wallet
+            .online(async |wallet| wallet.members_mut().revoke(crashed).await)
+            .await
+            .unwrap();
+        let updates = devices[1].holder.update().await.unwrap();
+
+        match updates.last() {
+            Some(Update::Renewed { .. }) => {}
+            Some(Update::NeedsLogin { .. }) => logins += 1,
+            _ => panic!("after {events} events: {updates:?}"),
+        }
+        assert_eq!(scene.present(&devices[1]).await.2, "ok");
+        if is_renewed {
+            break;
+        }
+    }
+    // The token's successor was lost on its way, or before it reached the disk.
+    assert_eq!(logins, 2);
+}
