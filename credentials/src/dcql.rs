@@ -1,6 +1,6 @@
 //! The Digital Credentials Query Language (OpenID4VP 1.0, sections 6 and 7), for wallets and verifiers.
 //!
-//! Both sides match a credential with the same code. Unknown members are ignored. A query for another format, or for
+//! Both sides match a credential with the same code. Wallets ignore unknown members. A query for another format, or for
 //! another kind of authority than `aki`, is valid and matches nothing. Types match exactly, without inheritance.
 
 mod matching;
@@ -103,6 +103,15 @@ impl Query {
         members.and_then(|members| members.validate().map(|()| Self(members))).map_err(QueryError)
     }
 
+    /// As [`parse`](Self::parse), for a verifier's own query, in which a misspelt member would drop a condition.
+    pub fn parse_strict(json: &Value) -> Result<Self, QueryError> {
+        let query = Self::parse(json)?;
+        let Some(pointer) = first_dropped(json, &serde_json::json!(query)) else {
+            return Ok(query);
+        };
+        Err(QueryError(format!("the member {} is unknown or null", excerpt(&pointer))))
+    }
+
     /// Fails if a part of the query can never match here. A verifier calls this before it asks a wallet.
     pub fn require_supported(&self) -> Result<(), QueryError> {
         for query in self.credentials() {
@@ -203,6 +212,20 @@ impl CredentialQuery {
         }
         let ids = distinct_ids(self.claims.iter().flatten().filter_map(|claim| claim.id.as_ref()))?;
         check_options("claim_sets", self.claim_sets.as_ref(), &ids)
+    }
+}
+
+/// A JSON pointer to the first member that `given` has and `kept` lacks.
+fn first_dropped(given: &Value, kept: &Value) -> Option<String> {
+    match given {
+        Value::Object(members) => members.iter().find_map(|(name, given)| {
+            let rest =
+                kept.get(name).map_or(Some(String::new()), |kept| first_dropped(given, kept));
+            Some(format!("/{name}{}", rest?))
+        }),
+        Value::Array(elements) => (elements.iter().enumerate())
+            .find_map(|(at, given)| Some(format!("/{at}{}", first_dropped(given, &kept[at])?))),
+        _ => None,
     }
 }
 

@@ -31,7 +31,24 @@ impl Jws {
         supplied: Option<Signer>,
         issuer: fn(&Map<String, Value>) -> Option<&str>,
     ) -> Result<Self> {
-        let header = object(&compact.header)?;
+        Self::read_knowing(&[], compact, supplied, issuer)
+    }
+
+    /// As [`read`](Self::read), for a token that may mark these headers as critical.
+    pub(crate) fn read_knowing(
+        known: &[&str],
+        compact: &Compact<'_>,
+        supplied: Option<Signer>,
+        issuer: fn(&Map<String, Value>) -> Option<&str>,
+    ) -> Result<Self> {
+        let mut header = object(&compact.header)?;
+        let is_known = |name: &Value| {
+            name.as_str().is_some_and(|name| known.contains(&name) && header.contains_key(name))
+        };
+        let critical = header.get("crit").and_then(Value::as_array);
+        if critical.is_some_and(|names| !names.is_empty() && names.iter().all(is_known)) {
+            header.remove("crit");
+        }
         let location = &compact.header.location;
         let name = algorithm_name(&header).map_err(|problem| location.refused(problem))?;
         let Some(algorithm) = signer::algorithm(name) else {

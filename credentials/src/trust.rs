@@ -26,6 +26,7 @@ pub fn check_verifier(
     now_s: u64,
 ) -> Result<(), PathError> {
     let chain = path::Chain::read(chain)?;
-    let results = anchors.certificates().iter().map(|anchor| chain.validate(anchor, now_s));
+    let results =
+        anchors.certificates().iter().map(|anchor| chain.validate(anchor, now_s).map(drop));
     chain.best_of(results)
 }

@@ -159,8 +159,10 @@ impl<'a> Run<'a> {
         query: &CredentialQuery,
     ) -> Result<Candidate<'a>, Failure> {
         let format = query.format().ok_or(Reason::Unsupported)?;
-        let (issuer, verified) = self.authenticate(token, format, query.requires_binding())?;
-        let Verified { content, valid_from, valid_until, status, .. } = verified;
+        let (mut issuer, verified) = self.authenticate(token, format, query.requires_binding())?;
+        let Verified { mut content, valid_from, valid_until, status, .. } = verified;
+        // The holder of an mdoc can add any certificate to the chain.
+        content.chain = std::mem::take(&mut issuer.certificates);
         let now_s = i128::from(self.context.now_s);
         let seconds = |moment: Moment| i128::from(moment.unix_s());
         // The dates stay out of the message, as claims do.

@@ -1,7 +1,7 @@
 //! Matches one credential against one credential query (OpenID4VP 1.0, 6.4.1).
 //!
-//! `trusted_authorities` is compared with the identifiers that the certificates state. That selects credentials, and
-//! does not replace the validation of their chains.
+//! `trusted_authorities` is compared with the identifiers that the certificates state. A verifier must therefore
+//! leave only the certificates of the validated path in the [`Content`].
 
 use std::collections::BTreeSet;
 use std::fmt;

@@ -179,8 +179,18 @@ impl<'t> Unverified<'t> {
             }
         };
         require(is_by_issuer, VerifyError::IssuerSignature)?;
+        let Content { format, claims, .. } = &self.claimed.content;
+        if let Some(audience) = claims.get("aud").filter(|_| *format == Format::SdJwtVc) {
+            let all = audience.as_array().map_or(std::slice::from_ref(audience), Vec::as_slice);
+            require(all.iter().any(|one| one == challenge.audience), VerifyError::Audience)?;
+        }
         if !self.claimed.content.is_bound {
             return require(!requires_binding, VerifyError::BindingMissing).map(|()| self.claimed);
+        }
+        if self.holder.is_none() && (*format == Format::Mdoc || claims.get("cnf").is_some()) {
+            let found = "other than P-256".into();
+            let problem = Problem::Unsupported { what: "a holder's key", found };
+            return Err(Part::File.at(0).refused(problem).into());
         }
         let point = self.holder.ok_or(VerifyError::BindingSignature)?.as_bytes().to_vec();
         let holder = IssuerKey { algorithm: Algorithm::Es256, point };
@@ -232,7 +242,8 @@ impl<'t> KeyBinding<'t> {
         let (claims, now_s) = (&self.claims, now_s as f64);
         let window_s = now_s - BINDING_AGE_MAX_S as f64..=now_s + AHEAD_MAX_S as f64;
         let is_fresh = claims["iat"].as_f64().is_some_and(|made_s| window_s.contains(&made_s))
-            && claims.get("exp").is_none_or(|end| end.as_f64().is_some_and(|end_s| now_s < end_s));
+            && claims.get("exp").is_none_or(|end| end.as_f64().is_some_and(|end_s| now_s < end_s))
+            && claims["nbf"].as_f64().is_none_or(|start_s| start_s <= *window_s.end());
         require(self.signature.is_by(holder), VerifyError::BindingSignature)?;
         require(claims["aud"] == challenge.audience, VerifyError::Audience)?;
         require(claims["nonce"] == challenge.nonce, VerifyError::Nonce)?;

@@ -73,11 +73,21 @@ impl List {
         Self::read_as(token, Some(&Signer::of_key(key.algorithm, &key.point)), inflated_max)
     }
 
+    /// Like [`List::read`], but the list has no entries. It tells the signer and the age of a list that is too large.
+    pub fn read_without_entries(token: &[u8]) -> Result<Self, String> {
+        Ok(Self::read_compressed(token, None)?.0)
+    }
+
     pub(super) fn read_as(
         token: &[u8],
         issuer: Option<&Signer>,
         inflated_max: usize,
     ) -> Result<Self, String> {
+        let (list, compressed) = Self::read_compressed(token, issuer)?;
+        Ok(Self { entries: inflate(&compressed, inflated_max.min(INFLATED_MAX))?, ..list })
+    }
+
+    fn read_compressed(token: &[u8], issuer: Option<&Signer>) -> Result<(Self, Vec<u8>), String> {
         if token.len() > TOKEN_MAX {
             return Err(format!("the status list has more than {TOKEN_MAX} bytes"));
         }
@@ -97,8 +107,7 @@ impl List {
         if ![1, 2, 4, 8].contains(&claims.bits) {
             return Err("the status list is invalid: bits is not 1, 2, 4 or 8".into());
         }
-        let entries = inflate(&compressed, inflated_max.min(INFLATED_MAX))?;
-        Ok(Self { claims, entries, signature, tied: Mutex::default() })
+        Ok((Self { claims, entries: Vec::new(), signature, tied: Mutex::default() }, compressed))
     }
 
     /// The URI by which credentials name the list.
@@ -206,7 +215,8 @@ fn read_jwt(token: &[u8], issuer: Option<&Signer>) -> error::Result<Option<Token
         let claims = Claims {
             subject: payload["sub"].as_str()?.to_owned(),
             issued_s: seconds("iat"),
-            expires_s: seconds("exp"),
+            // An expiry that cannot be read has passed, as in a CWT.
+            expires_s: seconds("exp").or((!payload["exp"].is_null()).then_some(0)),
             ttl_s: seconds("ttl"),
             bits: payload["status_list"]["bits"].as_u64()?,
         };

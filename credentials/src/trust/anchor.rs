@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 pub enum Role {
     /// Signs credentials.
     Issuer,
-    /// Signs the status lists of the credentials under the same anchor.
+    /// Signs the status lists of the credentials under the same anchor, or under another of its owner.
     StatusSigner,
     /// Signs presentation requests, with an access certificate.
     Verifier,
@@ -70,6 +70,8 @@ pub(super) struct Anchor {
     pub(super) scope: Scope,
     /// Positions of the trusted list, and of the entity in it. `None` for a pinned anchor.
     pub(super) entity: Option<(usize, usize)>,
+    /// The name that ties pinned anchors together.
+    pub(super) owner: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -79,12 +81,14 @@ pub(super) enum Identity {
 }
 
 impl Anchor {
-    /// Whether both are the same certificate, keys of the same issuer, or services of the same entity.
+    /// Whether both are the same certificate, keys of one issuer, services of one entity, or pinned for one owner.
     pub(super) fn has_same_owner(&self, other: &Self) -> bool {
         match (&self.identity, &other.identity) {
             (Identity::Key { issuer, .. }, Identity::Key { issuer: other, .. }) => issuer == other,
             (one, another) => {
-                one == another || self.entity.is_some() && self.entity == other.entity
+                one == another
+                    || self.entity.is_some() && self.entity == other.entity
+                    || self.owner.is_some() && self.owner == other.owner
             }
         }
     }

@@ -22,8 +22,8 @@ pub(super) struct Validated {
     pub(super) key: IssuerKey,
     pub(super) name: String,
     pub(super) is_for_readers: bool,
-    /// Positions of the anchors that have to do with the chain, and the result under each.
-    pub(super) results: Vec<(usize, Result<(), PathError>)>,
+    /// Positions of the anchors that have to do with the chain, and the result of [`Chain::validate`] under each.
+    pub(super) results: Vec<(usize, Result<Vec<usize>, PathError>)>,
     /// The error under all other anchors.
     pub(super) otherwise: PathError,
     period_s: Range<u64>,

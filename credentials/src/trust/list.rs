@@ -18,6 +18,10 @@ use crate::status::TrustAnchors;
 /// Largest token of a trusted list, in bytes.
 pub const TRUSTED_LIST_MAX: usize = 8 << 20;
 
+/// The headers of JAdES (ETSI TS 119 182-1) that describe a signature or its signer. With a pinned signer they decide
+/// nothing. `sigD` and `b64` change the signed bytes, and are refused.
+const JADES: [&str; 9] =
+    ["sigT", "iat", "x5t#o", "sigX5ts", "srCms", "sigPl", "srAts", "adoTst", "sigPId"];
 const SERVICE_TYPES: &str = "http://uri.etsi.org/19602/SvcType/";
 /// The values of `ServiceStatus` for a service in good standing.
 const ACTIVE: [&str; 2] = [
@@ -137,7 +141,7 @@ fn verify<'s>(token: &[u8], signers: &'s TrustAnchors) -> Result<(Value, &'s [u8
     let compact = Compact::split(&token).map_err(malformed)?;
     for certificate in signers.certificates() {
         let Ok(signer) = Signer::of_chain(0, vec![certificate.clone()]) else { continue };
-        match Jws::read(&compact, Some(signer), |_| None) {
+        match Jws::read_knowing(&JADES, &compact, Some(signer), |_| None) {
             Ok(Jws { unsupported: Some(problem), .. }) => return Err(malformed(problem)),
             Ok(Jws { payload, .. }) => return Ok((Value::Object(payload), certificate)),
             Err(CredentialError { problem: Problem::BadSignature, .. }) => {}
@@ -145,7 +149,7 @@ fn verify<'s>(token: &[u8], signers: &'s TrustAnchors) -> Result<(Value, &'s [u8
         }
     }
     // The reason may be an algorithm such as RSA, for which no pinned key can be read.
-    match Jws::read(&compact, None, |_| None) {
+    match Jws::read_knowing(&JADES, &compact, None, |_| None) {
         Ok(Jws { unsupported: Some(problem), .. }) => Err(malformed(problem)),
         _ => Err(TrustError::UnknownSigner),
     }

@@ -105,18 +105,19 @@ impl<'a> Chain<'a> {
         self.leaf.subject().as_raw() == self.leaf.issuer().as_raw()
     }
 
-    pub(super) fn validate(&self, anchor: &[u8], now_s: u64) -> Result<(), PathError> {
-        if *self.der[0] == *anchor {
-            check_period(&self.leaf, now_s)?;
+    /// Returns the positions of the intermediate certificates on the path. The others in the chain prove nothing.
+    pub(super) fn validate(&self, anchor: &[u8], now_s: u64) -> Result<Vec<usize>, PathError> {
+        let intermediates = if *self.der[0] == *anchor {
+            check_period(&self.leaf, now_s).map(|()| Vec::new())
         } else if self.is_self_issued() {
-            return Err(PathError::UnknownAuthority);
+            Err(PathError::UnknownAuthority)
         } else {
-            self.build(anchor, now_s)?;
-        }
-        check_usage(&self.leaf, KeyUsage::digital_signature)
+            self.build(anchor, now_s)
+        }?;
+        check_usage(&self.leaf, KeyUsage::digital_signature).map(|()| intermediates)
     }
 
-    fn build(&self, anchor: &[u8], now_s: u64) -> Result<(), PathError> {
+    fn build(&self, anchor: &[u8], now_s: u64) -> Result<Vec<usize>, PathError> {
         let der = CertificateDer::from(anchor);
         let anchors =
             [webpki::anchor_from_trusted_cert(&der).map_err(|_| PathError::UnknownAuthority)?];
@@ -126,7 +127,9 @@ impl<'a> Chain<'a> {
         let path = leaf
             .verify_for_usage(&algorithms, &anchors, &self.der[1..], time, AnyPurpose, None, None)
             .map_err(explain)?;
-        check_authorities(&path, &parse(anchor)?, now_s)
+        check_authorities(&path, &parse(anchor)?, now_s)?;
+        let position = |used: CertificateDer<'_>| self.der.iter().position(|der| **der == *used);
+        Ok(path.intermediate_certificates().filter_map(|used| position(used.der())).collect())
     }
 }
 

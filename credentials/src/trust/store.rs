@@ -42,6 +42,8 @@ impl Listed {
 pub(crate) struct Issuer<'t> {
     pub(crate) key: IssuerKey,
     pub(crate) name: String,
+    /// The certificates of its valid paths, with their anchors, its own first. If there is a doubt, the whole chain.
+    pub(crate) certificates: Vec<Vec<u8>>,
     /// The anchors that make it trusted, pinned ones first. Empty if there is a doubt.
     anchors: Vec<&'t Anchor>,
     /// A missing or stale list that could make it trusted.
@@ -63,8 +65,13 @@ pub(crate) struct Purpose<'a> {
 impl Trust {
     /// Pins the certificates of authorities, or those of signers themselves.
     pub fn pin(&mut self, anchors: &TrustAnchors, scope: &Scope) {
+        self.pin_for(None, anchors, scope);
+    }
+
+    /// As [`pin`](Self::pin). An anchor may certify the status lists for the other anchors of its owner.
+    pub fn pin_for(&mut self, owner: Option<&str>, anchors: &TrustAnchors, scope: &Scope) {
         for certificate in anchors.certificates() {
-            self.add_certificate(certificate, scope.clone(), None);
+            self.add_certificate(certificate, scope.clone(), None).owner = owner.map(str::to_owned);
         }
     }
 
@@ -73,7 +80,7 @@ impl Trust {
         let signer = Signer::of_jwk(jwk).filter(|_| jwk.get("d").is_none());
         let key = signer.ok_or(TrustError::Key)?.key;
         let identity = Identity::Key { issuer: issuer.to_owned(), key };
-        self.anchors.push(Anchor { identity, scope: scope.clone(), entity: None });
+        self.anchors.push(Anchor { identity, scope: scope.clone(), entity: None, owner: None });
         Ok(())
     }
 
@@ -94,10 +101,17 @@ impl Trust {
         });
     }
 
-    fn add_certificate(&mut self, der: &[u8], scope: Scope, entity: Option<(usize, usize)>) {
+    fn add_certificate(
+        &mut self,
+        der: &[u8],
+        scope: Scope,
+        entity: Option<(usize, usize)>,
+    ) -> &mut Anchor {
         let identity = Identity::Certificate { der: der.to_vec(), validity_s: validity_s(der) };
-        self.anchors.push(Anchor { identity, scope, entity });
+        let position = self.anchors.len();
+        self.anchors.push(Anchor { identity, scope, entity, owner: None });
         self.cache = Cache::default();
+        &mut self.anchors[position]
     }
 
     /// Validates the certificates of a signer, its own first, for a role and a credential type. Lists count until their
@@ -127,6 +141,7 @@ impl Trust {
                 .map(|(anchor, name, key)| Issuer {
                     key: key.clone(),
                     name: name.to_owned(),
+                    certificates: Vec::new(),
                     anchors: vec![anchor],
                     doubt: None,
                     list: None,
@@ -141,10 +156,19 @@ impl Trust {
         };
         let list = anchors.first().and_then(|anchor| self.list_of(anchor));
         let (key, name) = (validated.key.clone(), validated.name.clone());
-        Ok(vec![Issuer { key, name, anchors, doubt, list }])
+        let mut certificates = if doubt.is_some() { chain } else { &chain[..1] }.to_vec();
+        for (position, result) in &validated.results {
+            let anchor = &self.anchors[*position];
+            if let (Ok(path), Identity::Certificate { der, .. }) = (result, &anchor.identity)
+                && self.counts(anchor, purpose)
+            {
+                certificates.extend(path.iter().map(|at| &chain[*at]).chain([der]).cloned());
+            }
+        }
+        Ok(vec![Issuer { key, name, certificates, anchors, doubt, list }])
     }
 
-    /// Checks that the signer of a status list has the same anchor as the issuer. Returns the trusted list on which
+    /// Checks that the signer of a status list has an anchor of the issuer's owner. Returns the trusted list on which
     /// that rests, if any.
     pub(crate) fn status_signer(
         &self,
@@ -179,7 +203,7 @@ impl Trust {
             let anchor = &self.anchors[*position];
             match result {
                 _ if !self.counts(anchor, purpose) => {}
-                Ok(()) => anchors.push(anchor),
+                Ok(_) => anchors.push(anchor),
                 Err(found) => error = found,
             }
         }

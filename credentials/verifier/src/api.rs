@@ -109,7 +109,7 @@ async fn create(
 
 fn query(dcql: &Value) -> Result<Query, Refusal> {
     let refuse = |why: &dyn Display| Refusal::new(StatusCode::BAD_REQUEST, "invalid_query", why);
-    let query = Query::parse(dcql).map_err(|error| refuse(&error))?;
+    let query = Query::parse_strict(dcql).map_err(|error| refuse(&error))?;
     query.require_supported().map_err(|error| refuse(&error))?;
     Ok(query)
 }

@@ -1,16 +1,16 @@
 //! The edge: anchors, trusted lists and status lists, cached in memory and on disk.
 //!
 //! Each list has one task that fetches it, from configured origins only. Verifications and devices read the cache, and
-//! wait only for the first fetch of a list. docs/operating/verifier.md has the rules for operators.
+//! wait only for a first fetch. docs/operating/verifier.md has the rules for operators.
 
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use credentials::dcql::{Query, VpToken};
 use credentials::present::Challenge;
 use credentials::trust::Trust;
-use credentials::verify::{self, Context, Held, Verdict};
+use credentials::verify::{self, Context, Held, ListUse, Verdict};
 use futures::future::join_all;
 use net::metrics::Registry;
 use parking_lot::Mutex;
@@ -39,6 +39,8 @@ use version::Content;
 const FETCH_MAX: Duration = Duration::from_secs(10);
 /// How long a caller waits for the first fetch of a list.
 const FIRST_FETCH_MAX: Duration = Duration::from_secs(5);
+/// For so long after a start, a verdict waits for the origins of the lists that came from disk.
+const CONFIRMATION_MAX: Duration = Duration::from_secs(3);
 /// All devices together can make the edge ask an origin for one unknown list in this time, after a burst.
 const PROBE_EVERY: Duration = Duration::from_secs(1);
 const PROBE_BURST: u32 = 5;
@@ -51,6 +53,7 @@ struct Inner {
     store: Arc<Store>,
     origins: Vec<Origin>,
     end: CancellationToken,
+    started: OnceLock<Instant>,
 }
 
 struct Origin {
@@ -92,7 +95,8 @@ impl Lists {
         let (end, mut pins, mut types) = (CancellationToken::new(), Trust::default(), Vec::new());
         for anchor in config.anchors {
             let file = settings::certificates("anchors.file", &config.base.join(&anchor.file))?;
-            pins.pin(&file, &settings::scope("anchors", &anchor.roles, &anchor.types)?);
+            let scope = settings::scope("anchors", &anchor.roles, &anchor.types)?;
+            pins.pin_for(anchor.owner.as_deref(), &file, &scope);
             types.extend(anchor.types.clone());
         }
         let urls = config.origins.iter().map(|origin| settings::url("origins.url", &origin.url));
@@ -132,6 +136,9 @@ impl Lists {
             let probed_until = Mutex::new(Instant::now());
             origins.push(Origin { url: url.clone(), client, token, probed_until });
         }
+        if !origins.is_empty() && types.is_empty() {
+            tracing::warn!("no status list can be accepted without anchors or trusted_lists");
+        }
         let mut cache = Cache::new(config.cache.lists, config.cache.memory_mib << 20);
         for entry in &named {
             if cache.get(&entry.uri, Demand::Named).is_some() || !cache.reserve(entry, 0) {
@@ -152,12 +159,12 @@ impl Lists {
             inflating: Mutex::default(),
         };
         store.rebuild_trust();
-        Ok(Self(Arc::new(Inner { store: Arc::new(store), origins, end })))
+        Ok(Self(Arc::new(Inner { store: Arc::new(store), origins, end, started: OnceLock::new() })))
     }
 
     /// Reads the cache from disk, and refreshes the lists in the background until `shutdown`.
     pub fn start(&self, shutdown: CancellationToken) -> Result<(), SettingsError> {
-        let Inner { store, origins, end } = &*self.0;
+        let Inner { store, origins, end, started } = &*self.0;
         if origins.is_empty() && store.trusted_lists.is_empty() {
             return Ok(());
         }
@@ -174,6 +181,7 @@ impl Lists {
                 tracing::warn!(file = %file.display(), cause, "file in the cache ignored");
             }
         }
+        started.get_or_init(Instant::now);
         for (entry, _) in store.cache.lock().entries() {
             tokio::spawn(refresh::run(store.clone(), entry.clone(), end.clone()));
         }
@@ -204,13 +212,17 @@ impl Lists {
         Ok(())
     }
 
-    /// Verifies a response. Waits up to five seconds for lists that were never fetched.
+    /// Verifies a response. Waits up to five seconds for lists that were never fetched, and briefly after a start.
     pub async fn verify(
         &self,
         token: &VpToken,
         query: &Query,
         challenge: &Challenge<'_>,
     ) -> Verdict {
+        // A fetch may end during the verification, so these two come first.
+        let (store, began) = (&self.0.store, Instant::now());
+        let untried = store.trusted_lists.iter().filter(|list| list.state.borrow().tried.is_none());
+        let untried = Vec::from_iter(untried.cloned());
         let mut verdict = self.verify_now(token, query, challenge);
         let deadline = tokio::time::Instant::now() + FIRST_FETCH_MAX;
         // Without its trusted list, a verdict cannot name the status lists that it needs.
@@ -219,20 +231,22 @@ impl Lists {
             let mut lists =
                 Vec::from_iter(wanted.filter_map(|uri| self.find_or_add(uri, Demand::Needed)));
             if is_first_round && verdict.result == verify::Outcome::Unknown {
-                lists.extend(
-                    self.0
-                        .store
-                        .trusted_lists
-                        .iter()
-                        .filter(|list| list.state.borrow().tried.is_none())
-                        .cloned(),
-                );
+                lists.extend(untried.iter().cloned());
             }
             if !lists.is_empty() {
                 let fetches = join_all(lists.iter().map(|list| list.await_fetch(None)));
                 let _ = tokio::time::timeout_at(deadline, fetches).await;
                 verdict = self.verify_now(token, query, challenge);
             }
+        }
+        let deadline = self.0.started.get().map(|started| *started + CONFIRMATION_MAX);
+        if let Some(deadline) = deadline.filter(|deadline| began < *deadline) {
+            // The origins may have newer versions than the disk had.
+            let find = |list: &ListUse| store.cache.lock().get(&list.uri, Demand::Needed);
+            let lists = Vec::from_iter(verdict.lists.iter().filter_map(find));
+            let fetches = join_all(lists.iter().map(|list| list.await_fetch(None)));
+            let _ = tokio::time::timeout_at(deadline.into(), fetches).await;
+            verdict = self.verify_now(token, query, challenge);
         }
         verdict
     }
@@ -245,7 +259,7 @@ impl Lists {
             let Content::Status(list) = version.content else { return None };
             Some(Held { list, fetched_s })
         };
-        let trust = store.trust.read().clone();
+        let trust = store.trust(now_s);
         let context = Context {
             trust: &trust,
             status_lists: &status_lists,

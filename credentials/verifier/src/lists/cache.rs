@@ -14,7 +14,7 @@ use reqwest::Client;
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 
-use super::version::Version;
+use super::version::{Rank, Version};
 
 /// The strongest reason for which a list is kept.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -29,6 +29,8 @@ pub(super) enum Demand {
 #[derive(Clone, Default)]
 pub(super) struct State {
     pub(super) version: Option<Version>,
+    /// The highest rank so far, also of a version that did not fit or whose signer the settings have dropped.
+    pub(super) rank: Rank,
     /// When the newest of the finished fetches began.
     pub(super) tried: Option<Instant>,
     pub(super) is_failing: bool,

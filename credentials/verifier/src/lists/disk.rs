@@ -12,6 +12,8 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use types::hash::sha256;
 
+use super::version::Rank;
+
 const FORMAT: &str = "holdfast-list-1";
 /// More than any answer of an origin with its stamp.
 const FILE_MAX: u64 = 5 << 20;
@@ -24,6 +26,11 @@ pub(super) struct Stamp {
     pub(super) age_s: u64,
     /// False if only devices have asked for the list.
     pub(super) is_needed: bool,
+    /// The highest rank so far.
+    #[serde(default)]
+    pub(super) rank: Rank,
+    #[serde(default)]
+    pub(super) is_replaced: bool,
 }
 
 pub(super) fn path(directory: &Path, uri: &str) -> PathBuf {

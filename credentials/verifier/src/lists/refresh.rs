@@ -20,6 +20,8 @@ use super::version::{Content, Version};
 use crate::clock::now_s;
 
 const STATUS_TYPES: &str = "application/statuslist+jwt, application/statuslist+cwt;q=0.9";
+/// How [`net::outbound::send`] refuses a large answer.
+const TOO_LARGE: &str = "the answer has more than";
 const PAUSE_MAX_S: u64 = 60;
 /// A file whose token is unchanged gets the list's new age this often.
 const SAVE_EVERY_S: u64 = 60;
@@ -39,7 +41,7 @@ struct Refresher {
 pub(super) async fn run(store: Arc<Store>, entry: Arc<Entry>, shutdown: CancellationToken) {
     // The signer of a status list may be known only from a trusted list.
     for list in store.trusted_lists.iter().filter(|_| entry.trusted.is_none()) {
-        if list.version().is_none() {
+        if list.version().is_none() && entry.version().is_none() {
             list.await_fetch(None).await;
         }
     }
@@ -65,6 +67,7 @@ async fn download(entry: &Entry) -> (Instant, Result<Bytes, Failure>) {
             Err("it redirects too often, or to an origin that the settings do not name".into())
         }
         Ok(answer) => Err(format!("the origin answered {}", answer.status)),
+        Err(cause) if cause.starts_with(TOO_LARGE) => return (began, Err(("full", cause))),
         Err(cause) => Err(cause),
     };
     (began, token.map_err(|cause| ("unreachable", cause)))
@@ -100,6 +103,11 @@ impl Refresher {
     /// Applies the result of a fetch. Returns the pause until the next one, or `None` if the list has left the cache.
     fn settle(&mut self, began: Instant, token: Result<Bytes, Failure>) -> Option<Duration> {
         let (store, entry) = (&self.store, &self.entry);
+        // The answer may be a newer version. Its signature is unread, so a later fetch can confirm the cached one.
+        if let (Err(("full", _)), Some(held)) = (&token, entry.version()) {
+            held.raise_age(store.settings.offline_s + 1);
+            self.saved = None;
+        }
         let accepted = token.and_then(|token| store.accept(entry, token, self.announced.is_some()));
         let (outcome, version) = match accepted {
             Ok((version, is_new)) => {

@@ -88,8 +88,8 @@ impl Lists {
         }
         if is_known(&current().ok_or_else(unavailable)?) {
             let mut state = entry.state.subscribe();
-            let changed =
-                state.wait_for(|state: &cache::State| !state.version.iter().any(is_known));
+            let holds = |version: &Version| is_known(version) && !version.is_replaced;
+            let changed = state.wait_for(|state: &cache::State| !state.version.iter().any(holds));
             let _ = timeout(wait, entry.end.run_until_cancelled(changed)).await;
         }
         let version = current().ok_or_else(unavailable)?;

@@ -39,6 +39,7 @@ pub struct CacheSettings {
 #[serde(deny_unknown_fields)]
 pub struct AnchorSettings {
     pub file: PathBuf,
+    pub owner: Option<String>,
     pub types: Vec<String>,
     #[serde(default = "issuer_roles")]
     pub roles: Vec<Role>,

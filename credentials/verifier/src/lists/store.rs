@@ -6,7 +6,6 @@
 use std::fs;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Instant;
 
 use bytes::Bytes;
 use credentials::status::List;
@@ -37,7 +36,8 @@ pub(super) struct Store {
     /// The credential types of all anchors and trusted lists.
     pub(super) types: Vec<String>,
     pub(super) trusted_lists: Vec<Arc<Entry>>,
-    pub(super) trust: RwLock<Arc<Trust>>,
+    /// With the time of each trusted list's fetch, as the trust has it.
+    pub(super) trust: RwLock<(Arc<Trust>, Vec<Option<u64>>)>,
     /// Lets one list inflate at a time, which bounds the memory beside the cache.
     pub(super) inflating: Mutex<()>,
 }
@@ -46,6 +46,7 @@ impl Store {
     /// Joins the pinned anchors and the trusted lists as they are now.
     pub(super) fn rebuild_trust(&self) {
         let (mut current, mut trust) = (self.trust.write(), self.pins.clone());
+        current.1.clear();
         for entry in &self.trusted_lists {
             let Some((_, scope)) = &entry.trusted else { continue };
             let version = entry.version();
@@ -54,8 +55,19 @@ impl Store {
                 Content::Status(_) => None,
             });
             trust.add_list(&entry.uri, list, scope);
+            current.1.push(list.map(|(_, fetched_s)| fetched_s));
         }
-        *current = Arc::new(trust);
+        current.0 = Arc::new(trust);
+    }
+
+    /// The trust at this time. It knows only the wall clock, so it is built again after that clock has jumped back.
+    pub(super) fn trust(&self, now_s: u64) -> Arc<Trust> {
+        let fetches = self.trusted_lists.iter().map(|list| list.version()?.fetched_as_of(now_s));
+        let is_too_young = fetches.zip(&self.trust.read().1).any(|(is_s, was_s)| is_s < *was_s);
+        if is_too_young {
+            self.rebuild_trust();
+        }
+        self.trust.read().0.clone()
     }
 
     /// Verifies a token as of the time of its fetch.
@@ -66,10 +78,20 @@ impl Store {
             return Ok(Version::new(token, Content::Trusted(Arc::new(list)), fetched_s));
         }
         let list = List::read(&token, (self.settings.memory_mib << 20) / 4)?;
+        self.check_status_list(entry, list, token, fetched_s)
+    }
+
+    fn check_status_list(
+        &self,
+        entry: &Entry,
+        list: List,
+        token: Bytes,
+        fetched_s: u64,
+    ) -> Result<Version, String> {
         if list.subject() != entry.uri {
             return Err("the status list names another URI as its subject".into());
         }
-        let trust = self.trust.read().clone();
+        let trust = self.trust.read().0.clone();
         let is_signer =
             |kind: &String| trust.check(list.chain(), Role::StatusSigner, kind, fetched_s).is_ok();
         if !self.types.iter().any(is_signer) {
@@ -94,11 +116,13 @@ impl Store {
         stamp: &Stamp,
         token: Bytes,
     ) -> Result<(), String> {
+        entry.state.send_modify(|state| state.rank = stamp.rank);
         let mut version = self.read(entry, token, stamp.fetched_s)?;
+        version.is_replaced = stamp.is_replaced;
         // If the clock is behind the file, the time since is unknown. The version still bars older ones.
         let is_clock_behind = now_s() + ROUNDING_S < stamp.fetched_s.saturating_add(stamp.age_s);
         let least_s = if is_clock_behind { self.settings.offline_s + 1 } else { 0 };
-        version.age_at = (version.age_s(now_s()).max(stamp.age_s).max(least_s), Instant::now());
+        version.raise_age(version.age_s(now_s()).max(stamp.age_s).max(least_s));
         if !self.cache.lock().reserve(entry, version.size()) {
             return Err(FULL.into());
         }
@@ -114,22 +138,51 @@ impl Store {
         is_announced: bool,
     ) -> Result<(Version, bool), Failure> {
         let (held, now_s) = (entry.version(), now_s());
+        let older = || ("older", "the origin sent an older version than the newest so far".into());
         if let Some(held) = held.clone().filter(|held| held.token == token) {
-            return Ok((Version { fetched_s: now_s, age_at: (0, Instant::now()), ..held }, false));
+            return if held.is_replaced {
+                Err(older())
+            } else {
+                Ok((held.confirmed(now_s), false))
+            };
         }
-        let version = self.read(entry, token, now_s).map_err(|cause| ("invalid", cause))?;
+        let version = self.read(entry, token.clone(), now_s).map_err(|cause| {
+            let list = List::read_without_entries(&token).ok().filter(|_| entry.trusted.is_none());
+            if let Some(Ok(unfit)) =
+                list.map(|list| self.check_status_list(entry, list, token, now_s))
+            {
+                self.end_for(entry, &unfit);
+            }
+            ("invalid", cause)
+        })?;
         // The last trusted list of a closed scheme has ended, and must replace the one before.
         let has_expired = entry.trusted.is_none() && version.remaining_s(now_s) == 0;
-        if held.as_ref().is_some_and(|held| version.is_older_than(held, is_announced)) {
-            Err(("older", "the origin sent an older version than the cached one".into()))
+        let is_older = version.rank() < entry.state.borrow().rank;
+        if is_older || held.as_ref().is_some_and(|held| version.is_older_than(held, is_announced)) {
+            Err(older())
         } else if version.rank().1 > now_s + AHEAD_MAX_S {
             Err(("invalid", "it was issued in the future; check the clocks".into()))
         } else if has_expired && held.is_some_and(|held| held.remaining_s(now_s) > 0) {
             Err(("invalid", "it has expired".into()))
         } else if !self.reserve(&mut self.cache.lock(), entry, version.size()) {
+            self.end_for(entry, &version);
             Err(("full", FULL.into()))
         } else {
+            entry.state.send_modify(|state| state.rank = version.rank());
             Ok((version, true))
+        }
+    }
+
+    /// Ends the cached version if this one, whose entries the cache cannot take, is its successor.
+    fn end_for(&self, entry: &Entry, unfit: &Version) {
+        let Some(mut held) = entry.version() else { return };
+        let (rank, highest) = (unfit.rank(), entry.state.borrow().rank);
+        if rank >= highest && rank.1 <= now_s() + AHEAD_MAX_S {
+            held.is_replaced = true;
+            entry
+                .state
+                .send_modify(|state| (state.rank, state.version) = (rank, Some(held.clone())));
+            self.save(entry, &held, true);
         }
     }
 
@@ -140,6 +193,8 @@ impl Store {
             fetched_s: version.fetched_s,
             age_s: version.age_s(now_s()),
             is_needed: entry.usage().0 != Demand::Device,
+            rank: entry.state.borrow().rank,
+            is_replaced: version.is_replaced,
         };
         if let Err(error) = disk::write(&self.directory, &stamp, &version.token) {
             self.metrics.cache_errors.inc();

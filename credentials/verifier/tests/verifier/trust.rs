@@ -205,6 +205,25 @@ fn a_trusted_list_needs_its_pinned_signer_and_no_older_sequence_number() {
 }
 
 #[test]
+fn only_the_descriptive_headers_of_jades_may_be_critical_and_only_in_a_trusted_list() {
+    let operator = Party::root("operator");
+    let sign = |critical: Value| {
+        let header = json!({ "crit": critical, "sigT": "2026-01-01T00:00:00Z", "sigPl": {}, "sigD": {}, "b64": false });
+        crypto::jws::sign(&mut rand::rng(), &operator.signer().key, &header, &lote(&[])).unwrap()
+    };
+    let read = |critical| TrustedList::read(sign(critical).as_bytes(), &operator.anchors(), 0);
+
+    assert_eq!(read(json!(["sigT", "sigPl"])).unwrap().sequence(), 7);
+    for critical in
+        [json!(["sigT", "sigD"]), json!(["b64"]), json!(["srCms"]), json!([]), json!("sigT")]
+    {
+        assert!(read(critical).unwrap_err().to_string().contains("crit"));
+    }
+    let status = credentials::status::List::read(sign(json!(["sigT"])).as_bytes(), 99);
+    assert!(status.unwrap_err().contains("crit"));
+}
+
+#[test]
 fn other_documents_are_no_trusted_lists() {
     let operator = Party::root("operator");
     let error = |token: &str| {

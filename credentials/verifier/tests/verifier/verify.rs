@@ -10,7 +10,8 @@ use issuer::VCT;
 use serde_json::{Value, json};
 
 use crate::trust::fixtures::{
-    AGE_MAX_S, CHALLENGE, DAY_S, ISS, ISSUING, Knowledge, NOW_S, Party, URI, asking, present, scope,
+    AGE_MAX_S, CHALLENGE, DAY_S, ISS, ISSUING, Knowledge, NOW_S, Party, URI, asking, authority,
+    p256, present, scope,
 };
 
 const FORMATS: [Format; 2] = [Format::SdJwtVc, Format::Mdoc];
@@ -316,5 +317,40 @@ fn a_response_must_answer_the_query() {
         let Verdict { reason, message, .. } = knowledge.verify(token, &query, &CHALLENGE);
         assert_eq!(reason.code(), code, "{message}");
         assert!(message.len() < 999 && !message.contains('\u{1b}') && !message.contains("Erika"));
+    }
+}
+
+#[test]
+fn only_the_validated_path_meets_a_requested_authority() {
+    let named = |params: &mut rcgen::CertificateParams| {
+        params.use_authority_key_identifier_extension = true;
+    };
+    let with_id = |id: u8| {
+        move |params: &mut rcgen::CertificateParams| {
+            params.key_identifier_method = rcgen::KeyIdMethod::PreSpecified(vec![id]);
+            named(params);
+            authority(params);
+        }
+    };
+    let [root, other] =
+        [1, 2].map(|id| Party::new(&format!("root {id}"), None, p256(), with_id(id)));
+    let middle = root.certify("middle", with_id(3));
+    let mut issuer = middle.certify("issuer", named);
+    issuer.chain.extend([other.certify("stranger", named).chain.remove(0), other.chain[0].clone()]);
+
+    for (anchor, format) in
+        [(&root, Format::Mdoc), (&root, Format::SdJwtVc), (&middle, Format::Mdoc)]
+    {
+        let mut knowledge = Knowledge::pinning(anchor, ISSUING);
+        knowledge.trust.pin(&other.anchors(), &scope(ISSUING));
+        let token = json!({ "a": [present(format, &issuer.issue(format, None), NOW_S)] });
+        for (id, code) in [(1, "ok"), (2, "query_mismatch"), (3, "ok")] {
+            let mut asked = asking("a", format, &["given_name"]);
+            asked["trusted_authorities"] =
+                json!([{ "type": "aki", "values": [crypto::jws::encode([id])] }]);
+            let verdict =
+                knowledge.verify(token.clone(), &json!({ "credentials": [asked] }), &CHALLENGE);
+            assert_eq!(verdict.reason.code(), code, "{format:?} {id}");
+        }
     }
 }

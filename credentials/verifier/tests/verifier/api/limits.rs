@@ -35,6 +35,36 @@ async fn wrong_input_is_refused_with_its_code() {
 }
 
 #[tokio::test]
+async fn an_unknown_member_of_a_query_is_refused_by_name() {
+    let business = Business::new();
+    let (_running, api) = business.start(IDENTITY).await;
+    let query = asking(&["given_name"]);
+
+    for (place, name, value) in [
+        ("", "credential_set", json!([])),
+        ("/credentials/0", "trusted_authority", json!([])),
+        ("/credentials/0/meta", "vct_value", json!("a")),
+        ("/credentials/0/claims/0", "value", json!([true])),
+        ("/credentials/0/claims/0", "values", json!(null)),
+    ] {
+        let mut query = query.clone();
+        query.pointer_mut(place).unwrap()[name] = value;
+        let stateless = json!({"dcql_query": query, "vp_token": {}, "nonce": "a-nonce-of-the-caller", "audience": "a"});
+        for (path, body) in
+            [("/v1/verifications", json!({"dcql_query": query})), ("/v1/verify", stateless)]
+        {
+            let reply = api.post(path, &body).await;
+            assert!(
+                reply.1["message"].to_string().contains(&format!("{place}/{name}")),
+                "{}",
+                reply.1
+            );
+            assert_eq!(gist(reply), "400 invalid_query");
+        }
+    }
+}
+
+#[tokio::test]
 async fn a_response_that_is_too_large_is_refused_unread_and_leaves_the_session_open() {
     let business = Business::new();
     let (_running, api) = business.start(&format!("{IDENTITY}limits.body_bytes = 8000")).await;

@@ -1,6 +1,7 @@
 //! An edge that is cut off from its origins, restarts, or has trouble with its disk.
 
 use std::fs;
+use std::sync::Arc;
 
 use issuer::{Authority, Issuer};
 use serde_json::Value;
@@ -45,6 +46,34 @@ async fn an_edge_that_is_cut_off_verifies_after_a_restart_for_the_configured_tim
     let edge = site.start().await;
     assert_eq!(edge.reason(&credential).await, "status_list_stale");
     assert_eq!(edge.get(&uri).await.status, 503);
+}
+
+#[tokio::test]
+async fn after_a_start_a_verdict_waits_for_the_origin_of_a_cached_list_but_not_until_it_fails() {
+    let origin = Origin::start().await;
+    origin.publish("1", &[0], now_s() - 10);
+    let (site, credential) = (origin.site(""), origin.credential("1"));
+    let edge = site.start().await;
+    assert_eq!(edge.reason(&credential).await, "ok");
+    edge.running.stop().await;
+    let lock = Arc::new(tokio::sync::Mutex::new(()));
+    let silence = lock.lock().await;
+    origin.set("1", Reply::Held(origin.token("1", &[1], now_s()), lock.clone()));
+
+    let edge = site.start().await;
+    assert_eq!(edge.reason(&credential).await, "ok");
+    assert_eq!(edge.fetches("unreachable"), 0);
+    edge.running.stop().await;
+
+    let edge = site.start().await;
+    let answer = async {
+        until("the verdict waits", async || edge.metric("waiting_devices") == 1).await;
+        drop(silence);
+    };
+    tokio::select! {
+        reason = edge.reason(&credential) => assert_eq!(reason, "revoked"),
+        () = async { answer.await; std::future::pending().await } => {}
+    }
 }
 
 #[tokio::test]

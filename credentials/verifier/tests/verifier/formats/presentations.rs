@@ -71,6 +71,7 @@ fn each_defect_of_a_key_binding_has_its_own_error() {
         (json!({"iat": NOW_S + 61}), Some(BindingTime)),
         (json!({"iat": null}), Some(BindingTime)),
         (json!({"exp": NOW_S}), Some(BindingTime)),
+        (json!({"nbf": NOW_S + 61}), Some(BindingTime)),
         (json!({"aud": "shop.example"}), Some(Audience)),
         (json!({"nonce": "n-2"}), Some(Nonce)),
         (json!({"sd_hash": null}), Some(SdHash)),
@@ -94,6 +95,19 @@ fn an_sd_jwt_of_another_type_or_algorithm_or_with_a_disclosable_expiry_is_refuse
         assert!(matches!(verify(SdJwtVc, &token), Err(VerifyError::Unsupported(_))), "{header}");
     }
     assert!(matches!(verify(SdJwtVc, &issue(&json!({"?exp": 1}))), Err(VerifyError::Malformed(_))));
+}
+
+#[test]
+fn an_sd_jwt_for_another_audience_or_with_another_kind_of_holder_key_is_refused() {
+    let error = |claims: Value| {
+        let waived = query(SdJwtVc, &json!({"require_cryptographic_holder_binding": false}));
+        let selection = presentable(issue(&claims).as_bytes()).select(&waived).unwrap();
+        verify(SdJwtVc, &present(&selection, 8)).err()
+    };
+    assert_eq!(error(json!({"aud": "other"})), Some(VerifyError::Audience));
+    assert_eq!(error(json!({"aud": ["other", CHALLENGE.audience]})), None);
+    let key = json!({"kty": "OKP", "crv": "Ed25519", "x": jws::encode([9; 32])});
+    assert!(matches!(error(json!({"cnf": {"jwk": key}})), Some(VerifyError::Unsupported(_))));
 }
 
 #[test]

@@ -93,6 +93,15 @@ fn a_list_without_a_key_counts_for_the_issuer_that_signed_it() {
 }
 
 #[test]
+fn an_expiry_that_is_no_number_has_passed() {
+    let signer = Party::root("root").leaf("lists");
+    let entries = jws::encode(compressed(&signer.status_list(&[0])));
+    let claims = json!({ "sub": URI, "exp": "1", "status_list": { "bits": 4, "lst": entries } });
+    let token = signer.signer().jwt("statuslist+jwt", &claims).unwrap();
+    assert_eq!(List::read(token.as_bytes(), 9).unwrap().expires_s(), Some(0));
+}
+
+#[test]
 fn damaged_and_oversized_lists_are_refused() {
     let signer = Party::root("root").leaf("lists");
     let token = signer.status_list(&[0; 2_000]);
