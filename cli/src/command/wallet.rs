@@ -56,6 +56,8 @@ enum WalletCommand {
     Renew {
         /// Renew this credential now, even if it is not due.
         name: Option<String>,
+        #[command(flatten)]
+        edge: renew::EdgeArgs,
     },
     /// Show the log of presentations: when, to whom, and which claims.
     Transactions,
@@ -143,7 +145,9 @@ pub(crate) async fn run(args: WalletArgs, output: &Output) -> Result<(), Failure
         WalletCommand::Info(args) => info::run(&profile, &args, output).await,
         WalletCommand::Receive(args) => receive::run(&profile, &args, output).await,
         WalletCommand::Present(args) => present::run(&profile, &args, output).await,
-        WalletCommand::Renew { name } => renew::run(&profile, name.as_deref(), output).await,
+        WalletCommand::Renew { name, edge } => {
+            renew::run(&profile, name.as_deref(), &edge, output).await
+        }
         WalletCommand::Transactions => transactions::run(&*profile.open_to_read()?, output),
         WalletCommand::Put(args) => profile.change(records::put, &args, output),
         WalletCommand::Get(args) => records::get(&profile, &args, output),

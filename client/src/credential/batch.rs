@@ -35,6 +35,9 @@ pub(crate) struct Batch {
     pub(crate) is_device_bound: bool,
     pub(crate) content: Content,
     pub(crate) access: Access,
+    /// Ids of the last batches that the user has replaced with a new issuance. Another device may still renew them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) replaces: Vec<String>,
 }
 
 /// The issuer's answers so far.
@@ -45,6 +48,9 @@ pub(crate) struct Content {
     /// `None` until the first copies have arrived.
     pub(crate) issue: Option<Issue>,
     pub(crate) deferred: Option<Deferred>,
+    /// Set while the issuer owes copies: the devices that had the wallet when it asked for them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) owed_to: Option<Holders>,
     /// The issuer's final refusal of further copies.
     pub(crate) refusal: Option<String>,
 }
@@ -84,6 +90,9 @@ pub(crate) struct Access {
     pub(crate) grant: Grant,
     /// The device that took the offer.
     pub(crate) receiver: String,
+    /// Names of the records with these tokens, if there are several.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) records: Vec<String>,
     /// Whether the issuer has refused the access token.
     pub(crate) needs_refresh: bool,
     pub(crate) lease: Option<Lease>,
@@ -124,6 +133,7 @@ impl Batch {
         offered: &Offered,
         is_device_bound: bool,
         access: Access,
+        holders: Holders,
     ) -> Self {
         Self {
             holdfast_batch: VERSION,
@@ -132,8 +142,9 @@ impl Batch {
             format: offered.format.kind().to_owned(),
             credential_type: offered.credential_type.clone(),
             is_device_bound,
-            content: Content::default(),
+            content: Content { owed_to: Some(holders), ..Content::default() },
             access,
+            replaces: Vec::new(),
         }
     }
 
@@ -159,6 +170,11 @@ impl Batch {
             self.content = other.content.clone();
         }
         has_access || has_content
+    }
+
+    /// Whether `other` is a version of this batch, or of one that it replaces.
+    pub(crate) fn covers(&self, other: &Self) -> bool {
+        other.id == self.id || self.replaces.contains(&other.id)
     }
 
     /// The record of a device-bound batch only tells other devices where to ask. It never changes.
@@ -233,26 +249,32 @@ impl Batch {
                 .min()
                 .map(Moment::unix_s),
             policy,
-            holders,
+            holders: self.content.owed_to.take().unwrap_or(holders),
             changed_claims: Vec::from_iter(changed_claims),
             lists: items.iter().filter_map(list).collect(),
             status: Readings::new(),
             copies,
         };
         let version = self.content.version.saturating_add(1);
-        self.content = Content { version, issue: Some(issue), deferred: None, refusal: None };
+        self.content = Content { version, issue: Some(issue), ..Content::default() };
     }
 
-    /// Notes an answer without copies. The present ones stay.
-    pub(crate) fn set_answer(&mut self, deferred: Option<Deferred>, refusal: Option<String>) {
+    /// Notes that further copies will come. The present ones stay.
+    pub(crate) fn defer(&mut self, deferred: Deferred, holders: Holders) {
         self.content.version = self.content.version.saturating_add(1);
-        (self.content.deferred, self.content.refusal) = (deferred, refusal);
+        self.content.owed_to.get_or_insert(holders);
+        (self.content.deferred, self.content.refusal) = (Some(deferred), None);
+    }
+
+    /// Notes that no further copies will come. The present ones stay.
+    pub(crate) fn refuse(&mut self, reason: String) {
+        let (version, issue) = (self.content.version.saturating_add(1), self.content.issue.take());
+        self.content = Content { version, issue, refusal: Some(reason), ..Content::default() };
     }
 
     /// Whether the issuer still owes copies.
     pub(crate) fn is_waiting(&self) -> bool {
-        self.content.refusal.is_none()
-            && (self.content.deferred.is_some() || self.content.issue.is_none())
+        self.content.owed_to.is_some()
     }
 }
 
@@ -280,6 +302,7 @@ impl Access {
             version: (0, 0),
             grant,
             receiver,
+            records: Vec::new(),
             needs_refresh: false,
             lease: None,
             ended: None,

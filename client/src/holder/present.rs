@@ -68,7 +68,7 @@ impl Holder {
     /// Fetches and checks a request, and chooses the credentials and claims for it. Sends nothing about the user.
     ///
     /// Reads the status lists of the credentials in question, unless this device has done so within their `ttl`. Fails
-    /// with [`HolderError::NoCredential`] if none fits, or those that do are expired, suspended or revoked.
+    /// with [`HolderError::NoCredential`] if none fits, or those that do are expired, withdrawn or outdated.
     pub async fn request(&self, link: &str) -> Result<Presentation> {
         self.request_with(link, &[]).await
     }

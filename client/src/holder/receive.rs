@@ -1,13 +1,20 @@
 //! Takes an offer, and stores each of its credentials as one record.
 
+use std::time::Duration;
+
 use credentials::claim::one_line;
 use sync::record::Record;
 
 use super::handle::{Holder, Result, detached};
 use crate::credential::batch::{self, Batch, Holders};
-use crate::credential::filing::{FIELD_FORMAT, FIELD_TYPE, REISSUE};
+use crate::credential::filing::{FIELD_FORMAT, FIELD_TYPE, REISSUE, with_remark};
 use crate::openid::{Authorization, Grant, HolderError, Issued, Metadata, Offer, Offered};
-use crate::{Class, ClientError, Refusal, Usage, Wallet, clock};
+use crate::runtime::timeout;
+use crate::{Class, Usage, Wallet, clock};
+
+/// The code of a login soon expires, so the wallet waits no longer for the cluster.
+const PULL_TIMEOUT: Duration = Duration::from_secs(5);
+const REPLACED_MAX: usize = 8;
 
 /// How a credential is received.
 #[derive(Clone, Debug)]
@@ -106,6 +113,10 @@ impl Holder {
     ) -> Result<Vec<Received>> {
         check_name(options)?;
         // An offer works once, so the wallet must be usable before.
+        let is_online = match timeout(PULL_TIMEOUT, self.wallet.pull()).await {
+            Some(Err(error)) if error.class() != Class::Unavailable => return Err(error.into()),
+            pulled => pulled.is_some_and(|pulled| pulled.is_ok()),
+        };
         let holders = Holders::of(&self.survey().await?.membership);
         let grant = match access {
             Access::PreAuthorized { transaction_code } => {
@@ -116,7 +127,10 @@ impl Holder {
             }
         };
         let (holder, offer, options) = (self.clone(), offer.clone(), options.clone());
-        detached(async move { holder.receive_all(&offer, grant, holders, &options).await }).await
+        detached(
+            async move { holder.receive_all(&offer, grant, holders, &options, is_online).await },
+        )
+        .await
     }
 
     async fn receive_all(
@@ -125,13 +139,20 @@ impl Holder {
         grant: Grant,
         holders: Holders,
         options: &ReceiveOptions,
+        is_online: bool,
     ) -> Result<Vec<Received>> {
         let access = batch::Access::new(grant, self.wallet.device().to_string());
+        let replaceable = if options.name.is_some() { offer.credentials.len() } else { 0 };
         let (mut received, mut refusal) = (Vec::new(), None);
         for offered in &offer.credentials {
             let is_bound = options.device_keys || offered.needs_attested_keys;
-            let mut batch =
-                Batch::new(offer.source(&offered.id), offered, is_bound, access.clone());
+            let mut batch = Batch::new(
+                offer.source(&offered.id),
+                offered,
+                is_bound,
+                access.clone(),
+                holders.clone(),
+            );
             // After an outage, the tokens let an update ask again.
             let error = self.obtain(offer.metadata(), &mut batch, &holders).await.err();
             let error = error.filter(|error| !matches!(error, HolderError::Unreachable { .. }));
@@ -141,9 +162,7 @@ impl Holder {
             );
             let mut name = options.name.clone().unwrap_or_else(|| default_name(offered));
             if error.is_none() {
-                name = self
-                    .locally(|wallet| file(wallet, &name, &mut batch, options.name.is_some()))
-                    .await?;
+                name = self.locally(|wallet| file(wallet, &name, &mut batch, replaceable)).await?;
             }
             received.push(Received {
                 name,
@@ -163,13 +182,12 @@ impl Holder {
         if let Some(refusal) = refusal.filter(|_| stored.is_empty()) {
             return Err(refusal);
         }
-        let pushed = self.push(stored.iter().map(|received| received.name.clone()).collect()).await;
-        if let Err(error) = &pushed
-            && error.class() != Class::Unavailable
-        {
-            tracing::warn!(%error, "a received credential is only on this device");
+        let names = Vec::from_iter(stored.iter().map(|received| received.name.clone()));
+        if names.len() > 1 {
+            self.locally(|wallet| name_records(wallet, &access.id, &names)).await?;
         }
-        stored.into_iter().for_each(|received| received.is_pushed = pushed.is_ok());
+        let is_pushed = is_online && self.push(names).await.is_ok();
+        stored.into_iter().for_each(|received| received.is_pushed = is_pushed);
         Ok(received)
     }
 
@@ -201,7 +219,7 @@ impl Holder {
             Issued::Copies(copies) => {
                 batch.set_copies(copies, policy, holders.clone(), clock::now_s())
             }
-            Issued::Deferred(deferred) => batch.set_answer(Some(deferred), None),
+            Issued::Deferred(deferred) => batch.defer(deferred, holders.clone()),
         }
         Ok(())
     }
@@ -233,35 +251,47 @@ fn default_name(offered: &Offered) -> String {
     one_line(name).replace('/', "-").chars().take(100).collect()
 }
 
-/// Stores a new batch, and returns the name of its record.
-fn file(wallet: &mut Wallet, name: &str, batch: &mut Batch, replaces: bool) -> Result<String> {
+/// Tells the batches of one offer of each other.
+fn name_records(wallet: &mut Wallet, access_id: &str, names: &[String]) -> Result<()> {
+    for mut held in
+        wallet.survey()?.held.into_iter().filter(|held| held.batch.access.id == access_id)
+    {
+        held.batch.access.records = names.to_vec();
+        wallet.store_batch(&held.name, &held.batch)?;
+    }
+    Ok(())
+}
+
+/// Stores a new batch, and returns the name of its record. It can replace one of the first `replaceable` records of the
+/// series `name`, `name (2)`, …
+fn file(wallet: &mut Wallet, name: &str, batch: &mut Batch, replaceable: usize) -> Result<String> {
     let has = |record: &Record, field, value: &str| {
         record.fields.get(field).is_some_and(|found| *found == one_line(value))
     };
-    let present = match wallet.get(name) {
-        Err(ClientError::Refused(Refusal::NoSuchRecord(_))) => None,
-        record => Some(record?),
-    };
-    let replaced = present.filter(|record| {
-        replaces
-            && record.kind == batch::KIND
+    let series = (2..).map(|number: u32| with_remark(name, &number.to_string()));
+    let series = [name.to_owned()].into_iter().chain(series).take(replaceable);
+    let replaced = series.filter_map(|name| wallet.get(&name).ok()).find(|record| {
+        record.kind == batch::KIND
             && has(record, FIELD_TYPE, &batch.credential_type)
             && has(record, FIELD_FORMAT, &batch.format)
+            // Two credentials of one offer can have the same type and format.
+            && Batch::source_of(record).is_none_or(|source| replaceable == 1 || source == batch.source)
     });
     let Some(replaced) = replaced else {
         return Ok(wallet.credentials_mut().add(batch.filing(name))?.name);
     };
     // The user's choice of device keys stays, and so do the old copies until new ones arrive.
     batch.is_device_bound |= replaced.policy == REISSUE;
-    if batch.content.issue.is_none() {
-        batch.content.issue =
-            wallet.survey()?.find(name).and_then(|old| old.batch.content.issue.clone());
-    }
-    let mut filing = batch.filing(name);
     // Other devices can still use a portable credential.
-    if filing.record.policy != replaced.policy {
-        return Ok(wallet.credentials_mut().add(filing)?.name);
+    if batch.is_device_bound && replaced.policy != REISSUE {
+        return Ok(wallet.credentials_mut().add(batch.filing(name))?.name);
     }
+    if let Some(old) = wallet.survey()?.find(&replaced.name).map(|old| &old.batch) {
+        batch.content.issue = batch.content.issue.take().or(old.content.issue.clone());
+        batch.replaces =
+            [&old.id].into_iter().chain(&old.replaces).take(REPLACED_MAX).cloned().collect();
+    }
+    let mut filing = batch.filing(&replaced.name);
     for (field, value) in
         replaced.fields.into_iter().filter(|(field, _)| !field.starts_with("valid_"))
     {

@@ -12,7 +12,7 @@ use credentials::status::Status;
 use super::handle::{Holder, Result, Update, detached};
 use super::receive::not_received;
 use crate::credential::batch::{Access, Batch, Holders, Lease, new_id};
-use crate::openid::{HolderError, Metadata};
+use crate::openid::{HolderError, Metadata, is_in_doubt};
 use crate::runtime::Instant;
 use crate::wallet::{Held, Survey};
 use crate::{TransactionError, Wallet, clock};
@@ -47,11 +47,13 @@ impl Holder {
             });
         };
         if survey.is_renewable(held) && !survey.renews_here(held) {
-            return Err(HolderError::Usage(format!(
-                "the issuer renews {name:?} only on the device that received it"
-            )));
+            return Err(only_elsewhere(held));
         }
         let mut updates = self.renew_all(vec![held.clone()]).await?;
+        // The renewal has pulled, and may have changed the records that this device stores.
+        if let Some(held) = self.survey().await?.find(name).filter(|held| !held.has_all_records) {
+            return Err(only_elsewhere(held));
+        }
         updates.pop().ok_or_else(|| {
             HolderError::NoCredential(format!("another device has deleted or replaced {name:?}"))
         })
@@ -64,7 +66,8 @@ impl Holder {
             let is_busy = Box::pin(holder.attempt(&wanted)).await?;
             let survey = holder.survey().await?;
             let report = |before: &Held| {
-                let held = survey.held.iter().find(|held| held.batch.id == before.batch.id)?;
+                let same = survey.held.iter().filter(|held| held.batch.covers(&before.batch));
+                let held = same.max_by_key(|held| held.name == before.name)?;
                 let (name, issue_id) = (held.name.clone(), |held: &Held| {
                     Some(held.batch.content.issue.as_ref()?.id.clone())
                 });
@@ -114,7 +117,7 @@ impl Holder {
             false => self.use_lease(&metadata, &mut access, &mut batches).await,
         };
         let may_be_spent = access.lease.as_ref().is_some_and(|lease| lease.may_spend);
-        if is_late || may_be_spent && matches!(result, Err(HolderError::Unreachable { .. })) {
+        if is_late || may_be_spent && result.as_ref().is_err_and(is_in_doubt) {
             // The lease stays, so that only this device sends that token again.
             self.abandon(access_id, &lease).await?;
             return result.map(|()| false);
@@ -224,7 +227,7 @@ impl Holder {
                     (access.needs_refresh, failure) = (true, Some(error))
                 }
                 Err(error @ HolderError::Refused { .. }) if is_last_try => {
-                    batch.set_answer(None, Some(error.to_string()))
+                    batch.refuse(error.to_string())
                 }
                 Err(error) => failure = Some(error),
             }
@@ -291,16 +294,21 @@ impl Holder {
             }
             Ok(value)
         };
-        let mut shared = self.survey().await?.held;
-        shared.retain(|held| held.is_shared && held.batch.access.id == access_id);
-        let value = if shared.is_empty() {
-            self.locally(|wallet| step(wallet, false)).await?
-        } else {
-            shared.retain(|held| held.is_changed);
-            if !shared.is_empty() {
-                self.push(shared.into_iter().map(|held| held.name).collect()).await?;
-            }
-            self.transact(|wallet| step(wallet, true)).await?
+        let group = async || {
+            let held = self.survey().await?.held.into_iter();
+            Result::Ok(Vec::from_iter(held.filter(|held| held.batch.access.id == access_id)))
+        };
+        // That includes the deletion of a record that has become device-only, which takes the token from the others.
+        let is_unsent =
+            |held: &Held| !held.batch.is_device_bound && (held.is_changed || !held.is_shared);
+        let unsent =
+            Vec::from_iter(group().await?.into_iter().filter(is_unsent).map(|held| held.name));
+        if !unsent.is_empty() {
+            self.push(unsent).await?;
+        }
+        let value = match group().await?.iter().any(|held| held.is_shared) {
+            true => self.transact(|wallet| step(wallet, true)).await?,
+            false => self.locally(|wallet| step(wallet, false)).await?,
         };
         self.locally(|wallet| Ok(wallet.settle_renewals()?)).await?;
         Ok(value)
@@ -327,6 +335,15 @@ impl Holder {
             }
         }
     }
+}
+
+fn only_elsewhere(Held { name, has_all_records, .. }: &Held) -> HolderError {
+    HolderError::Usage(match has_all_records {
+        true => format!("the issuer renews {name:?} only on the device that received it"),
+        false => format!(
+            "{name:?} shares its token with a record that this device does not store: renew it on another"
+        ),
+    })
 }
 
 /// Whether another attempt has the lease, and this device has not waited long enough for it.

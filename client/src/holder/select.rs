@@ -31,6 +31,8 @@ pub struct Disclosure {
     pub claims: Vec<(String, String)>,
     /// Whether a verifier may have seen this copy before.
     pub copy: CopyUse,
+    /// Why the credential's status is unknown or uncertain. The verifier may then refuse it.
+    pub status_note: Option<String>,
     /// Names of other records that would do.
     pub alternatives: Vec<String>,
 }
@@ -158,9 +160,12 @@ impl Chooser<'_> {
         else {
             return Ok(Err("is bound to another device".into()));
         };
-        let status = self.wallet.credentials().status(record)?.map(|check| check.status);
+        let check = self.wallet.credentials().status(record)?;
+        let status = check.as_ref().map(|check| check.status);
         if let Some(status @ (Status::Expired | Status::Revoked | Status::Suspended)) = status {
             return Ok(Err(format!("is {status}")));
+        } else if check.as_ref().is_some_and(|check| check.is_outdated) {
+            return Ok(Err("was changed by its issuer, and needs a renewal".into()));
         } else if details
             .valid_from
             .is_some_and(|from| from.unix_s() > self.survey.now_s as i64 + 60)
@@ -199,6 +204,7 @@ impl Chooser<'_> {
             issuer: record.fields.get(FIELD_ISSUER).cloned().unwrap_or_default(),
             claims: selection.claims().to_vec(),
             copy: copy_use,
+            status_note: check.and_then(|check| check.note),
             alternatives: Vec::new(),
         };
         Ok(Ok(Choice { query_id: query.id().to_owned(), disclosure, selection, key, copy }))

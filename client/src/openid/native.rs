@@ -9,7 +9,7 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use futures::future::{BoxFuture, Either, select};
-use http::header::{CONTENT_LENGTH, HOST};
+use http::header::{CONTENT_LENGTH, HOST, USER_AGENT};
 use http::{Method, Request, Response};
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use hyper::client::conn::http1;
@@ -52,6 +52,8 @@ async fn send(mut request: Request<Bytes>, limit: usize) -> Answer {
     let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
     *request.uri_mut() = format!("{}{query}", uri.path()).parse()?;
     request.headers_mut().insert(HOST, authority.as_str().parse()?);
+    // Web firewalls refuse requests without one. It names neither product nor version.
+    request.headers_mut().insert(USER_AGENT, "wallet".parse()?);
     if request.method() == Method::POST {
         let length = request.body().len();
         request.headers_mut().insert(CONTENT_LENGTH, length.into());

@@ -8,7 +8,7 @@ use std::ops::Deref;
 
 use credentials::status::{Status, TrustAnchors};
 use serde::{Deserialize, Serialize};
-use sync::record::{Conflict, Record};
+use sync::record::Record;
 
 use super::handles::Credentials;
 use super::survey::{Held, Survey};
@@ -70,20 +70,31 @@ impl Wallet {
             let entries = presentations::entries(&record);
             unsent_log.extend((changed && !entries.is_empty()).then(|| record.name.clone()));
             log.extend(entries);
-            let Some(batch) = self.stored_batch(&record)? else { continue };
+            let Some(mut batch) = self.stored_batch(&record)? else { continue };
             let is_it = |at_head: Record| {
                 Batch::read(&at_head.body).is_some_and(|sent| sent.id == batch.id)
             };
             let is_new = changed
                 && !self.local.at_head(&id)?.and_then(|at_head| at_head.record).is_some_and(is_it);
-            let aside = record.conflicts.iter().filter_map(Conflict::record);
-            versions
-                .extend(aside.filter_map(|value| Batch::read(&value.body)).chain([batch.clone()]));
+            let mut is_behind = false;
+            for aside in record.conflicts.iter().filter_map(|it| Batch::read(&it.record()?.body)) {
+                if aside.replaces.contains(&batch.id) {
+                    batch = aside.clone();
+                }
+                is_behind |= batch.covers(&aside);
+                versions.push(aside);
+            }
+            versions.push(batch.clone());
             held.push(Held {
                 is_shared: !batch.is_device_bound && !is_private(&record),
                 is_changed: changed,
                 is_new,
-                is_behind: false,
+                is_behind,
+                has_all_records: !batch
+                    .access
+                    .records
+                    .iter()
+                    .any(|name| self.is_elsewhere(name).unwrap_or(true)),
                 readings: Readings::new(),
                 name: record.name,
                 batch,
@@ -133,9 +144,17 @@ impl Wallet {
         record.body = new.body;
         // The batch has absorbed its other versions.
         let is_version =
-            |value: Record| Batch::read(&value.body).is_some_and(|other| other.id == batch.id);
+            |value: Record| Batch::read(&value.body).is_some_and(|other| batch.covers(&other));
         record.conflicts.retain(|conflict| !conflict.record().is_some_and(is_version));
         self.replace_record(Some(present), record)
+    }
+
+    /// Resolves the conflicts between versions of a batch, so that the user cannot drop the one that counts.
+    pub(super) fn settle_batch(&mut self, name: &str) -> Result<()> {
+        match self.survey()?.find(name).filter(|held| held.is_behind) {
+            Some(held) => self.store_batch(&held.name, &held.batch),
+            None => Ok(()),
+        }
     }
 
     pub(crate) fn renewals(&self) -> Result<Renewals> {

@@ -128,6 +128,10 @@ impl Wallet {
     /// conflicting value, counted from 1. Drops all others. Fails with [`Refusal::NoSuchRecord`] or
     /// [`Refusal::NoSuchConflict`].
     pub fn settle(&mut self, name: &str, take: Option<usize>) -> Result<()> {
+        #[cfg(feature = "credentials")]
+        if take.is_none() {
+            self.settle_batch(name)?;
+        }
         let found = self.search(name)?;
         let Some(RecordInfo { id, version, record: Some(present), .. }) = found else {
             return Err(Refusal::NoSuchRecord(name.to_owned()).into());

@@ -36,6 +36,8 @@ pub(crate) struct Held {
     pub(crate) is_new: bool,
     /// Whether the record lacks a part of `batch`.
     pub(crate) is_behind: bool,
+    /// Whether this device stores every record with the batch's tokens. Otherwise a refresh would leave a spent one there.
+    pub(crate) has_all_records: bool,
     /// This device's own readings of the status lists.
     pub(crate) readings: Readings,
 }
@@ -213,15 +215,13 @@ impl Survey {
     pub(crate) fn due(&self, held: &Held) -> Option<Due> {
         let is_time = self.due_s(held).is_some_and(|due_s| due_s <= self.now_s);
         let content = &held.batch.content;
-        let Some(issue) = &content.issue else {
+        let Some(issue) = content.issue.as_ref().filter(|_| !held.batch.is_waiting()) else {
             return (content.deferred.is_none() || is_time).then_some(Due::Waiting);
         };
         let check = held.listed_status().unwrap_or(Check::new(Status::Valid));
         let left_s =
             issue.valid_until_s.map_or(0, |until_s| until_s.saturating_sub_unsigned(self.now_s));
-        if content.deferred.is_some() {
-            is_time.then_some(Due::Waiting)
-        } else if self.is_exposed(held) {
+        if self.is_exposed(held) {
             Some(Due::DeviceLost)
         } else if check.status == Status::Revoked {
             Some(Due::Revoked)
@@ -241,7 +241,7 @@ impl Survey {
         let has_revoked = |issue| {
             self.devices(held, issue).iter().any(|(_, is_active)| *is_active == Some(false))
         };
-        held.is_shared && held.batch.content.issue.as_ref().is_some_and(has_revoked)
+        held.batch.content.issue.as_ref().is_some_and(has_revoked)
     }
 
     /// Whether some device of the wallet can get further copies without the user.
@@ -258,7 +258,9 @@ impl Survey {
     /// Whether this device can. An issuer that knows the app by a wallet attestation takes the token only from there.
     pub(crate) fn renews_here(&self, held: &Held) -> bool {
         let access = &held.batch.access;
-        self.is_renewable(held) && (access.receiver == self.device || !access.grant.is_attested())
+        self.is_renewable(held)
+            && held.has_all_records
+            && (access.receiver == self.device || !access.grant.is_attested())
     }
 
     /// Why only a login brings new copies, if the credential needs them or has lost its refresh token.

@@ -93,8 +93,15 @@ impl Link {
     pub fn post_form(&mut self, rng: &mut dyn CryptoRng) -> Option<String> {
         self.request_uri().filter(|_| self.parameters["request_uri_method"] == "post")?;
         let nonce = self.wallet_nonce.insert(jws::encode(rng.random::<[u8; 16]>()));
-        let metadata =
-            json!({ "vp_formats_supported": formats(), "client_id_prefixes_supported": PREFIXES });
+        let metadata = json!({
+            "vp_formats_supported": formats(),
+            "client_id_prefixes_supported": PREFIXES,
+            "response_types_supported": ["vp_token"],
+            "response_modes_supported": ["direct_post", "direct_post.jwt"],
+            "request_object_signing_alg_values_supported": ["ES256", "ES384", "EdDSA"],
+            "authorization_encryption_alg_values_supported": ["ECDH-ES"],
+            "authorization_encryption_enc_values_supported": ["A128GCM", "A256GCM"],
+        });
         Some(wire::write_form(&json!({ "wallet_metadata": metadata, "wallet_nonce": nonce })))
     }
 

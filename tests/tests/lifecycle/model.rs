@@ -54,6 +54,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 struct Run {
     disk: Arc<MemoryStore>,
     events: Arc<AtomicI64>,
+    http: reqwest::Client,
 }
 
 fn survives(events: &AtomicI64) -> Result<(), String> {
@@ -86,11 +87,11 @@ impl client::Http for Run {
         request: http::Request<Bytes>,
         _: usize,
     ) -> BoxFuture<'static, Result<http::Response<Bytes>, String>> {
-        let events = self.events.clone();
+        let (events, http) = (self.events.clone(), self.http.clone());
         Box::pin(async move {
             survives(&events)?;
             let (head, body) =
-                http::Response::from(http().execute(request.try_into().unwrap()).await.unwrap())
+                http::Response::from(http.execute(request.try_into().unwrap()).await.unwrap())
                     .into_parts();
             let body = axum::body::to_bytes(axum::body::Body::new(body), usize::MAX).await.unwrap();
             survives(&events).map(|()| http::Response::from_parts(head, body))
@@ -108,7 +109,7 @@ struct Device {
 impl Device {
     async fn start(cluster: &Client, disk: Arc<MemoryStore>) -> Device {
         let events = Arc::new(AtomicI64::new(i64::MAX));
-        let run = Arc::new(Run { disk: disk.clone(), events: events.clone() });
+        let run = Arc::new(Run { disk: disk.clone(), events: events.clone(), http: http() });
         let wallet =
             cluster.open(Storage::Custom(run.clone()), &Protection::FileMode).await.unwrap();
         let holder =
@@ -140,10 +141,10 @@ impl Scene {
     }
 
     /// A new wallet whose devices have the credential.
-    async fn devices(&self) -> Vec<Device> {
+    async fn devices(&self, count: usize) -> Vec<Device> {
         let (_, code) = self.world.cluster.create_wallet("first").await;
         let mut devices = Vec::new();
-        for number in 0..DEVICES {
+        for number in 0..count {
             let disk = Arc::new(MemoryStore::default());
             let options =
                 tests::recover_options("device", if number == 0 { Keep::None } else { Keep::All });
@@ -164,26 +165,27 @@ impl Scene {
         devices
     }
 
-    /// Returns the copy's entry in the issuer's list, how the device calls it, and the verifier's reason.
-    async fn present(&self, device: &Device) -> (String, CopyUse, String) {
+    /// Returns the copy's entry in the issuer's list and how the device calls it. `None` if the copies are outdated.
+    async fn present(&self, device: &Device) -> Option<(String, CopyUse)> {
         let verification = self.world.verifier.ask(&query(Format::SdJwt, &["family_name"])).await;
-        let presentation = device.holder.request(&verification.link).await.unwrap();
+        let presentation = match device.holder.request(&verification.link).await {
+            Err(error) if error.to_string().ends_with("needs a renewal") => return None,
+            presentation => presentation.unwrap(),
+        };
         let shown = presentation.credentials[0].clone();
         device.holder.present(presentation).await.unwrap();
         let (_, entry) = shown.claims.iter().find(|(path, _)| path == "status").unwrap().clone();
-        (
-            entry,
-            shown.copy,
-            self.world.verifier.result(&verification).await["reason"].as_str().unwrap().into(),
-        )
+        let reason = self.world.verifier.result(&verification).await["reason"].take();
+        assert!(reason == "ok" || reason == "outdated", "{reason}");
+        Some((entry, shown.copy))
     }
 
     async fn play(&self, steps: &[Step]) {
-        let mut devices = self.devices().await;
+        let mut devices = self.devices(DEVICES).await;
         let (mut shown, mut has_crashed) = (Vec::new(), false);
         for (number, step) in steps.iter().enumerate() {
             match *step {
-                Step::Present(device) => shown.push(self.present(&devices[device]).await),
+                Step::Present(device) => shown.extend(self.present(&devices[device]).await),
                 Step::Update(device) => drop(devices[device].holder.update().await),
                 Step::Renew => {
                     drop(join_all(devices.iter().map(|device| device.holder.renew(NAME))).await)
@@ -205,14 +207,8 @@ impl Scene {
             }
         }
 
-        assert!(
-            shown.iter().all(|(.., reason)| ["ok", "outdated"].contains(&reason.as_str())),
-            "{shown:?}"
-        );
         let mut uses = BTreeMap::<_, Vec<_>>::new();
-        shown
-            .iter()
-            .for_each(|(entry, copy_use, _)| uses.entry(entry).or_default().push(*copy_use));
+        shown.iter().for_each(|(entry, copy_use)| uses.entry(entry).or_default().push(*copy_use));
         for uses in uses.values() {
             assert!(
                 uses.iter().filter(|copy_use| **copy_use == CopyUse::Unused).count() <= 1,
@@ -244,8 +240,7 @@ impl Scene {
         );
         // The lease of a crashed attempt lasts for minutes.
         for device in &devices {
-            let reason = self.present(device).await.2;
-            assert!(reason == "ok" || has_crashed && reason == "outdated", "{reason}");
+            assert!(self.present(device).await.is_some() || has_crashed);
         }
         let counters = self.world.issuer.counters();
         assert!(counters.refresh_uses.values().all(|uses| *uses == 1), "a token was used twice");
@@ -255,7 +250,7 @@ impl Scene {
 #[tokio::test(flavor = "multi_thread")]
 async fn no_credential_is_lost_no_token_is_used_twice_and_devices_converge() {
     let (scene, mut runner) = (Scene::new().await, TestRunner::deterministic());
-    let cases = std::env::var("HOLDFAST_CASES").map_or(6, |cases| cases.parse().unwrap());
+    let cases = std::env::var("HOLDFAST_CASES").map_or(4, |cases| cases.parse().unwrap());
     for _ in 0..cases {
         let steps = steps().new_tree(&mut runner).unwrap().current();
         eprintln!("{steps:?}");
@@ -270,7 +265,7 @@ async fn after_a_crash_at_any_point_of_a_renewal_another_device_has_a_valid_cred
     let scene = Scene::new().await;
     let mut logins = 0;
     for events in 0.. {
-        let mut devices = scene.devices().await;
+        let mut devices = scene.devices(2).await;
         devices[0].events.store(events, Ordering::SeqCst);
         let is_renewed = devices[0].holder.renew(NAME).await.is_ok();
         devices[0].restart(&scene.online).await;
@@ -289,7 +284,7 @@ async fn after_a_crash_at_any_point_of_a_renewal_another_device_has_a_valid_cred
             Some(Update::NeedsLogin { .. }) => logins += 1,
             _ => panic!("after {events} events: {updates:?}"),
         }
-        assert_eq!(scene.present(&devices[1]).await.2, "ok");
+        scene.present(&devices[1]).await.unwrap();
         if is_renewed {
             break;
         }

@@ -15,6 +15,8 @@ use tests::{ClusterPlan, PATIENCE};
 
 use crate::support::{ERIKA, World, query};
 
+mod policies;
+
 struct Device {
     wallet: SharedWallet,
     holder: Holder,
@@ -36,14 +38,17 @@ impl Device {
     async fn with(world: &World, offer: OfferOptions) -> (Device, RecoveryCode) {
         let (wallet, code) = world.cluster.create_wallet("phone").await;
         let device = Device::new(world, wallet);
-        let offer = device.holder.offer(&world.issuer.offer(offer)).await.unwrap();
+        device.receive(world, offer).await;
+        (device, code)
+    }
+
+    async fn receive(&self, world: &World, offer: OfferOptions) {
+        let offer = self.holder.offer(&world.issuer.offer(offer)).await.unwrap();
         let options = ReceiveOptions { name: Some("pid".into()), ..ReceiveOptions::default() };
-        device
-            .holder
+        self.holder
             .receive(&offer, Access::PreAuthorized { transaction_code: None }, &options)
             .await
             .unwrap();
-        (device, code)
     }
 
     async fn add(world: &World, code: &RecoveryCode) -> Device {

@@ -18,7 +18,7 @@ pub(super) struct ExportArgs {
     /// The new file.
     #[arg(required_unless_present = "stop")]
     file: Option<PathBuf>,
-    /// Write a Migration Object of the European wallet framework. It has credentials only.
+    /// Write a Migration Object of the European wallet framework. It has credentials and the transaction log.
     #[arg(long)]
     migration_object: bool,
     /// Replace the Migration Object whenever the credentials change, with the same password.
@@ -97,6 +97,9 @@ pub(super) fn import(
         ),
         &json!({ "restored": restored, "reissue": reissue, "skipped": skipped }),
     );
+    if super::batches::has_any(wallet)? {
+        output.warning("stop using the exported wallet: if both wallets renew a received credential, its issuer ends the renewals");
+    }
     incomplete("these items are not imported", skipped)
 }
 

@@ -7,6 +7,7 @@ use super::{
     files::{argument_or_input, read_anchors},
     list::{all_names, quote_invisible},
     migration,
+    renew::EdgeArgs,
 };
 use crate::{
     escape::{escape_hidden, unescape_marks},
@@ -14,7 +15,7 @@ use crate::{
     output::Output,
     passphrase,
 };
-use client::{CopyUse, Disclosure, HolderOptions, Presentation};
+use client::{CopyUse, Disclosure, HolderError, Presentation};
 use serde_json::{Value, json};
 use std::{
     io::{self, IsTerminal},
@@ -44,6 +45,8 @@ pub(super) struct PresentArgs {
     /// Certificates of the verifiers' authorities, in PEM. They replace those that this device has kept.
     #[arg(long, value_name = "FILE")]
     verifier_anchors: Option<PathBuf>,
+    #[command(flatten)]
+    edge: EdgeArgs,
 }
 
 pub(super) async fn run(
@@ -59,7 +62,7 @@ pub(super) async fn run(
     let stored_names = args.preferred.iter().map(|name| wallet.get(name).map(|record| record.name));
     let preferred = stored_names.collect::<Result<Vec<_>, _>>()?;
     let wallet = wallet.into_shared();
-    let holder = wallet.holder(HolderOptions::default())?;
+    let holder = wallet.holder(args.edge.options())?;
     let presentation = holder.request_with(&request, &preferred);
     let presentation = output.waiting("the verifier", presentation).await?;
     let summary = as_text(&presentation);
@@ -80,7 +83,12 @@ pub(super) async fn run(
     }
     let sent = output.waiting("the verifier", holder.present(presentation)).await;
     migration::update_shared(&wallet, output);
-    let redirect_uri = sent?;
+    let redirect_uri = sent.map_err(|error| match error {
+        HolderError::Unreachable { .. } => {
+            Failure::from(error).context("the verifier may have the claims")
+        }
+        error => error.into(),
+    })?;
     let next = redirect_uri.as_ref().map(|uri| format!("; continue at {}", quote_invisible(uri)));
     output.result(
         format!("sent{}", next.unwrap_or_default()),
@@ -135,6 +143,9 @@ fn as_text(Presentation { verifier, credentials, .. }: &Presentation) -> String 
         if let (_, Some(warning)) = copy_use(one) {
             text += &format!("\n  warning: {warning}");
         }
+        if let Some(note) = &one.status_note {
+            text += &format!("\n  warning: its status is uncertain: {}", escape_hidden(note));
+        }
         if !one.alternatives.is_empty() {
             text += &format!("\n  --use chooses another: {}", all_names(&one.alternatives));
         }
@@ -148,6 +159,7 @@ fn as_json(Presentation { verifier, credentials, .. }: &Presentation) -> Value {
         json!({
             "name": one.name, "type": one.credential_type, "issuer": one.issuer,
             "claims": Vec::from_iter(claims), "copy": copy_use(one).0, "alternatives": one.alternatives,
+            "status_note": one.status_note,
         })
     };
     json!({

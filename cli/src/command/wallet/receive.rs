@@ -166,7 +166,9 @@ fn show(received: &[Received], output: &Output) {
     }
     for one in received.iter().filter(|one| one.error.is_none()) {
         let state = match (one.is_deferred, one.copies) {
-            (true, _) => "deferred by the issuer; `renew` or `watch` collects it".to_owned(),
+            (true, _) => {
+                "not delivered by the issuer yet; `renew` or `watch` collects it".to_owned()
+            }
             (false, 1) => "received".to_owned(),
             (false, copies) => format!("received, {copies} copies"),
         };

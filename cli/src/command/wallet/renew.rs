@@ -10,12 +10,27 @@ use client::{Holder, HolderOptions, SharedWallet, Update};
 use futures::StreamExt;
 use serde_json::{Value, json};
 
+/// The source of status lists.
+#[derive(Debug, Default, clap::Args)]
+pub(super) struct EdgeArgs {
+    /// Get status lists from this edge, and wait there for their changes. Default: ask the issuers.
+    #[arg(long, value_name = "URL", env = "HOLDFAST_EDGE", hide_env_values = true)]
+    edge: Option<String>,
+}
+
+impl EdgeArgs {
+    pub(super) fn options(&self) -> HolderOptions {
+        HolderOptions { edge: self.edge.clone(), ..HolderOptions::default() }
+    }
+}
+
 pub(super) async fn run(
     profile: &ProfileArgs,
     name: Option<&str>,
+    edge: &EdgeArgs,
     output: &Output,
 ) -> Result<(), Failure> {
-    let updates = update(&profile.open()?.into_shared(), name, output).await?;
+    let updates = update(&profile.open()?.into_shared(), name, edge, output).await?;
     let count = |is_counted: fn(&&Update) -> bool| updates.iter().filter(is_counted).count();
     match (
         count(|update| matches!(update, Update::NeedsLogin { .. })),
@@ -29,10 +44,13 @@ pub(super) async fn run(
 
 /// Renews what a revoked device could use. A failure is only a warning, because the revocation has worked.
 pub(super) async fn after_revocation(wallet: &SharedWallet, output: &Output) {
+    if wallet.offline(|wallet| wallet.omitted()).is_ok_and(|omitted| !omitted.is_empty()) {
+        output.warning("this device does not store all records; if those are received credentials, run `renew` on a device that has them");
+    }
     if wallet.offline(|wallet| batches::has_any(wallet)).is_ok_and(|has_any| !has_any) {
         return;
     }
-    let problem = match update(wallet, None, output).await {
+    let problem = match update(wallet, None, &EdgeArgs::default(), output).await {
         Ok(updates) if !updates.iter().any(|update| matches!(update, Update::Failed { .. })) => {
             return;
         }
@@ -48,9 +66,10 @@ pub(super) async fn after_revocation(wallet: &SharedWallet, output: &Output) {
 async fn update(
     wallet: &SharedWallet,
     name: Option<&str>,
+    edge: &EdgeArgs,
     output: &Output,
 ) -> Result<Vec<Update>, Failure> {
-    let holder = wallet.holder(HolderOptions::default())?;
+    let holder = wallet.holder(edge.options())?;
     let updates = async {
         match name {
             Some(name) => holder.renew(name).await.map(|update| vec![update]),
@@ -99,7 +118,7 @@ fn describe(update: &Update) -> Option<(String, Value)> {
             (name, "the issuer has not issued it yet".to_owned(), json!({ "update": "deferred" }))
         }
         Update::Busy { name } => {
-            (name, "another device is renewing it".to_owned(), json!({ "update": "busy" }))
+            (name, "another device or process is renewing it; an interrupted renewal blocks it for minutes".to_owned(), json!({ "update": "busy" }))
         }
         Update::NeedsLogin { name, reason } => {
             let text = format!("needs a login ({}); run `receive --again`", escape_hidden(reason));

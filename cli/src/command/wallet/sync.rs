@@ -5,9 +5,7 @@ pub(super) mod aside;
 use super::{ProfileArgs, batches, list::NewPhone, records::refile, renew};
 use crate::{failure::Failure, output::Output};
 use aside::Aside;
-use client::{
-    Deadlines, HolderOptions, MergeReport, PullReport, PushReport, Wallet, credential::BATCH_KIND,
-};
+use client::{Deadlines, MergeReport, PullReport, PushReport, Wallet, credential::BATCH_KIND};
 use ops::cluster::files::write_secret;
 use serde_json::{Value, json};
 use std::{ops::ControlFlow, path::Path, time::Duration};
@@ -21,9 +19,8 @@ const UPDATE_DEADLINE: Duration = Duration::from_secs(4);
 /// Arguments of `holdfast wallet watch`.
 #[derive(Debug, clap::Args)]
 pub(super) struct WatchArgs {
-    /// Wait at this edge for changes of status lists. Default: ask the issuers, as often as their lists say.
-    #[arg(long, value_name = "URL", env = "HOLDFAST_EDGE", hide_env_values = true)]
-    edge: Option<String>,
+    #[command(flatten)]
+    edge: renew::EdgeArgs,
     /// Longest random wait before work that is not urgent. It hides the time of presentations. Default: 5m.
     #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
     delay: Option<Duration>,
@@ -121,7 +118,7 @@ pub(super) async fn watch(
     args: WatchArgs,
     output: &Output,
 ) -> Result<(), Failure> {
-    let mut options = HolderOptions { edge: args.edge, ..HolderOptions::default() };
+    let mut options = args.edge.options();
     options.delay = args.delay.unwrap_or(options.delay);
     let wallet = &mut profile.open()?;
     // The updates use the profile like another process, so the loop below also reports their changes.

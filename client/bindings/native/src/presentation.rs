@@ -29,6 +29,8 @@ pub struct Disclosure {
     /// All that leaves the wallet.
     pub claims: Vec<DisclosedClaim>,
     pub copy_use: CopyUse,
+    /// Why the credential's status is unknown or uncertain.
+    pub status_note: Option<String>,
     /// Names of other records that fit, for `preferred`.
     pub alternatives: Vec<String>,
 }
@@ -70,6 +72,7 @@ impl Presentation {
                 client::CopyUse::Borrowed => CopyUse::Borrowed,
                 client::CopyUse::Reused => CopyUse::Reused,
             },
+            status_note: it.status_note,
             alternatives: it.alternatives,
         };
         Ok(self

@@ -60,7 +60,7 @@ async fn requests_follow_redirects_have_limits_and_do_not_identify_the_wallet() 
     assert!(offer.needs_login() && offer.credentials.len() == 1 && offer.unsupported.len() == 1);
     let mut names = Vec::from_iter(seen.lock().unwrap().keys().map(ToString::to_string));
     names.sort();
-    assert_eq!(names, ["accept", "host"]);
+    assert_eq!(names, ["accept", "host", "user-agent"]);
     assert_fails(fetch("/loop").await, "unreachable", "redirects");
     assert_fails(fetch("/large").await, "unreachable", "more than 131072 bytes");
     assert_fails(fetch("/packed").await, "unreachable", "more than 131072 bytes");
