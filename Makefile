@@ -18,7 +18,7 @@ export CARGO_TERM_COLOR ?= auto
 # Tests may use a RocksDB that was compiled elsewhere: see xtask/setup.sh.
 export SETUP_FOR ?= $(if $(filter-out test test-system,$(MAKECMDGOALS)),release,test)
 
-.PHONY: help setup build demo test test-system system-tools generators tools format lint clippy integration checks unit jepsen-slice fix bench bindings fuzz jepsen mutants release reproduce
+.PHONY: help setup build demo test test-system system-tools generators package-tests server-tests tools format lint clippy integration checks unit jepsen-slice fix bench bindings fuzz jepsen mutants release reproduce
 
 help: ## lists the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -42,7 +42,16 @@ test: format ## format, lints, docs, the tests of our own code, and a slice of c
 
 test-system: setup tools ## the tests with third-party servers and toolchains; needs root and micromamba
 	$(TOGETHER) system-tools generators
-	$(TEST) --tests -- --ignored
+	$(TOGETHER) package-tests server-tests
+
+# The first kind mostly compiles, and the second mostly waits.
+PACKAGE_TESTS := packages:: phones:: python_ typescript::
+
+package-tests:
+	$(TEST) --tests -- --ignored $(PACKAGE_TESTS)
+
+server-tests:
+	$(TEST) --tests -- --ignored $(PACKAGE_TESTS:%=--skip %)
 
 system-tools:
 	@bash xtask/tools.sh system
