@@ -87,7 +87,7 @@ unit: setup
 	nice $(TEST) --quiet --lib --bins
 
 fuzz: setup ## an hour of fuzzing; SECONDS_EACH=N for another time for each target
-	@bash xtask/fuzz.sh $(or $(SECONDS_EACH),240)
+	@bash xtask/fuzz.sh $(or $(SECONDS_EACH),225)
 
 jepsen-slice: setup tools # each nemesis for 15 s, with seeds whose faults leave time to work, and one lifecycle: about 5 minutes
 	$(TEST) --quiet --test '*' --no-run

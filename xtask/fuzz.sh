@@ -12,7 +12,7 @@ seconds=${1:?seconds for each target}
 shift
 targets=("$@")
 if [ ${#targets[@]} -eq 0 ]; then
-    targets=(signed texts commands snapshots requests credentials presentations selections messages lists settings peers logs json backups)
+    targets=(signed texts commands snapshots requests credentials presentations selections messages issuance lists settings peers logs json backups)
 fi
 
 scratch=$(mktemp -d)

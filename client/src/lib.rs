@@ -137,6 +137,9 @@ pub use local::{MergeReport, RecordInfo};
 pub use openid::{
     Attester, Authorization, HolderError, Http, KeyRequest, Offer, Offered, TransactionCode,
 };
+#[cfg(feature = "credentials")]
+#[doc(hidden)]
+pub use openid::replay_issuance;
 pub use place::Storage;
 /// Former name of [`Storage`].
 pub use place::Storage as Place;

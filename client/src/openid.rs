@@ -17,6 +17,7 @@ mod metadata;
 #[cfg(not(target_family = "wasm"))]
 mod native;
 mod offer;
+mod replay;
 mod web;
 
 pub(crate) use agent::{Agent, TIMEOUT};
@@ -29,5 +30,6 @@ pub use login::Authorization;
 pub use metadata::Offered;
 pub(crate) use metadata::{Metadata, ReusePolicy, Source};
 pub use offer::{Offer, TransactionCode};
+pub use replay::replay_issuance;
 pub use web::Http;
 pub(crate) use web::{check_link, form, get, is_in_doubt, post_form, success};

@@ -12,7 +12,7 @@ use rand::RngExt;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use sync::{random::rng, record::Record};
-use types::{MemberKind, Membership};
+use types::{MemberKind, Membership, limits::GRANTEES_MAX};
 
 use super::filing::{
     FIELD_FORMAT, FIELD_ISSUER, FIELD_TYPE, FIELD_VALID_FROM, FIELD_VALID_UNTIL, Filing, PORTABLE,
@@ -23,6 +23,8 @@ use crate::openid::{Copy, Deferred, Grant, Offered, ReusePolicy, Source};
 /// Kind of the records of received credentials.
 pub const KIND: &str = "credential-batch";
 const VERSION: u8 = 1;
+/// More than the wallet asks an issuer for.
+const COPIES_MAX: usize = 256;
 
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Batch {
@@ -151,7 +153,14 @@ impl Batch {
     /// `None` for any other file, and for the batch of a newer version.
     pub(crate) fn read(file: &[u8]) -> Option<Self> {
         file.starts_with(br#"{"holdfast_batch":"#).then_some(())?;
-        serde_json::from_slice(file).ok().filter(|batch: &Self| batch.holdfast_batch == VERSION)
+        let batch: Self = serde_json::from_slice(file).ok()?;
+        let fits = |holders: &Holders| holders.devices.len() <= GRANTEES_MAX;
+        let issue_fits = |issue: &Issue| issue.copies.len() <= COPIES_MAX && fits(&issue.holders);
+        let Content { issue, owed_to, .. } = &batch.content;
+        (batch.holdfast_batch == VERSION
+            && issue.iter().all(issue_fits)
+            && owed_to.iter().all(fits))
+        .then_some(batch)
     }
 
     pub(crate) fn encode(&self) -> Vec<u8> {

@@ -29,8 +29,10 @@ use types::{
 };
 
 mod custody;
+mod issuance;
 mod presentations;
 
+pub use issuance::{issuance, receive};
 pub use presentations::{lists, messages, presentations, selections};
 
 /// Signed and encrypted objects, and their stored forms.

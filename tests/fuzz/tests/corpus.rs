@@ -249,6 +249,36 @@ fn messages() {
 }
 
 #[test]
+fn issuance() {
+    let jws = |value: Value| crypto::jws::encode(value.to_string());
+    let (header, claims) =
+        (json!({"alg": "ES256", "typ": "dc+sd-jwt"}), json!({"iss": "https://a", "vct": "t"}));
+    let credential = format!("{}.{}.{}~", jws(header), jws(claims), crypto::jws::encode([1; 64]));
+    let token =
+        json!({"access_token": "a", "token_type": "DPoP", "expires_in": 60, "refresh_token": "r"});
+    let reuse = json!({"options": [{"details": ["once_only"], "reissue_trigger_unused": 1}]});
+    let lines = [
+        json!({
+            "credential_issuer": "https://a", "credential_configuration_ids": ["c"],
+            "grants": {"urn:ietf:params:oauth:grant-type:pre-authorized_code": {"pre-authorized_code": "p", "tx_code": {"length": 1}}},
+        }),
+        json!({
+            "credential_issuer": "https://a", "credential_endpoint": "https://a/c", "deferred_credential_endpoint": "https://a/d",
+            "credential_configurations_supported": {"c": {"format": "dc+sd-jwt", "vct": "t", "credential_metadata": {"credential_reuse_policy": reuse}}},
+        }),
+        json!({"issuer": "https://a", "token_endpoint": "https://a/t", "dpop_signing_alg_values_supported": ["ES256"]}),
+        token.clone(),
+        token,
+        json!({"transaction_id": "t", "interval": 1}),
+        json!({"credentials": [{"credential": credential}]}),
+    ];
+    let script = lines.map(|line| line.to_string()).join("\n").into_bytes();
+    assert_eq!(fuzz::receive(&script).unwrap(), 1);
+    let batch = fs::read(workspace().join("tests/tests/lifecycle/batch-1.json")).unwrap();
+    run_with(DAMAGED_SIGNED, "issuance", &[script, batch], fuzz::issuance);
+}
+
+#[test]
 fn lists() {
     use base64::prelude::{BASE64_STANDARD, Engine};
     let certificate = &credo_request(0)["x5c"][0];
