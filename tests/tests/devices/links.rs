@@ -94,11 +94,13 @@ async fn client_server_and_model_agree_on_random_links() {
             let commit = commit(&known, signed, first);
 
             let request = v1::PushRequest { receipt: false, commit: Some((&commit).into()) };
-            let server = match node.push(request.clone()).await {
-                // No verdict: the protocol asks for the same request again.
-                Err(status) if status.code() == tonic::Code::Unknown => node.push(request).await,
-                verdict => verdict,
-            };
+            // A node whose disk stalls answers `Unknown`. That is no verdict, and asks for the same request again.
+            let server = tests::until("a verdict", async || {
+                let answer = node.push(request.clone()).await;
+                let code = answer.as_ref().err().map(tonic::Status::code);
+                (code != Some(tonic::Code::Unknown)).then_some(answer)
+            })
+            .await;
             let received = Received { links: commit.links, ..Received::new(commit.head, false) };
             let client = verify(link.wallet, Some(&known), &links, first, &received);
 
