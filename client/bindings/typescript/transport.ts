@@ -50,13 +50,22 @@ function send(party: string, url: string, request: RequestInit): Promise<Respons
   });
 }
 
+/** After a garbage collection, Node.js can miss the signal, and would keep the connection and the process alive. */
+function readerOf(body: ReadableStream<Uint8Array>, { signal }: RequestInit): ReadableStreamDefaultReader<Uint8Array> {
+  const reader = body.getReader();
+  const cancel = (): void => void reader.cancel().catch(() => {});
+  if (signal?.aborted) cancel();
+  signal?.addEventListener("abort", cancel);
+  return reader;
+}
+
 /** The first line of the headers has the status. */
 async function* exchangePlain(url: string, request: RequestInit): AsyncGenerator<string | Uint8Array, undefined> {
   const rules: RequestInit = { redirect: "manual", credentials: "omit", referrerPolicy: "no-referrer", cache: "no-store" };
   const { type, status, headers, body } = await send("server", url, { ...request, ...rules });
   if (type === "opaqueredirect") throw new Error("it redirects, and browsers hide the target");
   yield [["status", status], ...headers].map((header) => header.join(": ")).join("\n");
-  const reader = body?.getReader();
+  const reader = body && readerOf(body, request);
   for (let piece; (piece = (await reader?.read())?.value); ) yield piece;
 }
 
@@ -67,7 +76,7 @@ async function* exchange(url: string, request: RequestInit): AsyncGenerator<stri
     throw new Error(`the answer has HTTP status ${status} and is not gRPC-Web; check the endpoint and its proxy`);
   }
   yield Array.from(headers, (header) => header.join(": ")).join("\n");
-  if (!isComplete && body) yield* readFrames(body.getReader());
+  if (!isComplete && body) yield* readFrames(readerOf(body, request));
 }
 
 async function* readFrames(body: ReadableStreamDefaultReader<Uint8Array>): AsyncGenerator<string | Uint8Array> {

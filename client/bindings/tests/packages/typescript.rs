@@ -16,7 +16,7 @@ async fn node_and_chromium_sync_with_a_rust_device() {
     for script in ["features.mjs", "released.cjs"] {
         scene.run(&format!("{NODE} {script} >&2")).await;
     }
-    scene.check_holder(&format!("{NODE} holder.mjs >&2")).await;
+    scene.check_holder(&format!("{NODE} --expose-gc holder.mjs >&2")).await;
     scene.check_script(&format!("{NODE} devices.mjs")).await;
     check_restored_cluster(&mut scene).await;
     check_browser(scene).await;

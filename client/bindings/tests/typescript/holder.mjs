@@ -22,7 +22,14 @@ test("a credential is received after a login, renewed and presented", async () =
 
   await call(`${issuer.url}/control/holders/erika/update`, { family_name: "Gabler" });
   let update;
-  for await (update of holder.updates()) if (update.kind === "renewed") break;
+  for await (update of holder.updates()) {
+    if (update.kind !== "renewed") continue;
+    // The process must end, although the requests of the watch were collected before their abort.
+    gc();
+    await new Promise(setImmediate);
+    gc();
+    break;
+  }
   assert.deepEqual(update.changedClaims, ["family_name"]);
 
   const url = `${verifier.url}/v1/verifications`;
