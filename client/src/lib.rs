@@ -134,12 +134,12 @@ pub use holder::{
 pub use keys::{AsyncKeys, OutsideKeys, Protection};
 pub use local::{MergeReport, RecordInfo};
 #[cfg(feature = "credentials")]
+#[doc(hidden)]
+pub use openid::replay_issuance;
+#[cfg(feature = "credentials")]
 pub use openid::{
     Attester, Authorization, HolderError, Http, KeyRequest, Offer, Offered, TransactionCode,
 };
-#[cfg(feature = "credentials")]
-#[doc(hidden)]
-pub use openid::replay_issuance;
 pub use place::Storage;
 /// Former name of [`Storage`].
 pub use place::Storage as Place;
