@@ -237,7 +237,7 @@ fn entry_id() -> String {
     format!("{time_us:016x}-{}", new_id())
 }
 
-/// The limits keep a page of the log within a record, whatever a verifier or an issuer sends.
+/// The limits keep a page of the log within a record, also with very long texts of verifiers and issuers.
 fn entry(wallet: &Wallet, verifier: &Verifier, choices: &[Choice], outcome: Outcome) -> LogEntry {
     let short = |text: &String| String::from_iter(text.chars().take(200));
     let mut room = 256;

@@ -1,4 +1,4 @@
-//! Issuers whose answers are changed on the way. The wallet reaches them in memory, whatever URL they name.
+//! Issuers whose answers are changed on the way. The wallet reaches them in memory at every URL.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
