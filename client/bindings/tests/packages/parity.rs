@@ -71,6 +71,7 @@ const EXCEPTIONS: &[(&str, &str)] = &[
         "constructors and accessors of data that is a record or an error",
     ),
     ("Client.load_released_js", "only the class `Wallet` of TypeScript has such saves"),
+    (".replay_issuance", "the hidden entry of a fuzz target"),
     ("Filing.* .with_remark", "steps of `add_file`"),
     ("MemoryStore.* DirectoryStore.*", "`Storage` selects these stores"),
 ];
