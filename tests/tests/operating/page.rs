@@ -21,7 +21,7 @@ use std::{
 };
 
 /// Commands that change nothing.
-const READERS: [&str; 12] = [
+const READERS: [&str; 13] = [
     "holdfast admin status",
     "holdfast admin nodes",
     "holdfast admin groups",
@@ -32,6 +32,8 @@ const READERS: [&str; 12] = [
     "holdfast doctor",
     "holdfast wallet list",
     "curl ",
+    // `du` fails if the node deletes a file meanwhile.
+    "ssh root@10.0.0.1 du ",
     "openssl s_client",
     "openssl x509",
 ];
