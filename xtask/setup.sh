@@ -156,6 +156,8 @@ ROCKSDB_LIB_DIR = "$rocksdb"
 ROCKSDB_STATIC = "1"
 HOLDFAST_INTEROP = "$interop"
 HOLDFAST_TOOLS = "$tools"
+# The system and the processor seed aws-lc's generator. Its own source, jitter, would cost each process 50 ms.
+AWS_LC_SYS_NO_JITTER_ENTROPY = "1"
 EOF
 if cmp -s .cargo/config.toml.new .cargo/config.toml; then
     rm .cargo/config.toml.new
