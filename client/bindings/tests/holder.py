@@ -43,6 +43,7 @@ class Holder(Test):
         presentation = holder.request(verification["link"])
         self.assertTrue(presentation.verifier().is_trusted)
         self.assertIn("family_name", [claim.path for claim in presentation.credentials()[0].claims])
+        presentation.allow_borrowed()
         holder.present(presentation)
 
         result = call(f"{url}/{verification['id']}?wait=50")

@@ -52,6 +52,15 @@ pub struct Presentation {
     /// The caller can change the public fields, so the consent refers to these.
     asking: Verifier,
     choices: Vec<Choice>,
+    may_borrow: bool,
+}
+
+impl Presentation {
+    /// Lets [`Holder::present`] send a [borrowed](crate::CopyUse::Borrowed) copy. Call it only after the user has accepted
+    /// that verifiers may link this presentation to one of another device.
+    pub fn allow_borrowed(&mut self) {
+        self.may_borrow = true;
+    }
 }
 
 impl fmt::Debug for Presentation {
@@ -102,7 +111,8 @@ impl Holder {
             (one_line(&request.client_id), one_line(&request.response_uri));
         let verifier = Verifier { client_id, name, response_uri, is_trusted: note.is_none(), note };
         let credentials = choices.iter().map(|choice| choice.disclosure.clone()).collect();
-        Ok(Presentation { asking: verifier.clone(), verifier, credentials, request, choices })
+        let asking = verifier.clone();
+        Ok(Presentation { asking, verifier, credentials, request, choices, may_borrow: false })
     }
 
     async fn fetch_request(&self, link: &str) -> Result<openid4vp::Received> {
@@ -142,9 +152,10 @@ impl Holder {
     /// browser to go.
     ///
     /// Fails with [`HolderError::NoCredential`], and sends nothing, if a credential has changed or was withdrawn since
-    /// the request. After [`HolderError::Unreachable`] the verifier may have the claims.
+    /// the request. Fails with [`HolderError::ShareUsed`], and sends nothing, if this device has used its share of the
+    /// copies; see [`Presentation::allow_borrowed`]. After [`HolderError::Unreachable`] the verifier may have the claims.
     pub async fn present(&self, presentation: Presentation) -> Result<Option<String>> {
-        let Presentation { request, asking, choices: agreed, .. } = presentation;
+        let Presentation { request, asking, choices: agreed, may_borrow, .. } = presentation;
         let (id, has_attester) = (entry_id(), self.agent.has_attester());
         // Another presentation may have taken the copies meanwhile.
         let take = |wallet: &mut Wallet| {
@@ -159,6 +170,9 @@ impl Holder {
                 let changed =
                     "a credential has changed since the request was shown: open the request again";
                 return Err(HolderError::NoCredential(changed.into()));
+            }
+            if let Some(borrowed) = choices.iter().find(|one| one.needs_permission && !may_borrow) {
+                return Err(HolderError::ShareUsed(borrowed.disclosure.name.clone()));
             }
             wallet.log_presentation(&id, &entry(wallet, &asking, &choices, Outcome::Unknown))?;
             Ok(choices)

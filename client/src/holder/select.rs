@@ -52,6 +52,8 @@ pub(super) struct Choice {
     pub(super) key: Option<Key>,
     /// Id of the issue, and index of the copy.
     pub(super) copy: Option<(String, usize)>,
+    /// Whether another device may have shown the copy, although the credential has a further unused one.
+    pub(super) needs_permission: bool,
 }
 
 /// Whether a record has the type and format that a query asks for.
@@ -207,6 +209,11 @@ impl Chooser<'_> {
             status_note: check.and_then(|check| check.note),
             alternatives: Vec::new(),
         };
-        Ok(Ok(Choice { query_id: query.id().to_owned(), disclosure, selection, key, copy }))
+        let issue = held.and_then(|held| held.batch.content.issue.as_ref());
+        let uses = issue.map(|issue| self.survey.uses(issue)).unwrap_or_default();
+        let needs_permission =
+            copy_use == CopyUse::Borrowed && uses.iter().filter(|uses| **uses == 0).count() > 1;
+        let query_id = query.id().to_owned();
+        Ok(Ok(Choice { query_id, disclosure, selection, key, copy, needs_permission }))
     }
 }

@@ -38,6 +38,12 @@ pub enum HolderError {
     /// The wallet has no usable credential for the call.
     #[error("{0}")]
     NoCredential(String),
+    /// This device has no copy of its own left of the credential with this name.
+    #[error(
+        "this device has no copy of {0:?} left, and another device may have shown the others, so nothing was sent; \
+         renew the credential, or allow a borrowed copy"
+    )]
+    ShareUsed(String),
     /// The call lacks something, such as a transaction code or an attester.
     #[error("{0}")]
     Usage(String),
@@ -59,6 +65,7 @@ impl HolderError {
             Self::Refused { code, .. } => code,
             Self::Attester(_) => "attester_failed",
             Self::NoCredential(_) => "no_credential",
+            Self::ShareUsed(_) => "share_used",
             Self::Usage(_) => "usage",
         }
     }
@@ -67,7 +74,10 @@ impl HolderError {
     pub fn class(&self) -> Class {
         match self {
             Self::Wallet(error) => error.class(),
-            Self::Invalid(_) | Self::Refused { .. } | Self::NoCredential(_) => Class::Refused,
+            Self::Invalid(_)
+            | Self::Refused { .. }
+            | Self::NoCredential(_)
+            | Self::ShareUsed(_) => Class::Refused,
             Self::Unreachable { .. } | Self::Attester(_) => Class::Unavailable,
             Self::Usage(_) => Class::Usage,
         }

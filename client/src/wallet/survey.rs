@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::ops::Range;
 
 use credentials::status::{Check, Status};
 use types::{MemberKind, Membership};
@@ -167,6 +168,14 @@ impl Survey {
         (0..issue.copies.len()).map(|index| counts.get(&index).copied().unwrap_or(0)).collect()
     }
 
+    fn shares(held: &Held, issue: &Issue, devices: usize) -> Vec<Range<usize>> {
+        let copies = issue.copies.len();
+        if held.batch.is_device_bound {
+            return Vec::from_iter(std::iter::once(0..copies));
+        }
+        shares::divide(copies, issue.holders.devices.len(), devices)
+    }
+
     /// The copy that this device presents next.
     pub(crate) fn next_copy(&self, held: &Held) -> Option<(usize, CopyUse)> {
         let issue = held.batch.content.issue.as_ref()?;
@@ -174,22 +183,28 @@ impl Survey {
         let own = devices.iter().position(|(id, _)| *id == self.device)?;
         let is_active =
             Vec::from_iter(devices.iter().map(|(_, is_active)| *is_active == Some(true)));
-        shares::choose(own, &is_active, &self.uses(issue))
+        shares::choose(
+            own,
+            &Self::shares(held, issue, devices.len()),
+            &is_active,
+            &self.uses(issue),
+        )
     }
 
-    /// Whether an active device has used most of its share. A single copy is meant for repeated use.
+    /// Whether an active device has used most of its share, or was added too late to get one. A single copy is meant for
+    /// repeated use.
     fn has_few_copies(&self, held: &Held, issue: &Issue) -> bool {
         let (devices, uses) = (self.devices(held, issue), self.uses(issue));
-        let is_low = |(share, (_, is_active)): (&Vec<usize>, &(String, Option<bool>))| {
-            let unused = share.iter().filter(|copy| uses[**copy] == 0).count();
+        let shares = Self::shares(held, issue, devices.len());
+        let is_low = |device: usize| {
+            let share = &shares[device];
+            let unused = share.clone().filter(|copy| uses[*copy] == 0).count();
             let named = issue.policy.reissue_unused.map(|all| all as usize / devices.len());
-            *is_active == Some(true)
-                && unused < share.len()
-                && unused <= named.unwrap_or(share.len() / 4)
+            let is_late = share.is_empty() && device >= issue.holders.devices.len();
+            is_late || unused < share.len() && unused <= named.unwrap_or(share.len() / 4)
         };
-        (uses.len() > 1 || issue.policy.is_once_only)
-            && (!uses.contains(&0)
-                || shares::divide(uses.len(), devices.len()).iter().zip(&devices).any(is_low))
+        let mut active = (0..devices.len()).filter(|device| devices[*device].1 == Some(true));
+        (uses.len() > 1 || issue.policy.is_once_only) && (!uses.contains(&0) || active.any(is_low))
     }
 
     /// When the batch becomes due by the clock alone.

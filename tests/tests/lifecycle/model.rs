@@ -1,6 +1,6 @@
-//! Random histories of three devices: renewals, presentations, crashes and offline periods.
+//! Random histories of a few devices: renewals, presentations, new devices, crashes and offline periods.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
@@ -9,7 +9,7 @@ use bytes::Bytes;
 use client::store::{MemoryStore, RowChange, Store, StoreError};
 use client::{
     Access, Client, CopyUse, Deadlines, Holder, HolderOptions, Keep, Outcome, Protection,
-    ReceiveOptions, SharedWallet, Storage, Update,
+    ReceiveOptions, RecoveryCode, SharedWallet, Storage, Update,
 };
 use futures::future::{BoxFuture, join_all};
 use issuer::{Format, Settings};
@@ -21,7 +21,7 @@ use serde_json::json;
 use crate::support::{ERIKA, World, http, query};
 
 const DEVICES: usize = 3;
-const COPIES: usize = 6;
+const COPIES: usize = 8;
 const NAME: &str = "pid";
 
 #[derive(Clone, Debug)]
@@ -35,17 +35,20 @@ enum Step {
     Offline(usize),
     Online(usize),
     ChangeClaim,
+    /// A new device replaces this one in the later steps. The old one stays a member.
+    Join(usize),
 }
 
 fn steps() -> impl Strategy<Value = Vec<Step>> {
     let step = prop_oneof![
-        6 => (0..DEVICES).prop_map(Step::Present),
+        9 => (0..DEVICES).prop_map(Step::Present),
         3 => (0..DEVICES).prop_map(Step::Update),
         2 => Just(Step::Renew),
         1 => (0..DEVICES, 0..28_i64).prop_map(|(device, events)| Step::Crash(device, events)),
         1 => (0..DEVICES).prop_map(Step::Offline),
         2 => (0..DEVICES).prop_map(Step::Online),
         1 => Just(Step::ChangeClaim),
+        1 => (0..DEVICES).prop_map(Step::Join),
     ];
     prop::collection::vec(step, 16..24)
 }
@@ -140,16 +143,19 @@ impl Scene {
         Scene { world, online, offline, _unreachable: port }
     }
 
+    async fn join(&self, code: &RecoveryCode, keep: Keep) -> Device {
+        let disk = Arc::new(MemoryStore::default());
+        let options = tests::recover_options("device", keep);
+        self.online.recovery(Storage::Custom(disk.clone()), code).run(options).await.unwrap();
+        Device::start(&self.online, disk).await
+    }
+
     /// A new wallet whose devices have the credential.
-    async fn devices(&self, count: usize) -> Vec<Device> {
+    async fn devices(&self, count: usize) -> (Vec<Device>, RecoveryCode) {
         let (_, code) = self.world.cluster.create_wallet("first").await;
-        let mut devices = Vec::new();
-        for number in 0..count {
-            let disk = Arc::new(MemoryStore::default());
-            let options =
-                tests::recover_options("device", if number == 0 { Keep::None } else { Keep::All });
-            self.online.recovery(Storage::Custom(disk.clone()), &code).run(options).await.unwrap();
-            devices.push(Device::start(&self.online, disk).await);
+        let mut devices = vec![self.join(&code, Keep::None).await];
+        for _ in 1..count {
+            devices.push(self.join(&code, Keep::All).await);
         }
         let Device { wallet, holder, .. } = &devices[0];
         wallet.pull().await.unwrap();
@@ -162,18 +168,25 @@ impl Scene {
         for device in &devices {
             device.wallet.pull().await.unwrap();
         }
-        devices
+        (devices, code)
     }
 
-    /// Returns the copy's entry in the issuer's list and how the device calls it. `None` if the copies are outdated.
-    async fn present(&self, device: &Device) -> Option<(String, CopyUse)> {
+    /// Returns the copy's entry in the issuer's list and how the device calls it. `None` if the copies are outdated, or the
+    /// device has used its share and may not borrow.
+    async fn present(&self, device: &Device, may_borrow: bool) -> Option<(String, CopyUse)> {
         let verification = self.world.verifier.ask(&query(Format::SdJwt, &["family_name"])).await;
-        let presentation = match device.holder.request(&verification.link).await {
+        let mut presentation = match device.holder.request(&verification.link).await {
             Err(error) if error.to_string().ends_with("needs a renewal") => return None,
             presentation => presentation.unwrap(),
         };
         let shown = presentation.credentials[0].clone();
-        device.holder.present(presentation).await.unwrap();
+        if may_borrow {
+            presentation.allow_borrowed();
+        }
+        match device.holder.present(presentation).await {
+            Err(error) if error.code() == "share_used" => return None,
+            sent => sent.unwrap(),
+        };
         let (_, entry) = shown.claims.iter().find(|(path, _)| path == "status").unwrap().clone();
         let reason = self.world.verifier.result(&verification).await["reason"].take();
         assert!(reason == "ok" || reason == "outdated", "{reason}");
@@ -181,11 +194,11 @@ impl Scene {
     }
 
     async fn play(&self, steps: &[Step]) {
-        let mut devices = self.devices(DEVICES).await;
+        let (mut devices, code) = self.devices(DEVICES).await;
         let (mut shown, mut has_crashed) = (Vec::new(), false);
         for (number, step) in steps.iter().enumerate() {
             match *step {
-                Step::Present(device) => shown.extend(self.present(&devices[device]).await),
+                Step::Present(device) => shown.extend(self.present(&devices[device], false).await),
                 Step::Update(device) => drop(devices[device].holder.update().await),
                 Step::Renew => {
                     drop(join_all(devices.iter().map(|device| device.holder.renew(NAME))).await)
@@ -198,6 +211,11 @@ impl Scene {
                 }
                 Step::Offline(device) => devices[device].restart(&self.offline).await,
                 Step::Online(device) => devices[device].restart(&self.online).await,
+                Step::Join(device) => {
+                    let new = self.join(&code, Keep::All).await;
+                    let old = std::mem::replace(&mut devices[device], new);
+                    devices.push(old);
+                }
                 Step::ChangeClaim => self
                     .world
                     .issuer
@@ -207,13 +225,10 @@ impl Scene {
             }
         }
 
-        let mut uses = BTreeMap::<_, Vec<_>>::new();
-        shown.iter().for_each(|(entry, copy_use)| uses.entry(entry).or_default().push(*copy_use));
-        for uses in uses.values() {
-            assert!(
-                uses.iter().filter(|copy_use| **copy_use == CopyUse::Unused).count() <= 1,
-                "{shown:?}"
-            );
+        let mut seen = BTreeSet::new();
+        for (entry, copy_use) in &shown {
+            let is_exhausted = seen.len() >= COPIES && *copy_use != CopyUse::Unused;
+            assert!(seen.insert(entry) || is_exhausted, "{shown:?}");
         }
         for device in &mut devices {
             device.restart(&self.online).await;
@@ -240,7 +255,7 @@ impl Scene {
         );
         // The lease of a crashed attempt lasts for minutes.
         for device in &devices {
-            assert!(self.present(device).await.is_some() || has_crashed);
+            assert!(self.present(device, true).await.is_some() || has_crashed);
         }
         let counters = self.world.issuer.counters();
         assert!(counters.refresh_uses.values().all(|uses| *uses == 1), "a token was used twice");
@@ -265,7 +280,7 @@ async fn after_a_crash_at_any_point_of_a_renewal_another_device_has_a_valid_cred
     let scene = Scene::new().await;
     let mut logins = 0;
     for events in 0.. {
-        let mut devices = scene.devices(2).await;
+        let (mut devices, _) = scene.devices(2).await;
         devices[0].events.store(events, Ordering::SeqCst);
         let is_renewed = devices[0].holder.renew(NAME).await.is_ok();
         devices[0].restart(&scene.online).await;
@@ -284,7 +299,7 @@ async fn after_a_crash_at_any_point_of_a_renewal_another_device_has_a_valid_cred
             Some(Update::NeedsLogin { .. }) => logins += 1,
             _ => panic!("after {events} events: {updates:?}"),
         }
-        scene.present(&devices[1]).await.unwrap();
+        scene.present(&devices[1], false).await.unwrap();
         if is_renewed {
             break;
         }

@@ -86,7 +86,8 @@ fn renewed() -> Update {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_watching_device_renews_before_expiry_and_when_few_copies_are_left() {
-    let world = World::with(1, Settings { batch_size: 4, ..Settings::default() }).await;
+    // Four copies are the phone's share.
+    let world = World::with(1, Settings { batch_size: 6, ..Settings::default() }).await;
     let (phone, _) = Device::with(&world, OfferOptions::default()).await;
     for _ in 0..2 {
         phone.present(&world).await;
@@ -100,6 +101,24 @@ async fn a_watching_device_renews_before_expiry_and_when_few_copies_are_left() {
     let (brief, _) =
         Device::with(&world, OfferOptions { lifetime_s: 5, ..OfferOptions::default() }).await;
     assert_eq!(next(&mut brief.holder.updates()).await, renewed());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_device_that_finds_the_reserve_empty_gets_its_share_from_one_renewal() {
+    let world = World::with(1, Settings { batch_size: 4, ..Settings::default() }).await;
+    let (_phone, code) = Device::with(&world, OfferOptions::default()).await;
+    for _ in 0..2 {
+        assert_eq!(Device::add(&world, &code).await.holder.update().await.unwrap(), []);
+    }
+    let late = Device::add(&world, &code).await;
+    let verification = world.verifier.ask(&query(Format::SdJwt, &["family_name"])).await;
+    let borrowed = late.holder.request(&verification.link).await.unwrap();
+    assert_eq!(late.holder.present(borrowed).await.unwrap_err().code(), "share_used");
+
+    assert_eq!(late.holder.update().await.unwrap(), [renewed()]);
+
+    assert_eq!(late.holder.update().await.unwrap(), []);
+    assert_eq!(late.present(&world).await.0, CopyUse::Unused);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -36,6 +36,9 @@ pub(super) struct PresentArgs {
     /// With --yes, also send to a verifier that is not trusted.
     #[arg(long, requires = "yes")]
     allow_untrusted: bool,
+    /// With --yes, also send a copy that another device may have shown, if this device has used its share.
+    #[arg(long, requires = "yes")]
+    allow_borrowed: bool,
     /// Tell the verifier that you refuse, without asking.
     #[arg(long, group = "answer")]
     decline: bool,
@@ -64,7 +67,7 @@ pub(super) async fn run(
     let wallet = wallet.into_shared();
     let holder = wallet.holder(args.edge.options())?;
     let presentation = holder.request_with(&request, &preferred);
-    let presentation = output.waiting("the verifier", presentation).await?;
+    let mut presentation = output.waiting("the verifier", presentation).await?;
     let summary = as_text(&presentation);
     output.result(&summary, &as_json(&presentation));
     let is_chosen = |name: &String| presentation.credentials.iter().any(|one| one.name == *name);
@@ -81,11 +84,18 @@ pub(super) async fn run(
         output.result("declined; no claim was sent", &json!({ "outcome": "declined" }));
         return if args.decline { Ok(()) } else { Err(Failure::refused("you have declined")) };
     }
+    // On the terminal, the user has seen the warning.
+    if args.allow_borrowed || !args.yes {
+        presentation.allow_borrowed();
+    }
     let sent = output.waiting("the verifier", holder.present(presentation)).await;
     migration::update_shared(&wallet, output);
     let redirect_uri = sent.map_err(|error| match error {
         HolderError::Unreachable { .. } => {
             Failure::from(error).context("the verifier may have the claims")
+        }
+        HolderError::ShareUsed(_) => {
+            Failure::from(error).context("--yes needs `wallet renew` first, or --allow-borrowed")
         }
         error => error.into(),
     })?;
@@ -177,7 +187,9 @@ fn copy_use(disclosure: &Disclosure) -> (&'static str, Option<&'static str>) {
         CopyUse::Unused => ("unused", None),
         CopyUse::Borrowed => (
             "borrowed",
-            Some("this copy is another device's; if both use it, verifiers can link the two"),
+            Some(
+                "this device has used its share; if another device uses this copy too, verifiers can link the two",
+            ),
         ),
         CopyUse::Reused => {
             ("reused", Some("this copy was shown before, so verifiers can link the two"))

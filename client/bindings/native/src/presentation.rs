@@ -44,7 +44,7 @@ pub struct DisclosedClaim {
 #[cfg_attr(not(target_family = "wasm"), derive(uniffi::Enum))]
 pub enum CopyUse {
     Unused,
-    /// From the share of another device.
+    /// Meant for another device. `present` needs `allow_borrowed` first.
     Borrowed,
     Reused,
 }
@@ -55,6 +55,12 @@ impl Presentation {
         let client::Verifier { client_id, name, response_uri, is_trusted, note, .. } =
             self.0.lock().as_ref().ok_or_else(used_up)?.verifier.clone();
         Ok(Verifier { client_id, name, response_uri, is_trusted, note })
+    }
+
+    /// Call it if the user accepts that verifiers may link a borrowed copy to a presentation of another device.
+    pub fn allow_borrowed(&self) -> Result<(), SdkError> {
+        self.0.lock().as_mut().ok_or_else(used_up)?.allow_borrowed();
+        Ok(())
     }
 
     pub fn credentials(&self) -> Result<Vec<Disclosure>, SdkError> {

@@ -36,6 +36,7 @@ test("a credential is received after a login, renewed and presented", async () =
   const { id, link } = JSON.parse(await call(url, JSON.parse(readFileSync(verifier.query_file))));
   const presentation = await holder.request(link);
   assert.ok(presentation.verifier().isTrusted);
+  presentation.allowBorrowed();
   await holder.present(presentation);
 
   const result = await call(`${url}/${id}?wait=50`);

@@ -65,28 +65,41 @@ async fn nothing_is_sent_without_consent_and_the_log_has_every_answer() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn devices_present_different_copies_while_the_cluster_is_down() {
-    let mut world = World::with(1, Settings { batch_size: 4, ..Settings::default() }).await;
+    let mut world = World::with(1, Settings { batch_size: 6, ..Settings::default() }).await;
     let phone = Device::create(&world).await;
     let tablet = Device::add(&world, "tablet").await;
     phone.json(&["pull"]).await;
     phone.receive(&world.offer()).await;
     tablet.json(&["pull"]).await;
+    // The first two devices do not learn of this one.
+    let laptop = Device::add(&world, "laptop").await;
     world.cluster.kill_all();
 
     let mut copies = BTreeSet::new();
-    for device in [&phone, &tablet, &tablet, &phone] {
+    for device in [&phone, &tablet, &tablet, &phone, &laptop] {
         let (shown, _) = device.present(&world, Format::SdJwt, "age_over_18").await;
         assert_eq!(shown["copy"], "unused");
         // The claims include the holder's key.
         assert!(copies.insert(shown["claims"].to_string()), "{shown}");
     }
+    let asked = world.verifier.ask(&query(Format::SdJwt, &["age_over_18"])).await;
+    for device in [&phone, &tablet, &laptop] {
+        device.run(&["present", &asked.link, "--yes"]).await.failed(1, "--allow-borrowed");
+    }
+    assert_eq!(phone.listed().await["batch"]["unused"], 4);
 
     let node = TcpListener::bind("127.0.0.1:0").unwrap();
     let endpoint = format!("https://{}", node.local_addr().unwrap());
-    for warning in ["another device's", "another device's", "shown before"] {
+    for turn in 0..5 {
         let asked = world.verifier.ask(&query(Format::SdJwt, &["age_over_18"])).await;
-        let shown = phone.text(&["present", &asked.link, "--yes", "--endpoints", &endpoint]).await;
-        assert!(shown.contains(warning), "{shown}");
+        let mut present = vec!["present", &asked.link, "--yes", "--endpoints", &endpoint];
+        // With the last copy, no unused one stays behind.
+        present.extend((turn < 3).then_some("--allow-borrowed"));
+        let shown = phone.text(&present).await;
+        assert!(
+            shown.contains(if turn < 4 { "used its share" } else { "shown before" }),
+            "{shown}"
+        );
     }
     node.set_nonblocking(true).unwrap();
     assert_eq!(node.accept().unwrap_err().kind(), ErrorKind::WouldBlock);

@@ -29,7 +29,7 @@ async fn a_recovered_phone_presents_both_formats_at_once() {
         let facts = ["copies", "deferred", "device_bound", "renewable", "pushed"];
         assert_eq!(json!(facts.map(|name| &one[name])), json!([10, false, false, true, true]));
         let (shown, result) = new_phone.present(&world, format, "given_name").await;
-        assert_eq!((&shown["name"], &shown["copy"] != "reused"), (&one["name"], true));
+        assert_eq!((&shown["name"], &shown["copy"]), (&one["name"], &json!("unused")));
         let (shown, result) = (shown.to_string(), result.to_string());
         assert!(shown.contains("Erika") && !shown.contains("Mustermann"), "{shown}");
         assert!(result.contains("Erika") && !result.contains("Mustermann"), "{result}");
