@@ -142,7 +142,7 @@ impl Reader {
                 return reader.error.try_recv().ok().map(|error| (Err(error), None));
             }
             has_ended = reader.link.changed().await.is_err();
-            reader.reported.take_if(|_| reader.repeats);
+            reader.reported.take_if(|_| reader.repeats && !has_ended);
         }
         None
     }
