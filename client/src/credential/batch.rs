@@ -293,14 +293,13 @@ fn parse(format: &str, copy: &Copy) -> Option<credentials::Item> {
 }
 
 impl Holders {
-    pub(crate) fn of(membership: &Membership) -> Self {
+    /// The device that asks for the copies comes first, so it gets one even if there are fewer copies than devices.
+    pub(crate) fn of(membership: &Membership, asking: &str) -> Self {
         let devices =
             membership.active_members().filter(|state| state.member.kind() == MemberKind::Device);
-        Self {
-            wallet: membership.wallet().to_string(),
-            links: membership.links(),
-            devices: devices.map(|state| state.id.to_string()).collect(),
-        }
+        let mut devices = Vec::from_iter(devices.map(|state| state.id.to_string()));
+        devices.sort_by_key(|id| id != asking);
+        Self { wallet: membership.wallet().to_string(), links: membership.links(), devices }
     }
 }
 

@@ -4,7 +4,7 @@
 //! device that is added later takes half of what remains of it. A share never changes, so no two devices use the same
 //! copy, however long they are offline.
 //!
-//! A device that has used its share cannot know which other copies were shown. It borrows one only if the user allows that.
+//! A device without a copy of its own cannot know which other copies were shown. It borrows one only if the user allows that.
 
 use std::cmp::Reverse;
 use std::ops::Range;
@@ -14,7 +14,7 @@ use std::ops::Range;
 pub enum CopyUse {
     /// The copy is from this device's share, and the wallet knows of no use.
     Unused,
-    /// This device has used its share. The copy is meant for another device, which has reported no use of it.
+    /// This device has no copy left. The copy is meant for another or a new device, and the wallet knows of no use.
     Borrowed,
     /// All copies were used.
     Reused,
@@ -23,7 +23,7 @@ pub enum CopyUse {
 /// The indexes of the copies of each device, and then those that remain in the reserve. The first `founders` devices had
 /// the wallet at the issuance.
 pub(crate) fn divide(copies: usize, founders: usize, devices: usize) -> Vec<Range<usize>> {
-    let reserve = copies.div_ceil(4).max(2).min(copies.saturating_sub(founders));
+    let reserve = copies.div_ceil(4).min(copies.saturating_sub(founders));
     let mut start = 0;
     let share = |device: usize| {
         let length = match founders.checked_sub(device) {
@@ -79,7 +79,7 @@ mod tests {
 
             prop_assert!(before.iter().cloned().flatten().eq(0..copies));
             prop_assert_eq!(&before[..devices], &after[..devices]);
-            prop_assert!(before[..devices.min(founders + 2).min(copies)].iter().all(|share| !share.is_empty()));
+            prop_assert!(before[..devices.min(founders + 1).min(copies)].iter().all(|share| !share.is_empty()));
         }
 
         /// No device learns of another's presentations, or of the devices that were added after it.

@@ -152,8 +152,8 @@ impl Holder {
     /// browser to go.
     ///
     /// Fails with [`HolderError::NoCredential`], and sends nothing, if a credential has changed or was withdrawn since
-    /// the request. Fails with [`HolderError::ShareUsed`], and sends nothing, if this device has used its share of the
-    /// copies; see [`Presentation::allow_borrowed`]. After [`HolderError::Unreachable`] the verifier may have the claims.
+    /// the request. Fails with [`HolderError::ShareUsed`], and sends nothing, if this device has no copy of its
+    /// own left; see [`Presentation::allow_borrowed`]. After [`HolderError::Unreachable`] the verifier may have the claims.
     pub async fn present(&self, presentation: Presentation) -> Result<Option<String>> {
         let Presentation { request, asking, choices: agreed, may_borrow, .. } = presentation;
         let (id, has_attester) = (entry_id(), self.agent.has_attester());

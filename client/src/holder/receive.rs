@@ -117,7 +117,8 @@ impl Holder {
             Some(Err(error)) if error.class() != Class::Unavailable => return Err(error.into()),
             pulled => pulled.is_some_and(|pulled| pulled.is_ok()),
         };
-        let holders = Holders::of(&self.survey().await?.membership);
+        let survey = self.survey().await?;
+        let holders = Holders::of(&survey.membership, &survey.device);
         let grant = match access {
             Access::PreAuthorized { transaction_code } => {
                 self.agent.redeem_code(offer, &options.client_id, transaction_code).await?

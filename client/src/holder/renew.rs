@@ -211,7 +211,7 @@ impl Holder {
             let _ = self.share(&access.id).await;
         }
         access.lease.iter_mut().for_each(|lease| lease.may_spend = false);
-        let (holders, mut failure) = (Holders::of(&survey.membership), None);
+        let (holders, mut failure) = (Holders::of(&survey.membership, &survey.device), None);
         for index in 0..batches.len() {
             let batch = &mut batches[index];
             batch.access = access.clone();

@@ -52,7 +52,7 @@ pub(super) struct Choice {
     pub(super) key: Option<Key>,
     /// Id of the issue, and index of the copy.
     pub(super) copy: Option<(String, usize)>,
-    /// Whether another device may have shown the copy, although the credential has a further unused one.
+    /// Whether the copy is borrowed. A single copy is meant for repeated use, and needs no permission.
     pub(super) needs_permission: bool,
 }
 
@@ -210,9 +210,8 @@ impl Chooser<'_> {
             alternatives: Vec::new(),
         };
         let issue = held.and_then(|held| held.batch.content.issue.as_ref());
-        let uses = issue.map(|issue| self.survey.uses(issue)).unwrap_or_default();
         let needs_permission =
-            copy_use == CopyUse::Borrowed && uses.iter().filter(|uses| **uses == 0).count() > 1;
+            copy_use == CopyUse::Borrowed && issue.is_some_and(|issue| issue.copies.len() > 1);
         let query_id = query.id().to_owned();
         Ok(Ok(Choice { query_id, disclosure, selection, key, copy, needs_permission }))
     }

@@ -40,8 +40,8 @@ pub enum HolderError {
     NoCredential(String),
     /// This device has no copy of its own left of the credential with this name.
     #[error(
-        "this device has no copy of {0:?} left, and another device may have shown the others, so nothing was sent; \
-         renew the credential, or allow a borrowed copy"
+        "this device has no copy of {0:?} left, and the unused ones are meant for other or new devices, so nothing \
+         was sent; renew the credential, or allow a borrowed copy"
     )]
     ShareUsed(String),
     /// The call lacks something, such as a transaction code or an attester.

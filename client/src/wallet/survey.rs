@@ -143,8 +143,7 @@ impl Survey {
         if held.batch.is_device_bound {
             return vec![(self.device.clone(), Some(true))];
         }
-        let is_own = issue.holders.wallet == self.membership.wallet().to_string();
-        let links = if is_own { issue.holders.links } else { 0 };
+        let links = if self.has_received(issue) { issue.holders.links } else { 0 };
         let mut devices = Vec::from_iter(issue.holders.devices.iter().map(|id| (id.clone(), None)));
         for state in self.membership.members() {
             let id = state.id.to_string();
@@ -168,12 +167,23 @@ impl Survey {
         (0..issue.copies.len()).map(|index| counts.get(&index).copied().unwrap_or(0)).collect()
     }
 
-    fn shares(held: &Held, issue: &Issue, devices: usize) -> Vec<Range<usize>> {
-        let copies = issue.copies.len();
+    /// The copies of each device, and then the reserve.
+    fn shares(&self, held: &Held, issue: &Issue, devices: usize) -> Vec<Range<usize>> {
+        let (copies, founders) = (issue.copies.len(), issue.holders.devices.len());
         if held.batch.is_device_bound {
             return Vec::from_iter(std::iter::once(0..copies));
+        } else if self.has_received(issue) {
+            return shares::divide(copies, founders, devices);
         }
-        shares::divide(copies, issue.holders.devices.len(), devices)
+        // The reserve of an imported credential belongs to the new devices of its old wallet.
+        let mut shares = shares::divide(copies, founders, founders);
+        shares.splice(founders..founders, (founders..devices).map(|_| 0..0));
+        shares
+    }
+
+    /// Whether this wallet got the copies from the issuer, and not by an import.
+    fn has_received(&self, issue: &Issue) -> bool {
+        issue.holders.wallet == self.membership.wallet().to_string()
     }
 
     /// The copy that this device presents next.
@@ -183,19 +193,14 @@ impl Survey {
         let own = devices.iter().position(|(id, _)| *id == self.device)?;
         let is_active =
             Vec::from_iter(devices.iter().map(|(_, is_active)| *is_active == Some(true)));
-        shares::choose(
-            own,
-            &Self::shares(held, issue, devices.len()),
-            &is_active,
-            &self.uses(issue),
-        )
+        shares::choose(own, &self.shares(held, issue, devices.len()), &is_active, &self.uses(issue))
     }
 
     /// Whether an active device has used most of its share, or was added too late to get one. A single copy is meant for
     /// repeated use.
     fn has_few_copies(&self, held: &Held, issue: &Issue) -> bool {
         let (devices, uses) = (self.devices(held, issue), self.uses(issue));
-        let shares = Self::shares(held, issue, devices.len());
+        let shares = self.shares(held, issue, devices.len());
         let is_low = |device: usize| {
             let share = &shares[device];
             let unused = share.clone().filter(|copy| uses[*copy] == 0).count();

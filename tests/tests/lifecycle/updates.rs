@@ -70,6 +70,12 @@ impl Device {
         self.holder.request(&verification.link).await.unwrap_err().to_string()
     }
 
+    async fn has_no_copy(&self, world: &World) {
+        let verification = world.verifier.ask(&query(Format::SdJwt, &["family_name"])).await;
+        let borrowed = self.holder.request(&verification.link).await.unwrap();
+        assert_eq!(self.holder.present(borrowed).await.unwrap_err().code(), "share_used");
+    }
+
     async fn renews(&self, name: &str) {
         let update = self.holder.renew(name).await.unwrap();
         assert!(matches!(update, Update::Renewed { .. }), "{update:?}");
@@ -105,20 +111,35 @@ async fn a_watching_device_renews_before_expiry_and_when_few_copies_are_left() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_device_that_finds_the_reserve_empty_gets_its_share_from_one_renewal() {
-    let world = World::with(1, Settings { batch_size: 4, ..Settings::default() }).await;
+    let world = World::with(1, Settings { batch_size: 2, ..Settings::default() }).await;
     let (_phone, code) = Device::with(&world, OfferOptions::default()).await;
-    for _ in 0..2 {
-        assert_eq!(Device::add(&world, &code).await.holder.update().await.unwrap(), []);
-    }
+    assert_eq!(Device::add(&world, &code).await.holder.update().await.unwrap(), []);
     let late = Device::add(&world, &code).await;
-    let verification = world.verifier.ask(&query(Format::SdJwt, &["family_name"])).await;
-    let borrowed = late.holder.request(&verification.link).await.unwrap();
-    assert_eq!(late.holder.present(borrowed).await.unwrap_err().code(), "share_used");
+    late.has_no_copy(&world).await;
 
     assert_eq!(late.holder.update().await.unwrap(), [renewed()]);
 
     assert_eq!(late.holder.update().await.unwrap(), []);
     assert_eq!(late.present(&world).await.0, CopyUse::Unused);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_updates_of_a_revoked_device_end_with_its_refusal() {
+    let world = World::start().await;
+    let (phone, code) = Device::with(&world, OfferOptions::default()).await;
+    let lost = Device::add(&world, &code).await;
+    let mut updates = lost.holder.updates();
+    world.issuer.suspend(ERIKA).await.unwrap();
+    next(&mut updates).await;
+    // Only a running watch brings this record.
+    tests::push_record(&mut world.cluster.add_device(&code, "laptop").await, "note", "new").await;
+    tests::until("the note arrives", async || lost.wallet.get("note").ok()).await;
+
+    let id = lost.wallet.device();
+    phone.wallet.online(async |wallet| wallet.members_mut().revoke(id).await).await.unwrap();
+
+    let rest = tokio::time::timeout(PATIENCE, updates.collect::<Vec<_>>()).await.unwrap();
+    assert!(rest.last().unwrap().as_ref().unwrap_err().to_string().contains("revoked"), "{rest:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -252,10 +273,9 @@ async fn an_imported_wallet_knows_its_used_copies_and_renews() {
     wallet.transfer_mut().import(&file, str::from_utf8(password.text().expose()).unwrap()).unwrap();
 
     let moved = Device::new(&world, wallet);
-    assert_eq!(
-        [moved.present(&world).await.0, moved.present(&world).await.0],
-        [CopyUse::Unused, CopyUse::Reused]
-    );
+    let batch = moved.wallet.offline(|wallet| wallet.credentials().batch(&wallet.get("pid")?));
+    assert_eq!(batch.unwrap().unwrap().unused, 1);
+    moved.has_no_copy(&world).await;
     moved.renews("pid").await;
     assert_eq!(moved.present(&world).await.0, CopyUse::Unused);
 }

@@ -12,6 +12,10 @@ pub(super) fn has_any(wallet: &Wallet) -> Result<bool, ClientError> {
     Ok(all(wallet)?.next().is_some())
 }
 
+pub(super) fn has_renewable(wallet: &Wallet) -> Result<bool, ClientError> {
+    Ok(all(wallet)?.count() > to_receive_again(wallet)?.len())
+}
+
 /// Names of the received credentials that are bound to another device, or need a login.
 pub(super) fn to_receive_again(wallet: &Wallet) -> Result<Vec<String>, ClientError> {
     let (credentials, mut names) = (wallet.credentials(), Vec::new());

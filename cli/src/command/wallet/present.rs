@@ -36,7 +36,7 @@ pub(super) struct PresentArgs {
     /// With --yes, also send to a verifier that is not trusted.
     #[arg(long, requires = "yes")]
     allow_untrusted: bool,
-    /// With --yes, also send a copy that another device may have shown, if this device has used its share.
+    /// With --yes, also send a copy that is meant for another device, if this device has none left.
     #[arg(long, requires = "yes")]
     allow_borrowed: bool,
     /// Tell the verifier that you refuse, without asking.
@@ -95,7 +95,7 @@ pub(super) async fn run(
             Failure::from(error).context("the verifier may have the claims")
         }
         HolderError::ShareUsed(_) => {
-            Failure::from(error).context("--yes needs `wallet renew` first, or --allow-borrowed")
+            Failure::from(error).context("--yes needs `renew NAME` first, or --allow-borrowed")
         }
         error => error.into(),
     })?;
@@ -188,7 +188,7 @@ fn copy_use(disclosure: &Disclosure) -> (&'static str, Option<&'static str>) {
         CopyUse::Borrowed => (
             "borrowed",
             Some(
-                "this device has used its share; if another device uses this copy too, verifiers can link the two",
+                "this copy is meant for another or a new device; if both use it, verifiers can link the two",
             ),
         ),
         CopyUse::Reused => {

@@ -231,7 +231,7 @@ fn show(
     }
     if !report.revoked.is_empty() {
         output.line(format!("the recovery has revoked {} of these devices", report.revoked.len()));
-        if super::batches::has_any(wallet)? {
+        if super::batches::has_renewable(wallet)? {
             output.line("they may have the keys of your credentials; `renew` replaces those");
         }
     }

@@ -93,13 +93,9 @@ async fn devices_present_different_copies_while_the_cluster_is_down() {
     for turn in 0..5 {
         let asked = world.verifier.ask(&query(Format::SdJwt, &["age_over_18"])).await;
         let mut present = vec!["present", &asked.link, "--yes", "--endpoints", &endpoint];
-        // With the last copy, no unused one stays behind.
-        present.extend((turn < 3).then_some("--allow-borrowed"));
+        present.extend((turn < 4).then_some("--allow-borrowed"));
         let shown = phone.text(&present).await;
-        assert!(
-            shown.contains(if turn < 4 { "used its share" } else { "shown before" }),
-            "{shown}"
-        );
+        assert!(shown.contains(if turn < 4 { "is meant for" } else { "shown before" }), "{shown}");
     }
     node.set_nonblocking(true).unwrap();
     assert_eq!(node.accept().unwrap_err().kind(), ErrorKind::WouldBlock);
