@@ -18,7 +18,7 @@ export CARGO_TERM_COLOR ?= auto
 # Tests may use a RocksDB that was compiled elsewhere: see xtask/setup.sh.
 export SETUP_FOR ?= $(if $(filter-out test test-system,$(MAKECMDGOALS)),release,test)
 
-.PHONY: help setup build demo test test-system system-tools generators package-tests server-tests tools format lint clippy integration checks unit jepsen-slice fix bench bindings fuzz jepsen mutants release reproduce
+.PHONY: help setup build demo test test-system system-tools generators package-tests server-tests tools format lint clippy integration beside-integration checks unit jepsen-slice fix bench bindings fuzz jepsen mutants release reproduce
 
 help: ## lists the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -33,12 +33,14 @@ build: setup ## target/release/holdfast
 demo: build ## shows on three processes that no data is lost with a leader
 	target/release/holdfast demo $(ARGS)
 
-# Clusters and chaos often wait, so work that only needs a processor runs beside each.
 test: format ## format, lints, docs, the tests of our own code, and a slice of chaos
 	$(TOGETHER) setup tools lint
-	$(TOGETHER) integration checks
-	$(TOGETHER) jepsen-slice unit
+	$(TOGETHER) integration beside-integration
 	@bash xtask/dependencies.sh save
+
+# Clusters often wait. The first test programs wait most, so chaos runs beside them. The rest takes the idle time.
+beside-integration:
+	$(MAKE) --no-print-directory --keep-going --assume-old=setup --assume-old=tools jepsen-slice checks unit
 
 test-system: setup tools ## the tests with third-party servers and toolchains; needs root and micromamba
 	$(TOGETHER) system-tools generators
@@ -71,14 +73,15 @@ lint:
 	$(TOOLS)/lint/venv/bin/ruff check --show-files | { grep -v '^$(CURDIR)/\(.*/\)\?tests/' || true; } | \
 	    xargs --no-run-if-empty $(TOOLS)/lint/venv/bin/mypy --strict --cache-dir /dev/null
 
-clippy: setup ## only the lints of Rust, also those of the tools that the gate does not compile
+clippy: setup ## only the lints of Rust, also those of the tools and the docs that the gate does not compile
 	$(CARGO) clippy --locked --workspace --all-targets --all-features -- --deny warnings
+	RUSTDOCFLAGS="--deny warnings" $(CARGO) doc --locked --workspace --lib --no-deps --document-private-items
 
 integration: setup tools
 	$(TEST) --test '*'
 
-# The docs with their examples, the lints of all other Rust code, and tidy. `lint` lets `integration` compile first.
-checks: setup lint
+# The docs of the published crates with all examples, the lints of all other Rust code, and tidy.
+checks: setup
 	nice -n 19 $(TEST) --quiet --doc
 	nice -n 19 $(TEST) --quiet --all-targets --no-run
 	target/debug/xtask tidy

@@ -65,7 +65,7 @@ unpack_postgres() {
 from_pypi() {
     say "installing into $1, with pip: ${*:2}"
     python3 -m venv "$1/venv" >/dev/null 2>&1 || { apt_install python3-venv && python3 -m venv --clear "$1/venv"; } &&
-        "$1/venv/bin/python" -m pip install --quiet --disable-pip-version-check "${@:2}"
+        "$1/venv/bin/python" -m pip install --quiet --disable-pip-version-check --no-compile "${@:2}"
 }
 
 from_conda() {
