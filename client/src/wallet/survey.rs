@@ -65,7 +65,7 @@ impl fmt::Display for Due {
             Self::Outdated => "the issuer has changed it",
             Self::Expired => "it has expired",
             Self::Expiring(_) => "it expires soon",
-            Self::FewCopies => "few unused copies are left",
+            Self::FewCopies => "a device has few copies left, or none",
         })
     }
 }
