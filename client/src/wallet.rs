@@ -107,6 +107,9 @@ pub(crate) use survey::{Due, Held, Survey};
 
 use open::{Env, Loaded};
 
+/// The records of the transaction log are named `PAGES/DEVICE/NUMBER`.
+const PAGES: &str = "holdfast/presentations";
+
 /// An open wallet. Every call can fail with [`crate::LocalError`] if the local copy is damaged or the disk fails.
 pub struct Wallet {
     settings: Settings,

@@ -103,8 +103,10 @@ pub(super) fn select(
         }
     }
     let is_preferred = |choice: &Choice| preferred.contains(&choice.disclosure.name);
+    let is_unused = |choice: &Choice| choice.disclosure.copy == CopyUse::Unused;
     let chosen = query
         .choose(|wanted| best.get(wanted.id()).is_some_and(is_preferred))
+        .or_else(|_| query.choose(|wanted| best.get(wanted.id()).is_some_and(is_unused)))
         .or_else(|_| query.choose(|wanted| best.contains_key(wanted.id())))
         .map_err(|_| {
             HolderError::NoCredential(format!(

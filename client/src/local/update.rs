@@ -26,9 +26,10 @@ pub(crate) struct Update<'a> {
 }
 
 impl Local {
-    /// Removes the commits in progress and all local changes.
-    pub(crate) fn discard(&self) -> Result<()> {
-        let ids = self.changed_ids()?;
+    /// Removes the commits in progress, and all local changes but those that `keeps` names.
+    pub(crate) fn discard(&self, keeps: impl Fn(&RecordId) -> bool) -> Result<()> {
+        let mut ids = self.changed_ids()?;
+        ids.retain(|id| !keeps(id));
         self.edit(|batch| {
             batch.remove(META, PENDING);
             batch.remove(META, REVOCATION);

@@ -14,7 +14,7 @@ use sync::random::rng;
 use types::Secret;
 
 use super::handles::Transfer;
-use super::{Wallet, files::Items, migration, presentations};
+use super::{PAGES, Wallet, files::Items, migration};
 use crate::Record;
 use crate::credential::filing::with_remark;
 use crate::credential::{Filing, Item};
@@ -212,7 +212,7 @@ impl<W: Deref<Target = Wallet>> Transfer<W> {
 }
 
 fn is_log(record: &Record) -> bool {
-    record.name == migration::LOG || record.name.starts_with(presentations::PAGES)
+    record.name == migration::LOG || record.name.starts_with(PAGES)
 }
 
 fn read(file: &[u8], password: &Secret) -> Result<Items, Box<dyn Error>> {

@@ -11,12 +11,10 @@ use serde_json::{Value, json};
 use sync::record::{Conflict, Record};
 use types::MemberId;
 
-use super::{Wallet, handles::Credentials};
+use super::{PAGES, Wallet, handles::Credentials};
 use crate::credential::Moment;
 use crate::error::Result;
 
-/// The records are named `PAGES/DEVICE/NUMBER`.
-pub(super) const PAGES: &str = "holdfast/presentations";
 const PAGE_ENTRIES: usize = 100;
 
 /// One request of a verifier that the user has answered.

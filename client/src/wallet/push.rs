@@ -5,7 +5,7 @@ use futures::future::BoxFuture;
 use sync::draft::{Chain, RecordChanges};
 use types::ids::{HeadHash, RecordId};
 
-use super::{PartialPush, PushReport, Wallet, commit::Pending};
+use super::{PAGES, PartialPush, PushReport, Wallet, commit::Pending};
 use crate::error::{ClientError, Refusal, Result};
 use crate::local::Known;
 
@@ -73,10 +73,14 @@ impl Wallet {
         )
     }
 
-    /// Drops all local changes that were not pushed, also received credentials and entries of the transaction log. A push whose response was lost may still have taken effect; the
-    /// next pull shows it.
+    /// Drops all local changes that were not pushed, also received credentials. The transaction log stays, because it
+    /// tells which copies are used. A push whose response was lost may still have taken effect; the next pull shows it.
     pub fn discard(&mut self) -> Result<()> {
-        Ok(self.local.discard()?)
+        let is_log = |id: &RecordId| {
+            let record = self.local.record(id).ok().flatten().and_then(|info| info.record);
+            record.is_some_and(|record| record.name.starts_with(PAGES))
+        };
+        Ok(self.local.discard(is_log)?)
     }
 
     /// Sends a commit that has no local changes, and pulls it. Builds it again after a conflict.

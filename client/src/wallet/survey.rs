@@ -171,7 +171,10 @@ impl Survey {
     fn shares(&self, held: &Held, issue: &Issue, devices: usize) -> Vec<Range<usize>> {
         let (copies, founders) = (issue.copies.len(), issue.holders.devices.len());
         if held.batch.is_device_bound {
-            return Vec::from_iter(std::iter::once(0..copies));
+            let is_own =
+                self.has_received(issue) && issue.holders.devices.first() == Some(&self.device);
+            let share = if is_own { copies } else { 0 };
+            return vec![0..share, share..copies];
         } else if self.has_received(issue) {
             return shares::divide(copies, founders, devices);
         }

@@ -15,6 +15,7 @@ use tests::{ClusterPlan, PATIENCE};
 
 use crate::support::{ERIKA, World, query};
 
+mod copies;
 mod policies;
 
 struct Device {
@@ -53,6 +54,15 @@ impl Device {
 
     async fn add(world: &World, code: &RecoveryCode) -> Device {
         Device::new(world, world.cluster.add_device(code, "tablet").await)
+    }
+
+    async fn move_to_new_wallet(&self, world: &World) -> Device {
+        let (file, password) =
+            self.wallet.online(async |wallet| wallet.transfer_mut().export().await).await.unwrap();
+        let (mut wallet, _) = world.cluster.create_wallet("new").await;
+        let password = str::from_utf8(password.text().expose()).unwrap();
+        wallet.transfer_mut().import(&file, password).unwrap();
+        Device::new(world, wallet)
     }
 
     async fn present(&self, world: &World) -> (CopyUse, Value) {
@@ -107,20 +117,6 @@ async fn a_watching_device_renews_before_expiry_and_when_few_copies_are_left() {
     let (brief, _) =
         Device::with(&world, OfferOptions { lifetime_s: 5, ..OfferOptions::default() }).await;
     assert_eq!(next(&mut brief.holder.updates()).await, renewed());
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_device_that_finds_the_reserve_empty_gets_its_share_from_one_renewal() {
-    let world = World::with(1, Settings { batch_size: 2, ..Settings::default() }).await;
-    let (_phone, code) = Device::with(&world, OfferOptions::default()).await;
-    assert_eq!(Device::add(&world, &code).await.holder.update().await.unwrap(), []);
-    let late = Device::add(&world, &code).await;
-    late.has_no_copy(&world).await;
-
-    assert_eq!(late.holder.update().await.unwrap(), [renewed()]);
-
-    assert_eq!(late.holder.update().await.unwrap(), []);
-    assert_eq!(late.present(&world).await.0, CopyUse::Unused);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -266,13 +262,9 @@ async fn an_imported_wallet_knows_its_used_copies_and_renews() {
     let world = World::with(1, Settings { batch_size: 2, ..Settings::default() }).await;
     let (phone, _) = Device::with(&world, OfferOptions::default()).await;
     phone.present(&world).await;
-    let (file, password) =
-        phone.wallet.online(async |wallet| wallet.transfer_mut().export().await).await.unwrap();
-    let (mut wallet, _) = world.cluster.create_wallet("new").await;
 
-    wallet.transfer_mut().import(&file, str::from_utf8(password.text().expose()).unwrap()).unwrap();
+    let moved = phone.move_to_new_wallet(&world).await;
 
-    let moved = Device::new(&world, wallet);
     let batch = moved.wallet.offline(|wallet| wallet.credentials().batch(&wallet.get("pid")?));
     assert_eq!(batch.unwrap().unwrap().unused, 1);
     moved.has_no_copy(&world).await;

@@ -116,7 +116,7 @@ impl SharedWallet {
         self.change(move |wallet| Ok(wallet.settle(&name, take.map(|take| take as usize))?)).await
     }
 
-    /// Drops all changes that were not pushed.
+    /// Drops all changes that were not pushed, except entries of the transaction log.
     pub async fn discard(&self) -> Result<(), SdkError> {
         online!(self, |wallet| wallet.discard()?)
     }

@@ -80,7 +80,7 @@ impl Wallet {
         let own = self.known()?.entries.iter().map(|entry| entry.id);
         let removed = own.filter(|id| theirs.known.entries.get(id).is_none()).collect();
         self.batch(|wallet| {
-            wallet.discard()?;
+            wallet.local.discard(|_| false)?;
             changes
                 .iter()
                 .try_for_each(|(id, change)| wallet.local.set_change(id, Some(change)))?;
