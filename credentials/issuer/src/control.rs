@@ -148,7 +148,7 @@ impl Issuer {
     }
 
     /// Ends the deferral of a holder's present grants.
-    pub fn approve(&self, holder: &str) -> Result<()> {
+    pub fn deliver(&self, holder: &str) -> Result<()> {
         self.change_grants(holder, |grant| grant.options.deferred = false)
     }
 

@@ -81,7 +81,7 @@ pub struct OfferOptions {
     pub transaction_code: Option<String>,
     /// Whether the holder keys need a key attestation.
     pub attested_keys: bool,
-    /// Whether the issuer defers credentials until [`Issuer::approve`](crate::Issuer::approve).
+    /// Whether the issuer defers credentials until [`Issuer::deliver`](crate::Issuer::deliver).
     pub deferred: bool,
     /// Whether the link has the URI of the offer in place of its content.
     pub by_reference: bool,

@@ -126,7 +126,7 @@ async fn change_holder(
     body: Bytes,
 ) -> Result<StatusCode, Failure> {
     const ACTIONS: &str =
-        "the actions are update, suspend, resume, revoke, end-grants and approve\n";
+        "the actions are update, suspend, resume, revoke, end-grants and deliver\n";
     let claims = arguments(&headers, &body)?;
     let done = match action.as_str() {
         "update" => issuer.update(&holder, claims).await,
@@ -134,7 +134,7 @@ async fn change_holder(
         "resume" => issuer.resume(&holder).await,
         "revoke" => issuer.revoke(&holder).await,
         "end-grants" => issuer.end_grants(&holder),
-        "approve" => issuer.approve(&holder),
+        "deliver" => issuer.deliver(&holder),
         _ => return Err((StatusCode::NOT_FOUND, ACTIONS.into())),
     };
     done.map(|()| StatusCode::NO_CONTENT).map_err(failure)

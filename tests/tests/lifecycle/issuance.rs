@@ -133,7 +133,7 @@ async fn a_deferred_batch_is_collected_by_another_device() {
     let received = receive(&phone, &link).await.unwrap().remove(0);
     assert!(received.is_deferred && received.copies == 0);
     assert!(matches!(phone.renew(&received.name).await, Ok(Update::Deferred { .. })));
-    world.issuer.approve(ERIKA).unwrap();
+    world.issuer.deliver(ERIKA).unwrap();
     let tablet = world.cluster.add_device(&code, "tablet").await.into_shared();
     let tablet = tablet.holder(HolderOptions::default()).unwrap();
 

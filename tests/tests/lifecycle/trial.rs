@@ -291,7 +291,7 @@ async fn the_controls_change_the_status_of_copies_in_both_formats() {
         let tokens = caller.accept(options).await;
         let pending = caller.request(id, &new_key(), |_, _| ()).await;
         assert_eq!(caller.json("/deferred", pending.clone()).await, pending);
-        issuer.approve(ERIKA).unwrap();
+        issuer.deliver(ERIKA).unwrap();
         let old = caller.json("/deferred", pending).await;
 
         issuer.update(ERIKA, json!({ "family_name": "Gabler" })).await.unwrap();

@@ -76,7 +76,7 @@ async fn a_deferred_credential_is_collected_and_shown_without_its_secrets() {
     assert!(phone.text(&["list"]).await.contains("deferred"));
     phone.run(&["get", "pid"]).await.failed(1, "no copy yet");
     assert_eq!(phone.json(&["renew", "pid"]).await["updates"][0]["update"], "deferred");
-    world.issuer.approve(ERIKA).unwrap();
+    world.issuer.deliver(ERIKA).unwrap();
     assert_eq!(phone.json(&["renew", "pid"]).await["updates"][0]["update"], "renewed");
 
     let listed = phone.listed().await;

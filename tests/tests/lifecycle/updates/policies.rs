@@ -98,7 +98,7 @@ async fn deferred_copies_whose_keys_a_lost_device_had_are_renewed_when_they_arri
         Device::with(&world, OfferOptions { deferred: true, ..OfferOptions::default() }).await;
     let lost = Device::add(&world, &code).await.wallet.device();
     phone.wallet.online(async |wallet| wallet.members_mut().revoke(lost).await).await.unwrap();
-    world.issuer.approve(ERIKA).unwrap();
+    world.issuer.deliver(ERIKA).unwrap();
 
     let mut updates = phone.holder.updates();
 
