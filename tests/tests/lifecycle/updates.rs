@@ -60,8 +60,8 @@ impl Device {
         let (file, password) =
             self.wallet.online(async |wallet| wallet.transfer_mut().export().await).await.unwrap();
         let (mut wallet, _) = world.cluster.create_wallet("new").await;
-        let password = str::from_utf8(password.text().expose()).unwrap();
-        wallet.transfer_mut().import(&file, password).unwrap();
+        let password = password.text();
+        wallet.transfer_mut().import(&file, str::from_utf8(password.expose()).unwrap()).unwrap();
         Device::new(world, wallet)
     }
 
