@@ -35,6 +35,7 @@ demo: build ## shows on three processes that no data is lost with a leader
 
 test: format ## format, lints, docs, the tests of our own code, and a slice of chaos
 	$(TOGETHER) setup tools lint
+	$(TEST) --test '*' --no-run
 	$(TOGETHER) integration beside-integration
 	@bash xtask/dependencies.sh save
 
@@ -92,7 +93,7 @@ unit: setup
 fuzz: setup ## an hour of fuzzing; SECONDS_EACH=N for another time for each target
 	@bash xtask/fuzz.sh $(or $(SECONDS_EACH),225)
 
-jepsen-slice: setup tools # each nemesis for 15 s, with seeds whose faults leave time to work, and one lifecycle: about 5 minutes
+jepsen-slice: setup tools # each nemesis for 15 s, with seeds whose faults leave time to work, and one lifecycle: about 4 minutes
 	$(TEST) --quiet --test '*' --no-run
 	@rm -rf target/jepsen/slice
 	target/debug/jepsen campaign --workload register,once,watch,devices --seconds 15 --seed 2638 $(SKIPPED) --out target/jepsen/slice/faults
