@@ -54,12 +54,13 @@ async fn our_wallet_receives_from_credo_and_presents_to_it_in_both_formats() {
     let batches = Vec::from_iter(received.map(|one| json!([one["type"], one["copies"]])));
     assert_eq!(batches, TYPES.map(|name| json!([name, 3])));
 
+    // Of the three copies, the phone has two, and the tablet gets the reserve.
     let tablet = Profile::add(&cluster, "tablet", &code).await;
     for (device, formats, mode, is_signed) in [
-        (&phone, &FORMATS[..1], "direct_post.jwt", true),
-        (&phone, &FORMATS[1..], "direct_post.jwt", true),
-        (&tablet, &FORMATS[..], "direct_post", true),
-        (&tablet, &FORMATS[..], "direct_post", false),
+        (&tablet, &FORMATS[..1], "direct_post.jwt", true),
+        (&tablet, &FORMATS[1..], "direct_post.jwt", true),
+        (&phone, &FORMATS[..], "direct_post", true),
+        (&phone, &FORMATS[..], "direct_post", false),
     ] {
         let request = json!({ "query": query(formats), "responseMode": mode, "signed": is_signed });
         let asked = credo.call("ask", request).await;
