@@ -91,6 +91,8 @@ class Records(Test):
             with create(cluster, Storage.directory(f"{scratch}/w"))[0] as wallet:
                 wallet.put(record("a", b"1"))
                 wallet.set_protection(Protection.file_mode())
+                with holdfast.open_profile(f"{scratch}/w") as second:
+                    self.assertEqual(second.get("a").body, b"1")
             with self.fails("Usage", "usage"):
                 wallet.get("a")
             with Wallet.load(f"{scratch}/w") as released:

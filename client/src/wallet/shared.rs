@@ -233,6 +233,13 @@ impl SharedWallet {
         Ok(())
     }
 
+    /// Like [`Wallet::open`], and also waits for a shared wallet of this process, which keeps its directory for a moment
+    /// after each call.
+    #[cfg(feature = "directory")]
+    pub fn open(dir: &std::path::Path, passphrase: Option<&crate::Secret>) -> Result<Self> {
+        Ok(idle::when_free_blocking(|| Wallet::open(dir, passphrase))?.into_shared())
+    }
+
     pub(crate) fn is_closed(&self) -> bool {
         *self.0.is_closed.borrow()
     }

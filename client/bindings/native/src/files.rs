@@ -25,8 +25,8 @@ pub async fn open_profile(
     passphrase: Option<String>,
 ) -> Result<SharedWallet, SdkError> {
     let passphrase = passphrase.map(|text| Secret::new(text.into()));
-    let open = move || client::Wallet::open(directory, passphrase.as_ref());
-    run(async { Ok(SharedWallet(blocking(open)?.into_shared())) }).await
+    let open = move || client::SharedWallet::open(Path::new(&directory), passphrase.as_ref());
+    run(async { Ok(SharedWallet(blocking(open)?)) }).await
 }
 
 #[uniffi::export]

@@ -17,7 +17,7 @@ const CLASSES: &[(&str, &str)] = &[
 const RENAMED: &[(&str, &str)] = &[
     ("Client.builder Client.from_settings ClientBuilder.*", "Cluster.new"),
     ("Wallet.create Wallet.create_with", "Cluster.new_wallet"),
-    ("Wallet.open", ".open_profile"),
+    ("Wallet.open SharedWallet.open", ".open_profile"),
     ("Wallet.records", "SharedWallet.list"),
     ("Wallet.check_import", ".check_import"),
     ("NewWallet.codes", "NewWallet.recovery_code"),

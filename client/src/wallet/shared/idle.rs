@@ -51,15 +51,7 @@ impl Idle {
     }
 
     pub(super) fn hold_blocking(self: &Arc<Self>) -> Result<Hold<'_>> {
-        let started = Instant::now();
-        loop {
-            match self.hold() {
-                Err(error) if error.is_busy() && started.elapsed() < PATIENCE => {
-                    thread::sleep(POLL)
-                }
-                held => return held,
-            }
-        }
+        when_free_blocking(|| self.hold())
     }
 
     pub(super) fn close(&self) {
@@ -106,5 +98,16 @@ pub(super) async fn when_free<T>(mut open: impl FnMut() -> Result<T>) -> Result<
             opened => return opened,
         }
         sleep(POLL).await;
+    }
+}
+
+/// Like [`when_free`], and blocks the thread.
+pub(super) fn when_free_blocking<T>(mut open: impl FnMut() -> Result<T>) -> Result<T> {
+    let started = Instant::now();
+    loop {
+        match open() {
+            Err(error) if error.is_busy() && started.elapsed() < PATIENCE => thread::sleep(POLL),
+            opened => return opened,
+        }
     }
 }
