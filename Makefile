@@ -41,7 +41,9 @@ test: format ## format, lints, docs, the tests of our own code, and a slice of c
 
 # Clusters often wait. The first test programs wait most, so chaos runs beside them. The rest takes the idle time.
 beside-integration:
-	$(MAKE) --no-print-directory --keep-going --assume-old=setup --assume-old=tools jepsen-slice checks unit
+	$(MAKE) --no-print-directory --assume-old=setup --assume-old=tools jepsen-slice
+	nice -n 19 $(TEST) --quiet --all-targets --no-run
+	$(TOGETHER) --assume-old=setup unit checks
 
 test-system: setup tools ## the tests with third-party servers and toolchains; needs root and micromamba
 	$(TOGETHER) system-tools generators
