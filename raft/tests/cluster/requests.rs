@@ -82,12 +82,15 @@ async fn a_proposer_is_sent_to_a_successor_that_leads() {
                 if let Err(ProposeError::NotLeader(Some(named))) =
                     node.propose(WALLETS, &command).await
                 {
-                    break (named, successor.is_leader(WALLETS));
+                    // Not `is_leader`: a leader reports its state only after it has sent its first entries.
+                    break (named, successor.propose(WALLETS, &command).await);
                 }
             }
         });
         cluster.node(from).transfer(WALLETS, cluster.id(to)).await.unwrap();
-        assert_eq!(proposing.await.unwrap(), (cluster.id(to), true));
+        let (named, reply) = proposing.await.unwrap();
+        assert_eq!(named, cluster.id(to));
+        reply.unwrap();
     }
     cluster.stop().await;
 }
