@@ -206,8 +206,9 @@ fn repeat(seed: u64) -> String {
 #[test]
 fn seeds_keep_the_invariants() {
     let (first, count) = (number(FIRST).unwrap_or(1), number(SEEDS).unwrap_or(GATE));
-    let seeds: Vec<u64> =
-        PINNED.iter().map(|(seed, _)| *seed).chain(first..first + count).collect();
+    let pinned = PINNED.map(|(seed, _)| seed);
+    let others = (first..first + count).filter(|seed| !pinned.contains(seed));
+    let seeds: Vec<u64> = pinned.into_iter().chain(others).collect();
     let (next, failed) = (AtomicU64::new(0), Mutex::new(Vec::new()));
     let total = Mutex::new(BTreeMap::<String, u64>::new());
     let workers = std::thread::available_parallelism().map_or(1, usize::from);
