@@ -16,9 +16,9 @@ MINUTES ?= 3,1
 NODES ?= 3,6
 export CARGO_TERM_COLOR ?= auto
 # Tests may use a RocksDB that was compiled elsewhere: see xtask/setup.sh.
-export SETUP_FOR ?= $(if $(filter-out test test-system,$(MAKECMDGOALS)),release,test)
+export SETUP_FOR ?= $(if $(filter-out test test-system test-platforms,$(MAKECMDGOALS)),release,test)
 
-.PHONY: help setup build demo test test-system system-tools generators package-tests server-tests tools format lint clippy integration beside-integration checks unit jepsen-slice fix bench bindings fuzz jepsen mutants release reproduce
+.PHONY: help setup build demo test test-system test-platforms system-tools generators package-tests server-tests tools format lint clippy integration beside-integration checks unit jepsen-slice fix bench bindings fuzz jepsen mutants release reproduce
 
 help: ## lists the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -51,12 +51,18 @@ test-system: setup tools ## the tests with third-party servers and toolchains; n
 
 # The first kind mostly compiles, and the second mostly waits.
 PACKAGE_TESTS := packages:: phones:: python_ typescript::
+PLATFORM_TESTS := servers::swift_ servers::on_ceph_
 
 package-tests:
 	$(TEST) --tests -- --ignored $(PACKAGE_TESTS)
 
 server-tests:
-	$(TEST) --tests -- --ignored $(PACKAGE_TESTS:%=--skip %)
+	$(TEST) --tests -- --ignored $(PACKAGE_TESTS:%=--skip %) $(PLATFORM_TESTS:%=--skip %)
+
+test-platforms: setup system-tools ## backups on Ceph and Swift, and the whole library for phones; not in CI
+	@bash xtask/tools.sh buckets
+	$(TEST) --tests -- --ignored $(PLATFORM_TESTS)
+	bash client/bindings/native/check-phones.sh $(TOOLS)/phones holdfast-ffi
 
 system-tools:
 	@bash xtask/tools.sh system

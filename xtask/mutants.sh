@@ -24,7 +24,7 @@ cp -p --parents .cargo/config.toml "$copy/tree"
 patch=$PWD/jepsen/mutants.patch
 cd "$copy/tree"
 git apply "$patch"
-export CARGO_TARGET_DIR="$copy/target"
+export CARGO_TARGET_DIR="$copy/target" CARGO_INCREMENTAL=0
 say "building the product with all mistakes"
 cargo build --locked --quiet --workspace --bins --test repair
 

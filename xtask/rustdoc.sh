@@ -3,6 +3,9 @@
 # as a broken link. Then it runs their examples.
 set -euo pipefail
 
+# `cargo test --doc` ignores `doctest = false`, which marks the crates whose docs only `make clippy` checks.
+! grep -q '^doctest = false' "$CARGO_MANIFEST_DIR/Cargo.toml" || exit 0
+
 arguments=()
 for argument in "$@"; do
     [ "$argument" = --test ] || arguments+=("$argument")

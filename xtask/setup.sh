@@ -109,7 +109,7 @@ librocksdb-sys = { path = "librocksdb-sys" }
 EOF
     # Hardware checksums; every x86-64 server since 2010 has them.
     case "$target" in x86_64-*) flags="-Ctarget-feature=+sse4.2,+pclmulqdq" ;; esac
-    say "compiling RocksDB ${version#*+} once, about 6 minutes on two cores, into $rocksdb"
+    say "compiling RocksDB ${version#*+} once, which takes several minutes, into $rocksdb"
     show_progress "$work" 9>&- &
     trap "kill $!; rm -rf '$work'" EXIT
     (cd "$work" && CXX="$work/librocksdb-sys/c++" LIBCLANG_PATH="$libclang" RUSTFLAGS="$flags" \

@@ -18,6 +18,7 @@ from_conda() {
     local prefix="$cache/conda-$1"
     if [ ! -e "$prefix/complete" ]; then
         command -v micromamba >/dev/null || return 1
+        say "installing into $prefix, from conda-forge: ${*:2}"
         flock "$cache/conda.lock" micromamba create -q -y -p "$prefix" -c conda-forge "${@:2}" >&2 || return 1
         touch "$prefix/complete"
     fi

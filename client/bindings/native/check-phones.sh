@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# Runs `cargo check` on the client for Android and iOS, without the NDK or Xcode: check-phones.sh TOOLCHAIN
+# Runs `cargo check` on the client for Android and iOS, without the NDK or Xcode: check-phones.sh TOOLCHAIN PACKAGE...
 #
 # TOOLCHAIN has bin/cargo, bin/rustc and both standard libraries; `xtask/tools.sh system` installs one.
+# The other arguments follow cargo's --package.
 # This checks all Rust code that the two targets select. It does not compile the C code of aws-lc-sys, and links nothing.
 set -euo pipefail
 toolchain=$(realpath "$1")
@@ -18,4 +19,4 @@ done
 # The toolchain is older than our rust-version. List here the features that we use and that became stable in between.
 export RUSTC_BOOTSTRAP=1 RUSTFLAGS='-Zcrate-attr=feature(if_let_guard)'
 PATH=$toolchain/bin:$PATH env -u LD_LIBRARY_PATH CARGO_INCREMENTAL=0 cargo check --quiet --locked --ignore-rust-version \
-    --package holdfast-ffi --target-dir "$toolchain/target" "${arguments[@]}"
+    --package "${@:2}" --target-dir "$toolchain/target" "${arguments[@]}"

@@ -43,7 +43,7 @@ async fn back_up_and_restore(s3: &S3, cluster: &TestCluster, place: &str) {
 const CREATE_LOCKED: &str = "s3.create_bucket(Bucket='locked', ObjectLockEnabledForBucket=True)";
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "make test-system"]
+#[ignore = "make test-platforms"]
 async fn swift_without_conditional_writes_holds_backups_and_the_journal() {
     let cluster = TestCluster::start(1).await;
     let Some(swift) = S3::start("swift", cluster.scratch()).await else { return };
@@ -53,7 +53,7 @@ async fn swift_without_conditional_writes_holds_backups_and_the_journal() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "make test-system"]
+#[ignore = "make test-platforms"]
 async fn on_ceph_a_second_cluster_does_not_overwrite_a_locked_export() {
     let scratch = tempfile::tempdir().unwrap();
     let Some(ceph) = S3::start("ceph", scratch.path()).await else { return };

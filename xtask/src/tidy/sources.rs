@@ -20,7 +20,7 @@ const LEFTOVERS: [(&str, &str); 7] = [
 ];
 
 /// The end of the mark of a test that needs third-party servers or toolchains.
-const SYSTEM_TEST: &str = "= \"make test-system\"]";
+const SYSTEM_TEST: &str = "= \"make test-";
 
 pub(super) fn check(files: &[File]) -> Vec<String> {
     files.iter().flat_map(file).collect()

@@ -7,6 +7,8 @@
 //! Ids and codes are text. Methods that are not `async` only read the local copy, and never wait for the network.
 
 #![allow(missing_docs, reason = "the methods of `client` with the same names have the details")]
+// The packages have the tests, and `cargo test --lib` would compile this crate again for none.
+#![cfg(not(test))]
 
 pub mod account;
 pub mod audit;

@@ -73,6 +73,7 @@ async fn swift_is_generated_as_a_package_and_syncs_where_it_compiles() {
     }
 }
 
+/// The other features and the bindings have no code for one system, so only `make test-platforms` checks them.
 #[tokio::test]
 #[ignore = "make test-system"]
 async fn the_client_passes_cargo_check_for_android_and_ios() {
@@ -80,6 +81,8 @@ async fn the_client_passes_cargo_check_for_android_and_ios() {
     if !fs::exists(format!("{toolchain}/complete")).unwrap() {
         return testkit::skip("Rust's standard library for Android and iOS is missing");
     }
-    let check = Command::new("bash").args(["native/check-phones.sh", &toolchain]).status();
-    assert!(check.await.unwrap().success());
+    let mut check = Command::new("bash");
+    check.args(["native/check-phones.sh", &toolchain]);
+    check.args(["holdfast-client", "--no-default-features", "--features=directory"]);
+    assert!(check.status().await.unwrap().success());
 }
