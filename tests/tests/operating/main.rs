@@ -118,6 +118,11 @@ fn pages_have_no_polling_loops_hidden_failures_or_foreign_variables() {
         for word in commands.split([' ', '\n', ';']) {
             assert!(!["until", "while", "sleep", "||", "!"].contains(&word), "{name} has `{word}`");
         }
+        // The tests stop at a failure, and an operator's shell would go on to restart the next node.
+        for rest in commands.split("\nfor ").skip(1).chain(commands.strip_prefix("for ")) {
+            let body = rest.split("done").next().unwrap();
+            assert!(!body.contains("--wait"), "{name}: a loop that waits needs `set -e`");
+        }
         for rest in commands.split('$').skip(1) {
             let mut words = rest.split(|letter: char| !letter.is_alphanumeric() && letter != '_');
             let variable = words.next().unwrap();

@@ -19,7 +19,7 @@ pub(super) struct StatusArgs {
 
 #[derive(Clone, Copy, Debug, PartialEq, ValueEnum)]
 enum Condition {
-    /// The cluster keeps serving if one more node or data centre fails.
+    /// Every group survives the loss of one node, and every node opens its epoch key without a person.
     #[value(name = "self_healing")]
     SelfHealing,
     /// The loss of a data centre loses no acknowledged write.

@@ -41,9 +41,9 @@ async fn the_manual_has_every_metric_and_the_alerts_use_no_other() {
     let names =
         Vec::from_iter(verifier.metrics().known().iter().map(|it| it.name().replace(PREFIX, "")));
 
-    let manual = read("docs/operating/verifier.md");
+    let manual = read("docs/operating/metrics.md");
     for name in &names {
-        assert!(manual.contains(&format!("\n| `{name}` |")), "{name}");
+        assert!(manual.contains(&format!("\n| `{PREFIX}{name}` |")), "{name}");
     }
     for rest in read("deploy/monitoring/alerts.yml").split(PREFIX).skip(1) {
         let name = rest.split(['{', '[', ' ']).next().unwrap();
