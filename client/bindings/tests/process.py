@@ -22,6 +22,8 @@ def released_wallet(settings):
 class Process(Test):
     def interrupt(self, link, call, read):
         """Sends Ctrl-C while `call` waits for a silent node, after an offline `read` on another thread."""
+        # A background job of a shell starts with this signal ignored.
+        signal.signal(signal.SIGINT, signal.default_int_handler)
         seen = []
 
         def press():
