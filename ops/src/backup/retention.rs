@@ -82,8 +82,7 @@ pub(super) async fn expire(
         needed.extend(chunks);
         if is_own {
             let own = manifest.journal();
-            let lowest = journal.get_or_insert_with(|| own.clone());
-            lowest.0.iter_mut().zip(own.0).for_each(|(lowest, own)| *lowest = own.min(*lowest));
+            journal = Some(own.lowest(journal.as_ref().unwrap_or(&own)));
         }
     }
     let journal = journal.filter(|_| !expired.is_empty());

@@ -19,6 +19,8 @@ use crate::rows::{
 
 /// Maximum number of journal entries per page.
 const PAGE: u64 = 1_024;
+/// A page of several entries has at most so many bytes of deltas, so that it fits into a response.
+const PAGE_BYTES: usize = 4 << 20;
 
 impl Reader {
     pub fn counters(&self) -> Result<GroupCountersRow, Fault> {
@@ -131,8 +133,12 @@ impl Reader {
     /// Reads the journal from offset `from` on. The page has one delta for each wallet whose links grew
     /// there: its links from the first new one to the last, and its current members.
     pub fn journal(&self, from: u64) -> Result<JournalPage, Fault> {
+        self.journal_page(from, PAGE)
+    }
+
+    fn journal_page(&self, from: u64, entries: u64) -> Result<JournalPage, Fault> {
         let end = self.journal_end()?;
-        let next = end.min(from.saturating_add(PAGE)).max(from);
+        let next = end.min(from.saturating_add(entries)).max(from);
         let mut first_of: BTreeMap<WalletId, u32> = BTreeMap::new();
         let mut changed = Vec::new();
         if next > from {
@@ -154,16 +160,20 @@ impl Reader {
             owned.has(slot) || transfer.as_ref().is_some_and(|row| row.is(slot, &Stage::Released))
         });
         let moved = first_of.len() < wallets;
-        let deltas = first_of.into_iter().map(|(wallet, first)| self.delta(wallet, first));
+        let mut deltas = Vec::new();
+        let mut bytes = 0;
+        for (wallet, first) in first_of {
+            let delta = self.delta(wallet, first)?;
+            bytes += delta.encode().len();
+            if bytes > PAGE_BYTES && next - from > 1 {
+                drop(deltas);
+                return self.journal_page(from, (next - from) / 2);
+            }
+            deltas.push(delta);
+        }
         let register = |id| Ok(self.register(id)?.unwrap_or_else(|| Register::deleted(id)));
         let registers = changed.into_iter().map(register).collect::<Result<_, Fault>>()?;
-        Ok(JournalPage {
-            deltas: deltas.collect::<Result<_, _>>()?,
-            registers,
-            next,
-            more: next < end,
-            moved,
-        })
+        Ok(JournalPage { deltas, registers, next, more: next < end, moved })
     }
 
     fn delta(&self, id: WalletId, first: u32) -> Result<MembershipDelta, Fault> {

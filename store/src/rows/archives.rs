@@ -70,6 +70,11 @@ impl JournalOffsets {
         index.and_then(|index| self.0.get(index as usize)).copied().unwrap_or_default()
     }
 
+    /// The lower offset of each group. A backup that is older than a group needs all of that group's journal.
+    pub fn lowest(&self, other: &JournalOffsets) -> JournalOffsets {
+        JournalOffsets(self.0.iter().zip(&other.0).map(|(own, other)| *own.min(other)).collect())
+    }
+
     /// The number of entries that `other` has beyond these offsets.
     pub fn behind(&self, other: &JournalOffsets) -> u64 {
         let groups = (GroupId::PUBLIC.0..).map(GroupId).zip(&other.0);

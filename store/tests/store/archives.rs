@@ -10,6 +10,7 @@ use types::{GroupId, WrappedKey};
 
 use crate::support::custody::{DONE, erase, group_with_wallet, rewrap};
 use crate::support::replica::{GROUP, Replica};
+use crate::support::wallet::{Draft, Edit, device};
 
 /// A backup at this position, whose journal continues there too.
 pub(crate) fn backup(position: u8, time_ms: u64, is_scheduled: bool) -> SystemCommand {
@@ -122,4 +123,32 @@ fn the_sample_of_keys_follows_the_journal_in_any_order() {
         order.iter().for_each(|at| keys.add_delta(&deltas[*at]));
         assert_eq!(epochs(&keys), expected);
     }
+}
+
+#[test]
+fn a_backup_keeps_the_whole_journal_of_a_group_that_was_added_later() {
+    let [old, new] = [vec![3, 5], vec![4, 9, 7]].map(store::rows::JournalOffsets);
+
+    for lowest in [old.lowest(&new), new.lowest(&old)] {
+        assert_eq!([1, 2, 3].map(|group| lowest.of(GroupId(group))), [3, 5, 0]);
+    }
+}
+
+#[test]
+fn wallets_with_long_chains_of_links_take_several_pages_of_the_journal() {
+    let mut group = Replica::fresh(GROUP);
+    for number in 0..100 {
+        let phone = device(&format!("phone {number}"));
+        let (mut push, _) = Draft::in_group(vec![phone]).push(&phone, &[Edit::Rotate], 1);
+        push.links[0].sealed = vec![7; 60_000].into();
+        assert_eq!(crate::restore::code(group.push(push)), "");
+    }
+
+    let first = group.reader().journal(0).unwrap();
+    let second = group.reader().journal(first.next).unwrap();
+
+    assert_eq!(
+        [first, second].map(|page| (page.deltas.len(), page.more)),
+        [(50, true), (50, false)]
+    );
 }
