@@ -3,9 +3,10 @@
 use std::collections::HashMap;
 
 use parking_lot::Mutex;
+use store::command::{SystemCommand, TransferStep};
 use store::{Command, Entry, Payload};
 use tokio::sync::watch::{Receiver, Sender};
-use types::WalletId;
+use types::{Slot, WalletId};
 
 /// The subscribers of one group.
 #[derive(Default)]
@@ -33,12 +34,27 @@ impl Changes {
                     let wallet = push.head.head().wallet;
                     self.0.lock().get(&wallet).inspect(|sender| sender.send_replace(()));
                 }
+                Ok(Command::System(_, ref command))
+                    if let SystemCommand::Transfer(attempt, step) = &**command =>
+                {
+                    if *step == TransferStep::Release {
+                        let stays = |wallet: &WalletId| Slot::of(wallet) != attempt.slot;
+                        self.0
+                            .lock()
+                            .retain(|wallet, sender| stays(wallet) || sender.send(()).is_ok());
+                    }
+                }
+                Ok(Command::System(_, ref command))
+                    if let SystemCommand::Wallet(wallet, _) = **command =>
+                {
+                    self.0.lock().get(&wallet).inspect(|sender| sender.send_replace(()));
+                }
                 _ => return self.wake_all(),
             }
         }
     }
 
-    /// For snapshots and system commands, which can change any wallet or move it away.
+    /// For snapshots and for commands that can change any wallet.
     pub(super) fn wake_all(&self) {
         self.0.lock().retain(|_, sender| sender.send(()).is_ok());
     }

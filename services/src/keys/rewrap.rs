@@ -1,8 +1,8 @@
 //! The leader of each group moves its data keys or registers to the current epoch, and completes erasures.
 //!
 //! It first makes the group refuse older epochs, and then searches the group until a whole pass finds nothing to do.
-//! The result holds while epoch, term and slots stay the same. A new leader begins again. Requests that leave work
-//! behind cause no search: see [`super::unfinished`].
+//! The result holds while epoch, term and slots stay the same. Of slots that move, only those that arrive are searched. A
+//! new leader begins again. Requests that leave work behind cause no search: see [`super::unfinished`].
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
@@ -79,6 +79,25 @@ impl Keys {
         Ok(sweep.filter(|sweep| Some(&sweep.basis) == basis.as_ref()))
     }
 
+    /// The slots of a settled search that would still count if no slot had moved.
+    fn settled_slots(&self, reader: &Reader) -> Result<Option<SlotsRow>> {
+        let sweep =
+            self.sweeps.lock().get(&reader.group()).filter(|sweep| sweep.is_settled).cloned();
+        let Some((sweep, present)) = sweep.zip(self.basis(reader)?) else { return Ok(None) };
+        let unmoved = Basis { slots: sweep.basis.slots.clone(), ..present };
+        Ok((unmoved == sweep.basis).then_some(unmoved.slots))
+    }
+
+    /// At most so many keys of a group are left.
+    fn pending_in(&self, reader: &Reader) -> Result<u64> {
+        Ok(match self.sweep_of(reader)? {
+            Some(sweep) => sweep.pending,
+            // The keys of a slot that has arrived are pending in its former group.
+            None if self.settled_slots(reader)?.is_some() => 0,
+            None => reader.counters()?.wallets,
+        })
+    }
+
     /// The groups with keys that this node leads; none before the format level of rotations.
     fn led_groups(&self) -> Vec<Reader> {
         if self.cx.node.level() < AUDIT_LEVEL {
@@ -91,10 +110,7 @@ impl Keys {
     }
 
     pub(crate) fn pending_keys(&self) -> u64 {
-        let pending = |reader: &Reader| match self.sweep_of(reader).ok()? {
-            Some(sweep) => Some(sweep.pending),
-            None => Some(reader.counters().ok()?.wallets),
-        };
+        let pending = |reader: &Reader| self.pending_in(reader).ok();
         let unfinished = self.unfinished.lock().len() as u64;
         self.led_groups().iter().filter_map(pending).sum::<u64>() + unfinished
     }
@@ -143,8 +159,11 @@ impl Keys {
         if has_rotated && reader.min_epoch()? < basis.epoch {
             self.cx.submit_repeatable(group, SystemCommand::RequireEpoch(basis.epoch)).await?;
         }
-        let total =
-            self.sweep_of(&reader)?.map_or(reader.counters()?.wallets, |sweep| sweep.pending);
+        let total = self.pending_in(&reader)?;
+        let settled = self.settled_slots(&reader)?.unwrap_or_default();
+        let slots = Vec::from_iter(
+            Slot::all().filter(|slot| basis.slots.has(*slot) && !settled.has(*slot)),
+        );
         drop(reader);
         let report = |pending, is_settled| {
             self.sweeps.lock().insert(group, Sweep { basis: basis.clone(), pending, is_settled });
@@ -156,10 +175,8 @@ impl Keys {
                 self.reencrypt_registers(basis.epoch, |left| report(left, false)).await?
             }
             _ => {
-                self.rewrap_slots(group, &basis.slots, |done| {
-                    report(total.saturating_sub(done), false)
-                })
-                .await?
+                self.rewrap_slots(group, &slots, |done| report(total.saturating_sub(done), false))
+                    .await?
             }
         };
         report(0, found == 0);
@@ -170,14 +187,13 @@ impl Keys {
     async fn rewrap_slots(
         &self,
         group: GroupId,
-        owned: &SlotsRow,
+        slots: &[Slot],
         report: impl Fn(u64),
     ) -> Result<u64> {
-        let slots = Vec::from_iter(Slot::all().filter(|slot| owned.has(*slot)));
         let mut found = 0;
         let mut done = 0;
         let mut failure = None;
-        let mut left = &slots[..];
+        let mut left = slots;
         while !left.is_empty() {
             let (keys, read) = self.read_keys(self.cx.read(group).await?, left, BATCH).await?;
             left = &left[read..];
