@@ -81,19 +81,30 @@ impl Source {
         self.get(file).await?.ok_or_else(|| BackupError::damaged(file, "it is missing"))
     }
 
-    /// Reads the index. It must name `key`, if the caller knows it.
+    /// Reads the newest index. It must name `key`, if the caller knows it.
     ///
     /// # Errors
     /// The index is missing, altered, or of another log.
     pub async fn index(&self, key: Option<&Verifier>) -> Result<Index> {
-        let index = Index::open(&String::from_utf8_lossy(&self.expect("index").await?))
-            .map_err(|error| BackupError::damaged("index", error.to_string()))?;
-        match key {
-            Some(key) if *key != index.key => {
-                Err(BackupError::damaged("index", format!("it names another key: {}", index.key)))
-            }
-            _ => Ok(index),
+        let mut index = open_index("index", &self.expect("index").await?, key)?;
+        if matches!(self, Source::Node(_)) {
+            return Ok(index);
         }
+        loop {
+            let file = next_index_file(&index);
+            let next = match self.get(&file).await {
+                Ok(Some(note)) => open_index(&file, &note, Some(&index.key))?,
+                Ok(None) => break,
+                // A node has no such file, and tells that only to auditors.
+                Err(BackupError::Refused(_)) if matches!(self, Source::Web(..)) => break,
+                Err(error) => return Err(error),
+            };
+            if next.logs <= index.logs {
+                return Err(BackupError::damaged(&file, "it adds no log"));
+            }
+            index = next;
+        }
+        Ok(index)
     }
 
     /// Reads the newest checkpoint of a group.
@@ -107,6 +118,20 @@ impl Source {
             .map_err(|problem| BackupError::damaged(&file, problem))?;
         Ok(Log { source: self, key: key.clone(), checkpoint, note })
     }
+}
+
+/// The file of the index that follows this one in an export, where no index is replaced.
+fn next_index_file(index: &Index) -> String {
+    format!("index-after-{}", index.logs)
+}
+
+fn open_index(file: &str, note: &[u8], key: Option<&Verifier>) -> Result<Index> {
+    let index = Index::open(&String::from_utf8_lossy(note))
+        .map_err(|error| BackupError::damaged(file, error.to_string()))?;
+    if key.is_some_and(|key| *key != index.key) {
+        return Err(BackupError::damaged(file, format!("it names another key: {}", index.key)));
+    }
+    Ok(index)
 }
 
 fn open_checkpoint(note: &str, key: &Verifier, group: GroupId) -> Result<Checkpoint, String> {

@@ -16,7 +16,7 @@ use tokio::time::sleep;
 use types::GroupId;
 
 use super::object_lock::LockedBucket;
-use super::{Log, Result, Source, open_checkpoint};
+use super::{Log, Result, Source, next_index_file, open_checkpoint, open_index};
 use crate::backup::{Archive, BackupError, Put};
 use crate::cluster::nodes::Nodes;
 
@@ -62,10 +62,16 @@ pub(super) async fn export(
 ) -> Result<()> {
     let archive = Archive::create(to)?;
     let copy = Copy { bucket: LockedBucket::open(&archive, retain_days).await?, archive };
-    let (index, mut result) = (source.index(None).await?, Ok(()));
-    if exported.is_empty() {
-        copy.write_once("index", source.expect("index").await?).await?;
+    let note = source.expect("index").await?;
+    let index = open_index("index", &note, None)?;
+    if copy.archive.get("index").await?.is_none() {
+        copy.write_once("index", note.clone()).await?;
     }
+    let copied = Source::Archive(copy.archive.clone()).index(None).await?;
+    if copied.key != index.key {
+        return Err(copy.forked("index"));
+    }
+    let mut result = Ok(());
     for group in (0..index.logs).map(GroupId) {
         let extended = async {
             let log = source.log(&index.key, group).await?;
@@ -76,6 +82,11 @@ pub(super) async fn export(
             Ok(())
         };
         result = result.and(extended.await);
+    }
+    // After the new logs, so that an auditor finds every log of the index.
+    let has_new_logs = (copied.logs..index.logs).all(|id| exported.contains_key(&GroupId(id)));
+    if index.logs > copied.logs && has_new_logs {
+        copy.write_once(&next_index_file(&copied), note).await?;
     }
     result
 }

@@ -1,5 +1,6 @@
 //! Verifies every leaf, tile and checkpoint of a log, and says which leaves are wrong.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use audit::checkpoint::{Checkpoint, Index};
@@ -69,7 +70,9 @@ pub async fn verify(
     cosigners: &[Verifier],
 ) -> Result<Verified> {
     let mut verified = Verified::default();
-    for group in (0..index.logs).map(GroupId) {
+    // An old index must not hide a log that the auditor has seen.
+    let seen = against.iter().map(|known| known.group);
+    for group in BTreeSet::from_iter((0..index.logs).map(GroupId).chain(seen)) {
         let mut check = Check { source, group, verified: &mut verified };
         // First, because an export may grow meanwhile.
         let hidden = check.versions(&format!("{group}/"), &index.key).await?;
