@@ -29,7 +29,7 @@ services:
     ports: ["127.0.0.1:7800:7600"]
   form:
     <<: *node
-    command: admin form --wallet-groups 4 a:7601 b:7601 c:7601
+    command: admin form a:7601 b:7601 c:7601
     environment:
       HOLDFAST_ENDPOINTS: https://a:7600,https://b:7600,https://c:7600
       HOLDFAST_CA: /var/lib/holdfast/cluster/ca.pem

@@ -384,6 +384,8 @@ pub(crate) fn layout(size: usize, program: PathBuf, dir: PathBuf) -> Result<Opti
 pub(crate) fn settings() -> ops::cluster::plan::Overrides {
     let numbers = [
         ("raft.snapshot_entries", 100),
+        // The checker `service` must know the group of a wallet, so only the workloads move slots.
+        ("raft.group_mib", 0),
         ("repair.digest_entries", 1_000),
         ("memory.block_cache_mib", 16),
         ("memory.write_buffer_mib", 8),

@@ -265,7 +265,7 @@ settings! {
         heartbeat_ms: u64 = 100;
         election_min_ms: u64 = 300;
         election_max_ms: u64 = 400;
-        snapshot_entries: u64 = 10_000;
+        snapshot_entries: u64 = 1_000_000;
         log_mib: u64 = 64, 8..=TIB;
         replicas: u64 = 3, 3..=5;
         group_mib: u64 = 16_384, 0..=TIB;

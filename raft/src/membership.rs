@@ -15,6 +15,7 @@ mod join;
 mod leave;
 pub(crate) mod level;
 pub(crate) mod metadata;
+pub(crate) mod new_groups;
 pub(crate) mod plan;
 pub(crate) mod readmit;
 pub(crate) mod reconcile;

@@ -153,7 +153,7 @@ impl Node {
         self.inner.env.cluster.metadata.borrow().cluster.is_some()
     }
 
-    /// Every group of the cluster, in order; empty before this node joins one.
+    /// The groups that this node knows, in order; empty before it joins a cluster. See also [`Node::current_groups`].
     pub fn groups(&self) -> Vec<GroupId> {
         self.inner.groups.ids().collect()
     }

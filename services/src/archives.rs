@@ -114,7 +114,7 @@ impl Archives {
 
     /// The linearizable positions of the groups from 1 on.
     pub(crate) async fn positions(&self) -> Result<Vec<(GroupId, GroupPosition)>> {
-        let groups = self.cx.node.groups().into_iter().filter(|group| *group != GroupId::SYSTEM);
+        let groups = [GroupId::PUBLIC].into_iter().chain(self.cx.wallet_groups().await?);
         let ask = async |group| Ok((group, self.position(group).await?));
         try_join_all(groups.map(ask)).await
     }

@@ -81,6 +81,30 @@ impl Context {
         }
     }
 
+    /// As [`Context::check_group`], but a group that is too new for this node is a reason to try again.
+    pub(crate) async fn confirm_group(&self, group: GroupId) -> Result<()> {
+        match self.check_group(group) {
+            Err(ServiceError::NoSuchGroup(_)) if self.wallet_groups().await?.contains(&group) => {
+                Err(ServiceError::Unavailable("this node is starting the group"))
+            }
+            checked => checked,
+        }
+    }
+
+    /// Every wallet group that was published before the call.
+    pub(crate) async fn wallet_groups(&self) -> Result<Vec<GroupId>> {
+        let groups = self.node.current_groups().await.map_err(|_| ReadError::Unavailable)?;
+        Ok(groups.into_iter().filter(|group| group.holds_wallets()).collect())
+    }
+
+    /// Whether the cluster has so many wallet groups, and plans no more. Later groups then take their limits and their
+    /// lowest epoch from the present state of group 1.
+    pub(crate) async fn has_only_wallet_groups(&self, count: usize) -> Result<bool> {
+        let system = self.read(GroupId::SYSTEM).await?;
+        Ok(system.groups()?.plan.is_none()
+            && system.cluster()?.is_some_and(|cluster| cluster.wallet_groups as usize == count))
+    }
+
     /// Fails on a node that serves no wallets: a witness, a locked node, or one that does not know the cluster
     /// yet.
     pub(crate) fn check_serving(&self) -> Result<()> {

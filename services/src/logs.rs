@@ -82,14 +82,24 @@ impl AuditLog {
     /// The file at a path below `/audit/`.
     pub async fn log_file(&self, path: &str) -> Result<Bytes> {
         if path == "index" {
+            // Without a majority, the index of this node still tells the key.
+            let _ = self.cx.wallet_groups().await;
             return Ok(
                 Index::sign(&self.log_signer().await?, self.cx.node.groups().len() as u32).into()
             );
         }
         let (group, path) = path.split_once('/').ok_or_else(|| not_found("file"))?;
-        let mut groups = self.cx.node.groups().into_iter();
-        let group =
-            groups.find(|known| known.to_string() == group).ok_or_else(|| not_found("group"))?;
+        let is_named = |known: &GroupId| known.to_string() == group;
+        let group = match self.cx.node.groups().into_iter().find(is_named) {
+            Some(known) => known,
+            None => self
+                .cx
+                .wallet_groups()
+                .await?
+                .into_iter()
+                .find(is_named)
+                .ok_or_else(|| not_found("group"))?,
+        };
         let here = self.log_file_here(group, path);
         Ok(self.cx.at_group(group, Task::LogFile(path.to_owned()), here).await?.content)
     }

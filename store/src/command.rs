@@ -9,11 +9,13 @@ use types::Ciphertext;
 use types::ids::HeadHash;
 use types::rejection::Rejection;
 
+mod groups;
 mod push;
 mod slots;
 mod system;
 mod wallet;
 
+pub use groups::{GroupStep, RestoredSlots};
 pub use push::{Base, LinkWrite, Push, RecordWrite};
 pub use slots::{Attempt, MoveStep, MovedWallet, TransferStep};
 pub use system::{Bootstrap, NewNode, NewPlacement, SystemCommand, SystemReply};

@@ -13,6 +13,7 @@
 //! | roles, epochs, activities, erasures | [`crate::command`], [`crate::rows`] | `tests/formats/v006_custody.hex` |
 //! | archives, trimmed journals, approved attempts | [`crate::command`], [`crate::rows`] | `tests/formats/v007_archives.hex` |
 //! | batches and deletions of registers | [`crate::command`], [`crate::rows`] | `tests/formats/v007_keys.hex` |
+//! | new groups, slots of a restore | [`crate::command`], [`crate::rows`] | `tests/formats/v008_groups.hex` |
 //! | audit leaves | [`crate::audit`] | `tests/formats/v001_audit.hex` |
 //! | chunks, manifests, journal segments | [`crate::backup`] | `tests/formats/v001_backup.hex` |
 //!
@@ -44,9 +45,11 @@ pub const SCHEDULE_LEVEL: u8 = 5;
 pub const AUDIT_LEVEL: u8 = 6;
 /// From this level on, the cluster knows what its backups need and how far their journal reaches.
 pub const RECOVERABLE_LEVEL: u8 = 7;
+/// From this level on, a cluster can add wallet groups.
+pub const GROWTH_LEVEL: u8 = 8;
 
 /// The newest format level that this release knows. It reads and writes all formats up to this level.
-pub const LEVEL: u8 = RECOVERABLE_LEVEL;
+pub const LEVEL: u8 = GROWTH_LEVEL;
 
 /// The format levels that a program knows. A cluster begins a level when all its nodes run programs that know
 /// it, and never goes back. Commands that need a level are not proposed before.
@@ -93,6 +96,7 @@ pub fn level_of(command: &SystemCommand) -> u8 {
         |delta: &MembershipDelta| delta.is_erasure() || WrappedKey::has_parts(&delta.data_key);
     match command {
         Move(_) | Transfer(..) => MOVE_LEVEL,
+        Groups(_) | RestoreSlots(_) => GROWTH_LEVEL,
         Reseal(_) | Retire(_) => RECOVERABLE_LEVEL,
         RestoreRegisters { registers, .. } if registers.iter().any(Register::is_deleted) => {
             RECOVERABLE_LEVEL

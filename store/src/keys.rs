@@ -142,6 +142,7 @@ tables! {
     63 Approvals = Vec<Approval>, "the open approvals";
     64 Archives = ArchivesRow, "the backups and journals";
     65 Grants = Vec<Grant>, "the approved attempts";
+    66 Groups = GroupsRow, "the changes of groups";
 }
 
 impl Key {

@@ -33,6 +33,7 @@ mod bookkeeping;
 mod bootstrap;
 mod epochs;
 mod error;
+mod groups;
 mod guards;
 mod min_membership;
 mod moves;

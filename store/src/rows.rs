@@ -31,7 +31,9 @@ pub use group::{
 };
 pub use register::{ExpiryRow, Register, Retention};
 pub use schedule::{Schedule, ScheduleChange, ScheduleRow, TaskRun};
-pub use slots::{MovesRow, SlotMapRow, SlotMove, SlotSpan, SlotsRow, Stage, TransferRow};
+pub use slots::{
+    GroupPlan, GroupsRow, MovesRow, SlotMapRow, SlotMove, SlotSpan, SlotsRow, Stage, TransferRow,
+};
 pub use system::{BackupRow, ClusterRow, EpochRow, EpochState, LevelRow, PlacementRow};
 pub use wallet::{
     EntryRow, ErasureRow, HeadHashRow, LinkRow, MinMembershipRow, RemovalRow, TombstoneRow,

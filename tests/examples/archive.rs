@@ -27,6 +27,10 @@ async fn main() {
     if help(&["audit"]).status.success() {
         plan = plan.setting("rotation.every_s", 0);
     }
+    let can_grow = help(&["admin", "resize-groups"]).status.success();
+    if can_grow {
+        plan = plan.fixed_groups(2);
+    }
     let mut cluster = plan.start().await;
     for node in 0..6 {
         cluster.await_log(node, "replica deleted").await;
@@ -35,6 +39,10 @@ async fn main() {
     push_record(&mut first, "licence", "to drive").await;
     if cluster.status(0).await.unwrap().format_level >= MOVE_LEVEL.into() {
         cluster.move_wallet(first.id()).await;
+    }
+    if can_grow {
+        cluster.add_empty_groups(2, 3).await;
+        cluster.move_wallet_to(first.id(), 4).await;
     }
     let mut expected = json!({ "recovery_code": code.reveal().as_str() });
     if cluster.status(0).await.unwrap().format_level >= REGISTER_LEVEL.into() {

@@ -69,7 +69,27 @@ impl TestCluster {
 
     /// Moves a wallet's slot to the other one of two wallet groups.
     pub async fn move_wallet(&self, wallet: WalletId) {
-        let to = self.owner(wallet).await ^ 1;
+        self.move_wallet_to(wallet, self.owner(wallet).await ^ 1).await;
+    }
+
+    /// Waits until a group has at least so many slots.
+    pub async fn await_slots(&self, group: u32, count: usize) {
+        crate::until(&format!("group {group} has {count} slots"), async || {
+            let listed: Value = serde_json::from_str(&admin(self, "slots").await.out).ok()?;
+            let slots = listed["groups"][(group - crate::GROUP) as usize]["slots"].as_array()?;
+            (slots.len() >= count).then_some(())
+        })
+        .await;
+    }
+
+    /// Adds wallet groups without slots. A whole resize would take minutes, so this begins one and takes it back.
+    pub async fn add_empty_groups(&self, from: u32, to: u32) {
+        admin(self, &format!("resize-groups {to}")).await.succeeded();
+        self.await_slots(crate::GROUP + to - 1, 1).await;
+        admin(self, &format!("resize-groups {from} --wait")).await.succeeded();
+    }
+
+    pub async fn move_wallet_to(&self, wallet: WalletId, to: u32) {
         admin(self, &format!("move-slots {} --to {to}", Slot::of(&wallet))).await.succeeded();
         assert_eq!(self.owner(wallet).await, to);
     }

@@ -45,6 +45,11 @@ impl ClusterPlan {
         self
     }
 
+    /// So many wallet groups, however many nodes there are.
+    pub fn fixed_groups(self, count: u32) -> Self {
+        self.wallet_groups(count).setting("raft.group_mib", 0)
+    }
+
     /// Changes a setting of all nodes, by dotted key.
     pub fn setting(mut self, key: &str, value: impl Into<Value>) -> Self {
         self.options.overrides.insert(key.to_owned(), value.into());

@@ -66,6 +66,10 @@ impl Admin for Handlers {
         reply(self.admin.move_slot(&from_gate(&request)?, *request.get_ref()).await)
     }
 
+    async fn resize_groups(&self, request: Request<ResizeGroupsRequest>) -> Reply<Done> {
+        done(self.admin.resize_groups(request.get_ref().wallet_groups).await)
+    }
+
     async fn hold_slots(&self, request: Request<HoldSlotsRequest>) -> Reply<Moves> {
         let holds = !request.get_ref().release;
         reply(self.admin.hold_slots(&from_gate(&request)?, holds).await)

@@ -75,6 +75,7 @@ pub(crate) const ROUTES: &[Route] = &[
     route(Method::GET, "/v1/admin/groups/{group}/journal", "/holdfast.admin.v1.Admin/Journal", Form::Object),
     route(Method::POST, "/v1/admin/groups/{group}/restore", "/holdfast.admin.v1.Admin/Restore", Form::Object),
     route(Method::GET, "/v1/admin/slots", "/holdfast.admin.v1.Admin/Slots", Form::Object),
+    route(Method::POST, "/v1/admin/groups/resize", "/holdfast.admin.v1.Admin/ResizeGroups", Form::Object),
     route(Method::POST, "/v1/admin/slots/{slot}/move", "/holdfast.admin.v1.Admin/MoveSlot", Form::Object),
     route(Method::POST, "/v1/admin/slots/hold", "/holdfast.admin.v1.Admin/HoldSlots", Form::Object),
     route(Method::POST, "/v1/admin/backups", "/holdfast.admin.v1.Admin/NoteBackup", Form::Object),

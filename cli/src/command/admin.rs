@@ -38,9 +38,9 @@ struct BootstrapArgs {
     /// Peer addresses of all nodes, including the one that gets this request.
     #[arg(value_name = "HOST:PORT", required = true)]
     peers: Vec<String>,
-    /// Number of groups that share the wallets.
-    #[arg(long, value_name = "N", default_value_t = 64, value_parser = clap::value_parser!(u32).range(1..=4096))]
-    wallet_groups: u32,
+    /// Number of wallet groups to start with. Default: one, or one for each node if there are more than five.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=4096))]
+    wallet_groups: Option<u32>,
     /// Accept that the loss of one data centre can stop the cluster and lose acknowledged
     /// writes.
     #[arg(long)]
@@ -54,7 +54,12 @@ impl From<BootstrapArgs> for BootstrapRequest {
     fn from(
         BootstrapArgs { peers, wallet_groups, allow_single_dc, region }: BootstrapArgs,
     ) -> Self {
-        BootstrapRequest { peers, wallet_groups, allow_single_dc, region }
+        BootstrapRequest {
+            peers,
+            wallet_groups: wallet_groups.unwrap_or_default(),
+            allow_single_dc,
+            region,
+        }
     }
 }
 
@@ -118,6 +123,8 @@ enum AdminCommand {
     Slots,
     /// Move slots with their wallets to another group, while clients use them.
     MoveSlots(slots::MoveArgs),
+    /// Add or merge wallet groups, while clients use them.
+    ResizeGroups(slots::ResizeArgs),
     /// Take a backup of the whole cluster, verify it and sign it. Data stays encrypted.
     Backup(backup::BackupArgs),
     /// Archive revocations, erasures and key generations, which a restore must not undo.
@@ -185,6 +192,7 @@ pub(crate) async fn run(args: AdminArgs, output: &Output) -> Result<(), Failure>
             show::groups(&nodes.ask(GroupsRequest { local: false }, call).await?.groups, output);
         }
         AdminCommand::Slots => slots::list(nodes, output).await?,
+        AdminCommand::ResizeGroups(args) => slots::resize(args, nodes, output).await?,
         AdminCommand::MoveSlots(args) => slots::move_slots(args, nodes, output).await?,
         AdminCommand::Backup(_) | AdminCommand::Login(_) => {}
         AdminCommand::Journal(args) => backup::journal(args, &connection, output).await?,

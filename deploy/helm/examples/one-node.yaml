@@ -2,7 +2,7 @@
 dataCentres:
   - {name: dev, zone: linux, replicas: 1}
 zoneLabel: kubernetes.io/os
-cluster: {allowSingleDc: true, walletGroups: 4}
+cluster: {allowSingleDc: true}
 certManager: {enabled: true}
 settings:
   registration: {mode: open}

@@ -19,7 +19,8 @@ zoneLabel: topology.kubernetes.io/zone
 cluster:
   # The name in all certificates.
   name: holdfast
-  walletGroups: 64
+  # Wallet groups to start with; 0: as many as the nodes need.
+  walletGroups: 0
   # Residency region of the wallets.
   region: 0
   # Accept that the loss of one data centre can stop the cluster and lose acknowledged writes.

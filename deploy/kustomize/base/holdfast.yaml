@@ -513,7 +513,6 @@ spec:
             - --ca=/operator/ca.crt
             - --cert=/operator/tls.crt
             - --key=/operator/tls.key
-            - --wallet-groups=64
             - --region=0
             - holdfast-a-0.holdfast-nodes.holdfast.svc:7601
             - holdfast-b-0.holdfast-nodes.holdfast.svc:7601

@@ -14,7 +14,8 @@ use std::cmp::Reverse;
 use proto::admin::{JournalReply, JournalRequest};
 use store::backup::{GroupReach, Reach, Segment, SignedFile, SignedKind, file_hash};
 use store::rows::JournalOffsets;
-use types::{ClusterId, GroupId};
+use tonic::Code;
+use types::{ClusterId, GroupId, Slot};
 
 use super::archive::{Archive, Put};
 use super::error::{BackupError, Damage, Result};
@@ -30,6 +31,7 @@ pub(super) use reader::VerifiedJournal;
 /// An unchanged reach file is written again after this time. In a versioned bucket, each write stays.
 const SIGN_OF_LIFE_MS: u64 = 86_400_000;
 const SUFFIX: &str = ".facts";
+const GROUPS_MAX: u32 = GroupId::FIRST_WALLET.0 + Slot::COUNT as u32;
 
 /// Appends to the journal of one cluster. Only one writer at a time may use a journal.
 pub struct JournalWriter {
@@ -72,17 +74,37 @@ impl JournalWriter {
     /// A group does not answer, the archive cannot be written, or another writer uses the same journal.
     pub async fn advance(&mut self, nodes: &Nodes, signer: &Signer) -> Result<JournalRound> {
         let mut round = JournalRound { reaches_ms: super::now_ms(), ..JournalRound::default() };
+        match self.write_round(nodes, signer, &mut round).await {
+            // The cluster refuses the report of a round during which it has added a group.
+            Err(BackupError::Request(error)) if error.code() == Some(Code::FailedPrecondition) => {
+                self.write_round(nodes, signer, &mut round).await?;
+            }
+            written => written?,
+        }
+        Ok(round)
+    }
+
+    async fn write_round(
+        &mut self,
+        nodes: &Nodes,
+        signer: &Signer,
+        round: &mut JournalRound,
+    ) -> Result<()> {
         // The archive may have been emptied or exchanged, as when a file system is unmounted or mounted again.
         let stored = open_reach(&self.archive, &self.trust, self.shape.cluster).await?;
         let mut ends = match self.ends.take() {
             Some(ends) if stored.as_ref().is_some_and(|stored| stored.groups == ends) => ends,
             _ => self.read_ends().await?,
         };
-        // A wallet may move to a group that was read before.
+        // A wallet may move to a group that was read before, or to a new one.
         let mut has_moved = true;
         while std::mem::take(&mut has_moved) {
             for end in &mut ends {
-                while self.append_page(end, nodes, signer, &mut round, &mut has_moved).await? {}
+                while self.append_page(end, nodes, signer, round, &mut has_moved).await? {}
+            }
+            if ends.len() < journaled_groups(self.shape.groups).count() {
+                ends = self.read_ends().await?;
+                has_moved = true;
             }
         }
         let (cluster, created_ms) = (self.shape.cluster, round.reaches_ms);
@@ -102,8 +124,7 @@ impl JournalWriter {
         }
         let offsets = ends.iter().map(|end| end.next).collect();
         self.ends = Some(ends);
-        super::notes::record_journal(nodes, offsets, created_ms).await?;
-        Ok(round)
+        super::notes::record_journal(nodes, offsets, created_ms).await
     }
 
     /// Signs a file, unless a restore would refuse the signature. One such file would end the journal.
@@ -130,7 +151,7 @@ impl JournalWriter {
 
     /// Appends one page of one group. Returns whether there are more.
     async fn append_page(
-        &self,
+        &mut self,
         end: &mut GroupReach,
         nodes: &Nodes,
         signer: &Signer,
@@ -146,6 +167,7 @@ impl JournalWriter {
         if found != cluster {
             return Err(other_cluster(&nodes.endpoints().join(", "), found, cluster));
         }
+        self.shape.groups = self.shape.groups.max(reply.groups.min(GROUPS_MAX));
         if reply.next <= from {
             return Ok(false);
         }

@@ -11,7 +11,9 @@ use futures::{StreamExt, TryStreamExt, stream};
 use proto::admin::restore_request::Step;
 use proto::admin::{
     RestoreBegin, RestoreFacts, RestoreFinish, RestoreReply, RestoreRequest, RestoreRows,
+    RestoreSlots,
 };
+use store::StateDigest;
 use store::backup::{BackupRefused, GroupBackup, GroupExport, KeyUse, chunk};
 use store::rows::SlotMapRow;
 use types::GroupId;
@@ -57,7 +59,7 @@ pub struct RestoreReport {
 }
 
 /// Restores a backup into the cluster of `nodes`. The cluster must be bootstrapped, hold no wallets, and have the same
-/// number of wallet groups and the same regions.
+/// regions. It creates the wallet groups that it lacks.
 ///
 /// # Errors
 /// The backup, the journal or the cluster fails a check; nothing was written then. If a node refuses or fails during the
@@ -73,13 +75,13 @@ pub fn restore<'a>(
 ) -> LocalBoxFuture<'a, Result<RestoreReport>> {
     async move {
         let verified = VerifiedBackup::read(archive, backup, journal, trust, report).await?;
-        let slots = verified.check_target(nodes).await?;
+        let target = verified.check_target(nodes).await?;
         let opened = keys::open(&verified.keys, KeySource::Cluster(nodes)).await?;
         if opened.opened == 0 {
             opened.all()?;
         }
         let groups = Vec::from_iter(restored_groups(backup));
-        let restored = verified.restore(nodes, slots, &groups, report).await?;
+        let restored = verified.restore(nodes, target, &groups, report).await?;
         match opened.all() {
             Ok(keys) => Ok(RestoreReport { keys, ..restored }),
             Err(error) => Err(BackupError::Keys(format!("the rows are restored, but {error}"))),
@@ -137,25 +139,21 @@ impl<'a> VerifiedBackup<'a> {
         Ok(VerifiedBackup { id, archive, backup, trust, regions, slots, keys, journal })
     }
 
-    /// Restores these groups of the backup into a fresh cluster. `present` is the result of [`Self::check_target`].
+    /// Restores these groups of the backup into a fresh cluster.
     pub(super) async fn restore(
         &self,
         nodes: &Nodes,
-        present: Option<SlotMapRow>,
+        target: Target,
         groups: &[&GroupBackup],
         report: Report<'_>,
     ) -> Result<RestoreReport> {
-        // Slots that had moved in the lost cluster move here too, while they are empty.
-        if let Some(present) = present {
-            for (slot, to) in
-                self.slots.owners().filter(|(slot, to)| present.group(*slot) != Some(*to))
-            {
-                nodes
-                    .move_slot(slot.get().into(), to.0, |reason| report(Progress::Note(reason)))
-                    .await?;
-            }
-        }
         let restoring = Restoring { verified: self, nodes, report };
+        let wallet_groups = self.backup.manifest.wallet_groups;
+        if target.needs_slots {
+            let owners = self.slots.owners().flat_map(|(_, owner)| (owner.0 as u16).to_be_bytes());
+            let slots = RestoreSlots { wallet_groups, owners: owners.collect() };
+            restoring.step(GroupId::SYSTEM, Step::Slots(slots)).await?;
+        }
         for group in groups {
             restoring.step(group.meta.group, Step::Begin(RestoreBegin {})).await?;
         }
@@ -163,6 +161,11 @@ impl<'a> VerifiedBackup<'a> {
             .buffer_unordered(PARALLEL)
             .try_collect::<Vec<bool>>()
             .await?;
+        for group in target.surplus {
+            let empty =
+                RestoreFinish { rows: 0, digest: StateDigest::default().to_bytes().to_vec() };
+            restoring.step(group, Step::Finish(empty)).await?;
+        }
         if let earlier @ 1.. = is_new.iter().filter(|is_new| !**is_new).count() {
             report(Progress::Note(format!(
                 "an earlier run has restored {earlier} of {} groups, with the journal as it was then; this run has not changed them",
@@ -177,35 +180,40 @@ impl<'a> VerifiedBackup<'a> {
         })
     }
 
-    /// Checks that the cluster has the same groups and regions, and holds no other wallets. Returns its slot map, unless
-    /// a restore has begun.
-    pub(super) async fn check_target(&self, nodes: &Nodes) -> Result<Option<SlotMapRow>> {
-        let shape = ClusterShape::of(nodes).await?;
-        let text =
-            |groups, regions: &[u8]| format!("{groups} wallet groups and the regions {regions:?}");
-        let backup = text(self.backup.manifest.wallet_groups, &self.regions);
+    /// Checks that the cluster has the same regions, and holds no other wallets.
+    pub(super) async fn check_target(&self, nodes: &Nodes) -> Result<Target> {
+        ClusterShape::of(nodes).await?;
         let system = GroupState::of(nodes, GroupId::SYSTEM).await?;
-        let target = text(shape.wallet_groups(), &system.regions);
-        if backup != target {
+        if self.regions != system.regions {
             return Err(BackupError::Refused(format!(
-                "the backup is of {backup}, and this cluster has {target}; bootstrap one that has the same"
+                "the backup is of the regions {:?}, and this cluster has {:?}; bootstrap one that has the same",
+                self.regions, system.regions
             )));
         }
-        let mut has_begun = false;
-        for group in (GroupId::FIRST_WALLET.0..shape.groups).map(GroupId) {
+        let wallet_groups = self.backup.manifest.wallet_groups;
+        let first = GroupId::FIRST_WALLET.0;
+        let mut has_finished_one = false;
+        let mut untouched = Vec::new();
+        for group in (first..first + system.wallet_groups).map(GroupId) {
             match GroupState::of(nodes, group).await {
                 Ok(state) if state.has_wallets && state.restored_from != Some(self.id) => {
                     return Err(BackupError::Refused(format!(
                         "group {group} holds wallets already; restore into a fresh cluster"
                     )));
                 }
-                Ok(state) => has_begun |= state.restored_from.is_some(),
+                Ok(state) if state.restored_from.is_some() => has_finished_one = true,
+                Ok(_) => untouched.push(group),
                 // A restore has begun and is not finished. The group itself checks whether it is the same backup.
-                Err(BackupError::Request(error)) if error.is_restoring() => has_begun = true,
+                Err(BackupError::Request(error)) if error.is_restoring() => {}
                 Err(error) => return Err(error),
             }
         }
-        Ok(system.slots.filter(|_| !has_begun))
+        let differs =
+            system.wallet_groups < wallet_groups || system.slots.as_ref() != Some(&self.slots);
+        // After a finished restore, slots may have moved and groups may have been added.
+        let surplus = (first + wallet_groups..first + system.wallet_groups).map(GroupId);
+        let surplus = surplus.filter(|group| !(has_finished_one && untouched.contains(group)));
+        Ok(Target { needs_slots: differs && !has_finished_one, surplus: surplus.collect() })
     }
 }
 
@@ -214,8 +222,16 @@ pub(super) fn restored_groups(backup: &Backup) -> impl Iterator<Item = &GroupBac
     backup.manifest.groups.iter().filter(|group| group.meta.group != GroupId::SYSTEM)
 }
 
+/// How a cluster differs from the backup that it gets.
+pub(super) struct Target {
+    needs_slots: bool,
+    /// The groups that the backup lacks. They stay without slots.
+    surplus: Vec<GroupId>,
+}
+
 /// State of a target group before the first write.
 struct GroupState {
+    wallet_groups: u32,
     regions: Vec<u8>,
     slots: Option<SlotMapRow>,
     has_wallets: bool,
@@ -231,8 +247,9 @@ impl GroupState {
         let (_, _, cluster) = export
             .finish()
             .map_err(|error| BackupError::damaged(&endpoint, Damage::rows(group, &error)))?;
-        let regions = cluster.map(|cluster| cluster.regions).unwrap_or_default();
-        Ok(GroupState { regions, slots, has_wallets, restored_from })
+        let (wallet_groups, regions) =
+            cluster.map(|row| (row.wallet_groups, row.regions)).unwrap_or_default();
+        Ok(GroupState { wallet_groups, regions, slots, has_wallets, restored_from })
     }
 }
 

@@ -28,7 +28,7 @@ use crate::cluster::nodes::{Nodes, RequestError};
 const PARALLEL: usize = 4;
 /// Timeout for the next frame of an export.
 const FRAME_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long the export of a group is retried.
+/// How long the export of a group is retried after its first failure.
 const PATIENCE: Duration = Duration::from_secs(60);
 /// Pause between two attempts.
 const PAUSE: Duration = Duration::from_millis(500);
@@ -89,12 +89,13 @@ pub fn take<'a>(
             epochs: EpochRange::default(),
         };
         let export_all = async || {
-            let mut groups = Vec::new();
             writer.epochs = EpochRange::default();
+            // Group 0 counts the groups. One that is added later gets no slot during the hold.
+            report(Progress::Group(Phase::Export, GroupId::SYSTEM));
+            let mut groups = vec![writer.export(GroupId::SYSTEM).await?];
             // Group 1 comes last, so that its list has the epoch of every data key.
-            let wallet_groups = (GroupId::FIRST_WALLET.0..shape.groups).map(GroupId);
-            for group in [GroupId::SYSTEM].into_iter().chain(wallet_groups).chain([GroupId::PUBLIC])
-            {
+            let wallet_groups = (GroupId::FIRST_WALLET.0..writer.shape.groups).map(GroupId);
+            for group in wallet_groups.chain([GroupId::PUBLIC]) {
                 report(Progress::Group(Phase::Export, group));
                 groups.push(writer.export(group).await?);
             }
@@ -107,7 +108,7 @@ pub fn take<'a>(
             created_ms,
             before,
             release: env!("CARGO_PKG_VERSION").to_owned(),
-            wallet_groups: shape.wallet_groups(),
+            wallet_groups: writer.shape.wallet_groups(),
             groups,
             epochs: ClusterShape::of(nodes).await?.has_archives().then_some(writer.epochs),
         };
@@ -154,11 +155,15 @@ struct BackupWriter<'a> {
 impl BackupWriter<'_> {
     /// Exports a group, and tries one node after the other until an export is complete.
     async fn export(&mut self, group: GroupId) -> Result<GroupBackup> {
-        let (nodes, begun) = (self.nodes, Instant::now());
+        let nodes = self.nodes;
+        let mut failed = None;
         loop {
             for endpoint in nodes.endpoints() {
                 match self.export_from(endpoint, group).await {
-                    Err(error) if error.is_transient() && begun.elapsed() < PATIENCE => {
+                    Err(error)
+                        if error.is_transient()
+                            && failed.get_or_insert_with(Instant::now).elapsed() < PATIENCE =>
+                    {
                         (self.report)(Progress::Note(format!("{error}; asking another node")));
                     }
                     done => return done,
@@ -186,9 +191,12 @@ impl BackupWriter<'_> {
         while !writes.is_empty() {
             self.count(writes.next().await)?;
         }
-        let (expected, wallet_groups) = (self.shape.cluster, self.shape.wallet_groups());
+        let expected = self.shape.cluster;
         match cluster {
-            Some(row) if row.cluster == expected && row.wallet_groups == wallet_groups => {
+            Some(row) if row.cluster == expected => {
+                if group == GroupId::SYSTEM {
+                    self.shape.groups = GroupId::FIRST_WALLET.0 + row.wallet_groups;
+                }
                 self.epochs.include(epochs.first);
                 self.epochs.include(epochs.last);
                 Ok(backup)

@@ -56,7 +56,7 @@ impl Default for Timing {
             heartbeat: Duration::from_millis(100),
             election_min: Duration::from_millis(300),
             election_max: Duration::from_millis(400),
-            snapshot_every: 10_000,
+            snapshot_every: 1_000_000,
         }
     }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use store::command::SystemCommand;
+use store::command::{GroupStep, SystemCommand};
 use store::rows::PlacementRow;
 use tokio::time::sleep;
 use types::{GroupId, NodeId, NodeState};
@@ -19,7 +19,7 @@ use crate::force_quorum::record::{ForcedMembership, ForcedQuorum};
 use crate::force_quorum::survey::{LogStatus, Survey, by_group};
 use crate::membership::registry::NodeRegistry;
 use crate::membership::request::OperationId;
-use crate::membership::rule;
+use crate::membership::{new_groups, rule};
 use crate::node::Inner;
 use crate::raft_types::{Membership, Replica};
 use crate::wire::bounds::{self, check_term_jump};
@@ -124,6 +124,13 @@ async fn update_system(node: &Inner, forced: &ForcedQuorum) -> Result<(), String
             request(0, b"spread", SystemCommand::AllowSingleDc(false)).await.map_err(text)?;
         }
         return Ok(());
+    }
+    if let Some(plan) = &metadata.groups.plan {
+        // The lost nodes may be needed to start these groups: see `new_groups`.
+        let last = GroupId(GroupId::FIRST_WALLET.0 + plan.wallet_groups - 1);
+        if !by_group(&inform_survivors(node, forced).await?).contains_key(&last) {
+            new_groups::submit(groups, GroupId::SYSTEM, GroupStep::Cancel).await.map_err(text)?;
+        }
     }
     if forced.restores_rule && !metadata.allow_single_dc() {
         request(0, b"one data centre", SystemCommand::AllowSingleDc(true)).await.map_err(text)?;

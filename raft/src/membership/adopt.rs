@@ -93,7 +93,7 @@ async fn take_assignment(node: &Arc<Inner>, request: AdoptRequest) -> Result<(),
         return Err(refuse("the request is for another directory; identify the node again"));
     }
     match present.assignment {
-        Some(found) if found != assignment => {
+        Some(found) if (found.cluster, found.node) != (assignment.cluster, assignment.node) => {
             return Err(refuse("it belongs to a cluster already"));
         }
         Some(_) => {}

@@ -26,7 +26,7 @@ use crate::error::{ClusterError, with_causes};
 use crate::membership::adopt::{adopt_request, send_adopt};
 use crate::membership::registry::{NodeRegistry, parse_role};
 use crate::membership::request::OperationId;
-use crate::membership::rule;
+use crate::membership::{rule, spread};
 use crate::node::Node;
 use crate::node::identity::Assignment;
 use crate::raft_types::Replica;
@@ -41,6 +41,7 @@ pub struct NewCluster {
     /// Peer addresses of the first nodes, including this one: `host:port`. All of them vote in every
     /// group.
     pub peers: Vec<String>,
+    /// 0 for as many as the nodes need.
     pub wallet_groups: u32,
     /// The residency regions that the cluster serves, ascending.
     pub regions: Vec<u8>,
@@ -131,7 +132,7 @@ impl Node {
                 stored
             }
         };
-        let is_same = stored.wallet_groups == new.wallet_groups
+        let is_same = [0, stored.wallet_groups].contains(&new.wallet_groups)
             && stored.allow_single_dc == new.allow_single_dc
             && self.are_at(&stored.registry, &new.peers).await?;
         if is_same {
@@ -199,12 +200,11 @@ impl Node {
 
     async fn create_draft(&self, new: &NewCluster) -> Result<Draft, ClusterError> {
         let refuse = |reason: String| Err(ClusterError::Refused(reason));
-        if !WALLET_GROUPS.contains(&new.wallet_groups) {
-            return refuse(format!(
-                "there must be 1 to 4096 wallet groups, not {}",
-                new.wallet_groups
-            ));
-        }
+        let wallet_groups = match new.wallet_groups {
+            0 => spread::groups_for(new.peers.len()),
+            count if WALLET_GROUPS.contains(&count) => count,
+            count => return refuse(format!("there must be 1 to 4096 wallet groups, not {count}")),
+        };
         let mut nodes: Vec<NodeInfo> = Vec::new();
         for (id, (found, reply)) in (1..).zip(self.identify_all(&new.peers).await?) {
             let name = reply.name.clone();
@@ -231,7 +231,7 @@ impl Node {
         rand::rng().fill_bytes(&mut cluster);
         Ok(Draft {
             cluster: ClusterId::from_bytes(cluster),
-            wallet_groups: new.wallet_groups,
+            wallet_groups,
             allow_single_dc: new.allow_single_dc,
             registry: NodeRegistry::new(nodes),
         })

@@ -65,7 +65,8 @@ impl Node {
                 ));
             };
             let (metadata, registry) = groups.read_system().await?;
-            let assignment = Assignment { node: id, ..assignment };
+            let assignment =
+                Assignment { node: id, wallet_groups: metadata.wallet_groups(), ..assignment };
             let allow_single_dc = metadata.allow_single_dc();
             let request = adopt_request(assignment, node.incarnation, &registry, allow_single_dc);
             send_adopt(&self.inner, &NodeInfo { id, ..node }, request).await?;

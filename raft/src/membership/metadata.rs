@@ -1,9 +1,9 @@
 //! This node's copy of the cluster metadata in group 0: placements, slots and policy.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use store::formats::SPREAD_LEVEL;
-use store::rows::{ClusterRow, MovesRow, PlacementRow, SlotMapRow};
+use store::rows::{ClusterRow, GroupsRow, MovesRow, PlacementRow, SlotMapRow};
 use store::{Fault, Reader};
 use types::{GroupId, NodeId, Slot, WalletId};
 
@@ -17,6 +17,7 @@ pub(crate) struct ClusterMetadata {
     pub(crate) placements: BTreeMap<GroupId, PlacementRow>,
     slots: BTreeMap<u8, SlotMapRow>,
     pub(crate) moves: MovesRow,
+    pub(crate) groups: GroupsRow,
     /// The cluster's format level; 0 until it is known.
     pub(crate) level: u8,
     /// The levels that nodes have announced.
@@ -35,14 +36,38 @@ impl ClusterMetadata {
         }
         let placements = reader.placements()?.into_iter().collect();
         let (level, levels) = (reader.level()?, reader.node_levels()?.into_iter().collect());
-        let metadata =
-            ClusterMetadata { cluster, placements, slots, moves: reader.moves()?, level, levels };
+        let metadata = ClusterMetadata {
+            cluster,
+            placements,
+            slots,
+            moves: reader.moves()?,
+            groups: reader.groups()?,
+            level,
+            levels,
+        };
         Ok((metadata, NodeRegistry::new(reader.nodes()?)))
+    }
+
+    /// The number of published wallet groups; 0 before the bootstrap.
+    pub(crate) fn wallet_groups(&self) -> u32 {
+        self.cluster.as_ref().map_or(0, |cluster| cluster.wallet_groups)
     }
 
     /// The owners of the slots, which are the same in all regions.
     pub(crate) fn slot_map(&self) -> Option<&SlotMapRow> {
         self.slots.values().next()
+    }
+
+    /// The wallet groups that have slots or get some in the running resize, and the merged ones.
+    pub(crate) fn used_and_merged(&self) -> [Vec<(&GroupId, &PlacementRow)>; 2] {
+        let spans = self.slot_map().into_iter().flat_map(|map| &map.spans);
+        let owners = BTreeSet::from_iter(spans.map(|(_, owner)| *owner));
+        let is_used = |group: GroupId| match self.groups.target {
+            Some(target) => group.0 - GroupId::FIRST_WALLET.0 < target,
+            None => owners.contains(&group),
+        };
+        let placed = self.placements.iter().filter(|(group, _)| group.holds_wallets());
+        placed.partition(|(group, _)| is_used(**group)).into()
     }
 
     /// The group that owns a wallet's slot.
@@ -66,8 +91,9 @@ impl ClusterMetadata {
         self.level >= SPREAD_LEVEL && group.holds_wallets()
     }
 
-    /// Whether any placement contains the node.
+    /// Whether any placement, or the plan of new groups, contains the node.
     pub(crate) fn places(&self, node: NodeId) -> bool {
         self.placements.values().any(|placed| placed.contains(node))
+            || self.groups.plan.as_ref().is_some_and(|plan| plan.voters.contains(&node))
     }
 }

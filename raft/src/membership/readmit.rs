@@ -70,7 +70,7 @@ pub(crate) async fn readmit(
         node
     };
     let (_, registry) = groups.read_system().await?;
-    let assignment = Assignment { node: id, ..assignment };
+    let assignment = Assignment { node: id, wallet_groups: metadata.wallet_groups(), ..assignment };
     let adopt = adopt_request(assignment, next, &registry, metadata.allow_single_dc());
     Ok(RejoinReply { outcome: Some(Outcome::Place(adopt)) })
 }

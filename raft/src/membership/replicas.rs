@@ -50,12 +50,12 @@ pub(crate) fn kept(engine: &dyn Engine, assignment: Assignment) -> Result<Vec<Gr
     Ok(kept)
 }
 
-/// Starts one task for each wallet group.
-pub(crate) fn start(node: &Arc<Inner>, assignment: Assignment) {
-    for id in assignment.groups().filter(|id| id.holds_wallets()) {
+/// Starts one task for each wallet group among these.
+pub(crate) fn start(node: &Arc<Inner>, own_id: NodeId, groups: impl Iterator<Item = GroupId>) {
+    for id in groups.filter(|id| id.holds_wallets()) {
         let own = node.clone();
         node.env.tasks.spawn(async move {
-            if let Err(error) = follow_placement(&own.groups, id, assignment.node).await {
+            if let Err(error) = follow_placement(&own.groups, id, own_id).await {
                 own.env
                     .fatal
                     .raise(format!("move the replica of group {id}: {}", with_causes(&*error)));

@@ -2,11 +2,12 @@
 //!
 //! A hash assigns wallets to groups, so groups are alike in size and write load, and nodes are balanced by their
 //! number of replicas. The replicas of a group are spread over the data centres as evenly as possible. They stay where
-//! they are unless another node has at least two fewer.
+//! they are unless another node has at least two fewer. Merged groups are empty, so they are balanced separately.
 
 use std::collections::BTreeMap;
 
 use store::formats::SPREAD_LEVEL;
+use store::rows::PlacementRow;
 use types::{GroupId, NodeId, NodeInfo, NodeState, Role, zero_loss};
 
 use crate::membership::metadata::ClusterMetadata;
@@ -19,6 +20,12 @@ type Counts = BTreeMap<NodeId, usize>;
 /// Whether more nodes are in service than a group can have voters.
 pub(crate) fn is_large<'a>(nodes: impl IntoIterator<Item = &'a NodeInfo>) -> bool {
     nodes.into_iter().filter(|node| node.state == NodeState::Active).count() > VOTERS_MAX
+}
+
+/// The number of wallet groups with which so many nodes share the work. Pushes share log entries only within a group, so
+/// a cluster whose nodes hold every wallet is fastest with one.
+pub(crate) fn groups_for(nodes: usize) -> u32 {
+    if nodes > VOTERS_MAX { nodes as u32 } else { 1 }
 }
 
 /// Whether wallet groups are placed on subsets of these nodes.
@@ -35,25 +42,37 @@ pub(crate) fn place_all<'a>(
     metadata: &ClusterMetadata,
     replicas: usize,
 ) -> Result<BTreeMap<GroupId, Plan>, String> {
-    let mut active: Vec<_> =
-        nodes.into_iter().filter(|node| node.state == NodeState::Active).collect();
+    let active: Vec<_> = nodes.into_iter().filter(|node| node.state == NodeState::Active).collect();
     let is_spread = applies(active.iter().copied(), metadata);
-    let (on_subsets, everywhere): (Vec<_>, Vec<_>) =
-        metadata.placements.iter().partition(|(group, _)| is_spread && group.holds_wallets());
+    let everywhere =
+        metadata.placements.iter().filter(|(group, _)| !(is_spread && group.holds_wallets()));
     let mut plans = BTreeMap::new();
     // Group 0 is among these, so this fails unless the nodes can keep the rule or the cluster waives it.
     for (group, present) in everywhere {
         let plan = plan::place(active.iter().copied(), &present.voters, metadata.allow_single_dc());
         plans.insert(*group, plan?);
     }
+    if is_spread {
+        let size = subset_size(&active, replicas);
+        for groups in metadata.used_and_merged() {
+            plans.extend(place_evenly(active.clone(), groups, size));
+        }
+    }
+    Ok(plans)
+}
 
-    let size = subset_size(&active, replicas);
+/// Gives each of these groups `size` voters, and each node about as many of the groups.
+fn place_evenly(
+    mut active: Vec<&NodeInfo>,
+    groups: Vec<(&GroupId, &PlacementRow)>,
+    size: usize,
+) -> BTreeMap<GroupId, Plan> {
     let mut counts = Counts::new();
-    for id in on_subsets.iter().flat_map(|(_, present)| &present.voters) {
+    for id in groups.iter().flat_map(|(_, present)| &present.voters) {
         *counts.entry(*id).or_default() += 1;
     }
     let mut sets = BTreeMap::new();
-    for (group, present) in on_subsets {
+    for (group, present) in groups {
         present.voters.iter().for_each(|id| *counts.entry(*id).or_default() -= 1);
         active.sort_by_key(|node| (count(&counts, node), node.id));
         let voters = choose(&active, &present.voters, size);
@@ -68,12 +87,13 @@ pub(crate) fn place_all<'a>(
         *counts.entry(to).or_default() += 1;
     }
 
+    let mut plans = BTreeMap::new();
     for (group, voters) in sets {
         let mut voters: Vec<NodeId> = voters.iter().map(|node| node.id).collect();
         voters.sort_unstable();
         plans.insert(group, Plan { voters, learners: Vec::new() });
     }
-    Ok(plans)
+    plans
 }
 
 /// Number of voters of each wallet group. `None` if no voter set keeps the zero-loss rule.
@@ -129,11 +149,17 @@ pub(crate) fn leaders(
     registry: &NodeRegistry,
     metadata: &ClusterMetadata,
 ) -> BTreeMap<GroupId, NodeId> {
+    metadata.used_and_merged().iter().flat_map(|groups| lead_evenly(registry, groups)).collect()
+}
+
+fn lead_evenly(
+    registry: &NodeRegistry,
+    groups: &[(&GroupId, &PlacementRow)],
+) -> BTreeMap<GroupId, NodeId> {
     let (mut leaders, mut counts) = (BTreeMap::new(), Counts::new());
     let mut has_changed = true;
     while std::mem::take(&mut has_changed) {
-        for (group, placed) in metadata.placements.iter().filter(|(group, _)| group.holds_wallets())
-        {
+        for &(group, placed) in groups {
             let present = leaders.get(group).copied();
             if let Some(present) = present {
                 *counts.entry(present).or_default() -= 1;

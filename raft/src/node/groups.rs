@@ -8,6 +8,7 @@ use futures::future::try_join_all;
 use futures::{StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
 use store::Column;
+use store::rows::GroupPlan;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use types::{GroupId, NodeId};
@@ -76,19 +77,24 @@ impl Groups {
         self.running.borrow().clone()
     }
 
-    /// All groups of the cluster, in order; none until this node has started its own.
+    /// The published groups that this node knows, in order; none until it has started its own.
     pub(crate) fn ids(&self) -> impl Iterator<Item = GroupId> + use<> {
         (0..self.count()).map(GroupId)
     }
 
+    /// Whether a group is published or planned.
     pub(crate) fn exists(&self, id: GroupId) -> bool {
+        let is_planned = |plan: &GroupPlan| id.0 < GroupId::FIRST_WALLET.0 + plan.wallet_groups;
         id.0 < self.count()
+            || self.env.cluster.metadata.borrow().groups.plan.as_ref().is_some_and(is_planned)
     }
 
     fn count(&self) -> u32 {
         let assignment =
             self.env.cluster.assignment().filter(|_| !self.running.borrow().is_empty());
-        assignment.map_or(0, |assignment| GroupId::FIRST_WALLET.0 + assignment.wallet_groups)
+        let Some(assignment) = assignment else { return 0 };
+        let published = self.env.cluster.metadata.borrow().wallet_groups();
+        GroupId::FIRST_WALLET.0 + if published == 0 { assignment.wallet_groups } else { published }
     }
 
     /// This node's replica of a group, unless it is still arriving or about to leave.

@@ -1,7 +1,7 @@
 //! The identity of a node's directory, created at its first start.
 //!
 //! The incarnation is random, so peers can tell a wiped directory from the one that voted. The cluster and
-//! the node id are added once, when the node joins a cluster.
+//! the node id are added once, when the node joins a cluster. The number of groups grows with the cluster.
 //!
 //! ```text
 //! 8 "HFNODE01" | 16 incarnation | 16 cluster (zero: none yet) | 8 node | 4 wallet groups | 4 CRC-32C
@@ -32,13 +32,13 @@ pub struct Identity {
     pub assignment: Option<Assignment>,
 }
 
-/// The id that a cluster has assigned to a node. It never changes.
+/// The id that a cluster has assigned to a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Assignment {
     pub cluster: ClusterId,
     /// The node's id. Ids are never reused.
     pub node: NodeId,
-    /// Number of groups that hold wallets. Their ids start at 2.
+    /// Number of wallet groups that this node has started. Their ids start at 2.
     pub wallet_groups: u32,
 }
 

@@ -7,7 +7,7 @@ use types::GroupId;
 use crate::disk::run_blocking;
 use crate::error::{StartError, with_causes};
 use crate::force_quorum::{drive, forced_membership};
-use crate::membership::{reconcile, replicas};
+use crate::membership::{new_groups, reconcile, replicas};
 use crate::node::identity::Assignment;
 use crate::node::outbox;
 use crate::node::{Inner, follow_system, heartbeats};
@@ -21,7 +21,8 @@ pub(crate) async fn start_groups(
 ) -> Result<(), StartError> {
     let kept = replicas::kept(node.env.engine.as_ref(), assignment)?;
     node.groups.start(assignment.node, kept).await?;
-    replicas::start(node, assignment);
+    replicas::start(node, assignment.node, assignment.groups());
+    new_groups::start(node);
     heartbeats::start(node);
     follow_system::start(node);
     reconcile::start(node);

@@ -119,6 +119,7 @@ impl Machine {
                 digest_entries: SNAPSHOT_EVERY / 2,
                 scrub_every: Duration::ZERO,
                 reserve_bytes: 0,
+                group_bytes: 0,
                 ..MaintenanceConfig::default()
             },
             ..NodeConfig::test(&name, dc, &address(self.id), self.directory.path())

@@ -7,6 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::try_join_all;
+use store::Reader;
+use store::rows::SlotMapRow;
 use types::Slot;
 
 use super::{moves, sizes};
@@ -44,17 +46,20 @@ pub(super) fn start(node: &Arc<Inner>) {
 async fn check(groups: &Groups, group: &Group) -> Result<(), String> {
     let env = &groups.env;
     // Read first: group 0 refuses the move if another one began since.
-    let known = env.cluster.metadata.borrow().moves;
-    let slots = sizes::of_slots(env, group).await?;
-    let bytes: u64 = slots.iter().map(|(_, bytes)| bytes).sum();
-    if known.running.is_some() || bytes <= env.config.maintenance.group_bytes {
+    let known = env.cluster.metadata.borrow().clone();
+    let is_busy = known.moves.running.is_some() || known.groups.target.is_some();
+    if is_busy || sizes::read(env, group, Reader::size).await? <= env.config.maintenance.group_bytes
+    {
         return Ok(());
     }
-    let ids = || groups.ids().filter(|id| id.holds_wallets());
+    let slots = sizes::read(env, group, Reader::slot_sizes).await?;
+    // A merged group stays empty.
+    let owners = known.slot_map().map(SlotMapRow::counts).unwrap_or_default();
+    let ids = || owners.keys().copied();
     let all = try_join_all(ids().map(|id| sizes::of_group(groups, id))).await?;
     let Some((smallest, to)) = all.into_iter().zip(ids()).min() else { return Ok(()) };
     let Some(slot) = choose(&slots, smallest) else { return Ok(()) };
-    let number = known.number + 1;
+    let number = known.moves.number + 1;
     let operation = OperationId::of_node(env, &[b"balance", &number.to_be_bytes()]);
     let begun = moves::begin(groups, operation, number, slot, to).await;
     begun.map_err(|error| error.to_string())?.map_err(|rejection| rejection.to_string())

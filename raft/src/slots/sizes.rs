@@ -1,7 +1,7 @@
 //! Estimates of the bytes that slots and groups take on disk.
 
-use store::Reader;
-use types::{GroupId, Slot};
+use store::{Fault, Reader};
+use types::GroupId;
 
 use crate::disk::run_blocking;
 use crate::node::env::Env;
@@ -9,12 +9,16 @@ use crate::node::group::Group;
 use crate::node::groups::Groups;
 use crate::transport::messages::ControlKind;
 
-/// The slots of this node's replica. A group has no size during a restore, so that no slot moves then.
-pub(super) async fn of_slots(env: &Env, group: &Group) -> Result<Vec<(Slot, u64)>, String> {
+/// Reads sizes from this node's replica. A group has none during a restore, so that no slot moves then.
+pub(super) async fn read<T: Send + 'static>(
+    env: &Env,
+    group: &Group,
+    sizes: fn(&Reader) -> Result<T, Fault>,
+) -> Result<T, String> {
     let (engine, id) = (env.engine.clone(), group.id);
     let read = run_blocking(engine.blocks(), move || {
         let reader = Reader::open(&*engine, id)?;
-        (!reader.restoring()?).then(|| reader.slot_sizes()).transpose()
+        (!reader.restoring()?).then(|| sizes(&reader)).transpose()
     });
     let sizes = group.pinned(read.await.map_err(|error| error.to_string())?);
     sizes.map_err(|error| error.to_string())?.ok_or_else(|| format!("group {id} is being restored"))
@@ -22,7 +26,7 @@ pub(super) async fn of_slots(env: &Env, group: &Group) -> Result<Vec<(Slot, u64)
 
 pub(crate) async fn of_replica(env: &Env, group: &Group) -> Result<u64, String> {
     group.reads.barrier().await.map_err(|error| error.to_string())?;
-    Ok(of_slots(env, group).await?.iter().map(|(_, bytes)| bytes).sum())
+    read(env, group, Reader::size).await
 }
 
 /// Any group, from this node's replica or else from the leader.

@@ -87,8 +87,12 @@ impl AdminService {
             ..old
         };
         let operation = self.operation(operator, &request.request_id)?;
-        for group in self.cx.node.wallet_groups().into_iter().chain([GroupId::PUBLIC]) {
+        let groups = self.cx.wallet_groups().await?;
+        for group in groups.iter().copied().chain([GroupId::PUBLIC]) {
             self.submit(group, operation, SystemCommand::SetPolicy(policy.clone())).await?;
+        }
+        if !self.cx.has_only_wallet_groups(groups.len()).await? {
+            return Err(ServiceError::Unavailable("new groups may lack these limits; try again"));
         }
         self.limits().await
     }

@@ -4,15 +4,17 @@
 
 use std::sync::Arc;
 
+use futures::future::try_join_all;
 use proto::admin::restore_request::Step;
-use proto::admin::{JournalReply, JournalRequest, RestoreReply, RestoreRequest};
+use proto::admin::{JournalReply, JournalRequest, RestoreReply, RestoreRequest, RestoreSlots};
 use proto::peer::GroupPosition;
 use raft::OperationId;
-use store::command::{SystemCommand, SystemReply};
+use store::command::{RestoredSlots, SystemCommand, SystemReply};
+use store::formats::{GROWTH_LEVEL, level_of};
+use store::rows::{Register, SlotMapRow};
 use store::{MembershipDelta, SnapshotSource, StateDigest};
-use store::{formats::level_of, rows::Register};
 use tokio::sync::OwnedSemaphorePermit;
-use types::{GroupId, Rejection};
+use types::{GroupId, Rejection, Slot};
 
 use super::{AdminService, EXPORTS};
 use crate::auth::operator::Operator;
@@ -28,7 +30,7 @@ impl AdminService {
     ///
     /// Fails with [`ServiceError::Busy`] if the limit of exports is reached.
     pub async fn export(&self, group: GroupId) -> Result<(SnapshotSource, OwnedSemaphorePermit)> {
-        self.cx.check_group(group)?;
+        self.cx.confirm_group(group).await?;
         let permit = Arc::clone(&self.exporting).try_acquire_owned();
         let permit = permit.map_err(|_| ServiceError::Busy {
             what: "exports",
@@ -43,7 +45,7 @@ impl AdminService {
     pub async fn journal(&self, request: JournalRequest) -> Result<JournalReply> {
         let group = GroupId(request.group);
         let from = request.from;
-        self.cx.check_group(group)?;
+        self.cx.confirm_group(group).await?;
         if let Some(leader) = self.cx.route(group).await? {
             return Err(ServiceError::NotLeader(Some(Box::new(leader))));
         }
@@ -57,6 +59,12 @@ impl AdminService {
         }
         let page = tokio::task::spawn_blocking(move || reader.journal(from.max(start))).await;
         let page = page.map_err(|error| ServiceError::broken("read a journal", &error))??;
+        let groups = match group {
+            GroupId::PUBLIC => {
+                GroupId::FIRST_WALLET.0 + self.cx.wallet_groups().await?.len() as u32
+            }
+            _ => 0,
+        };
         Ok(JournalReply {
             cluster: cluster.as_bytes().to_vec(),
             facts: page
@@ -69,6 +77,7 @@ impl AdminService {
             more: page.more,
             moved: page.moved,
             start,
+            groups,
         })
     }
 
@@ -84,9 +93,9 @@ impl AdminService {
         let RestoreRequest { group, request_id, backup, step } = request;
         let group = GroupId(group);
         let step = step.ok_or_else(|| {
-            ServiceError::malformed("a restore has a step: begin, rows, facts or finish")
+            ServiceError::malformed("a restore has a step: slots, begin, rows, facts or finish")
         })?;
-        self.cx.check_group(group)?;
+        self.cx.confirm_group(group).await?;
         let backup = parse_hash("the backup", &backup)?;
         let command = match step {
             Step::Begin(_) => {
@@ -107,16 +116,71 @@ impl AdminService {
                 backup,
                 deltas: decode_facts(&step.facts, MembershipDelta::decode)?,
             },
+            Step::Slots(step) => return self.restore_slots(backup, step).await,
             Step::Finish(step) => {
                 let digest = StateDigest::from_bytes(parse_hash("the digest", &step.digest)?);
                 SystemCommand::FinishRestore { backup, rows: step.rows, digest }
             }
         };
         let operation = self.operation(operator, &request_id)?;
-        match self.submit(group, operation, command).await? {
-            SystemReply::Restored { rows, finished } => Ok(RestoreReply { rows, finished }),
-            _ => Err(ServiceError::Broken),
+        let is_surplus = matches!(command, SystemCommand::FinishRestore { rows: 0, .. });
+        let SystemReply::Restored { rows, finished } =
+            self.submit(group, operation, command).await?
+        else {
+            return Err(ServiceError::Broken);
+        };
+        // A group that the backup lacks gets the backup's limits too.
+        if is_surplus && group.holds_wallets() {
+            let limits = SystemCommand::SetPolicy(self.cx.read(GroupId::PUBLIC).await?.policy()?);
+            self.submit(group, operation.step("limits", 0), limits).await?;
         }
+        Ok(RestoreReply { rows, finished })
+    }
+
+    /// Gives a cluster without wallets the groups and slots of a backup. Group 0 changes last, so a caller that finds
+    /// another map there repeats the step.
+    async fn restore_slots(&self, backup: [u8; 32], step: RestoreSlots) -> Result<RestoreReply> {
+        let owners = step.owners.as_chunks().0.iter();
+        let map = SlotMapRow::of_owners(owners.map(|id| GroupId(u16::from_be_bytes(*id).into())));
+        let end = GroupId::FIRST_WALLET.0.saturating_add(step.wallet_groups);
+        if step.owners.len() != 2 * usize::from(Slot::COUNT)
+            || !map.spans.iter().all(|(_, owner)| owner.holds_wallets() && owner.0 < end)
+        {
+            return Err(ServiceError::malformed(
+                "each of the 4096 slots needs one of the wallet groups",
+            ));
+        }
+        self.cx.node.require_level(GROWTH_LEVEL).await?;
+        let moves = self.cx.read(GroupId::SYSTEM).await?.moves()?.number;
+        // Unlike the other steps, this one is refused once the backup's own wallets have arrived.
+        self.check_fresh(&self.archives.positions().await?, |_| false).await?;
+        self.cx.node.add_groups(step.wallet_groups).await?;
+        let groups = self.cx.wallet_groups().await?;
+        let slots = SystemCommand::RestoreSlots(RestoredSlots { backup, moves, map });
+        for command in [SystemCommand::BeginRestore { backup }, slots.clone()] {
+            let submit = |group: &GroupId| self.cx.submit_repeatable(*group, command.clone());
+            try_join_all(groups.iter().map(submit)).await?;
+        }
+        self.cx.submit_repeatable(GroupId::SYSTEM, slots).await?;
+        Ok(RestoreReply::default())
+    }
+
+    /// Checks that only the exempt groups have wallets, and that no slot is about to move.
+    async fn check_fresh(
+        &self,
+        positions: &[(GroupId, GroupPosition)],
+        is_exempt: impl Fn(&GroupPosition) -> bool,
+    ) -> Result<()> {
+        if let Some((used, _)) = positions.iter().find(|(_, at)| at.in_use && !is_exempt(at)) {
+            let message = format!("group {used} holds wallets; restore into a fresh cluster");
+            return Err(Rejection::Refused { code: "not_empty".into(), message }.into());
+        }
+        let system = self.cx.read(GroupId::SYSTEM).await?;
+        if system.groups()?.target.is_some() || system.moves()?.running.is_some() {
+            let reason = "slots are moving; restore when `holdfast admin slots` shows that they have arrived";
+            return Err(ServiceError::Refused(reason.into()));
+        }
+        Ok(())
     }
 
     /// Refuses a restore into a cluster that is in use. One group cannot tell: group 1 never has wallets, and another
@@ -129,10 +193,7 @@ impl AdminService {
             return Ok(());
         }
         let positions = self.archives.positions().await?;
-        if let Some((used, _)) = positions.iter().find(|(_, at)| at.in_use && !has_begun(at)) {
-            let message = format!("group {used} holds wallets; restore into a fresh cluster");
-            return Err(Rejection::Refused { code: "not_empty".into(), message }.into());
-        }
+        self.check_fresh(&positions, has_begun).await?;
         let open = positions.iter().filter(|(other, at)| other.holds_wallets() && !has_begun(at));
         for (other, _) in open.filter(|_| group == GroupId::PUBLIC) {
             self.cx.submit_repeatable(*other, SystemCommand::BeginRestore { backup }).await?;

@@ -130,7 +130,7 @@ impl AdminService {
             reply.nodes += u32::from(failures.is_empty());
             reply.failures.extend(failures.iter().map(|failure| format!("node {node}: {failure}")));
         }
-        let groups = self.cx.node.wallet_groups();
+        let groups = self.cx.wallet_groups().await?;
         for (group, survey) in groups
             .iter()
             .zip(join_all(groups.iter().map(|group| self.keys.survey(*group, keys))).await)

@@ -11,9 +11,6 @@ use super::AdminService;
 use crate::auth::operator::Operator;
 use crate::error::{Result, ServiceError};
 
-/// Default number of wallet groups of a new cluster.
-const WALLET_GROUPS: u32 = 64;
-
 impl AdminService {
     /// Forms a cluster of this node and its peers.
     pub async fn bootstrap(
@@ -27,7 +24,7 @@ impl AdminService {
         peers.iter().try_for_each(|peer| check_address(peer))?;
         let cluster = NewCluster {
             peers,
-            wallet_groups: if wallet_groups == 0 { WALLET_GROUPS } else { wallet_groups },
+            wallet_groups,
             regions: vec![region],
             allow_single_dc,
             policy: store::Policy::default(),

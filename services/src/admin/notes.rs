@@ -34,7 +34,7 @@ impl AdminService {
             Some(facts) if !verified && has_level => {
                 let epochs = EpochRange { first: facts.first_epoch, last: facts.last_epoch };
                 let position = facts.position;
-                let journal = self.offsets(facts.journal)?;
+                let journal = self.offsets(facts.journal).await?;
                 // A position ahead of the log would stay the newest for good.
                 let applied = self.cx.read(GroupId::SYSTEM).await?.position()?;
                 if applied.is_none_or(|applied| applied.index < position) {
@@ -60,7 +60,12 @@ impl AdminService {
         operator: &Operator,
         request: NoteJournalRequest,
     ) -> Result<()> {
-        let ends = self.offsets(request.ends)?;
+        let ends = self.offsets(request.ends).await?;
+        if ends.0.len() < self.cx.node.groups().len() - 1 {
+            return Err(ServiceError::Refused(
+                "the journal lacks groups that the cluster has added; write it with the `holdfast` of this release".into(),
+            ));
+        }
         let time_ms = request.time_ms.min(self.cx.clock.now_ms());
         if !self.has_archives().await? {
             return Ok(());
@@ -87,10 +92,11 @@ impl AdminService {
         self.cx.submit_repeatable(GroupId::SYSTEM, command).await.map(drop)
     }
 
-    fn offsets(&self, offsets: Vec<u64>) -> Result<JournalOffsets> {
+    /// Groups that were added after the caller looked have no offset, which counts as 0.
+    async fn offsets(&self, offsets: Vec<u64>) -> Result<JournalOffsets> {
         self.cx.check_group(GroupId::SYSTEM)?;
-        match self.cx.node.groups().len() - 1 {
-            groups if groups == offsets.len() => Ok(JournalOffsets(offsets)),
+        match self.cx.wallet_groups().await?.len() + 1 {
+            groups if (2..=groups).contains(&offsets.len()) => Ok(JournalOffsets(offsets)),
             groups => Err(ServiceError::Malformed(format!(
                 "{groups} groups have a journal, and the request names {} offsets",
                 offsets.len()

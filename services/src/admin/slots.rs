@@ -1,4 +1,4 @@
-//! Lists, moves and holds slots.
+//! Lists, moves and holds slots, and resizes their groups.
 
 use proto::admin::{GroupSlots, MoveSlotReply, MoveSlotRequest, Moves, SlotMove, SlotsReply};
 use raft::Slots;
@@ -13,7 +13,7 @@ impl AdminService {
     /// Lists the slots of each wallet group.
     pub async fn slots(&self) -> Result<SlotsReply> {
         self.cx.check_group(GroupId::SYSTEM)?;
-        let Slots { map, moves, sizes } = self.cx.node.slots().await?;
+        let Slots { map, moves, target, sizes } = self.cx.node.slots().await?;
         let owners: Vec<_> = map.owners().collect();
         let describe = |group: GroupId| {
             let owned = owners.iter().filter(|(_, owner)| *owner == group);
@@ -21,7 +21,7 @@ impl AdminService {
             GroupSlots { group: group.0, slots, bytes: sizes.get(&group).copied() }
         };
         let groups = self.cx.node.wallet_groups().into_iter().map(describe).collect();
-        Ok(SlotsReply { groups, moves: Some(to_message(moves)) })
+        Ok(SlotsReply { groups, moves: Some(to_message(moves)), resizing_to: target })
     }
 
     /// Moves a slot to another group.
@@ -37,9 +37,15 @@ impl AdminService {
             )));
         };
         let to = GroupId(request.to);
-        self.cx.check_group(to)?;
+        self.cx.confirm_group(to).await?;
         let waiting = self.cx.node.move_slot(self.operation(operator, &[])?, slot, to).await?;
         Ok(MoveSlotReply { waiting: waiting.unwrap_or_default() })
+    }
+
+    /// Begins to share the slots among so many wallet groups.
+    pub async fn resize_groups(&self, wallet_groups: u32) -> Result<()> {
+        self.cx.check_group(GroupId::SYSTEM)?;
+        Ok(self.cx.node.resize(wallet_groups).await?)
     }
 
     /// Stops or releases the moves of slots.

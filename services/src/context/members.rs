@@ -41,7 +41,7 @@ impl Context {
         let ask = |group| self.members(group, Wallets::Locator(locator.as_bytes().to_vec().into()));
         let mut all = Vec::new();
         let mut moved = Vec::new();
-        for found in try_join_all(self.node.wallet_groups().into_iter().map(ask)).await? {
+        for found in try_join_all(self.wallet_groups().await?.into_iter().map(ask)).await? {
             all.extend(found.memberships);
             moved.extend(found.moved);
         }

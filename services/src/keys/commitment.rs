@@ -92,7 +92,7 @@ impl Keys {
             )));
         }
         if !is_empty {
-            let groups = self.cx.node.wallet_groups().into_iter();
+            let groups = self.cx.wallet_groups().await?.into_iter();
             let opened = try_join_all(groups.map(|group| self.survey(group, 1))).await?;
             if opened.iter().all(|group| group.opened == 0)
                 && opened.iter().any(|group| !group.failures.is_empty())

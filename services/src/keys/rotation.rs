@@ -151,11 +151,12 @@ impl Keys {
     }
 
     pub(super) async fn survey_all(&self) -> Result<Vec<KeySurvey>> {
-        let groups = self.cx.node.groups().into_iter().filter(|group| *group != GroupId::SYSTEM);
+        let groups = [GroupId::PUBLIC].into_iter().chain(self.cx.wallet_groups().await?);
         try_join_all(groups.map(|group| self.survey(group, 0))).await
     }
 
-    /// Whether every key is wrapped under this epoch or a later one. A wallet that moves could escape the survey.
+    /// Whether every key is wrapped under this epoch or a later one. A wallet that moves could escape the survey,
+    /// and a group that is added meanwhile could accept an old epoch.
     pub(super) async fn is_rewrapped(&self, epoch: u32) -> Result<bool> {
         let moves = async || Ok::<_, ServiceError>(self.cx.read(GroupId::SYSTEM).await?.moves()?);
         let before = moves().await?;
@@ -163,7 +164,8 @@ impl Keys {
         let after = moves().await?;
         Ok(before.running.is_none()
             && before.number == after.number
-            && surveys.iter().all(|group| group.settled_epoch >= epoch))
+            && surveys.iter().all(|group| group.settled_epoch >= epoch)
+            && self.cx.has_only_wallet_groups(surveys.len() - 1).await?)
     }
 
     /// Why an unused epoch must stay. The schedule is more careful than two operators.

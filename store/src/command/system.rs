@@ -5,6 +5,7 @@ use types::Ciphertext;
 use types::ids::{ClusterId, GroupId, Incarnation, NodeId, RequestId, WalletId};
 use types::node::{NodeState, Role};
 
+use super::groups::{GroupStep, RestoredSlots};
 use super::slots::{Attempt, MoveStep, TransferStep};
 use super::wallet::{Rewrap, WalletStep};
 use crate::admin_request::Caller;
@@ -100,6 +101,10 @@ pub enum SystemCommand {
     Reseal(Vec<Register>),
     /// As `Reseal`, but the next versions are temporary, and the permanent registers are deleted.
     Retire(Vec<Register>),
+    /// Adds wallet groups, or sets the number of those that share the slots.
+    Groups(GroupStep),
+    /// Gives the slots the owners that they have in a backup.
+    RestoreSlots(RestoredSlots),
 }
 
 /// The initial configuration of a cluster.

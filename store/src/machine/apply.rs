@@ -3,8 +3,8 @@
 use super::error::{ApplyError, Outcome, refuse};
 use super::view::View;
 use super::{
-    access, archives, bookkeeping, bootstrap, epochs, guards, moves, nodes, placement, push,
-    receipts, registers, restore, settings, transfer, wallet,
+    access, archives, bookkeeping, bootstrap, epochs, groups, guards, moves, nodes, placement,
+    push, receipts, registers, restore, settings, transfer, wallet,
 };
 use crate::admin_request::AdminRequest;
 use crate::audit::{AuditKind, AuditRecord};
@@ -31,6 +31,7 @@ fn admin(view: &mut View<'_>, request: &AdminRequest, command: &SystemCommand) -
     // Only the last step is recorded, like any other request.
     match command {
         BeginRestore { backup } => return restore::begin(view, *backup),
+        RestoreSlots(slots) => return restore::slots(view, slots),
         RestoreRows { backup, first, rows } => return restore::rows(view, *backup, *first, rows),
         RestoreDeltas { backup, deltas } => return restore::deltas(view, *backup, deltas),
         RestoreRegisters { backup, registers } => {
@@ -87,6 +88,7 @@ fn admin(view: &mut View<'_>, request: &AdminRequest, command: &SystemCommand) -
         }
         AnnounceLevel { node, level } => settings::announce_level(view, *node, *level),
         BeginLevel { level } => settings::begin_level(view, *level),
+        Groups(step) => groups::apply(view, step),
         Move(step) => moves::apply(view, *step, request.time_ms),
         Schedule(change) => settings::change_schedule(view, change, [time_ms, request.time_ms]),
         Record(_) => Ok(SystemReply::Done),
@@ -106,6 +108,7 @@ fn admin(view: &mut View<'_>, request: &AdminRequest, command: &SystemCommand) -
         }
         // Handled above.
         BeginRestore { .. }
+        | RestoreSlots(_)
         | RestoreRows { .. }
         | RestoreDeltas { .. }
         | RestoreRegisters { .. }

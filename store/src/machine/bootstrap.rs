@@ -9,7 +9,7 @@ use types::rejection::Rejection;
 
 use super::error::{Outcome, refuse};
 use super::view::View;
-use super::{nodes, placement, settings};
+use super::{groups, nodes, placement, settings};
 use crate::command::{Bootstrap, SystemReply};
 use crate::keys::Key;
 use crate::rows::{ClusterRow, PlacementRow, SlotMapRow, SlotSpan, SlotsRow};
@@ -73,10 +73,7 @@ fn share(number: u32, groups: u32) -> (Slot, Slot) {
 
 fn check(bootstrap: &Bootstrap) -> Outcome<()> {
     let Bootstrap { nodes, wallet_groups, regions, policy, allow_single_dc, .. } = bootstrap;
-    if !(1..=u32::from(Slot::COUNT)).contains(wallet_groups) {
-        let max = Slot::COUNT;
-        refuse!("malformed", "there must be 1 to {max} wallet groups, not {wallet_groups}");
-    }
+    groups::check_count(*wallet_groups)?;
     if nodes.is_empty() || nodes.len() > NODES_MAX {
         refuse!("malformed", "there must be 1 to {NODES_MAX} nodes, not {}", nodes.len());
     }

@@ -5,19 +5,19 @@
 //! its rows. Every step may be repeated. The last one compares the number and the digest of the rows with
 //! those of the backup.
 
-use types::ids::GroupId;
+use types::ids::{GroupId, Slot};
 use types::layout::{FormatError, Reader};
 use types::{Membership, Rejection, WrappedKey};
 
 use super::error::{Outcome, refuse, refused};
 use super::view::View;
-use super::{bookkeeping, epochs, receipts, wallet};
-use crate::command::SystemReply;
+use super::{bookkeeping, epochs, nodes, receipts, transfer, wallet};
+use crate::command::{RestoredSlots, SystemReply};
 use crate::digest::StateDigest;
 use crate::journal::MembershipDelta;
 use crate::keys::{Key, WalletRef};
 use crate::rows::{
-    ClusterRow, MinMembershipRow, Register, RestoreRow, RowSequence, SlotsRow, WalletRow,
+    ClusterRow, MinMembershipRow, MovesRow, Register, RestoreRow, RowSequence, SlotsRow, WalletRow,
 };
 use crate::snapshot::format;
 
@@ -77,6 +77,30 @@ pub(super) fn begin(view: &mut View<'_>, backup: [u8; 32]) -> Outcome {
     };
     view.put(&Key::Restore, &restore);
     Ok(progress(&restore))
+}
+
+/// Takes over the backup's owners of the slots.
+pub(super) fn slots(view: &mut View<'_>, slots: &RestoredSlots) -> Outcome {
+    let RestoredSlots { backup, moves, map } = slots;
+    let group = view.group();
+    if group.holds_wallets() {
+        if in_progress(view, *backup)?.restored.count > 0 {
+            refuse!("not_empty", "group {group} has rows of the backup, so its slots are final");
+        }
+        transfer::set_slots(view, |slot| map.group(slot) == Some(group))?;
+        return Ok(SystemReply::Done);
+    }
+    let cluster = nodes::cluster(view)?;
+    let groups = GroupId::FIRST_WALLET.0..GroupId::FIRST_WALLET.0 + cluster.wallet_groups;
+    if !Slot::all().all(|slot| map.group(slot).is_some_and(|owner| groups.contains(&owner.0))) {
+        refuse!("malformed", "each slot must belong to a wallet group of this cluster");
+    }
+    let last: MovesRow = view.get(&Key::Moves)?.unwrap_or_default();
+    if last.number != *moves || last.running.is_some() {
+        refuse!("moving", "a slot has moved during the restore; restore into a fresh cluster");
+    }
+    cluster.regions.iter().for_each(|region| view.put(&Key::SlotMap(*region), map));
+    Ok(SystemReply::Done)
 }
 
 /// Stores rows, beginning with the backup's row number `first`. Rows that are already there are skipped.

@@ -63,7 +63,7 @@ pub(super) fn apply(view: &mut View<'_>, attempt: Attempt, step: &TransferStep) 
     Ok(if is_unfinished { SystemReply::Unfinished } else { SystemReply::Done })
 }
 
-fn set_slots(view: &mut View<'_>, owns: impl Fn(Slot) -> bool) -> Outcome<()> {
+pub(super) fn set_slots(view: &mut View<'_>, owns: impl Fn(Slot) -> bool) -> Outcome<()> {
     let cluster: ClusterRow = view.expect(&Key::Cluster)?;
     let slots: Vec<_> = Slot::all().filter(|slot| owns(*slot)).collect();
     view.put(&Key::Slots, &SlotsRow::new(&cluster.regions, &slots));

@@ -11,7 +11,7 @@ use crate::command::MovedWallet;
 use crate::engine::{Column, Direction};
 use crate::fault::Fault;
 use crate::keys::{Key, WalletRef, bare};
-use crate::rows::{MinMembershipRow, MovesRow, SlotsRow, TransferRow, WalletRow};
+use crate::rows::{GroupsRow, MinMembershipRow, MovesRow, SlotsRow, TransferRow, WalletRow};
 use crate::snapshot::format::{FRAME_TARGET, push_row};
 
 impl Reader {
@@ -28,8 +28,27 @@ impl Reader {
         Ok(self.get(&Key::Moves)?.unwrap_or_default())
     }
 
+    pub fn groups(&self) -> Result<GroupsRow, Fault> {
+        Ok(self.get(&Key::Groups)?.unwrap_or_default())
+    }
+
     pub fn transfer(&self) -> Result<Option<TransferRow>, Fault> {
         self.get(&Key::Transfer)
+    }
+
+    /// An estimate of the bytes of all the group's slots on disk. It is 0 exactly if the group has no wallets.
+    pub fn size(&self) -> Result<u64, Fault> {
+        if self.counters()?.wallets == 0 {
+            return Ok(0);
+        }
+        let spans = self.slots()?.spans;
+        let mut bytes = 0;
+        for span in spans.iter().filter(|span| span.region == spans[0].region) {
+            let (from, _) = self.prefix.slot_range(span.first);
+            let (_, to) = self.prefix.slot_range(span.last);
+            bytes += self.view.size(Column::State, &from, &to)?;
+        }
+        Ok(bytes.max(1))
     }
 
     /// The group's slots, each with an estimate of its bytes on disk.

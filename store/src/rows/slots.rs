@@ -1,7 +1,9 @@
 //! Rows that say which group owns a slot, and how far the move of a slot is.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
-use types::ids::{GroupId, Slot, WalletId};
+use types::ids::{GroupId, NodeId, Slot, WalletId};
 
 use crate::codec::{blob, count};
 use crate::command::Attempt;
@@ -62,14 +64,42 @@ impl SlotMapRow {
         Slot::all().filter_map(|slot| Some((slot, self.group(slot)?)))
     }
 
+    /// The number of slots of each group that has some.
+    pub fn counts(&self) -> BTreeMap<GroupId, u32> {
+        let mut counts = BTreeMap::new();
+        self.owners().for_each(|(_, group)| *counts.entry(group).or_default() += 1);
+        counts
+    }
+
     /// The map in which a slot has another owner.
-    pub(crate) fn with(&self, moved: Slot, to: GroupId) -> Self {
-        let owners =
-            self.owners().map(|(slot, group)| (slot, if slot == moved { to } else { group }));
-        let owners: Vec<_> = owners.collect();
+    pub fn with(&self, moved: Slot, to: GroupId) -> Self {
+        Self::of_owners(self.owners().map(|(slot, group)| if slot == moved { to } else { group }))
+    }
+
+    /// The map with these owners, from slot 0 on.
+    pub fn of_owners(owners: impl Iterator<Item = GroupId>) -> Self {
+        let owners: Vec<_> = Slot::all().zip(owners).collect();
         let runs = owners.chunk_by(|one, next| one.1 == next.1);
         SlotMapRow { spans: runs.map(|run| run[run.len() - 1]).collect() }
     }
+}
+
+/// The unfinished changes of the wallet groups, in group 0.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GroupsRow {
+    /// Slots move until the first so many wallet groups share them evenly.
+    pub target: Option<u32>,
+    pub plan: Option<GroupPlan>,
+}
+
+/// Groups that are being created.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GroupPlan {
+    /// The number of wallet groups with the new ones.
+    #[serde(deserialize_with = "count::groups")]
+    pub wallet_groups: u32,
+    /// The first voters of each new group.
+    pub voters: Vec<NodeId>,
 }
 
 /// The moves of a cluster, in group 0.

@@ -10,7 +10,7 @@ use crate::codec::count;
 pub struct ClusterRow {
     /// Its permanent id.
     pub cluster: ClusterId,
-    /// Number of groups that hold wallets.
+    /// Number of wallet groups, including those without slots.
     #[serde(deserialize_with = "count::groups")]
     pub wallet_groups: u32,
     /// The regions it serves.

@@ -25,6 +25,7 @@ use crate::{backups, restore, slots};
 
 mod archives;
 mod custody;
+mod groups;
 mod independent;
 mod keys;
 

@@ -1,4 +1,4 @@
-//! A production cluster of 64 wallet groups: empty, with many wallets, and after six more nodes have joined.
+//! A cluster with default settings: empty, with many wallets, and after six more nodes have joined.
 //!
 //! Prints the table of docs/operating/capacity.md. All nodes share this machine, so more of them serve no higher rate
 //! here. CPU time and disk per node show what separate machines gain.
@@ -36,13 +36,15 @@ pub(crate) async fn measure(program: PathBuf, plan: &Plan, wallets: u32) -> anyh
         let peer = start(&mut system.cluster, n).await?;
         system.admin("join", &[peer]).await?;
     }
-    while !is_spread(&system.cluster).await? {
+    while !is_spread(&system.cluster).await?
+        || !system.admin("slots", &[]).await?["resizing_to"].is_null()
+    {
         ensure!(since.elapsed() < WITHIN, "the replicas did not move within {WITHIN:?}");
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
     let moved = since.elapsed();
     print_row(&mut system, plan, wallets).await?;
-    println!("\nThe replicas moved within {moved:.0?}.");
+    println!("\nThe replicas and slots moved within {moved:.0?}.");
     Ok(())
 }
 
@@ -89,11 +91,12 @@ async fn start(cluster: &mut Cluster, n: usize) -> anyhow::Result<String> {
     Ok(cluster.nodes()[n].peer.clone())
 }
 
-/// Whether every node has the state of a third of the wallet groups, and of groups 0 and 1.
+/// Whether every node has the state of three of nine wallet groups, and of groups 0 and 1.
 async fn is_spread(cluster: &Cluster) -> anyhow::Result<bool> {
     for n in cluster.running() {
         let groups = cluster.status(n).await?.groups;
-        if !(23..=24).contains(&groups.iter().filter(|group| !group.digest.is_empty()).count()) {
+        if groups.len() != 11 || groups.iter().filter(|group| !group.digest.is_empty()).count() != 5
+        {
             return Ok(false);
         }
     }

@@ -9,7 +9,7 @@ use services::methods::METHODS;
 use tests::{ClusterPlan, TestCluster};
 
 /// The methods for staff that write, and the data that each can destroy for good. A new method must be added here.
-const DESTROYS: [(&str, &str); 23] = [
+const DESTROYS: [(&str, &str); 24] = [
     ("Bootstrap", ""), // Nodes of a cluster refuse it.
     ("Join", ""),
     ("Remove", ""), // The other nodes have its replicas first.
@@ -17,6 +17,7 @@ const DESTROYS: [(&str, &str); 23] = [
     ("Transfer", ""),
     ("Recover", "the nodes of lost data centres"),
     ("MoveSlot", ""),
+    ("ResizeGroups", ""), // A merged group keeps its audit log.
     ("SetLimits", "room that wallets use"),
     ("HoldSlots", ""),
     ("Restore", ""),     // A cluster with wallets refuses it.

@@ -20,7 +20,7 @@ use std::{
 };
 use store::formats::{FIRST_LEVEL, LEVEL};
 use tests::{
-    GROUP, TestCluster, admin, binary, free_port, push_record, recover_options, tools::repository,
+    TestCluster, admin, binary, free_port, push_record, recover_options, tools::repository,
 };
 
 const FORMAT_1: &str = "format1-c073768.tar.gz";
@@ -44,6 +44,7 @@ impl Released {
         assert!(unpacked.unwrap().success(), "{archive}");
         let home = dir.join("D");
         let _reserved = move_to(&home);
+        keep_groups(&home);
         renew(&home, &[], true).unwrap();
         let opened = Cluster::reopen(&home, binary()).await;
         let opened = opened.unwrap_or_else(|error| panic!("{archive}: {error}"));
@@ -80,6 +81,17 @@ impl Released {
         }
         names.sort_unstable();
         assert_eq!(files.keys().map(String::as_str).collect::<Vec<_>>(), names);
+    }
+}
+
+/// Six nodes would add groups, and their replicas would then differ for minutes.
+fn keep_groups(dir: &Path) {
+    for node in Description::load(dir).unwrap().nodes {
+        let file = dir.join(node.name).join("config.toml");
+        let mut config: toml::Table = fs::read_to_string(&file).unwrap().parse().unwrap();
+        let raft = config.entry("raft").or_insert(toml::Table::new().into());
+        raft.as_table_mut().unwrap().insert("group_mib".into(), 0.into());
+        fs::write(file, config.to_string()).unwrap();
     }
 }
 
@@ -161,9 +173,7 @@ async fn read(archive: &str) {
     cluster.await_equal_state().await;
 
     // The backup, on a new cluster.
-    let groups = cluster.status(0).await.unwrap().groups.len();
-    let wallet_groups = u32::try_from(groups).unwrap() - GROUP;
-    let target = TestCluster::start_for_restore(cluster, wallet_groups).await;
+    let target = TestCluster::start_for_restore(cluster, 0).await;
     fs::rename(released.dir.join("backup"), cluster.archive()).unwrap();
     target.restore_with_journal(cluster, "").await.succeeded();
     released.check(&target.add_device(&released.code(), "new phone").await, &[]);

@@ -66,10 +66,15 @@ async fn a_changed_backup_is_refused_before_the_first_write() {
     }
     // With the target's own CA, the backup belongs to a foreign cluster.
     target.run_admin(&foreign).await.failed(4, "no operator of this cluster");
-    // Refused: a cluster that is in use, and one with another number of groups.
+    // Refused: a cluster that is in use, and one of another region.
     cluster.run_admin(&foreign).await.failed(1, "holds wallets already");
-    let wider = TestCluster::start_for_restore(&cluster, 2).await;
-    wider.restore(&cluster, "--without-journal").await.failed(1, "bootstrap one that has the same");
+    let mut abroad = tests::ClusterPlan::of(1);
+    abroad.options.region = 5;
+    let abroad = abroad.start().await;
+    abroad
+        .restore(&cluster, "--without-journal")
+        .await
+        .failed(1, "bootstrap one that has the same");
     assert_eq!(target.await_equal_state().await, untouched);
 
     // With the archive intact again, the older backup can be restored by its name.

@@ -10,7 +10,7 @@ const WALLET_GROUPS: u32 = 4;
 const DATA_CENTRES: [(&str, [usize; 2]); 2] = [("a", [0, 1]), ("b", [2, 3])];
 
 async fn start(dcs: &[&str]) -> (TestCluster, [OperatorFiles; 2]) {
-    let cluster = ClusterPlan::in_dcs(dcs).wallet_groups(WALLET_GROUPS).start().await;
+    let cluster = ClusterPlan::in_dcs(dcs).fixed_groups(WALLET_GROUPS).start().await;
     let operators = [cluster.operator(), operator(cluster.dir(), "ben").unwrap()];
     (cluster, operators)
 }
@@ -29,7 +29,7 @@ async fn await_plan(cluster: &TestCluster, by: &OperatorFiles, surviving: &str) 
         }
         let plan = shown.succeeded();
         assert_eq!(plan["approved_by"], Value::Array(Vec::new()));
-        assert_eq!(plan["groups"].as_array().unwrap().len(), 2 + WALLET_GROUPS as usize);
+        assert!(plan["groups"].as_array().unwrap().len() >= 2 + WALLET_GROUPS as usize);
         Some(plan["plan"].as_str().unwrap().to_owned())
     })
     .await
@@ -190,4 +190,22 @@ async fn an_unnecessary_or_unsafe_forced_quorum_is_refused() {
     let approve = ["--surviving", "dc1", "--approve", "12"];
     force_quorum(&cluster, &ann, &approve).await.failed(2, "64 hexadecimal digits");
     assert!(!cluster.data(0).join("recovery").exists(), "nothing was written");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn groups_that_were_starting_when_a_data_centre_was_lost_get_their_slots() {
+    let (mut cluster, operators) = start(&["a", "a", "b", "b"]).await;
+    cluster.run_admin(&["resize-groups", "6"]).await.succeeded();
+    cluster.await_log(0, "new groups started").await;
+
+    (2..4).for_each(|node| cluster.kill(node));
+    let plan = await_plan(&cluster, &operators[0], "a").await;
+    for operator in &operators {
+        force_quorum(&cluster, operator, &["--surviving", "a", "--approve", &plan])
+            .await
+            .succeeded();
+    }
+
+    await_forced_quorum(&cluster, [0, 1], [2, 3]).await;
+    cluster.await_slots(7, 5).await;
 }

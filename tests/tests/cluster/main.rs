@@ -5,6 +5,7 @@
 mod catch_up;
 mod data_centres;
 mod failover;
+mod groups;
 mod membership;
 mod revocation;
 mod scale;

@@ -11,11 +11,11 @@ use tokio_stream::StreamExt;
 use tonic::Request;
 
 /// Nodes that take turns in three data centres.
-fn plan(nodes: usize, wallet_groups: u32) -> ClusterPlan {
+pub(crate) fn plan(nodes: usize, wallet_groups: u32) -> ClusterPlan {
     let dcs: Vec<_> = ["a", "b", "c"].into_iter().cycle().take(nodes).collect();
     // So many nodes on one machine wait for a processor for longer than the default timeouts.
     ClusterPlan::in_dcs(&dcs)
-        .wallet_groups(wallet_groups)
+        .fixed_groups(wallet_groups)
         .setting("raft.heartbeat_ms", 200)
         .setting("raft.election_min_ms", 1000)
         .setting("raft.election_max_ms", 1300)

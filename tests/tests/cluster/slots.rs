@@ -8,7 +8,7 @@ use tests::{
 };
 use types::Slot;
 
-async fn add_photos(wallet: &mut Wallet, count: usize) {
+pub(crate) async fn add_photos(wallet: &mut Wallet, count: usize) {
     for photo in 0..count {
         push_record(wallet, &format!("photo {photo}"), vec![7; 200_000]).await;
     }
@@ -27,7 +27,7 @@ async fn await_end_of_move(cluster: &TestCluster, asked: usize) {
 #[tokio::test(flavor = "multi_thread")]
 async fn pushes_watches_and_recoveries_go_on_while_their_slots_move() {
     let cluster =
-        ClusterPlan::in_dcs(&["a", "b", "c", "a", "b", "c"]).wallet_groups(2).start().await;
+        ClusterPlan::in_dcs(&["a", "b", "c", "a", "b", "c"]).fixed_groups(2).start().await;
     crate::scale::await_share(&cluster, 0..6, 1).await;
     let (mut phone, code) = cluster.create_wallet("phone").await;
     let (_watch, mut heads) = spawn_watch(cluster.add_device(&code, "tablet").await);
@@ -81,7 +81,7 @@ async fn a_move_ends_by_itself_after_all_nodes_were_killed() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_group_that_is_too_large_gives_slots_to_the_smallest() {
     let mut cluster =
-        ClusterPlan::of(1).wallet_groups(2).setting("raft.group_mib", 1).start().await;
+        ClusterPlan::of(1).wallet_groups(2).setting("raft.group_mib", 2).start().await;
     let mut wallets = Vec::new();
     while wallets.len() < 4 {
         let (mut wallet, code) = cluster.create_wallet("phone").await;

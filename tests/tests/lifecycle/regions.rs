@@ -77,7 +77,7 @@ fn data_centres(group: &Group) -> BTreeSet<&str> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn info_shows_the_data_centres_of_the_wallet_after_a_move_and_offline() {
-    let plan = ClusterPlan::in_dcs(&["a", "b", "c", "d", "e", "f"]).wallet_groups(2);
+    let plan = ClusterPlan::in_dcs(&["a", "b", "c", "d", "e", "f"]).fixed_groups(2);
     let mut cluster = plan.start().await;
     let are_apart = |status: &StatusReply| {
         let [one, other] = [GROUP, GROUP + 1].map(|id| data_centres(&status.groups[id as usize]));

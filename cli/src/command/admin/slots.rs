@@ -1,8 +1,9 @@
-//! `holdfast admin slots` and `move-slots`.
+//! `holdfast admin slots`, `move-slots` and `resize-groups`.
 
+use super::{schedule::seconds, wait};
 use crate::{failure::Failure, output::Output};
 use ops::cluster::nodes::Nodes;
-use proto::admin::{GroupSlots, SlotsRequest};
+use proto::admin::{GroupSlots, ResizeGroupsRequest, SlotsRequest};
 use serde_json::json;
 use std::{collections::BTreeSet, ops::RangeInclusive};
 use types::Slot;
@@ -16,6 +17,20 @@ pub(super) struct MoveArgs {
     /// The wallet group that gets them.
     #[arg(long, value_name = "GROUP")]
     to: u32,
+}
+
+/// Arguments of `holdfast admin resize-groups`.
+#[derive(Debug, clap::Args)]
+pub(super) struct ResizeArgs {
+    /// Number of wallet groups that share the slots afterwards.
+    #[arg(value_name = "N", value_parser = clap::value_parser!(u32).range(1..=4096))]
+    wallet_groups: u32,
+    /// Wait until all slots have moved. Exits with 3 if the deadline passes first; the resize continues.
+    #[arg(long)]
+    wait: bool,
+    /// How long to wait, such as 90s or 1h.
+    #[arg(long, value_name = "TIME", default_value = "1h", value_parser = seconds, requires = "wait")]
+    deadline: u64,
 }
 
 fn parse_range(text: &str) -> Result<RangeInclusive<u32>, &'static str> {
@@ -40,6 +55,48 @@ pub(super) async fn move_slots(
     Ok(())
 }
 
+pub(super) async fn resize(
+    args: ResizeArgs,
+    nodes: &Nodes,
+    output: &Output,
+) -> Result<(), Failure> {
+    let ResizeArgs { wallet_groups, wait, deadline } = args;
+    let request = ResizeGroupsRequest { wallet_groups };
+    nodes
+        .ask_patiently(request, async |mut node, request| node.resize_groups(request).await)
+        .await?;
+    let text = if wait {
+        wait::until("the end of the resize", deadline, async || {
+            check_resize(nodes, wallet_groups).await
+        })
+        .await?;
+        "is finished"
+    } else {
+        "has begun; `holdfast admin slots` shows its progress"
+    };
+    let result = json!({ "wallet_groups": wallet_groups, "finished": wait });
+    output.result(format!("the resize to {} {text}", groups_text(wallet_groups)), &result);
+    Ok(())
+}
+
+async fn check_resize(nodes: &Nodes, target: u32) -> Result<Result<(), String>, Failure> {
+    let reply = nodes
+        .ask_patiently(SlotsRequest {}, async |mut node, request| node.slots(request).await)
+        .await?;
+    let owners = reply.groups.iter().filter(|group| !group.slots.is_empty()).count() as u32;
+    let present = reply.resizing_to.unwrap_or(owners);
+    if present != target {
+        let text = format!("a resize to {} has replaced this one", groups_text(present));
+        return Err(Failure::refused(text));
+    }
+    let obstacle = "it continues; `holdfast admin slots` shows its progress";
+    Ok(reply.resizing_to.map_or(Ok(()), |_| Err(obstacle.to_owned())))
+}
+
+fn groups_text(count: u32) -> String {
+    format!("{count} wallet group{}", if count == 1 { "" } else { "s" })
+}
+
 pub(super) async fn list(nodes: &Nodes, output: &Output) -> Result<(), Failure> {
     let reply =
         nodes.ask(SlotsRequest {}, async |mut node, request| node.slots(request).await).await?;
@@ -54,7 +111,13 @@ pub(super) async fn list(nodes: &Nodes, output: &Output) -> Result<(), Failure> 
         text += &format!("\nslot {slot} is moving from group {from} to group {to}");
         json!({ "slot": slot, "from": from, "to": to })
     });
-    output.result(text, &json!({ "groups": groups, "moving": moving }));
+    if let Some(target) = reply.resizing_to {
+        text += &format!("\na resize to {} is running", groups_text(target));
+    }
+    output.result(
+        text,
+        &json!({ "groups": groups, "moving": moving, "resizing_to": reply.resizing_to }),
+    );
     Ok(())
 }
 

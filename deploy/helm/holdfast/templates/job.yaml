@@ -26,7 +26,9 @@ spec:
             - --ca=/operator/ca.crt
             - --cert=/operator/tls.crt
             - --key=/operator/tls.key
-            - --wallet-groups={{ .Values.cluster.walletGroups }}
+            {{- with .Values.cluster.walletGroups }}
+            - --wallet-groups={{ . }}
+            {{- end }}
             - --region={{ .Values.cluster.region }}
             {{- if .Values.cluster.allowSingleDc }}
             - --allow-single-dc

@@ -70,7 +70,8 @@ impl VerifiedJournal {
             reach: JournalReach { reaches_ms: reach.created_ms, deltas: 0 },
         };
         let (starts, mut is_behind) = (manifest.journal(), false);
-        for group in journaled_groups(manifest.groups.len() as u32) {
+        // The cluster may have added groups after the backup.
+        for group in journaled_groups(manifest.groups.len().max(reach.groups.len() + 1) as u32) {
             report(Progress::Group(Phase::CheckJournal, group));
             // Programs before format level 4 do not follow group 1.
             let end = reach.groups.iter().find(|end| end.group == group);

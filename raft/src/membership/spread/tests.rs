@@ -80,6 +80,18 @@ fn a_join_or_a_drain_moves_only_the_share_of_that_node() {
     assert_eq!(held(&metadata, &nodes[0]), 0);
 }
 
+#[test]
+fn the_groups_that_remain_after_a_merge_are_spread_over_all_nodes() {
+    let nodes = nodes("abcabcabc");
+    let mut metadata = grown(&nodes, SPREAD_LEVEL, 3);
+
+    metadata.groups.target = Some(9);
+    replan(&nodes, &mut metadata, 3);
+
+    metadata.placements.retain(|group, _| group.0 < 11);
+    assert!(nodes.iter().all(|node| held(&metadata, node) == 3));
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 

@@ -134,7 +134,7 @@ pub(super) fn row(key: &Key) -> Shape {
             Fields(&[Raw(32), Choice(&[NONE, Number, Number, Fields(&[Number, Byte]), NONE])])
         }
         Key::ReceiptOrder(_) => Fields(&[Raw(16), Bytes]),
-        Key::Cluster => Fields(&[Bytes, Number, List(&Byte), Byte, Number, Number]),
+        Key::Cluster => CLUSTER,
         Key::Node(_) => Fields(&[Number, Bytes, Bytes, ROLE, Bytes, Bytes, Bytes, NODE_STATE]),
         Key::Placement(_) => Fields(&[Number, List(&Number), List(&Number)]),
         Key::SlotMap(_) => List(&Fields(&[Number, Number])),
@@ -155,6 +155,7 @@ pub(super) fn row(key: &Key) -> Shape {
         Key::JournalStart => Number,
         Key::Archives => Fields(&[ARCHIVE, ARCHIVE, List(&Number)]),
         Key::Grants => List(&Fields(&[Raw(16), Bytes, Number])),
+        Key::Groups => Fields(&[Maybe(&Number), Maybe(&Fields(&[Number, List(&Number)]))]),
         Key::Approvals => List(&Fields(&[Raw(32), Raw(16), Byte, Number])),
     }
 }
@@ -187,6 +188,7 @@ const REACH: Shape = Fields(&[Number, List(&Number)]);
 const ARCHIVE: Shape = Fields(&[Maybe(&BACKUP), Byte, Maybe(&Raw(32)), Maybe(&REACH)]);
 const ARCHIVE_NOTE: Shape =
     Choice(&[Fields(&[BACKUP, Number]), Fields(&[Raw(32), Byte, Number]), REACH]);
+const CLUSTER: Shape = Fields(&[Bytes, Number, List(&Byte), Byte, Number, Number]);
 const SYSTEM: Shape = Choice(&[
     Fields(&[Bytes, List(&NEW_NODE), Number, List(&Byte), Byte, POLICY]),
     NEW_NODE,
@@ -225,6 +227,14 @@ const SYSTEM: Shape = Choice(&[
     Bytes,
     List(&REGISTER),
     List(&REGISTER),
+    Choice(&[
+        Fields(&[Maybe(&Number); 2]),
+        Number,
+        Fields(&[CLUSTER, POLICY, Number]),
+        Number,
+        NONE,
+    ]),
+    Fields(&[Raw(32), Number, List(&Fields(&[Number; 2]))]),
 ]);
 
 pub(super) const COMMAND: Shape =
