@@ -1,4 +1,5 @@
-//! An operator who moves the slots of every second wallet of the other workloads. Their checkers show whether a move harms them.
+//! An operator who moves the slots of every second wallet of the other workloads, and adds and merges groups. The
+//! checkers of those workloads show whether that harms them.
 
 use super::{Context, DEADLINES, HEALED, RETRY};
 use crate::{
@@ -6,19 +7,29 @@ use crate::{
     lock,
     operator::Operator,
 };
-use proto::admin::{MoveSlotRequest, SlotsRequest};
+use proto::admin::{MoveSlotRequest, ResizeGroupsRequest, SlotsRequest};
 use rand::{RngExt, seq::IndexedRandom};
 use std::time::Instant;
 use tokio::time::{sleep, timeout};
 
 const THINK_MS: u64 = 200;
+const MOVES_PER_RESIZE: u32 = 20;
+const GROUPS_MAX: u32 = 6;
 
 /// Asks random nodes for moves until the run is over. Requests may fail: a move that has begun ends by itself.
 pub(crate) async fn run(context: Context, operator: Operator) {
     let mut random = context.random("slots");
+    let mut groups = WALLET_GROUPS;
     while !context.over.is_cancelled() {
+        if random.random_ratio(1, MOVES_PER_RESIZE) {
+            groups = GROUPS_MAX.min(groups + 1);
+            resize(&context, &operator, groups).await;
+            context.think(&mut random, THINK_MS).await;
+            // A whole resize would move the other wallets too.
+            resize(&context, &operator, WALLET_GROUPS).await;
+        }
         let slot = lock(&context.slots).choose(&mut random).copied();
-        let to = FIRST_GROUP + random.random_range(0..WALLET_GROUPS);
+        let to = FIRST_GROUP + random.random_range(0..groups);
         let node = context.access.names.choose(&mut random);
         let request = async {
             let request = MoveSlotRequest { slot: slot?.get().into(), to };
@@ -29,21 +40,46 @@ pub(crate) async fn run(context: Context, operator: Operator) {
     }
 }
 
-/// Checks in a healed cluster that slots have moved, and that the last move has ended.
+/// Asks one node after the other for a resize, until one has begun it or the run is over.
+async fn resize(context: &Context, operator: &Operator, wallet_groups: u32) {
+    for node in context.access.names.iter().cycle() {
+        let request = async {
+            let request = ResizeGroupsRequest { wallet_groups };
+            operator.connect(node).await.ok()?.resize_groups(request).await.ok()
+        };
+        if context.over.is_cancelled()
+            || matches!(timeout(DEADLINES.attempt, request).await, Ok(Some(_)))
+        {
+            return;
+        }
+        sleep(RETRY).await;
+    }
+}
+
+/// Checks in a healed cluster that slots have moved, and that a last merge ends.
 pub(crate) async fn check(context: &Context, operator: &Operator) -> Result<(), String> {
     let mut admin =
         operator.connect(&context.access.names[0]).await.map_err(|error| error.to_string())?;
     let since = Instant::now();
-    let moves = loop {
+    let (moves, groups) = loop {
         let reply = admin.slots(SlotsRequest {}).await.map_err(|status| status.to_string())?;
-        let moves = reply.into_inner().moves.unwrap_or_default();
-        // The workload `lifecycle` may have begun one just now.
-        if moves.running.is_none() || since.elapsed() > HEALED.overall {
-            break moves;
+        let reply = reply.into_inner();
+        let moves = reply.moves.unwrap_or_default();
+        let is_late = since.elapsed() > HEALED.overall;
+        match reply.resizing_to {
+            // The workload `lifecycle` may have begun a move just now.
+            None if moves.running.is_none() || is_late => break (moves, reply.groups.len()),
+            Some(_) if is_late => return Err("the groups were still being merged".to_owned()),
+            None | Some(WALLET_GROUPS) => {}
+            Some(_) => drop(
+                admin.resize_groups(ResizeGroupsRequest { wallet_groups: WALLET_GROUPS }).await,
+            ),
         }
         sleep(RETRY).await;
     };
-    context.recorder.harness("slots", &serde_json::json!({ "moves": moves.begun }));
+    context
+        .recorder
+        .harness("slots", &serde_json::json!({ "moves": moves.begun, "groups": groups }));
     match moves.running {
         Some(running) => Err(format!("slot {} was still moving", running.slot)),
         None if moves.begun == 0 => Err("no slot had moved".to_owned()),

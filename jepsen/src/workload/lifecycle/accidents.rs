@@ -9,7 +9,7 @@ use super::{
     until,
 };
 use crate::{
-    cluster::{ExitReason, FIRST_GROUP, HEALS_WITHIN, HarnessError, TestCluster, WALLET_GROUPS},
+    cluster::{ExitReason, FIRST_GROUP, HEALS_WITHIN, HarnessError, TestCluster},
     workload::DEADLINES,
 };
 use ops::{
@@ -194,8 +194,9 @@ impl Lifecycle {
 
         let (exports, rotated) = (AtomicU32::new(0), Mutex::new(Err("no rotation".into())));
         let report = |progress| {
-            if matches!(progress, Progress::Group(Phase::Export, _))
-                && exports.fetch_add(1, Ordering::Relaxed) + 1 == FIRST_GROUP + WALLET_GROUPS
+            // Group 1 is exported last.
+            if matches!(progress, Progress::Group(Phase::Export, types::GroupId::PUBLIC))
+                && exports.fetch_add(1, Ordering::Relaxed) == 0
             {
                 *lock(&rotated) = block_in_place(|| Handle::current().block_on(self.retire(epoch)));
             }
@@ -212,7 +213,7 @@ impl Lifecycle {
             |kept: &proto::admin::KeyEpoch| kept.number == epoch && kept.state == "unused";
         let destroyed = !self.epochs().await?.iter().any(is_kept);
         // An export that was repeated, or a backup that came later, needs the new epoch only.
-        let spans = exports.into_inner() == FIRST_GROUP + WALLET_GROUPS
+        let spans = exports.into_inner() == 1
             && backup::find(&archive, &trust, None).await?.name == taken.name;
         Ok(json!({"epoch": epoch, "spans": spans, "destroyed": destroyed, "refusal": refusal}))
     }
