@@ -13,7 +13,7 @@ use client::{
     Watch,
 };
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
-use ops::cluster::{Cluster, Options, Scratch};
+use ops::cluster::{Cluster, Scratch};
 use ops::load::{self, Figures, Load, processes::memory_of};
 use rand::Rng;
 use serde::Serialize;
@@ -91,8 +91,7 @@ impl Replica {
 impl Embedding {
     pub(crate) async fn measure(program: &Path, plan: &Plan, count: u32) -> anyhow::Result<Self> {
         let scratch = Scratch::new("holdfast-bench")?;
-        let mut options = Options::dev(3, program.to_owned(), scratch.path().join("cluster"))?;
-        options.wallet_groups = crate::holdfast::PRODUCTION_GROUPS;
+        let options = plan.cluster(program, &scratch)?;
         let (cluster, key) = (Cluster::start(&options).await?, rand::random());
         let settings = Load {
             duration: Duration::from_secs(plan.seconds),

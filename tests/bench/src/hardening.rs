@@ -88,7 +88,7 @@ impl Hardening {
     }
 
     pub(crate) fn json(&self, plan: &Plan) -> Value {
-        let Plan { rounds, seconds, size } = plan;
+        let Plan { rounds, seconds, size, .. } = plan;
         json!({
             "commit": commit(),
             "machine": machine(),
@@ -125,7 +125,7 @@ fn cpu_us(samples: &[Sample]) -> Option<f64> {
 async fn measure(program: &Path, plan: &Plan, variant: Variant) -> anyhow::Result<Sample> {
     let scratch = Scratch::new("holdfast-bench")?;
     let export = scratch.path().join("export");
-    let mut options = Options::dev(3, program.to_owned(), scratch.path().join("cluster"))?;
+    let mut options = plan.cluster(program, &scratch)?;
     if variant != Variant::Plain {
         harden(&mut options, scratch.path(), &export).await?;
     }
@@ -238,7 +238,7 @@ mod tests {
         let hardening = Hardening { plain, hardened, receipts };
 
         let table = hardening.markdown();
-        let json = hardening.json(&Plan { rounds: 2, seconds: 5, size: 512 });
+        let json = hardening.json(&Plan { rounds: 2, seconds: 5, size: 512, wallet_groups: 0 });
 
         assert!(table.contains(" s | 210 | 1.05 |\n"), "{table}");
         assert_eq!(json["ratios"], json!({ "hardened": 1.05, "receipts": 2.0 }));

@@ -2,7 +2,7 @@
 
 use crate::plan::{Kind, Plan, Round, WORKLOADS};
 use anyhow::{Context, ensure};
-use ops::cluster::{Cluster, Options, Scratch};
+use ops::cluster::{Cluster, Scratch};
 use ops::load::{Figures, processes::cpu_of_all};
 use serde::Serialize;
 use serde_json::Value;
@@ -14,10 +14,6 @@ use std::{
 };
 use tokio::process::Command;
 
-/// Wallet groups of the clusters, as in `holdfast dev`. Two more groups hold the cluster's own data.
-const WALLET_GROUPS: u32 = 4;
-/// The default of `admin bootstrap`, with which memory and disk are measured.
-pub(crate) const PRODUCTION_GROUPS: u32 = 64;
 /// Number of pushes after which memory and disk are measured.
 const PUSHES: u64 = 35_000;
 /// Records of a full wallet: the default limit of 10,000, less those that the benchmark and the device write.
@@ -25,7 +21,7 @@ const FULL: u32 = 9_990;
 
 /// Runs all workloads once, on a new cluster.
 pub(crate) async fn measure(program: &Path, plan: &Plan) -> anyhow::Result<Round> {
-    let system = Holdfast::start(program, WALLET_GROUPS).await?;
+    let system = Holdfast::start(program, plan).await?;
     let mut round = Round::new();
     for workload in &WORKLOADS {
         let command = match workload.kind {
@@ -42,10 +38,6 @@ pub(crate) async fn measure(program: &Path, plan: &Plan) -> anyhow::Result<Round
 /// Figures that have no counterpart in etcd.
 #[derive(Debug, Serialize)]
 pub(crate) struct Alone {
-    /// CPU time of three idle nodes with 6 groups, in percent of one core.
-    pub(crate) idle_6_percent: f64,
-    /// The same with 18 groups.
-    pub(crate) idle_18_percent: f64,
     /// One client recovers wallets of 100 credentials.
     #[serde(rename = "restore")]
     pub(crate) recovery: Figures,
@@ -65,21 +57,14 @@ pub(crate) struct Alone {
 
 impl Alone {
     /// Label and value of each figure.
-    pub(crate) fn rows(&self) -> [(String, Option<f64>); 6] {
+    pub(crate) fn rows(&self) -> [(String, Option<f64>); 4] {
         let Alone { pushes, live_mib, .. } = self;
-        let memory = format!(
-            "memory of a node with {PRODUCTION_GROUPS} wallet groups after {pushes} pushes, MiB"
-        );
+        let memory = format!("memory of a node after {pushes} pushes to few wallets, MiB");
         [
             (
                 "CPU of a push to a wallet with 10,000 records, relative to one with 10".into(),
                 growth(&self.push_wallet_10, &self.push_wallet_10000),
             ),
-            (
-                "CPU of three idle nodes with 6 groups, % of one core".into(),
-                Some(self.idle_6_percent),
-            ),
-            ("the same with 18 groups".into(), Some(self.idle_18_percent)),
             (
                 "recovery of 100 credentials with the recovery code, p50, ms".into(),
                 Some(self.recovery.p50_ms),
@@ -100,8 +85,7 @@ fn growth(small: &Figures, full: &Figures) -> Option<f64> {
 }
 
 pub(crate) async fn measure_alone(program: &Path, plan: &Plan) -> anyhow::Result<Alone> {
-    let system = Holdfast::start(program, WALLET_GROUPS).await?;
-    let idle_6_percent = system.idle_percent(plan).await?;
+    let system = Holdfast::start(program, plan).await?;
     let recovery = system.bench(plan, "restore", 1, &[]).await?;
     let mut pairs = Vec::new();
     for _ in 0..plan.rounds {
@@ -113,7 +97,7 @@ pub(crate) async fn measure_alone(program: &Path, plan: &Plan) -> anyhow::Result
     let (_, push_wallet_10, push_wallet_10000) = pairs.swap_remove(pairs.len() / 2);
     drop(system);
 
-    let system = Holdfast::start(program, PRODUCTION_GROUPS).await?;
+    let system = Holdfast::start(program, plan).await?;
     let (mut pushes, mut memory_mib) = (0, 0.0);
     while pushes < PUSHES {
         let figures = system.bench(plan, "push", 64, &[]).await?;
@@ -122,13 +106,7 @@ pub(crate) async fn measure_alone(program: &Path, plan: &Plan) -> anyhow::Result
         memory_mib = nodes.into_iter().fold(0.0, f64::max);
     }
     let (disk_mib, live_mib) = (system.disk_mib()?, system.live_mib().await?);
-    drop(system);
-
-    let system = Holdfast::start(program, 16).await?;
-    let idle_18_percent = system.idle_percent(plan).await?;
     Ok(Alone {
-        idle_6_percent,
-        idle_18_percent,
         recovery,
         push_wallet_10,
         push_wallet_10000,
@@ -147,10 +125,9 @@ pub(crate) struct Holdfast {
 }
 
 impl Holdfast {
-    async fn start(program: &Path, wallet_groups: u32) -> anyhow::Result<Holdfast> {
+    async fn start(program: &Path, plan: &Plan) -> anyhow::Result<Holdfast> {
         let scratch = Scratch::new("holdfast-bench")?;
-        let mut options = Options::dev(3, program.to_owned(), scratch.path().join("cluster"))?;
-        options.wallet_groups = wallet_groups;
+        let mut options = plan.cluster(program, &scratch)?;
         // Measure the speed of recovery, not its rate limit.
         for key in ["limits.recoveries_per_second", "limits.recoveries_per_code"] {
             options.overrides.insert(key.into(), 1_000_000.into());

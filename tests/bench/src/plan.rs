@@ -1,7 +1,8 @@
 //! The workloads that both systems run.
 
+use ops::cluster::{Options, Scratch};
 use ops::load::Figures;
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, path::Path};
 
 /// Settings that both systems share.
 #[derive(Clone, Copy, Debug, clap::Args)]
@@ -15,6 +16,17 @@ pub(crate) struct Plan {
     /// Size of a value, in bytes.
     #[arg(long, value_name = "B", default_value_t = 512, value_parser = clap::value_parser!(u32).range(1..=65_536))]
     pub(crate) size: u32,
+    /// Number of wallet groups at bootstrap; 0 for the server's default.
+    #[arg(long, value_name = "N", default_value_t = 0, conflicts_with = "scale")]
+    pub(crate) wallet_groups: u32,
+}
+
+impl Plan {
+    /// Options of a Holdfast cluster with three nodes.
+    pub(crate) fn cluster(&self, program: &Path, scratch: &Scratch) -> anyhow::Result<Options> {
+        let options = Options::dev(3, program.to_owned(), scratch.path().join("cluster"))?;
+        Ok(Options { wallet_groups: self.wallet_groups, ..options })
+    }
 }
 
 /// The operation that a client repeats.

@@ -33,7 +33,7 @@ pub(crate) struct Results {
 impl Results {
     /// All figures, for `tests/bench/results.json`.
     pub(crate) fn json(&self) -> Value {
-        let Plan { rounds, seconds, size } = self.plan;
+        let Plan { rounds, seconds, size, .. } = self.plan;
         json!({
             "date": OffsetDateTime::now_utc().date().to_string(),
             "commit": commit(),
@@ -51,7 +51,7 @@ impl Results {
 
     /// The section "Comparison with etcd" of docs/performance.md.
     pub(crate) fn markdown(&self) -> String {
-        let Plan { rounds, seconds, size } = self.plan;
+        let Plan { rounds, seconds, size, .. } = self.plan;
         let etcd = self.etcd_version.as_deref().unwrap_or("(missing)");
         let mut text = format!(
             "`make bench ARGS=\"--rounds {rounds} --seconds {seconds} --size {size}\"`, {}, {}, {}.\n\n\
@@ -126,7 +126,7 @@ mod tests {
     use crate::compare::tests::round;
 
     fn results(etcd: Vec<Round>) -> Results {
-        let plan = Plan { rounds: 1, seconds: 5, size: 512 };
+        let plan = Plan { rounds: 1, seconds: 5, size: 512, wallet_groups: 0 };
         let etcd_version = (!etcd.is_empty()).then(|| "3.4.23".to_owned());
         Results {
             plan,

@@ -11,7 +11,7 @@ use client::{
     RecoveryCode, Storage,
 };
 use issuer::{Authority, Issuer, OfferOptions, Settings};
-use ops::cluster::{Cluster, Options, Scratch};
+use ops::cluster::{Cluster, Scratch};
 use serde_json::json;
 use std::{path::Path, time::Instant};
 
@@ -22,8 +22,7 @@ pub(super) async fn measure(
     plan: &Plan,
 ) -> anyhow::Result<Vec<f64>> {
     let scratch = Scratch::new("holdfast-bench")?;
-    let mut options = Options::dev(3, program.to_owned(), scratch.path().join("cluster"))?;
-    options.wallet_groups = crate::holdfast::PRODUCTION_GROUPS;
+    let options = plan.cluster(program, &scratch)?;
     let cluster = Cluster::start(&options).await?;
     let client = || {
         anyhow::Ok(Client::builder().endpoints(cluster.endpoints()).ca_file(cluster.ca())?.build()?)
