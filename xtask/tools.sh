@@ -6,7 +6,7 @@
 #   xtask/tools.sh system    third-party servers, clients and toolchains, for `make test-system`
 #   xtask/tools.sh buckets   Ceph and Swift, for `make test-platforms`
 #   xtask/tools.sh python    the tools that pack the wheel and test it
-#   xtask/tools.sh bench     etcd, SoftHSM2 and an SD-JWT library
+#   xtask/tools.sh bench     etcd, Vault, SoftHSM2 and an SD-JWT library
 #
 # Servers are only unpacked into the cache, because Debian would start them. A missing tool fails this script, unless
 # ALLOW_SKIPPED=1.
@@ -117,6 +117,7 @@ case "${1:?lint, test, system, buckets, python or bench}" in
     bench)
         from_apt softhsm2-util:softhsm2 npm:npm
         once "$tools/etcd" unpack etcd-server
+        once "$tools/vault" from_conda vault=2.0
         for file in tests/bench/sd-jwt/*; do
             cmp -s "$file" "$tools/sd-jwt/${file##*/}" || rm -f "$tools/sd-jwt/complete"
         done
