@@ -1,10 +1,10 @@
 //! Medians and ratios of the rounds.
 
-use crate::plan::Round;
+use crate::workload::Round;
 use ops::load::Figures;
 use std::collections::BTreeMap;
 
-/// A figure of both systems.
+/// A figure of each system.
 pub(crate) struct Compared {
     /// Name of the ratio.
     pub(crate) name: &'static str,
@@ -14,7 +14,7 @@ pub(crate) struct Compared {
     figure: fn(&Figures) -> Option<f64>,
 }
 
-pub(crate) const COMPARED: [Compared; 8] = [
+pub(crate) const COMPARED: [Compared; 16] = [
     Compared {
         name: "node_cpu_push_64",
         label: "node CPU per push, 64 clients, µs",
@@ -63,7 +63,65 @@ pub(crate) const COMPARED: [Compared; 8] = [
         workload: "pull_64",
         figure: |figures| figures.cpu_us_nodes,
     },
+    Compared {
+        name: "device_pull",
+        label: "devices/s that connect and pull",
+        workload: "device_pull",
+        figure: |figures| Some(figures.per_second),
+    },
+    Compared {
+        name: "node_cpu_device_pull",
+        label: "node CPU per device that pulls, µs",
+        workload: "device_pull",
+        figure: |figures| figures.cpu_us_nodes,
+    },
+    Compared {
+        name: "device_push",
+        label: "devices/s that connect and push",
+        workload: "device_push",
+        figure: |figures| Some(figures.per_second),
+    },
+    Compared {
+        name: "node_cpu_device_push",
+        label: "node CPU per device that pushes, µs",
+        workload: "device_push",
+        figure: |figures| figures.cpu_us_nodes,
+    },
+    Compared {
+        name: "p50_3ms",
+        label: "p50 at 500 pushes/s, 3 ms between nodes, ms",
+        workload: "push_3ms",
+        figure: |figures| Some(figures.p50_ms),
+    },
+    Compared {
+        name: "p99_3ms",
+        label: "p99 at 500 pushes/s, 3 ms between nodes, ms",
+        workload: "push_3ms",
+        figure: |figures| Some(figures.p99_ms),
+    },
+    Compared {
+        name: "memory_push_64",
+        label: "memory of a node, 64 clients push, MiB",
+        workload: "push_64",
+        figure: memory_mib,
+    },
+    Compared {
+        name: "idle_cpu",
+        label: "CPU of three idle nodes, % of one core",
+        workload: "idle",
+        figure: cpu_percent,
+    },
 ];
+
+/// Resident memory of the node with most of it.
+pub(crate) fn memory_mib(figures: &Figures) -> Option<f64> {
+    figures.memory_mib_nodes.iter().flatten().copied().reduce(f64::max)
+}
+
+/// CPU time of all nodes, in percent of one core.
+pub(crate) fn cpu_percent(figures: &Figures) -> Option<f64> {
+    Some(figures.cpu_us_nodes? * figures.operations as f64 / figures.seconds / 1e4)
+}
 
 impl Compared {
     fn of(&self, round: &Round) -> Option<f64> {
@@ -71,21 +129,44 @@ impl Compared {
     }
 
     /// Median over the rounds of one system. `None` if it was not measured.
-    pub(crate) fn median(&self, rounds: &[Round]) -> Option<f64> {
+    fn median(&self, rounds: &[Round]) -> Option<f64> {
         median(rounds.iter().filter_map(|round| self.of(round)))
     }
 
-    /// Median of the ratios of each round, ours divided by etcd's. Noise in a whole round cancels out.
-    pub(crate) fn ratio(&self, ours: &[Round], etcd: &[Round]) -> Option<f64> {
-        let pairs = ours.iter().zip(etcd);
-        median(pairs.filter_map(|(ours, etcd)| Some(self.of(ours)? / self.of(etcd)?)))
+    /// Median of the ratios of each round, ours divided by the peer's. Noise in a whole round cancels out.
+    pub(crate) fn ratio(&self, ours: &[Round], peer: &[Round]) -> Option<f64> {
+        let pairs = ours.iter().zip(peer);
+        median(pairs.filter_map(|(ours, peer)| Some(self.of(ours)? / self.of(peer)?)))
     }
 }
 
-/// All ratios by name; empty without etcd.
-pub(crate) fn ratios(ours: &[Round], etcd: &[Round]) -> BTreeMap<&'static str, f64> {
-    let ratio = |compared: &Compared| Some((compared.name, compared.ratio(ours, etcd)?));
-    COMPARED.iter().filter_map(ratio).collect()
+/// The rounds of each system. A missing peer has none, and no version.
+#[derive(Default)]
+pub(crate) struct Measured {
+    pub(crate) holdfast: Vec<Round>,
+    pub(crate) etcd: Vec<Round>,
+    pub(crate) vault: Vec<Round>,
+    pub(crate) etcd_version: Option<String>,
+    pub(crate) vault_version: Option<String>,
+}
+
+impl Measured {
+    /// The medians of Holdfast, etcd and Vault.
+    pub(crate) fn medians(&self, compared: &Compared) -> [Option<f64>; 3] {
+        [&self.holdfast, &self.etcd, &self.vault].map(|rounds| compared.median(rounds))
+    }
+
+    /// All ratios by name. The names of those to Vault end in `_vault`.
+    pub(crate) fn ratios(&self) -> BTreeMap<String, f64> {
+        let mut ratios = BTreeMap::new();
+        for compared in &COMPARED {
+            for (peer, suffix) in [(&self.etcd, ""), (&self.vault, "_vault")] {
+                let ratio = compared.ratio(&self.holdfast, peer);
+                ratios.extend(ratio.map(|ratio| (format!("{}{suffix}", compared.name), ratio)));
+            }
+        }
+        ratios
+    }
 }
 
 /// The middle value, or the mean of the two in the middle.
@@ -99,7 +180,7 @@ pub(crate) fn median(values: impl Iterator<Item = f64>) -> Option<f64> {
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
-    use crate::plan::WORKLOADS;
+    use crate::workload::WORKLOADS;
 
     /// A round in which every workload has this rate, latency and CPU time.
     pub(crate) fn round(value: f64) -> Round {
@@ -113,9 +194,14 @@ pub(crate) mod tests {
             missed: 0,
             cpu_us_nodes: Some(value),
             cpu_us_client: Some(value),
-            memory_mib_nodes: None,
+            memory_mib_nodes: Some(vec![1.0, value]),
         };
         WORKLOADS.iter().map(|workload| (workload.name.to_owned(), figures.clone())).collect()
+    }
+
+    #[test]
+    fn half_a_second_of_cpu_time_in_ten_is_five_percent() {
+        assert_eq!(cpu_percent(&round(500_000.0)["idle"]), Some(5.0));
     }
 
     #[test]
@@ -134,9 +220,10 @@ pub(crate) mod tests {
     #[test]
     fn ratios_compare_systems_round_by_round() {
         // The second round had half of the machine.
-        let (ours, etcd) =
-            ([round(200.0), round(100.0), round(220.0)], [100.0, 50.0, 100.0].map(round));
-        let ratios: Vec<f64> = ratios(&ours, &etcd).into_values().collect();
+        let [holdfast, etcd] =
+            [[200.0, 100.0, 220.0], [100.0, 50.0, 100.0]].map(|values| values.map(round).into());
+        let measured = Measured { holdfast, etcd, ..Measured::default() };
+        let ratios: Vec<f64> = measured.ratios().into_values().collect();
         assert_eq!(ratios, [2.0; COMPARED.len()]);
     }
 }

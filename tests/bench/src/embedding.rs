@@ -5,17 +5,18 @@
 
 use crate::{
     plan::Plan,
+    tasks::for_each,
     text::{commit, machine, number},
+    workload::random_bytes,
 };
 use anyhow::{Context, bail, ensure};
 use client::{
     Client, CreateOptions, Event, Protection, Record, SavedState, Secret32, SharedWallet, Storage,
     Watch,
 };
-use futures::{FutureExt, StreamExt, TryStreamExt, stream};
+use futures::{FutureExt, StreamExt, TryStreamExt};
 use ops::cluster::{Cluster, Scratch};
 use ops::load::{self, Figures, Load, processes::memory_of};
-use rand::Rng;
 use serde::Serialize;
 use serde_json::{Value, json};
 use std::{fs, path::Path, sync::Arc, time::Duration};
@@ -101,12 +102,12 @@ impl Embedding {
 
         eprintln!("creating {count} wallets");
         let creator = Replica::new(&cluster, &key)?;
-        let states = for_each(0..count, |_| creator.clone().create(1)).await?;
+        let states = for_each(AT_ONCE, 0..count, |_| creator.clone().create(1)).await?;
         let larger = creator.create(RECORDS).await?;
 
         eprintln!("loading them on another replica");
         let replica = Replica::new(&cluster, &key)?;
-        let wallets = for_each(states, |saved| {
+        let wallets = for_each(AT_ONCE, states, |saved| {
             let replica = replica.clone();
             async move { replica.load(&saved, 1).await }
         });
@@ -127,7 +128,7 @@ impl Embedding {
         };
         let push = load::run(&settings, vec![unwatched.clone()], change).await?;
         eprintln!("starting {count} watches");
-        let mut watches = for_each(wallets, start_watch).await?;
+        let mut watches = for_each(AT_ONCE, wallets, start_watch).await?;
         let push_beside_watches = load::run(&settings, vec![unwatched], change).await?;
         let watching = Usage::now()?;
         // No watched wallet has changed, so any event means a failure.
@@ -168,18 +169,6 @@ impl Embedding {
     }
 }
 
-/// Runs a task for each item, [`AT_ONCE`] at a time.
-async fn for_each<I: IntoIterator, T: Send + 'static, F>(
-    items: I,
-    mut task: impl FnMut(I::Item) -> F,
-) -> anyhow::Result<Vec<T>>
-where
-    F: Future<Output = anyhow::Result<T>> + Send + 'static,
-{
-    let tasks = stream::iter(items).map(|item| tokio::spawn(task(item)));
-    tasks.buffer_unordered(AT_ONCE).map(|joined| joined?).try_collect().await
-}
-
 async fn start_watch(wallet: SharedWallet) -> anyhow::Result<Watch> {
     let mut watch = wallet.watch();
     loop {
@@ -192,7 +181,5 @@ async fn start_watch(wallet: SharedWallet) -> anyhow::Result<Watch> {
 }
 
 fn record(name: &str, bytes: usize) -> Record {
-    let mut body = vec![0; bytes];
-    rand::rng().fill_bytes(&mut body);
-    Record::new("opaque", name, body)
+    Record::new("opaque", name, random_bytes(bytes))
 }

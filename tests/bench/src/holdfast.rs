@@ -1,6 +1,6 @@
-//! Holdfast under test: a cluster of three nodes on loopback, and `holdfast bench` as its clients.
+//! Holdfast alone: a cluster of three nodes on loopback, and `holdfast bench` as its clients.
 
-use crate::plan::{Kind, Plan, Round, WORKLOADS};
+use crate::plan::Plan;
 use anyhow::{Context, ensure};
 use ops::cluster::{Cluster, Scratch};
 use ops::load::{Figures, processes::cpu_of_all};
@@ -18,22 +18,6 @@ use tokio::process::Command;
 const PUSHES: u64 = 35_000;
 /// Records of a full wallet: the default limit of 10,000, less those that the benchmark and the device write.
 const FULL: u32 = 9_990;
-
-/// Runs all workloads once, on a new cluster.
-pub(crate) async fn measure(program: &Path, plan: &Plan) -> anyhow::Result<Round> {
-    let system = Holdfast::start(program, plan).await?;
-    let mut round = Round::new();
-    for workload in &WORKLOADS {
-        let command = match workload.kind {
-            Kind::Write => "push",
-            Kind::Read => "changes",
-        };
-        let records = format!("--records={}", workload.records);
-        let figures = system.bench(plan, command, workload.clients, &[&records]).await?;
-        round.insert(workload.name.to_owned(), figures);
-    }
-    Ok(round)
-}
 
 /// Figures that have no counterpart in etcd.
 #[derive(Debug, Serialize)]

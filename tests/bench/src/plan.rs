@@ -1,13 +1,11 @@
-//! The workloads that both systems run.
+//! Settings that all measurements share.
 
 use ops::cluster::{Options, Scratch};
-use ops::load::Figures;
-use std::{collections::BTreeMap, path::Path};
+use std::path::Path;
 
-/// Settings that both systems share.
 #[derive(Clone, Copy, Debug, clap::Args)]
 pub(crate) struct Plan {
-    /// Number of rounds. Each measures both systems on new clusters.
+    /// Number of rounds.
     #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=1_000))]
     pub(crate) rounds: u32,
     /// Duration of each measurement, in seconds.
@@ -28,33 +26,3 @@ impl Plan {
         Ok(Options { wallet_groups: self.wallet_groups, ..options })
     }
 }
-
-/// The operation that a client repeats.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
-    /// Holdfast: a push. etcd: a put, or a transaction of several.
-    Write,
-    /// A linearizable read of a value. Holdfast: a pull that returns a changed record.
-    Read,
-}
-
-/// Operations of many clients at once.
-#[derive(Debug)]
-pub(crate) struct Workload {
-    pub(crate) name: &'static str,
-    pub(crate) kind: Kind,
-    pub(crate) clients: u32,
-    /// Values in one operation.
-    pub(crate) records: u32,
-}
-
-pub(crate) const WORKLOADS: [Workload; 5] = [
-    Workload { name: "push_1", kind: Kind::Write, clients: 1, records: 1 },
-    Workload { name: "push_64", kind: Kind::Write, clients: 64, records: 1 },
-    Workload { name: "push_256", kind: Kind::Write, clients: 256, records: 1 },
-    Workload { name: "records16_64", kind: Kind::Write, clients: 64, records: 16 },
-    Workload { name: "pull_64", kind: Kind::Read, clients: 64, records: 1 },
-];
-
-/// Figures of one system in one round, by the name of the workload.
-pub(crate) type Round = BTreeMap<String, Figures>;

@@ -1,11 +1,11 @@
 //! Output: all figures as JSON, a Markdown table for docs/performance.md, and a plot.
 
 use crate::{
-    compare::{COMPARED, ratios},
+    compare::{COMPARED, Measured},
     embedding::Embedding,
     hardening::Hardening,
     holdfast::Alone,
-    plan::{Plan, Round},
+    plan::Plan,
     presentations::Presentations,
     text::{commit, machine, number},
 };
@@ -16,10 +16,9 @@ use time::OffsetDateTime;
 /// Everything that was measured.
 pub(crate) struct Results {
     pub(crate) plan: Plan,
-    pub(crate) holdfast: Vec<Round>,
-    /// Empty without etcd.
-    pub(crate) etcd: Vec<Round>,
-    pub(crate) etcd_version: Option<String>,
+    /// Number of wallets in the comparison.
+    pub(crate) spread: u32,
+    pub(crate) measured: Measured,
     /// Figures without a counterpart in etcd, unless they were left out.
     pub(crate) alone: Option<Alone>,
     /// The cost of HSM, audit export and signatures, unless it was left out.
@@ -33,15 +32,17 @@ pub(crate) struct Results {
 impl Results {
     /// All figures, for `tests/bench/results.json`.
     pub(crate) fn json(&self) -> Value {
-        let Plan { rounds, seconds, size, .. } = self.plan;
+        let Plan { rounds, seconds, size, wallet_groups } = self.plan;
+        let Results { spread, measured, .. } = self;
         json!({
             "date": OffsetDateTime::now_utc().date().to_string(),
             "commit": commit(),
             "machine": machine(),
-            "settings": { "rounds": rounds, "seconds": seconds, "size": size },
-            "etcd_version": self.etcd_version,
-            "ratios": ratios(&self.holdfast, &self.etcd),
-            "rounds": { "holdfast": self.holdfast, "etcd": self.etcd },
+            "settings": { "rounds": rounds, "seconds": seconds, "size": size, "spread": spread, "wallet_groups": wallet_groups },
+            "etcd_version": measured.etcd_version,
+            "vault_version": measured.vault_version,
+            "ratios": measured.ratios(),
+            "rounds": { "holdfast": measured.holdfast, "etcd": measured.etcd, "vault": measured.vault },
             "alone": self.alone,
             "hardening": self.hardening.as_ref().map(|hardening| hardening.json(&self.plan)),
             "embedding": self.embedding.as_ref().map(|embedding| embedding.json(&self.plan)),
@@ -49,31 +50,38 @@ impl Results {
         })
     }
 
-    /// The section "Comparison with etcd" of docs/performance.md.
+    /// The tables of docs/performance.md.
     pub(crate) fn markdown(&self) -> String {
-        let Plan { rounds, seconds, size, .. } = self.plan;
-        let etcd = self.etcd_version.as_deref().unwrap_or("(missing)");
+        let Plan { rounds, seconds, size, wallet_groups } = self.plan;
+        let Results { spread, measured, .. } = self;
+        let [etcd, vault] = [&measured.etcd_version, &measured.vault_version]
+            .map(|version| version.as_deref().unwrap_or("(missing)"));
         let mut text = format!(
-            "`make bench ARGS=\"--rounds {rounds} --seconds {seconds} --size {size}\"`, {}, {}, {}.\n\n\
-             | | Holdfast | etcd {etcd} | ratio |\n|---|---:|---:|---:|\n",
+            "`make bench ARGS=\"--rounds {rounds} --seconds {seconds} --size {size} --spread {spread} \
+             --wallet-groups {wallet_groups}\"`, {}, {}, {}.\n\n\
+             | | Holdfast | etcd {etcd} | Vault {vault} | ratio to etcd | ratio to Vault |\n\
+             |---|---:|---:|---:|---:|---:|\n",
             machine(),
             OffsetDateTime::now_utc().date(),
             commit(),
         );
-        let mut row = |label: &str, [ours, etcd, ratio]: [Option<f64>; 3]| {
-            let [ours, etcd] = [ours, etcd].map(|value| value.map_or("–".into(), number));
-            let ratio = ratio.map_or("–".into(), |ratio| format!("{ratio:.2}"));
+        let mut row = |label: &str, values: [Option<f64>; 3], ratios: [Option<f64>; 2]| {
+            let values = values.map(|value| value.map_or("–".into(), number));
+            let ratios =
+                ratios.map(|ratio| ratio.map_or("–".into(), |ratio| format!("{ratio:.2}")));
             // Writing to a string cannot fail.
-            let _ = writeln!(text, "| {label} | {ours} | {etcd} | {ratio} |");
+            let _ = writeln!(text, "| {label} | {} | {} |", values.join(" | "), ratios.join(" | "));
         };
         for compared in &COMPARED {
-            let [ours, etcd] = [&self.holdfast, &self.etcd].map(|rounds| compared.median(rounds));
-            let ratio = compared.ratio(&self.holdfast, &self.etcd);
-            row(compared.label, [ours, etcd, ratio]);
+            if let medians @ [Some(_), ..] = measured.medians(compared) {
+                let ratios = [&measured.etcd, &measured.vault]
+                    .map(|peer| compared.ratio(&measured.holdfast, peer));
+                row(compared.label, medians, ratios);
+            }
         }
         if let Some(alone) = &self.alone {
             for (label, value) in alone.rows() {
-                row(&label, [value, None, None]);
+                row(&label, [value, None, None], [None; 2]);
             }
         }
         if let Some(hardening) = &self.hardening {
@@ -85,25 +93,25 @@ impl Results {
         if let Some(credentials) = &self.credentials {
             text = text + "\n" + &credentials.markdown();
         }
-        text + "\n![Holdfast and etcd](../tests/bench/results.svg)\n"
+        text + "\n![Holdfast, etcd and Vault](../tests/bench/results.svg)\n"
     }
 
-    /// Bars of both systems for each compared figure, scaled to the longer one.
+    /// Bars of all systems for each compared figure, scaled to the longest one.
     pub(crate) fn svg(&self) -> String {
-        const ROW: usize = 44;
+        const ROW: usize = 60;
+        const BARS: [(usize, &str, &str); 3] =
+            [(4, "Holdfast", "#2a7de1"), (20, "etcd", "#e1902a"), (36, "Vault", "#8a8f98")];
         let mut text = format!(
             "<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"760\" height=\"{}\" \
              font-family=\"sans-serif\" font-size=\"12\" fill=\"#777\">\n",
             COMPARED.len() * ROW
         );
         for (number_of_row, compared) in COMPARED.iter().enumerate() {
-            let medians = [&self.holdfast, &self.etcd].map(|rounds| compared.median(rounds));
+            let medians = self.measured.medians(compared);
             let longest = medians.iter().flatten().fold(f64::MIN_POSITIVE, |a, b| a.max(*b));
             let top = number_of_row * ROW;
-            let _ = writeln!(text, "<text x=\"0\" y=\"{}\">{}</text>", top + 22, compared.label);
-            for (median, (offset, name, color)) in
-                medians.into_iter().zip([(4, "Holdfast", "#2a7de1"), (20, "etcd", "#e1902a")])
-            {
+            let _ = writeln!(text, "<text x=\"0\" y=\"{}\">{}</text>", top + 31, compared.label);
+            for (median, (offset, name, color)) in medians.into_iter().zip(BARS) {
                 let Some(median) = median else { continue };
                 let (y, width) = (top + offset, 300.0 * median / longest);
                 let _ = writeln!(
@@ -125,14 +133,12 @@ mod tests {
     use super::*;
     use crate::compare::tests::round;
 
-    fn results(etcd: Vec<Round>) -> Results {
+    fn results(peers: Measured) -> Results {
         let plan = Plan { rounds: 1, seconds: 5, size: 512, wallet_groups: 0 };
-        let etcd_version = (!etcd.is_empty()).then(|| "3.4.23".to_owned());
         Results {
             plan,
-            holdfast: vec![round(1_500.0)],
-            etcd,
-            etcd_version,
+            spread: 1_000,
+            measured: Measured { holdfast: vec![round(1_500.0)], ..peers },
             alone: None,
             hardening: None,
             embedding: None,
@@ -141,17 +147,23 @@ mod tests {
     }
 
     #[test]
-    fn the_table_and_the_plot_show_both_systems() {
-        let results = results(vec![round(1_000.0)]);
-        let row = "| pushes/s, 64 clients | 1,500 | 1,000 | 1.50 |\n";
+    fn the_table_and_the_plot_show_all_systems() {
+        let (etcd, vault) = (vec![round(1_000.0)], vec![round(500.0)]);
+        let results = results(Measured { etcd, vault, ..Measured::default() });
+        let row = "| pushes/s, 64 clients | 1,500 | 1,000 | 500 | 1.50 | 3.00 |\n";
         assert!(results.markdown().contains(row), "{}", results.markdown());
         assert!(results.svg().contains("etcd 1,000</text>"), "{}", results.svg());
-        assert_eq!(results.json()["ratios"]["push_64"], 1.5);
+        assert!(results.svg().contains("Vault 500</text>"), "{}", results.svg());
+        let ratios = &results.json()["ratios"];
+        for name in ["push_64", "node_cpu_device_pull", "p50_3ms", "p99_3ms"] {
+            assert_eq!(ratios[name], 1.5, "{name}");
+        }
+        assert_eq!(ratios["push_64_vault"], 3.0);
     }
 
     #[test]
     fn without_etcd_the_table_says_so() {
-        let results = results(Vec::new());
+        let results = results(Measured::default());
         let table = results.markdown();
         assert!(table.contains("| etcd (missing) |"), "{table}");
         assert!(table.contains("| pushes/s, 64 clients | 1,500 | – | – |"), "{table}");

@@ -1,9 +1,27 @@
-//! The few calls of etcd's v3 API that the benchmark makes. Messages have only the fields that it needs.
+//! etcd: its arguments, and a few calls of its v3 API. Messages have only the fields that the benchmark needs.
 
+use super::node::Node;
+use crate::system::ANSWER_WITHIN;
 use anyhow::Context;
+use client::{Endpoint, tls::Trust};
 use prost::{Message, bytes::Bytes};
 use tonic::{Request, client::Grpc, codegen::http::uri::PathAndQuery, transport::Channel};
 use tonic_prost::ProstCodec;
+
+pub(super) fn arguments(node: &Node, all: &[Node]) -> String {
+    let member = |node: &Node| format!("{}=https://{}", node.name, node.peer.address());
+    let members = all.iter().map(member).collect::<Vec<_>>().join(",");
+    let (name, url, peer, listen) =
+        (node.name, node.url(), node.peer.address(), node.listen_peer());
+    format!(
+        "--name {name} --initial-cluster {members} --data-dir data
+         --logger zap --log-level warn --quota-backend-bytes 8589934592
+         --listen-client-urls {url} --advertise-client-urls {url}
+         --listen-peer-urls https://{listen} --initial-advertise-peer-urls https://{peer}
+         --cert-file node.pem --key-file node.key --peer-cert-file node.pem --peer-key-file node.key
+         --peer-trusted-ca-file ca.pem --peer-client-cert-auth"
+    )
+}
 
 #[derive(Clone, PartialEq, Message)]
 struct StatusResponse {
@@ -61,23 +79,25 @@ struct RequestOp {
     put: Option<PutRequest>,
 }
 
-/// A connection to one node.
-pub(crate) struct Connection(Grpc<Channel>);
+/// A connection to one node. It opens on first use.
+#[derive(Clone)]
+pub(super) struct Connection(Grpc<Channel>);
 
 impl Connection {
-    pub(crate) fn new(channel: Channel) -> Connection {
-        Connection(Grpc::new(channel))
+    pub(super) fn new(url: &str, ca_pem: &str) -> anyhow::Result<Connection> {
+        let trust = Trust::from_pem(ca_pem.as_bytes())?;
+        Ok(Connection(Grpc::new(trust.channel(&Endpoint::parse(url)?, ANSWER_WITHIN)?)))
     }
 
     /// Whether this node leads the cluster.
-    pub(crate) async fn is_leader(&mut self) -> anyhow::Result<bool> {
+    pub(super) async fn is_leader(&mut self) -> anyhow::Result<bool> {
         let status: StatusResponse = self.call("/etcdserverpb.Maintenance/Status", ()).await?;
         let member = status.header.context("a response has no header")?.member_id;
         Ok(status.leader == member)
     }
 
     /// Writes one key by a put, and several by a transaction.
-    pub(crate) async fn write(&mut self, pairs: Vec<(Bytes, Bytes)>) -> anyhow::Result<()> {
+    pub(super) async fn write(&mut self, pairs: Vec<(Bytes, Bytes)>) -> anyhow::Result<()> {
         let mut puts: Vec<_> =
             pairs.into_iter().map(|(key, value)| PutRequest { key, value }).collect();
         if puts.len() == 1
@@ -90,7 +110,7 @@ impl Connection {
     }
 
     /// Reads one key.
-    pub(crate) async fn read(&mut self, key: Bytes) -> anyhow::Result<Bytes> {
+    pub(super) async fn read(&mut self, key: Bytes) -> anyhow::Result<Bytes> {
         let found: RangeResponse =
             self.call("/etcdserverpb.KV/Range", RangeRequest { key }).await?;
         Ok(found.kvs.into_iter().next().context("the key is missing")?.value)

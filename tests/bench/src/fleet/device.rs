@@ -1,0 +1,91 @@
+//! The device of one wallet: the SDK with its local copy in memory.
+
+use crate::workload::random_bytes;
+use anyhow::{Context, ensure};
+use client::{
+    Client, CreateOptions, ExportedSession, Protection, Record, Settings, SharedWallet, Storage,
+    Summary,
+    store::{MemoryStore, RowChange, Store},
+};
+use std::sync::Arc;
+
+pub(super) struct Device {
+    store: MemoryStore,
+    /// `None` after [`Device::connect_and_push`], because a store serves one open wallet at a time.
+    wallet: Option<SharedWallet>,
+    /// The head before the first push. Every pull starts there, and so returns a changed record.
+    pub(super) first_head: Summary,
+    /// The local copy at that head.
+    first_copy: Vec<RowChange>,
+    /// Size of a record, in bytes.
+    size: usize,
+}
+
+impl Device {
+    /// Creates a wallet, and pushes one record. A recovery code would only lengthen that.
+    pub(super) async fn create(client: Client, size: usize) -> anyhow::Result<Device> {
+        let store = MemoryStore::default();
+        let options = CreateOptions {
+            recovery_code: false,
+            ..CreateOptions::new("bench", Protection::FileMode)
+        };
+        let wallet = client.new_wallet(storage(&store), options).await?.create().await?;
+        let (first_head, first_copy) =
+            (wallet.online(async |wallet| wallet.summary()).await?, store.rows());
+        push(&wallet, 1, size).await?;
+        Ok(Device { store, wallet: Some(wallet), first_head, first_copy, size })
+    }
+
+    pub(super) async fn reopen(&mut self, client: &Client) -> anyhow::Result<()> {
+        if self.wallet.is_none() {
+            self.wallet = Some(open(client, &self.store).await?);
+        }
+        Ok(())
+    }
+
+    pub(super) async fn push(&self, records: usize) -> anyhow::Result<()> {
+        push(self.wallet()?, records, self.size).await
+    }
+
+    pub(super) async fn session(&self) -> anyhow::Result<ExportedSession> {
+        Ok(self.wallet()?.online(async |wallet| wallet.session().await).await?)
+    }
+
+    /// Pushes as an app that has just started: with a new `Client`, which knows only the settings and the local copy.
+    pub(super) async fn connect_and_push(&mut self, settings: &Settings) -> anyhow::Result<()> {
+        self.wallet = None;
+        push(&open(&Client::from_settings(settings)?, &self.store).await?, 1, self.size).await
+    }
+
+    /// Pulls, verifies and decrypts a record as an app that has just started.
+    pub(super) async fn connect_and_pull(&self, settings: &Settings) -> anyhow::Result<()> {
+        let store = MemoryStore::default();
+        store.write(self.first_copy.clone(), false).map_err(anyhow::Error::from_boxed)?;
+        let wallet = open(&Client::from_settings(settings)?, &store).await?;
+        let records = wallet.pull().await?.changed.len();
+        ensure!(records == 1, "a pull returned {records} records instead of one");
+        Ok(())
+    }
+
+    fn wallet(&self) -> anyhow::Result<&SharedWallet> {
+        self.wallet.as_ref().context("the wallet is closed")
+    }
+}
+
+fn storage(store: &MemoryStore) -> Storage {
+    Storage::Custom(Arc::new(store.clone()))
+}
+
+async fn open(client: &Client, store: &MemoryStore) -> anyhow::Result<SharedWallet> {
+    Ok(client.open(storage(store), &Protection::FileMode).await?)
+}
+
+async fn push(wallet: &SharedWallet, records: usize, size: usize) -> anyhow::Result<()> {
+    let pushed = wallet.online(async move |wallet| {
+        for number in 0..records {
+            wallet.put(Record::new("opaque", format!("changing-{number}"), random_bytes(size)))?;
+        }
+        wallet.push().await
+    });
+    Ok(pushed.await.map(drop)?)
+}

@@ -1,0 +1,152 @@
+//! The course of the comparison.
+//!
+//! Each system is started and filled once. SIGSTOP pauses it while another one is measured. Holdfast runs between its
+//! two peers, and their order alternates. The rounds with delay come last, so that no other workload passes a proxy.
+
+use crate::{
+    compare::{Measured, cpu_percent, memory_mib},
+    fleet::Fleet,
+    peer::{self, Peer, Product},
+    plan::Plan,
+    system::System,
+    text::number,
+    workload::{Kind, PUSH_64, Round, WORKLOADS, Workload},
+};
+use anyhow::Context;
+use ops::load::{Figures, Load};
+use rustix::process::{Pid, Signal, kill_process};
+use std::{
+    path::{Path, PathBuf},
+    time::{Duration, Instant},
+};
+
+/// The timers of a paused node expire, so elections may begin within this time after it continues.
+const ELECTIONS_WITHIN: Duration = Duration::from_secs(1);
+const WARM_UP: Duration = Duration::from_millis(300);
+
+/// Settings of the comparison.
+#[derive(Debug, clap::Args)]
+pub(crate) struct Comparison {
+    /// The etcd server. If it is missing, its figures are left out.
+    #[arg(long, value_name = "FILE")]
+    etcd: Option<PathBuf>,
+    /// The Vault server. If it is missing, its figures are left out.
+    #[arg(long, value_name = "FILE")]
+    vault: Option<PathBuf>,
+    /// Number of wallets, or keys, over which the comparison spreads its operations.
+    #[arg(long, value_name = "N", default_value_t = 100_000, value_parser = clap::value_parser!(u32).range(256..))]
+    pub(crate) spread: u32,
+    /// Run only these workloads. Implies --ratios-only.
+    #[arg(long, value_name = "NAMES", value_delimiter = ',', value_parser = WORKLOADS.map(|workload| workload.name))]
+    pub(crate) workloads: Vec<String>,
+}
+
+impl Comparison {
+    pub(crate) fn selected(&self) -> impl Iterator<Item = Workload> {
+        WORKLOADS.into_iter().filter(|workload| {
+            self.workloads.is_empty() || self.workloads.iter().any(|name| name == workload.name)
+        })
+    }
+
+    pub(crate) async fn measure(&self, program: &Path, plan: &Plan) -> anyhow::Result<Measured> {
+        let (mut all, wallets) = (Measured::default(), self.spread as usize);
+        let mut systems = Vec::new();
+        for (product, program, version, rounds) in [
+            (Product::Etcd, &self.etcd, &mut all.etcd_version, &mut all.etcd),
+            (Product::Vault, &self.vault, &mut all.vault_version, &mut all.vault),
+        ] {
+            let Some(program) = program.as_ref().filter(|program| program.is_file()) else {
+                eprintln!("there is no {} server: its figures are left out", product.name());
+                continue;
+            };
+            *version = Some(peer::version(program)?);
+            let peer = Peer::start(product, program, plan, wallets);
+            systems.push(Runner::fill(product.name(), peer, rounds).await?);
+        }
+        let ours =
+            Runner::fill("Holdfast", Fleet::start(program, plan, wallets), &mut all.holdfast);
+        systems.insert(systems.len() / 2, ours.await?);
+
+        let (delayed, direct): (Vec<_>, _) = self.selected().partition(|found| found.is_delayed);
+        for workloads in [direct, delayed].iter().filter(|workloads| !workloads.is_empty()) {
+            for round in 0..plan.rounds as usize {
+                eprintln!("round {} of {}", round + 1, plan.rounds);
+                for runner in &mut systems {
+                    runner.run(round, workloads, plan).await.context(runner.name)?;
+                }
+                systems.reverse();
+            }
+        }
+        Ok(all)
+    }
+}
+
+/// A system with its figures. It is paused between calls.
+struct Runner<'a> {
+    name: &'static str,
+    system: Box<dyn System>,
+    rounds: &'a mut Vec<Round>,
+}
+
+impl<'a> Runner<'a> {
+    async fn fill(
+        name: &'static str,
+        start: impl Future<Output = anyhow::Result<impl System + 'static>>,
+        rounds: &'a mut Vec<Round>,
+    ) -> anyhow::Result<Self> {
+        eprintln!("filling {name}");
+        let since = Instant::now();
+        let runner = Runner { name, system: Box::new(start.await.context(name)?), rounds };
+        eprintln!("filled {name} in {} s", since.elapsed().as_secs());
+        runner.signal(Signal::STOP)?;
+        Ok(runner)
+    }
+
+    async fn run(
+        &mut self,
+        round: usize,
+        workloads: &[Workload],
+        plan: &Plan,
+    ) -> anyhow::Result<()> {
+        if round == 0 && workloads.iter().any(|workload| workload.is_delayed) {
+            self.system.restart_with_delay().await?;
+        }
+        self.signal(Signal::CONT)?;
+        tokio::time::sleep(ELECTIONS_WITHIN).await;
+        self.system.wait_ready().await?;
+        let load = |duration, rate| Load { duration, rate, nodes: Some(self.system.pids()) };
+        self.system.run(PUSH_64, load(WARM_UP, None)).await.context("warm up")?;
+        self.rounds.resize(plan.rounds as usize, Round::new());
+        for workload in workloads {
+            let load = load(Duration::from_secs(plan.seconds), workload.rate);
+            if let Some(figures) = self.system.run(*workload, load).await.context(workload.name)? {
+                let text = describe(workload.kind, &figures);
+                eprintln!("  {:8} {:12} {text}", self.name, workload.name);
+                self.rounds[round].insert(workload.name.to_owned(), figures);
+            }
+        }
+        self.signal(Signal::STOP)
+    }
+
+    fn signal(&self, signal: Signal) -> anyhow::Result<()> {
+        for pid in self.system.pids() {
+            kill_process(Pid::from_raw(pid.try_into()?).context("a node has no id")?, signal)?;
+        }
+        Ok(())
+    }
+}
+
+fn describe(kind: Kind, figures: &Figures) -> String {
+    let [rate, p50, p99] = [figures.per_second, figures.p50_ms, figures.p99_ms].map(number);
+    let [nodes, client, percent, memory] =
+        [figures.cpu_us_nodes, figures.cpu_us_client, cpu_percent(figures), memory_mib(figures)]
+            .map(|value| value.map_or("–".into(), number));
+    if kind == Kind::Idle {
+        return format!("{percent:>6} % of a core, {memory} MiB");
+    }
+    let missed =
+        if figures.missed > 0 { format!(", {} missed", figures.missed) } else { "".into() };
+    format!(
+        "{rate:>6}/s, nodes {nodes:>6} µs, client {client:>5} µs, p50 {p50:>4} ms, p99 {p99:>4} ms, {memory} MiB{missed}"
+    )
+}

@@ -1,0 +1,104 @@
+//! The workloads of the comparison, and the order in which they use the wallets.
+
+use ops::load::Figures;
+use rand::Rng;
+use std::{
+    collections::BTreeMap,
+    sync::atomic::{AtomicUsize, Ordering},
+};
+
+/// The operation that a client repeats.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    /// A write of this number of values. Holdfast: a push. etcd: a put, or a transaction of several.
+    Write(usize),
+    /// A read of a value. Holdfast: a pull that returns a changed record.
+    Read,
+    /// A write of one value on a new connection.
+    DeviceWrite,
+    /// A read on a new connection, without a session.
+    DeviceRead,
+    /// No connections and no requests.
+    Idle,
+}
+
+/// Operations of many clients at once.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Workload {
+    pub(crate) name: &'static str,
+    pub(crate) kind: Kind,
+    pub(crate) clients: usize,
+    /// Operations per second; `None` for a closed loop.
+    pub(crate) rate: Option<u32>,
+    /// Whether the nodes reach each other through delaying proxies.
+    pub(crate) is_delayed: bool,
+}
+
+const fn closed_loop(name: &'static str, kind: Kind, clients: usize) -> Workload {
+    Workload { name, kind, clients, rate: None, is_delayed: false }
+}
+
+pub(crate) const PUSH_64: Workload = closed_loop("push_64", Kind::Write(1), 64);
+
+/// Heavy writes come first, so that their compactions end before reads and idle nodes are measured.
+pub(crate) const WORKLOADS: [Workload; 9] = [
+    PUSH_64,
+    closed_loop("push_256", Kind::Write(1), 256),
+    closed_loop("records16_64", Kind::Write(16), 64),
+    closed_loop("push_1", Kind::Write(1), 1),
+    closed_loop("device_push", Kind::DeviceWrite, 64),
+    closed_loop("pull_64", Kind::Read, 64),
+    closed_loop("device_pull", Kind::DeviceRead, 64),
+    closed_loop("idle", Kind::Idle, 0),
+    Workload { name: "push_3ms", rate: Some(500), is_delayed: true, ..PUSH_64 },
+];
+
+/// Figures of one system in one round, by the name of the workload.
+pub(crate) type Round = BTreeMap<String, Figures>;
+
+/// Hands out wallet numbers in turn, across all workloads and rounds.
+///
+/// Writes of several records have further wallets of their own, so that a pull always returns one record.
+pub(crate) struct RoundRobin {
+    pub(crate) wallets: usize,
+    single: AtomicUsize,
+    several: AtomicUsize,
+}
+
+impl RoundRobin {
+    pub(crate) fn new(wallets: usize) -> Self {
+        Self { wallets, single: 0.into(), several: 0.into() }
+    }
+
+    /// Number of wallets to create.
+    pub(crate) fn total(&self) -> usize {
+        self.wallets + self.further()
+    }
+
+    fn further(&self) -> usize {
+        (self.wallets / 20).max(PUSH_64.clients)
+    }
+
+    /// The wallet for an operation on this number of records.
+    pub(crate) fn next(&self, records: usize) -> usize {
+        match records {
+            1 => self.single.fetch_add(1, Ordering::Relaxed) % self.wallets,
+            _ => self.wallets + self.several.fetch_add(1, Ordering::Relaxed) % self.further(),
+        }
+    }
+}
+
+pub(crate) fn random_bytes(size: usize) -> Vec<u8> {
+    let mut bytes = vec![0; size];
+    rand::rng().fill_bytes(&mut bytes);
+    bytes
+}
+
+#[test]
+fn wallets_take_turns_and_large_writes_have_their_own() {
+    let order = RoundRobin::new(2_000);
+    let (single, several): (Vec<_>, Vec<_>) =
+        (0..4_000).map(|_| (order.next(1), order.next(16))).unzip();
+    assert!(single.into_iter().eq((0..2_000).cycle().take(4_000)));
+    assert!(several.into_iter().eq((2_000..order.total()).cycle().take(4_000)));
+}
