@@ -9,22 +9,24 @@ use crate::{
 };
 use proto::admin::{MoveSlotRequest, ResizeGroupsRequest, SlotsRequest};
 use rand::{RngExt, seq::IndexedRandom};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use tokio::time::{sleep, timeout};
 
 const THINK_MS: u64 = 200;
-const MOVES_PER_RESIZE: u32 = 20;
+const MOVES_PER_RESIZE: u32 = 10;
 const GROUPS_MAX: u32 = 6;
+/// Time for the election in a new group, and for its first slots.
+const GROWING: Duration = Duration::from_millis(1_500);
 
 /// Asks random nodes for moves until the run is over. Requests may fail: a move that has begun ends by itself.
 pub(crate) async fn run(context: Context, operator: Operator) {
     let mut random = context.random("slots");
     let mut groups = WALLET_GROUPS;
-    while !context.over.is_cancelled() {
-        if random.random_ratio(1, MOVES_PER_RESIZE) {
+    for round in (0..).take_while(|_| !context.over.is_cancelled()) {
+        if round % MOVES_PER_RESIZE == 0 {
             groups = GROUPS_MAX.min(groups + 1);
             resize(&context, &operator, groups).await;
-            context.think(&mut random, THINK_MS).await;
+            sleep(GROWING).await;
             // A whole resize would move the other wallets too.
             resize(&context, &operator, WALLET_GROUPS).await;
         }
