@@ -1,11 +1,18 @@
 //! A single device per wallet. It retries unanswered pushes with the same request id.
+//!
+//! A fault rarely strikes between a commit and its response, so the device also gives up on some pushes early.
 
-use super::{Context, RECORDS_MAX, end, is_unknown};
+use super::{Context, DEADLINES, RECORDS_MAX, end, is_unknown};
 use crate::history::Client;
-use client::{ClientError, Record, Wallet};
+use client::{ClientError, Deadlines, Record, Wallet};
+use rand::RngExt;
 use serde_json::{Value, json};
+use std::time::Duration;
 
 const THINK_MS: u64 = 120;
+/// Every so many pushes, the device waits at most so long for the first response.
+const IMPATIENT_EVERY: u32 = 5;
+const IMPATIENT_MS: u64 = 10;
 
 /// Fills one wallet after the other.
 pub(super) async fn run(context: Context, number: usize) -> Result<(), ClientError> {
@@ -19,7 +26,12 @@ pub(super) async fn run(context: Context, number: usize) -> Result<(), ClientErr
             if wallet.put(Record::new("opaque", id.as_str(), id.as_str())).is_err() {
                 break;
             }
-            send(&context, &mut client, &key, &mut wallet, &id).await;
+            if random.random_ratio(1, IMPATIENT_EVERY) {
+                let overall = Duration::from_millis(random.random_range(1..=IMPATIENT_MS));
+                wallet.set_deadlines(Deadlines { overall, ..DEADLINES })?;
+            }
+            send(&context, &mut client, &key, &mut wallet, &id).await?;
+            wallet.set_deadlines(DEADLINES)?;
             context.think(&mut random, THINK_MS).await;
         }
         filled.push((key, wallet, code, first));
@@ -46,19 +58,29 @@ pub(super) async fn run(context: Context, number: usize) -> Result<(), ClientErr
 }
 
 /// Sends a push until its outcome is known, or the run is over.
-async fn send(context: &Context, client: &mut Client, key: &str, wallet: &mut Wallet, id: &str) {
+async fn send(
+    context: &Context,
+    client: &mut Client,
+    key: &str,
+    wallet: &mut Wallet,
+    id: &str,
+) -> Result<(), ClientError> {
     let mut op = "push";
     while let Err(error) = attempt(client, op, key, wallet, id).await {
         if op == "push" && !is_unknown(&error) {
             // The push was never sent.
             let _ = wallet.discard();
-            return;
+            break;
         }
         op = "retry";
         if context.over.is_cancelled() {
-            return;
+            break;
         }
+        // The first attempt gets time to commit.
+        tokio::time::sleep(Duration::from_millis(2 * IMPATIENT_MS)).await;
+        wallet.set_deadlines(DEADLINES)?;
     }
+    Ok(())
 }
 
 /// Sends a push once, without merging: a client that finds its own commit after a refusal would call that a success,
