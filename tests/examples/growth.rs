@@ -63,7 +63,7 @@ async fn main() {
     assert!(index.logs == 66 && findings.is_empty(), "{} logs: {findings:?}", index.logs);
     for (backup, pushes) in [(before, &[][..]), (after, &written[..])] {
         let restored = TestCluster::start_for_restore(&cluster, 0).await;
-        let options = format!("--scheduled --backup {}", backup["name"].as_str().unwrap());
+        let options = format!("--scheduled --backup {}", backup["backup"].as_str().unwrap());
         restored.restore_with_journal(&cluster, &options).await.succeeded();
         tests::verify(&restored, pushes).await;
         stolen.reconnect(restored.settings()).unwrap();
