@@ -15,7 +15,7 @@ use std::{
 const WITHIN: Duration = Duration::from_secs(1_800);
 
 pub(crate) async fn measure(program: PathBuf, plan: &Plan, wallets: u32) -> anyhow::Result<()> {
-    let mut system = bootstrap(program.clone()).await?;
+    let mut system = bootstrap(program.clone(), plan).await?;
     println!(
         "| nodes | wallets | pushes/s | µs per push and node | pulls/s | µs per pull and node | idle, % of a core per node \
          | memory, MiB | disk, MiB | start, s |\n|{}",
@@ -27,7 +27,7 @@ pub(crate) async fn measure(program: PathBuf, plan: &Plan, wallets: u32) -> anyh
         .bench(&Plan { seconds: 1, ..*plan }, "push", 1, &[&format!("--wallets={wallets}")])
         .await?;
     eprintln!("{wallets} wallets are stored");
-    let [pushes, pulls] = compare(&system, &bootstrap(program).await?, plan).await?;
+    let [pushes, pulls] = compare(&system, &bootstrap(program, plan).await?, plan).await?;
     eprintln!("relative to an empty cluster: {pushes:.2} × the pushes, {pulls:.2} × the pulls");
     print_row(&mut system, plan, wallets).await?;
 
@@ -49,7 +49,7 @@ pub(crate) async fn measure(program: PathBuf, plan: &Plan, wallets: u32) -> anyh
 }
 
 /// A cluster of three nodes, with files for six more.
-async fn bootstrap(program: PathBuf) -> anyhow::Result<Holdfast> {
+async fn bootstrap(program: PathBuf, plan: &Plan) -> anyhow::Result<Holdfast> {
     let scratch = Scratch::new("holdfast-bench")?;
     let mut options = Options::dev(3, program.clone(), scratch.path().join("cluster"))?;
     for n in 3..9 {
@@ -64,7 +64,9 @@ async fn bootstrap(program: PathBuf) -> anyhow::Result<Holdfast> {
     for n in 0..3 {
         peers.push(start(&mut system.cluster, n).await?);
     }
-    system.admin("bootstrap", &peers).await?;
+    let groups =
+        (plan.wallet_groups > 0).then(|| format!("--wallet-groups={}", plan.wallet_groups));
+    system.admin("bootstrap", &Vec::from_iter(peers.into_iter().chain(groups))).await?;
     Ok(system)
 }
 
@@ -91,12 +93,13 @@ async fn start(cluster: &mut Cluster, n: usize) -> anyhow::Result<String> {
     Ok(cluster.nodes()[n].peer.clone())
 }
 
-/// Whether every node has the state of three of nine wallet groups, and of groups 0 and 1.
+/// Whether the cluster has added its groups, and every node has the state of a third of them.
 async fn is_spread(cluster: &Cluster) -> anyhow::Result<bool> {
     for n in cluster.running() {
         let groups = cluster.status(n).await?.groups;
-        if groups.len() != 11 || groups.iter().filter(|group| !group.digest.is_empty()).count() != 5
-        {
+        let all = groups.len().saturating_sub(2);
+        let held = groups.iter().skip(2).filter(|group| !group.digest.is_empty()).count();
+        if all < 9 || !(all / 3..=all.div_ceil(3)).contains(&held) {
             return Ok(false);
         }
     }
