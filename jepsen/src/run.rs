@@ -120,7 +120,9 @@ async fn within(
             workloads: options.workloads.iter().map(|workload| workload.name()).collect(),
         },
     );
-    let context = Context::new(recorder.clone(), access, options.seed, options.move_slots);
+    let has_faults = options.nemesis != nemesis::Nemesis::None;
+    let context =
+        Context::new(recorder.clone(), access, options.seed, options.move_slots, has_faults);
     let mut verdicts = vec![tokio::select! {
         verdict = exercise(options, &plan, cluster.as_mut(), operator.as_ref(), &context) => verdict,
         () = stop.cancelled() => ("harness", Verdict::unknown("interrupted")),

@@ -143,6 +143,7 @@ pub struct Context {
     /// Recovery codes of all wallets that may exist.
     codes: Arc<Mutex<Vec<String>>>,
     moves_slots: bool,
+    has_faults: bool,
     /// The slots that may move.
     slots: Arc<Mutex<Vec<Slot>>>,
     workload: String,
@@ -151,7 +152,13 @@ pub struct Context {
 
 impl Context {
     /// Creates the environment for all workloads of a run.
-    pub fn new(recorder: Recorder, access: Access, seed: u64, moves_slots: bool) -> Context {
+    pub fn new(
+        recorder: Recorder,
+        access: Access,
+        seed: u64,
+        moves_slots: bool,
+        has_faults: bool,
+    ) -> Context {
         Context {
             recorder,
             over: CancellationToken::new(),
@@ -161,6 +168,7 @@ impl Context {
             canary: format!("{:032x}", rand::random::<u128>()),
             codes: Arc::default(),
             moves_slots,
+            has_faults,
             slots: Arc::default(),
             workload: String::new(),
             keys: Arc::default(),

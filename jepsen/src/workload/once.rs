@@ -1,6 +1,7 @@
 //! A single device per wallet. It retries unanswered pushes with the same request id.
 //!
-//! A fault rarely strikes between a commit and its response, so the device also gives up on some pushes early.
+//! A fault rarely strikes between a commit and its response, so in a run with faults the device also gives up on some
+//! pushes early.
 
 use super::{Context, DEADLINES, RECORDS_MAX, end, is_unknown};
 use crate::history::Client;
@@ -26,7 +27,7 @@ pub(super) async fn run(context: Context, number: usize) -> Result<(), ClientErr
             if wallet.put(Record::new("opaque", id.as_str(), id.as_str())).is_err() {
                 break;
             }
-            if random.random_ratio(1, IMPATIENT_EVERY) {
+            if context.has_faults && random.random_ratio(1, IMPATIENT_EVERY) {
                 let overall = Duration::from_millis(random.random_range(1..=IMPATIENT_MS));
                 wallet.set_deadlines(Deadlines { overall, ..DEADLINES })?;
             }
