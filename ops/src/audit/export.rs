@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use audit::checkpoint::Checkpoint;
+use audit::checkpoint::{Checkpoint, Index};
 use audit::tile::Tile;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
@@ -71,6 +71,9 @@ pub(super) async fn export(
     if copied.key != index.key {
         return Err(copy.forked("index"));
     }
+    if exported.is_empty() {
+        copy.lock_indexes(&copied).await?;
+    }
     let mut result = Ok(());
     for group in (0..index.logs).map(GroupId) {
         let extended = async {
@@ -97,6 +100,18 @@ struct Copy {
 }
 
 impl Copy {
+    /// Locks the indexes up to `newest` again, if their retention has ended.
+    async fn lock_indexes(&self, newest: &Index) -> Result<()> {
+        let mut file = "index".to_owned();
+        for _ in 0..newest.logs {
+            let Some(note) = self.archive.get(&file).await? else { break };
+            let index = open_index(&file, &note, Some(&newest.key))?;
+            self.write_once(&file, note).await?;
+            file = next_index_file(&index);
+        }
+        Ok(())
+    }
+
     async fn extend(&self, log: &Log<'_>) -> Result<()> {
         let Checkpoint { group, size, .. } = log.checkpoint;
         let (newest, note, mut old) =
