@@ -477,7 +477,7 @@ apiVersion: batch/v1
 kind: Job
 metadata:
   # A Job cannot be changed, so other values make a new one.
-  name: holdfast-form-3df8cde1
+  name: holdfast-form-afba4e17
   labels:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/instance: holdfast
