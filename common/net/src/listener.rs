@@ -3,7 +3,8 @@
 //! * Connections are closed if the handshake takes too long, the client does not read its responses, or it
 //!   floods the server with HTTP/2 frames that carry no request.
 //! * Limits apply per connection, per address and in total. Connections over the limit are closed at once.
-//! * Each request carries the identity in the client's certificate as an extension.
+//! * Each request carries the identity in the client's certificate and the [`ChannelBinding`] as extensions.
+//! * Clients without a certificate can resume their TLS sessions.
 //! * New server certificates apply to new connections.
 //! * On shutdown the listener accepts no more connections, gives pending requests time to finish, and then
 //!   closes all connections.
@@ -24,7 +25,7 @@ use hyper::body::Incoming;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use hyper_util::server::graceful::GracefulShutdown;
-use rustls::ServerConfig;
+use rustls::{HandshakeKind, ServerConfig};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
@@ -40,6 +41,7 @@ mod guard;
 mod limits;
 mod request_body;
 mod slots;
+mod tickets;
 
 pub use frames::FrameRate;
 pub use limits::ConnectionLimits;
@@ -48,6 +50,7 @@ pub use slots::limit_key;
 use guard::GuardedStream;
 use request_body::RequestBody;
 use slots::ConnectionSlots;
+use tickets::ResumingConfig;
 
 /// Minimum time between two log lines about rejected connections.
 const REJECTION_LOG: Duration = Duration::from_secs(10);
@@ -55,6 +58,14 @@ const REJECTION_LOG: Duration = Duration::from_secs(10);
 /// Remote address of the request's connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PeerAddress(pub SocketAddr);
+
+/// The `tls-exporter` value of the request's connection (RFC 9266). No other connection has it, not even a resumed one.
+#[derive(Clone, Copy)]
+pub struct ChannelBinding {
+    pub value: [u8; 32],
+    /// The start of the handshake.
+    pub since: Instant,
+}
 
 /// Serves connections under `limits` until `shutdown`. A failed accept is logged and retried.
 pub fn serve(
@@ -86,6 +97,7 @@ fn accept(
 ) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         let slots = ConnectionSlots::new(limits.connections, limits.connections_per_address);
+        let mut tls = tls.map(ResumingConfig::new);
         let mut rejected = RejectedConnections::default();
         let graceful = CancellationToken::new();
         let mut connections = JoinSet::new();
@@ -114,11 +126,11 @@ fn accept(
             let _ = stream.set_nodelay(true);
             let connection =
                 Connection { router: router.clone(), limits, address, end: graceful.clone() };
-            let tls = tls.as_ref().map(|tls| tls.load_full());
+            let tls = tls.as_mut().map(ResumingConfig::current);
             connections.spawn(async move {
                 // Each stage is boxed, so that a connection holds the memory of its present stage only.
                 match tls {
-                    None => Box::pin(connection.serve(stream, None, false)).await,
+                    None => Box::pin(connection.serve(stream, None, None, false)).await,
                     Some(tls) => {
                         let serving = Box::pin(connection.handshake(stream, tls)).await;
                         if let Some(serving) = serving {
@@ -169,14 +181,19 @@ impl Connection {
         stream: TcpStream,
         tls: Arc<ServerConfig>,
     ) -> Option<BoxFuture<'_, ()>> {
-        let address = self.address;
+        let (address, since) = (self.address, Instant::now());
         let stream = timeout(self.limits.handshake, TlsAcceptor::from(tls).accept(stream))
             .await
             .inspect_err(|_| tracing::debug!(%address, "TLS handshake took too long"))
             .ok()?
             .inspect_err(|error| tracing::debug!(%address, %error, "TLS handshake"))
             .ok()?;
-        let leaf = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
+        let tls = stream.get_ref().1;
+        let leaf = tls.peer_certificates().and_then(|chain| chain.first());
+        if leaf.is_some() && tls.handshake_kind() == Some(HandshakeKind::Resumed) {
+            tracing::warn!(%address, "refused to resume a TLS session with a client certificate");
+            return None;
+        }
         let identity = match leaf.map(ConnectionIdentity::of) {
             None => None,
             Some(Ok(identity)) => Some(identity),
@@ -185,14 +202,17 @@ impl Connection {
                 return None;
             }
         };
-        let is_http2 = stream.get_ref().1.alpn_protocol() == Some(b"h2");
-        Some(Box::pin(self.serve(Box::new(stream), identity, is_http2)))
+        let exported = tls.export_keying_material([0; 32], b"EXPORTER-Channel-Binding", None);
+        let binding = exported.ok().map(|value| ChannelBinding { value, since });
+        let is_http2 = tls.alpn_protocol() == Some(b"h2");
+        Some(Box::pin(self.serve(Box::new(stream), identity, binding, is_http2)))
     }
 
     async fn serve(
         &self,
         stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
         identity: Option<ConnectionIdentity>,
+        binding: Option<ChannelBinding>,
         is_http2: bool,
     ) {
         let address = self.address;
@@ -204,6 +224,9 @@ impl Connection {
             let (mut request, responded) = RequestBody::of(request, limits);
             if let Some(identity) = &identity {
                 request.extensions_mut().insert(identity.clone());
+            }
+            if let Some(binding) = binding {
+                request.extensions_mut().insert(binding);
             }
             request.extensions_mut().insert(PeerAddress(address));
             let response = router.clone().call(request);
