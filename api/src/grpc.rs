@@ -14,6 +14,7 @@ pub(crate) mod deadline;
 mod devices;
 mod forward;
 pub(crate) mod gate;
+mod grant;
 pub(crate) mod peer;
 
 mod relay;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use http::HeaderMap;
 use proto::v1::ProviderReply;
+use rand::RngExt;
 use types::GroupId;
 
 use crate::context::Context;
@@ -19,7 +20,7 @@ mod bearer;
 pub(crate) mod oidc;
 pub(crate) mod operator;
 mod replay;
-mod session;
+pub(crate) mod session;
 
 use oidc::{OidcPolicy, Provider};
 use operator::Operator;
@@ -39,6 +40,8 @@ pub struct Authenticator {
     registers: Arc<Registers>,
     /// The proofs of sessions.
     proofs: SeenProofs,
+    /// Drawn at the start of the process, and kept in memory only.
+    pass_key: [u8; 32],
     /// The identity providers.
     staff: Option<Provider>,
     owners: Option<Provider>,
@@ -57,6 +60,7 @@ impl Authenticator {
             keys,
             registers,
             proofs: SeenProofs::new(proofs_max),
+            pass_key: kms::rng().random(),
             staff: staff.map(Provider::new),
             owners: owners.map(Provider::new),
         }

@@ -50,6 +50,7 @@ pub use admission::rate::Rate;
 pub use archives::{JournalWake, has_no_wallets, open_keys};
 pub use auth::oidc::OidcPolicy;
 pub use auth::operator::Operator;
+pub use auth::session::PASS_HEADER;
 pub use clock::{Clock, ticks};
 pub use context::peers::{Connection, PeerError};
 pub use invitations::Registration;

@@ -20,6 +20,7 @@ use crate::context::Context;
 use crate::error::{Result, ServiceError};
 use crate::wallets::history::History;
 
+mod in_pull;
 mod nonce;
 mod recover;
 
@@ -28,6 +29,8 @@ use nonce::{Nonce, Nonces};
 const SESSION_S: u64 = 15 * 60;
 /// Denials are sent at multiples of this time.
 const DENIAL_STEP: Duration = Duration::from_millis(20);
+/// Stands in for the key of an unknown member.
+static UNUSED_KEY: LazyLock<SoftwareKey> = LazyLock::new(|| SoftwareKey::generate(&mut kms::rng()));
 
 /// A signed challenge: parsed, but its signature is not verified.
 struct SignedChallenge {
@@ -161,11 +164,9 @@ impl SignedChallenge {
 
     /// Takes as long as one verification, so that the latency of a denial does not reveal stored data.
     fn spend_verification_time(&self) {
-        static UNUSED: LazyLock<SoftwareKey> =
-            LazyLock::new(|| SoftwareKey::generate(&mut kms::rng()));
         let message = self.challenge.encode();
         let signature = &self.signature.signature;
-        let _ = es256::verify_own(UNUSED.public(), &message, signature);
+        let _ = es256::verify_own(UNUSED_KEY.public(), &message, signature);
     }
 
     fn signed_by(&self, member: &Member) -> Result<()> {

@@ -15,7 +15,7 @@ use axum::response::Response;
 use http::header::AUTHORIZATION;
 use http_body_util::BodyExt;
 use net::ConnectionIdentity;
-use net::listener::{PeerAddress, limit_key};
+use net::listener::{ChannelBinding, PeerAddress, limit_key};
 use proto::convert::detail_of;
 use services::admission::RequestPermit;
 use services::admission::limits::{MESSAGE_MAX, RequestLimits};
@@ -28,6 +28,8 @@ use tonic::{Code as Grpc, Status};
 use tracing::{Instrument, Span};
 
 use super::deadline::{Deadline, grpc_timeout};
+use super::forward::PULL;
+use super::grant::{Grant, OPEN_HEADER};
 use super::trace::incoming;
 use super::{Handlers, commit_size};
 use crate::body;
@@ -99,12 +101,13 @@ impl RequestGate {
             memory_factor: GRPC_MEMORY_FACTOR,
         };
         let (permit, deadline, request) = self.admit(method, &info, request, began).await?;
+        let grant = request.extensions().get::<Grant>().cloned();
         let response = timeout_at(deadline.due, async {
             let is_commit = method.priority == Priority::Write;
             let request = if is_commit { commit_size::check(request).await? } else { request };
             Ok::<_, Status>(next.run(request).await)
         });
-        let response = response.await.unwrap_or_else(|_| Err(late(method).into()))?;
+        let mut response = response.await.unwrap_or_else(|_| Err(late(method).into()))?;
         if method.is_probe {
             // The stream of a probe has no session to end it, so it holds its permit until its end.
             return Ok(response.map(|body| {
@@ -118,7 +121,13 @@ impl RequestGate {
             Some(status) if status.code() != Grpc::Ok && detail_of(&status).is_none() => {
                 Err(with_detail(status))
             }
-            _ => Ok(response),
+            Some(_) => Ok(response),
+            None => {
+                if let Some(grant) = grant {
+                    grant.add_to(response.headers_mut(), &self.handlers)?;
+                }
+                Ok(response)
+            }
         }
     }
 
@@ -159,7 +168,7 @@ impl RequestGate {
         mut request: Request,
         began: Instant,
     ) -> Result<(RequestPermit, Deadline, Request)> {
-        let Services { cx, auth, permits, limits, .. } = &*self.handlers;
+        let Services { cx, auth, sessions, permits, limits, .. } = &*self.handlers;
         let address = address_of(&request);
         let has_token = match method.access {
             Access::Operator => {
@@ -168,8 +177,10 @@ impl RequestGate {
             }
             access => access == Access::Account,
         };
+        let is_grpc_pull = method.path == PULL && info.proof_target.1 == PULL;
+        let opening = request.headers().get(OPEN_HEADER).filter(|_| is_grpc_pull).cloned();
         // Verifying a signature is expensive, checking a session token is not.
-        if (method.access == Access::Signed || has_token)
+        if (method.access == Access::Signed || has_token || opening.is_some())
             && let Some(address) = &address
             && let Some(wait) = self.errors.wait(address, began.into_std())
         {
@@ -202,10 +213,20 @@ impl RequestGate {
         let due = began + info.timeout.unwrap_or(default).min(max);
         let deadline = Deadline { began, due, timeout: info.timeout };
         if method.access == Access::Session {
-            let headers = request.headers();
-            let (verb, uri) = &info.proof_target;
-            let checked = auth.admit_member(headers, (verb, uri));
-            let session = timeout_at(due, checked).await.map_err(|_| NO_ANSWER)??;
+            let (headers, (verb, uri)) = (request.headers(), &info.proof_target);
+            let binding = request.extensions().get::<ChannelBinding>().copied();
+            let checked = async {
+                let Some(opening) = opening else {
+                    let (session, pass) = auth.admit_member(headers, (verb, uri), binding).await?;
+                    return Result::<_>::Ok((session, pass.map(Grant::Pass)));
+                };
+                let session = Box::pin(sessions.admit_device(opening.as_bytes(), binding)).await?;
+                Ok((session, binding.map(|binding| Grant::Session(session.into(), binding))))
+            };
+            let (session, grant) = timeout_at(due, checked).await.map_err(|_| NO_ANSWER)??;
+            if let Some(grant) = grant {
+                request.extensions_mut().insert(grant);
+            }
             request.extensions_mut().insert(session);
         }
         request.extensions_mut().insert(deadline);

@@ -18,6 +18,7 @@ use types::Commit;
 
 use super::deadline::Deadline;
 use super::forward::{CREATE, HEAL, LINKS, OPEN, OPEN_SESSION, PULL, PUSH, WATCH};
+use super::grant::Grant;
 use super::stream::{self, Ended, Frames, Sender};
 use super::{Handlers, Reply, from_gate};
 
@@ -43,6 +44,12 @@ impl Wallets for Handlers {
 
     async fn pull(&self, request: Request<PullRequest>) -> Reply<Self::PullStream> {
         let session: Session = from_gate(&request)?;
+        // Such a pull may read a stale membership, which must not open a session.
+        if request.get_ref().at_least
+            && matches!(request.extensions().get(), Some(Grant::Session(..)))
+        {
+            Box::pin(self.sessions.confirm(&session)).await?;
+        }
         match self.cx.route(self.cx.group_of(&session.wallet)?).await? {
             Some(to) => self.relay(to, PULL, &request, name_leader).await,
             None => self.pull_here(session, request.get_ref(), from_gate(&request)?).await,

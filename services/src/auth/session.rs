@@ -3,21 +3,30 @@
 //! `authorization: DPoP <token>` names the session. The proof in `dpop` (RFC 9449) shows that the client holds the
 //! session's key; it is valid for one request, once, and for a short time. The check verifies a MAC and an ES256
 //! signature and reads no group state. `wallets` checks whether the member may still read.
+//!
+//! A proof whose nonce is the channel binding of its connection earns a pass: a MAC of that binding and the token. The
+//! pass replaces the proof on that connection, and is useless on any other. The node stores nothing for it.
 
 use crypto::dpop::{self, Request};
 use crypto::{Session, SessionRefused};
 use http::HeaderMap;
 use http::header::AUTHORIZATION;
+use net::listener::ChannelBinding;
+use subtle::ConstantTimeEq;
+use types::hash::tagged_16;
 
 use super::Authenticator;
 use crate::error::{Result, ServiceError};
 
+/// Header of a pass, in responses and requests.
+pub const PASS_HEADER: &str = "holdfast-pass";
 const DPOP: &str = "dpop";
 /// Authorization scheme of the token, in any case (RFC 9110, section 11.1).
 const SCHEME: &str = "DPoP";
 
 impl Authenticator {
     /// Authenticates a client by the headers of its request, whose proof must name this HTTP method and URI.
+    /// Also returns the pass that the proof has earned.
     ///
     /// Fails with [`ServiceError::Session`] without a valid token, and with [`ServiceError::Proof`] without a valid proof
     /// for this request.
@@ -25,10 +34,19 @@ impl Authenticator {
         &self,
         headers: &HeaderMap,
         (method, uri): (&str, &str),
-    ) -> Result<Session> {
+        binding: Option<ChannelBinding>,
+    ) -> Result<(Session, Option<String>)> {
         let token = token_of(headers)
             .ok_or(ServiceError::Session("there is no token: send `authorization: DPoP TOKEN`"))?;
         let session = self.check_token(token).await?;
+        if let Some(pass) = single(headers, PASS_HEADER) {
+            let expected = binding.map(|binding| self.pass(&binding, token));
+            if !expected.is_some_and(|expected| expected.as_bytes().ct_eq(pass.as_bytes()).into()) {
+                let problem = "the pass is for another connection or token: send a proof";
+                return Err(ServiceError::Proof(problem.to_owned()));
+            }
+            return Ok((session, None));
+        }
         let now_s = self.cx.clock.now_s();
         let proof = proof_of(headers).ok_or_else(|| {
             ServiceError::Proof("there is no proof: send one in `dpop`".to_owned())
@@ -40,7 +58,17 @@ impl Authenticator {
             return Err(ServiceError::Proof(problem));
         }
         self.proofs.add(&proof.thumbprint, &proof.jti, now_s)?;
-        Ok(session)
+        let binding = binding
+            .filter(|binding| proof.nonce.is_some_and(|nonce| nonce == hex::encode(binding.value)));
+        Ok((session, binding.map(|binding| self.pass(&binding, token))))
+    }
+
+    /// The pass for a client that has proved on this connection that the session is its own.
+    pub fn pass(&self, binding: &ChannelBinding, token: &str) -> String {
+        hex::encode(tagged_16(
+            "holdfast/1 pass",
+            &[&self.pass_key, &binding.value, token.as_bytes()],
+        ))
     }
 
     /// The session that a token stands for. Does not show that the caller holds the session's key.

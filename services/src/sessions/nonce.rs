@@ -22,7 +22,7 @@ use types::hash::tagged_16;
 use crate::error::{RETRY_AFTER_FULL_MS, Result, ServiceError};
 
 /// How long a challenge is valid, in seconds.
-const CHALLENGE_S: u64 = 60;
+pub(super) const CHALLENGE_S: u64 = 60;
 
 /// A nonce, and the expiry that its challenge must carry.
 #[derive(Clone, Copy)]
