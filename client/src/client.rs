@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -24,6 +24,7 @@ use crate::settings::Settings;
 use crate::transport::{Channel, Transport};
 
 mod challenge;
+pub(crate) mod route;
 
 /// Timeouts of a client. Every call ends within `overall`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -77,6 +78,10 @@ struct State {
     leaders: Leaders,
     /// Whether any node has answered. If so, the settings are valid, and setup errors of other nodes are retried.
     answered: AtomicBool,
+    /// Whether a wallet has offered its stored route.
+    has_route: AtomicBool,
+    /// Until this Unix time, sessions open by challenge only.
+    challenges_until_s: AtomicU64,
     /// Clock offset of each node that rejected the date of a proof, relative to this device.
     clock_offsets_s: Mutex<BTreeMap<NodeIndex, i64>>,
 }
@@ -94,6 +99,8 @@ impl Client {
             transport,
             leaders: Leaders::new(endpoints),
             answered: AtomicBool::new(false),
+            has_route: AtomicBool::new(false),
+            challenges_until_s: AtomicU64::new(0),
             clock_offsets_s: Mutex::default(),
         };
         Self { methods, deadlines, retries: Retries::UntilDeadline, state: Arc::new(state) }
@@ -123,6 +130,10 @@ impl Client {
     /// Clock offset of a node relative to this device, if the node has rejected the date of a proof.
     pub(crate) fn clock_offset_s(&self, node: NodeIndex) -> Option<i64> {
         self.state.clock_offsets_s.lock().get(&node).copied()
+    }
+
+    pub(crate) fn leaders(&self) -> &Leaders {
+        &self.state.leaders
     }
 
     /// Returns the node to ask first about a wallet.

@@ -5,17 +5,19 @@ use std::time::Duration;
 use futures::StreamExt;
 use proto::v1;
 use tonic::Status;
-use types::{HeadHash, SignedLink};
+use types::{HeadHash, SignedLink, WalletId};
 
 use crate::client::{Client, Deadlines, Reply};
+use crate::endpoint::NodeIndex;
 use crate::error::Result;
 use crate::local::Known;
-use crate::methods::{Frames, LINKS, Read};
+use crate::methods::{Frames, LINKS, Read, grpc};
 use crate::runtime::timeout;
 use crate::session::Session;
 use sync::verify::Received;
 
 mod assembler;
+pub(crate) mod first;
 
 use assembler::{Assembler, LINKS_MAX, limit};
 
@@ -37,8 +39,12 @@ impl Held {
     }
 
     pub(crate) fn request(self, session: &Session) -> v1::PullRequest {
+        self.request_of(session.wallet)
+    }
+
+    pub(crate) fn request_of(self, wallet: WalletId) -> v1::PullRequest {
         v1::PullRequest {
-            wallet: session.wallet.as_bytes().to_vec().into(),
+            wallet: wallet.as_bytes().to_vec().into(),
             seq: self.head.map_or(0, |(seq, _)| seq),
             head: self.head.map_or_else(Vec::new, |(_, hash)| hash.as_bytes().to_vec()).into(),
             links: self.links,
@@ -62,15 +68,33 @@ pub(crate) async fn pull(
     // Each frame has its own deadline, so a large wallet can take as long as the call.
     let deadlines = Deadlines { attempt: overall, ..client.deadlines };
     let pull = client.call(deadlines, Some(&session.wallet), |node| {
-        let offset_s = client.clock_offset_s(node);
-        let request = session.authorize(Read::Pull.path(), request.clone(), offset_s);
-        let frames = request.map(|request| client.methods.read(node, Read::Pull, request));
+        let frames = begin_pull(client.clone(), node, session.clone(), request.clone());
         Box::pin(async move {
-            let mut frames = within(attempt, frames?).await??;
+            let mut frames = within(attempt, frames).await??;
             receive(&mut frames, attempt).await
         })
     });
     pull.await?
+}
+
+async fn begin_pull(
+    client: Client,
+    node: NodeIndex,
+    session: Session,
+    request: v1::PullRequest,
+) -> Result<Frames, Status> {
+    let (path, offset_s) = (Read::Pull.path(), client.clock_offset_s(node));
+    let bound = client.methods.channel(node).and_then(|it| Some((it.binding(Duration::MAX)?, it)));
+    let Some((binding, channel)) = bound else {
+        let request = session.authorize(path, request, offset_s)?;
+        return client.methods.read(node, Read::Pull, request).await;
+    };
+    let binding = binding.await?;
+    let request = session.authorize_on(Some(binding), path, request, offset_s)?;
+    let reply =
+        grpc::stream(channel, path, request).await.inspect_err(|_| session.forget_pass())?;
+    session.keep_pass(binding, reply.metadata());
+    Ok(reply.into_inner())
 }
 
 /// Fetches the links from number `from` on, unverified. After a restore they may reach beyond the head.

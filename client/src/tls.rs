@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hyper_util::client::proxy::matcher::Matcher;
-use rustls::ClientConfig;
+use rustls::{ClientConfig, client::Resumption};
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject};
 use tls::ConfigError;
 use tonic::transport::{Channel, Endpoint as TonicEndpoint, Uri};
@@ -15,11 +15,15 @@ use tonic::transport::{Channel, Endpoint as TonicEndpoint, Uri};
 use crate::endpoint::Endpoint;
 use crate::error::Usage;
 
+mod connection;
 pub(crate) mod proxy;
+
+pub use connection::Connection;
 
 /// Interval of HTTP/2 keep-alive pings on idle connections.
 const KEEP_ALIVE: Duration = Duration::from_secs(10);
 const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(5);
+const TICKETS_MAX: usize = 16;
 
 /// TLS settings: the trusted CA and the optional client certificate.
 #[derive(Clone)]
@@ -75,6 +79,11 @@ impl Trust {
     /// `HTTPS_PROXY` named when this `Trust` was created, except for hosts in `NO_PROXY` and loopback addresses.
     /// Fails with [`Usage::Endpoint`] if the endpoint is not valid in a URI.
     pub fn channel(&self, endpoint: &Endpoint, timeout: Duration) -> Result<Channel, Usage> {
+        Ok(self.connection(endpoint, timeout)?.channel())
+    }
+
+    /// Like [`Trust::channel`], for a [`Transport`](crate::Transport) that tells its channel binding.
+    pub fn connection(&self, endpoint: &Endpoint, timeout: Duration) -> Result<Connection, Usage> {
         let refuse = |problem| Usage::Endpoint { url: endpoint.to_string(), problem };
         let origin: Uri = endpoint.to_string().parse().map_err(|_| refuse("it is no URI"))?;
         // With an `https` URI, tonic would insist on its own TLS, which cannot be configured like this one.
@@ -85,13 +94,11 @@ impl Trust {
             .http2_keep_alive_interval(KEEP_ALIVE)
             .keep_alive_timeout(KEEP_ALIVE_TIMEOUT)
             .keep_alive_while_idle(true);
-        let config = self.config.clone();
+        // rustls keeps tickets by host, but a node accepts only its own, and nodes may share a host.
+        let mut config = ClientConfig::clone(&self.config);
+        config.resumption = Resumption::in_memory_sessions(TICKETS_MAX);
         let route = proxy::Route::to(endpoint, origin, &self.proxies);
-        Ok(channel.connect_with_connector_lazy(tower::service_fn(move |_: Uri| {
-            let connecting = route.clone().connect(config.clone());
-            // Time out here, to tell a connect timeout from the timeout of a request that was already sent.
-            async move { tokio::time::timeout(timeout, connecting).await? }
-        })))
+        Ok(Connection::new(channel, route, config.into(), timeout))
     }
 }
 

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use futures::future::BoxFuture;
 use http::{Request, Response};
@@ -27,6 +28,20 @@ pub trait Transport: Send + Sync {
         node: &Endpoint,
         request: Request<Body>,
     ) -> BoxFuture<'static, Result<Response<Body>, Status>>;
+
+    /// The `tls-exporter` value (RFC 9266) of the connection that will carry the next pull to a node. The future first
+    /// connects if there is no connection, or if it is older than `age_max`. The client may drop it without polling.
+    ///
+    /// With this value, a pull opens its session in the same request, and later pulls need no signature. A transport
+    /// returns `None` for all nodes or for none.
+    fn binding(
+        &self,
+        node: &Endpoint,
+        age_max: Duration,
+    ) -> Option<BoxFuture<'static, Result<[u8; 32], Status>>> {
+        let _ = (node, age_max);
+        None
+    }
 }
 
 impl fmt::Debug for dyn Transport {
@@ -40,6 +55,15 @@ impl fmt::Debug for dyn Transport {
 pub(crate) struct Channel {
     pub(crate) transport: Arc<dyn Transport>,
     pub(crate) node: Arc<Endpoint>,
+}
+
+impl Channel {
+    pub(crate) fn binding(
+        &self,
+        age_max: Duration,
+    ) -> Option<BoxFuture<'static, Result<[u8; 32], Status>>> {
+        self.transport.binding(&self.node, age_max)
+    }
 }
 
 impl tower::Service<Request<Body>> for Channel {

@@ -37,21 +37,6 @@ impl Grpc {
         let span = traced(path, &mut request);
         unary(self.channels[node].clone(), path, request, self.attempt).instrument(span).boxed()
     }
-
-    fn stream<R: Message + Default + 'static>(
-        &self,
-        node: NodeIndex,
-        path: &'static str,
-        mut request: Request<impl Message + 'static>,
-    ) -> Attempt<BoxStream<'static, Result<R, Status>>> {
-        let (mut grpc, span) = (grpc(self.channels[node].clone()), traced(path, &mut request));
-        let frames = async move {
-            let path = PathAndQuery::from_static(path);
-            let frames = grpc.server_streaming(request, path, ProstCodec::default()).await?;
-            Ok(frames.into_inner().boxed())
-        };
-        frames.instrument(span).boxed()
-    }
 }
 
 impl Methods for Grpc {
@@ -108,11 +93,13 @@ impl Methods for Grpc {
         method: Read,
         request: Request<v1::PullRequest>,
     ) -> Attempt<Frames> {
-        self.stream(node, method.path(), request)
+        stream(self.channels[node].clone(), method.path(), request)
+            .map_ok(Response::into_inner)
+            .boxed()
     }
 
     fn links(&self, node: NodeIndex, request: Request<v1::LinksRequest>) -> Attempt<Links> {
-        self.stream(node, LINKS, request)
+        stream(self.channels[node].clone(), LINKS, request).map_ok(Response::into_inner).boxed()
     }
 }
 
@@ -125,6 +112,21 @@ pub(crate) async fn unary<R: Message + Default + 'static>(
 ) -> Result<Response<R>, Status> {
     request.set_timeout(timeout);
     grpc(channel).unary(request, PathAndQuery::from_static(path), ProstCodec::default()).await
+}
+
+/// One attempt at a method that answers with a stream.
+pub(crate) fn stream<R: Message + Default + 'static>(
+    channel: Channel,
+    path: &'static str,
+    mut request: Request<impl Message + 'static>,
+) -> Attempt<Response<BoxStream<'static, Result<R, Status>>>> {
+    let (mut grpc, span) = (grpc(channel), traced(path, &mut request));
+    let frames = async move {
+        let path = PathAndQuery::from_static(path);
+        let frames = grpc.server_streaming(request, path, ProstCodec::default()).await?;
+        Ok(frames.map(StreamExt::boxed))
+    };
+    frames.instrument(span).boxed()
 }
 
 fn grpc(channel: Channel) -> tonic::client::Grpc<Channel> {

@@ -10,16 +10,17 @@ use futures::future::BoxFuture;
 use http::{Request, Response};
 use http_body_util::BodyExt;
 use parking_lot::Mutex;
-use tonic::{Status, body::Body, transport::Channel};
+use tonic::{Status, body::Body};
 use tower::{Service, ServiceExt};
 
 use super::{Transport, WATCH};
 use crate::endpoint::Endpoint;
-use crate::tls::Trust;
+use crate::tls::{self, Trust};
 
 /// Leaves room for watches whose end the node has not seen yet.
 const WATCHES_PER_CONNECTION: usize = 120;
 
+#[derive(Clone)]
 pub(crate) struct Connections {
     trust: Trust,
     connect: Duration,
@@ -30,7 +31,7 @@ pub(crate) struct Connections {
 struct Connection {
     node: Endpoint,
     is_for_watches: bool,
-    channel: Channel,
+    tls: tls::Connection,
 }
 
 impl Connections {
@@ -47,10 +48,9 @@ impl Connections {
         let chosen = match open.iter().find(fits) {
             Some(found) => found.clone(),
             None => {
-                let channel = self.trust.channel(node, self.connect);
-                let channel =
-                    channel.map_err(|error| Status::invalid_argument(error.to_string()))?;
-                let new = Arc::new(Connection { node: node.clone(), is_for_watches, channel });
+                let tls = self.trust.connection(node, self.connect);
+                let tls = tls.map_err(|error| Status::invalid_argument(error.to_string()))?;
+                let new = Arc::new(Connection { node: node.clone(), is_for_watches, tls });
                 open.push(new.clone());
                 new
             }
@@ -61,6 +61,15 @@ impl Connections {
 }
 
 impl Transport for Connections {
+    fn binding(
+        &self,
+        node: &Endpoint,
+        age_max: Duration,
+    ) -> Option<BoxFuture<'static, Result<[u8; 32], Status>>> {
+        let (this, node) = (self.clone(), node.clone());
+        Some(Box::pin(async move { this.choose(&node, false)?.tls.binding(age_max).await }))
+    }
+
     fn send(
         &self,
         node: &Endpoint,
@@ -70,7 +79,7 @@ impl Transport for Connections {
             (self.choose(node, request.uri().path() == WATCH), self.open.clone());
         Box::pin(async move {
             let connection = connection?;
-            let mut channel = connection.channel.clone();
+            let mut channel = connection.tls.channel();
             if let Err(error) = channel.ready().await {
                 // The runtime of this connection has ended. The next attempt opens another.
                 open.lock().retain(|kept| !Arc::ptr_eq(kept, &connection));

@@ -2,17 +2,21 @@
 
 use crypto::{MemberKeys, Secret32, es256::SoftwareKey};
 use futures::future::BoxFuture;
-use sync::random::rng;
+use proto::v1;
+use sync::{random::rng, verify::Received};
 
 use super::Wallet;
-use crate::client::Deadlines;
+use crate::client::{Deadlines, route::Route};
 use crate::error::{ClientError, Refusal, Result};
+use crate::fetch::first::open_and_pull;
 use crate::keys::Signer;
 use crate::session::{Session, export::ExportedSession};
 use crate::settings::Settings;
 
 /// Note that the cluster has called the wallet erased.
 pub(super) const ERASED_NOTE: &str = "erased";
+/// Note with the [`Route`].
+const ROUTE_NOTE: &str = "route";
 
 impl Wallet {
     /// Replaces the endpoints and the CA, and stores them in the profile. Fails with [`crate::Usage`] if the settings
@@ -91,15 +95,60 @@ impl Wallet {
     }
 
     async fn open_session(&mut self, key: SoftwareKey) -> Result<Session> {
+        self.load_route();
         let wallet = self.local.wallet();
         let opened = self.client.open_session(self.reader(), wallet, key).await;
         let session = opened.map_err(|error| self.explain_refusal(error))?;
+        self.note_session(&session)?;
+        Ok(session)
+    }
+
+    /// Opens a session with this pull, if one is needed. Returns `None` if the caller still has to pull.
+    pub(super) async fn open_in_pull(
+        &mut self,
+        request: &v1::PullRequest,
+    ) -> Result<Option<Received>> {
+        self.load_route();
+        let has_session = self.session.as_ref().is_some_and(Session::is_fresh);
+        let is_code = self.reader().member().locator().is_some();
+        if has_session || is_code || !self.client.opens_in_pull() {
+            return Ok(None);
+        }
+        let opened =
+            Box::pin(open_and_pull(&self.client, self.reader(), self.id(), request.clone())).await;
+        let (session, received) = opened.map_err(|error| self.explain_refusal(error))?;
+        self.note_session(&session)?;
+        self.session = Some(session);
+        Ok(received)
+    }
+
+    pub(super) fn load_route(&self) {
+        self.client.start_on(|| self.stored_route().unwrap_or_default());
+    }
+
+    /// Writes only if the route has changed. A route is a hint, so a failed write is no error.
+    pub(super) fn store_route(&self) {
+        let route = self.client.route(&self.id());
+        if self.stored_route().is_some_and(|stored| stored != route) {
+            let _ = self.local.set_note(ROUTE_NOTE, &route);
+        }
+    }
+
+    /// `None` if the local copy cannot be read now.
+    fn stored_route(&self) -> Option<Route> {
+        if self.place.is_released() {
+            return None;
+        }
+        self.local.note(ROUTE_NOTE).ok().map(Option::unwrap_or_default)
+    }
+
+    fn note_session(&self, session: &Session) -> Result<()> {
         // A watch that shares the wallet stores this when it takes the wallet back.
         if !self.place.is_released() {
             self.local.set_refused(false)?;
             self.note_data_centres(&session.data_centres)?;
         }
-        Ok(session)
+        Ok(())
     }
 
     /// Replaces the cluster's deliberately vague refusal with its cause, which a member of this wallet knows. If this

@@ -100,8 +100,11 @@ impl Wallet {
         commit: &v1::Commit,
         registration_token: Option<&str>,
     ) -> Result<()> {
+        self.load_route();
         let Some(receipts) = self.receipts.as_mut().filter(|_| registration_token.is_none()) else {
-            return client.push(&self.local.wallet(), commit, registration_token).await;
+            client.push(&self.local.wallet(), commit, registration_token).await?;
+            self.store_route();
+            return Ok(());
         };
         let request = v1::PushRequest { commit: Some(commit.clone()), receipt: true };
         let reply: v1::PushReply = client.ask("/holdfast.v1.Wallets/Push", request, None).await?;

@@ -89,11 +89,18 @@ impl Wallet {
     }
 
     pub(super) async fn fetch_since(&mut self, held: Held, at_least: bool) -> Result<Received> {
-        let received = self.read_in_session(move |client, session| {
-            let request = v1::PullRequest { at_least, ..held.request(session) };
-            Box::pin(async move { fetch::pull(client, session, &request).await })
-        });
-        let received = received.await?;
+        let request = v1::PullRequest { at_least, ..held.request_of(self.id()) };
+        let received = match self.open_in_pull(&request).await? {
+            Some(received) => received,
+            None => {
+                let received = self.read_in_session(move |client, session| {
+                    let request = request.clone();
+                    Box::pin(async move { fetch::pull(client, session, &request).await })
+                });
+                received.await?
+            }
+        };
+        self.store_route();
         self.prepare_keys(&received.links).await?;
         Ok(received)
     }

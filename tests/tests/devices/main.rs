@@ -2,12 +2,14 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
 
+mod connections;
 mod healing;
 mod issuers;
 mod links;
 mod pairing;
 mod passphrase;
 mod restored;
+mod resumption;
 
 use client::{Endpoint, Wallet, tls::Trust};
 use jepsen::inject::clock::Clock;
