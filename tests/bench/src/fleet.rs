@@ -118,8 +118,14 @@ impl Fleet {
                 let mut readers = VecDeque::new();
                 for _ in 0..per_client {
                     let device = devices.next(1).await;
-                    let (session, since) = (device.session().await?, device.first_head.clone());
-                    readers.push_back(Reader { session, since, node: own.last_used() });
+                    // Nothing has changed, so this pull opens the session and reads no record.
+                    device.pull().await?;
+                    let (node, credentials) = own.take_pass().context("a pull earned no pass")?;
+                    readers.push_back(Reader {
+                        credentials,
+                        since: device.first_head.clone(),
+                        node,
+                    });
                 }
                 Ok(readers)
             })

@@ -4,11 +4,14 @@
 //! share one `Client` with its leader cache, and each task brings its own connections.
 
 use crate::system::ANSWER_WITHIN;
-use client::{Endpoint, Settings, Transport, tls::Trust};
+use client::{
+    Endpoint, Settings, Transport,
+    tls::{Connection, Trust},
+};
 use futures::future::{BoxFuture, poll_fn};
-use std::sync::{
-    Arc,
-    atomic::{AtomicUsize, Ordering},
+use std::{
+    sync::{Arc, Mutex},
+    time::Duration,
 };
 use tonic::{
     Status,
@@ -16,8 +19,9 @@ use tonic::{
     client::Grpc,
     codegen::{
         Service,
-        http::{Request, Response},
+        http::{HeaderMap, HeaderValue, Request, Response},
     },
+    metadata::MetadataMap,
     transport::Channel,
 };
 use tonic_prost::ProstCodec;
@@ -26,8 +30,8 @@ tokio::task_local!(static CURRENT: Arc<Connections>);
 
 /// One connection to each node.
 pub(super) struct Connections {
-    nodes: Vec<(Endpoint, Channel)>,
-    last_used: AtomicUsize,
+    nodes: Vec<(Endpoint, Connection)>,
+    last_pass: Mutex<Option<(Channel, MetadataMap)>>,
 }
 
 impl Connections {
@@ -35,15 +39,15 @@ impl Connections {
         let (trust, mut nodes) = (Trust::from_pem(settings.ca_pem.as_bytes())?, Vec::new());
         for url in &settings.endpoints {
             let endpoint = Endpoint::parse(url)?;
-            let channel = trust.channel(&endpoint, ANSWER_WITHIN)?;
+            let connection = trust.connection(&endpoint, ANSWER_WITHIN)?;
             // A channel connects on first use.
             let (mut grpc, path) =
-                (Grpc::new(channel.clone()), "/grpc.health.v1.Health/Check".parse()?);
+                (Grpc::new(connection.channel()), "/grpc.health.v1.Health/Check".parse()?);
             grpc.ready().await?;
             grpc.unary(tonic::Request::new(()), path, ProstCodec::<(), ()>::default()).await?;
-            nodes.push((endpoint, channel));
+            nodes.push((endpoint, connection));
         }
-        Ok(Arc::new(Self { nodes, last_used: 0.into() }))
+        Ok(Arc::new(Self { nodes, last_pass: Mutex::default() }))
     }
 
     /// Sends the calls of `work` through these connections.
@@ -51,15 +55,34 @@ impl Connections {
         CURRENT.scope(self, work).await
     }
 
-    /// The connection to the node that the SDK chose last.
-    pub(super) fn last_used(&self) -> Channel {
-        self.nodes[self.last_used.load(Ordering::Relaxed)].1.clone()
+    /// The connection on which the SDK last got a pass, and the headers of its next pull there.
+    pub(super) fn take_pass(&self) -> Option<(Channel, MetadataMap)> {
+        self.last_pass.lock().ok()?.take()
     }
 
-    fn choose(&self, node: &Endpoint) -> Option<Channel> {
-        let at = self.nodes.iter().position(|(endpoint, _)| endpoint == node)?;
-        self.last_used.store(at, Ordering::Relaxed);
-        Some(self.nodes[at].1.clone())
+    fn keep_pass(
+        &self,
+        channel: Channel,
+        sent: Option<HeaderValue>,
+        reply: &HeaderMap,
+    ) -> Option<()> {
+        let pass = reply.get("holdfast-pass")?.clone();
+        let token = match reply.get("holdfast-session") {
+            Some(token) => format!("DPoP {}", token.to_str().ok()?).parse().ok()?,
+            None => sent?,
+        };
+        let mut headers = HeaderMap::new();
+        for (name, mut value) in [("authorization", token), ("holdfast-pass", pass)] {
+            value.set_sensitive(true);
+            headers.insert(name, value);
+        }
+        *self.last_pass.lock().ok()? = Some((channel, MetadataMap::from_headers(headers)));
+        Some(())
+    }
+
+    fn choose(&self, node: &Endpoint) -> Result<&Connection, Status> {
+        let found = self.nodes.iter().find(|(endpoint, _)| endpoint == node);
+        Ok(&found.ok_or_else(|| Status::invalid_argument("unknown node"))?.1)
     }
 }
 
@@ -67,17 +90,30 @@ impl Connections {
 pub(super) struct ScopedTransport;
 
 impl Transport for ScopedTransport {
+    fn binding(
+        &self,
+        node: &Endpoint,
+        age_max: Duration,
+    ) -> Option<BoxFuture<'static, Result<[u8; 32], Status>>> {
+        let (own, node) = (CURRENT.get(), node.clone());
+        Some(Box::pin(async move { own.choose(&node)?.binding(age_max).await }))
+    }
+
     fn send(
         &self,
         node: &Endpoint,
         request: Request<Body>,
     ) -> BoxFuture<'static, Result<Response<Body>, Status>> {
-        let channel = CURRENT.with(|connections| connections.choose(node));
+        let own = CURRENT.get();
+        let channel = own.choose(node).map(Connection::channel);
         Box::pin(async move {
-            let mut channel = channel.ok_or_else(|| Status::invalid_argument("unknown node"))?;
+            let mut channel = channel?;
             let failed = |error: tonic::transport::Error| Status::from_error(error.into());
             poll_fn(|cx| channel.poll_ready(cx)).await.map_err(failed)?;
-            channel.call(request).await.map_err(failed)
+            let sent = request.headers().get("authorization").cloned();
+            let reply = channel.call(request).await.map_err(failed)?;
+            own.keep_pass(channel, sent, reply.headers());
+            Ok(reply)
         })
     }
 }

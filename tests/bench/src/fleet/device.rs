@@ -3,8 +3,7 @@
 use crate::workload::random_bytes;
 use anyhow::{Context, ensure};
 use client::{
-    Client, CreateOptions, ExportedSession, Protection, Record, Settings, SharedWallet, Storage,
-    Summary,
+    Client, CreateOptions, Protection, Record, Settings, SharedWallet, Storage, Summary,
     store::{MemoryStore, RowChange, Store},
 };
 use std::sync::Arc;
@@ -47,8 +46,8 @@ impl Device {
         push(self.wallet()?, records, self.size).await
     }
 
-    pub(super) async fn session(&self) -> anyhow::Result<ExportedSession> {
-        Ok(self.wallet()?.online(async |wallet| wallet.session().await).await?)
+    pub(super) async fn pull(&self) -> anyhow::Result<()> {
+        Ok(self.wallet()?.pull().await.map(drop)?)
     }
 
     /// Pushes as an app that has just started: with a new `Client`, which knows only the settings and the local copy.
@@ -57,7 +56,8 @@ impl Device {
         push(&open(&Client::from_settings(settings)?, &self.store).await?, 1, self.size).await
     }
 
-    /// Pulls, verifies and decrypts a record as an app that has just started.
+    /// Pulls, verifies and decrypts a record as an app that has just started. It has no TLS ticket, so it makes a full
+    /// handshake, like the clients of the peers.
     pub(super) async fn connect_and_pull(&self, settings: &Settings) -> anyhow::Result<()> {
         let store = MemoryStore::default();
         store.write(self.first_copy.clone(), false).map_err(anyhow::Error::from_boxed)?;

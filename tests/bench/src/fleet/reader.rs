@@ -1,11 +1,11 @@
-//! Linearizable pulls with an exported session, as in `holdfast bench changes`. The record is not decrypted.
+//! Linearizable pulls of a connected device, with the token and the pass that the SDK got. The record is not decrypted.
 //!
 //! Messages have only the fields that the benchmark needs.
 
 use anyhow::ensure;
-use client::{ExportedSession, Summary};
+use client::Summary;
 use prost::{Message, bytes::Bytes};
-use tonic::{Request, client::Grpc, transport::Channel};
+use tonic::{Request, client::Grpc, metadata::MetadataMap, transport::Channel};
 use tonic_prost::ProstCodec;
 
 const PULL: &str = "/holdfast.v1.Wallets/Pull";
@@ -31,7 +31,7 @@ struct PullReply {
 }
 
 pub(super) struct Reader {
-    pub(super) session: ExportedSession,
+    pub(super) credentials: MetadataMap,
     /// The head after which one record has changed.
     pub(super) since: Summary,
     pub(super) node: Channel,
@@ -45,9 +45,7 @@ impl Reader {
             head: self.since.head.as_bytes().to_vec(),
             links: LINKS,
         });
-        let headers = request.metadata_mut();
-        headers.insert("authorization", format!("DPoP {}", self.session.token).parse()?);
-        headers.insert("dpop", self.session.proof("POST", PULL)?.parse()?);
+        *request.metadata_mut() = self.credentials.clone();
         let (mut grpc, mut records) = (Grpc::new(self.node.clone()), 0);
         grpc.ready().await?;
         let codec = ProstCodec::<PullRequest, PullReply>::default();
