@@ -271,7 +271,7 @@ settings! {
         group_mib: u64 = 16_384, 0..=TIB;
     }
     memory: MemorySettings {
-        block_cache_mib: u64 = 64, 4..=TIB;
+        block_cache_mib: u64 = 48, 4..=TIB;
         write_buffer_mib: u64 = 16, 4..=TIB;
     }
     disk: Disk {

@@ -17,7 +17,7 @@ use store::rows::WalletRow;
 use types::{Entries, Entry, HeadHash, Membership, WalletId};
 
 /// Size above which the cache is emptied, in bytes.
-const BYTES_MAX: usize = 16 << 20;
+const BYTES_MAX: usize = 8 << 20;
 /// Memory for a wallet beside its members and entries, in bytes.
 const WALLET_BYTES: usize = 1024;
 /// Memory for a bucket of entries beside the entries, in bytes.
@@ -124,6 +124,6 @@ mod tests {
             assert!(wallets.bytes <= BYTES_MAX);
             largest = largest.max(wallets.covered.len());
         }
-        assert!((10..50).contains(&largest), "{largest} wallets at most");
+        assert!((10..25).contains(&largest), "{largest} wallets at most");
     }
 }

@@ -79,7 +79,7 @@ impl EngineView for RocksEngine {
         direction: Direction,
         visit: &mut Visit<'_>,
     ) -> Result<(), Fault> {
-        let Some(options) = options::read_range(from, to) else { return Ok(()) };
+        let Some(options) = options::read_range(from, to, direction) else { return Ok(()) };
         let pairs = self.db.raw_iterator_cf_opt(handle(&self.db, column)?, options);
         walk(pairs, direction, visit).map_err(|cause| disk_fault("scan", column, cause))
     }
@@ -180,7 +180,7 @@ impl EngineView for Pinned {
         direction: Direction,
         visit: &mut Visit<'_>,
     ) -> Result<(), Fault> {
-        let Some(options) = options::read_range(from, to) else { return Ok(()) };
+        let Some(options) = options::read_range(from, to, direction) else { return Ok(()) };
         self.with_dependent(|db, snapshot| {
             let pairs = snapshot.raw_iterator_cf_opt(handle(db, column)?, options);
             walk(pairs, direction, visit).map_err(|cause| disk_fault("scan", column, cause))

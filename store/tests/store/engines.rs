@@ -45,6 +45,11 @@ fn key() -> impl Strategy<Value = Vec<u8>> {
     vec(0..4_u8, 0..4)
 }
 
+/// A key that ends just before or after the prefix by which RocksDB filters the files of the state.
+fn long_key() -> impl Strategy<Value = Vec<u8>> {
+    vec(0..3_u8, 0..3).prop_map(|end| [vec![0; 46], end].concat())
+}
+
 fn step() -> impl Strategy<Value = Step> {
     let op = prop_oneof![
         4 => (key(), vec(any::<u8>(), 0..20)).prop_map(|(key, value)| Op::Put(key, value)),
@@ -236,6 +241,36 @@ proptest! {
             engine.scan(Column::Log, &from, &to, Direction::Forward, visit).unwrap();
             assert_eq!(seen, within);
         });
+    }
+
+    #[test]
+    fn filters_hide_no_key_from_a_scan(
+        files in vec(vec((long_key(), prop::bool::weighted(0.8)), 1..4), 1..4),
+        ranges in vec((long_key(), long_key()), 20),
+    ) {
+        let engines = Engines::new();
+        for file in files {
+            let op = |(key, is_put)| if is_put { Op::Put(key, Vec::new()) } else { Op::Delete(key) };
+            let ops: Vec<_> = file.into_iter().map(op).collect();
+            engines.both(|engine| {
+                engine.flush(Column::State).unwrap();
+                engine.write(batch(&ops, &[Column::State]), Durability::Unlogged).unwrap();
+            });
+        }
+        for (from, to) in ranges {
+            for direction in [Direction::Forward, Direction::Reverse] {
+                let [expected, found] = [engines.memory.snapshot(), engines.rocks.snapshot()].map(|view| {
+                    let mut seen = Vec::new();
+                    let visit = &mut |key: &[u8], _: &[u8]| {
+                        seen.push(key.to_vec());
+                        ControlFlow::Continue(())
+                    };
+                    view.scan(Column::State, &from, &to, direction, visit).unwrap();
+                    seen
+                });
+                prop_assert_eq!(found, expected);
+            }
+        }
     }
 }
 

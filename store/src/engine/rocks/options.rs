@@ -4,37 +4,40 @@ use std::path::Path;
 
 use rocksdb::{
     BlockBasedOptions, Cache, ColumnFamilyDescriptor, DBCompressionType, DBRecoveryMode, Options,
-    ReadOptions,
+    ReadOptions, SliceTransform,
 };
 
-use crate::engine::Column;
+use crate::engine::{Column, Direction};
 
 /// Memory limits of the database, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Memory {
     /// Block cache for reads, shared by all columns.
     pub block_cache: usize,
-    /// Size at which a column's write buffer is written to a file. Up to three of them per column wait when
-    /// the disk is slow.
+    /// Size at which the state's write buffer is written to a file; the log's has half of it. Up to three of
+    /// them per column wait when the disk is slow.
     pub write_buffer: usize,
 }
 
 impl Default for Memory {
-    /// 64 MiB of block cache and 16 MiB per write buffer: for a node of a small cluster.
+    /// 48 MiB of block cache and 16 MiB per write buffer: for a node of a small cluster.
     fn default() -> Self {
-        Memory { block_cache: 64 << 20, write_buffer: 16 << 20 }
+        Memory { block_cache: 48 << 20, write_buffer: 16 << 20 }
     }
 }
 
 /// Maximum size of one file of RocksDB's info log, in bytes.
 const INFO_LOG_BYTES: usize = 8 << 20;
+/// Length of the start that the keys of one wallet in one table share, in bytes: see [`crate::keys`].
+const FILTERED_PREFIX: usize = 47;
 
 /// The options of the database in `directory` and of its columns. Fails if RocksDB does not know one.
 pub(super) fn open(
     directory: &Path,
     memory: Memory,
 ) -> Result<(Options, Vec<ColumnFamilyDescriptor>), rocksdb::Error> {
-    let cache = Cache::new_lru_cache(memory.block_cache);
+    // An LRU cache of this size has shards of at most 1 MiB, in which the filters of files evict each other.
+    let cache = Cache::new_hyper_clock_cache(memory.block_cache, 0);
     let columns = Column::ALL.map(|column| {
         ColumnFamilyDescriptor::new(column.name(), of_column(column, memory, &cache))
     });
@@ -67,10 +70,13 @@ pub(super) fn read() -> ReadOptions {
 }
 
 /// Options to scan `from <= key < to` with checksums verified; `None` if the range is empty.
-pub(super) fn read_range(from: &[u8], to: &[u8]) -> Option<ReadOptions> {
+pub(super) fn read_range(from: &[u8], to: &[u8], direction: Direction) -> Option<ReadOptions> {
     let mut options = read();
     options.set_iterate_lower_bound(from);
     options.set_iterate_upper_bound(to);
+    // The filters are right only for a scan within one prefix.
+    let has_one_prefix = from.get(..FILTERED_PREFIX).is_some_and(|prefix| to.starts_with(prefix));
+    options.set_total_order_seek(!has_one_prefix || direction == Direction::Reverse);
     (from < to).then_some(options)
 }
 
@@ -131,25 +137,26 @@ fn of_column(column: Column, memory: Memory, cache: &Cache) -> Options {
     options.set_level_compaction_dynamic_level_bytes(true);
     // Damaged blocks must be detected during compaction.
     options.set_paranoid_checks(true);
+    // Nearly all bytes are ciphertext or hashes. Compression saves a few percent, and slows each read of a cold wallet.
+    options.set_compression_type(DBCompressionType::None);
     match column {
         Column::State => {
             // The filters answer most lookups of keys that a file or a write buffer does not have.
             table.set_bloom_filter(10.0, false);
             options.set_memtable_whole_key_filtering(true);
             options.set_memtable_prefix_bloom_ratio(0.01);
+            // A scan of a wallet's records then skips the files without them.
+            options.set_prefix_extractor(SliceTransform::create_fixed_prefix(FILTERED_PREFIX));
             // New files have rows of all slots, so merging them rewrites most of the state. Twice as many as by
             // default are merged at once.
             options.set_level_zero_file_num_compaction_trigger(8);
-            // Bodies are ciphertext and do not compress; keys and rows do.
-            options.set_compression_type(DBCompressionType::Lz4);
         }
-        // The log is written once, rarely read and soon purged: compression would cost more than it saves.
-        Column::Log => options.set_compression_type(DBCompressionType::None),
+        // The log is rarely read and its files are rarely merged, so a large buffer saves no work.
+        Column::Log => options.set_write_buffer_size(memory.write_buffer / 2),
         // Few keys. Every reader looks up the incarnation of its group, which most groups do not have.
         Column::Meta => {
             table.set_bloom_filter(10.0, false);
             options.set_write_buffer_size(1 << 20);
-            options.set_compression_type(DBCompressionType::None);
         }
     }
     options.set_block_based_table_factory(&table);
