@@ -19,6 +19,7 @@ use std::sync::Arc;
 use futures::Stream;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use openraft::{EntryPayload, OptionalSend};
+use tokio::sync::watch;
 
 use crate::fatal::FatalSignal;
 use crate::log::open::SharedLog;
@@ -48,11 +49,17 @@ pub(crate) struct GroupLog {
     shared: Arc<SharedLog>,
     queue: LogQueue,
     fatal: FatalSignal,
+    appended: watch::Sender<Option<LogId>>,
 }
 
 impl GroupLog {
     pub(crate) fn new(shared: Arc<SharedLog>, queue: LogQueue, fatal: FatalSignal) -> Self {
-        GroupLog { shared, queue, fatal }
+        GroupLog { shared, queue, fatal, appended: watch::Sender::new(None) }
+    }
+
+    /// Subscribes to the last entry that was appended since the start.
+    pub(crate) fn appended(&self) -> watch::Receiver<Option<LogId>> {
+        self.appended.subscribe()
     }
 }
 
@@ -171,7 +178,9 @@ impl RaftLogStorage<TypeConfig> for GroupLog {
             flushed: callback,
             permit,
             spans,
-        }))
+        }))?;
+        self.appended.send_replace(Some(last));
+        Ok(())
     }
 
     async fn truncate_after(&mut self, after: Option<LogId>) -> Result<(), io::Error> {

@@ -88,13 +88,14 @@ impl Group {
         let settings = timing.openraft(env.tls.cluster()).validate();
         let failed = |reason: String| StartError::Group { group: id, reason };
         let settings = Arc::new(settings.map_err(|error| failed(error.to_string()))?);
+        let log = GroupLog::new(shared.clone(), queue.clone(), env.fatal.clone());
         let network = NetworkFactory {
             peers: peers.clone(),
             group: id,
             from: own.0,
+            appended: log.appended(),
             append_deadline: timing.append_deadline(),
         };
-        let log = GroupLog::new(shared.clone(), queue.clone(), env.fatal.clone());
         let (thread, maintenance) = (env.apply_threads.of(id), &env.config.maintenance);
         let machine = StateMachine::new(state.clone(), thread, maintenance.digest_entries);
         let raft = Raft::new(own.0, settings, network, log, machine).await;
@@ -107,7 +108,7 @@ impl Group {
             own,
             raft: raft.clone(),
             index: index.clone(),
-            applied: state.applied(),
+            state: state.clone(),
             peers: peers.clone(),
             deadline: timing.read_deadline(),
         };

@@ -26,6 +26,7 @@ use crate::node::report::Report;
 use crate::node::single_flight::SingleFlight;
 use crate::raft_types::{LogId, Metrics};
 use crate::state_machine::Raft;
+use crate::state_machine::group_state::GroupState;
 use crate::transport::messages::ControlKind;
 use crate::transport::peers::Peers;
 
@@ -74,7 +75,7 @@ pub(crate) struct Source {
     pub(crate) own: NodeId,
     pub(crate) raft: Raft,
     pub(crate) index: Arc<Index>,
-    pub(crate) applied: watch::Receiver<Option<store::Position>>,
+    pub(crate) state: Arc<GroupState>,
     pub(crate) peers: Arc<Peers>,
     pub(crate) deadline: Duration,
 }
@@ -121,6 +122,7 @@ impl Reads {
 impl Source {
     /// Gets a read index and waits until it is applied. Retries until a leader answers.
     async fn reach(&self) {
+        let _reading = self.state.begin_reading();
         let mut report = Report::of(&self.raft);
         loop {
             let leader = report.seen().current_leader;
@@ -149,7 +151,7 @@ impl Source {
     }
 
     async fn apply_up_to(&self, index: LogId) {
-        let mut applied = self.applied.clone();
+        let mut applied = self.state.applied();
         let reached =
             |position: &Option<store::Position>| position.is_some_and(|at| at.index >= index.index);
         if applied.wait_for(reached).await.is_err() {

@@ -217,6 +217,17 @@ mod tests {
         }
     }
 
+    #[tokio::test(start_paused = true)]
+    async fn a_hold_that_is_dated_in_the_future_ends_unless_it_is_renewed() {
+        let mut hold = Hold::default();
+        assert!(hold.lasts(u64::MAX - 1));
+
+        sleep(Duration::from_millis(MovesRow::HOLD_MS)).await;
+
+        assert!(!hold.lasts(u64::MAX - 1));
+        assert!(hold.lasts(u64::MAX));
+    }
+
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(4))]
 

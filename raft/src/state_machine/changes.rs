@@ -22,6 +22,14 @@ impl Changes {
         senders.entry(wallet).or_default().subscribe()
     }
 
+    pub(super) fn has_subscribers(&self) -> bool {
+        let mut senders = self.0.lock();
+        if senders.values().all(Sender::is_closed) {
+            senders.clear();
+        }
+        !senders.is_empty()
+    }
+
     /// Call this after the entries are applied, and before readers learn of their position.
     pub(super) fn applied(&self, entries: &[Entry]) {
         if self.0.lock().is_empty() {

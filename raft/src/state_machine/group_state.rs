@@ -27,6 +27,8 @@ pub(crate) struct GroupState {
     pub(crate) changes: Changes,
     /// Cloned by every transfer of the state to another replica.
     sending: Arc<()>,
+    /// Cloned by every read that waits for entries.
+    reading: Arc<()>,
     /// Recent state digests, for comparison with other replicas.
     pub(crate) checkpoints: Mutex<Checkpoints>,
     pub(crate) metrics: GroupMetrics,
@@ -50,6 +52,7 @@ impl GroupState {
             machine: Mutex::new(machine),
             changes: Changes::default(),
             sending: Arc::default(),
+            reading: Arc::default(),
             checkpoints: Mutex::default(),
             metrics,
             fatal,
@@ -107,6 +110,16 @@ impl GroupState {
 
     pub(super) fn is_sending(&self) -> bool {
         Arc::strong_count(&self.sending) > 1
+    }
+
+    /// Asks for committed entries to be applied at once, until the returned value is dropped.
+    pub(crate) fn begin_reading(&self) -> Arc<()> {
+        self.reading.clone()
+    }
+
+    /// Whether a read or a watch waits for entries.
+    pub(crate) fn is_awaited(&self) -> bool {
+        Arc::strong_count(&self.reading) > 1 || self.changes.has_subscribers()
     }
 
     /// Ends the node because of a fault in this group.

@@ -21,6 +21,7 @@ use openraft::raft::{
     TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{OptionalSend, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
+use tokio::sync::watch;
 use types::{GroupId, NodeId};
 
 use crate::raft_types::{LeaderId, LogId, Replica, TypeConfig, Vote};
@@ -38,6 +39,8 @@ pub(crate) struct NetworkFactory {
     pub(crate) peers: Arc<Peers>,
     pub(crate) group: GroupId,
     pub(crate) from: u64,
+    /// The last entry that this node has appended to the group's log.
+    pub(crate) appended: watch::Receiver<Option<LogId>>,
     /// Deadline for the answer to an append.
     pub(crate) append_deadline: Duration,
 }
@@ -46,6 +49,7 @@ pub(crate) struct NetworkFactory {
 pub(crate) struct Network {
     peers: Arc<Peers>,
     ends: SessionRoute,
+    appended: watch::Receiver<Option<LogId>>,
     append_deadline: Duration,
     heartbeat: bool,
 }
@@ -55,6 +59,7 @@ impl NetworkFactory {
         Network {
             peers: self.peers.clone(),
             ends: SessionRoute { group: self.group, from: self.from, to: target },
+            appended: self.appended.clone(),
             append_deadline: self.append_deadline,
             heartbeat,
         }
@@ -174,8 +179,8 @@ impl RaftNetworkV2<TypeConfig> for Network {
             let log = peer.log.get(option.soft_ttl()).await;
             let log =
                 log.map_err(|reason| RPCError::Unreachable(Unreachable::from_string(reason)))?;
-            let known = peer.acknowledged.clone();
-            Ok(Session::open(log, known, self.ends, input, self.append_deadline)?.boxed())
+            let (known, appended) = (peer.acknowledged.clone(), self.appended.clone());
+            Ok(Session::open(log, known, self.ends, input, appended, self.append_deadline)?.boxed())
         })
     }
 

@@ -3,7 +3,7 @@
 //! openraft passes a stream of requests and expects the answers in the same order. A session ends with the first
 //! answer that is not a success; openraft then opens another one. Answers about entries that were not sent are refused.
 //!
-//! A message costs far more than an entry. So new entries wait for the answer to a small request, and then travel
+//! A message costs far more than an entry. So new entries wait while two small requests are pending, and then travel
 //! together; on a busy group that adds up to one round trip. Large requests are pipelined, limited in number and bytes.
 //! A request that only announces a commit waits briefly, and the next request replaces it.
 
@@ -22,8 +22,9 @@ use futures::Stream;
 use openraft::errors::{NetworkError, RPCError, Timeout, Unreachable};
 use openraft::raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult};
 use proto::peer::{LogClose, LogFrame, LogRequest, log_frame::Frame};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, Sleep, sleep};
+use tokio_stream::wrappers::WatchStream;
 use tokio_util::sync::PollSender;
 use types::GroupId;
 
@@ -40,6 +41,8 @@ pub(crate) use connection::Log;
 pub(crate) const WINDOW: usize = 16;
 /// Maximum bytes of pending requests per session. A single larger request is sent alone.
 const WINDOW_BYTES: usize = 4 << 20;
+/// Number of pending requests from which new entries wait. With one, most pushes would wait for part of a round trip.
+const SMALL_WINDOW: usize = 2;
 /// Size of a request from which the next one is sent without waiting for its answer.
 const PIPELINE_BYTES: usize = 128 << 10;
 /// How long the announcement of a commit waits for entries. Followers apply that much later.
@@ -72,6 +75,9 @@ pub(crate) struct Session<S> {
     ends: SessionRoute,
     id: u64,
     input: Option<S>,
+    /// The last entry of the leader's log, and its changes.
+    appended: Option<LogId>,
+    appends: WatchStream<Option<LogId>>,
     /// The leader that sends the requests.
     leader: Option<LeaderId>,
     /// The last entry that the peer has confirmed in this session.
@@ -100,6 +106,7 @@ where
         acknowledged: Arc<Acknowledged>,
         ends: SessionRoute,
         input: S,
+        appended: watch::Receiver<Option<LogId>>,
         deadline: Duration,
     ) -> Result<Self, RPCError<TypeConfig>> {
         let id = log.next.fetch_add(1, Ordering::Relaxed);
@@ -118,6 +125,8 @@ where
             ends,
             id,
             input: Some(input),
+            appended: None,
+            appends: WatchStream::new(appended),
             leader: None,
             matched: None,
             delayed: None,
@@ -169,8 +178,7 @@ where
         &mut self,
         context: &mut Context<'_>,
     ) -> Option<AppendEntriesRequest<TypeConfig>> {
-        let collects =
-            self.pending.back().is_some_and(|sent| sent.has_entries && sent.bytes < PIPELINE_BYTES);
+        let collects = self.collects(context);
         if collects || self.pending.len() >= WINDOW || self.pending_bytes >= WINDOW_BYTES {
             return None;
         }
@@ -193,6 +201,20 @@ where
             self.delayed = Some(request);
         }
         self.delayed.take_if(|_| self.alarm.as_mut().poll(context).is_ready())
+    }
+
+    /// Whether the next request waits for the answer to a small one. Without new entries, it could only announce a
+    /// commit, which would make that answer ambiguous.
+    fn collects(&mut self, context: &mut Context<'_>) -> bool {
+        let is_small = |sent: &&Sent| sent.has_entries && sent.bytes < PIPELINE_BYTES;
+        let Some(sent) = self.pending.back().filter(is_small) else { return false };
+        if self.pending.len() >= SMALL_WINDOW {
+            return true;
+        }
+        while let Poll::Ready(Some(last)) = Pin::new(&mut self.appends).poll_next(context) {
+            self.appended = last;
+        }
+        self.appended <= sent.last
     }
 
     /// Whether openraft would take this answer for that of a later request too, because that has no further entries.

@@ -1,8 +1,7 @@
 //! Collects commands under load, so that they share log writes, syncs and messages to the followers.
 //!
-//! While other commands of the node are pending, the next ones wait for up to a quarter of the time that replies take.
-//! All groups end their wait at the same moment. A lone command does not wait, and neither does any command while
-//! replies are fast.
+//! While many commands of the node are pending, the next ones wait for up to a quarter of the time that replies take.
+//! All groups end their wait at the same moment. No command waits while replies are fast.
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -13,6 +12,8 @@ use tokio::time::{Instant, sleep_until};
 
 /// Maximum number of commands that are collected.
 const BATCH: usize = 1024;
+/// With fewer other commands pending, slow replies mean distant peers and not a busy node.
+const BUSY: usize = 16;
 /// The part of the time until a reply that commands may wait.
 const PART: u64 = 4;
 /// Shorter waits are skipped: timers are too coarse.
@@ -51,9 +52,9 @@ impl Load {
 
     /// How long to wait for more commands when `collected` are there.
     fn wait(&self, collected: usize) -> Duration {
-        let is_alone = self.pending.load(Ordering::Relaxed) <= collected;
+        let is_busy = self.pending.load(Ordering::Relaxed) >= collected + BUSY;
         let wait = Duration::from_micros(self.reply_us.load(Ordering::Relaxed) / PART);
-        if is_alone || wait < WAIT_MIN { Duration::ZERO } else { wait.min(WAIT_MAX) }
+        if is_busy && wait >= WAIT_MIN { wait.min(WAIT_MAX) } else { Duration::ZERO }
     }
 }
 
@@ -103,12 +104,12 @@ mod tests {
         let (sender, mut queue) = mpsc::channel(8);
         let (load, mut batch, began) = (Load::default(), Vec::new(), Instant::now());
         load.reply_us.store(64_000, Ordering::Relaxed);
-        let _lone = load.begin();
+        let _few: Vec<_> = (0..BUSY).map(|_| load.begin()).collect();
         sender.send(1).await.unwrap();
         assert!(collect(&mut queue, &mut batch, &load).await);
         assert_eq!((batch.as_slice(), began.elapsed()), ([1].as_slice(), Duration::ZERO));
 
-        let _more = [load.begin(), load.begin()];
+        let _more = [load.begin(), load.begin(), load.begin()];
         batch.clear();
         sender.send(2).await.unwrap();
         let later = async {

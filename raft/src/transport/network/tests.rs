@@ -52,6 +52,7 @@ async fn an_unreachable_peer_is_not_given_up_before_its_first_request() {
         tasks: Tasks::default(),
     };
     let mut factory = NetworkFactory {
+        appended: watch::channel(None).1,
         peers: Arc::new(Peers::new(Arc::new(env))),
         group: GroupId(2),
         from: 1,

@@ -1,8 +1,11 @@
 //! Serves appends from a leader. The requests of each session go to openraft in order, and the answers return
 //! in order.
+//!
+//! A busy follower applies a wallet group's entries in large batches: it ignores the commit index of appends, and takes
+//! that of the next heartbeat. While a read or a watch waits, it applies at once.
 
 use std::collections::HashMap;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use futures::{FutureExt, StreamExt};
 use openraft::raft::AppendEntriesRequest;
@@ -16,6 +19,7 @@ use crate::node::Inner;
 use crate::node::report::Report;
 use crate::raft_types::TypeConfig;
 use crate::state_machine::Raft;
+use crate::state_machine::group_state::GroupState;
 use crate::transport::messages::decode_append;
 use crate::transport::session::WINDOW;
 use crate::wire::encode;
@@ -27,6 +31,7 @@ const SESSIONS: usize = 4096;
 struct Session {
     requests: mpsc::Sender<AppendEntriesRequest<TypeConfig>>,
     report: Report,
+    state: Weak<GroupState>,
 }
 
 type Out = mpsc::Sender<Result<LogFrame, Status>>;
@@ -56,7 +61,7 @@ pub(super) async fn serve(
             }
             Frame::Hello(_) | Frame::Response(_) => return,
         };
-        let append = match decode_append(request.body) {
+        let mut append = match decode_append(request.body) {
             Ok(append) => append,
             Err(error) => {
                 tracing::error!(from = %from.id, %error, "refusing a malformed append");
@@ -73,7 +78,8 @@ pub(super) async fn serve(
                 continue;
             };
             let (requests, queue) = mpsc::channel(2 * WINDOW);
-            sessions.insert(session, Session { requests, report: group.report() });
+            let state = Arc::downgrade(&group.state);
+            sessions.insert(session, Session { requests, report: group.report(), state });
             tokio::spawn(run(group.raft.clone(), session, queue, out.clone()).boxed());
         }
         let Some(open) = sessions.get(&session) else { continue };
@@ -83,6 +89,9 @@ pub(super) async fn serve(
             close(&out, session, &jump.to_string()).await;
             continue;
         }
+        if open.state.upgrade().is_some_and(|state| may_defer_commit(&append, &state)) {
+            append.leader_commit = None;
+        }
         // A closed queue means that the session has ended and its leader already knows. A full queue means
         // that the peer exceeded its window; the session is closed so that it does not delay others.
         if let Err(mpsc::error::TrySendError::Full(_)) = open.requests.try_send(append) {
@@ -90,6 +99,13 @@ pub(super) async fn serve(
             close(&out, session, "too many pending requests in one session").await;
         }
     }
+}
+
+/// Whether the commit index of an append can wait. The leader sends another one when the append's entries are committed,
+/// so a read that begins later does not depend on a heartbeat.
+fn may_defer_commit(append: &AppendEntriesRequest<TypeConfig>, state: &GroupState) -> bool {
+    let has_uncommitted = append.entries.last().map(|entry| entry.log_id) > append.leader_commit;
+    has_uncommitted && state.group.holds_wallets() && !state.is_awaited()
 }
 
 async fn run(
@@ -117,4 +133,44 @@ async fn close(out: &Out, session: u64, reason: &str) {
     let frame = Frame::Close(LogClose { session, error: reason.to_owned() });
     // Fails only if the connection is closed, which also ends its sessions.
     let _ = out.send(Ok(LogFrame { frame: Some(frame) })).await;
+}
+
+#[cfg(test)]
+mod tests {
+    use store::engine::memory::MemoryEngine;
+    use types::WalletId;
+
+    use super::*;
+    use crate::fatal::FatalSignal;
+    use crate::metrics::NodeMetrics;
+    use crate::raft_types::{Entry, LogId, Vote, leader_id};
+
+    #[test]
+    fn a_commit_is_deferred_only_if_another_follows_and_no_reader_waits() {
+        let [public, wallets] = [GroupId::PUBLIC, GroupId::FIRST_WALLET].map(|group| {
+            let metrics = NodeMetrics::register(&mut Default::default()).group(group);
+            GroupState::open(Arc::new(MemoryEngine::new()), group, metrics, FatalSignal::new())
+                .unwrap()
+        });
+        let id = |index| LogId::new(leader_id(1, 1), index);
+        let append = |last, committed| AppendEntriesRequest {
+            vote: Vote { leader_id: leader_id(1, 1), committed: true },
+            prev_log_id: Some(id(5)),
+            entries: (6..=last)
+                .map(|index| Entry { log_id: id(index), payload: openraft::EntryPayload::Blank })
+                .collect(),
+            leader_commit: Some(id(committed)),
+        };
+
+        assert!(!may_defer_commit(&append(6, 5), &public));
+        assert!(!may_defer_commit(&append(5, 5), &wallets), "no entries");
+        assert!(!may_defer_commit(&append(6, 6), &wallets), "the last commit");
+        let read = wallets.begin_reading();
+        assert!(!may_defer_commit(&append(6, 5), &wallets));
+        drop(read);
+        let watch = wallets.changes.subscribe(WalletId::ZERO);
+        assert!(!may_defer_commit(&append(6, 5), &wallets));
+        drop(watch);
+        assert!(may_defer_commit(&append(6, 5), &wallets));
+    }
 }

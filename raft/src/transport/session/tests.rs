@@ -22,6 +22,7 @@ struct Line {
     session: Session<Requests>,
     requests: mpsc::Sender<AppendEntriesRequest<TypeConfig>>,
     sent: mpsc::Receiver<LogFrame>,
+    appended: watch::Sender<Option<LogId>>,
 }
 
 impl Line {
@@ -33,8 +34,9 @@ impl Line {
         let metrics = NodeMetrics::register(&mut Registry::default()).peers;
         let acknowledged = Arc::new(Acknowledged::new(NodeId(ENDS.to), metrics));
         let input = ReceiverStream::new(input);
-        let session = Session::open(log.clone(), acknowledged, ENDS, input, deadline).ok().unwrap();
-        Line { log, session, requests, sent }
+        let (appended, last) = watch::channel(None);
+        let session = Session::open(log.clone(), acknowledged, ENDS, input, last, deadline);
+        Line { log, session: session.ok().unwrap(), requests, sent, appended }
     }
 
     /// A session in which the peer has acknowledged entry 7.
@@ -59,6 +61,7 @@ impl Line {
     /// Passes a request to the session, if any. Returns whether the peer gets one.
     async fn is_sent(&mut self, request: Option<AppendEntriesRequest<TypeConfig>>) -> bool {
         if let Some(request) = request {
+            self.appended.send_replace(last_of(&request));
             self.requests.send(request).await.unwrap();
         }
         assert!(poll!(self.session.next()).is_pending());
@@ -194,13 +197,16 @@ async fn entries_wait_for_an_answer_and_commits_for_entries() {
         ..commit(index - 1)
     };
     let mut line = Line::open(Duration::from_secs(30));
-    assert!(line.is_sent(Some(entry(7))).await);
+    assert!(line.is_sent(Some(entry(6))).await);
+    assert!(line.is_sent(Some(entry(7))).await, "two may be pending");
     assert!(!line.is_sent(Some(entry(8))).await);
-    line.answer(&Ok(Some(id(7)))).await.unwrap().unwrap();
+    line.answer(&Ok(Some(id(6)))).await.unwrap().unwrap();
     assert!(line.is_sent(None).await);
-    line.answer(&Ok(Some(id(8)))).await.unwrap().unwrap();
+    line.answer(&Ok(Some(id(7)))).await.unwrap().unwrap();
 
-    assert!(!line.is_sent(Some(commit(8))).await);
+    assert!(!line.is_sent(Some(commit(8))).await, "it would hold up the answer about entry 8");
+    line.answer(&Ok(Some(id(8)))).await.unwrap().unwrap();
+    assert!(!line.is_sent(None).await);
     assert!(line.is_sent(Some(entry(9))).await, "in place of the commit");
     line.answer(&Ok(Some(id(9)))).await.unwrap().unwrap();
 
