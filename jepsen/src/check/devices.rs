@@ -24,7 +24,7 @@ const WEAK_NS: u64 = 1_000_000_000;
 struct Use<'a> {
     device: &'a str,
     node: &'a str,
-    /// `push`, `pull`, `session`, `weak` or `watch`.
+    /// `push`, `pull`, `session`, `opening`, `weak` or `watch`.
     #[serde(default)]
     kind: &'a str,
     /// Number of the head in a delivery.

@@ -94,6 +94,9 @@ impl Owner {
     }
 }
 
+/// The requests of a stolen device. An opening is a pull that opens its session.
+const KINDS: [&str; 8] = ["pull", "weak", "push", "session", "pull", "weak", "push", "opening"];
+
 /// A device that will be revoked.
 struct Stolen {
     context: Context,
@@ -139,7 +142,7 @@ impl Stolen {
         let mut random = self.context.random(&self.name);
         for turn in (0_usize..).take_while(|_| !over.is_cancelled()) {
             let node = turn % self.readers.len();
-            let kind = ["pull", "weak", "push", "session"][turn / self.readers.len() % 4];
+            let kind = KINDS[turn / self.readers.len() % KINDS.len()];
             let open = client.invoke("use", &self.key, self.used(node, kind));
             let done = match kind {
                 "pull" => self.readers[node].pull(false).await,
@@ -147,6 +150,7 @@ impl Stolen {
                 _ => match self.go_to(node) {
                     Err(error) => Err(error),
                     Ok(()) if kind == "session" => self.wallet.session().await.map(drop),
+                    Ok(()) if kind == "opening" => self.wallet.pull().await.map(drop),
                     Ok(()) => self.push(turn).await,
                 },
             };

@@ -72,6 +72,11 @@ async fn a_running_journal_follows_a_wallet_into_a_group_that_is_newer_than_the_
     phone.pull().await.unwrap();
     phone.revoke(tablet.device()).await.unwrap();
     assert!(!cluster.status(0).await.unwrap().recoverable.unwrap().held);
+    // An older program knows only the groups of the bootstrap.
+    let note = proto::admin::NoteJournalRequest { ends: vec![0, 0], time_ms: 0 };
+    let noted =
+        nodes.ask_patiently(note, async |mut node, note| node.note_journal(note).await).await;
+    assert!(format!("{noted:?}").contains("the journal lacks groups"), "{noted:?}");
     journal.advance(&nodes, &signer).await.unwrap();
 
     admin(&cluster, "status --wait recoverable").await.succeeded();
