@@ -247,7 +247,9 @@ impl AccessError {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unavailable {
     /// The request had no effect.
-    #[error("no node answered within {seconds} s; nothing was changed. Last answer: {last}")]
+    #[error(
+        "no node served the request within {seconds} s; nothing was changed. Last answer: {last}"
+    )]
     NotDone {
         /// Overall deadline of the call, in seconds.
         seconds: u64,

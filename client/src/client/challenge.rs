@@ -54,6 +54,7 @@ impl Client {
                 self.call(once, wallet.as_ref(), |node| self.methods.open(node, request.clone()));
             let last = match opened.await {
                 Ok(reply) => return Ok(Session::from_reply(&reply, &key)),
+                Err(ClientError::Unavailable(Unavailable::NotDone { last, .. })) => last,
                 Err(ClientError::Unavailable(error)) => error.to_string(),
                 Err(error) if error.is_unauthenticated() => error.to_string(),
                 Err(error) => {

@@ -109,6 +109,7 @@ impl Wallet {
         let request = v1::PushRequest { commit: Some(commit.clone()), receipt: true };
         let reply: v1::PushReply = client.ask("/holdfast.v1.Wallets/Push", request, None).await?;
         receipts.extend(reply.receipt);
+        self.store_route();
         Ok(())
     }
 }

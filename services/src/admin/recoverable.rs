@@ -103,7 +103,9 @@ impl AdminService {
                     continue;
                 }
             };
-            return Ok(Some(format!("the journal lacks the last {missing} changes; {remedy}")));
+            return Ok(Some(format!(
+                "the journal lacks the last {missing} changes of members, keys or slots; {remedy}"
+            )));
         }
     }
 

@@ -36,7 +36,12 @@ async fn a_node_with_another_key_is_excluded_from_the_bootstrap_on() {
     await_excluded(&cluster, 0, 1).await;
     let has_epoch = |status: &StatusReply| status.keys.as_ref().unwrap().epochs.len() == 1;
     cluster.await_status(1, "the key is committed", has_epoch).await;
-    let (_, kept) = create_wallet(cluster.settings(), "kept").await;
+    let (mut phone, kept) = create_wallet(cluster.settings(), "kept").await;
+    phone.reconnect(cluster.settings_at(0)).unwrap();
+    let overall = std::time::Duration::from_secs(4);
+    phone.set_deadlines(client::Deadlines { overall, ..Default::default() }).unwrap();
+    let refused = phone.pull().await.unwrap_err().to_string();
+    assert_eq!(refused.matches("Last answer").count(), 1, "{refused}");
     let (mut leaver, code) = create_wallet(cluster.settings(), "leaver").await;
     leaver.erase(&code).await.unwrap();
 

@@ -23,7 +23,7 @@ pub(super) struct MoveArgs {
 #[derive(Debug, clap::Args)]
 pub(super) struct ResizeArgs {
     /// Number of wallet groups that share the slots afterwards.
-    #[arg(value_name = "N", value_parser = clap::value_parser!(u32).range(1..=4096))]
+    #[arg(value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     wallet_groups: u32,
     /// Wait until all slots have moved. Exits with 3 if the deadline passes first; the resize continues.
     #[arg(long)]

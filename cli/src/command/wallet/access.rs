@@ -24,10 +24,10 @@ pub(crate) struct ProfileArgs {
         hide_env_values = true
     )]
     profile: Option<PathBuf>,
-    /// Public endpoints of the cluster. The profile stores them after a successful connection.
+    /// Public endpoints of the cluster. The profile stores them after a successful request.
     #[arg(long, global = true, value_name = "URL", value_delimiter = ',')]
     endpoints: Vec<String>,
-    /// CA certificate of the cluster. The profile stores it after a successful connection. Default: the system's roots.
+    /// CA certificate of the cluster. The profile stores it after a successful request. Default: the system's roots.
     #[arg(long, global = true, value_name = "FILE")]
     ca: Option<PathBuf>,
     /// Read the profile passphrase, which protects the device keys, from this file (mode 0600), not from the terminal.
