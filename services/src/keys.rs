@@ -130,6 +130,17 @@ impl Keys {
         self.confirm_epochs(restore.map(|restore| restore.backup)).await
     }
 
+    /// Makes sure that other nodes accept the session tokens of this one. While group 1 has no leader, the stored list
+    /// must do, so that wallets stay readable.
+    pub(crate) async fn ensure_session_keys(&self) -> Result<()> {
+        let has_list = self.cx.keyring.epochs().1.current().is_some();
+        let is_confirmed = !self.confirmed.lock().is_empty();
+        if has_list && (is_confirmed || self.cx.node.leader(GroupId::PUBLIC).is_none()) {
+            return Ok(());
+        }
+        Box::pin(self.ensure_epochs()).await
+    }
+
     pub(crate) async fn root_key(&self) -> Result<Arc<RootKey>> {
         self.ensure_epochs().await?;
         Ok(self.cx.keyring.root()?)

@@ -139,7 +139,7 @@ impl Services {
             Wallets::new(cx.clone(), keys.clone(), invitations.clone(), history.clone(), &limits);
         let wallets = Arc::new(wallets);
         Self {
-            sessions: Sessions::new(cx.clone(), history.clone(), &limits),
+            sessions: Sessions::new(cx.clone(), keys.clone(), history.clone(), &limits),
             mailboxes: Mailboxes::new(cx.clone(), registers.clone()),
             passphrases: Passphrases::new(cx.clone(), registers.clone(), history.clone(), &limits),
             accounts: Accounts::new(

@@ -18,6 +18,7 @@ use crate::admission::rate::KeyedRate;
 use crate::clock::sleep_to_multiple;
 use crate::context::Context;
 use crate::error::{Result, ServiceError};
+use crate::keys::Keys;
 use crate::wallets::history::History;
 
 mod in_pull;
@@ -42,15 +43,22 @@ struct SignedChallenge {
 /// Issues challenges, and exchanges signed ones for sessions.
 pub struct Sessions {
     cx: Arc<Context>,
+    keys: Arc<Keys>,
     history: Arc<History>,
     nonces: Nonces,
     recoveries: KeyedRate<Locator>,
 }
 
 impl Sessions {
-    pub(crate) fn new(cx: Arc<Context>, history: Arc<History>, limits: &RequestLimits) -> Self {
+    pub(crate) fn new(
+        cx: Arc<Context>,
+        keys: Arc<Keys>,
+        history: Arc<History>,
+        limits: &RequestLimits,
+    ) -> Self {
         Self {
             cx,
+            keys,
             history,
             nonces: Nonces::new(limits.challenges),
             recoveries: KeyedRate::new(limits.recovery, limits.recovery_per_locator),
@@ -78,6 +86,7 @@ impl Sessions {
         let signed = self.read_challenge(ChallengeUse::Session, challenge, signature)?;
         pad_denial_latency(async {
             self.cx.check_serving()?;
+            self.keys.ensure_session_keys().await?;
             let members = self.cx.members_of(signed.challenge.wallet).await?;
             let members = signed.signed_by_member_of(members)?;
             self.spend(&signed)?;

@@ -73,13 +73,14 @@ impl Authenticator {
 
     /// The session that a token stands for. Does not show that the caller holds the session's key.
     ///
-    /// Another node may have opened the session after a rotation. This node then reads the list of epochs first.
+    /// The token may be of an epoch that this node has not opened yet. It then reads the list of epochs first.
     pub async fn check_token(&self, token: &str) -> Result<Session> {
         let keyring = &self.cx.keyring.service;
         let check = || Session::check(keyring, token, self.cx.clock.now_s());
         let mut checked = check();
         if checked.is_err() {
-            if keyring.epoch().is_ok_and(|own| Session::claimed_epoch(token) > Some(own)) {
+            let claimed = Session::claimed_epoch(token);
+            if keyring.epoch().is_ok() && claimed.is_some_and(|epoch| keyring.of(epoch).is_err()) {
                 Box::pin(self.keys.read_epochs()).await?;
             }
             // Also without that read: the epoch may have arrived since the first check.

@@ -58,6 +58,7 @@ impl Sessions {
         };
         pad_denial_latency(async {
             self.cx.check_serving()?;
+            self.keys.ensure_session_keys().await?;
             // A member's id fixes its key, so any state can accept a signature. Only the current one can refuse it.
             match self.members_in_replica(wallet).map(verify) {
                 Some(Ok(session)) => Ok(session),

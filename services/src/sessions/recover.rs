@@ -22,6 +22,7 @@ impl Sessions {
         let locator = Locator::parse(locator)?;
         let signed = self.read_challenge(ChallengeUse::Recovery, challenge, signature)?;
         self.cx.check_serving()?;
+        self.keys.ensure_session_keys().await?;
         let limited = self.recoveries.take(locator, Instant::now());
         limited.map_err(|wait| ServiceError::too_fast("recoveries", wait))?;
         pad_denial_latency(async {

@@ -2,9 +2,10 @@
 
 use crate::token::{MODULE, Token};
 use crate::{admin, await_epochs, log_key, restart, set_table, two_operators};
+use futures::future::join_all;
 use proto::admin::StatusReply;
 use std::{fs, path::Path};
-use tests::{ClusterPlan, Writers, eventually};
+use tests::{ClusterPlan, Writers, eventually, until};
 
 /// Attack 57.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -42,6 +43,30 @@ async fn a_rotation_under_load_survives_killed_nodes() {
     let events = cluster.events(0, 1).await.unwrap();
     let steps = Vec::from_iter(events.iter().map(|event| event.split_once(": ").unwrap().1));
     assert_eq!(steps, ["EpochBegun", "EpochUnused", "EpochDestroying", "EpochDestroyed"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_node_issues_no_token_before_it_knows_the_current_epoch() {
+    let mut cluster = ClusterPlan::in_dcs(&["a", "b", "c", "a"]).create();
+    cluster.form(&[0, 1, 2], 1).await;
+    let (_, code) = cluster.create_wallet("phone").await;
+    admin(&cluster, "keys rotate").await.succeeded();
+    await_epochs(&cluster, &["unused", "current"]).await;
+    let mut devices = Vec::new();
+    for number in 0..8 {
+        let mut device = cluster.add_device(&code, &format!("device {number}")).await;
+        device.reconnect(cluster.settings_at(3)).unwrap();
+        devices.push(device);
+    }
+    let first_sessions = devices
+        .iter_mut()
+        .map(|device| until("the new node opens a session", async || device.session().await.ok()));
+
+    let (sessions, _) = tokio::join!(join_all(first_sessions), cluster.join(3));
+
+    for session in sessions {
+        assert_eq!(crypto::Session::claimed_epoch(&session.token), Some(2));
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
