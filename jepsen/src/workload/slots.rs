@@ -42,16 +42,16 @@ pub(crate) async fn run(context: Context, operator: Operator) {
     }
 }
 
-/// Asks one node after the other for a resize, until one has begun it or the run is over.
+/// Asks one node after the other for a resize, until one has begun it. Once the run is over, each is asked only once.
 async fn resize(context: &Context, operator: &Operator, wallet_groups: u32) {
-    for node in context.access.names.iter().cycle() {
+    let names = &context.access.names;
+    let again = names.iter().cycle().take_while(|_| !context.over.is_cancelled());
+    for node in names.iter().chain(again) {
         let request = async {
             let request = ResizeGroupsRequest { wallet_groups };
             operator.connect(node).await.ok()?.resize_groups(request).await.ok()
         };
-        if context.over.is_cancelled()
-            || matches!(timeout(DEADLINES.attempt, request).await, Ok(Some(_)))
-        {
+        if matches!(timeout(DEADLINES.attempt, request).await, Ok(Some(_))) {
             return;
         }
         sleep(RETRY).await;
@@ -62,16 +62,20 @@ async fn resize(context: &Context, operator: &Operator, wallet_groups: u32) {
 pub(crate) async fn check(context: &Context, operator: &Operator) -> Result<(), String> {
     let mut admin =
         operator.connect(&context.access.names[0]).await.map_err(|error| error.to_string())?;
-    let since = Instant::now();
+    let (mut since, mut begun) = (Instant::now(), 0);
     let (moves, groups) = loop {
         let reply = admin.slots(SlotsRequest {}).await.map_err(|status| status.to_string())?;
         let reply = reply.into_inner();
         let moves = reply.moves.unwrap_or_default();
+        // A merge takes as long as the growth before it, so only a standstill counts.
+        if std::mem::replace(&mut begun, moves.begun) != begun && reply.resizing_to.is_some() {
+            since = Instant::now();
+        }
         let is_late = since.elapsed() > HEALED.overall;
         match reply.resizing_to {
             // The workload `lifecycle` may have begun a move just now.
             None if moves.running.is_none() || is_late => break (moves, reply.groups.len()),
-            Some(_) if is_late => return Err("the groups were still being merged".to_owned()),
+            Some(_) if is_late => return Err("the merge of the groups stood still".to_owned()),
             None | Some(WALLET_GROUPS) => {}
             Some(_) => drop(
                 admin.resize_groups(ResizeGroupsRequest { wallet_groups: WALLET_GROUPS }).await,
