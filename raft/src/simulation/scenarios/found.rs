@@ -70,7 +70,8 @@ fn a_leader_that_cannot_read_its_log_ends_and_harms_no_follower() {
 #[test]
 fn entries_found_at_a_start_are_durable_before_they_count() {
     play(1..=2, 3, async |scenario| {
-        let behind = scenario.others(scenario.leader().id)[0];
+        // Otherwise the slow sync could be that of the work after the bootstrap.
+        let behind = scenario.others(scenario.one_leader().await.id)[0];
         let machine = &scenario.world.machines[behind as usize - 1];
         let disk = &machine.disk;
         let is_durable = || {
@@ -128,7 +129,7 @@ fn a_group_that_stops_does_not_keep_its_readers_busy() {
             own: NodeId(leader.id),
             raft: group.raft.clone(),
             index,
-            applied: group.state.applied(),
+            state: group.state.clone(),
             peers: node.inner.peers.clone(),
             deadline,
         };
