@@ -37,6 +37,8 @@ pub use schedule::Rotation;
 pub(crate) use schedule::slowest;
 
 const TICK: Duration = Duration::from_secs(1);
+/// Longest wait of a new session for group 1.
+const CONFIRM_WAIT: Duration = Duration::from_secs(1);
 /// Interval at which every seal is tried.
 const PROBE: Duration = Duration::from_secs(5);
 
@@ -130,15 +132,22 @@ impl Keys {
         self.confirm_epochs(restore.map(|restore| restore.backup)).await
     }
 
-    /// Makes sure that other nodes accept the session tokens of this one. While group 1 has no leader, the stored list
-    /// must do, so that wallets stay readable.
+    /// Makes sure that other nodes accept the session tokens of this one. If group 1 does not answer, a stored list must
+    /// do, so that the wallets of other groups stay readable.
     pub(crate) async fn ensure_session_keys(&self) -> Result<()> {
-        let has_list = self.cx.keyring.epochs().1.current().is_some();
-        let is_confirmed = !self.confirmed.lock().is_empty();
-        if has_list && (is_confirmed || self.cx.node.leader(GroupId::PUBLIC).is_none()) {
-            return Ok(());
+        let confirm = Box::pin(self.ensure_epochs());
+        if self.cx.keyring.epochs().1.current().is_none() {
+            return confirm.await;
         }
-        Box::pin(self.ensure_epochs()).await
+        let _ = tokio::time::timeout(CONFIRM_WAIT, confirm).await;
+        Ok(())
+    }
+
+    /// Whether this node may still get the key of an epoch: it is newer than the open ones, or waits to be opened.
+    pub(crate) fn awaits_epoch(&self, epoch: u32) -> bool {
+        let open = &self.cx.keyring.service;
+        let is_live = self.cx.keyring.epochs().1.live().any(|live| live.name.epoch == epoch);
+        open.epoch().is_ok_and(|own| epoch > own || is_live && open.of(epoch).is_err())
     }
 
     pub(crate) async fn root_key(&self) -> Result<Arc<RootKey>> {

@@ -79,8 +79,7 @@ impl Authenticator {
         let check = || Session::check(keyring, token, self.cx.clock.now_s());
         let mut checked = check();
         if checked.is_err() {
-            let claimed = Session::claimed_epoch(token);
-            if keyring.epoch().is_ok() && claimed.is_some_and(|epoch| keyring.of(epoch).is_err()) {
+            if Session::claimed_epoch(token).is_some_and(|epoch| self.keys.awaits_epoch(epoch)) {
                 Box::pin(self.keys.read_epochs()).await?;
             }
             // Also without that read: the epoch may have arrived since the first check.

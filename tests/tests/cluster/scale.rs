@@ -1,7 +1,7 @@
 //! Clusters of more than five nodes, in which each node holds only some of the wallet groups.
 
 use ops::cluster::{admin, group_of};
-use proto::admin::{Group, TransferRequest};
+use proto::admin::{Group, StatusReply, TransferRequest};
 use proto::v1::{LinksRequest, devices_client::DevicesClient};
 use tests::{
     ClusterPlan, GROUP, TestCluster, Writers, is_healthy, push_record, spawn_watch, until, verify,
@@ -192,4 +192,28 @@ async fn a_backup_is_taken_and_restored_through_nodes_that_lack_groups() {
     target.restore_with_journal(&cluster, "").await.succeeded();
 
     verify(&target, &written).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn restarted_nodes_open_sessions_while_only_the_wallet_group_has_a_majority() {
+    let mut cluster = plan(6, 1).start().await;
+    let (mut phone, _) = cluster.create_wallet("phone").await;
+    let counts =
+        |status: &StatusReply| status.groups.iter().map(|it| voters(it).len()).eq([5, 5, 3]);
+    cluster.await_status(0, "the replicas are placed", counts).await;
+    cluster.await_equal_state().await;
+    let status = cluster.status(0).await.unwrap();
+    let names = voters(&status.groups[GROUP as usize]);
+    let survivors = [names[0], names[1]]
+        .map(|name| cluster.nodes().iter().position(|node| node.plan.name == name).unwrap());
+    let to = voters(&status.groups[1]).into_iter().find(|name| !names[..2].contains(name)).unwrap();
+    cluster.run_admin(&["transfer", "--group", "1", "--to", to]).await.succeeded();
+
+    (0..6).filter(|node| !survivors.contains(node)).for_each(|node| cluster.kill(node));
+    // No kill, after which a node needs the majority of group 0 to apply its log.
+    cluster.stop().await;
+    survivors.into_iter().for_each(|node| cluster.spawn_node(node));
+
+    phone.reconnect(cluster.settings()).unwrap();
+    assert!(phone.pull().await.unwrap().unchanged);
 }
