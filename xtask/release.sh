@@ -23,7 +23,9 @@ export SOURCE_DATE_EPOCH XDG_CACHE_HOME=$work/cache CARGO_HOME=$work/cargo CARGO
 export CFLAGS="-ffile-prefix-map=$work=/build" CXXFLAGS="-ffile-prefix-map=$work=/build"
 cd "$work/holdfast"
 bash xtask/setup.sh
-RUSTFLAGS="--remap-path-prefix=$work=/build" cargo build --release --locked --package holdfast-cli
+# Link-time optimisation compiles all code at the level of the last crate, which Cargo.toml sets low.
+RUSTFLAGS="--remap-path-prefix=$work=/build" CARGO_PROFILE_RELEASE_LTO=fat \
+    cargo rustc --release --locked --package holdfast-cli --bin holdfast -- -C opt-level=3
 "$tool/bin/cargo-cyclonedx" cyclonedx --quiet --format json --spec-version 1.5 --describe binaries --manifest-path cli/Cargo.toml
 
 cp "$work/target/release/holdfast" "$out/"
