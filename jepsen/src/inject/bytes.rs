@@ -2,7 +2,11 @@
 
 use rand::{RngExt, rngs::StdRng};
 use serde::{Deserialize, Serialize};
-use std::{io, path::Path};
+use std::{
+    fs::{self, File},
+    io::{self, Write},
+    path::{Path, PathBuf},
+};
 
 /// Kind of damage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,11 +41,48 @@ pub fn damage(file: &Path, damage: Damage, random: &mut StdRng) -> io::Result<us
     })
 }
 
+/// A damaged table. Its node may not read the damaged block for a long time.
+pub(crate) struct DamagedTable {
+    pub(crate) file: PathBuf,
+    pub(crate) intact: Vec<u8>,
+    pub(crate) damaged: Vec<u8>,
+}
+
+impl DamagedTable {
+    /// Undoes the damage in place, unless the node has deleted or replaced the file.
+    pub(crate) fn restore(&self) -> io::Result<()> {
+        let restored = File::options().write(true).open(&self.file).and_then(|mut file| {
+            if fs::read(&self.file)? == self.damaged {
+                file.write_all(&self.intact)
+            } else {
+                Ok(())
+            }
+        });
+        match restored {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            restored => restored,
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use rand::SeedableRng;
-    use std::fs;
+
+    #[test]
+    fn only_a_table_that_is_still_damaged_is_restored() {
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("table");
+        let table = DamagedTable { file, intact: vec![1], damaged: vec![2] };
+        table.restore().unwrap();
+        assert!(!table.file.exists());
+        for (before, after) in [(2, 1), (3, 3)] {
+            fs::write(&table.file, [before]).unwrap();
+            table.restore().unwrap();
+            assert_eq!(fs::read(&table.file).unwrap(), [after]);
+        }
+    }
 
     #[test]
     fn damage_returns_the_number_of_changed_bytes() {

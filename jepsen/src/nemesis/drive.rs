@@ -8,6 +8,7 @@ use super::{
 use crate::{
     cluster::{HarnessError, TestCluster},
     history::{FaultEvent, Phase, Recorder, State},
+    inject::bytes::DamagedTable,
 };
 use std::time::{Duration, Instant};
 use tokio::task::block_in_place;
@@ -29,6 +30,7 @@ pub async fn drive(
 ) -> Result<(), HarnessError> {
     let mut waiting = plan.0.iter().enumerate().peekable();
     let mut active: Vec<(&Step, ActiveFault, Duration)> = Vec::new();
+    let mut table = None;
     loop {
         cluster.supervise()?;
         let now = began.elapsed();
@@ -38,7 +40,7 @@ pub async fn drive(
         } else if let Some((number, step)) =
             waiting.next_if(|(_, step)| is_due(step, now, active.iter().map(|(step, ..)| *step)))
         {
-            if let Some(fault) = start(cluster, step, number, recorder).await? {
+            if let Some(fault) = start(cluster, step, number, &mut table, recorder).await? {
                 let until = (began.elapsed() + LASTS_MIN).max(step.at + step.lasts);
                 active.push((step, fault, until));
             }
@@ -59,10 +61,11 @@ async fn start(
     cluster: &mut TestCluster,
     step: &Step,
     number: usize,
+    table: &mut Option<DamagedTable>,
     recorder: &Recorder,
 ) -> Result<Option<ActiveFault>, HarnessError> {
     let mut event = FaultEvent::new(Phase::Start);
-    let fault = match inject(cluster, step, number).await {
+    let fault = match inject(cluster, step, number, table).await {
         Ok(fault) => {
             event.targets.clone_from(&fault.targets);
             event.since = Some(recorder.ns_of(fault.since));

@@ -8,6 +8,7 @@ use super::{
 };
 use crate::{
     cluster::{HEALS_WITHIN, HarnessError, TestCluster},
+    inject::bytes::DamagedTable,
     net::{
         Harm,
         relay::{ClientFault, Relay},
@@ -25,10 +26,15 @@ pub(super) async fn inject(
     cluster: &mut TestCluster,
     step: &Step,
     number: usize,
+    table: &mut Option<DamagedTable>,
 ) -> Result<ActiveFault, NotInjected> {
     let mut random = StdRng::seed_from_u64(step.seed);
     if matches!(step.kind, FaultKind::Corrupt(..) | FaultKind::Replace) {
         // These faults take a replica away, and the others must be complete.
+        if let Some(table) = table.take() {
+            let what = table.file.display().to_string();
+            table.restore().map_err(|source| HarnessError::System { what, source })?;
+        }
         let complete = cluster.wait_complete(HEALS_WITHIN).await?;
         complete.map_err(|missing| NotInjected::Refused(format!("not complete: {missing}")))?;
     }
@@ -62,7 +68,7 @@ pub(super) async fn inject(
         FaultKind::SlowSync(ms) => nodes::slow_sync(cluster, &nodes, ms)?,
         FaultKind::FailSync => nodes::fail_sync(cluster, nodes, number)?,
         FaultKind::Corrupt(damage, ending) => {
-            nodes::corrupt(cluster, nodes, number, damage, ending, &mut random)?
+            nodes::corrupt(cluster, nodes, number, damage, ending, table, &mut random)?
         }
         FaultKind::Processor(share) => nodes::processor(cluster, &nodes, share)?,
         FaultKind::Memory(mib) => nodes::memory(cluster, nodes, number, mib)?,

@@ -5,7 +5,7 @@ use crate::{
     cluster::{ExitReason, HarnessError, TestCluster},
     inject::{
         Skipped,
-        bytes::{self, Damage},
+        bytes::{self, Damage, DamagedTable},
         calls::{self, SYNCS},
         disk::Ballast,
         limits::Limit,
@@ -204,6 +204,7 @@ pub(super) fn corrupt(
     step: usize,
     damage: Damage,
     ending: &str,
+    table: &mut Option<DamagedTable>,
     random: &mut StdRng,
 ) -> Result<Remove, NotInjected> {
     let node = nodes[0];
@@ -213,7 +214,14 @@ pub(super) fn corrupt(
         file.to_string_lossy().ends_with(ending)
             && file.metadata().is_ok_and(|about| about.len() > 0)
     });
-    let damaged = files.choose(random).map(|file| bytes::damage(file, damage, random));
+    let damaged = files.choose(random).map(|file| {
+        let intact = fs::read(file)?;
+        let harmed = bytes::damage(file, damage, random)?;
+        if ending == ".sst" {
+            *table = Some(DamagedTable { file: file.clone(), intact, damaged: fs::read(file)? });
+        }
+        std::io::Result::Ok(harmed)
+    });
     let Some(Ok(harmed)) = damaged else {
         cluster.release(&nodes, step)?;
         return Err(NotInjected::Unclear(format!("there is no file *{ending} to damage")));
