@@ -1,4 +1,4 @@
-//! The keys of this device, their protection, and their file. docs/formats/stored.md has the layouts.
+//! The keys of this device, their protection, and their file. docs/internals/formats/stored.md has the layouts.
 
 use std::fmt;
 use std::path::Path;

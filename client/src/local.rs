@@ -1,4 +1,4 @@
-//! Local copy: the wallet data of one device, in a [`Store`]. docs/formats/stored.md lists its tables.
+//! Local copy: the wallet data of one device, in a [`Store`]. docs/internals/formats/stored.md lists its tables.
 //!
 //! Every update is one transaction, so a process killed at any moment leaves the old or the new state. The update is on
 //! disk when the call returns, or after [`Local::sync`] if syncs are deferred. Opening a copy that was altered or is

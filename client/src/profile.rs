@@ -1,4 +1,4 @@
-//! Profile: the directory that holds one wallet on one device. docs/formats/stored.md lists its files.
+//! Profile: the directory that holds one wallet on one device. docs/internals/formats/stored.md lists its files.
 //!
 //! Files are replaced atomically. One process at a time changes a profile; others wait a few seconds. Readers need no
 //! lock and write nothing. Files that other users could access are refused, and their modes are not repaired

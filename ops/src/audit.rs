@@ -1,4 +1,4 @@
-//! Reads, exports and verifies the audit log. docs/formats/audit.md describes its files.
+//! Reads, exports and verifies the audit log. docs/internals/formats/audit.md describes its files.
 
 pub mod export;
 mod object_lock;

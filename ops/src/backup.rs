@@ -10,7 +10,7 @@
 //! stay encrypted as they are stored. A restore verifies the operator's signature, all hashes and all rows, and opens a
 //! sample of the data keys, before its first write to the target cluster.
 //!
-//! The archive is a directory or a bucket ([`Archive`]); docs/formats/backup.md shows its layout. A node opens only the
+//! The archive is a directory or a bucket ([`Archive`]); docs/internals/formats/backup.md shows its layout. A node opens only the
 //! archives in its own settings, and never a location that a caller names.
 //!
 //! `store::backup` defines rows and chunks, `services` and `raft` handle the requests on a node.

@@ -10,7 +10,7 @@
 //!
 //! The same seed gives the same run: there is one thread, and all randomness comes from the seed
 //! ([`entropy`]). Each seed has its own process, because some libraries keep counters across runs.
-//! `docs/simulation.md` describes how to run thousands of seeds, and how to repeat one.
+//! `docs/internals/simulation.md` describes how to run thousands of seeds, and how to repeat one.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;

@@ -1,4 +1,4 @@
-"""The signatures of a device that opens and uses a session, as in docs/formats.md.
+"""The signatures of a device that opens and uses a session, as in docs/internals/formats.md.
 
 Written from the documents alone; it shares nothing with the client crate.
 """

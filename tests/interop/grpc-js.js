@@ -1,4 +1,4 @@
-// A session, a pull and a watch by @grpc/grpc-js. The signatures follow docs/formats.md only.
+// A session, a pull and a watch by @grpc/grpc-js. The signatures follow docs/internals/formats.md only.
 "use strict";
 
 const crypto = require("node:crypto");

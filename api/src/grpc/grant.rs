@@ -1,4 +1,4 @@
-//! Credentials that the response to a successful read carries in its headers (docs/formats.md, "Connections").
+//! Credentials that the response to a successful read carries in its headers (docs/internals/formats.md, "Connections").
 
 use crypto::Session;
 use http::{HeaderMap, HeaderValue};

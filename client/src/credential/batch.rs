@@ -1,4 +1,4 @@
-//! A received credential: its copies with their keys, and the tokens that renew it. docs/formats/devices.md has the JSON.
+//! A received credential: its copies with their keys, and the tokens that renew it. docs/internals/formats/devices.md has the JSON.
 //!
 //! Several versions of a batch can exist at once: in the record, in a conflict after a restore, and in the note of a
 //! renewal that waits for the cluster. The credentials of one offer also share their tokens. [`Batch::absorb`] takes the

@@ -1,4 +1,4 @@
-//! The store in a directory: one redb file. docs/formats/stored.md lists its tables.
+//! The store in a directory: one redb file. docs/internals/formats/stored.md lists its tables.
 
 use std::fs::File;
 use std::os::unix::fs::OpenOptionsExt;

@@ -1,4 +1,4 @@
-//! Pairing with a new device, on the existing one. docs/formats/devices.md lists the messages.
+//! Pairing with a new device, on the existing one. docs/internals/formats/devices.md lists the messages.
 
 use crypto::pairing::{Exchange, PairingNumber, PairingSecret};
 use rand::RngExt;

@@ -1,4 +1,4 @@
-//! Envelopes: authenticated encryption under a symmetric key (docs/formats.md, Envelope).
+//! Envelopes: authenticated encryption under a symmetric key (docs/internals/formats.md, Envelope).
 //!
 //! ```text
 //! Envelope = header 68 ‖ salt 32 ‖ commit 32 ‖ ciphertext ‖ tag 16

@@ -1,4 +1,4 @@
-//! The channel between a new device and the existing device that pairs with it (docs/formats/devices.md).
+//! The channel between a new device and the existing device that pairs with it (docs/internals/formats/devices.md).
 //!
 //! Its keys come from a secret that the user carries from one device to the other, or from a key exchange whose
 //! six digits the user compares. In the exchange, the existing device commits to its key before it sees the other

@@ -251,7 +251,7 @@ pub struct PushReply {
     /// answering node is the leader.
     #[prost(string, tag = "3")]
     pub leader: ::prost::alloc::string::String,
-    /// If one was asked for: log position, data centres and audit leaf of the push (docs/formats/audit.md).
+    /// If one was asked for: log position, data centres and audit leaf of the push (docs/internals/formats/audit.md).
     #[prost(string, optional, tag = "4")]
     pub receipt: ::core::option::Option<::prost::alloc::string::String>,
 }
@@ -404,7 +404,7 @@ pub struct ChallengeReply {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct OpenSessionRequest {
-    /// The challenge of docs/formats.md with use = 1, and its signature (64 bytes).
+    /// The challenge of docs/internals/formats.md with use = 1, and its signature (64 bytes).
     #[prost(bytes = "bytes", tag = "1")]
     pub challenge: ::prost::bytes::Bytes,
     #[prost(bytes = "bytes", tag = "2")]
@@ -440,7 +440,7 @@ pub struct OpenRequest {
     /// 16 bytes.
     #[prost(bytes = "bytes", tag = "1")]
     pub locator: ::prost::bytes::Bytes,
-    /// The challenge of docs/formats.md with use = 2, and its signature (64 bytes).
+    /// The challenge of docs/internals/formats.md with use = 2, and its signature (64 bytes).
     #[prost(bytes = "bytes", tag = "2")]
     pub challenge: ::prost::bytes::Bytes,
     #[prost(bytes = "bytes", tag = "3")]

@@ -5,7 +5,7 @@
 //! records are encrypted under the current generation of the wallet key; a healing commit may use older ones.
 //!
 //! `crypto` checks the signatures, with the keys in [`Accepted::membership`]. Heads are drawn in
-//! docs/formats.md, Head.
+//! docs/internals/formats.md, Head.
 
 use thiserror::Error;
 

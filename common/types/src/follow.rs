@@ -5,7 +5,7 @@
 //! that may not change records. Each refusal names the attack.
 //!
 //! `crypto` opens the encrypted data and checks the signatures of links, head and trail, with the keys in
-//! [`Followed::membership`]. Heads are drawn in docs/formats.md, Head.
+//! [`Followed::membership`]. Heads are drawn in docs/internals/formats.md, Head.
 
 use thiserror::Error;
 

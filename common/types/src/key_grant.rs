@@ -1,4 +1,4 @@
-//! The wallet key, encrypted for one member (docs/formats.md, Key grant).
+//! The wallet key, encrypted for one member (docs/internals/formats.md, Key grant).
 //!
 //! ```text
 //! Seal = MemberId 16 ‖ suite u16 ‖ len u16 = 113 ‖ enc 65 ‖ ct 48

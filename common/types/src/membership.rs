@@ -1,6 +1,6 @@
 //! Membership of a wallet, computed from its chain of links.
 //!
-//! A link is admitted only if the rules of chain and authority (docs/formats.md, Link) allow it for the
+//! A link is admitted only if the rules of chain and authority (docs/internals/formats.md, Link) allow it for the
 //! members before it. A refused link changes nothing. Server and client run the same code.
 //!
 //! `crypto` verifies the signatures. Keys of members never change and revoked members are kept, so the
@@ -173,7 +173,7 @@ impl Membership {
         Ok(())
     }
 
-    /// Checks which kind of member may sign which change (docs/formats.md, Link):
+    /// Checks which kind of member may sign which change (docs/internals/formats.md, Link):
     ///
     /// | signer | may |
     /// |---|---|

@@ -9,7 +9,7 @@
 //!   could use up all terms below [`END`], and no election would be possible after it.
 //!
 //! For scale: a group that elects three leaders a second for a year uses 2^27 terms; one that writes a
-//! million entries a second for a century uses 2^52 indexes. See docs/decisions/0094-*.md.
+//! million entries a second for a century uses 2^52 indexes. See docs/internals/decisions/0094-*.md.
 
 use types::layout::{FormatError, Reader};
 

@@ -1,6 +1,6 @@
 //! Attacks on whole nodes: clients without credentials, and machines that lack a resource.
 //!
-//! `docs/attacks.md` explains the numbers.
+//! `docs/internals/attacks.md` explains the numbers.
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 

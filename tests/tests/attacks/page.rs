@@ -1,4 +1,4 @@
-//! `docs/attacks.md` answers every attack and names existing tests only.
+//! `docs/internals/attacks.md` answers every attack and names existing tests only.
 
 use std::{collections::BTreeSet, fs, process::Command};
 
@@ -9,7 +9,7 @@ fn every_attack_has_tests_that_exist() {
     let files = String::from_utf8(tracked.unwrap().stdout).unwrap();
     let sources = files.lines().filter_map(|file| fs::read_to_string(root.join(file)).ok());
     let sources: String = sources.collect();
-    let page = fs::read_to_string(root.join("docs/attacks.md")).unwrap();
+    let page = fs::read_to_string(root.join("docs/internals/attacks.md")).unwrap();
     let (mut numbers, mut missing) = (BTreeSet::new(), Vec::new());
     for row in page.lines().filter(|line| line.starts_with("| ")) {
         let cells: Vec<_> = row.trim_matches('|').split(" | ").map(str::trim).collect();

@@ -1,4 +1,4 @@
-//! Checks that docs/formats.md, or a page below docs/formats/, has every format in `store/src/formats.rs`.
+//! Checks that docs/internals/formats.md, or a page below docs/internals/formats/, has every format in `store/src/formats.rs`.
 //!
 //! The docs must contain the rows of the table in that file's header, by format name and frozen file, and
 //! each change in `FORMAT_LOG` as a row `| number | date | change |`.
@@ -13,7 +13,9 @@ pub(super) fn check(files: &[File]) -> Vec<String> {
     };
     let docs: String = files
         .iter()
-        .filter(|file| file.under("docs/formats") || file.under("docs/formats.md"))
+        .filter(|file| {
+            file.under("docs/internals/formats") || file.under("docs/internals/formats.md")
+        })
         .flat_map(|file| [file.text.as_str(), "\n"])
         .collect();
     let (formats, changes) = (formats(&list.text), changes(&list.text));
@@ -26,16 +28,19 @@ pub(super) fn check(files: &[File]) -> Vec<String> {
     for (name, frozen) in formats {
         let drawn = format!("| {name} |");
         if !docs.contains(&drawn) {
-            findings.push(format!("{LISTS}: no row `{drawn}` in docs/formats.md; draw the format"));
+            findings.push(format!(
+                "{LISTS}: no row `{drawn}` in docs/internals/formats.md; draw the format"
+            ));
         }
         let frozen = format!("`store/{frozen}`");
         if !docs.contains(&frozen) {
-            findings.push(format!("{LISTS}: docs/formats.md does not name {frozen}"));
+            findings.push(format!("{LISTS}: docs/internals/formats.md does not name {frozen}"));
         }
     }
     for change in changes {
         if !docs.contains(&change) {
-            findings.push(format!("{LISTS}: no row `{change}` in docs/formats.md; add it"));
+            findings
+                .push(format!("{LISTS}: no row `{change}` in docs/internals/formats.md; add it"));
         }
     }
     findings

@@ -133,7 +133,7 @@ fn a_member_was_active_between_its_addition_and_its_revocation() {
     assert_eq!(active(second), [false, false, false, true, false, false]);
 }
 
-/// The full table of docs/formats.md, Link: each kind of signer with each change.
+/// The full table of docs/internals/formats.md, Link: each kind of signer with each change.
 #[test]
 fn authority_is_the_matrix() {
     use MemberKind::{Device, Passphrase, RecoveryCode, Revoker};
