@@ -5,10 +5,6 @@
 
 pub(crate) mod batch;
 pub mod filing;
-#[cfg(test)]
-#[path = "../../credentials/src/forge.rs"]
-#[expect(dead_code, reason = "the tests of the parsers use the rest")]
-pub(crate) mod forge;
 mod item;
 pub(crate) mod shares;
 

@@ -22,8 +22,6 @@ pub mod dcql;
 pub mod details;
 mod encoding;
 pub mod error;
-#[cfg(test)]
-mod forge;
 mod format;
 pub mod holder_key;
 mod import;

@@ -1,5 +1,5 @@
-use crate::forge::MdocForge;
 use crate::*;
+use testkit::forge::MdocForge;
 
 #[test]
 fn other_files_are_opaque_and_large_ones_are_refused() {

@@ -8,9 +8,6 @@ use futures::future::join_all;
 use raft::{NewCluster, Timing};
 use tokio::runtime::Runtime;
 
-#[allow(dead_code)]
-#[path = "../../common/net/tests/listener/certificates.rs"]
-mod certificates;
 /// Nodes of the tests.
 #[allow(dead_code)]
 #[path = "../tests/cluster/harness.rs"]

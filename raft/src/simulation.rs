@@ -38,15 +38,6 @@ mod scenarios;
 mod shapes;
 mod stage;
 
-/// Wallets of the store's tests.
-#[path = "../../store/tests/store/support/wallet.rs"]
-#[allow(dead_code)]
-pub(crate) mod wallet;
-
-#[path = "../../common/net/tests/listener/certificates.rs"]
-#[allow(dead_code, unreachable_pub)]
-pub(crate) mod certificates;
-
 /// The group that holds the wallets.
 const WALLETS: GroupId = GroupId::FIRST_WALLET;
 /// The data centre of each node, by node number.

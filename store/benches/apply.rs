@@ -5,6 +5,7 @@ use std::cell::RefCell;
 
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
 use store::{Command, Payload, Policy};
+use testkit::wallet::{Draft, Edit, device, record};
 
 /// The tests' builders of commands.
 #[allow(dead_code)]
@@ -12,11 +13,9 @@ use store::{Command, Payload, Policy};
 mod support {
     pub(crate) mod admin;
     pub(crate) mod replica;
-    pub(crate) mod wallet;
 }
 
 use support::replica::{GROUP, Replica};
-use support::wallet::{Draft, Edit, device, record};
 
 /// Number of wallets that are pushed to in turn.
 const WALLETS: usize = 64;

@@ -1,6 +1,6 @@
 //! A cluster on this machine, and devices that use it.
 
-use crate::{GROUP, PATIENCE};
+use crate::{GROUP, PATIENCE, eventually, until};
 use client::{
     ClientError, CreateOptions, Handle, Keep, Protection, Record, RecoverOptions, Settings,
     Storage, Wallet,
@@ -16,7 +16,7 @@ use std::{
     net::SocketAddr,
     ops::{ControlFlow, Deref},
     path::{Path, PathBuf},
-    time::{Duration, Instant},
+    time::Duration,
 };
 use store::formats::LEVEL;
 use tokio::{sync::mpsc::UnboundedReceiver, task::JoinHandle};
@@ -354,21 +354,4 @@ pub fn spawn_watch(
         ControlFlow::Continue(())
     };
     (tokio::spawn(async move { wallet.watch(report).await }), heads)
-}
-
-/// Waits until a condition holds, as [`until`].
-pub async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    until(what, async || holds().await.then_some(())).await;
-}
-
-/// Waits until `look` returns a value. Panics with `what` after [`PATIENCE`].
-pub async fn until<T>(what: &str, mut look: impl AsyncFnMut() -> Option<T>) -> T {
-    let start = Instant::now();
-    loop {
-        if let Some(found) = look().await {
-            return found;
-        }
-        assert!(start.elapsed() < PATIENCE, "not within {PATIENCE:?}: {what}");
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
 }

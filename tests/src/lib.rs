@@ -7,7 +7,7 @@
 
 pub mod backend;
 mod backups;
-pub mod certificates;
+mod certificates;
 mod cluster;
 pub mod collector;
 pub mod damage;
@@ -22,15 +22,15 @@ pub mod vault;
 mod writers;
 
 pub use cluster::{
-    TestCluster, create_wallet, eventually, is_healthy, push_record, recover_options,
-    set_passphrase, spawn_watch, until, voters,
+    TestCluster, create_wallet, is_healthy, push_record, recover_options, set_passphrase,
+    spawn_watch, voters,
 };
 pub use operator::{Finished, admin, run, text, two_operators};
-pub use plan::{ClusterPlan, binary, free_port, write_script};
+pub use plan::{ClusterPlan, free_port, write_script};
+pub use testkit::server as binary;
+pub use testkit::wait::{PATIENCE, eventually, until};
 pub use writers::{Writers, Written, verify};
 
-/// Time limit for an expected state, on a busy machine.
-pub const PATIENCE: std::time::Duration = std::time::Duration::from_secs(60);
 /// Id of the first wallet group.
 pub const GROUP: u32 = 2;
 

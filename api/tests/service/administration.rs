@@ -4,12 +4,13 @@ use proto::admin::{
     BootstrapRequest, GroupsRequest, JoinRequest, NodeRequest, NodesRequest, StatusReply,
     StatusRequest, TransferRequest, UnlockRequest,
 };
+use testkit::wait::within;
 use types::GroupId;
 
 use crate::support::authority::as_operator;
 use crate::support::cluster::{Cluster, Setup};
 use crate::support::owner::Owner;
-use crate::support::{code, until};
+use crate::support::{PATIENCE, code};
 
 async fn status(cluster: &Cluster, local: bool) -> StatusReply {
     cluster.admin().status(as_operator(StatusRequest { local })).await.unwrap().into_inner()
@@ -21,7 +22,7 @@ async fn status_shows_promises_with_reasons_and_replicas_with_digests() {
     let owner = Owner::new(1);
     cluster.create(&owner.first).await.unwrap();
     let group = cluster.node.group_of(&owner.wallet()).unwrap();
-    until("both promises hold", || async {
+    within(PATIENCE, "both promises hold", async || {
         let status = status(&cluster, false).await;
         status.zero_loss.unwrap().held && status.self_healing.unwrap().held
     })
@@ -35,7 +36,7 @@ async fn status_shows_promises_with_reasons_and_replicas_with_digests() {
         .map(|node| (&*node.dc, &*node.state, &*node.role, node.reachable))
         .collect();
     assert_eq!(nodes, ["dc0", "dc1", "dc2"].map(|dc| (dc, "active", "data", true)));
-    until("all replicas are level and have the same digest", || async {
+    within(PATIENCE, "all replicas are level and have the same digest", async || {
         let groups = cluster.admin().groups(as_operator(GroupsRequest { local: false })).await;
         let mut groups = groups.unwrap().into_inner().groups.into_iter();
         let found = groups.find(|found| found.id == group.0).unwrap();
@@ -61,7 +62,7 @@ async fn status_shows_promises_with_reasons_and_replicas_with_digests() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_an_operator_must_unlock_is_not_self_healing() {
     let cluster = Cluster::start(3, Setup { locked: vec![1], ..Setup::default() }).await;
-    until("another node reports it", || async {
+    within(PATIENCE, "another node reports it", async || {
         let promise = status(&cluster, false).await.self_healing.unwrap();
         !promise.held && promise.reason.contains("n1")
     })
@@ -78,10 +79,10 @@ async fn leadership_moves_and_a_node_is_removed_unless_a_promise_would_break() {
     let leads = |at: usize| cluster.nodes[at].node.is_leader(GroupId(2));
     for (name, at) in [("n2", 2), ("n1", 1)] {
         assert_eq!(transfer(2, name).await, "ok");
-        until("the named node leads", || async { leads(at) }).await;
+        within(PATIENCE, "the named node leads", async || leads(at)).await;
     }
     assert_eq!(transfer(2, "").await, "ok");
-    until("another node leads", || async { !leads(1) }).await;
+    within(PATIENCE, "another node leads", async || !leads(1)).await;
     assert_eq!(transfer(2, "unknown").await, "no_such_node");
     assert_eq!(transfer(99, "n1").await, "no_such_group");
 

@@ -8,13 +8,14 @@ use proto::admin::{
 use store::StateDigest;
 use store::digest::PairHash;
 use store::keys::Key;
+use testkit::wait::within;
 use tonic::{Request, Status};
 use types::GroupId;
 
 use crate::support::authority::{as_operator, operator};
 use crate::support::cluster::Cluster;
 use crate::support::owner::{Change, Owner};
-use crate::support::{code, until};
+use crate::support::{PATIENCE, code};
 
 const BACKUP: [u8; 32] = [7; 32];
 const BEGIN: Step = Step::Begin(RestoreBegin {});
@@ -215,7 +216,7 @@ async fn status_and_metrics_show_the_last_backups() {
     let status = status.unwrap().into_inner();
     let times = [status.backup_taken, status.backup_verified].map(|note| note.unwrap().time_ms);
     assert_eq!(times, [5_000, 7_500], "an older note changes nothing");
-    until("the metrics show both", || async {
+    within(PATIENCE, "the metrics show both", async || {
         let text = cluster.metrics().await;
         text.contains("holdfast_backup_taken_timestamp_seconds 5.0")
             && text.contains("holdfast_backup_verified_timestamp_seconds 7.5")

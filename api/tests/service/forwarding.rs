@@ -6,13 +6,14 @@ use proto::peer::forward_client::ForwardClient;
 use proto::peer::forward_reply::Outcome;
 use proto::peer::{DescribeRequest, ForwardRequest};
 use proto::v1::{CreateRequest, ErrorDetail};
+use testkit::wait::within;
 use tonic::{Code, Request};
 
 use crate::support::authority::as_operator;
 use crate::support::client::new_key;
 use crate::support::cluster::{Cluster, Member, PASSPHRASE, Setup};
 use crate::support::owner::{Change, Owner, forged};
-use crate::support::{code, until};
+use crate::support::{PATIENCE, code};
 
 const CREATE: &str = "/holdfast.v1.Wallets/Create";
 
@@ -58,7 +59,7 @@ async fn every_leader_continues_from_the_stored_head() {
         let to = member.node.config().name.clone();
         let request = TransferRequest { group: group.0, to };
         cluster.admin().transfer(as_operator(request)).await.unwrap();
-        until("the named node leads", || async { member.node.is_leader(group) }).await;
+        within(PATIENCE, "the named node leads", async || member.node.is_leader(group)).await;
         member.await_quorum(group).await;
     };
     let (id, tablet) = (owner.record(), owner.device());
@@ -124,18 +125,18 @@ async fn only_nodes_may_forward_and_only_once() {
 async fn a_locked_node_leads_no_group_and_serves_no_wallets() {
     let cluster = Cluster::start(3, Setup { locked: vec![0], ..Setup::default() }).await;
     let locked = &cluster.nodes[0].node;
-    until("the locked node leads no group", || async {
+    within(PATIENCE, "the locked node leads no group", async || {
         !locked.groups().iter().any(|group| locked.is_leader(*group))
     })
     .await;
     let owner = Owner::new(1);
     assert_eq!(code(cluster.create(&owner.first).await), "locked");
     let other = &cluster.nodes[1];
-    until("another node leads", || async { other.create(&owner.first).await.is_ok() }).await;
+    within(PATIENCE, "another node leads", async || other.create(&owner.first).await.is_ok()).await;
     let held = other.open(owner.wallet(), &owner.phone).await.unwrap();
     assert_eq!(code(cluster.pull(&held).await), "locked");
     let group = locked.group_of(&owner.wallet()).unwrap();
-    until("the locked node has replicated the wallet", || async {
+    within(PATIENCE, "the locked node has replicated the wallet", async || {
         locked.replica(group).unwrap().wallet(owner.wallet()).unwrap().is_some()
     })
     .await;
@@ -153,7 +154,8 @@ async fn a_locked_node_leads_no_group_and_serves_no_wallets() {
 async fn a_witness_serves_no_wallets() {
     let cluster = Cluster::start(3, Setup { witness: Some(2), ..Setup::default() }).await;
     let (owner, witness) = (Owner::new(1), &cluster.nodes[2]);
-    until("a data node leads", || async { cluster.create(&owner.first).await.is_ok() }).await;
+    within(PATIENCE, "a data node leads", async || cluster.create(&owner.first).await.is_ok())
+        .await;
     let held = cluster.open(owner.wallet(), &owner.phone).await.unwrap();
     assert_eq!(code(witness.create(&owner.first).await), "unavailable");
     assert_eq!(code(witness.open(owner.wallet(), &owner.phone).await), "unavailable");

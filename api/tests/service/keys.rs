@@ -14,6 +14,7 @@ use services::{Registration, Rotation};
 use store::command::SystemCommand;
 use store::rows::{Register, Retention};
 use store::{Caller, Reader};
+use testkit::wait::within;
 use types::limits::MAIL_MAX;
 use types::{GroupId, RegisterId, RequestId};
 
@@ -21,7 +22,7 @@ use crate::support::authority::as_operator;
 use crate::support::client::{Held, new_rng};
 use crate::support::cluster::Cluster;
 use crate::support::owner::Owner;
-use crate::support::{code, until};
+use crate::support::{PATIENCE, code};
 
 const DAY: Duration = Duration::from_secs(86_400);
 
@@ -59,7 +60,7 @@ async fn a_running_schedule_continues_and_no_clock_makes_it_destroy_early() {
 
     for epochs in [2, 3] {
         cluster.advance_clock(40 * DAY);
-        until("it rotates", || async { keys(&cluster).await.epochs.len() == epochs }).await;
+        within(PATIENCE, "it rotates", async || keys(&cluster).await.epochs.len() == epochs).await;
     }
 
     let keys = keys(&cluster).await;
@@ -82,7 +83,7 @@ async fn registers_are_reencrypted_in_batches_and_a_damaged_one_holds_up_no_othe
 
     cluster.admin().rotate_keys(as_operator(EpochRequest::default())).await.unwrap();
 
-    until("the others are encrypted anew", || async {
+    within(PATIENCE, "the others are encrypted anew", async || {
         let reader = public(&cluster).await;
         ids[1..].iter().all(|id| reader.register(*id).unwrap().unwrap().epoch() == 2)
     })
@@ -158,8 +159,10 @@ async fn a_node_that_has_not_seen_a_rotation_accepts_a_session_of_the_new_epoch(
     keys(&cluster).await;
     let (version, before) = cluster.keyring.epochs();
     cluster.admin().rotate_keys(as_operator(EpochRequest::default())).await.unwrap();
-    until("the rewrap has ended", || async { keys(&cluster).await.epochs[0].state == "unused" })
-        .await;
+    within(PATIENCE, "the rewrap has ended", async || {
+        keys(&cluster).await.epochs[0].state == "unused"
+    })
+    .await;
     let held = cluster.open(owner.wallet(), &owner.phone).await.unwrap();
 
     cluster.keyring.set_epochs(|| Some((version, Epochs::clone(&before))));

@@ -14,6 +14,7 @@ use proto::v1::{ChallengeRequest, OpenSessionRequest};
 use serde_json::json;
 use services::{Rate, RequestLimits};
 use store::Policy;
+use testkit::wait::within;
 use tonic::{Status, Streaming};
 
 use crate::support::authority::as_operator;
@@ -23,7 +24,7 @@ use crate::support::http::{
     body_of, grpc_code, grpc_empty, grpc_endless, path_of, request, with_json,
 };
 use crate::support::owner::{Change, with_head};
-use crate::support::{code, detail, until};
+use crate::support::{PATIENCE, code, detail};
 
 const PUSH: &str = "/holdfast.v1.Wallets/Push";
 
@@ -172,7 +173,7 @@ async fn streams_are_limited_per_node_wallet_and_member() {
     assert_eq!(code(cluster.pull(&tablet).await), "ok");
     assert_eq!(code(cluster.watch(&tablet).await), "busy");
     drop(watch);
-    until("the watch has ended", || async { cluster.pull(&phone).await.is_ok() }).await;
+    within(PATIENCE, "the watch has ended", async || cluster.pull(&phone).await.is_ok()).await;
     assert_eq!(code(cluster.watch(&tablet).await), "ok");
 }
 
@@ -212,7 +213,7 @@ async fn a_pull_ends_when_its_client_reads_too_slowly() {
         let records = owner.new_records(12, 250_000);
         cluster.push(&owner.change(records)).await.unwrap();
         let frames = cluster.begin_pull(&held, pull_all(&held)).await.unwrap();
-        until("the pull has ended", || async {
+        within(PATIENCE, "the pull has ended", async || {
             cluster.metrics().await.contains("\nholdfast_pulls 0\n")
         })
         .await;

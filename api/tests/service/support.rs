@@ -6,24 +6,14 @@ pub mod cluster;
 pub mod http;
 pub mod owner;
 
-use std::future::Future;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use proto::convert::detail_of;
 use proto::v1::ErrorDetail;
 use tonic::Status;
 
 /// Longest wait for a condition.
-const TIMEOUT: Duration = Duration::from_secs(20);
-
-/// Polls `condition` until it returns true.
-pub async fn until<F: Future<Output = bool>>(what: &str, mut condition: impl FnMut() -> F) {
-    let since = Instant::now();
-    while !condition().await {
-        assert!(since.elapsed() < TIMEOUT, "no success within {TIMEOUT:?}: {what}");
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
-}
+pub const PATIENCE: Duration = Duration::from_secs(20);
 
 /// The detail of an error.
 pub fn detail(status: &Status) -> ErrorDetail {

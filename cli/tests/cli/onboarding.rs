@@ -3,7 +3,7 @@
 
 use crate::{
     profile::Device,
-    program::{Dev, NO_TERMINAL, await_true, holdfast, holdfast_with, signal, write_secret},
+    program::{Dev, NO_TERMINAL, holdfast, holdfast_with, signal, write_secret},
 };
 use ops::cluster::{authority::Authority, ports::ReservedPort};
 use std::{
@@ -14,6 +14,7 @@ use std::{
     sync::{Arc, Mutex},
     thread,
 };
+use testkit::wait::block_until;
 
 #[test]
 fn a_device_is_added_without_a_loss_and_a_recovery_without_a_terminal_warns() {
@@ -180,7 +181,7 @@ fn a_wallet_reaches_its_cluster_through_a_proxy() {
     holdfast_with(&by_proxy, create.clone()).fails(2, &[mismatch]);
     name_node(&dev, "wallet.example");
     let create = || holdfast_with(&by_proxy, &create);
-    await_true(|| create().code == 0, || create().err);
+    block_until(|| create().code == 0, || create().err);
     let heads = seen.lock().unwrap().clone();
     for part in [&*format!("CONNECT wallet.example:{node_port} "), "Authorization: Basic"] {
         assert!(heads.iter().all(|head| head.contains(part)), "{heads:?}");

@@ -1,8 +1,9 @@
 //! Operator commands on a local cluster, and how the cluster stops and restarts.
 
-use crate::program::{Dev, await_true, holdfast, holdfast_with, signal};
+use crate::program::{Dev, holdfast, holdfast_with, signal};
 use ops::cluster::Scratch;
 use std::fs;
+use testkit::wait::block_until;
 
 #[test]
 fn an_operator_sees_the_cluster_and_moves_leaderships() {
@@ -14,7 +15,7 @@ fn an_operator_sees_the_cluster_and_moves_leaderships() {
     assert_eq!(status["nodes"].as_array().unwrap().len(), 3);
     let groups = dev.admin("groups").done().json();
     let groups = groups["groups"].as_array().unwrap();
-    assert_eq!(groups.len(), 6, "system, public and four wallet groups");
+    assert_eq!(groups.len(), 3, "system, public and one wallet group, as in production");
     for group in groups {
         assert_eq!(group["replicas"].as_array().unwrap().len(), 3, "{group}");
         assert!(!group["leader"].as_str().unwrap().is_empty(), "{group}");
@@ -74,7 +75,7 @@ fn a_cluster_ends_with_its_parent_and_restarts_from_its_directory() {
     let pid = dev.pid();
     assert!(runs(pid));
     drop(dev);
-    await_true(|| !runs(pid), || "the node outlives its parent".into());
+    block_until(|| !runs(pid), || "the node outlives its parent".into());
 
     let dev = Dev::start_in(&dir);
     assert_eq!(dev.described["endpoints"], endpoints, "the same ports as before");
@@ -83,7 +84,7 @@ fn a_cluster_ends_with_its_parent_and_restarts_from_its_directory() {
     // SIGTERM to the node itself: it drains and logs that.
     signal("TERM", dev.pid());
     let log = || fs::read_to_string(dir.join("n1/node.log")).unwrap();
-    await_true(|| log().contains("ended node"), log);
+    block_until(|| log().contains("ended node"), log);
     dev.stop();
 }
 

@@ -9,7 +9,6 @@ use std::{
     os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
     process::{Child, ChildStdout, Command, Stdio},
-    time::{Duration, Instant},
 };
 
 /// Reason for which a test on a terminal is skipped.
@@ -247,15 +246,6 @@ impl Drop for BackgroundCommand {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
-    }
-}
-
-/// Repeats `check` until it returns true. After a minute, fails with the text of `problem`.
-pub(crate) fn await_true(mut check: impl FnMut() -> bool, problem: impl Fn() -> String) {
-    let since = Instant::now();
-    while !check() {
-        assert!(since.elapsed() < Duration::from_secs(60), "{}", problem());
-        std::thread::sleep(Duration::from_millis(5));
     }
 }
 

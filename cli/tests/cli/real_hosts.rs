@@ -1,6 +1,6 @@
 //! `cluster new` for real hosts. Loopback addresses stand for the hosts, all with the same ports.
 
-use crate::program::{Run, await_true, binary, holdfast};
+use crate::program::{Run, binary, holdfast};
 use ops::cluster::{Scratch, ports::ReservedPort};
 use std::{
     fs::{self, File},
@@ -9,6 +9,7 @@ use std::{
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
 };
+use testkit::wait::block_until;
 
 /// No node is planned on the last host.
 const HOSTS: [&str; 4] = ["127.0.0.1", "127.0.0.2", "127.0.0.3", "127.0.0.4"];
@@ -92,7 +93,7 @@ impl Site {
     fn await_answers(&self) {
         for endpoint in &self.endpoints {
             let problem = || format!("{endpoint} does not answer: {}", logs(&self.dir));
-            await_true(|| self.admin(endpoint, &["status"]).code == 0, problem);
+            block_until(|| self.admin(endpoint, &["status"]).code == 0, problem);
         }
     }
 }

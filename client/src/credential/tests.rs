@@ -1,7 +1,7 @@
 use serde_json::{Value, json};
+use testkit::forge::{HOLDER_JWK, MdocForge, bound_sd_jwt, header, issuer_key, sd_jwt};
 
 use super::filing::{PORTABLE, REISSUE};
-use super::forge::{HOLDER_JWK, MdocForge, bound_sd_jwt, header, issuer_key, sd_jwt};
 use super::*;
 
 fn payload() -> Value {

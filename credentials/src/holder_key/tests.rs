@@ -1,6 +1,6 @@
 use super::*;
-use crate::forge::{HOLDER_JWK, holder_jwk};
 use crate::{Credential, Format};
+use testkit::forge::{HOLDER_JWK, holder_jwk};
 
 #[test]
 fn a_private_key_is_recognized_and_a_public_one_is_an_opaque_file() {

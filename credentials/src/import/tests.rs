@@ -1,9 +1,9 @@
 use base64::{Engine, prelude::*};
 use proptest::prelude::*;
 use serde_json::json;
+use testkit::forge::{HOLDER_JWK, MdocForge, cbor, digest, disclosure, header, sd_jwt};
 
 use super::*;
-use crate::forge::{HOLDER_JWK, MdocForge, cbor, digest, disclosure, header, sd_jwt};
 
 fn token() -> String {
     let name = disclosure(&json!(["name", "Doe"]));

@@ -1,8 +1,8 @@
 use ciborium::Value as Cbor;
+use testkit::forge::{self, MdocForge, cbor};
 
 use super::*;
 use crate::encoding::to_base64url;
-use crate::forge::{self, MdocForge, cbor};
 use crate::{Binding, Format};
 
 mod refused;

@@ -1,10 +1,10 @@
 use serde_json::{Value, json};
+use testkit::forge::{
+    digest, disclosure, header, holder_jwk, issuer_key, rfc_9901_key, sd_jwt, sd_jwt_of_text,
+};
 
 use super::*;
 use crate::error::Part;
-use crate::forge::{
-    digest, disclosure, header, holder_jwk, issuer_key, rfc_9901_key, sd_jwt, sd_jwt_of_text,
-};
 use crate::{Checked, Standing, encoding};
 
 mod refused;

@@ -1,6 +1,6 @@
 //! `jepsen run --endpoints`: workloads on a cluster that needs a registration token, without its operator's keys.
 
-use crate::{PATIENCE, Running, eventually, jepsen, program};
+use crate::{PATIENCE, Running, jepsen};
 use client::{Settings, erasure_certificate};
 use jepsen::history::History;
 use ops::cluster::{Cluster, Options, Scratch, Signal};
@@ -11,6 +11,7 @@ use std::{
     path::{Path, PathBuf},
     process::{Command, Stdio},
 };
+use testkit::wait::within;
 
 struct Deployment {
     cluster: Cluster,
@@ -25,7 +26,7 @@ impl Deployment {
             fs::write(file(name), format!("the-{name}\n")).unwrap();
             fs::set_permissions(file(name), Permissions::from_mode(0o600)).unwrap();
         }
-        let mut options = Options::dev(nodes, program(), file("cluster")).unwrap();
+        let mut options = Options::dev(nodes, testkit::server(), file("cluster")).unwrap();
         options.overrides.extend([
             ("registration.mode".into(), "token".into()),
             ("registration.token_file".into(), file("token").to_str().unwrap().into()),
@@ -104,13 +105,16 @@ async fn wallets_are_erased_after_a_failed_check_and_an_interrupt() {
 
     // The node loses acknowledged writes.
     let has_begun = |key| writes(&deployment, key) > 0;
-    eventually("writes", || has_begun("register-0") && has_begun("register-1")).await;
+    within(PATIENCE, "writes", async || has_begun("register-0") && has_begun("register-1")).await;
     deployment.copy_offline(&data, &copy).await;
     // More than the harness may have buffered.
     let before = writes(&deployment, "");
-    eventually("more writes", || writes(&deployment, "") > before + 30).await;
+    within(PATIENCE, "more writes", async || writes(&deployment, "") > before + 30).await;
     deployment.copy_offline(&copy, &data).await;
-    eventually("a client notices", || deployment.history().contains(r#""broken":true"#)).await;
+    within(PATIENCE, "a client notices", async || {
+        deployment.history().contains(r#""broken":true"#)
+    })
+    .await;
     let code = run.stop(Signal::INT).await;
 
     let verdict = fs::read_to_string(deployment.out().join("verdict.json")).unwrap();

@@ -1,6 +1,6 @@
 //! `jepsen serve`: a cluster under faults for a client in another process.
 
-use crate::{Running, eventually, jepsen};
+use crate::{PATIENCE, Running, jepsen};
 use client::{CreateOptions, Protection, Record, Settings, Storage, Wallet};
 use jepsen::{
     faults::faults,
@@ -12,6 +12,7 @@ use std::{
     fs::{self, File},
     path::Path,
 };
+use testkit::wait::within;
 
 struct Served {
     process: Running,
@@ -24,10 +25,11 @@ impl Served {
         let scratch = Scratch::new("holdfast-test").unwrap();
         let [out, log] = ["out", "log"].map(|name| scratch.path().join(name));
         let mut command = jepsen(&format!("serve {arguments}"));
+        command.arg("--program").arg(testkit::server());
         command.stdout(File::create(&out).unwrap()).stderr(File::create(&log).unwrap());
         let mut process = Running(command.env("TMPDIR", scratch.path()).spawn().unwrap());
         let read = |file| fs::read_to_string(file).unwrap();
-        eventually("the description", || {
+        within(PATIENCE, "the description", async || {
             assert!(process.0.try_wait().unwrap().is_none(), "{}", read(&log));
             read(&out).ends_with('\n')
         })
@@ -70,7 +72,7 @@ async fn outside_clients_reach_partitioned_nodes_and_an_interrupt_removes_the_cl
     let served = Served::start("--nemesis partition --seed 7").await;
     let mut wallet = served.create_wallet().await;
 
-    eventually("a partition", || served.has_logged("cut-isolated")).await;
+    within(PATIENCE, "a partition", async || served.has_logged("cut-isolated")).await;
     push(&mut wallet).await;
 
     let faults = faults(&served.stop(Signal::INT).await);
@@ -82,9 +84,9 @@ async fn links_of_clients_are_harmed_without_namespaces_and_the_healed_cluster_k
     let served = Served::start("--network loopback --client-faults half-close --seconds 5").await;
     let mut wallet = served.create_wallet().await;
 
-    eventually("the fault", || served.has_logged("client-half-close")).await;
+    within(PATIENCE, "the fault", async || served.has_logged("client-half-close")).await;
     push(&mut wallet).await;
-    eventually("the end of the faults", || served.has_logged("healed")).await;
+    within(PATIENCE, "the end of the faults", async || served.has_logged("healed")).await;
     push(&mut wallet).await;
 
     let faults = faults(&served.stop(Signal::TERM).await);
@@ -93,7 +95,8 @@ async fn links_of_clients_are_harmed_without_namespaces_and_the_healed_cluster_k
 
 #[test]
 fn a_partition_that_cannot_be_injected_is_refused() {
-    let output = jepsen("serve --nemesis partition --network loopback").output().unwrap();
+    let mut command = jepsen("serve --nemesis partition --network loopback --program");
+    let output = command.arg(testkit::server()).output().unwrap();
 
     let said = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.code() == Some(2) && said.contains("run as root"), "{said}");

@@ -314,7 +314,7 @@ pub(crate) mod tests {
     use super::*;
     use crate::NodeConfig;
     use crate::membership::registry::test_node;
-    use crate::simulation::certificates::Ca;
+    use testkit::certificates::Certificate;
 
     /// A cluster of one node in which only group 0 is bootstrapped.
     pub(crate) struct HalfBootstrapped {
@@ -329,7 +329,8 @@ pub(crate) mod tests {
     pub(crate) async fn bootstrap_group_0(initialize: Vec<u32>) -> HalfBootstrapped {
         let directory = tempfile::tempdir().unwrap();
         let config = NodeConfig::test("node-1", "a", "127.0.0.1:1", directory.path());
-        let (tls, engine) = (Ca::new().node("node-1", "a"), Arc::new(MemoryEngine::new()));
+        let (tls, engine) =
+            (Certificate::authority("test CA").node("node-1", "a"), Arc::new(MemoryEngine::new()));
         let node = Node::start(config, engine, tls, &mut Registry::default()).await.unwrap();
         let info = NodeInfo {
             incarnation: node.identity().incarnation,

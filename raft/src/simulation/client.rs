@@ -10,6 +10,7 @@ use bytes::Bytes;
 use openraft::EntryPayload;
 use parking_lot::Mutex;
 use store::{Command, Reply};
+use testkit::wallet::{Draft, Edit, device, record};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use types::{HeadHash, WalletId};
@@ -18,7 +19,6 @@ use super::WALLETS;
 use super::event::{Event, Push, content};
 use super::machine::Machine;
 use super::stage::Stage;
-use super::wallet::{Draft, Edit, device, record};
 use crate::error::ProposeError;
 use crate::raft_types::CommandBytes;
 

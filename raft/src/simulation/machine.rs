@@ -19,14 +19,15 @@ use net::{ConnectionIdentity, IdentityKind, PeerTls};
 use parking_lot::Mutex;
 use store::engine::memory::Crash;
 use tempfile::TempDir;
+use testkit::certificates::{CLUSTER, Certificate};
 use tower::Service;
 use types::GroupId;
 
+use super::DCS;
 use super::disk::Disk;
 use super::event::{Event, Report};
 use super::network::{Incoming, Network};
 use super::stage::Stage;
-use super::{DCS, certificates};
 use crate::error::with_causes;
 use crate::fatal::End;
 use crate::log::writer::{Job, Writer};
@@ -78,7 +79,7 @@ impl Machine {
         nodes: u64,
         network: &Arc<Network>,
         stage: &Arc<Stage>,
-        ca: &certificates::Ca,
+        ca: &Certificate,
     ) -> Arc<Self> {
         Arc::new(Machine {
             id,
@@ -341,7 +342,7 @@ async fn serve(node: Node, connection: Incoming) {
 
 fn identity(node: u64) -> ConnectionIdentity {
     ConnectionIdentity {
-        cluster: certificates::CLUSTER.to_owned(),
+        cluster: CLUSTER.to_owned(),
         kind: IdentityKind::Node,
         name: name(node),
         dc: DCS[node as usize - 1].to_owned(),

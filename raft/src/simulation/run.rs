@@ -5,6 +5,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use store::Policy;
+use testkit::certificates::Certificate;
+use testkit::wallet::Draft;
 use tokio::time::{Instant, sleep};
 
 use super::client::{Clients, new_wallet};
@@ -14,8 +16,7 @@ use super::nemesis::Nemesis;
 use super::network::Network;
 use super::operator::Operator;
 use super::stage::Stage;
-use super::wallet::Draft;
-use super::{DCS, Outcome, WALLETS, certificates, entropy};
+use super::{DCS, Outcome, WALLETS, entropy};
 use crate::{NewCluster, OperationId};
 
 /// Interval between checks of the nodes.
@@ -98,7 +99,7 @@ impl World {
         let stage = Stage::new(seed);
         let network = Network::new(stage.clone());
         let machines: Vec<_> = entropy::unseeded(|| {
-            let ca = certificates::Ca::new();
+            let ca = Certificate::authority("test CA");
             (1..=nodes).map(|id| Machine::new(id, nodes, &network, &stage, &ca)).collect()
         });
         stage.set_cluster(Cluster {

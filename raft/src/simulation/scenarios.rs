@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use store::command::SystemCommand;
 use store::{Command, Policy, Reply};
+use testkit::wallet::Draft;
 use tokio::time::{Instant, sleep, timeout};
 use types::{GroupId, NodeId};
 
@@ -15,7 +16,6 @@ use super::WALLETS;
 use super::client::{Clients, new_wallet};
 use super::machine::Machine;
 use super::run::{World, simulate};
-use super::wallet::Draft;
 use crate::OperationId;
 use crate::raft_types::LeaderId;
 

@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use raft::{GroupStatus, Timing};
+use testkit::wait::within;
 use types::{NodeId, NodeState, WalletId};
 
-use crate::harness::{Cluster, Machine, PATIENCE, WALLETS, new_cluster, operation, refusal, until};
+use crate::harness::{Cluster, Machine, PATIENCE, WALLETS, new_cluster, operation, refusal};
 
 /// The voters of every group, as one node sees them; `None` if they differ or a change is in progress.
 async fn voters(cluster: &Cluster, at: usize) -> Option<BTreeSet<u64>> {
@@ -50,7 +51,10 @@ async fn an_interrupted_bootstrap_continues() {
     assert!(refused.contains("2 wallet groups"), "{refused}");
     let refused = refusal(cluster.node(1).bootstrap(operation(), &new).await);
     assert!(refused.contains("node node-2 belongs to a cluster already"), "{refused}");
-    until("the cluster serves", async || cluster.node(2).group_of(&WalletId::ZERO).is_some()).await;
+    within(PATIENCE, "the cluster serves", async || {
+        cluster.node(2).group_of(&WalletId::ZERO).is_some()
+    })
+    .await;
     cluster.stop().await;
 }
 
@@ -69,7 +73,7 @@ async fn a_node_is_replaced() {
     assert_eq!(cluster.node(2).join(first, &fourth.address).await.unwrap(), joined, "once");
     cluster.machines.push(fourth);
     assert_eq!(cluster.get(3, WALLETS).await, 111, "a learner serves reads");
-    until("four replicas of every group", async || {
+    within(PATIENCE, "four replicas of every group", async || {
         let status = cluster.node(0).status().await;
         status.groups.iter().all(|group| group.replicas.len() == 4)
     })
@@ -83,7 +87,10 @@ async fn a_node_is_replaced() {
     let itself = refusal(cluster.node(0).remove(operation(), NodeId(1), PATIENCE).await);
     assert!(itself.contains("ask another node"), "{itself}");
     cluster.node(1).remove(operation(), NodeId(1), PATIENCE).await.unwrap();
-    until("the new voters", async || voters(&cluster, 1).await == Some([2, 3, 4].into())).await;
+    within(PATIENCE, "the new voters", async || {
+        voters(&cluster, 1).await == Some([2, 3, 4].into())
+    })
+    .await;
     let running = refusal(cluster.node(1).join(operation(), &cluster.machines[0].address).await);
     assert!(running.contains("was removed permanently"), "{running}");
     cluster.machines[0].stop(Duration::ZERO).await;
@@ -109,13 +116,13 @@ async fn a_node_is_replaced() {
 async fn the_rule_outranks_a_drain() {
     let mut cluster = Cluster::begun(&["a", "a", "b", "b", "c"], &Timing::default()).await;
     cluster.node(0).remove(operation(), NodeId(5), PATIENCE).await.unwrap();
-    until("four in two data centres", async || {
+    within(PATIENCE, "four in two data centres", async || {
         voters(&cluster, 0).await.is_some_and(|set| !set.contains(&5))
     })
     .await;
     cluster.node(0).remove(operation(), NodeId(4), PATIENCE).await.unwrap();
     // Two nodes in a and one in b are left: one voter in each of the two data centres remains.
-    until("two in two data centres", async || {
+    within(PATIENCE, "two in two data centres", async || {
         voters(&cluster, 0).await.is_some_and(|set| set.len() == 2)
     })
     .await;
@@ -148,11 +155,11 @@ async fn layouts_that_lose_writes_are_refused() {
                     "it is said, not hidden"
                 );
             }
-            until("the status tells", async || {
+            within(PATIENCE, "the status tells", async || {
                 cluster.node(0).status().await.zero_loss.is_ok() == kept
             })
             .await;
-            until("the metric says so too", async || {
+            within(PATIENCE, "the metric says so too", async || {
                 cluster.machines[0].metric("holdfast_zero_loss") == f64::from(kept)
             })
             .await;

@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use raft::Timing;
+use testkit::wait::within;
 use types::{NodeId, Role};
 
-use crate::harness::{Cluster, Machine, WALLETS, new_cluster, operation, refusal, until};
+use crate::harness::{Cluster, Machine, PATIENCE, WALLETS, new_cluster, operation, refusal};
 
 /// After the bootstrap every group has a leader, and every node leads a group.
 #[tokio::test(flavor = "multi_thread")]
@@ -62,7 +63,8 @@ async fn a_witness_does_not_lead() {
         cluster.node(other).transfer(WALLETS, cluster.id(lost)).await.unwrap();
         cluster.machines[lost].stop(Duration::ZERO).await;
         for group in cluster.node(other).groups() {
-            until("the data node leads", async || cluster.node(other).is_leader(group)).await;
+            within(PATIENCE, "the data node leads", async || cluster.node(other).is_leader(group))
+                .await;
         }
         cluster.set(WALLETS, 600 + lost as u32).await;
         cluster.machines[lost].start().await.unwrap();

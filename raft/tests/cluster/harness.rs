@@ -2,7 +2,7 @@
 
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use net::PeerTls;
 use net::listener::{self, ConnectionLimits};
@@ -16,12 +16,12 @@ use store::engine::rocks::Memory;
 use store::formats::Levels;
 use store::{Caller, Command, Policy, Reply};
 use tempfile::TempDir;
+use testkit::certificates::Certificate;
+use testkit::wait::{until, within};
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use types::{GroupId, NodeId, RequestId, Role};
-
-use crate::certificates::Ca;
 
 /// Time limit for anything that a test waits for.
 pub const PATIENCE: Duration = Duration::from_secs(30);
@@ -41,15 +41,6 @@ pub fn operation() -> OperationId {
 pub fn set_policy(operation: OperationId, value: u32) -> Command {
     let policy = Policy { tombstones: value, ..Policy::default() };
     Command::System(operation.admin_request(0), Box::new(SystemCommand::SetPolicy(policy)))
-}
-
-/// Waits until a condition holds, and panics with `what` if it never does.
-pub async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let began = Instant::now();
-    while !holds().await {
-        assert!(began.elapsed() < PATIENCE, "not within the time limit: {what}");
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
 }
 
 /// Reserves a free port while the socket lives. A node can listen on it, but the kernel gives it to no other test.
@@ -84,7 +75,7 @@ struct Running {
 }
 
 impl Machine {
-    pub fn new(ca: &Ca, name: &str, dc: &str) -> Self {
+    pub fn new(ca: &Certificate, name: &str, dc: &str) -> Self {
         Machine::with_tls(ca.node(name, dc), name, dc)
     }
 
@@ -125,17 +116,14 @@ impl Machine {
     /// take a moment after the node has stopped.
     async fn open(&self) -> Result<Opened, StartError> {
         let memory = Memory { block_cache: 8 << 20, write_buffer: 8 << 20 };
-        let since = Instant::now();
-        loop {
+        until("the directory is free", async || {
             let opened = raft::open(self.directory.path(), memory);
             let is_locked = opened
                 .as_ref()
                 .is_err_and(|error| format!("{error:?}").contains("it is open already"));
-            if !is_locked || since.elapsed() > PATIENCE {
-                return opened;
-            }
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
+            (!is_locked).then_some(opened)
+        })
+        .await
     }
 
     pub async fn start(&mut self) -> Result<(), StartError> {
@@ -227,7 +215,7 @@ fn copy_files(from: &Path, to: &Path) {
 
 /// The machines of one cluster.
 pub struct Cluster {
-    pub ca: Ca,
+    pub ca: Certificate,
     pub machines: Vec<Machine>,
 }
 
@@ -245,7 +233,7 @@ pub fn new_cluster(machines: &[Machine]) -> NewCluster {
 impl Cluster {
     /// Starts fresh machines, one for each data centre in the list.
     pub async fn fresh(dcs: &[&str], timing: &Timing) -> Self {
-        let ca = Ca::new();
+        let ca = Certificate::authority("test CA");
         let mut machines = Vec::new();
         for (number, dc) in (1..).zip(dcs) {
             let mut machine = Machine::new(&ca, &format!("node-{number}"), dc);
@@ -282,7 +270,7 @@ impl Cluster {
     /// The machine that leads a group, once all running nodes agree on it.
     pub async fn leader(&self, group: GroupId) -> usize {
         let mut found = None;
-        until(&format!("a leader of group {group}"), async || {
+        within(PATIENCE, &format!("a leader of group {group}"), async || {
             let named: Vec<_> =
                 self.running().map(|(_, machine)| machine.node().leader(group)).collect();
             let first = named[0].clone();
@@ -296,7 +284,7 @@ impl Cluster {
     /// Sets a value in a group, with retries on all nodes until one acknowledges it.
     pub async fn set(&self, group: GroupId, value: u32) {
         let operation = operation();
-        until(&format!("group {group} takes {value}"), async || {
+        within(PATIENCE, &format!("group {group} takes {value}"), async || {
             for (_, machine) in self.running() {
                 let command = set_policy(operation, value);
                 if let Ok(reply) = machine.node().propose(group, &command).await {
@@ -312,7 +300,7 @@ impl Cluster {
     /// The value of a group, from a linearizable read on one machine.
     pub async fn get(&self, at: usize, group: GroupId) -> u32 {
         let mut reader = None;
-        until(&format!("node {at} reads group {group}"), async || {
+        within(PATIENCE, &format!("node {at} reads group {group}"), async || {
             reader = self.node(at).read(group).await.ok();
             reader.is_some()
         })
@@ -331,10 +319,14 @@ impl Cluster {
                     .collect()
             };
             let mut states = Vec::new();
-            until(&format!("all replicas of group {group} at one position"), async || {
-                states = read_states();
-                states[0].0.is_some() && states.iter().all(|state| state.0 == states[0].0)
-            })
+            within(
+                PATIENCE,
+                &format!("all replicas of group {group} at one position"),
+                async || {
+                    states = read_states();
+                    states[0].0.is_some() && states.iter().all(|state| state.0 == states[0].0)
+                },
+            )
             .await;
             assert!(states.iter().all(|state| state.1 == states[0].1), "group {group}: {states:?}");
         }

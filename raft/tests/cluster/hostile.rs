@@ -11,12 +11,13 @@ use proto::peer::{
 };
 use store::engine::memory::MemoryEngine;
 use store::{Entry, Machine, Payload, Position};
+use testkit::wait::within;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 use types::{NodeId, NodeState};
 
-use crate::harness::{Cluster, PATIENCE, WALLETS, operation, set_policy, until};
+use crate::harness::{Cluster, PATIENCE, WALLETS, operation, set_policy};
 
 /// Offsets in the frozen start message of a snapshot, and the log position that it names.
 const VOTE_TERM: usize = 1;
@@ -225,7 +226,7 @@ async fn messages_of_a_removed_node_are_ignored() {
     let removed = async || {
         cluster.node(0).node(NodeId(4)).is_some_and(|node| node.state == NodeState::Removed)
     };
-    until("the removal is known", removed).await;
+    within(PATIENCE, "the removal is known", removed).await;
     // The streams may have ended already.
     let _ = asking.send(status()).await;
     let _ = sending.send(append()).await;
@@ -308,7 +309,7 @@ async fn a_node_with_an_older_directory_is_fenced() {
     let back = (leader + 1) % 3;
     cluster.set(WALLETS, 200).await;
     let id = cluster.id(back);
-    until("the leader has heard that the node has it", async || {
+    within(PATIENCE, "the leader has heard that the node has it", async || {
         let status = cluster.node(leader).status().await;
         let group = status.groups.iter().find(|group| group.group == WALLETS).unwrap();
         group.replicas.iter().any(|replica| replica.node == id && replica.lag == Some(0))
@@ -318,7 +319,7 @@ async fn a_node_with_an_older_directory_is_fenced() {
     cluster.machines[back].stop(std::time::Duration::ZERO).await;
     cluster.machines[back].put_back(copies[back].take().unwrap());
     cluster.machines[back].start().await.unwrap();
-    until("the leader notices", async || {
+    within(PATIENCE, "the leader notices", async || {
         cluster.machines[leader].metric("holdfast_peers_went_back_total") >= 1.0
     })
     .await;
@@ -327,7 +328,7 @@ async fn a_node_with_an_older_directory_is_fenced() {
     assert!(cluster.node(leader).is_leader(WALLETS), "nothing else has happened");
     let stale = cluster.node(back).replica(WALLETS).unwrap().policy().unwrap().tombstones;
     assert_eq!(stale, 100, "it is sent nothing");
-    until("it is fenced", async || {
+    within(PATIENCE, "it is fenced", async || {
         let known = cluster.node(leader).node(id);
         known.is_some_and(|node| node.state == NodeState::Fenced)
     })

@@ -2,8 +2,6 @@
 
 #![allow(clippy::unwrap_used, missing_docs, unreachable_pub)]
 
-#[path = "../../../common/net/tests/listener/certificates.rs"]
-mod certificates;
 mod changes;
 mod elections;
 mod harness;

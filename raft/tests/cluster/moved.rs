@@ -2,15 +2,16 @@
 
 use std::time::Duration;
 
+use testkit::wait::within;
 use types::{GroupId, NodeId};
 
-use crate::harness::{Cluster, Machine, WALLETS, until};
+use crate::harness::{Cluster, Machine, PATIENCE, WALLETS};
 
 /// Waits until every node knows the current address of every node.
 async fn addresses_are_known(cluster: &Cluster) {
     let addresses: Vec<&str> =
         cluster.machines.iter().map(|machine| machine.address.as_str()).collect();
-    until("every node knows all addresses", async || {
+    within(PATIENCE, "every node knows all addresses", async || {
         cluster.machines.iter().all(|machine| {
             let known = machine.node().nodes();
             known.iter().map(|node| node.peer.as_str()).eq(addresses.iter().copied())
@@ -72,7 +73,7 @@ async fn nodes_that_move_one_after_the_other_or_swap_addresses_are_found() {
     cluster.node(0).transfer(GroupId::SYSTEM, NodeId(3)).await.unwrap();
     for at in [2, 1, 0] {
         cluster.machines[at].stop(Duration::ZERO).await;
-        until("the others have a leader", async || {
+        within(PATIENCE, "the others have a leader", async || {
             (0..3).any(|other| other != at && cluster.node(other).is_leader(GroupId::SYSTEM))
         })
         .await;

@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use net::{PeerTls, TlsError};
+use testkit::certificates::{CLUSTER, Certificate, Subject};
+use testkit::wait::within;
 use types::NodeState;
 
-use crate::certificates::{CLUSTER, Ca};
-use crate::harness::{Cluster, Machine, WALLETS, new_cluster, operation, refusal, until};
+use crate::harness::{Cluster, Machine, PATIENCE, WALLETS, new_cluster, operation, refusal};
 
 /// A node with a known name and an empty directory is refused while its old id still counts.
 #[tokio::test(flavor = "multi_thread")]
@@ -44,17 +45,17 @@ async fn a_second_process_under_a_name_is_refused() {
 /// refused.
 #[tokio::test(flavor = "multi_thread")]
 async fn foreign_certificates_are_refused() {
-    let ca = Ca::new();
-    let tls = |cluster: &str, ca: &Ca, uri: &str, dc: &str| {
-        let (chain, key) = ca.issue(uri, dc);
-        PeerTls::new(cluster, ca.roots(), chain, key)
+    let ca = Certificate::authority("test CA");
+    let tls = |cluster: &str, ca: &Certificate, uri: &str, dc: &str| {
+        let own = Subject::identity(uri, dc).signed_by(ca);
+        PeerTls::new(cluster, ca.chain(), own.chain(), own.key())
     };
     let own = |uri: &str, dc: &str| tls(CLUSTER, &ca, uri, dc).err().unwrap().to_string();
     assert!(own("spiffe://holdfast-test/operator/eve", "a").contains("must name a node"));
     assert!(own("spiffe://elsewhere/node/node-1", "a").contains("must name a node"));
     assert!(own("https://holdfast-test/node/node-1", "a").contains("spiffe://CLUSTER/node/NAME"));
     assert!(matches!(
-        PeerTls::new(CLUSTER, ca.roots(), Vec::new(), ca.issue("x:y", "a").1),
+        PeerTls::new(CLUSTER, ca.chain(), Vec::new(), ca.key()),
         Err(TlsError::NoCertificate)
     ));
 
@@ -62,12 +63,14 @@ async fn foreign_certificates_are_refused() {
     first.start().await.unwrap();
     // Each of these would be the second node of a cluster, with a certificate that the first must
     // refuse.
-    let other_ca = Ca::new();
-    let (expired, key) = ca.issue_until("spiffe://holdfast-test/node/node-2", "b", 2021);
+    let other_ca = Certificate::authority("test CA");
+    let expired = Subject::identity("spiffe://holdfast-test/node/node-2", "b")
+        .years(2020..2021)
+        .signed_by(&ca);
     let strangers = [
         other_ca.node("node-2", "b"),
         tls("elsewhere", &ca, "spiffe://elsewhere/node/node-2", "b").unwrap(),
-        PeerTls::new(CLUSTER, ca.roots(), expired, key).unwrap(),
+        PeerTls::new(CLUSTER, ca.chain(), expired.chain(), expired.key()).unwrap(),
     ];
     for tls in strangers {
         let mut second = Machine::with_tls(tls, "node-2", "b");
@@ -93,7 +96,7 @@ async fn another_machine_at_the_same_address_is_refused() {
     impostor.address = cluster.machines[2].address.clone();
     impostor.start().await.unwrap();
     cluster.set(WALLETS, 55).await;
-    until("the others look", async || {
+    within(PATIENCE, "the others look", async || {
         cluster.machines[0].metric("holdfast_peer_connections") <= 2.0
     })
     .await;

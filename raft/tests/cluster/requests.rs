@@ -6,10 +6,11 @@ use std::time::{Duration, Instant};
 
 use raft::{ProposeError, ReadError, Timing};
 use store::Reply;
+use testkit::wait::within;
 use tokio_util::sync::CancellationToken;
 use types::GroupId;
 
-use crate::harness::{Cluster, WALLETS, operation, set_policy, until};
+use crate::harness::{Cluster, PATIENCE, WALLETS, operation, set_policy};
 
 /// Every replica reads all acknowledged writes. A follower refuses a proposal and names the leader.
 #[tokio::test(flavor = "multi_thread")]
@@ -180,12 +181,13 @@ async fn retries_through_lost_leaders_have_one_effect() {
     for _ in 0..3 {
         let lost = cluster.leader(WALLETS).await;
         let reached = counted(&cluster, lost) + 50;
-        until("some progress", async || counted(&cluster, lost) > reached).await;
+        within(PATIENCE, "some progress", async || counted(&cluster, lost) > reached).await;
         nodes[lost].lock().unwrap().take();
         cluster.machines[lost].stop(Duration::ZERO).await;
         cluster.leader(WALLETS).await;
         // The directory is free once the last client has dropped the node.
-        until("the node starts", async || cluster.machines[lost].start().await.is_ok()).await;
+        within(PATIENCE, "the node starts", async || cluster.machines[lost].start().await.is_ok())
+            .await;
         *nodes[lost].lock().unwrap() = Some(cluster.node(lost).clone());
     }
     done.cancel();

@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use raft::Timing;
+use testkit::wait::within;
 
-use crate::harness::{Cluster, WALLETS, new_cluster, operation, until};
+use crate::harness::{Cluster, PATIENCE, WALLETS, new_cluster, operation};
 
 /// A node that was away for a short time catches up from the log. After a longer time it installs a snapshot, and
 /// then has the same state as the others, byte for byte.
@@ -30,7 +31,10 @@ async fn a_node_catches_up_from_the_log_or_a_snapshot() {
     }
     let purged = |at: usize| cluster.machines[at].metric("holdfast_raft_purged_index");
     // Purged on both other nodes, so that any leader has only a snapshot to send.
-    until("the log is purged", async || (0..3).all(|at| at == away || purged(at) > 300.0)).await;
+    within(PATIENCE, "the log is purged", async || {
+        (0..3).all(|at| at == away || purged(at) > 300.0)
+    })
+    .await;
     cluster.machines[away].start().await.unwrap();
     assert_eq!(cluster.get(away, WALLETS).await, 2_599);
     assert!(cluster.machines[away].metric(installed) >= 1.0);
@@ -66,21 +70,27 @@ async fn logs_above_their_budget_are_purged() {
         }
     };
     fill(&cluster, 1_000).await;
-    until("every node purges its log", async || (0..3).all(|at| purged(&cluster, at) > 50.0)).await;
+    within(PATIENCE, "every node purges its log", async || {
+        (0..3).all(|at| purged(&cluster, at) > 50.0)
+    })
+    .await;
 
     let leader = cluster.leader(WALLETS).await;
     let (away, other) = ((leader + 1) % 3, (leader + 2) % 3);
     cluster.machines[away].stop(Duration::ZERO).await;
     let last = cluster.machines[leader].metric("holdfast_raft_last_index");
     fill(&cluster, 2_000).await;
-    until("the other follower purges new entries", async || purged(&cluster, other) > last).await;
+    within(PATIENCE, "the other follower purges new entries", async || {
+        purged(&cluster, other) > last
+    })
+    .await;
     // A wrong purge would show only after the leader's next call to the stopped node has failed.
     tokio::time::sleep(Duration::from_secs(4)).await;
     assert!(purged(&cluster, leader) <= last, "the leader keeps what the replica lacks");
     cluster.machines[away].start().await.unwrap();
     assert_eq!(cluster.get(away, WALLETS).await, 2_000);
     assert_eq!(cluster.machines[away].metric("holdfast_raft_snapshots_installed_total"), 0.0);
-    until("the leader purges again", async || purged(&cluster, leader) > last).await;
+    within(PATIENCE, "the leader purges again", async || purged(&cluster, leader) > last).await;
     cluster.agree().await;
     cluster.stop().await;
 }

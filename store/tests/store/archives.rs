@@ -6,11 +6,11 @@ use store::backup::{GroupExport, KeyUse};
 use store::command::SystemCommand;
 use store::keys::Key;
 use store::rows::{ArchiveNote, BackupFacts, EpochRange, JournalFacts, JournalOffsets};
+use testkit::wallet::{Draft, Edit, device};
 use types::{GroupId, WrappedKey};
 
 use crate::support::custody::{DONE, erase, group_with_wallet, rewrap};
 use crate::support::replica::{GROUP, Replica};
-use crate::support::wallet::{Draft, Edit, device};
 
 /// A backup at this position, whose journal continues there too.
 pub(crate) fn backup(position: u8, time_ms: u64, is_scheduled: bool) -> SystemCommand {

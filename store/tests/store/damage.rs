@@ -10,11 +10,11 @@ use store::{
     Applied, Batch, Column, Command, Durability, Engine, Entry, Fault, Machine, Payload, Policy,
     Position, Reader, Reply,
 };
+use testkit::wallet::{Draft, device, locator, record};
 
 use crate::support::admin::bootstrap;
 use crate::support::history::{Step, World, step};
 use crate::support::replica::{GROUP, pairs};
-use crate::support::wallet::{Draft, device, locator, record};
 
 fn entry(index: u64, command: Vec<u8>) -> Entry {
     let position = Position { term: 1, leader: 1, index };

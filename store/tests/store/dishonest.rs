@@ -3,6 +3,7 @@
 
 use store::command::{Base, Bootstrap, NewPlacement, Push, SystemCommand};
 use store::{Policy, Reply};
+use testkit::wallet::{Draft, Edit, device, member, record};
 use types::ciphertext::Ciphertext;
 use types::ids::{GroupId, HeadHash, LinkHash, NodeId};
 use types::member::MemberKind;
@@ -11,7 +12,6 @@ use types::rejection::Rejection;
 use crate::restore::code;
 use crate::support::admin::{cluster, node};
 use crate::support::replica::{GROUP, Replica};
-use crate::support::wallet::{Draft, Edit, device, member, record};
 
 /// A name, the expected code of the refusal, and the change of a valid push.
 type Case<'a> = (&'a str, &'a str, &'a dyn Fn(&mut Push));

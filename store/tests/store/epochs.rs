@@ -3,12 +3,12 @@
 use store::Reply;
 use store::command::SystemCommand;
 use store::rows::{Register, Retention};
+use testkit::wallet::{Draft, Edit, device};
 use types::{Ciphertext, GroupId, RegisterId};
 
 use crate::restore::{begin, code, deltas_since, finish, restored, rows_of, send};
 use crate::support::custody::*;
 use crate::support::replica::Replica;
-use crate::support::wallet::{Draft, Edit, device};
 
 #[test]
 fn only_the_next_version_of_the_epochs_is_stored_and_has_a_leaf() {

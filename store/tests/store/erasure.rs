@@ -6,13 +6,13 @@ use store::Reply;
 use store::command::SystemCommand;
 use store::engine::memory::Crash;
 use store::rows::ErasureRow;
+use testkit::wallet::{Draft, Edit, device, record};
 use types::{GroupId, Rejection, Slot, WalletId};
 
 use crate::restore::{begin, code, deltas_since, finish, restored, rows_of, send, send_deltas};
 use crate::slots::{Leader, wallet_rows};
 use crate::support::custody::*;
 use crate::support::replica::{GROUP, Replica};
-use crate::support::wallet::{Draft, Edit, device, record};
 
 const ERASED: Reply = Reply::Rejected(Rejection::Erased);
 

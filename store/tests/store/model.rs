@@ -3,12 +3,12 @@
 use proptest::prelude::*;
 use store::read::Changes;
 use store::{Reader, Reply};
+use testkit::wallet::locator;
 use types::ids::{GroupId, RecordId, WalletId};
 use types::rejection::Rejection;
 
 use crate::support::history::{WalletModel, World, step};
 use crate::support::replica::Replica;
-use crate::support::wallet::locator;
 
 proptest! {
     #![proptest_config(ProptestConfig { cases: 48, ..ProptestConfig::default() })]

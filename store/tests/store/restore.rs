@@ -6,13 +6,13 @@ use store::digest::PairHash;
 use store::engine::memory::Crash;
 use store::keys::{Key, bare};
 use store::{MembershipDelta, Policy, Reply, StateDigest};
+use testkit::wallet::{Draft, Edit, device, locator, member, record};
 use types::ids::{GroupId, Slot};
 use types::member::{Member, MemberKind};
 use types::rejection::Rejection;
 
 use crate::support::admin;
 use crate::support::replica::{GROUP, Replica};
-use crate::support::wallet::{Draft, Edit, device, locator, member, record};
 
 const BACKUP: [u8; 32] = [7; 32];
 pub(crate) type Rows = Vec<(Vec<u8>, Vec<u8>)>;

@@ -10,6 +10,7 @@ use store::keys::bare;
 use store::read::SlotCopy;
 use store::rows::{MovesRow, Stage};
 use store::{Command, Policy, Reply};
+use testkit::wallet::{Draft, device, locator, member};
 use types::ids::{GroupId, Slot};
 use types::member::MemberKind;
 use types::rejection::Rejection;
@@ -18,7 +19,6 @@ use crate::restore::code;
 use crate::support::admin;
 use crate::support::history::{self, Step, World};
 use crate::support::replica::Replica;
-use crate::support::wallet::{Draft, device, locator, member};
 
 /// The leader of a source group, one command at a time. Odd moves go from the first group to the second.
 pub(crate) struct Leader {

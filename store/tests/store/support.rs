@@ -8,4 +8,3 @@ pub(crate) mod custody;
 pub(crate) mod failing;
 pub(crate) mod history;
 pub(crate) mod replica;
-pub(crate) mod wallet;

@@ -1,8 +1,17 @@
-//! Helpers for the tests of all crates: missing tools, files to copy or damage, and disks that hang.
+//! Helpers for the tests of all crates: waiting, certificates, missing tools, files to copy or damage, and disks that hang.
 
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
+pub mod certificates;
+#[cfg(feature = "forge")]
+pub mod forge;
+mod server;
 pub mod stall;
+pub mod wait;
+#[cfg(feature = "wallet")]
+pub mod wallet;
+
+pub use server::server;
 
 use std::{
     fmt::Display,

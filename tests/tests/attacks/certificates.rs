@@ -5,9 +5,10 @@ use proto::{
     admin::StatusRequest,
     peer::{IdentifyRequest, peer_client::PeerClient},
 };
-use rcgen::{CertificateParams, DnType, ExtendedKeyUsagePurpose::*, SanType, date_time_ymd};
+use rcgen::ExtendedKeyUsagePurpose::*;
 use std::path::Path;
-use tests::{ClusterPlan, TestCluster, certificates::Signed};
+use testkit::certificates::Subject;
+use tests::{ClusterPlan, TestCluster};
 
 fn files(cluster: &TestCluster, directory: &Path, name: &str) -> OperatorFiles {
     let path = |end: &str| directory.join(format!("{name}.{end}"));
@@ -41,13 +42,11 @@ async fn only_valid_certificates_of_operators_are_accepted() {
         ("person", "spiffe://holdfast.local/person/eve", ClientAuth, 2020..2100, false),
         ("web", "https://holdfast.local/operator/eve", ClientAuth, 2020..2100, false),
     ] {
-        let mut params = CertificateParams::default();
-        params.distinguished_name.push(DnType::CommonName, name);
-        params.subject_alt_names = vec![SanType::URI(uri.try_into().unwrap())];
-        params.extended_key_usages = vec![purpose];
-        params.not_before = date_time_ymd(years.start, 1, 1);
-        params.not_after = date_time_ymd(years.end, 1, 1);
-        Signed::by(&cluster, &params).write(cluster.scratch(), name);
+        let subject = Subject::named(name)
+            .uri(uri)
+            .years(years)
+            .with(|params| params.extended_key_usages = vec![purpose]);
+        cluster.certify(subject).write(cluster.scratch(), name);
         let files = files(&cluster, cluster.scratch(), name);
         assert_eq!(is_accepted(&cluster, &files).await, accepted, "{name}");
     }

@@ -2,16 +2,15 @@
 
 use crate::text;
 use std::fs;
+use testkit::certificates::Subject;
 use tests::{ClusterPlan, free_port};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn authorities_session_tokens_and_entered_dates_have_their_ends_in_the_metric() {
     let (plan, closed) = (ClusterPlan::of(1).with_metrics(), free_port());
     let authority = plan.scratch().join("provider.pem");
-    let mut params = rcgen::CertificateParams::default();
-    params.not_after = rcgen::date_time_ymd(2031, 1, 1);
-    fs::write(&authority, params.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap().pem())
-        .unwrap();
+    let certificate = Subject::named("provider").years(2020..2031).self_signed();
+    fs::write(&authority, certificate.pem()).unwrap();
     let nowhere = format!("https://{}", closed.address());
     let bucket = format!("AWS_ENDPOINT={nowhere} AWS_ACCESS_KEY_ID=a AWS_SECRET_ACCESS_KEY=b");
     let cluster = plan

@@ -6,6 +6,7 @@ use axum::{Router, http::Uri, response::Redirect};
 use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
+use testkit::certificates::Certificate;
 use tests::{ClusterPlan, TestCluster, until, vault::Vault};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -110,8 +111,8 @@ async fn a_node_logs_in_with_the_token_of_its_service_account() {
         "bound_service_account_names": "holdfast", "bound_service_account_namespaces": "wallets", "audience": "vault",
         "token_policies": "holdfast", "token_ttl": "12s", "token_max_ttl": "12s",
     });
-    let authority = rcgen::generate_simple_self_signed([]).unwrap().cert.pem();
-    let settings = json!({ "kubernetes_host": api, "kubernetes_ca_cert": authority, "disable_local_ca_jwt": true });
+    let authority = Certificate::authority("Kubernetes");
+    let settings = json!({ "kubernetes_host": api, "kubernetes_ca_cert": authority.pem(), "disable_local_ca_jwt": true });
     vault.ask("sys/auth/kubernetes", json!({ "type": "kubernetes" })).await.unwrap();
     vault.ask("auth/kubernetes/config", settings).await.unwrap();
     vault.ask("auth/kubernetes/role/node", role).await.unwrap();

@@ -9,7 +9,7 @@ use rustix::process::Signal;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, HandshakeKind};
-use tests::{PATIENCE, TestCluster, certificates::Signed, eventually, http};
+use tests::{PATIENCE, TestCluster, eventually, http};
 use tokio::net::{TcpListener, TcpStream};
 
 async fn resumes(cluster: &TestCluster, config: &Arc<ClientConfig>) -> bool {
@@ -39,7 +39,7 @@ async fn hundreds_of_devices_resume_until_the_certificates_are_reloaded() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_client_certificate_is_verified_in_every_handshake() {
     let cluster = TestCluster::start(1).await;
-    Signed::for_node(&cluster, 0, 1).write(cluster.scratch(), "own");
+    cluster.certify_node(0, 1).write(cluster.scratch(), "own");
     let chain = vec![CertificateDer::from_pem_file(cluster.scratch().join("own.pem")).unwrap()];
     let key = PrivateKeyDer::from_pem_file(cluster.scratch().join("own.key")).unwrap();
     let mut config = ClientConfig::clone(&http::tls(&cluster, &["http/1.1"]));

@@ -1,21 +1,17 @@
 //! Nodes serve a publicly trusted certificate beside the cluster's own, and clients without a CA file trust it.
 
-use ops::cluster::{Signal, files::write_secret};
-use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
+use ops::cluster::Signal;
 use rustls::{
     ClientConfig, RootCertStore,
     pki_types::{CertificateDer, pem::PemObject},
 };
 use std::{
-    fs,
     path::{Path, PathBuf},
     process::Command,
     sync::Arc,
-    time::{Duration, SystemTime},
 };
-use tests::{
-    ClusterPlan, Finished, TestCluster, binary, certificates::Signed, eventually, http, run, text,
-};
+use testkit::certificates::{Certificate, Subject};
+use tests::{ClusterPlan, Finished, TestCluster, binary, eventually, http, run, text};
 use tokio_rustls::TlsConnector;
 
 /// Only sent as server name, to an address of loopback.
@@ -23,44 +19,28 @@ const NAME: &str = "wallets.example.org";
 
 /// An authority that is not the cluster's, and the files of the certificate that it issued last.
 struct PublicAuthority {
-    issuer: CertifiedIssuer<'static, KeyPair>,
+    issuer: Certificate,
     root: PathBuf,
-    cert: PathBuf,
-    key: PathBuf,
+    dir: PathBuf,
 }
 
 impl PublicAuthority {
     fn new(dir: &Path) -> Self {
-        let mut params = CertificateParams::default();
-        params.distinguished_name.push(DnType::CommonName, "public root");
-        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        let issuer = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
-        let [root, cert, key] = ["root.pem", "public.pem", "public.key"].map(|file| dir.join(file));
-        fs::write(&root, issuer.pem()).unwrap();
-        Self { issuer, root, cert, key }
+        let issuer = Certificate::authority("public root");
+        issuer.write_certificate(dir, "root");
+        Self { issuer, root: dir.join("root.pem"), dir: dir.to_owned() }
     }
 
     fn issue(&self, names: &[&str], days: u32) -> CertificateDer<'static> {
-        let names: Vec<_> = names.iter().map(|name| (*name).to_owned()).collect();
-        let (mut params, key) =
-            (CertificateParams::new(names).unwrap(), KeyPair::generate().unwrap());
-        params.not_after = (SystemTime::now() + days * Duration::from_secs(86_400)).into();
-        let certificate = params.signed_by(&key, &self.issuer).unwrap();
-        fs::write(&self.cert, certificate.pem()).unwrap();
-        self.write_key(&key);
-        certificate.into()
-    }
-
-    fn write_key(&self, key: &KeyPair) {
-        if self.key.exists() {
-            fs::remove_file(&self.key).unwrap();
-        }
-        write_secret(&self.key, key.serialize_pem().as_bytes()).unwrap();
+        let subject = names.iter().copied().fold(Subject::named("public"), Subject::host);
+        let certificate = subject.days(days).signed_by(&self.issuer);
+        certificate.write(&self.dir, "public");
+        certificate.der().clone()
     }
 
     fn configure(&self, plan: ClusterPlan) -> ClusterPlan {
-        plan.setting("tls.public_cert", text(&self.cert))
-            .setting("tls.public_cert_key", text(&self.key))
+        plan.setting("tls.public_cert", text(&self.dir.join("public.pem")))
+            .setting("tls.public_cert_key", text(&self.dir.join("public.key")))
     }
 }
 
@@ -92,7 +72,7 @@ async fn the_public_certificate_is_chosen_by_name_reloaded_and_watched_for_expir
     cluster.await_log(0, "both certificates have this name").await;
     assert!(!cluster.log(0).contains("the public certificate of node"));
 
-    public.write_key(&KeyPair::generate().unwrap());
+    Subject::named("another key").self_signed().write_key(&public.dir, "public");
     cluster.signal(0, Signal::HUP);
     cluster.await_log(0, "the old ones stay in use").await;
     assert_eq!(presented(&cluster, NAME, &public.root).await, first);
@@ -130,7 +110,7 @@ async fn a_client_without_a_ca_file_trusts_the_system_and_needs_no_leader_hint()
     let mut cluster = public.configure(plan).start().await;
     // A follower gets an own certificate without that name. Hints name the leader by its address.
     let follower = (cluster.leader().await + 1) % 3;
-    Signed::for_node(&cluster, follower, 700).write(&cluster.nodes()[follower].dir, "node");
+    cluster.certify_node(follower, 700).write(&cluster.nodes()[follower].dir, "node");
     cluster.signal(follower, Signal::HUP);
     cluster.await_log(follower, "certificates reloaded").await;
     let by_address = &cluster.endpoints()[follower];
@@ -145,7 +125,7 @@ async fn a_client_without_a_ca_file_trusts_the_system_and_needs_no_leader_hint()
             &[by_name, "--ca", text(&ca)],
             "is signed by \"CN=public root\", but the given CA file",
         ),
-        (&public.key, &[by_name], "the system has no root certificates"),
+        (&public.dir.join("public.key"), &[by_name], "the system has no root certificates"),
     ];
     for (roots, arguments, reason) in refusals {
         wallet(&cluster, roots, &[&create, arguments].concat()).await.failed(2, reason);

@@ -15,7 +15,7 @@ use ops::cluster::{Scratch, Signal, files::write_secret};
 use serde_json::json;
 use std::{collections::BTreeMap, fs, time::Duration};
 use tests::vault::Vault;
-use tests::{ClusterPlan, TestCluster, Writers, certificates::Signed, eventually, tools, until};
+use tests::{ClusterPlan, TestCluster, Writers, eventually, tools, until};
 
 /// Values by series, with the labels that Prometheus adds.
 pub(crate) type Samples = BTreeMap<String, f64>;
@@ -201,7 +201,7 @@ async fn a_wrong_clock_an_old_certificate_and_old_backups_raise_their_alerts() {
     let mut recordings = Vec::new();
     for (offset_ms, days) in [(-5_000, 10), (0, 700)] {
         clock.turn(offset_ms).unwrap();
-        Signed::for_node(&cluster, 0, days).write(&cluster.nodes()[0].dir, "node");
+        cluster.certify_node(0, days).write(&cluster.nodes()[0].dir, "node");
         let expiry = "holdfast_certificate_expiry_timestamp_seconds";
         let before = cluster.metric(0, expiry).await;
         cluster.signal(0, Signal::HUP);

@@ -8,7 +8,7 @@ use jepsen::inject::{
 use ops::cluster::{Scratch, Signal};
 use serde_json::Value;
 use std::{collections::BTreeSet, ffi::OsStr, fs, process::Command};
-use tests::{ClusterPlan, TestCluster, binary, certificates::Signed, eventually, run};
+use tests::{ClusterPlan, TestCluster, binary, eventually, run};
 
 /// Subject and check of each problem. Leaves out those that depend on the machine of the test, unless `of` has them.
 async fn problems(arguments: [&OsStr; 2], of: &[&str]) -> BTreeSet<String> {
@@ -50,7 +50,7 @@ async fn the_faults_of_a_cluster_are_found_also_without_a_quorum() {
     let Some(clock) = give_clock(&mut cluster, 2).await else { return };
     clock.turn(5_000).unwrap();
     restart_behind(&mut cluster, 1, "ulimit -n 900; exec").await;
-    Signed::for_node(&cluster, 0, 10).write(&cluster.nodes()[0].dir, "node");
+    cluster.certify_node(0, 10).write(&cluster.nodes()[0].dir, "node");
     cluster.signal(0, Signal::HUP);
     cluster.run_admin(&["backup", "now"]).await.succeeded();
     await_problems(&cluster, &["n1 certificate", "n2 open_files", "n3 clock", "cluster schedule"])

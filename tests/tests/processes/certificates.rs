@@ -2,7 +2,7 @@
 
 use ops::cluster::Signal;
 use rustls::pki_types::CertificateDer;
-use tests::{TestCluster, certificates::Signed, eventually, http, until};
+use tests::{TestCluster, eventually, http, until};
 
 async fn presented(cluster: &TestCluster) -> CertificateDer<'static> {
     let stream = http::connect(cluster, http::tls(cluster, &["h2"])).await.unwrap();
@@ -17,7 +17,7 @@ async fn a_renewed_certificate_is_used_without_a_restart() {
     let before = presented(&cluster).await;
 
     // A certificate without its key is not used, and neither is one that names another machine.
-    let renewed = Signed::for_node(&cluster, 0, 700);
+    let renewed = cluster.certify_node(0, 700);
     renewed.write_certificate(&dir, "node");
     for attempt in 1..=2 {
         cluster.signal(0, Signal::HUP);
@@ -27,7 +27,7 @@ async fn a_renewed_certificate_is_used_without_a_restart() {
         })
         .await;
         assert_eq!(presented(&cluster).await, before, "attempt {attempt}");
-        Signed::for_node(&cluster, 1, 700).write(&dir, "node");
+        cluster.certify_node(1, 700).write(&dir, "node");
     }
 
     renewed.write(&dir, "node");

@@ -3,9 +3,10 @@
 use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD};
 use ops::cluster::{admin, files::write_secret};
 use proto::v1::{StatusListRequest, status_lists_client::StatusListsClient};
-use rustls::{ServerConfig, crypto::aws_lc_rs, pki_types::PrivateKeyDer};
+use rustls::{ServerConfig, crypto::aws_lc_rs};
 use std::sync::{Arc, Mutex};
 use std::{fs, net::SocketAddr, path::Path, process::Command};
+use testkit::certificates::Subject;
 use tests::{ClusterPlan, TestCluster, binary, run, until};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -35,15 +36,13 @@ pub(crate) struct Outside {
 impl Outside {
     /// Writes the files `proxy`, with its URL, and `private.pem`.
     pub(crate) async fn start(dir: &Path) -> Outside {
-        let made = rcgen::generate_simple_self_signed([HOST.to_owned()]).unwrap();
-        let key = PrivateKeyDer::try_from(made.signing_key.serialize_der()).unwrap();
+        let made = Subject::named(HOST).host(HOST).self_signed();
         let tls = ServerConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()));
         let tls = tls.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
-        let tls = TlsAcceptor::from(Arc::new(
-            tls.with_single_cert(vec![made.cert.der().clone()], key).unwrap(),
-        ));
+        let tls =
+            TlsAcceptor::from(Arc::new(tls.with_single_cert(made.chain(), made.key()).unwrap()));
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        fs::write(dir.join("private.pem"), made.cert.pem()).unwrap();
+        fs::write(dir.join("private.pem"), made.pem()).unwrap();
         fs::write(dir.join("proxy"), format!("http://{}", listener.local_addr().unwrap())).unwrap();
         let requests = Arc::<Mutex<String>>::default();
         let recorded = requests.clone();

@@ -11,7 +11,7 @@ use std::{
     process::Command,
     time::{Duration, Instant},
 };
-use tests::{ClusterPlan, PATIENCE, TestCluster, certificates::Signed, push_record, until};
+use tests::{ClusterPlan, PATIENCE, TestCluster, push_record, until};
 
 /// A file that was replaced by a named pipe.
 struct HeldFile {
@@ -68,7 +68,7 @@ async fn a_starting_node_uses_renewed_certificates() {
         cluster.start_node(0).await;
         cluster.stop_node(0).await;
         let dir = cluster.nodes()[0].dir.clone();
-        let renewed = Signed::for_node(&cluster, 0, 700);
+        let renewed = cluster.certify_node(0, 700);
         // The identity of the node, which it reads after the certificates.
         let identity = HeldFile::new(cluster.data(0).join("node"));
         cluster.spawn_node(0);

@@ -4,9 +4,7 @@ use ops::cluster::Signal;
 use proto::admin::{Group, StatusReply};
 use serde_json::Value;
 use std::process::Command;
-use tests::{
-    TestCluster, admin, binary, certificates::Signed, is_healthy, run, two_operators, until,
-};
+use tests::{TestCluster, admin, binary, is_healthy, run, two_operators, until};
 
 /// The reason why the cluster does not heal itself; empty if it does.
 fn weakness(status: &StatusReply) -> &str {
@@ -72,7 +70,7 @@ async fn status_warns_until_an_expiring_certificate_is_renewed() {
     let warnings = async || status(&["--json"]).await.succeeded()["warnings"].take();
     assert_eq!(warnings().await, Value::Array(Vec::new()));
 
-    Signed::for_node(&cluster, 1, 20).write(&cluster.nodes()[1].dir, "node");
+    cluster.certify_node(1, 20).write(&cluster.nodes()[1].dir, "node");
     cluster.signal(1, Signal::HUP);
     cluster.await_log(1, "`holdfast cluster renew --dir DIR --node n2`").await;
     // Another node than n2 reports it.

@@ -38,7 +38,7 @@ const MAY_USE: &[(&str, &str)] = &[
         "types crypto proto net audit sync client store raft services api node ops cli jepsen testkit credentials issuer verifier",
     ),
     ("fuzz", "types crypto proto audit credentials client store raft kms services api node"),
-    ("testkit", ""),
+    ("testkit", "types crypto net store"),
     ("xtask", ""),
 ];
 

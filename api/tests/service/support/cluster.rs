@@ -22,13 +22,15 @@ use store::command::SystemCommand;
 use store::engine::memory::MemoryEngine;
 use store::{Caller, Command, Reply};
 use tempfile::TempDir;
+use testkit::certificates::{CLUSTER, Certificate};
+use testkit::wait::within;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use types::Argon2Cost;
 use types::{RequestId, Role, Secret, WalletId};
 
-use super::authority::{Authority, CLUSTER, as_operator};
-use super::until;
+use super::PATIENCE;
+use super::authority::as_operator;
 
 /// The passphrase of every locked node.
 pub const PASSPHRASE: &[u8] = b"correct horse";
@@ -124,7 +126,7 @@ impl Cluster {
 
     /// Starts `count` nodes, each in its own data centre, and waits until every group has a leader.
     pub async fn start(count: usize, setup: Setup) -> Self {
-        let (authority, ahead_s) = (Authority::new(), Arc::new(AtomicU64::new(0)));
+        let (authority, ahead_s) = (Certificate::authority("test CA"), Arc::new(AtomicU64::new(0)));
         let mut nodes = Vec::new();
         for at in 0..count {
             nodes.push(Member::start(at, &authority, &setup, ahead_s.clone()).await);
@@ -134,7 +136,7 @@ impl Cluster {
         let request = BootstrapRequest { peers, wallet_groups, allow_single_dc, region: 0 };
         let cluster = Self { nodes };
         cluster.admin().bootstrap(as_operator(request)).await.unwrap();
-        until("every node knows every group's leader", || async {
+        within(PATIENCE, "every node knows every group's leader", async || {
             cluster.nodes.iter().all(|Member { node, .. }| {
                 let groups = node.groups();
                 groups.len() == 2 + GROUPS as usize
@@ -165,7 +167,7 @@ impl Cluster {
     pub async fn leader_and_follower(&self, wallet: &WalletId) -> (&Member, &Member) {
         let group = self.node.group_of(wallet).unwrap();
         let leads = |member: &&Member| member.node.is_leader(group);
-        until("the group has one leader", || async {
+        within(PATIENCE, "the group has one leader", async || {
             self.nodes.iter().filter(leads).count() == 1
         })
         .await;
@@ -176,7 +178,7 @@ impl Cluster {
 }
 
 impl Member {
-    async fn start(at: usize, ca: &Authority, setup: &Setup, ahead_s: Arc<AtomicU64>) -> Self {
+    async fn start(at: usize, ca: &Certificate, setup: &Setup, ahead_s: Arc<AtomicU64>) -> Self {
         let directory = TempDir::new().unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (name, dc) = (format!("n{at}"), format!("dc{at}"));

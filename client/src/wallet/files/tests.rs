@@ -1,8 +1,8 @@
 use crate::credential::Credential;
 use serde_json::json;
+use testkit::forge::{HOLDER_JWK, bound_sd_jwt};
 
 use super::*;
-use crate::credential::forge::{HOLDER_JWK, bound_sd_jwt};
 use crate::wallet::tests::{create, push, second};
 
 /// Imports a file as if the wallet did not contain its key.

@@ -9,7 +9,7 @@ mod stateless;
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use credentials::Item;
 use credentials::dcql::{Query, VpToken};
@@ -258,12 +258,4 @@ async fn read_all(mut stream: TcpStream) -> String {
 fn has_metric(running: &Running, sample: &str) -> bool {
     let sample = format!("holdfast_verifier_{sample}");
     running.metrics().prometheus().unwrap().lines().any(|line| line == sample)
-}
-
-async fn until(mut is_met: impl AsyncFnMut() -> bool) {
-    let began = Instant::now();
-    while !is_met().await {
-        assert!(began.elapsed() < PATIENCE, "the condition was not met in time");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
 }

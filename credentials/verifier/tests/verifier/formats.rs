@@ -1,8 +1,5 @@
 //! Queries, presentations and the messages of OpenID4VP, without a server.
 
-#[allow(dead_code, reason = "these tests use a part of it")]
-#[path = "../../../src/forge.rs"]
-mod forge;
 mod messages;
 mod presentations;
 mod properties;
@@ -15,6 +12,7 @@ use crypto::es256::SoftwareKey;
 use crypto::issuer::{Algorithm, IssuerKey};
 use crypto::{Secret32, jwk, jws};
 use serde_json::{Value, json};
+use testkit::forge;
 
 const NOW_S: u64 = 1_798_276_604;
 const CHALLENGE: Challenge<'_> =

@@ -4,6 +4,7 @@ use std::thread::JoinHandle;
 
 use net::metrics::Registry;
 use store::engine::memory::MemoryEngine;
+use testkit::certificates::Certificate;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
@@ -18,7 +19,6 @@ use crate::metrics::NodeMetrics;
 use crate::node::env::{Env, Tasks};
 use crate::node::identity::Identity;
 use crate::raft_types::leader_id;
-use crate::simulation::certificates::Ca;
 use crate::state_machine::apply_threads::ApplyThreads;
 use crate::transport::host::{Connected, Host, Purpose};
 use crate::wire::bounds::{END, TERM_JUMP_MAX};
@@ -46,7 +46,7 @@ async fn an_unreachable_peer_is_not_given_up_before_its_first_request() {
         disk: Arc::default(),
         apply_threads: ApplyThreads::default(),
         host: Arc::new(NoNetwork),
-        tls: Ca::new().node("node-1", "a"),
+        tls: Certificate::authority("test CA").node("node-1", "a"),
         cluster: ClusterView::new(Identity::UNKNOWN, NodeRegistry::default()),
         metrics: NodeMetrics::register(&mut Registry::default()),
         fatal: FatalSignal::new(),

@@ -193,7 +193,7 @@ mod tests {
 
     use super::*;
     use crate::membership::request::OperationId;
-    use crate::simulation::wallet::{Draft, device};
+    use testkit::wallet::{Draft, device};
 
     #[test]
     fn nodes_propose_admin_commands_only() {

@@ -5,6 +5,7 @@ use store::command::SystemCommand;
 use store::formats::{AUDIT_LEVEL, FIRST_LEVEL, Levels, level_of};
 use store::keys::Key;
 use store::rows::Register;
+use testkit::wallet::{Draft, device};
 use types::{GroupId, Slot};
 
 use super::{Lines, check, independent, rows};
@@ -13,7 +14,6 @@ use crate::slots::Leader;
 use crate::support::admin;
 use crate::support::custody::*;
 use crate::support::replica::{GROUP, Replica};
-use crate::support::wallet::{Draft, device};
 
 fn apply(today: &mut Lines, group: &mut Replica, command: &Command) {
     assert_eq!((Levels::OF_THIS_RELEASE.since)(command), AUDIT_LEVEL, "{command:?}");

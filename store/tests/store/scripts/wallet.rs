@@ -17,12 +17,12 @@ use store::command::{Push, SystemCommand};
 use store::engine::memory::Crash;
 use store::read::Changes;
 use store::{Policy, Reply};
+use testkit::wallet::{Draft, Edit, locator, member, record};
 use types::ids::{HeadHash, RecordId, Slot, WalletId};
 use types::member::{Member, MemberKind};
 
 use super::{Line, join, show};
 use crate::support::replica::{GROUP, Replica};
-use crate::support::wallet::{Draft, Edit, locator, member, record};
 
 pub(super) struct Wallets {
     replica: Replica,

@@ -4,10 +4,10 @@ use store::audit::AuditRecord;
 use store::command::{Rewrap, SystemCommand, SystemReply, WalletStep};
 use store::rows::RoleRow;
 use store::{AuditLeaf, Caller, Command, Reply};
+use testkit::wallet::{Draft, Edit, device, record};
 use types::{Ciphertext, WalletId, WrappedKey};
 
 use super::replica::{GROUP, Replica};
-use super::wallet::{Draft, Edit, device, record};
 
 pub(crate) const DONE: Reply = Reply::System(SystemReply::Done);
 pub(crate) const UNFINISHED: Reply = Reply::System(SystemReply::Unfinished);

@@ -9,13 +9,13 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use store::command::{Command, Push};
 use store::{Policy, Reply};
+use testkit::wallet::{Draft, Edit, device, member, record};
 use types::head::SignedHead;
 use types::ids::{RecordId, WalletId};
 use types::member::{Member, MemberKind};
 use types::rejection::Rejection;
 
 use super::admin;
-use super::wallet::{Draft, Edit, device, member, record};
 
 /// One step of a history.
 #[derive(Clone, Debug)]

@@ -14,10 +14,10 @@ use store::{
     Column, Command, Engine, EngineView, Entry, Machine, Payload, Policy, Position, Reader, Reply,
     StateDigest,
 };
+use testkit::wallet::{Draft, Edit, device, record};
 use types::ids::GroupId;
 
 use super::admin;
-use super::wallet::{Draft, Edit, device, record};
 
 /// The group of the tests' wallets when there is only one.
 pub(crate) const GROUP: GroupId = GroupId(2);

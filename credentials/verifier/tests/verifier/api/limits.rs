@@ -1,6 +1,7 @@
 //! Refusals of input that is wrong, too large or too frequent.
 
 use super::*;
+use testkit::wait::within;
 
 #[tokio::test]
 async fn wrong_input_is_refused_with_its_code() {
@@ -108,10 +109,16 @@ async fn each_caller_has_its_own_rate() {
     let (_running, api) = business.start("limits.requests_per_s = 1").await;
     let (bank, unknown) = (Api { token: BANK, ..api.clone() }, json!({"id": "unknown"}));
 
-    until(async || gist(api.result(&unknown, "").await) == "429 rate_limited").await;
+    within(PATIENCE, "the limit applies", async || {
+        gist(api.result(&unknown, "").await) == "429 rate_limited"
+    })
+    .await;
 
     assert_eq!(gist(bank.result(&unknown, "").await), "404 not_found");
-    until(async || gist(api.result(&unknown, "").await) == "404 not_found").await;
+    within(PATIENCE, "the limit ends", async || {
+        gist(api.result(&unknown, "").await) == "404 not_found"
+    })
+    .await;
 }
 
 #[tokio::test]

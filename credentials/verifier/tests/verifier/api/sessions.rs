@@ -6,6 +6,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use futures::future::join_all;
 use qrcode::render::svg;
 use qrcode::{EcLevel, QrCode};
+use testkit::wait::within;
 use tracing::subscriber::NoSubscriber;
 use tracing_subscriber::util::SubscriberInitExt;
 
@@ -203,7 +204,7 @@ async fn sessions_expire_and_results_that_are_not_fetched_are_deleted() {
     let unanswered = hasty.ask().await;
 
     assert_eq!(gist(hasty.result(&unanswered, "wait=60").await), "200 session_expired");
-    until(async || has_metric(&brief, "sessions 0")).await;
+    within(PATIENCE, "the session expires", async || has_metric(&brief, "sessions 0")).await;
 
     assert_eq!(gist(hasty.present(&business.wallet(), &unanswered).await), "404 not_found");
     assert_eq!(gist(api.result(&answered, "").await), "404 not_found");

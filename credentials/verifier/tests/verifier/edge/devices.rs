@@ -7,6 +7,7 @@ use futures::future::join_all;
 use issuer::{Authority, Issuer, OfferOptions};
 use net::outbound;
 use serde_json::json;
+use testkit::wait::within;
 use tokio::net::TcpListener;
 
 use super::support::*;
@@ -33,7 +34,8 @@ async fn a_notice_to_one_instance_wakes_the_devices_at_all_with_one_fetch_each()
 
     let devices = join_all((0..100).map(|number| edges[number % 2].next(&uri, &first[0], 60)));
     let change = async {
-        until("all wait", async || edges.iter().all(|it| it.metric("waiting") == 50)).await;
+        within(PATIENCE, "all wait", async || edges.iter().all(|it| it.metric("waiting") == 50))
+            .await;
         issuer.revoke("erika").await.unwrap();
     };
     let (answers, ()) = tokio::join!(devices, change);
@@ -65,7 +67,7 @@ async fn an_unchanged_list_gives_304_after_the_wait_and_at_shutdown_also_to_brow
     let weak = format!("\"other\", W/{}", first.headers["etag"].to_str().unwrap());
     let waiting =
         tokio::spawn(outbound::send(edge.request(&uri, 60).header("if-none-match", weak)));
-    until("it waits", async || edge.metric("waiting") == 1).await;
+    within(PATIENCE, "it waits", async || edge.metric("waiting") == 1).await;
     edge.running.stop().await;
     assert_eq!(waiting.await.unwrap().unwrap().status, 304);
 }
@@ -78,7 +80,7 @@ async fn a_notice_overtakes_a_fetch_that_began_before_it() {
     let held = lock.lock().await;
     origin.set("1", Reply::Held(origin.token("1", &[0], now_s()), lock.clone()));
     let edge = site.start().await;
-    until("the first fetch hangs", async || origin.requests() == 1).await;
+    within(PATIENCE, "the first fetch hangs", async || origin.requests() == 1).await;
 
     origin.publish("1", &[2], now_s());
     edge.notice(&origin.uri("1"), "new").await;
@@ -129,7 +131,7 @@ async fn devices_that_invent_lists_cause_few_fetches_and_leave_nothing() {
     }
 
     assert!((5..=6 + began.elapsed().as_secs()).contains(&(origin.requests() as u64)));
-    until("no list stays", async || edge.metric("lists{") == 0).await;
+    within(PATIENCE, "no list stays", async || edge.metric("lists{") == 0).await;
     assert!(site.cached_files().is_empty());
     assert_eq!(edge.reason(&origin.credential("1")).await, "ok");
 }
@@ -155,7 +157,7 @@ async fn lists_of_devices_have_a_quarter_of_the_cache_and_yield_to_verification(
     assert!(edge.metric("cache_errors") > 0);
     assert_eq!(edge.reason(&origin.credential("1")).await, "ok");
     assert_eq!(origin.requests(), 5);
-    until("the evicted file is gone", async || site.cached_files().len() == 4).await;
+    within(PATIENCE, "the evicted file is gone", async || site.cached_files().len() == 4).await;
 }
 
 #[tokio::test]

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use issuer::{Authority, Issuer};
 use serde_json::Value;
+use testkit::wait::within;
 
 use super::support::*;
 
@@ -34,8 +35,10 @@ async fn an_edge_that_is_cut_off_verifies_after_a_restart_for_the_configured_tim
 
     shift_stamp(&site, -3000);
     let edge = site.start().await;
-    until("a fetch fails", async || edge.metric("lists{kind=\"status\",state=\"overdue\"") == 1)
-        .await;
+    within(PATIENCE, "a fetch fails", async || {
+        edge.metric("lists{kind=\"status\",state=\"overdue\"") == 1
+    })
+    .await;
     let verdict = edge.verdict(&credential).await;
     assert_eq!(verdict["result"], "valid");
     assert!(verdict["lists"][0]["age_s"].as_u64().unwrap() >= 3000);
@@ -67,7 +70,7 @@ async fn after_a_start_a_verdict_waits_for_the_origin_of_a_cached_list_but_not_u
 
     let edge = site.start().await;
     let answer = async {
-        until("the verdict waits", async || edge.metric("waiting_devices") == 1).await;
+        within(PATIENCE, "the verdict waits", async || edge.metric("waiting_devices") == 1).await;
         drop(silence);
     };
     tokio::select! {
@@ -82,14 +85,14 @@ async fn a_list_is_stale_after_the_offline_time_and_fresh_again_when_its_origin_
     let (token, credential) = (origin.publish("1", &[0], now_s()), origin.credential("1"));
     let site = origin.site("cache.offline_s = 1");
     let edge = site.start().await;
-    until("valid", async || edge.reason(&credential).await == "ok").await;
+    within(PATIENCE, "valid", async || edge.reason(&credential).await == "ok").await;
 
     origin.set("1", Reply::Down);
-    until("stale", async || edge.reason(&credential).await == "status_list_stale").await;
+    within(PATIENCE, "stale", async || edge.reason(&credential).await == "status_list_stale").await;
     assert_eq!(edge.metric("lists{kind=\"status\",state=\"stale\""), 1);
 
     origin.set("1", Reply::Token(token));
-    until("valid again", async || edge.reason(&credential).await == "ok").await;
+    within(PATIENCE, "valid again", async || edge.reason(&credential).await == "ok").await;
 }
 
 #[tokio::test]
@@ -107,15 +110,16 @@ async fn a_list_is_refreshed_by_its_ttl_and_ends_at_its_own_expiry() {
     };
     publish(0, 86_400);
     let edge = site.start().await;
-    until("fetched at the start", async || edge.fetches("new") == 1).await;
+    within(PATIENCE, "fetched at the start", async || edge.fetches("new") == 1).await;
     publish(2, 86_400);
-    until("refreshed", async || edge.reason(&credential).await == "suspended").await;
+    within(PATIENCE, "refreshed", async || edge.reason(&credential).await == "suspended").await;
     drop(edge);
 
     publish(0, 1);
     let site = origin.site("");
     let edge = site.start().await;
-    until("expired", async || edge.reason(&credential).await == "status_list_stale").await;
+    within(PATIENCE, "expired", async || edge.reason(&credential).await == "status_list_stale")
+        .await;
 }
 
 #[tokio::test]

@@ -5,7 +5,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
 
 use axum::extract::State;
 use axum::response::{IntoResponse, Redirect};
@@ -16,25 +16,18 @@ use parking_lot::Mutex;
 use reqwest::{Client, RequestBuilder, Url};
 use serde_json::{Value, json};
 use tempfile::TempDir;
+use testkit::wait::within;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use verifier::{Running, Settings, SettingsError, Verifier};
 
 pub(super) const NOTICE_TOKEN: &str = "token-of-the-origin";
 const CALLER_TOKEN: &str = "token-of-the-caller";
-const PATIENCE: Duration = Duration::from_secs(90);
+pub(super) const PATIENCE: Duration = Duration::from_secs(90);
 pub(super) const PINNED: &str = r#"anchors = [{ file = "anchor.pem", types = ["*"] }]"#;
 
 pub(super) fn now_s() -> u64 {
     SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs()
-}
-
-pub(super) async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let start = Instant::now();
-    while !holds().await {
-        assert!(start.elapsed() < PATIENCE, "never: {what}");
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
 }
 
 #[derive(Clone)]
@@ -223,7 +216,7 @@ impl Edge {
     pub(super) async fn notice(&self, uri: &str, outcome: &str) {
         let before = self.fetches(outcome);
         assert_eq!(self.send_notice(uri, NOTICE_TOKEN).await, 202);
-        until(outcome, async || self.fetches(outcome) > before).await;
+        within(PATIENCE, outcome, async || self.fetches(outcome) > before).await;
     }
 
     pub(super) async fn verdict(&self, credential: &str) -> Value {

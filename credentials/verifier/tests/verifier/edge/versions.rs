@@ -3,6 +3,7 @@
 use base64::{Engine, prelude::BASE64_STANDARD};
 use issuer::{Authority, Signer, VCT};
 use serde_json::json;
+use testkit::wait::within;
 
 use super::support::*;
 
@@ -34,7 +35,7 @@ async fn within_one_second_only_a_notice_ends_a_suspension_and_nothing_a_revocat
 
     let valid = origin.publish("1", &[0], second);
     let edge = site.start().await;
-    until("refused without a notice", async || edge.fetches("older") > 0).await;
+    within(PATIENCE, "refused without a notice", async || edge.fetches("older") > 0).await;
     assert_eq!(edge.reason(&credential).await, "suspended");
     edge.notice(&uri, "new").await;
     assert_eq!(edge.reason(&credential).await, "ok");

@@ -4,6 +4,7 @@ use credentials::dcql::VpToken;
 use credentials::openid4vp::ProtocolError::{self, Expired, Malformed, Unauthentic, Undecryptable};
 use credentials::openid4vp::{self, Answer, Link, Received, Request, Response, secure_host};
 use crypto::ecdh_es::{Encryption, Recipient};
+use testkit::certificates::Subject;
 
 use super::*;
 
@@ -17,10 +18,9 @@ struct Shop {
 
 impl Shop {
     fn new() -> Self {
-        let pair = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
-        let names = rcgen::CertificateParams::new(["shop.example".to_owned()]).unwrap();
-        let chain = vec![names.self_signed(&pair).unwrap().der().to_vec()];
-        Self { key: SoftwareKey::from_pkcs8(pair.serialized_der()).unwrap(), chain }
+        let certificate = Subject::named("Shop").host("shop.example").self_signed();
+        let chain = vec![certificate.der().to_vec()];
+        Self { key: SoftwareKey::from_pkcs8(certificate.key().secret_der()).unwrap(), chain }
     }
 
     fn sign(&self, request: &Request, wallet_nonce: Option<&str>) -> String {
@@ -72,7 +72,7 @@ fn a_signed_request_arrives_unchanged_by_reference_and_by_value() {
         {
             let received = received.unwrap();
             assert_eq!((&received.request, &received.chain), (&request, &shop.chain));
-            assert_eq!(received.name.as_deref(), Some("rcgen self signed cert"));
+            assert_eq!(received.name.as_deref(), Some("Shop"));
         }
     }
 }

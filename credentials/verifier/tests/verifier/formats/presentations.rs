@@ -5,8 +5,8 @@ use credentials::Format::{Mdoc, SdJwtVc};
 use credentials::dcql::Mismatch;
 use credentials::present::TOKEN_MAX;
 use credentials::status::Reference;
+use testkit::forge::{MdocForge, cbor};
 
-use super::forge::{MdocForge, cbor};
 use super::*;
 
 fn erika() -> Presentable {

@@ -4,8 +4,8 @@ use credentials::Format::{Mdoc, SdJwtVc};
 use proptest::collection::{btree_map, vec};
 use proptest::prelude::*;
 use proptest::sample::{Index, subsequence};
+use testkit::forge::MdocForge;
 
-use super::forge::MdocForge;
 use super::*;
 
 /// An object for [`issue`], in which about two of three parts are disclosures.

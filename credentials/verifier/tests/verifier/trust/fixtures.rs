@@ -13,10 +13,9 @@ use credentials::{Format, Item};
 use crypto::es256::SoftwareKey;
 use crypto::{Secret32, jws};
 use issuer::{Content, Signer, VCT};
-use rcgen::{
-    BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, date_time_ymd,
-};
+use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair};
 use serde_json::{Value, json};
+use testkit::certificates::{Certificate, Subject};
 
 /// 2027-01-01, 2026-01-01 and 2028-01-01. Certificates are valid between the last two, inclusive.
 pub(crate) const NOW_S: u64 = 1_798_761_600;
@@ -32,7 +31,7 @@ pub(crate) const ISSUING: &[Role] = &[Role::Issuer, Role::StatusSigner];
 
 /// A certificate with its key, and with its chain below the root.
 pub(crate) struct Party {
-    certified: CertifiedIssuer<'static, KeyPair>,
+    certified: Certificate,
     pub(crate) chain: Vec<Vec<u8>>,
     is_root: bool,
 }
@@ -48,15 +47,14 @@ impl Party {
         key: KeyPair,
         change: impl FnOnce(&mut CertificateParams),
     ) -> Self {
-        let mut params = CertificateParams::default();
-        params.distinguished_name.push(DnType::CommonName, name);
-        (params.not_before, params.not_after) =
-            (date_time_ymd(2026, 1, 1), date_time_ymd(2028, 1, 1));
-        params.is_ca = IsCa::ExplicitNoCa;
-        change(&mut params);
+        let subject = Subject::named(name)
+            .key(key)
+            .years(2026..2028)
+            .with(|params| params.is_ca = IsCa::ExplicitNoCa)
+            .with(change);
         let certified = match parent {
-            None => CertifiedIssuer::self_signed(params, key).unwrap(),
-            Some(parent) => CertifiedIssuer::signed_by(params, key, &parent.certified).unwrap(),
+            None => subject.self_signed(),
+            Some(parent) => subject.signed_by(&parent.certified),
         };
         let above =
             parent.filter(|parent| !parent.is_root).into_iter().flat_map(|it| it.chain.clone());
@@ -82,7 +80,7 @@ impl Party {
 
     pub(crate) fn signer(&self) -> Signer {
         Signer {
-            key: SoftwareKey::from_pkcs8(self.certified.key().serialized_der()).unwrap(),
+            key: SoftwareKey::from_pkcs8(self.certified.key().secret_der()).unwrap(),
             chain: self.chain.clone(),
             certificate_pem: String::new(),
             key_pem: types::Secret::new(Vec::new()),

@@ -2,12 +2,7 @@
 
 #![allow(clippy::unwrap_used, missing_docs)]
 
-#[path = "listener/certificates.rs"]
-#[allow(unreachable_pub, dead_code)]
-mod certificates;
-#[path = "listener/floods.rs"]
 mod floods;
-#[path = "listener/unread.rs"]
 mod unread;
 
 use std::io;
@@ -25,14 +20,13 @@ use net::{ConnectionIdentity, IdentityKind};
 use rustls::crypto::aws_lc_rs;
 use rustls::server::WebPkiClientVerifier;
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
+use testkit::certificates::{Certificate, Subject};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::task::JoinHandle;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tokio_util::sync::CancellationToken;
-
-use certificates::{Ca, Issued};
 
 async fn identity(
     identity: Option<Extension<ConnectionIdentity>>,
@@ -47,29 +41,30 @@ async fn identity(
 
 struct Served {
     address: SocketAddr,
-    ca: Ca,
+    ca: Certificate,
     tls: Arc<ArcSwap<ServerConfig>>,
     end: CancellationToken,
     serving: JoinHandle<()>,
 }
 
-fn roots(ca: &Ca) -> Arc<RootCertStore> {
+fn roots(ca: &Certificate) -> Arc<RootCertStore> {
     let mut roots = RootCertStore::empty();
-    roots.add(ca.roots().remove(0)).unwrap();
+    roots.add(ca.der().clone()).unwrap();
     Arc::new(roots)
 }
 
 /// TLS settings of a public port: a client certificate is optional, but must come from the CA.
-fn server(ca: &Ca) -> ServerConfig {
+fn server(ca: &Certificate) -> ServerConfig {
     let provider = Arc::new(aws_lc_rs::default_provider());
     let clients = WebPkiClientVerifier::builder_with_provider(roots(ca), provider.clone());
     let clients = clients.allow_unauthenticated().build().unwrap();
-    let (chain, key) = ca.issue_for_host("spiffe://holdfast-test/node/one", "a", "localhost");
+    let own =
+        Subject::identity("spiffe://holdfast-test/node/one", "a").host("localhost").signed_by(ca);
     let mut config = ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_client_cert_verifier(clients)
-        .with_single_cert(chain, key)
+        .with_single_cert(own.chain(), own.key())
         .unwrap();
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     config
@@ -80,7 +75,7 @@ async fn serve(limits: ConnectionLimits) -> Served {
 }
 
 async fn serve_router(limits: ConnectionLimits, router: Router) -> Served {
-    let ca = Ca::new();
+    let ca = Certificate::authority("test CA");
     let tls = Arc::new(ArcSwap::from_pointee(server(&ca)));
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let (address, end) = (listener.local_addr().unwrap(), CancellationToken::new());
@@ -93,14 +88,14 @@ async fn handshake(
     served: &Served,
     stream: TcpStream,
     alpn: &[u8],
-    shown: Option<Issued>,
+    shown: Option<Certificate>,
 ) -> io::Result<TlsStream<TcpStream>> {
     let config = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_root_certificates(roots(&served.ca));
     let mut config = match shown {
-        Some((chain, key)) => config.with_client_auth_cert(chain, key).unwrap(),
+        Some(own) => config.with_client_auth_cert(own.chain(), own.key()).unwrap(),
         None => config.with_no_client_auth(),
     };
     if !alpn.is_empty() {
@@ -116,7 +111,7 @@ async fn connect(served: &Served, alpn: &[u8]) -> TlsStream<TcpStream> {
 }
 
 /// Connects, asks for the identity that the server sees, and closes.
-async fn ask(served: &Served, shown: Option<Issued>) -> io::Result<String> {
+async fn ask(served: &Served, shown: Option<Certificate>) -> io::Result<String> {
     let stream = TcpStream::connect(served.address).await?;
     let mut stream = handshake(served, stream, b"", shown).await?;
     stream.write_all(b"GET / HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n").await?;
@@ -129,17 +124,21 @@ async fn ask(served: &Served, shown: Option<Issued>) -> io::Result<String> {
 async fn the_certificate_reaches_the_request() {
     let served = serve(ConnectionLimits::PUBLIC).await;
     assert_eq!(ask(&served, None).await.unwrap(), "a stranger at 127.0.0.1");
-    let operator = served.ca.issue("spiffe://holdfast-test/operator/eve", "ops");
+    let operator =
+        Subject::identity("spiffe://holdfast-test/operator/eve", "ops").signed_by(&served.ca);
     let answer = ask(&served, Some(operator)).await.unwrap();
     assert_eq!(answer, "operator eve in \"ops\" of holdfast-test");
-    let node = served.ca.issue("spiffe://holdfast-test/node/two", "b");
+    let node = Subject::identity("spiffe://holdfast-test/node/two", "b").signed_by(&served.ca);
     let answer = ask(&served, Some(node)).await.unwrap();
     assert_eq!(answer, "node two in \"b\" of holdfast-test");
 
     let eve = "spiffe://holdfast-test/operator/eve";
     let invalid = ["spiffe://holdfast-test/person/eve", "spiffe://holdfast-test/node/a/b", "x:y"]
-        .map(|uri| served.ca.issue(uri, "a"));
-    let foreign = [Ca::new().issue(eve, "ops"), served.ca.issue_until(eve, "ops", 2021)];
+        .map(|uri| Subject::identity(uri, "a").signed_by(&served.ca));
+    let foreign = [
+        Subject::identity(eve, "ops").signed_by(&Certificate::authority("test CA")),
+        Subject::identity(eve, "ops").years(2020..2021).signed_by(&served.ca),
+    ];
     for refused in invalid.into_iter().chain(foreign) {
         assert!(ask(&served, Some(refused)).await.map_or(true, |answer| answer.is_empty()));
     }
@@ -150,7 +149,7 @@ async fn the_certificate_reaches_the_request() {
 async fn new_certificates_apply_to_new_connections() {
     let mut served = serve(ConnectionLimits::PUBLIC).await;
     ask(&served, None).await.unwrap();
-    let other = Ca::new();
+    let other = Certificate::authority("test CA");
     served.tls.store(Arc::new(server(&other)));
     ask(&served, None).await.unwrap_err();
     served.ca = other;

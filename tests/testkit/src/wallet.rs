@@ -1,4 +1,8 @@
 //! Wallets as a client and the leader see them, as a series of states.
+//!
+//! Signatures are zeros, because `store` and `raft` check none.
+
+#![allow(missing_docs, reason = "tests")]
 
 use store::{AuditLeaf, command::*};
 use types::ciphertext::Ciphertext;
@@ -19,20 +23,20 @@ const TAG: &str = "holdfast/1 test";
 
 /// A wallet state that a push can build on. Tests clone it to simulate a client that is behind.
 #[derive(Clone, Debug)]
-pub(crate) struct Draft {
-    pub(crate) wallet: WalletId,
+pub struct Draft {
+    pub wallet: WalletId,
     /// `None` before the first push.
-    pub(crate) head: Option<SignedHead>,
-    pub(crate) history: Frontier,
-    pub(crate) membership: Membership,
-    pub(crate) entries: Entries,
+    pub head: Option<SignedHead>,
+    pub history: Frontier,
+    pub membership: Membership,
+    pub entries: Entries,
     /// Links that were made but not pushed yet: the genesis.
     pending: Vec<SignedLink>,
 }
 
 /// One change of a push.
 #[derive(Clone, Debug)]
-pub(crate) enum Edit {
+pub enum Edit {
     Write(RecordId, Vec<u8>),
     Remove(RecordId),
     Add(Member),
@@ -42,7 +46,7 @@ pub(crate) enum Edit {
 }
 
 /// A member of a kind; the same name always gives the same member.
-pub(crate) fn member(kind: MemberKind, name: &str) -> Member {
+pub fn member(kind: MemberKind, name: &str) -> Member {
     let key = |what: &str| {
         let x = tagged(TAG, &[what.as_bytes(), b"/", name.as_bytes()]);
         PublicKey::parse(&[&[4], &x[..], &[4; 32]].concat()).unwrap()
@@ -58,22 +62,22 @@ pub(crate) fn member(kind: MemberKind, name: &str) -> Member {
 }
 
 /// The locator of the member with this name.
-pub(crate) fn locator(name: &str) -> Locator {
+pub fn locator(name: &str) -> Locator {
     Locator::from_bytes(tagged_16(TAG, &[b"locator/", name.as_bytes()]))
 }
 
-pub(crate) fn device(name: &str) -> Member {
+pub fn device(name: &str) -> Member {
     member(MemberKind::Device, name)
 }
 
 /// The record with this name.
-pub(crate) fn record(name: &str) -> RecordId {
+pub fn record(name: &str) -> RecordId {
     RecordId::from_bytes(tagged_16(TAG, &[b"record/", name.as_bytes()]))
 }
 
 impl Draft {
     /// A wallet with these members that was never pushed. The first member is a device.
-    pub(crate) fn new(name: &str, region: u8, members: Vec<Member>) -> Self {
+    pub fn new(name: &str, region: u8, members: Vec<Member>) -> Self {
         let signer = members[0].id();
         let nonce = tagged(TAG, &[b"wallet/", name.as_bytes()]);
         let payload = LinkPayload::Genesis(Genesis { region, nonce, members });
@@ -89,36 +93,36 @@ impl Draft {
         }
     }
 
-    /// Like [`Draft::new`], with a name that puts the wallet into [`super::replica::GROUP`] if two wallet
+    /// Like [`Draft::new`], with a name that puts the wallet into the first wallet group if two wallet
     /// groups share the slots evenly.
-    pub(crate) fn in_group(members: Vec<Member>) -> Self {
+    pub fn in_group(members: Vec<Member>) -> Self {
         Self::in_group_from(0, members)
     }
 
     /// Like [`Draft::in_group`], trying names from this number on, so that other numbers give other wallets.
-    pub(crate) fn in_group_from(number: usize, members: Vec<Member>) -> Self {
+    pub fn in_group_from(number: usize, members: Vec<Member>) -> Self {
         let mut drafts = (number..).map(|n| Draft::new(&format!("wallet {n}"), 0, members.clone()));
         drafts.find(|draft| Slot::of(&draft.wallet).get() < Slot::COUNT / 2).unwrap()
     }
 
     /// The sequence number of the head; 0 before the first.
-    pub(crate) fn seq(&self) -> u64 {
+    pub fn seq(&self) -> u64 {
         self.head.map_or(0, |head| head.head().seq)
     }
 
     /// The hash of the head; zero before the first.
-    pub(crate) fn hash(&self) -> HeadHash {
+    pub fn hash(&self) -> HeadHash {
         self.head.map_or(HeadHash::ZERO, |head| head.hash())
     }
 
     /// A push of `edits`, signed by `signer`, and the state after it.
-    pub(crate) fn push(&self, signer: &Member, edits: &[Edit], time_ms: u64) -> (Push, Draft) {
+    pub fn push(&self, signer: &Member, edits: &[Edit], time_ms: u64) -> (Push, Draft) {
         self.heal(signer, signer, edits, &[], time_ms)
     }
 
     /// Like [`Draft::push`], with the hashes of heads in between that the server does not have. Another member
     /// than that of the links may sign the head: how a recovery code recovers a wallet.
-    pub(crate) fn heal(
+    pub fn heal(
         &self,
         signer: &Member,
         head_signer: &Member,

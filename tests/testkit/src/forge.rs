@@ -1,6 +1,6 @@
 //! Test credentials with arbitrary defects and valid signatures.
-//!
-//! The tests of `client` include this file too, so it imports nothing from this crate.
+
+#![allow(missing_docs, reason = "tests")]
 
 use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD};
 use ciborium::Value as Cbor;
@@ -15,10 +15,10 @@ fn to_base64url(bytes: impl AsRef<[u8]>) -> String {
 }
 
 /// The holder's key of the examples in RFC 9901.
-pub(crate) const HOLDER_JWK: &str = r#"{"kty":"EC","crv":"P-256","d":"5K5SCos8zf9zRemGGUl6yfok-_NiiryNZsvANWMhF-I","x":"TCAER19Zvu3OHF4j4W4vfSVoHIP1ILilDls7vCeGemc","y":"ZxjiWWbZMQGHVWKVQ4hbSIirsVfuecCE6t4jT9F2HZQ"}"#;
+pub const HOLDER_JWK: &str = r#"{"kty":"EC","crv":"P-256","d":"5K5SCos8zf9zRemGGUl6yfok-_NiiryNZsvANWMhF-I","x":"TCAER19Zvu3OHF4j4W4vfSVoHIP1ILilDls7vCeGemc","y":"ZxjiWWbZMQGHVWKVQ4hbSIirsVfuecCE6t4jT9F2HZQ"}"#;
 
 /// The public half of [`HOLDER_JWK`].
-pub(crate) fn holder_jwk() -> Value {
+pub fn holder_jwk() -> Value {
     let mut jwk: Value = serde_json::from_str(HOLDER_JWK).unwrap();
     jwk.as_object_mut().unwrap().remove("d");
     jwk
@@ -29,12 +29,12 @@ fn issuer() -> SoftwareKey {
     SoftwareKey::from_bytes(Secret32::new(&[7; 32])).unwrap()
 }
 
-pub(crate) fn issuer_key() -> PublicKey {
+pub fn issuer_key() -> PublicKey {
     *issuer().public()
 }
 
 /// The issuer key of the examples in RFC 9901 (appendix A.5).
-pub(crate) fn rfc_9901_key() -> PublicKey {
+pub fn rfc_9901_key() -> PublicKey {
     let x = "6f6f1de0cc19323c3cfb4d021b8c5f9e7f522cc54c335f5296a66955bfee36d4";
     let y = "5efe735b0ba869381d4ba855e37c88ea00704e78ee92615042727f902c73aa4f";
     PublicKey::parse(&hex::decode(format!("04{x}{y}")).unwrap()).unwrap()
@@ -45,27 +45,27 @@ fn sign(key: &SoftwareKey, signed: &[u8]) -> Vec<u8> {
 }
 
 /// Encodes a disclosure with a fixed salt: `[salt, name, value]` or `[salt, value]`.
-pub(crate) fn disclosure(content: &Value) -> String {
+pub fn disclosure(content: &Value) -> String {
     let mut members = vec![json!("c2FsdA")];
     members.extend(content.as_array().unwrap().iter().cloned());
     to_base64url(Value::Array(members).to_string())
 }
 
-pub(crate) fn digest(disclosure: &str) -> String {
+pub fn digest(disclosure: &str) -> String {
     to_base64url(Sha256::digest(disclosure))
 }
 
 /// The usual header of an SD-JWT VC.
-pub(crate) fn header() -> Value {
+pub fn header() -> Value {
     json!({"alg": "ES256", "typ": "dc+sd-jwt"})
 }
 
-pub(crate) fn sd_jwt(header: &Value, payload: &Value, disclosures: &[String]) -> String {
+pub fn sd_jwt(header: &Value, payload: &Value, disclosures: &[String]) -> String {
     sd_jwt_of_text(&header.to_string(), &payload.to_string(), disclosures)
 }
 
 /// A signed SD-JWT from JSON text.
-pub(crate) fn sd_jwt_of_text(header: &str, payload: &str, disclosures: &[String]) -> String {
+pub fn sd_jwt_of_text(header: &str, payload: &str, disclosures: &[String]) -> String {
     let signed = format!("{}.{}", to_base64url(header), to_base64url(payload));
     let signature = to_base64url(sign(&issuer(), signed.as_bytes()));
     let disclosures: String = disclosures.iter().map(|text| format!("{text}~")).collect();
@@ -73,13 +73,12 @@ pub(crate) fn sd_jwt_of_text(header: &str, payload: &str, disclosures: &[String]
 }
 
 /// An SD-JWT VC that is bound to [`HOLDER_JWK`]. Every call returns a different signature.
-#[allow(dead_code, reason = "the tests of `client` use it")]
-pub(crate) fn bound_sd_jwt(mut payload: Value) -> Vec<u8> {
+pub fn bound_sd_jwt(mut payload: Value) -> Vec<u8> {
     payload["cnf"] = json!({"jwk": holder_jwk()});
     sd_jwt(&header(), &payload, &[]).into_bytes()
 }
 
-pub(crate) fn cbor(value: &Cbor) -> Vec<u8> {
+pub fn cbor(value: &Cbor) -> Vec<u8> {
     let mut bytes = Vec::new();
     ciborium::into_writer(value, &mut bytes).unwrap();
     bytes
@@ -90,28 +89,28 @@ fn embedded(bytes: Vec<u8>) -> Vec<u8> {
 }
 
 /// Builder of an mdoc with one name space, `org.example`. The fields select its defects.
-pub(crate) struct MdocForge {
+pub struct MdocForge {
     /// Digest id, element name and value of each item.
-    pub(crate) items: Vec<(u64, String, Cbor)>,
+    pub items: Vec<(u64, String, Cbor)>,
     /// Number of items at the end without a digest.
-    pub(crate) unsigned_items: usize,
-    pub(crate) name_spaces: bool,
+    pub unsigned_items: usize,
+    pub name_spaces: bool,
     /// Members of the MSO to replace, or to omit if `None`.
-    pub(crate) mso: Vec<(&'static str, Option<Cbor>)>,
-    pub(crate) algorithm: Option<i64>,
-    pub(crate) protected: Vec<(Cbor, Cbor)>,
-    pub(crate) unprotected: Vec<(Cbor, Cbor)>,
-    pub(crate) certificate: Option<Vec<u8>>,
+    pub mso: Vec<(&'static str, Option<Cbor>)>,
+    pub algorithm: Option<i64>,
+    pub protected: Vec<(Cbor, Cbor)>,
+    pub unprotected: Vec<(Cbor, Cbor)>,
+    pub certificate: Option<Vec<u8>>,
     /// The private key that signs the MSO.
-    pub(crate) sign_with: [u8; 32],
+    pub sign_with: [u8; 32],
     /// Whether the `COSE_Sign1` has a tag.
-    pub(crate) tagged: bool,
+    pub tagged: bool,
     /// Whether the byte string around the MSO is missing.
-    pub(crate) bare: bool,
+    pub bare: bool,
     /// Whether the outer maps have indefinite length.
-    pub(crate) indefinite: bool,
+    pub indefinite: bool,
     /// Whether the item lengths use four bytes.
-    pub(crate) long_lengths: bool,
+    pub long_lengths: bool,
 }
 
 impl Default for MdocForge {
@@ -136,7 +135,7 @@ impl Default for MdocForge {
 }
 
 impl MdocForge {
-    pub(crate) fn issue(&self) -> Vec<u8> {
+    pub fn issue(&self) -> Vec<u8> {
         let items: Vec<Vec<u8>> = self.items.iter().map(|item| self.item(item)).collect();
         let map = |count: u8| if self.indefinite { 0xbf } else { 0xa0 + count };
         let end: &[u8] = if self.indefinite { &[0xff] } else { &[] };
@@ -221,8 +220,9 @@ impl MdocForge {
 }
 
 /// A certificate for `key` with the subject "Forge". Its own signature is invalid.
-pub(crate) fn certificate(key: &PublicKey) -> Vec<u8> {
-    let mut der = include_bytes!("../tests/vectors/mdoc/forge.der").to_vec();
+pub fn certificate(key: &PublicKey) -> Vec<u8> {
+    // Made with `openssl req -new -x509`. A fixed file keeps the length of the credentials constant.
+    let mut der = include_bytes!("forge.der").to_vec();
     // Subject key: a BIT STRING of 66 bytes without unused bits, holding an uncompressed point.
     let at = der.windows(4).position(|head| head == [0x03, 0x42, 0x00, 0x04]).unwrap() + 3;
     der[at..at + 65].copy_from_slice(key.as_bytes());
