@@ -15,7 +15,7 @@ use verifier::{Settings, Verifier, settings};
 /// Arguments of `holdfast verifier`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct VerifierArgs {
-    /// Settings file; `docs/verifier.md` explains every setting.
+    /// Settings file; `deploy/verifier.example.toml` explains every setting.
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
     /// Check the settings and the files that they name, and exit.

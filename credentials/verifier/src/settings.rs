@@ -1,4 +1,4 @@
-//! The settings file. Every setting has a default, and docs/verifier.md explains each.
+//! The settings file. Every setting has a default, and deploy/verifier.example.toml explains each.
 
 #![allow(missing_docs, reason = "the manual explains the settings")]
 
