@@ -228,6 +228,7 @@ mod tests {
     };
 
     #[test]
+    #[ignore = "make test"]
     fn each_harm_takes_effect_until_it_is_healed() {
         let net = Net::start(2, false);
         if net.kind() == "loopback" {

@@ -1,4 +1,4 @@
-"""Checks the Helm chart and the kustomize manifests. tests/tests/operations/deploy.rs runs it in a network of its own."""
+"""Checks the Helm chart and the kustomize manifests. The test program `operations` runs it in a network of its own."""
 
 import json
 import os

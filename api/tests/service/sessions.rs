@@ -1,14 +1,18 @@
 //! How sessions are opened, and each rejection of a token, a proof or a challenge.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crypto::es256::SoftwareKey;
 use crypto::{MemberKeys, SoftwareMember};
+use net::listener::ChannelBinding;
 use proto::v1::{ChallengeRequest, OpenReply, OpenRequest};
 use tonic::{Code, Request, Status};
+use types::hash::signed_message;
 use types::{Challenge, ChallengeUse, ClusterId, MemberId, WalletId};
 
-use crate::support::client::{Held, LINKS, PULL, new_key, pull_all, sign, sign_invitation};
+use crate::support::client::{
+    Held, LINKS, PULL, new_key, new_rng, pull_all, sign, sign_invitation,
+};
 use crate::support::cluster::Cluster;
 use crate::support::owner::{Change, Owner};
 use crate::support::{code, detail};
@@ -29,6 +33,35 @@ async fn a_session_lasts_fifteen_minutes_and_its_challenge_one() {
     assert_eq!(code(cluster.pull(&held).await), "ok");
     cluster.advance_clock(Duration::from_secs(11));
     assert_eq!(code(cluster.pull(&held).await), "session");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_signed_binding_expires_like_a_challenge() {
+    let (cluster, owner, held) = Cluster::with_wallet().await;
+    let (challenge, _) = cluster.answer(owner.wallet(), &owner.phone, &new_key()).await;
+    // The nonce stands in for the value that TLS exports.
+    let value = Challenge::parse(&challenge).unwrap().nonce;
+    let message = signed_message("holdfast/1 connection", &challenge);
+    let signature = owner.phone.sign(&mut new_rng(), &message).unwrap();
+    let opening = hex::encode([&challenge[..], &signature].concat());
+    let pull = async |connection_age_s, headers: &[(&'static str, &str)]| {
+        let since = Instant::now() - Duration::from_secs(connection_age_s);
+        let mut request = Request::new(pull_all(&held));
+        request.extensions_mut().insert(ChannelBinding { value, since });
+        for (name, text) in headers {
+            request.metadata_mut().insert(*name, text.parse().unwrap());
+        }
+        cluster.wallets().pull(request).await.map(|reply| reply.metadata().clone())
+    };
+
+    let granted = pull(50, &[("holdfast-open", &opening)]).await.unwrap();
+    let late = pull(61, &[("holdfast-open", &opening)]).await;
+
+    assert_eq!(code(late), "challenge");
+    let header = |name: &str| granted.get(name).unwrap().to_str().unwrap();
+    let token = format!("DPoP {}", header("holdfast-session"));
+    let pass = [("authorization", token.as_str()), ("holdfast-pass", header("holdfast-pass"))];
+    assert_eq!(code(pull(61, &pass).await), "ok", "the pass lasts as long as its session");
 }
 
 #[tokio::test(flavor = "multi_thread")]

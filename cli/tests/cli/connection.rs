@@ -129,6 +129,7 @@ fn readers_never_wait_and_writers_name_the_process_that_they_wait_for() {
 
 /// Data left by a killed writer is readable without write permission and on a read-only mount.
 #[test]
+#[ignore = "make test"]
 fn a_profile_without_write_access_can_be_read() {
     let dev = Dev::start();
     let (device, _) = Device::create(&dev, "one");

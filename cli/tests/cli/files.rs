@@ -183,6 +183,7 @@ fn an_export_writes_everything_it_can_and_can_be_repeated() {
 }
 
 #[test]
+#[ignore = "make test"]
 fn an_export_to_a_full_disk_succeeds_once_there_is_room() {
     // A separate file system, in a mount namespace that ends with the shell.
     let namespace = ["--user", "--map-root-user", "--mount", "sh", "-ec"];
@@ -236,4 +237,21 @@ fn a_list_shows_complete_values_so_that_different_ones_look_different() {
         let value = pid["fields"][field].as_str().unwrap();
         assert!(listed.contains(value), "{field} {value} is not complete in\n{listed}");
     }
+}
+
+#[test]
+fn advice_names_commands_and_leaves_the_names_of_files_alone() {
+    const NAME: &str = "an export of the wallet.txt";
+    let dev = Dev::start();
+    let (device, _) = Device::create(&dev, "one");
+
+    device.text(&["import", &dev.path(NAME)]).fails(2, &[NAME]);
+    device.text(&["get", NAME]).fails(1, &[NAME, "`list`"]);
+
+    let plain = dev.file(NAME, "a letter");
+    device.text(&["import-wallet", &plain]).fails(1, &["`export-wallet`"]);
+    assert!(!device.text(&["import", &plain]).done().out.contains("`import-wallet`"));
+    // The header of a JWE: {"enc":"A128GCM"}.
+    let encrypted = dev.file("object", "eyJlbmMiOiJBMTI4R0NNIn0.AAAA.AAAA.AAAA.AAAA");
+    device.text(&["import", &encrypted]).done().shows(&["`import-wallet`"]);
 }

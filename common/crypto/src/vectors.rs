@@ -344,16 +344,20 @@ fn commits() {
     vectors.refuse(|entry| take(&held, entry));
 }
 
-#[test]
-#[ignore = "make test-system"]
-fn the_second_reader_accepts_and_refuses_the_same() {
-    let python = std::env::var("HOLDFAST_INTEROP").unwrap_or_default() + "/venv/bin/python";
-    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/vectors/read.py");
-    let output = Command::new(&python).arg(script).output();
-    let missing = |error| format!("{python}: {error}");
-    let Some(output) = testkit::available(output.map_err(missing)) else { return };
-    let said = String::from_utf8_lossy(&output.stdout);
-    println!("{said}{}", String::from_utf8_lossy(&output.stderr));
-    assert!(output.status.success(), "the second reader disagrees");
-    assert!(said.contains("364 vectors, 0 wrong"), "the second reader read other vectors");
+mod system {
+    use super::*;
+
+    #[test]
+    #[ignore = "make test-system"]
+    fn the_second_reader_accepts_and_refuses_the_same() {
+        let python = std::env::var("HOLDFAST_INTEROP").unwrap_or_default() + "/venv/bin/python";
+        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/vectors/read.py");
+        let output = Command::new(&python).arg(script).output();
+        let missing = |error| format!("{python}: {error}");
+        let Some(output) = testkit::available(output.map_err(missing)) else { return };
+        let said = String::from_utf8_lossy(&output.stdout);
+        println!("{said}{}", String::from_utf8_lossy(&output.stderr));
+        assert!(output.status.success(), "the second reader disagrees");
+        assert!(said.contains("364 vectors, 0 wrong"), "the second reader read other vectors");
+    }
 }

@@ -65,6 +65,7 @@ async fn push(wallet: &mut Wallet) {
 }
 
 #[tokio::test]
+#[ignore = "make test"]
 async fn outside_clients_reach_partitioned_nodes_and_an_interrupt_removes_the_cluster() {
     if testkit::available(Net::start(1, false).can_harm()).is_none() {
         return;

@@ -28,12 +28,20 @@ async fn a_wiped_directory_is_refused_while_its_old_id_counts() {
 /// A second process with the name of a running node does not displace that node.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_second_process_under_a_name_is_refused() {
+    // Only the twin's log shows the refusal.
+    let log = tempfile::NamedTempFile::new().unwrap();
+    tracing_subscriber::fmt()
+        .with_env_filter("raft::membership::rejoin=info")
+        .with_writer(log.reopen().unwrap())
+        .init();
     let mut cluster = Cluster::three().await;
     let mut twin = Machine::new(&cluster.ca, "node-3", "c");
     twin.seeds = vec![cluster.machines[0].address.clone()];
     twin.start().await.unwrap();
-    // It asks twice a second, and is refused each time.
-    tokio::time::sleep(Duration::from_secs(2)).await;
+    within(PATIENCE, "the twin asks for an id and is refused", async || {
+        std::fs::read_to_string(&log).unwrap().contains("node 3 still runs as node-3")
+    })
+    .await;
     cluster.set(WALLETS, 55).await;
     assert!(twin.node().groups().is_empty());
     assert_eq!(cluster.node(0).node(types::NodeId(3)).unwrap().state, NodeState::Active);

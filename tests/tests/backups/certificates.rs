@@ -6,6 +6,7 @@ use tests::{ClusterPlan, PATIENCE, TestCluster, eventually};
 use tokio::io::{AsyncBufReadExt, BufReader};
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn a_writer_whose_certificate_has_expired_leaves_the_journal_intact() {
     let cluster = TestCluster::start(1).await;
     let Some(clock) = create_clock(cluster.scratch()) else {

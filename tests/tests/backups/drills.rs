@@ -7,6 +7,7 @@ use proto::admin::StatusReply;
 use tests::{ClusterPlan, push_record, run};
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn a_drill_takes_groups_in_turns_and_refuses_one_that_does_not_fit() {
     let mounts = Scratch::new("holdfast-test").unwrap();
     let Some(disk) = testkit::available(SmallDisk::mount(mounts.path(), 116)) else { return };
@@ -36,6 +37,7 @@ async fn a_drill_takes_groups_in_turns_and_refuses_one_that_does_not_fit() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn a_scheduled_backup_spares_the_reserve_and_a_drill_waits_for_the_end_of_a_pause() {
     let mounts = Scratch::new("holdfast-test").unwrap();
     let Some(disk) = testkit::available(SmallDisk::mount(mounts.path(), 256)) else { return };

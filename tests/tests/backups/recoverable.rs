@@ -134,6 +134,7 @@ async fn journals_are_trimmed_and_a_new_archive_continues_the_newest_backup() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn a_clock_that_is_ahead_once_deletes_no_backup_and_stops_no_schedule() {
     let plan = ClusterPlan::of(1);
     let Some(clock) = create_clock(plan.scratch()) else {

@@ -116,6 +116,7 @@ async fn a_node_without_a_cluster_has_no_backup() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn the_backup_of_a_restored_cluster_is_newer_than_one_with_a_wrong_date() {
     let lost = TestCluster::start(1).await;
     let Some(clock) = create_clock(lost.scratch()) else {

@@ -20,6 +20,7 @@ async fn restart_with(cluster: &mut TestCluster, settings: &[(&str, &str, i64)])
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn growth_moves_and_rewraps_wait_for_room() {
     let mounts = ops::cluster::Scratch::new("holdfast-test").unwrap();
     let Some(disk) = testkit::available(SmallDisk::mount(mounts.path(), 256)) else { return };
@@ -85,6 +86,7 @@ async fn a_pause_outlasts_a_power_loss_and_stops_a_resize_between_two_moves() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn a_new_node_gets_its_replicas_only_when_it_has_room() {
     let mounts = ops::cluster::Scratch::new("holdfast-test").unwrap();
     let Some(disk) = testkit::available(SmallDisk::mount(mounts.path(), 256)) else { return };

@@ -72,51 +72,56 @@ async fn changes_of_an_exported_directory_are_reported() {
     }
 }
 
-/// Attack 50.
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-#[ignore = "make test-system"]
-async fn the_export_needs_object_lock_and_resumes_after_a_failover() {
-    let plan = ClusterPlan::of(3).with_metrics();
-    let Some(minio) = S3::start("minio", plan.scratch()).await else { return };
-    let s3 = async |code: &str| minio.ask(code).await;
-    s3("s3.create_bucket(Bucket='audit')").await.succeeded();
+mod system {
+    use super::*;
 
-    let mut cluster = plan
-        .shell_prefix(&minio.shell_prefix())
-        .setting("audit.export_to", "s3://audit/log")
-        .setting("audit.export_s", 1)
-        .setting("audit.retain_days", 30)
-        .start()
+    /// Attack 50.
+    #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+    #[ignore = "make test-system"]
+    async fn the_export_needs_object_lock_and_resumes_after_a_failover() {
+        let plan = ClusterPlan::of(3).with_metrics();
+        let Some(minio) = S3::start("minio", plan.scratch()).await else { return };
+        let s3 = async |code: &str| minio.ask(code).await;
+        s3("s3.create_bucket(Bucket='audit')").await.succeeded();
+
+        let mut cluster = plan
+            .shell_prefix(&minio.shell_prefix())
+            .setting("audit.export_to", "s3://audit/log")
+            .setting("audit.export_s", 1)
+            .setting("audit.retain_days", 30)
+            .start()
+            .await;
+        cluster.await_newest_level().await;
+        let writers = Writers::start(&cluster, 2, 10).await;
+        eventually("the alert is raised", async || {
+            cluster.metric(cluster.leader_of(0).await, FAILING).await == 1.0
+        })
         .await;
-    cluster.await_newest_level().await;
-    let writers = Writers::start(&cluster, 2, 10).await;
-    eventually("the alert is raised", async || {
-        cluster.metric(cluster.leader_of(0).await, FAILING).await == 1.0
-    })
-    .await;
-    cluster.await_log(cluster.leader_of(0).await, "has no Object Lock").await;
-    writers.await_pushes(20).await;
-    s3("s3.delete_bucket(Bucket='audit'); s3.create_bucket(Bucket='audit', ObjectLockEnabledForBucket=True)").await.succeeded();
+        cluster.await_log(cluster.leader_of(0).await, "has no Object Lock").await;
+        writers.await_pushes(20).await;
+        s3("s3.delete_bucket(Bucket='audit'); s3.create_bucket(Bucket='audit', ObjectLockEnabledForBucket=True)").await.succeeded();
 
-    let verify = async |cluster: &TestCluster, more: &str| {
-        minio.run(holdfast(cluster, &format!("audit verify --from s3://audit/log {more}"))).await
-    };
-    await_export(&cluster, async |more| verify(&cluster, more).await).await;
-    let first = cluster.leader_of(0).await;
-    cluster.kill(first);
-    writers.await_pushes(280).await;
-    writers.stop().await;
-    // The node that was killed gets no leadership back, and so cannot be the one that continues.
-    eventually("the export continues", async || {
-        verify(&cluster, "").await.succeeded()["leaves"].as_u64() > Some(300)
-    })
-    .await;
-    cluster.start_node(first).await;
-    cluster.await_leaders().await;
-    admin(&cluster, "keys rotate").await.succeeded();
-    await_export(&cluster, async |more| verify(&cluster, more).await).await;
+        let verify = async |cluster: &TestCluster, more: &str| {
+            minio
+                .run(holdfast(cluster, &format!("audit verify --from s3://audit/log {more}")))
+                .await
+        };
+        await_export(&cluster, async |more| verify(&cluster, more).await).await;
+        let first = cluster.leader_of(0).await;
+        cluster.kill(first);
+        writers.await_pushes(280).await;
+        writers.stop().await;
+        // The node that was killed gets no leadership back, and so cannot be the one that continues.
+        eventually("the export continues", async || {
+            verify(&cluster, "").await.succeeded()["leaves"].as_u64() > Some(300)
+        })
+        .await;
+        cluster.start_node(first).await;
+        cluster.await_leaders().await;
+        admin(&cluster, "keys rotate").await.succeeded();
+        await_export(&cluster, async |more| verify(&cluster, more).await).await;
 
-    let locked = s3("
+        let locked = s3("
 import datetime
 versions = [one for one in s3.list_object_versions(Bucket='audit')['Versions'] if one['Key'] != 'log/probe']
 for version in versions:
@@ -126,6 +131,7 @@ for version in versions:
 once = [version['Key'] for version in versions if not version['Key'].endswith('/checkpoint')]
 assert len(once) == len(set(once)) > 10
 s3.delete_object(**at)");
-    locked.await.failed(1, "WORM protected");
-    assert!((0..3).all(|node| !cluster.log(node).contains("testing-secret")));
+        locked.await.failed(1, "WORM protected");
+        assert!((0..3).all(|node| !cluster.log(node).contains("testing-secret")));
+    }
 }

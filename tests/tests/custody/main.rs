@@ -3,22 +3,19 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
 
 mod accounts;
-mod bearer;
 mod commitment;
 mod erasure;
 mod expiry;
 mod export;
 mod hsm;
-mod identity;
 mod log;
-mod products;
 mod provider;
 mod roles;
 mod rotation;
 mod schedule;
 mod secrets;
+mod system;
 mod token;
-mod transit;
 
 use client::ClientError;
 use ops::cluster::files::write_secret;

@@ -69,45 +69,53 @@ async fn a_new_node_issues_no_token_before_it_knows_the_current_epoch() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "make test-system"]
-async fn either_seal_alone_opens_the_cluster() {
-    let Some((token, plan)) = Token::create(ClusterPlan::of(3)).await else { return };
-    let mut cluster = plan.start().await;
-    cluster.await_newest_level().await;
-    let (_, early) = cluster.create_wallet("before the second seal").await;
-    admin(&cluster, "keys drill").await.failed(1, "one seal");
+mod system {
+    use super::*;
 
-    set_table(&cluster, "second_key", Some(token.settings(Path::new(MODULE))));
-    restart(&mut cluster).await;
-    await_epochs(&cluster, &["unused", "current"]).await;
-    let (_, late) = cluster.create_wallet("with both seals").await;
-    let drill = admin(&cluster, "keys drill").await.succeeded();
-    assert_eq!((&drill["nodes"], &drill["keys"]), (&3.into(), &2.into()), "{drill}");
+    #[tokio::test(flavor = "multi_thread")]
+    #[ignore = "make test-system"]
+    async fn either_seal_alone_opens_the_cluster() {
+        let Some((token, plan)) = Token::create(ClusterPlan::of(3)).await else { return };
+        let mut cluster = plan.start().await;
+        cluster.await_newest_level().await;
+        let (_, early) = cluster.create_wallet("before the second seal").await;
+        admin(&cluster, "keys drill").await.failed(1, "one seal");
 
-    // The HSM is lost.
-    fs::rename(token.dir.join("tokens"), token.dir.join("away")).unwrap();
-    restart(&mut cluster).await;
-    for code in [&early, &late] {
-        cluster.add_device(code, "by the file").await;
-    }
-    let (_, meanwhile) = cluster.create_wallet("with one seal").await;
-    admin(&cluster, "keys drill").await.failed(1, "the drill failed");
-    let waits = |status: &StatusReply| status.keys.as_ref().is_some_and(|keys| keys.pending > 0);
-    cluster.await_status(0, "a key waits for its rewrap", waits).await;
-    fs::rename(token.dir.join("away"), token.dir.join("tokens")).unwrap();
-    eventually("the new key has both seals", async || {
-        admin(&cluster, "keys drill").await.code == 0
-    })
-    .await;
+        set_table(&cluster, "second_key", Some(token.settings(Path::new(MODULE))));
+        restart(&mut cluster).await;
+        await_epochs(&cluster, &["unused", "current"]).await;
+        let (_, late) = cluster.create_wallet("with both seals").await;
+        let drill = admin(&cluster, "keys drill").await.succeeded();
+        assert_eq!((&drill["nodes"], &drill["keys"]), (&3.into(), &2.into()), "{drill}");
 
-    // The key files are lost.
-    cluster.kill_all();
-    cluster.nodes().iter().for_each(|node| fs::remove_file(node.dir.join("epoch.key")).unwrap());
-    set_table(&cluster, "second_key", None);
-    set_table(&cluster, "epoch_key", Some(token.settings(Path::new(MODULE))));
-    restart(&mut cluster).await;
-    for code in [&early, &late, &meanwhile] {
-        cluster.add_device(code, "by the HSM").await;
+        // The HSM is lost.
+        fs::rename(token.dir.join("tokens"), token.dir.join("away")).unwrap();
+        restart(&mut cluster).await;
+        for code in [&early, &late] {
+            cluster.add_device(code, "by the file").await;
+        }
+        let (_, meanwhile) = cluster.create_wallet("with one seal").await;
+        admin(&cluster, "keys drill").await.failed(1, "the drill failed");
+        let waits =
+            |status: &StatusReply| status.keys.as_ref().is_some_and(|keys| keys.pending > 0);
+        cluster.await_status(0, "a key waits for its rewrap", waits).await;
+        fs::rename(token.dir.join("away"), token.dir.join("tokens")).unwrap();
+        eventually("the new key has both seals", async || {
+            admin(&cluster, "keys drill").await.code == 0
+        })
+        .await;
+
+        // The key files are lost.
+        cluster.kill_all();
+        cluster
+            .nodes()
+            .iter()
+            .for_each(|node| fs::remove_file(node.dir.join("epoch.key")).unwrap());
+        set_table(&cluster, "second_key", None);
+        set_table(&cluster, "epoch_key", Some(token.settings(Path::new(MODULE))));
+        restart(&mut cluster).await;
+        for code in [&early, &late, &meanwhile] {
+            cluster.add_device(code, "by the HSM").await;
+        }
     }
 }

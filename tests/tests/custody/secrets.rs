@@ -122,96 +122,103 @@ async fn no_planted_secret_is_on_any_node() {
     assert_eq!(find_in_files(&control, &secrets), BTreeSet::from(["body"]));
 }
 
-/// Attack 60. Plants the secrets of staff, owners and the HSM, and provokes errors with them.
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "make test-system"]
-async fn no_pin_token_or_subject_is_in_logs_metrics_traces_errors_or_on_disk() {
-    let collector = Collector::start().await;
-    let Some((token, plan)) = Token::create(ClusterPlan::of(3).with_metrics()).await else {
-        return;
-    };
-    let export = plan.scratch().join("export");
-    let plan = token
-        .seal(plan, Path::new(MODULE))
-        .setting("log.filter", "debug")
-        .setting("audit.export_to", text(&export))
-        .setting("audit.export_s", 1);
-    let plan = plan
-        .setting("telemetry.endpoint", collector.endpoint())
-        .setting("telemetry.sample_ratio", 1.0)
-        .setting("registration.mode", "oidc");
-    let Some((provider, mut cluster)) = Provider::start(plan).await else { return };
-    await_epochs(&cluster, &["current"]).await;
+mod system {
+    use super::*;
 
-    let owner = provider.log_in("holdfast-wallet", AUDIENCE, "planted-owner", true).await;
-    let (owner_token, account) =
-        (owner.token.clone(), Account::new(&cluster.settings(), owner).unwrap());
-    let invitation = account.registration_token().await.unwrap();
-    let options = client::CreateOptions {
-        registration_token: invitation.clone(),
-        ..client::CreateOptions::new("phone", client::Protection::FileMode)
-    };
-    let mut code = String::new();
-    let created =
-        client::Wallet::create(client::Storage::Memory, cluster.settings(), options, |codes| {
-            code = codes.recovery.as_ref().unwrap().reveal().as_str().into()
-        });
-    let mut phone = created.await.unwrap();
-    phone.bind(&client::RecoveryCode::parse(&code).unwrap(), &account).await.unwrap();
-    admin(&cluster, "roles grant ada operator").await.succeeded();
-    complete(&cluster, "admin login --browser --mfa", "ada").await.succeeded();
-    let staff =
-        Login::from_file(&node::files::read_secret(&cluster.scratch().join("ada")).unwrap())
-            .unwrap();
+    /// Attack 60. Plants the secrets of staff, owners and the HSM, and provokes errors with them.
+    #[tokio::test(flavor = "multi_thread")]
+    #[ignore = "make test-system"]
+    async fn no_pin_token_or_subject_is_in_logs_metrics_traces_errors_or_on_disk() {
+        let collector = Collector::start().await;
+        let Some((token, plan)) = Token::create(ClusterPlan::of(3).with_metrics()).await else {
+            return;
+        };
+        let export = plan.scratch().join("export");
+        let plan = token
+            .seal(plan, Path::new(MODULE))
+            .setting("log.filter", "debug")
+            .setting("audit.export_to", text(&export))
+            .setting("audit.export_s", 1);
+        let plan = plan
+            .setting("telemetry.endpoint", collector.endpoint())
+            .setting("telemetry.sample_ratio", 1.0)
+            .setting("registration.mode", "oidc");
+        let Some((provider, mut cluster)) = Provider::start(plan).await else { return };
+        await_epochs(&cluster, &["current"]).await;
 
-    let thief = steal(&staff);
-    let refusal = call(&cluster, "/holdfast.admin.v1.Admin/Status", &thief).await.unwrap_err();
-    let mut texts = format!("{refusal:?}");
-    secret_file(cluster.scratch(), "typed", "planted-passphrase");
-    for arguments in [
-        "unlock --passphrase-file typed",
-        "unlock --share-file typed",
-        "keys rotate",
-        "status",
-        "report --to report.tar.gz",
-    ] {
-        texts += &format!("{:?}", admin_as(&cluster, "ada", arguments).await);
-    }
-    account.erase(phone.id()).await.unwrap();
-    let exported =
-        async || find_in_files(&export, &[("event", b"RotateKeys".to_vec())]).first().copied();
-    tests::until("the export has the rotation", exported).await;
+        let owner = provider.log_in("holdfast-wallet", AUDIENCE, "planted-owner", true).await;
+        let (owner_token, account) =
+            (owner.token.clone(), Account::new(&cluster.settings(), owner).unwrap());
+        let invitation = account.registration_token().await.unwrap();
+        let options = client::CreateOptions {
+            registration_token: invitation.clone(),
+            ..client::CreateOptions::new("phone", client::Protection::FileMode)
+        };
+        let mut code = String::new();
+        let created =
+            client::Wallet::create(client::Storage::Memory, cluster.settings(), options, |codes| {
+                code = codes.recovery.as_ref().unwrap().reveal().as_str().into()
+            });
+        let mut phone = created.await.unwrap();
+        phone.bind(&client::RecoveryCode::parse(&code).unwrap(), &account).await.unwrap();
+        admin(&cluster, "roles grant ada operator").await.succeeded();
+        complete(&cluster, "admin login --browser --mfa", "ada").await.succeeded();
+        let staff =
+            Login::from_file(&node::files::read_secret(&cluster.scratch().join("ada")).unwrap())
+                .unwrap();
 
-    let subject = hex::encode(Sha256::digest("holdfast-walletplanted-owner"));
-    let signature = |token: &str| token.rsplit('.').next().unwrap().to_owned();
-    let planted = [
-        ("pin", PIN.to_owned()),
-        ("subject", subject),
-        ("person", "planted-owner".into()),
-        ("invitation", invitation),
-        ("code", code),
-    ];
-    let tokens = [
-        ("owner's token", signature(&owner_token)),
-        ("staff's token", signature(&staff.token)),
-        ("passphrase", "planted-passphrase".into()),
-    ];
-    let claims = BASE64_URL_SAFE_NO_PAD.decode(owner_token.split('.').nth(1).unwrap()).unwrap();
-    assert!(String::from_utf8(claims).unwrap().contains(&planted[1].1), "the subject is pairwise");
-    let secrets = Vec::from_iter(
-        planted.iter().chain(&tokens).flat_map(|(name, text)| printed(name, text.as_bytes())),
-    );
-    for node in 0..3 {
-        texts += &cluster.metrics(node).await.unwrap();
+        let thief = steal(&staff);
+        let refusal = call(&cluster, "/holdfast.admin.v1.Admin/Status", &thief).await.unwrap_err();
+        let mut texts = format!("{refusal:?}");
+        secret_file(cluster.scratch(), "typed", "planted-passphrase");
+        for arguments in [
+            "unlock --passphrase-file typed",
+            "unlock --share-file typed",
+            "keys rotate",
+            "status",
+            "report --to report.tar.gz",
+        ] {
+            texts += &format!("{:?}", admin_as(&cluster, "ada", arguments).await);
+        }
+        account.erase(phone.id()).await.unwrap();
+        let exported =
+            async || find_in_files(&export, &[("event", b"RotateKeys".to_vec())]).first().copied();
+        tests::until("the export has the rotation", exported).await;
+
+        let subject = hex::encode(Sha256::digest("holdfast-walletplanted-owner"));
+        let signature = |token: &str| token.rsplit('.').next().unwrap().to_owned();
+        let planted = [
+            ("pin", PIN.to_owned()),
+            ("subject", subject),
+            ("person", "planted-owner".into()),
+            ("invitation", invitation),
+            ("code", code),
+        ];
+        let tokens = [
+            ("owner's token", signature(&owner_token)),
+            ("staff's token", signature(&staff.token)),
+            ("passphrase", "planted-passphrase".into()),
+        ];
+        let claims = BASE64_URL_SAFE_NO_PAD.decode(owner_token.split('.').nth(1).unwrap()).unwrap();
+        assert!(
+            String::from_utf8(claims).unwrap().contains(&planted[1].1),
+            "the subject is pairwise"
+        );
+        let secrets = Vec::from_iter(
+            planted.iter().chain(&tokens).flat_map(|(name, text)| printed(name, text.as_bytes())),
+        );
+        for node in 0..3 {
+            texts += &cluster.metrics(node).await.unwrap();
+        }
+        cluster.stop().await;
+        let unlogged = [&secrets[..], &printed("wallet id", phone.id().as_bytes())].concat();
+        for node in 0..3 {
+            texts += &cluster.log(node);
+            assert_eq!(find_in_files(&cluster.data(node), &secrets), BTreeSet::new());
+            assert_eq!(find_in_database(&cluster.database(node), &secrets), BTreeSet::new());
+        }
+        assert_eq!(find_in_files(&export, &unlogged), BTreeSet::new());
+        let sent = [texts.into_bytes(), collector.bytes()].concat();
+        assert_eq!(find(&sent, &unlogged).collect::<Vec<_>>(), [""; 0]);
     }
-    cluster.stop().await;
-    let unlogged = [&secrets[..], &printed("wallet id", phone.id().as_bytes())].concat();
-    for node in 0..3 {
-        texts += &cluster.log(node);
-        assert_eq!(find_in_files(&cluster.data(node), &secrets), BTreeSet::new());
-        assert_eq!(find_in_database(&cluster.database(node), &secrets), BTreeSet::new());
-    }
-    assert_eq!(find_in_files(&export, &unlogged), BTreeSet::new());
-    let sent = [texts.into_bytes(), collector.bytes()].concat();
-    assert_eq!(find(&sent, &unlogged).collect::<Vec<_>>(), [""; 0]);
 }

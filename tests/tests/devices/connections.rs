@@ -253,20 +253,3 @@ async fn without_a_shared_binding_a_device_uses_challenges_and_remembers_that() 
         }
     }
 }
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_signed_binding_expires_like_a_challenge() {
-    let cluster = TestCluster::start(1).await;
-    let (wallet, recorder) = Phone::new(&cluster).await.start(&cluster, Path::Direct).await;
-    wallet.pull().await.unwrap();
-
-    // The node measures this time by its monotonic clock, which tests cannot turn.
-    tokio::time::sleep(Duration::from_secs(61)).await;
-
-    assert_eq!(
-        pull(recorder.first().channel(), wallet.id(), recorder.headers(0)).await,
-        "challenge"
-    );
-    wallet.pull().await.unwrap();
-    assert_eq!(recorder.calls(), ["Pull holdfast-open", "Pull holdfast-pass"]);
-}

@@ -5,12 +5,12 @@
 mod balancer;
 mod connections;
 mod healing;
-mod issuers;
 mod links;
 mod pairing;
 mod passphrase;
 mod restored;
 mod resumption;
+mod system;
 
 use client::{Endpoint, Wallet, tls::Trust};
 use jepsen::inject::clock::Clock;

@@ -61,6 +61,7 @@ async fn pairing_works_once_across_nodes_and_a_failover() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn pairings_expire_and_those_by_digits_are_limited() {
     let Some((plan, clock)) = with_clock(1) else { return };
     let cluster = plan.start().await;

@@ -2,14 +2,13 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
 
-mod backend;
-mod chaos;
-mod hsm;
+mod errors;
 mod keys;
 mod origins;
 mod packages;
 mod public_certificate;
 mod replicas;
+mod system;
 mod watches;
 
 use client::{

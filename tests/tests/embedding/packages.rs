@@ -2,10 +2,11 @@
 
 use serde_json::Value;
 use std::{collections::BTreeSet, fs, path::Path, process::Command};
-use tests::{TestCluster, push_record, text, tools::repository};
+use tests::{TestCluster, push_record, tools::repository};
 
 /// The folder of each published crate, and its name without `holdfast-`.
-const PUBLISHED: [(&str, &str); 7] = [
+const PUBLISHED: [(&str, &str); 8] = [
+    ("common/atomic-file", "atomic-file"),
     ("client", "client"),
     ("credentials", "credentials"),
     ("common/crypto", "crypto"),
@@ -65,35 +66,6 @@ fn published_crates_have_a_licence_a_readme_and_version_ranges() {
     }
 }
 
-#[test]
-fn texts_of_the_libraries_name_no_command_or_flag() {
-    let surface = include_str!("../../surface/commands.txt");
-    let commands = surface.lines().filter_map(|line| line.strip_prefix("holdfast wallet "));
-    let commands = BTreeSet::from_iter(commands.filter_map(|rest| rest.split(' ').next()));
-    let names_command = |line: &str| {
-        let mut quoted = line.split('`').skip(1).step_by(2).filter_map(|it| it.split(' ').next());
-        quoted.any(|word| word == "holdfast" || commands.contains(word))
-            || line.split("--").skip(1).any(|rest| rest.starts_with(char::is_lowercase))
-    };
-    assert!(["run `heal`", "`holdfast admin unlock`", "give --ca"].into_iter().all(names_command));
-
-    let mut found = Vec::new();
-    for (folder, _) in PUBLISHED {
-        let sources = repository(folder).join("src");
-        for file in testkit::files_below(&sources).unwrap() {
-            if text(file.strip_prefix(&sources).unwrap()).contains("tests") {
-                continue;
-            }
-            let source = fs::read_to_string(&file).unwrap();
-            let code = source.lines().map(|line| line.split("// ").next().unwrap().trim());
-            let named = code.filter(|line| !line.starts_with('/') && names_command(line));
-            found.extend(named.map(|line| format!("{}: {line}", file.display())));
-        }
-    }
-
-    assert!(found.is_empty(), "describe the step, and add it to cli/src/advice.rs: {found:#?}");
-}
-
 /// Commits the working tree to a new repository, and returns its URL.
 fn git_url(directory: &Path) -> String {
     let bare = directory.join("holdfast.git");
@@ -129,46 +101,50 @@ fn unpack_packages(project: &Path, target: &Path) -> String {
     patches
 }
 
-/// The project starts without a lock file, so it gets the newest versions. Its two programs are built together, so
-/// that the other dependencies compile once.
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "make test-system"]
-async fn an_up_to_date_project_syncs_with_the_client_from_git_and_from_packages() {
-    let scratch = tempfile::tempdir().unwrap();
-    let project = scratch.path().join("project");
-    let target = Path::new(env!("CARGO_TARGET_TMPDIR")).join("outside");
-    let patches = unpack_packages(scratch.path(), &target);
-    let workspace =
-        "[workspace]\nresolver = \"3\"\n[profile.dev]\ndebug = false\nincremental = false";
-    fs::create_dir(&project).unwrap();
-    fs::write(project.join("Cargo.toml"), format!("{workspace}\n[patch.crates-io]\n{patches}"))
-        .unwrap();
-    let programs = [
-        ("from-git", format!("{{ git = \"{}\", default-features = false }}", git_url(&target))),
-        ("from-packages", format!("\"{VERSION}\"")),
-    ];
-    for (name, _) in &programs {
-        output(cargo(&project, "new --vcs none").arg(name));
-        output(cargo(&project, "add tokio thiserror --package").arg(name));
-    }
-    for (name, source) in &programs {
-        let manifest = project.join(name).join("Cargo.toml");
-        let start = fs::read_to_string(&manifest).unwrap();
-        fs::write(manifest, format!("{start}holdfast-client = {source}\n")).unwrap();
-        fs::write(project.join(name).join("src/main.rs"), include_str!("packages/program.rs"))
+mod system {
+    use super::*;
+
+    /// The project starts without a lock file, so it gets the newest versions. Its two programs are built together, so
+    /// that the other dependencies compile once.
+    #[tokio::test(flavor = "multi_thread")]
+    #[ignore = "make test-system"]
+    async fn an_up_to_date_project_syncs_with_the_client_from_git_and_from_packages() {
+        let scratch = tempfile::tempdir().unwrap();
+        let project = scratch.path().join("project");
+        let target = Path::new(env!("CARGO_TARGET_TMPDIR")).join("outside");
+        let patches = unpack_packages(scratch.path(), &target);
+        let workspace =
+            "[workspace]\nresolver = \"3\"\n[profile.dev]\ndebug = false\nincremental = false";
+        fs::create_dir(&project).unwrap();
+        fs::write(project.join("Cargo.toml"), format!("{workspace}\n[patch.crates-io]\n{patches}"))
             .unwrap();
-    }
+        let programs = [
+            ("from-git", format!("{{ git = \"{}\", default-features = false }}", git_url(&target))),
+            ("from-packages", format!("\"{VERSION}\"")),
+        ];
+        for (name, _) in &programs {
+            output(cargo(&project, "new --vcs none").arg(name));
+            output(cargo(&project, "add tokio thiserror --package").arg(name));
+        }
+        for (name, source) in &programs {
+            let manifest = project.join(name).join("Cargo.toml");
+            let start = fs::read_to_string(&manifest).unwrap();
+            fs::write(manifest, format!("{start}holdfast-client = {source}\n")).unwrap();
+            fs::write(project.join(name).join("src/main.rs"), include_str!("packages/program.rs"))
+                .unwrap();
+        }
 
-    output(cargo(&project, "build --workspace --target-dir").arg(&target));
+        output(cargo(&project, "build --workspace --target-dir").arg(&target));
 
-    let cluster = TestCluster::start(1).await;
-    let (mut wallet, code) = cluster.create_wallet("inside").await;
-    push_record(&mut wallet, "licence", "B").await;
-    for (name, _) in programs {
-        let mut program = Command::new(target.join("debug").join(name));
-        program.arg(&cluster.endpoints()[0]).arg(cluster.ca()).arg(code.reveal().as_str());
-        tests::run(program).await.succeeded();
-        wallet.pull().await.unwrap();
-        assert_eq!(*wallet.get(name).unwrap().body, b"B");
+        let cluster = TestCluster::start(1).await;
+        let (mut wallet, code) = cluster.create_wallet("inside").await;
+        push_record(&mut wallet, "licence", "B").await;
+        for (name, _) in programs {
+            let mut program = Command::new(target.join("debug").join(name));
+            program.arg(&cluster.endpoints()[0]).arg(cluster.ca()).arg(code.reveal().as_str());
+            tests::run(program).await.succeeded();
+            wallet.pull().await.unwrap();
+            assert_eq!(*wallet.get(name).unwrap().body, b"B");
+        }
     }
 }

@@ -5,5 +5,4 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
 
 mod compatibility;
-mod proxy;
-mod third_party;
+mod system;

@@ -3,12 +3,11 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
 
 mod commands;
-mod credo;
 mod issuance;
 mod model;
 mod processes;
-mod provider;
 mod regions;
 mod support;
+mod system;
 mod trial;
 mod updates;

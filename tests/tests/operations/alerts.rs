@@ -2,11 +2,14 @@
 //!
 //! Alerts wait for minutes or days, so a recording is stretched: its gauges keep their values, and its counters grow in
 //! each step as they did during the recording.
+//!
+//! A scenario returns `None` if it was skipped. The table in [`coverage`] makes a test of each.
 
+mod coverage;
 mod half_dead;
 mod promtool;
 
-pub(crate) use promtool::{check, fire_and_clear};
+pub(crate) use promtool::Promtool;
 
 use crate::give_clock;
 use client::{Deadlines, Record, Wallet};
@@ -105,37 +108,7 @@ async fn start(plan: ClusterPlan) -> (TestCluster, Wallet, Recording) {
     (cluster, device, healthy)
 }
 
-#[test]
-fn every_alert_has_a_runbook_and_a_test() {
-    let rules = rules();
-    for rule in rules.split("- alert: Holdfast").skip(1) {
-        let name = rule.lines().next().unwrap();
-        let field = |key: &str| rule.split(key).nth(1).unwrap().split(['\n', '}']).next().unwrap();
-        let page = fs::read_to_string(tools::repository(field("runbook: "))).unwrap();
-        let lasts = field("for: ").replace('m', " min").replace('d', " d");
-        let start = format!("\n{}, after {lasts}.", field("priority: "));
-        for part in [
-            name,
-            &start,
-            "## What users notice",
-            "## How to confirm",
-            "## What to type",
-            "## When to escalate",
-        ] {
-            assert!(page.contains(part), "{name}: no {part:?}");
-        }
-        let tests = concat!(
-            include_str!("alerts.rs"),
-            include_str!("alerts/half_dead.rs"),
-            include_str!("verifier.rs")
-        );
-        assert!(tests.contains(&format!("\"{name}\"")), "no test fires {name}");
-    }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "make test-system"]
-async fn a_lost_quorum_and_a_quarantine_raise_their_alerts() {
+async fn a_lost_quorum_and_a_quarantine_raise_their_alerts(promtool: &mut Promtool) -> Option<()> {
     let (mut cluster, mut device, healthy) = start(ClusterPlan::of(3)).await;
     [1, 2].into_iter().for_each(|node| cluster.kill(node));
     let no_quorum = record(&cluster, &mut device, None).await;
@@ -150,14 +123,13 @@ async fn a_lost_quorum_and_a_quarantine_raise_their_alerts() {
     let mended = record_calm(&cluster, &mut device).await;
 
     let alerts = ["WritesFailing", "NodeDown", "ErrorBudgetBurnsFast", "ErrorBudgetBurns"];
-    fire_and_clear(&alerts, [&healthy, &no_quorum, &mended]).await;
-    fire_and_clear(&alerts[..2], [&healthy, &all_down, &mended]).await;
-    fire_and_clear(&["NodeQuarantined"], [&healthy, &quarantined, &mended]).await;
+    promtool.fire_and_clear(&alerts, [&healthy, &no_quorum, &mended]).await;
+    promtool.fire_and_clear(&alerts[..2], [&healthy, &all_down, &mended]).await;
+    promtool.fire_and_clear(&["NodeQuarantined"], [&healthy, &quarantined, &mended]).await;
+    Some(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "make test-system"]
-async fn a_paused_follower_raises_the_alert_on_lag() {
+async fn a_paused_follower_raises_the_alert_on_lag(promtool: &mut Promtool) -> Option<()> {
     let (mut cluster, mut device, healthy) = start(ClusterPlan::of(3)).await;
     let leader = cluster.leader().await;
     let (follower, writers) = ((leader + 1) % 3, Writers::start_with(&cluster, 16, 16, 1).await);
@@ -171,12 +143,13 @@ async fn a_paused_follower_raises_the_alert_on_lag() {
     await_metric(&cluster, leader, "holdfast_raft_follower_lag", |lag| lag == 0.0).await;
 
     let mended = record_calm(&cluster, &mut device).await;
-    fire_and_clear(&["ReplicaLagging"], [&healthy, &lagging, &mended]).await;
+    promtool.fire_and_clear(&["ReplicaLagging"], [&healthy, &lagging, &mended]).await;
+    Some(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "make test-system"]
-async fn one_data_centre_raises_the_alert_on_zero_loss_until_others_join() {
+async fn one_data_centre_raises_the_alert_on_zero_loss_until_others_join(
+    promtool: &mut Promtool,
+) -> Option<()> {
     let mut cluster = ClusterPlan::of(3).with_metrics().create();
     cluster.form(&[0], 1).await;
     let (mut device, _) =
@@ -190,14 +163,15 @@ async fn one_data_centre_raises_the_alert_on_zero_loss_until_others_join() {
     }
     let spread = record_calm(&cluster, &mut device).await;
 
-    fire_and_clear(&["ZeroLossViolated"], [&spread, &alone, &spread]).await;
+    promtool.fire_and_clear(&["ZeroLossViolated"], [&spread, &alone, &spread]).await;
+    Some(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "make test-system"]
-async fn a_wrong_clock_an_old_certificate_and_old_backups_raise_their_alerts() {
+async fn a_wrong_clock_an_old_certificate_and_old_backups_raise_their_alerts(
+    promtool: &mut Promtool,
+) -> Option<()> {
     let (mut cluster, mut device, healthy) = start(ClusterPlan::of(3)).await;
-    let Some(clock) = give_clock(&mut cluster, 2).await else { return };
+    let clock = give_clock(&mut cluster, 2).await?;
     let mut recordings = Vec::new();
     for (offset_ms, days) in [(-5_000, 10), (0, 700)] {
         clock.turn(offset_ms).unwrap();
@@ -228,10 +202,10 @@ async fn a_wrong_clock_an_old_certificate_and_old_backups_raise_their_alerts() {
         await_metric(&cluster, node, "holdfast_recoverable", |value| value == 0.0).await;
     }
     let behind = record_calm(&cluster, &mut device).await;
-    fire_and_clear(&["NotRecoverable"], [&backed_up, &behind, &backed_up]).await;
+    promtool.fire_and_clear(&["NotRecoverable"], [&backed_up, &behind, &backed_up]).await;
 
     let alerts = ["ClockOffset", "CertificateExpiring"];
-    fire_and_clear(&alerts, [&healthy, &recordings[0], &recordings[1]]).await;
+    promtool.fire_and_clear(&alerts, [&healthy, &recordings[0], &recordings[1]]).await;
     // Without any backup; a day after one; more than a day after one; after the next. Then the same for drills.
     for (alert, steps) in [("BackupOld", 13), ("DrillOld", 96)] {
         let phases = [
@@ -240,15 +214,14 @@ async fn a_wrong_clock_an_old_certificate_and_old_backups_raise_their_alerts() {
             (&backed_up, steps + 3, true),
             (&backed_up, 2, false),
         ];
-        check(&[alert], &phases, true).await;
+        promtool.check(&[alert], &phases, true).await;
     }
+    Some(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "make test-system"]
-async fn a_full_disk_raises_its_alert_and_that_on_writes() {
+async fn a_full_disk_raises_its_alert_and_that_on_writes(promtool: &mut Promtool) -> Option<()> {
     let mounts = Scratch::new("holdfast-test").unwrap();
-    let Some(disk) = testkit::available(SmallDisk::mount(mounts.path(), 256)) else { return };
+    let disk = testkit::available(SmallDisk::mount(mounts.path(), 256))?;
     let plan = ClusterPlan::of(1)
         .setting("disk.reserve_percent", 25)
         .setting("memory.write_buffer_mib", 4);
@@ -261,12 +234,13 @@ async fn a_full_disk_raises_its_alert_and_that_on_writes() {
     await_metric(&cluster, 0, "holdfast_disk_low", |value| value == 0.0).await;
 
     let mended = record_calm(&cluster, &mut device).await;
-    fire_and_clear(&["DiskLow", "WritesFailing"], [&healthy, &full, &mended]).await;
+    promtool.fire_and_clear(&["DiskLow", "WritesFailing"], [&healthy, &full, &mended]).await;
+    Some(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "make test-system"]
-async fn a_blocked_export_a_lost_seal_and_an_old_epoch_raise_their_alerts() {
+async fn a_blocked_export_a_lost_seal_and_an_old_epoch_raise_their_alerts(
+    promtool: &mut Promtool,
+) -> Option<()> {
     let plan = ClusterPlan::of(1).setting("audit.export_s", 1);
     let shared = plan.scratch().join("shared");
     fs::write(&shared, "a file in place of the directory").unwrap();
@@ -295,8 +269,8 @@ async fn a_blocked_export_a_lost_seal_and_an_old_epoch_raise_their_alerts() {
     .await;
     let lost = Recording { after, before: Samples::new(), ..healthy };
 
-    fire_and_clear(&["AuditExportFailing"], [&healthy, &blocked, &healthy]).await;
-    fire_and_clear(&["SealFailing"], [&healthy, &lost, &healthy]).await;
+    promtool.fire_and_clear(&["AuditExportFailing"], [&healthy, &blocked, &healthy]).await;
+    promtool.fire_and_clear(&["SealFailing"], [&healthy, &lost, &healthy]).await;
     // A month without a rotation; just under and just over 29 days after one; a new oldest epoch.
     let phases = [
         (&unrotated, 365, false),
@@ -304,14 +278,15 @@ async fn a_blocked_export_a_lost_seal_and_an_old_epoch_raise_their_alerts() {
         (&healthy, 352, true),
         (&healthy, 2, false),
     ];
-    check(&["EpochOld"], &phases, true).await;
+    promtool.check(&["EpochOld"], &phases, true).await;
+    Some(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "make test-system"]
-async fn a_token_near_its_end_and_a_sealed_vault_raise_their_alerts() {
+async fn a_token_near_its_end_and_a_sealed_vault_raise_their_alerts(
+    promtool: &mut Promtool,
+) -> Option<()> {
     const REMAINING: &str = "holdfast_seal_token_remaining_seconds";
-    let Some((vault, plan)) = Vault::start(ClusterPlan::of(1)).await else { return };
+    let (vault, plan) = Vault::start(ClusterPlan::of(1)).await?;
     vault.hand_out_token(json!({ "period": "768h" })).await;
     let (mut cluster, mut device, _) = start(plan).await;
     await_metric(&cluster, 0, REMAINING, |left_s| left_s > 86_400.0).await;
@@ -327,7 +302,8 @@ async fn a_token_near_its_end_and_a_sealed_vault_raise_their_alerts() {
     cluster.restart_node(0).await;
     let refusing = record(&cluster, &mut device, None).await;
 
-    fire_and_clear(&["SealTokenExpiring"], [&healthy, &ending, &healthy]).await;
-    fire_and_clear(&["WritesFailing"], [&healthy, &idle, &healthy]).await;
-    fire_and_clear(&["ErrorBudgetBurnsFast"], [&healthy, &refusing, &healthy]).await;
+    promtool.fire_and_clear(&["SealTokenExpiring"], [&healthy, &ending, &healthy]).await;
+    promtool.fire_and_clear(&["WritesFailing"], [&healthy, &idle, &healthy]).await;
+    promtool.fire_and_clear(&["ErrorBudgetBurnsFast"], [&healthy, &refusing, &healthy]).await;
+    Some(())
 }

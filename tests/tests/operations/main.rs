@@ -4,11 +4,11 @@
 
 mod alerts;
 mod dashboards;
-mod deploy;
 mod doctor;
 mod pages;
 mod schedule;
 mod support;
+mod system;
 mod verifier;
 
 use jepsen::inject::clock::Clock;

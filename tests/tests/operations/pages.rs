@@ -40,6 +40,7 @@ async fn curl(cluster: &TestCluster, stem: &str, path: &str, options: &[&str]) -
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn an_operator_transfers_joins_drains_and_backs_up_and_sees_a_lost_quorum() {
     let mut cluster = ClusterPlan::of(3).node("dc3").wallet_groups(2).with_archive().create();
     cluster.form(&[0, 1, 2], 2).await;
@@ -81,6 +82,7 @@ async fn an_operator_transfers_joins_drains_and_backs_up_and_sees_a_lost_quorum(
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn only_an_operator_on_a_page_of_the_console_changes_anything() {
     let cluster = TestCluster::start(3).await;
     let own = format!("origin: {}", cluster.endpoints()[0]);

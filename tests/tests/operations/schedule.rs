@@ -129,49 +129,53 @@ async fn relay(mut client: TcpStream, server: SocketAddr, writes: &AtomicUsize) 
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "make test-system"]
-async fn a_locked_bucket_gets_backups_through_a_proxy_that_fails() {
-    let plan = ClusterPlan::of(1);
-    let Some(minio) = S3::start("minio", plan.scratch()).await else { return };
-    let server = minio.port.address();
-    let create = "s3.create_bucket(Bucket='locked', ObjectLockEnabledForBucket=True)\n\
-        rule = {'DefaultRetention': {'Mode': 'COMPLIANCE', 'Days': 1}}\n\
-        s3.put_object_lock_configuration(Bucket='locked', ObjectLockConfiguration={'ObjectLockEnabled': 'Enabled', 'Rule': rule})";
-    minio.ask(create).await.succeeded();
-    let (proxy, writes) =
-        (TcpListener::bind("127.0.0.1:0").await.unwrap(), Arc::new(AtomicUsize::new(0)));
-    let prefix = minio.shell_prefix();
-    let plan = plan.shell_prefix(
-        &prefix.replace(&server.to_string(), &proxy.local_addr().unwrap().to_string()),
-    );
-    let counted = writes.clone();
-    tokio::spawn(async move {
-        while let Ok((client, _)) = proxy.accept().await {
-            let writes = counted.clone();
-            tokio::spawn(async move { relay(client, server, &writes).await });
-        }
-    });
-    let place = "s3://locked/wallets";
-    let mut cluster =
-        plan.setting("backup.to", place).setting("backup.journal_to", place).start().await;
-    let (mut phone, code) = cluster.create_wallet("phone").await;
-    push_record(&mut phone, "licence", "in a locked bucket").await;
+mod system {
+    use super::*;
 
-    admin(&cluster, "backup schedule --every 1s --keep 1s --drill-every 1h").await.succeeded();
+    #[tokio::test(flavor = "multi_thread")]
+    #[ignore = "make test-system"]
+    async fn a_locked_bucket_gets_backups_through_a_proxy_that_fails() {
+        let plan = ClusterPlan::of(1);
+        let Some(minio) = S3::start("minio", plan.scratch()).await else { return };
+        let server = minio.port.address();
+        let create = "s3.create_bucket(Bucket='locked', ObjectLockEnabledForBucket=True)\n\
+            rule = {'DefaultRetention': {'Mode': 'COMPLIANCE', 'Days': 1}}\n\
+            s3.put_object_lock_configuration(Bucket='locked', ObjectLockConfiguration={'ObjectLockEnabled': 'Enabled', 'Rule': rule})";
+        minio.ask(create).await.succeeded();
+        let (proxy, writes) =
+            (TcpListener::bind("127.0.0.1:0").await.unwrap(), Arc::new(AtomicUsize::new(0)));
+        let prefix = minio.shell_prefix();
+        let plan = plan.shell_prefix(
+            &prefix.replace(&server.to_string(), &proxy.local_addr().unwrap().to_string()),
+        );
+        let counted = writes.clone();
+        tokio::spawn(async move {
+            while let Ok((client, _)) = proxy.accept().await {
+                let writes = counted.clone();
+                tokio::spawn(async move { relay(client, server, &writes).await });
+            }
+        });
+        let place = "s3://locked/wallets";
+        let mut cluster =
+            plan.setting("backup.to", place).setting("backup.journal_to", place).start().await;
+        let (mut phone, code) = cluster.create_wallet("phone").await;
+        push_record(&mut phone, "licence", "in a locked bucket").await;
 
-    cluster.await_log(0, "restore drill passed").await;
-    cluster.await_log(0, "expired backup deleted").await;
-    cluster.kill(0);
-    assert!(writes.load(Relaxed) >= 2 * FAULTS.len());
-    assert!(!cluster.log(0).contains("a scheduled task failed"), "{}", cluster.log(0));
-    let destroy = "versions = s3.list_object_versions(Bucket='locked', Prefix='wallets/backups/')\n\
-        expired = next(one for one in versions['Versions'] if one['Key'] == versions['DeleteMarkers'][0]['Key'])\n\
-        s3.delete_object(Bucket='locked', Key=expired['Key'], VersionId=expired['VersionId'])";
-    minio.ask(destroy).await.failed(1, "WORM protected");
-    let (target, ca) = (TestCluster::start_for_restore(&cluster, 1).await, cluster.ca());
-    let restore = format!("restore --from {place} --without-journal --scheduled --backup-ca");
-    minio.admin(&target, &format!("{restore} {}", ca.display())).await.succeeded();
-    let tablet = target.add_device(&code, "tablet").await;
-    assert_eq!(*tablet.get("licence").unwrap().body, b"in a locked bucket");
+        admin(&cluster, "backup schedule --every 1s --keep 1s --drill-every 1h").await.succeeded();
+
+        cluster.await_log(0, "restore drill passed").await;
+        cluster.await_log(0, "expired backup deleted").await;
+        cluster.kill(0);
+        assert!(writes.load(Relaxed) >= 2 * FAULTS.len());
+        assert!(!cluster.log(0).contains("a scheduled task failed"), "{}", cluster.log(0));
+        let destroy = "versions = s3.list_object_versions(Bucket='locked', Prefix='wallets/backups/')\n\
+            expired = next(one for one in versions['Versions'] if one['Key'] == versions['DeleteMarkers'][0]['Key'])\n\
+            s3.delete_object(Bucket='locked', Key=expired['Key'], VersionId=expired['VersionId'])";
+        minio.ask(destroy).await.failed(1, "WORM protected");
+        let (target, ca) = (TestCluster::start_for_restore(&cluster, 1).await, cluster.ca());
+        let restore = format!("restore --from {place} --without-journal --scheduled --backup-ca");
+        minio.admin(&target, &format!("{restore} {}", ca.display())).await.succeeded();
+        let tablet = target.add_device(&code, "tablet").await;
+        assert_eq!(*tablet.get("licence").unwrap().body, b"in a locked bucket");
+    }
 }

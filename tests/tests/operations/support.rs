@@ -72,21 +72,6 @@ async fn a_report_has_every_node_that_answers_and_no_secret() {
     cluster.run_admin(&report).await.failed(2, "nothing is overwritten");
 }
 
-#[tokio::test]
-#[ignore = "make test-system"]
-async fn alerts_are_routed_by_their_priority() {
-    for (priority, receivers) in
-        [("P1", "pager,ticket,team"), ("P2", "ticket,team"), ("P3", "team")]
-    {
-        let Some(mut amtool) = tools::tool("amtool") else { return };
-        let routes = tools::repository("deploy/monitoring/alertmanager.yml");
-        amtool.args(["config", "routes", "test", "--config.file"]).arg(routes);
-        amtool.args(["--verify.receivers", receivers, "service=holdfast"]);
-        amtool.arg(format!("priority={priority}"));
-        run(amtool).await.succeeded();
-    }
-}
-
 /// Takes one request, and answers it with this status and the key of a ticket. Returns head and body.
 async fn receive(tickets: &TcpListener, status: u16) -> (String, Vec<u8>) {
     let accepted =
@@ -97,80 +82,106 @@ async fn receive(tickets: &TcpListener, status: u16) -> (String, Vec<u8>) {
     request
 }
 
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "make test-system"]
-async fn an_alert_opens_a_ticket_with_a_report_although_the_first_request_fails() {
-    let Some(mut alertmanager) = tools::tool("prometheus-alertmanager").and(tools::tool("unshare"))
-    else {
-        return;
-    };
-    // Debian's build reads its templates from /usr/share, and the package is only unpacked.
-    let script = r#"mount --bind "$HOLDFAST_TOOLS/debian/usr/share" /usr/share; exec prometheus-alertmanager "$@""#;
-    alertmanager.args(["--map-root-user", "--mount", "sh", "-ec", script, "sh"]);
-    let cluster = TestCluster::start(1).await;
-    let (tickets, [hook, port, unused]) =
-        (TcpListener::bind("127.0.0.1:0").await.unwrap(), [(); 3].map(|()| free_port()));
-    let [token, template] =
-        [cluster.scratch().join("token"), tools::repository("deploy/monitoring/ticket.toml")]
-            .map(|file| file.display().to_string());
-    write_secret(token.as_ref(), b"of-alertmanager\n").unwrap();
-    let address = hook.address().to_string();
-    let hook_arguments =
-        ["webhook", "--listen", &address, "--template", &template, "--token-file", &token];
-    let mut webhook = cluster.operator_command(&hook_arguments);
-    webhook
-        .env("TICKET_URL", format!("http://{}", tickets.local_addr().unwrap()))
-        .env("TICKET_TOKEN", "of-jira")
-        .env("NO_PROXY", "127.0.0.1");
-    let _webhook = tools::serve(webhook, &cluster.scratch().join("webhook.log"));
-    let routes =
-        fs::read_to_string(tools::repository("deploy/monitoring/alertmanager.yml")).unwrap();
-    let routes = routes
-        .replace("127.0.0.1:7610", &address)
-        .replace("/etc/alertmanager/holdfast.token", &token)
-        .replace("group_wait: 10s", "group_wait: 0s");
-    let routes = ["pager.example.org", "chat.example.org"]
-        .iter()
-        .fold(routes, |text, host| text.replace(host, &unused.address().to_string()));
-    fs::write(cluster.scratch().join("routes.yml"), routes).unwrap();
-    alertmanager.current_dir(cluster.scratch()).args([
-        "--config.file=routes.yml",
-        "--storage.path=alerts",
-        "--cluster.listen-address=",
-    ]);
-    alertmanager.arg(format!("--web.listen-address={}", port.address()));
-    let _alertmanager = tools::serve(alertmanager, &cluster.scratch().join("alertmanager.log"));
-    let stranger = until("the webhook listens", async || {
-        http().post(format!("http://{address}/")).body(r#"{"status":"firing"}"#).send().await.ok()
-    });
-    assert_eq!(stranger.await.status(), 401);
+mod system {
+    use super::*;
 
-    let labels =
-        json!({ "alertname": "HoldfastWritesFailing", "service": "holdfast", "priority": "P1" });
-    let alert =
-        json!([{ "labels": labels, "annotations": { "summary": "Pushes \"fail\"." } }]).to_string();
-    let post = || {
-        http()
-            .post(format!("http://{}/api/v2/alerts", port.address()))
-            .header("content-type", "application/json")
-            .body(alert.clone())
-    };
-    until("Alertmanager takes the alert", async || {
-        post().send().await.ok()?.error_for_status().ok()
-    })
-    .await;
+    #[tokio::test]
+    #[ignore = "make test-system"]
+    async fn alerts_are_routed_by_their_priority() {
+        for (priority, receivers) in
+            [("P1", "pager,ticket,team"), ("P2", "ticket,team"), ("P3", "team")]
+        {
+            let Some(mut amtool) = tools::tool("amtool") else { return };
+            let routes = tools::repository("deploy/monitoring/alertmanager.yml");
+            amtool.args(["config", "routes", "test", "--config.file"]).arg(routes);
+            amtool.args(["--verify.receivers", receivers, "service=holdfast"]);
+            amtool.arg(format!("priority={priority}"));
+            run(amtool).await.succeeded();
+        }
+    }
 
-    receive(&tickets, 503).await;
-    let (head, issue) = receive(&tickets, 201).await;
-    let issue: Value = serde_json::from_slice(&issue).unwrap();
-    assert!(head.starts_with("POST /rest/api/2/issue "), "{head}");
-    assert!(head.contains("Bearer of-jira"), "{head}");
-    assert_eq!(issue["fields"]["summary"], "P1 HoldfastWritesFailing");
-    assert_eq!(issue["fields"]["description"], "Pushes \"fail\".");
-    let (head, form) = receive(&tickets, 200).await;
-    assert!(head.starts_with("POST /rest/api/2/issue/OPS-7/attachments "), "{head}");
-    let content = memchr::memmem::find(&form, b"\r\n\r\n").unwrap() + 4
-        ..memchr::memmem::rfind(&form, b"\r\n--").unwrap();
-    fs::write(cluster.scratch().join("attached"), &form[content]).unwrap();
-    assert!(unpack(&cluster.scratch().join("attached")).await[1].contains("holdfast_build_info"));
+    #[tokio::test(flavor = "multi_thread")]
+    #[ignore = "make test-system"]
+    async fn an_alert_opens_a_ticket_with_a_report_although_the_first_request_fails() {
+        let Some(mut alertmanager) =
+            tools::tool("prometheus-alertmanager").and(tools::tool("unshare"))
+        else {
+            return;
+        };
+        // Debian's build reads its templates from /usr/share, and the package is only unpacked.
+        let script = r#"mount --bind "$HOLDFAST_TOOLS/debian/usr/share" /usr/share; exec prometheus-alertmanager "$@""#;
+        alertmanager.args(["--map-root-user", "--mount", "sh", "-ec", script, "sh"]);
+        let cluster = TestCluster::start(1).await;
+        let (tickets, [hook, port, unused]) =
+            (TcpListener::bind("127.0.0.1:0").await.unwrap(), [(); 3].map(|()| free_port()));
+        let [token, template] =
+            [cluster.scratch().join("token"), tools::repository("deploy/monitoring/ticket.toml")]
+                .map(|file| file.display().to_string());
+        write_secret(token.as_ref(), b"of-alertmanager\n").unwrap();
+        let address = hook.address().to_string();
+        let hook_arguments =
+            ["webhook", "--listen", &address, "--template", &template, "--token-file", &token];
+        let mut webhook = cluster.operator_command(&hook_arguments);
+        webhook
+            .env("TICKET_URL", format!("http://{}", tickets.local_addr().unwrap()))
+            .env("TICKET_TOKEN", "of-jira")
+            .env("NO_PROXY", "127.0.0.1");
+        let _webhook = tools::serve(webhook, &cluster.scratch().join("webhook.log"));
+        let routes =
+            fs::read_to_string(tools::repository("deploy/monitoring/alertmanager.yml")).unwrap();
+        let routes = routes
+            .replace("127.0.0.1:7610", &address)
+            .replace("/etc/alertmanager/holdfast.token", &token)
+            .replace("group_wait: 10s", "group_wait: 0s");
+        let routes = ["pager.example.org", "chat.example.org"]
+            .iter()
+            .fold(routes, |text, host| text.replace(host, &unused.address().to_string()));
+        fs::write(cluster.scratch().join("routes.yml"), routes).unwrap();
+        alertmanager.current_dir(cluster.scratch()).args([
+            "--config.file=routes.yml",
+            "--storage.path=alerts",
+            "--cluster.listen-address=",
+        ]);
+        alertmanager.arg(format!("--web.listen-address={}", port.address()));
+        let _alertmanager = tools::serve(alertmanager, &cluster.scratch().join("alertmanager.log"));
+        let stranger = until("the webhook listens", async || {
+            http()
+                .post(format!("http://{address}/"))
+                .body(r#"{"status":"firing"}"#)
+                .send()
+                .await
+                .ok()
+        });
+        assert_eq!(stranger.await.status(), 401);
+
+        let labels = json!({ "alertname": "HoldfastWritesFailing", "service": "holdfast", "priority": "P1" });
+        let alert = json!([{ "labels": labels, "annotations": { "summary": "Pushes \"fail\"." } }])
+            .to_string();
+        let post = || {
+            http()
+                .post(format!("http://{}/api/v2/alerts", port.address()))
+                .header("content-type", "application/json")
+                .body(alert.clone())
+        };
+        until("Alertmanager takes the alert", async || {
+            post().send().await.ok()?.error_for_status().ok()
+        })
+        .await;
+
+        receive(&tickets, 503).await;
+        let (head, issue) = receive(&tickets, 201).await;
+        let issue: Value = serde_json::from_slice(&issue).unwrap();
+        assert!(head.starts_with("POST /rest/api/2/issue "), "{head}");
+        assert!(head.contains("Bearer of-jira"), "{head}");
+        assert_eq!(issue["fields"]["summary"], "P1 HoldfastWritesFailing");
+        assert_eq!(issue["fields"]["description"], "Pushes \"fail\".");
+        let (head, form) = receive(&tickets, 200).await;
+        assert!(head.starts_with("POST /rest/api/2/issue/OPS-7/attachments "), "{head}");
+        let content = memchr::memmem::find(&form, b"\r\n\r\n").unwrap() + 4
+            ..memchr::memmem::rfind(&form, b"\r\n--").unwrap();
+        fs::write(cluster.scratch().join("attached"), &form[content]).unwrap();
+        assert!(
+            unpack(&cluster.scratch().join("attached")).await[1].contains("holdfast_build_info")
+        );
+    }
 }

@@ -1,6 +1,6 @@
 //! A verifier process under faults: its alerts, and a clock that jumps back.
 
-use crate::alerts::{Recording, Samples, fire_and_clear, samples};
+use crate::alerts::{Promtool, Recording, Samples, samples};
 use crate::{free_port, http};
 use issuer::{Authority, Content, Issuer, Server, VCT};
 use jepsen::inject::clock::Clock;
@@ -120,6 +120,7 @@ impl Edge {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
 async fn a_clock_that_jumps_back_does_not_keep_a_list_fresh() {
     let directory = tempfile::tempdir().unwrap();
     let Some(clock) = testkit::available(Clock::right(directory.path().join("clock"))) else {
@@ -134,9 +135,9 @@ async fn a_clock_that_jumps_back_does_not_keep_a_list_fresh() {
     assert_eq!(edge.list().await.unwrap().status, 503);
 }
 
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "make test-system"]
-async fn a_lost_disk_a_lost_origin_and_a_stopped_verifier_raise_their_alerts() {
+pub(crate) async fn a_lost_disk_a_lost_origin_and_a_stopped_verifier_raise_their_alerts(
+    promtool: &mut Promtool,
+) -> Option<()> {
     let mut edge = Edge::start("").await;
     let healthy = edge.record("ok").await;
     let cache = edge.directory.path().join("cache");
@@ -157,13 +158,17 @@ async fn a_lost_disk_a_lost_origin_and_a_stopped_verifier_raise_their_alerts() {
         Recording { time_s: 0.0, before: healthy.before.clone(), after: healthy.after.clone() };
     *ending.after.iter_mut().find(|(name, _)| name.contains("expiry")).unwrap().1 = 864_000.0;
 
-    fire_and_clear(&["VerifierCacheFailing"], [&healthy, &diskless, &healthy]).await;
-    fire_and_clear(
-        &["VerificationsFailing", "VerifierListsOverdue"],
-        [&healthy, &cut_off, &healthy],
-    )
-    .await;
-    fire_and_clear(&["VerificationsFailing", "VerifierDown"], [&healthy, &down, &healthy]).await;
-    fire_and_clear(&["VerifierCertificateExpiring"], [&healthy, &ending, &healthy]).await;
-    crate::alerts::check(&["NodeDown", "WritesFailing"], &[(&down, 40, false)], false).await;
+    promtool.fire_and_clear(&["VerifierCacheFailing"], [&healthy, &diskless, &healthy]).await;
+    promtool
+        .fire_and_clear(
+            &["VerificationsFailing", "VerifierListsOverdue"],
+            [&healthy, &cut_off, &healthy],
+        )
+        .await;
+    promtool
+        .fire_and_clear(&["VerificationsFailing", "VerifierDown"], [&healthy, &down, &healthy])
+        .await;
+    promtool.fire_and_clear(&["VerifierCertificateExpiring"], [&healthy, &ending, &healthy]).await;
+    promtool.check(&["NodeDown", "WritesFailing"], &[(&down, 40, false)], false).await;
+    Some(())
 }

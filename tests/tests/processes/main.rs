@@ -3,9 +3,9 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "tests")]
 
 mod certificates;
-mod container;
 mod ipv6;
 mod outside;
 mod signals;
 mod status;
+mod system;
 mod systemd;

@@ -4,6 +4,7 @@
 //! writes the content.
 
 use ops::cluster::Signal;
+use rustix::process::{Pid, kill_process};
 use std::{
     fs,
     io::Write,
@@ -43,9 +44,8 @@ impl HeldFile {
 
 /// A function that sends a signal to the first node.
 fn sender(cluster: &TestCluster, signal: Signal) -> impl FnOnce() + Send + 'static {
-    let pid = cluster.nodes()[0].pid().unwrap().to_string();
-    let name = format!("-{}", signal.as_raw());
-    move || assert!(Command::new("kill").args([&name, &pid]).status().unwrap().success())
+    let pid = Pid::from_raw(cluster.nodes()[0].pid().unwrap().cast_signed()).unwrap();
+    move || kill_process(pid, signal).unwrap()
 }
 
 /// Waits until the first node handles SIGTERM. Before that, no code of the program has run, and a signal has its

@@ -27,13 +27,6 @@ fn analyze(arguments: &[&str]) -> Option<(bool, String)> {
 }
 
 #[test]
-#[ignore = "make test-system"]
-fn the_units_are_valid_and_leave_little_exposed() {
-    judge("holdfast.service");
-    judge("holdfast-verifier.service");
-}
-
-#[test]
 fn the_verifier_is_confined_like_a_node() {
     let [node, verifier] = [unit(), unit().with_file_name("holdfast-verifier.service")]
         .map(|file| fs::read_to_string(file).unwrap());
@@ -121,37 +114,49 @@ fn expand(name: &str) -> Option<BTreeSet<String>> {
     Some(calls)
 }
 
-/// A node that starts, forms a cluster and ends makes only system calls that the unit allows.
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "make test-system"]
-async fn a_node_makes_only_system_calls_that_the_unit_allows() {
-    let Some(allowed) = allowed_calls() else { return };
-    let traced = Command::new("strace").args(["-f", "-o", "/dev/null", "true"]).status();
-    if !traced.is_ok_and(|status| status.success()) {
-        return testkit::skip("strace is missing, or may not trace (Debian: strace)");
-    }
-    let plan = ClusterPlan::of(1);
-    let trace = plan.scratch().join("trace");
-    let prefix = format!("exec strace -f -qq -o {}", trace.display());
-    let mut cluster = plan.shell_prefix(&prefix).create();
-    cluster.form(&[0], 1).await;
-    // The node is the first process in the output of strace.
-    let text = fs::read_to_string(&trace).unwrap();
-    let pid = text.split(' ').next().unwrap();
-    assert!(Command::new("kill").args(["-TERM", pid]).status().unwrap().success());
-    let (code, log) = cluster.await_exit(0).await;
-    assert_eq!(code, 0, "{log}");
+mod system {
+    use super::*;
 
-    // A line is `PID call(arguments) = result`, or about a signal or the end of a thread.
-    let text = fs::read_to_string(&trace).unwrap();
-    let lines =
-        text.lines().filter_map(|line| line.split_once(' ')?.1.trim_start().split_once('('));
-    let is_name = |name: &&str| {
-        !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
-    };
-    let calls: BTreeSet<String> =
-        lines.map(|(name, _)| name).filter(is_name).map(str::to_owned).collect();
-    assert!(calls.contains("fdatasync") && calls.contains("accept4"), "it worked: {calls:?}");
-    let refused: Vec<_> = calls.difference(&allowed).collect();
-    assert!(refused.is_empty(), "the unit refuses {refused:?}");
+    #[test]
+    #[ignore = "make test-system"]
+    fn the_units_are_valid_and_leave_little_exposed() {
+        judge("holdfast.service");
+        judge("holdfast-verifier.service");
+    }
+
+    /// A node that starts, forms a cluster and ends makes only system calls that the unit allows.
+    #[tokio::test(flavor = "multi_thread")]
+    #[ignore = "make test-system"]
+    async fn a_node_makes_only_system_calls_that_the_unit_allows() {
+        let Some(allowed) = allowed_calls() else { return };
+        let traced = Command::new("strace").args(["-f", "-o", "/dev/null", "true"]).status();
+        if !traced.is_ok_and(|status| status.success()) {
+            return testkit::skip("strace is missing, or may not trace (Debian: strace)");
+        }
+        let plan = ClusterPlan::of(1);
+        let trace = plan.scratch().join("trace");
+        let prefix = format!("exec strace -f -qq -o {}", trace.display());
+        let mut cluster = plan.shell_prefix(&prefix).create();
+        cluster.form(&[0], 1).await;
+        // The node is the first process in the output of strace.
+        let text = fs::read_to_string(&trace).unwrap();
+        let pid = text.split(' ').next().unwrap();
+        assert!(Command::new("kill").args(["-TERM", pid]).status().unwrap().success());
+        let (code, log) = cluster.await_exit(0).await;
+        assert_eq!(code, 0, "{log}");
+
+        // A line is `PID call(arguments) = result`, or about a signal or the end of a thread.
+        let text = fs::read_to_string(&trace).unwrap();
+        let lines =
+            text.lines().filter_map(|line| line.split_once(' ')?.1.trim_start().split_once('('));
+        let is_name = |name: &&str| {
+            !name.is_empty()
+                && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
+        };
+        let calls: BTreeSet<String> =
+            lines.map(|(name, _)| name).filter(is_name).map(str::to_owned).collect();
+        assert!(calls.contains("fdatasync") && calls.contains("accept4"), "it worked: {calls:?}");
+        let refused: Vec<_> = calls.difference(&allowed).collect();
+        assert!(refused.is_empty(), "the unit refuses {refused:?}");
+    }
 }

@@ -17,6 +17,7 @@ fn inject(cluster: &TestCluster, node: usize, effect: &str) -> Option<Injected> 
 
 /// A failed sync ends the process with the reason. The others go on, and the node comes back with its disk.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[ignore = "make test"]
 async fn a_failed_sync_ends_the_process() {
     let mut cluster = TestCluster::start(3).await;
     let writers = Writers::start(&cluster, 2, 600).await;
@@ -36,6 +37,7 @@ async fn a_failed_sync_ends_the_process() {
 
 /// The syncs of a follower take a second each. Pushes do not wait for them.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[ignore = "make test"]
 async fn a_slow_disk_of_a_follower_does_not_slow_pushes() {
     let cluster = TestCluster::start(3).await;
     let (mut phone, _) = cluster.create_wallet("phone").await;
@@ -54,6 +56,7 @@ async fn a_slow_disk_of_a_follower_does_not_slow_pushes() {
 /// A leader whose syncs take far longer than those of its peers transfers leadership, and does not get it back
 /// while its disk is slow.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[ignore = "make test"]
 async fn a_leader_with_a_slow_disk_transfers_leadership() {
     let cluster = TestCluster::start(3).await;
     let writers = Writers::start(&cluster, 2, 600).await;
@@ -97,6 +100,7 @@ async fn start_on_small_disks(
 /// pushes are refused with a named error. Revocations pass, also from a device whose push was refused, and reads go
 /// on. With free space everything works again, without a restart.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[ignore = "make test"]
 async fn disks_below_their_reserve_refuse_pushes_but_not_revocations() {
     let mounts = Scratch::new("holdfast-test").unwrap();
     let Some((disks, cluster)) = start_on_small_disks(&mounts, &[0, 1, 2]).await else { return };
@@ -141,6 +145,7 @@ async fn disks_below_their_reserve_refuse_pushes_but_not_revocations() {
 /// On a full disk the process ends and says so. No acknowledged write is lost, and the node comes back when there
 /// is space.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[ignore = "make test"]
 async fn a_full_disk_ends_the_process() {
     let mounts = Scratch::new("holdfast-test").unwrap();
     let Some((disks, mut cluster)) = start_on_small_disks(&mounts, &[2]).await else { return };
@@ -160,6 +165,7 @@ async fn a_full_disk_ends_the_process() {
 
 /// All nodes lose power at one moment, and with it all unsynced data. Every acknowledged write is still there.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[ignore = "make test"]
 async fn acknowledged_pushes_survive_the_loss_of_power_everywhere() {
     let mounts = Scratch::new("holdfast-test").unwrap();
     let (mut plan, mut disks) = (ClusterPlan::of(3), Vec::new());

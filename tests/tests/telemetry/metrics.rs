@@ -1,6 +1,6 @@
 //! Every metric of a node is documented, and scrapers can read it.
 //!
-//! `docs/operating/metrics.md` is generated from the registered metrics: run this test with `HOLDFAST_BLESS=1` to
+//! `docs/metrics.md` is generated from the registered metrics: run this test with `HOLDFAST_BLESS=1` to
 //! write it again.
 
 use net::metrics::{Guarantee, Known};
@@ -15,29 +15,14 @@ use tests::{ClusterPlan, push_record, until};
 
 const INTRODUCTION: &str = "# Metrics
 
-<!-- after: bootstrap.md -->
 <!-- Generated: HOLDFAST_BLESS=1 cargo test -p holdfast-tests --test telemetry -->
 
-**Prerequisites:** a running cluster and an [operator's shell](README.md#the-operators-shell).
-
-All metrics of a node, by the [guarantee](../guarantees.md) that they measure. `/metrics` on the public port needs an
-operator certificate. With `listen.metrics`, a node also serves them without TLS on that address, to every caller. The
-format is Prometheus text 0.0.4, or OpenMetrics 1.0 if the client accepts it.
-
-```sh
-curl --silent --cacert new-cluster/ca.pem --cert new-cluster/operator.pem --key new-cluster/operator.key \\
-    https://10.0.0.1:7600/metrics | grep holdfast_zero_loss
-```
-
-```text
-…
-# TYPE holdfast_zero_loss gauge
-holdfast_zero_loss 1
-```
+All metrics of a node, by the [guarantee](guarantees.md) that they measure. The format is Prometheus text 0.0.4, or
+OpenMetrics 1.0 if the client accepts it. [Monitoring](operating/monitoring.md#alerts) says how to read them.
 
 No label names a wallet, a member or a caller. Group 0 is the cluster's own; wallets are in groups from 2 on. Counters
 start at zero with the process. A metric with labels appears with its first value. Servers cannot count what clients
-detect (G5); `code` is the [error code](../errors.md) of refused requests.
+detect (G5); `code` is the [error code](errors.md) of refused requests.
 ";
 
 fn row(metric: &Known) -> String {
@@ -109,7 +94,7 @@ fn the_page_describes_all_metrics() {
         let is_measured = registry.known().iter().any(|one| one.about.shows.contains(&guarantee));
         assert!(is_measured, "no metric for {}", guarantee.name());
     }
-    let file = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../docs/operating/metrics.md");
+    let file = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../docs/metrics.md");
     let expected = page(registry.known());
     if env::var_os("HOLDFAST_BLESS").is_some() {
         fs::write(&file, &expected).unwrap();
@@ -159,26 +144,30 @@ async fn nodes_show_the_described_metrics() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "make test-system"]
-async fn promtool_accepts_the_metrics() {
-    let Some(mut promtool) = tests::tools::tool("promtool") else { return };
-    let cluster = ClusterPlan::of(1).with_metrics().start().await;
-    push_record(&mut cluster.create_wallet("phone").await.0, "one", "counted").await;
-    promtool.args(["check", "metrics"]).stdin(Stdio::piped());
-    promtool.stdout(Stdio::piped()).stderr(Stdio::piped());
-    for text in [
-        samples(node::metrics::all().known()),
-        samples(&verifier_metrics()),
-        cluster.metrics(0).await.unwrap(),
-    ] {
-        assert_accepted(promtool.spawn().unwrap(), &text);
-    }
-}
-
 fn assert_accepted(mut promtool: Child, text: &str) {
     promtool.stdin.take().unwrap().write_all(text.as_bytes()).unwrap();
     let output = promtool.wait_with_output().unwrap();
     let findings = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
     assert!(output.status.success() && findings.is_empty(), "promtool: {findings}\n{text}");
+}
+
+mod system {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    #[ignore = "make test-system"]
+    async fn promtool_accepts_the_metrics() {
+        let Some(mut promtool) = tests::tools::tool("promtool") else { return };
+        let cluster = ClusterPlan::of(1).with_metrics().start().await;
+        push_record(&mut cluster.create_wallet("phone").await.0, "one", "counted").await;
+        promtool.args(["check", "metrics"]).stdin(Stdio::piped());
+        promtool.stdout(Stdio::piped()).stderr(Stdio::piped());
+        for text in [
+            samples(node::metrics::all().known()),
+            samples(&verifier_metrics()),
+            cluster.metrics(0).await.unwrap(),
+        ] {
+            assert_accepted(promtool.spawn().unwrap(), &text);
+        }
+    }
 }

@@ -1,4 +1,4 @@
-//! The program checks its data keys before it connects. tests/tests/embedding/backend.rs runs the service.
+//! The program checks its data keys before it connects. tests/tests/embedding/system/backend.rs runs the service.
 
 use std::{fs, process::Command};
 

@@ -162,7 +162,7 @@ fn asking_both() -> Value {
 type Reply = (u16, Value);
 
 async fn send(request: RequestBuilder) -> Reply {
-    let answer = net::outbound::send(request).await.unwrap();
+    let answer = crate::send_documented(request).await;
     (answer.status.as_u16(), serde_json::from_slice(&answer.body).unwrap_or_default())
 }
 

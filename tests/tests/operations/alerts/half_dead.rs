@@ -1,8 +1,6 @@
 //! Alerts on nodes that still answer, and on states that an operator has to end.
 
-use super::{
-    Recording, await_metric, check, fire_and_clear, record, rules, scrape, snapshot, start,
-};
+use super::{Promtool, Recording, await_metric, record, rules, scrape, snapshot, start};
 use std::time::Duration;
 use testkit::stall::{Call, Stall};
 use tests::{ClusterPlan, TestCluster, admin, binary, damage::table_files};
@@ -28,9 +26,9 @@ fn the_rules_use_every_metric_that_recommends_an_alert_and_no_unknown_one() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "make test-system"]
-async fn a_pause_a_hold_damage_restarts_and_lost_peers_raise_their_alerts() {
+pub(super) async fn a_pause_a_hold_damage_restarts_and_lost_peers_raise_their_alerts(
+    promtool: &mut Promtool,
+) -> Option<()> {
     let (mut cluster, _, _) = start(ClusterPlan::of(3).node_setting(2, "role", "witness")).await;
     await_metric(&cluster, 0, "holdfast_self_healing", |value| value == 1.0).await;
     for node in 0..3 {
@@ -62,23 +60,30 @@ async fn a_pause_a_hold_damage_restarts_and_lost_peers_raise_their_alerts() {
     let alone = snapshot(&cluster, &healthy).await;
 
     let alerts = ["NotSelfHealing", "NodeNotReady", "NetworkUnstable", "WritesFailing"];
-    fire_and_clear(&alerts, [&healthy, &alone, &healthy]).await;
-    check(&["DamageFound"], &[(&healthy, 9, false), (&held, 9, true), (&held, 130, false)], false)
+    promtool.fire_and_clear(&alerts, [&healthy, &alone, &healthy]).await;
+    promtool
+        .check(
+            &["DamageFound"],
+            &[(&healthy, 9, false), (&held, 9, true), (&held, 130, false)],
+            false,
+        )
         .await;
     let restarts = starts.iter().zip([false, false, true]).map(|(start, fires)| (start, 6, fires));
     let phases = [(&healthy, 6, false)].into_iter().chain(restarts).chain([(&held, 70, false)]);
-    check(&["NodeRestarting"], &Vec::from_iter(phases), false).await;
+    promtool.check(&["NodeRestarting"], &Vec::from_iter(phases), false).await;
     for (alert, steps) in [("BackgroundPaused", 11), ("FormatLevelHeld", 83)] {
-        check(&[alert], &[(&held, steps, false), (&held, 3, true), (&healthy, 1, false)], true)
+        promtool
+            .check(&[alert], &[(&held, steps, false), (&held, 3, true), (&healthy, 1, false)], true)
             .await;
     }
+    Some(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "make test-system"]
-async fn a_slow_disk_and_a_hung_one_raise_their_alerts() {
+pub(super) async fn a_slow_disk_and_a_hung_one_raise_their_alerts(
+    promtool: &mut Promtool,
+) -> Option<()> {
     let (mut cluster, mut device, _) = start(ClusterPlan::of(1)).await;
-    let Some(disk) = testkit::available(Stall::new(&binary(), &cluster.data(0))) else { return };
+    let disk = testkit::available(Stall::new(&binary(), &cluster.data(0)))?;
     cluster.install(0, disk.program());
     cluster.restart_node(0).await;
     tests::push_record(&mut device, "before", "the faults").await;
@@ -93,14 +98,15 @@ async fn a_slow_disk_and_a_hung_one_raise_their_alerts() {
     let hung = idle(&cluster).await;
     disk.release();
 
-    fire_and_clear(&["DiskSlow", "PushesSlow"], [&healthy, &slow, &healthy]).await;
-    fire_and_clear(&["DiskStalled"], [&healthy, &hung, &healthy]).await;
+    promtool.fire_and_clear(&["DiskSlow", "PushesSlow"], [&healthy, &slow, &healthy]).await;
+    promtool.fire_and_clear(&["DiskStalled"], [&healthy, &hung, &healthy]).await;
+    Some(())
 }
 
 /// These faults are slow to produce or pass quickly. So one series of a healthy node is raised instead.
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "make test-system"]
-async fn each_sign_of_a_rare_fault_raises_its_alert() {
+pub(super) async fn each_sign_of_a_rare_fault_raises_its_alert(
+    promtool: &mut Promtool,
+) -> Option<()> {
     let (cluster, _, _) = start(ClusterPlan::of(1)).await;
     let healthy = idle(&cluster).await;
 
@@ -121,6 +127,7 @@ async fn each_sign_of_a_rare_fault_raises_its_alert() {
         *after.iter_mut().find(|(series, _)| series.starts_with(&name)).expect(metric).1 += 1.0;
         let fault = Recording { after, before: healthy.before.clone(), ..healthy };
 
-        fire_and_clear(&[alert], [&healthy, &fault, &healthy]).await;
+        promtool.fire_and_clear(&[alert], [&healthy, &fault, &healthy]).await;
     }
+    Some(())
 }

@@ -2,7 +2,7 @@
 
 use super::{Recording, rules};
 use serde_json::{Value, json};
-use std::{collections::BTreeSet, fs};
+use std::{collections::BTreeSet, ffi::OsString, fs, process::Command};
 use tests::{run, tools};
 
 /// A rule file with only these alerts and the records that they need. promtool takes seconds for all rules.
@@ -52,35 +52,62 @@ fn stretch(phases: &[(&Recording, usize, bool)], step_s: usize, rules: &str) -> 
         .collect()
 }
 
-/// Checks for each phase whether these alerts fire at its end. A step of the series lasts 30 s, or for `is_slow` 2 h.
-pub(crate) async fn check(alerts: &[&str], phases: &[(&Recording, usize, bool)], is_slow: bool) {
-    let Some(mut promtool) = tools::tool("promtool") else { return };
-    let (step_s, mut steps, mut expected) = (if is_slow { 7200 } else { 30 }, 0, Vec::new());
-    for (_, more, fires) in phases {
-        steps += more;
-        expected.extend(alerts.iter().map(|alert| {
-            json!({
-                "expr": format!("count(ALERTS{{alertname='Holdfast{alert}',alertstate='firing'}}) > bool 0 or vector(0)"),
-                "eval_time": format!("{}s", (steps - 1) * step_s),
-                "exp_samples": [{ "labels": "{}", "value": u8::from(*fires) }],
-            })
-        }));
-    }
-    let (rules, rule_file) = (rules_of(alerts), tempfile::NamedTempFile::new().unwrap());
-    fs::write(&rule_file, &rules).unwrap();
-    let tests = json!({
-        "rule_files": [rule_file.path()],
-        "evaluation_interval": format!("{step_s}s"),
-        "tests": [{ "interval": format!("{step_s}s"), "input_series": stretch(phases, step_s, &rules), "promql_expr_test": expected }],
-    });
-    let file = tempfile::NamedTempFile::new().unwrap();
-    fs::write(&file, tests.to_string()).unwrap();
-    promtool.args(["test", "rules"]).arg(file.path());
-    let done = run(promtool).await;
-    assert!(done.code == 0, "{}{}", done.out, done.err);
+/// Runs promtool, and notes the alerts that it has seen firing.
+pub(crate) struct Promtool {
+    program: OsString,
+    pub(super) fired: BTreeSet<String>,
 }
 
-/// The alerts are silent for 20 minutes, fire after 20 under the fault, and have cleared after 35 without it.
-pub(crate) async fn fire_and_clear(alerts: &[&str], [healthy, fault, mended]: [&Recording; 3]) {
-    check(alerts, &[(healthy, 40, false), (fault, 40, true), (mended, 70, false)], false).await;
+impl Promtool {
+    /// Calls [`testkit::skip`] if promtool is missing.
+    pub(super) fn find() -> Option<Self> {
+        let program = tools::tool("promtool")?.get_program().to_owned();
+        Some(Self { program, fired: BTreeSet::new() })
+    }
+
+    /// Checks for each phase whether these alerts fire at its end. A step lasts 30 s, or for `is_slow` 2 h.
+    pub(crate) async fn check(
+        &mut self,
+        alerts: &[&str],
+        phases: &[(&Recording, usize, bool)],
+        is_slow: bool,
+    ) {
+        let (step_s, mut steps, mut expected) = (if is_slow { 7200 } else { 30 }, 0, Vec::new());
+        for (_, more, fires) in phases {
+            steps += more;
+            expected.extend(alerts.iter().map(|alert| {
+                json!({
+                    "expr": format!("count(ALERTS{{alertname='Holdfast{alert}',alertstate='firing'}}) > bool 0 or vector(0)"),
+                    "eval_time": format!("{}s", (steps - 1) * step_s),
+                    "exp_samples": [{ "labels": "{}", "value": u8::from(*fires) }],
+                })
+            }));
+        }
+        let (rules, rule_file) = (rules_of(alerts), tempfile::NamedTempFile::new().unwrap());
+        fs::write(&rule_file, &rules).unwrap();
+        let tests = json!({
+            "rule_files": [rule_file.path()],
+            "evaluation_interval": format!("{step_s}s"),
+            "tests": [{ "interval": format!("{step_s}s"), "input_series": stretch(phases, step_s, &rules), "promql_expr_test": expected }],
+        });
+        let file = tempfile::NamedTempFile::new().unwrap();
+        fs::write(&file, tests.to_string()).unwrap();
+        let mut promtool = Command::new(&self.program);
+        promtool.args(["test", "rules"]).arg(file.path());
+        let done = run(promtool).await;
+        assert!(done.code == 0, "{}{}", done.out, done.err);
+        if phases.iter().any(|(.., fires)| *fires) {
+            self.fired.extend(alerts.iter().map(|alert| (*alert).to_owned()));
+        }
+    }
+
+    /// The alerts are silent for 20 minutes, fire after 20 under the fault, and have cleared after 35 without it.
+    pub(crate) async fn fire_and_clear(
+        &mut self,
+        alerts: &[&str],
+        [healthy, fault, mended]: [&Recording; 3],
+    ) {
+        self.check(alerts, &[(healthy, 40, false), (fault, 40, true), (mended, 70, false)], false)
+            .await;
+    }
 }

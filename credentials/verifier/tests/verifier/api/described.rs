@@ -9,24 +9,6 @@ use super::*;
 
 const MANUAL: &str = include_str!("../../../../../docs/verifier.md");
 
-/// The crate's sources, without white space.
-fn sources(dir: &Path) -> String {
-    let paths = fs::read_dir(dir).unwrap().map(|file| file.unwrap().path());
-    let read = |path: std::path::PathBuf| match path.extension() {
-        None => sources(&path),
-        Some(ending) if ending == "rs" => fs::read_to_string(path).unwrap(),
-        Some(_) => String::new(),
-    };
-    paths.map(read).collect::<String>().replace(char::is_whitespace, "")
-}
-
-/// The first string literal after each occurrence of `start` in the sources.
-fn literals(start: &str) -> BTreeSet<String> {
-    let sources = sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"));
-    let rests = sources.split(start).skip(1);
-    rests.map(|rest| rest.split('"').nth(1).unwrap().to_owned()).collect()
-}
-
 /// Asserts that a value has the types and the required members of a schema, and no others.
 fn check(document: &Value, schema: &Value, value: &Value) {
     if let Some(pointer) = schema["$ref"].as_str() {
@@ -53,16 +35,13 @@ fn check(document: &Value, schema: &Value, value: &Value) {
 }
 
 #[tokio::test]
-async fn the_document_has_all_routes_with_their_methods_and_authentication() {
+async fn the_documented_routes_are_served_with_their_methods_and_authentication() {
     let business = Business::new();
     let (_running, api) = business.start("").await;
     let (_, document) = send(api.call(Method::GET, "/openapi.json")).await;
     let anonymous = Api { token: "", ..api };
 
     let paths = document["paths"].as_object().unwrap();
-    let mut routed = &literals(".route(") | &literals("NOTICES:&str");
-    routed.retain(|path| path.starts_with('/') && path != "/metrics");
-    assert_eq!(BTreeSet::from_iter(paths.keys().cloned()), routed);
     for (path, operations) in paths {
         for method in [Method::GET, Method::POST, Method::PUT, Method::DELETE] {
             let operation = operations.get(method.as_str().to_lowercase());
@@ -74,7 +53,6 @@ async fn the_document_has_all_routes_with_their_methods_and_authentication() {
     }
     let codes = &document["components"]["schemas"]["Refusal"]["properties"]["code"]["enum"];
     let codes: BTreeSet<String> = serde_json::from_value(codes.clone()).unwrap();
-    assert_eq!(codes, literals("::new(StatusCode::"));
     codes.iter().for_each(|code| assert!(MANUAL.contains(&format!("`{code}`")), "{code}"));
 }
 

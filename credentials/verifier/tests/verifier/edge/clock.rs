@@ -9,13 +9,14 @@ use super::versions::{FAR, trusted_list, trusting};
 const OFFSET_FILE: &str = "FAKETIME_TIMESTAMP_FILE";
 
 #[tokio::test]
+#[ignore = "make test"]
 async fn a_clock_that_jumps_back_makes_no_stale_list_fresh() {
     let Some(file) = env::var_os(OFFSET_FILE) else {
         let Some(library) = testkit::libfaketime() else { return };
         let file = tempfile::NamedTempFile::new().unwrap();
         fs::write(&file, "+0").unwrap();
         let output = Command::new(env::current_exe().unwrap())
-            .arg("a_clock_that_jumps_back")
+            .args(["--ignored", "a_clock_that_jumps_back"])
             .envs([("LD_PRELOAD", &*library), (OFFSET_FILE, file.path())])
             .envs([("FAKETIME_NO_CACHE", "1"), ("FAKETIME_DONT_FAKE_MONOTONIC", "1")])
             .output()

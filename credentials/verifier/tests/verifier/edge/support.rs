@@ -194,18 +194,18 @@ impl Edge {
     }
 
     pub(super) async fn get(&self, uri: &str) -> Answer {
-        outbound::send(self.request(uri, 0)).await.unwrap()
+        crate::send_documented(self.request(uri, 0)).await
     }
 
     /// Waits for another version than that of an answer.
     pub(super) async fn next(&self, uri: &str, known: &Answer, wait_s: u64) -> Answer {
         let request = self.request(uri, wait_s).header("if-none-match", &known.headers["etag"]);
-        outbound::send(request).await.unwrap()
+        crate::send_documented(request).await
     }
 
     async fn post(&self, path: &str, token: &str, body: Value) -> Answer {
         let request = self.client.post(format!("{}{path}", self.running.url()));
-        outbound::send(request.bearer_auth(token).body(body.to_string())).await.unwrap()
+        crate::send_documented(request.bearer_auth(token).body(body.to_string())).await
     }
 
     pub(super) async fn send_notice(&self, uri: &str, token: &str) -> StatusCode {

@@ -3,7 +3,7 @@
 use client::{Client, JoinOptions, Protection, Storage};
 use tests::{ClusterPlan, TestCluster, free_port, push_record, tools};
 
-use super::Scene;
+use crate::Scene;
 
 const INSTALL: &str = "npm install --silent --offline --prefix . $PACKAGE/*.tgz; cp $PACKAGE/example.mjs $TESTS/typescript/* .";
 const NODE: &str = "CLIENT=$TESTS/../.. NODE_EXTRA_CA_CERTS=$CA node";

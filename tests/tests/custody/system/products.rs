@@ -1,4 +1,4 @@
-//! The recipes of docs/operating/identity-provider.md, each against an imitation of its product.
+//! The recipes of docs/operating/access.md, each against an imitation of its product.
 
 use crate::provider::{admin_as, complete_with};
 use crate::{cli, secret_file, target};
@@ -17,8 +17,7 @@ pub(crate) struct Product {
 
 /// The settings of a product on the page.
 pub(crate) fn recipe(name: &str) -> toml::Table {
-    let page =
-        fs::read_to_string(tools::repository("docs/operating/identity-provider.md")).unwrap();
+    let page = fs::read_to_string(tools::repository("docs/operating/access.md")).unwrap();
     let page =
         page.split("\n### ").find(|section| section.to_lowercase().starts_with(name)).unwrap();
     page.split_once("```toml\n").unwrap().1.split_once("```").unwrap().0.parse().unwrap()

@@ -2,12 +2,9 @@
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
-#[path = "packages/parity.rs"]
 mod parity;
-#[path = "packages/phones.rs"]
-mod phones;
-#[path = "packages/typescript.rs"]
-mod typescript;
+mod platforms;
+mod system;
 
 use client::Wallet;
 use std::{path::PathBuf, process::Stdio};
@@ -28,7 +25,7 @@ impl Scene {
 
     /// Passes further arguments to build.sh.
     async fn with_arguments(language: &str, arguments: &[&str]) -> Self {
-        let build = tests::binary().parent().unwrap().to_owned();
+        let build = testkit::server().parent().unwrap().to_owned();
         let package = build.join("packages").join(language);
         let _ = std::fs::remove_dir_all(&package);
         assert!(
@@ -75,7 +72,7 @@ impl Scene {
 
     /// Runs a script that gets the output of `holdfast dev --issuer` in the file `parties.json`.
     async fn check_holder(&mut self, command: &str) {
-        let mut dev = Command::new(tests::binary());
+        let mut dev = Command::new(testkit::server());
         dev.args(["--json", "dev", "--issuer", "--nodes", "1", "--dir"]);
         dev.arg(self.cluster.scratch().join("dev")).stdout(Stdio::piped()).kill_on_drop(true);
         let mut dev = dev.spawn().unwrap();
@@ -95,23 +92,4 @@ impl Scene {
         );
         assert!(self.rust.get("greeting").is_err());
     }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "make test-system"]
-async fn python_syncs_with_a_rust_device() {
-    let mut scene = Scene::new("python").await;
-    let install = "python3 -m pip install -q --no-index --target site $PACKAGE/*.whl; cp $PACKAGE/example.py $TESTS/*.py .";
-    // This Python has mypy and cryptography.
-    let python =
-        "PYTHONPATH=site ${XDG_CACHE_HOME:-$HOME/.cache}/holdfast/tools/python/venv/bin/python";
-    let types = format!("{python} -m mypy --strict typed.py example.py >&2");
-    scene.check_example("Python", &format!("{install}; {types}; {python} example.py")).await;
-    for script in ["blocking_calls", "asyncio_calls", "process"] {
-        scene.run(&format!("{python} {script}.py")).await;
-    }
-    scene.check_holder(&format!("{python} holder.py")).await;
-    let (endpoint, ca) = (&scene.cluster.endpoints()[0], scene.cluster.ca());
-    scene.run(&format!("{python} released.py {endpoint} {}", ca.display())).await;
-    scene.check_script(&format!("{python} devices.py")).await;
 }

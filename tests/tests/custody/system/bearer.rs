@@ -1,6 +1,6 @@
 //! A bearer token belongs to the first key that uses it: also under kills, on a new node, and after a restore.
 
-use crate::products::{Product, recipe};
+use super::products::{Product, recipe};
 use crate::provider::{admin_as, call, code, send, steal};
 use crate::{cli, target};
 use client::{Login, ProviderReply};

@@ -178,7 +178,10 @@ fn record(name: &str, body: &str) -> Record {
 #[ignore = "make test-system"]
 async fn a_device_in_a_token_syncs_pairs_and_outlasts_an_outage() {
     if env::var_os(CHILD).is_none() {
-        return run_with_token("hsm::a_device_in_a_token_syncs_pairs_and_outlasts_an_outage").await;
+        return run_with_token(
+            "system::hsm::a_device_in_a_token_syncs_pairs_and_outlasts_an_outage",
+        )
+        .await;
     }
     let (cluster, token) = (TestCluster::start(1).await, Arc::new(TokenKeys::generate()));
     let (client, protection) =

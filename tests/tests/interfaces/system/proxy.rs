@@ -1,4 +1,4 @@
-//! Nodes behind a proxy: a real nginx with the configuration of `docs/operating/behind-a-proxy.md` in front of a real
+//! Nodes behind a proxy: a real nginx with the configuration of `docs/operating/network.md` in front of a real
 //! cluster.
 
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
@@ -31,7 +31,7 @@ const IDLE: Duration = Duration::from_secs(12);
 
 /// The configuration of the page, adapted to this machine.
 fn configuration(cluster: &TestCluster, port: &ReservedPort) -> String {
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/operating/behind-a-proxy.md");
+    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/operating/network.md");
     let page = fs::read_to_string(page).unwrap();
     let (_, block) = page.split_once("```nginx\n").expect("a block of nginx");
     let mut text = block.split_once("```\n").unwrap().0.to_owned();

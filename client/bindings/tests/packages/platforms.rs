@@ -10,9 +10,9 @@ use super::Scene;
 
 /// The AAR gets the library for Linux, so that the JVM can run its content.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "make test-system"]
+#[ignore = "make test-platforms"]
 async fn kotlin_syncs_from_the_jar_and_from_the_content_of_the_aar() {
-    let packages = tests::binary().with_file_name("packages");
+    let packages = testkit::server().with_file_name("packages");
     let libraries = packages.join("jni");
     let _ = fs::remove_dir_all(&libraries);
     fs::create_dir_all(libraries.join("x86_64")).unwrap();
@@ -61,7 +61,7 @@ async fn kotlin_syncs_from_the_jar_and_from_the_content_of_the_aar() {
 
 /// Debian 12 and conda-forge have no compiler for Swift.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "make test-system"]
+#[ignore = "make test-platforms"]
 async fn swift_is_generated_as_a_package_and_syncs_where_it_compiles() {
     let mut scene = Scene::new("swift").await;
     let read = |path| fs::read_to_string(scene.package.join(path)).unwrap();
@@ -73,9 +73,9 @@ async fn swift_is_generated_as_a_package_and_syncs_where_it_compiles() {
     }
 }
 
-/// The other features and the bindings have no code for one system, so only `make test-platforms` checks them.
+/// Only these features have code for one system. The Makefile checks the whole library.
 #[tokio::test]
-#[ignore = "make test-system"]
+#[ignore = "make test-platforms"]
 async fn the_client_passes_cargo_check_for_android_and_ios() {
     let toolchain = std::env::var("HOLDFAST_TOOLS").unwrap_or_default() + "/phones";
     if !fs::exists(format!("{toolchain}/complete")).unwrap() {

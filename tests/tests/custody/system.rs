@@ -1,0 +1,6 @@
+//! Tests that need third-party servers or tools. `make test-system` selects them by the name of this module.
+
+mod bearer;
+mod identity;
+mod products;
+mod transit;
