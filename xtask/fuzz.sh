@@ -19,15 +19,15 @@ scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
 learned="${XDG_CACHE_HOME:-$HOME/.cache}/holdfast/fuzz"
 # The selection of packages is that of `make test`, so dependencies are compiled once for both.
-HOLDFAST_FUZZ_SEEDS="$learned" cargo test --locked --quiet --workspace --test corpus
-RUSTC_WORKSPACE_WRAPPER="$PWD/tests/fuzz/instrument.sh" cargo test --locked --quiet --workspace --test corpus --no-run \
+HOLDFAST_FUZZ_SEEDS="$learned" cargo test --locked --profile ci --quiet --workspace --test corpus
+RUSTC_WORKSPACE_WRAPPER="$PWD/tests/fuzz/instrument.sh" cargo test --locked --profile ci --quiet --workspace --test corpus --no-run \
     --features holdfast-fuzz/libfuzzer
 
 # Runs one target. Prints one line, and the end of the log if the target broke.
 fuzz() {
     local target=$1 found="tests/fuzz/corpus/$1"
     mkdir -p "$found"
-    if HOLDFAST_FUZZ_TARGET=$target target/debug/fuzz "$learned/$target" "$found" -artifact_prefix="$found/" -max_total_time="$seconds" \
+    if HOLDFAST_FUZZ_TARGET=$target target/ci/fuzz "$learned/$target" "$found" -artifact_prefix="$found/" -max_total_time="$seconds" \
         -seed=1 -timeout=10 -rss_limit_mb=2048 -max_len=65536 -print_final_stats=1 >"$scratch/$target.log" 2>&1; then
         awk -v target="$target" '/number_of_executed_units/ { runs = $2 } /peak_rss_mb/ { mib = $2 }
             END { printf "fuzz: %s: %d inputs, nothing found, %d MiB at most\n", target, runs, mib }' "$scratch/$target.log"

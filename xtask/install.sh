@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2034
-# The places in the user's cache, and the way to install Debian's packages. setup.sh and tools.sh read this file.
+# The places in the user's cache, and the way to install Debian's packages. The other scripts read this file.
 
 cache="${XDG_CACHE_HOME:-$HOME/.cache}/holdfast"
 tools=$cache/tools

@@ -1,4 +1,4 @@
-# Finds libclang, which bindgen loads while RocksDB compiles. Sourced by setup.sh.
+# Finds libclang, which bindgen loads while RocksDB compiles.
 
 # Prints the folder with libclang: the one that LIBCLANG_PATH names, else that of the wheel in the folder $1,
 # else that of a package of the system whose root is $2.

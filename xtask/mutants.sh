@@ -3,7 +3,7 @@
 #
 #   xtask/mutants.sh [NAME...]      all, or those named
 #
-# A copy of this tree is built with the patch, and takes over the compiled dependencies. Loss of power needs root.
+# A copy of this tree is built with the patch, into target/mutants. Loss of power needs root.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -14,28 +14,23 @@ child=
 trap '[ -z "$child" ] || kill "$child" 2>/dev/null || true; rm -rf "$copy"' EXIT
 trap 'exit 130' INT TERM
 
-mkdir -p "$copy/target/debug" "$copy/tree"
-for part in deps build; do
-    [ ! -d "target/debug/$part" ] || cp -al "target/debug/$part" "$copy/target/debug/"
-done
-[ ! -d target/debug/.fingerprint ] || cp -a target/debug/.fingerprint "$copy/target/debug/"
-git ls-files -z | xargs -0 cp -p --no-dereference --parents -t "$copy/tree"
-cp -p --parents .cargo/config.toml "$copy/tree"
+mkdir "$copy/tree"
+git ls-files -z | xargs -0 cp --no-dereference --parents -t "$copy/tree"
 patch=$PWD/jepsen/mutants.patch
+export CARGO_TARGET_DIR=$PWD/target/mutants
 cd "$copy/tree"
 git apply "$patch"
-export CARGO_TARGET_DIR="$copy/target" CARGO_INCREMENTAL=0
 say "building the product with all mistakes"
-cargo build --locked --quiet --workspace --bins --test repair
+cargo build --locked --profile ci --quiet --workspace --bins --test repair
 
 # Makes a run of the chaos harness, or runs a test, with a mistake or without. The output is in $copy/log.
 try() {
     local mistake=$1 code=0 workload nemesis seconds seed
     if [[ $2 == *::* ]]; then
-        HOLDFAST_MISTAKE=$mistake cargo test --locked --quiet --workspace --test repair -- --exact "$2" >"$copy/log" 2>&1 &
+        HOLDFAST_MISTAKE=$mistake cargo test --locked --profile ci --quiet --workspace --test repair -- --include-ignored --exact "$2" >"$copy/log" 2>&1 &
     else
         read -r workload nemesis seconds seed <<<"$2"
-        HOLDFAST_MISTAKE=$mistake "$copy/target/debug/jepsen" run --program "$copy/target/debug/holdfast" --nodes 3 \
+        HOLDFAST_MISTAKE=$mistake "$CARGO_TARGET_DIR/ci/jepsen" run --program "$CARGO_TARGET_DIR/ci/holdfast" --nodes 3 \
             --workload "$workload" --nemesis "$nemesis" --seconds "$seconds" --seed "$seed" --out "$copy/out" >"$copy/log" 2>&1 &
     fi
     child=$!

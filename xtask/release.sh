@@ -3,13 +3,19 @@
 #
 #   xtask/release.sh DIRECTORY    writes holdfast, holdfast.cdx.json (CycloneDX) and SHA256SUMS
 #
-# Nothing compiled is reused, not even RocksDB. Two machines with the same Rust, gcc and C library get the same files.
+# It builds exactly the crates that Cargo.lock names, reuses nothing compiled, and writes the files only if the program
+# passes the demo. Two machines with the same Rust, gcc and C library get the same files.
 set -euo pipefail
 mkdir -p "${1:?the directory for the release}"
 out=$(cd "$1" && pwd)
 cd "$(dirname "$0")/.."
+# shellcheck source=xtask/install.sh
+. xtask/install.sh
+# shellcheck source=xtask/libclang.sh
+. xtask/libclang.sh
 
-tool="${XDG_CACHE_HOME:-$HOME/.cache}/holdfast/cyclonedx"
+git diff --quiet HEAD || say "the release is built from the last commit, without the changes in this checkout"
+tool=$cache/cyclonedx
 [ -x "$tool/bin/cargo-cyclonedx" ] || cargo install --quiet --debug --locked --root "$tool" cargo-cyclonedx@0.5.10
 
 work=$(mktemp -d)
@@ -19,16 +25,18 @@ git archive --prefix=holdfast/ HEAD | tar -x -C "$work"
 mkdir "$work/cargo"
 [ ! -e "${CARGO_HOME:-$HOME/.cargo}/config.toml" ] || cp "${CARGO_HOME:-$HOME/.cargo}/config.toml" "$work/cargo/"
 SOURCE_DATE_EPOCH=$(git log -1 --format=%ct)
-export SOURCE_DATE_EPOCH XDG_CACHE_HOME=$work/cache CARGO_HOME=$work/cargo CARGO_TARGET_DIR=$work/target
+LIBCLANG_PATH=$(find_libclang "$cache")
+# The caller's variables must not choose another library or other settings.
+unset "${!ROCKSDB_@}" "${!AWS_LC_@}" "${!CARGO_PROFILE_@}" "${!CFLAGS_@}" "${!CXXFLAGS_@}" CARGO_ENCODED_RUSTFLAGS
+export SOURCE_DATE_EPOCH LIBCLANG_PATH CARGO_HOME=$work/cargo CARGO_TARGET_DIR=$work/target
 export CFLAGS="-ffile-prefix-map=$work=/build" CXXFLAGS="-ffile-prefix-map=$work=/build"
+export RUSTFLAGS="--remap-path-prefix=$work=/build"
 cd "$work/holdfast"
-bash xtask/setup.sh
-# Link-time optimisation compiles all code at the level of the last crate, which Cargo.toml sets low.
-RUSTFLAGS="--remap-path-prefix=$work=/build" CARGO_PROFILE_RELEASE_LTO=fat \
-    cargo rustc --release --locked --package holdfast-cli --bin holdfast -- -C opt-level=3
+cargo build --profile dist --locked --package holdfast-cli
 "$tool/bin/cargo-cyclonedx" cyclonedx --quiet --format json --spec-version 1.5 --describe binaries --manifest-path cli/Cargo.toml
+"$work/target/dist/holdfast" demo
 
-cp "$work/target/release/holdfast" "$out/"
+install "$work/target/dist/holdfast" "$out/"
 sed "s|$work|/build|g" cli/holdfast_bin.cdx.json >"$out/holdfast.cdx.json"
 cd "$out"
 sha256sum holdfast holdfast.cdx.json | tee SHA256SUMS

@@ -4,7 +4,8 @@
 #   xtask/tools.sh lint      ruff and mypy, into the user's cache
 #   xtask/tools.sh test      programs that inject faults, for `make test` and the chaos tests
 #   xtask/tools.sh system    third-party servers, clients and toolchains, for `make test-system`
-#   xtask/tools.sh buckets   Ceph and Swift, for `make test-platforms`
+#   xtask/tools.sh deny      cargo-deny
+#   xtask/tools.sh platforms Ceph, Swift and the toolchains for phones, for `make test-platforms`
 #   xtask/tools.sh python    the tools that pack the wheel and test it
 #   xtask/tools.sh bench     etcd, Vault, SoftHSM2 and an SD-JWT library
 #
@@ -88,7 +89,7 @@ install_sd_jwt() {
         (cd "$1" && npm ci --ignore-scripts --silent --no-audit --no-fund && npm run --silent build)
 }
 
-case "${1:?lint, test, system, buckets, python or bench}" in
+case "${1:?lint, test, system, deny, platforms, python or bench}" in
     lint)
         once "$tools/lint" from_pypi ruff==0.17.8 mypy==2.5.0
         ;;
@@ -98,17 +99,21 @@ case "${1:?lint, test, system, buckets, python or bench}" in
         ;;
     system)
         from_apt systemd-analyze:systemd buildah:buildah softhsm2-util:softhsm2 pkcs11-tool:opensc npm:npm chromium:chromium \
-            java:default-jre-headless unzip:unzip /usr/share/java/jna.jar:libjna-java go:golang-go /usr/bin/python3:python3 \
+            unzip:unzip go:golang-go /usr/bin/python3:python3 \
             /usr/share/gocode/src/golang.org/x/mod:golang-golang-x-mod-dev
         once "$tools/debian" unpack prometheus prometheus-alertmanager nginx
         once "$tools/postgres" unpack_postgres
         once "$tools/conda" from_conda kubernetes-client=1.34 kubernetes-helm=4.2 docker-compose=5.5 minio-server=2025.01 vault=2.0
+        once "$interop" install_clients
+        ;;
+    deny)
+        once "$tools/deny" from_conda cargo-deny=0.19
+        ;;
+    platforms)
+        from_apt java:default-jre-headless /usr/share/java/jna.jar:libjna-java
         # The newest version with the standard library for both phones.
         once "$tools/phones" from_conda rust=1.93.1 "rust-std-$(rustc --print host-tuple)=1.93.1" \
             rust-std-aarch64-{linux-android,apple-ios}=1.93.1
-        once "$interop" install_clients
-        ;;
-    buckets)
         once "$tools/buckets" unpack_with_dependencies radosgw ceph-mon ceph-osd python3-swift memcached
         ;;
     python)
@@ -123,5 +128,5 @@ case "${1:?lint, test, system, buckets, python or bench}" in
         done
         once "$tools/sd-jwt" install_sd_jwt
         ;;
-    *) fail "$1 is none of lint, test, system, buckets, python and bench" ;;
+    *) fail "$1 is none of lint, test, system, deny, platforms, python and bench" ;;
 esac

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds the package of one language: build.sh python|kotlin|swift|typescript BUILD_DIRECTORY OUT
 #
-# BUILD_DIRECTORY is target/release or target/debug, with the crate `ffi`. Compilers that are missing
+# BUILD_DIRECTORY is that of a profile, such as target/release, with the crate `ffi`. Compilers that are missing
 # come from rustup, or from conda-forge with micromamba. Without one, Kotlin and Swift are generated only.
 set -euo pipefail
 language=$1 build=$(realpath "$2")
@@ -28,7 +28,8 @@ from_conda() {
 # With the caller's Rust, also after from_conda has put another on the path.
 callers_path=$PATH
 run_generator() {
-    PATH=$callers_path cargo run --quiet --locked --package holdfast-bindings --features generators --target-dir "$build/.." -- "$@"
+    PATH=$callers_path cargo run --quiet --locked --profile ci --package holdfast-bindings --features generators \
+        --target-dir "$build/.." -- "$@"
 }
 
 generate() {

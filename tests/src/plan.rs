@@ -2,12 +2,7 @@
 
 use crate::TestCluster;
 use ops::cluster::{Cluster, NodePlan, Options, Scratch, ports::ReservedPort};
-use std::{
-    fs,
-    net::Ipv4Addr,
-    os::unix::fs::PermissionsExt,
-    path::{Path, PathBuf},
-};
+use std::{fs, net::Ipv4Addr, os::unix::fs::PermissionsExt, path::Path};
 use toml::Value;
 
 /// Options of a test cluster, which has a temporary directory of its own.
@@ -23,7 +18,8 @@ impl ClusterPlan {
     /// [`GROUP`](crate::GROUP).
     pub fn of(nodes: usize) -> Self {
         let scratch = Scratch::new("holdfast-test").unwrap();
-        let mut options = Options::dev(nodes, binary(), scratch.path().join("cluster")).unwrap();
+        let mut options =
+            Options::dev(nodes, testkit::server(), scratch.path().join("cluster")).unwrap();
         options.wallet_groups = 1;
         ClusterPlan { options, scratch, metrics: Vec::new() }
     }
@@ -75,7 +71,7 @@ impl ClusterPlan {
     /// Starts each node by a shell, in which this text stands before the command of the node.
     pub fn shell_prefix(mut self, prefix: &str) -> Self {
         let script = self.scratch.path().join("holdfast");
-        write_script(&script, &format!("{prefix} {} \"$@\"", binary().display()));
+        write_script(&script, &format!("{prefix} {} \"$@\"", testkit::server().display()));
         self.options.program = script;
         self
     }
@@ -117,14 +113,4 @@ pub fn write_script(file: &Path, commands: &str) {
     writer.args(["-c", r#"printf '#!/bin/sh\n%s\n' "$1" > "$0""#]).arg(file).arg(commands);
     assert!(writer.status().unwrap().success());
     fs::set_permissions(file, fs::Permissions::from_mode(0o755)).unwrap();
-}
-
-/// The `holdfast` of this build.
-pub fn binary() -> PathBuf {
-    let test = std::env::current_exe().unwrap();
-    let profile = test.ancestors().nth(2).expect("target/PROFILE/deps/TEST");
-    let binary = profile.join("holdfast");
-    let build = "build it first: cargo build --workspace";
-    assert!(binary.is_file(), "{} is missing; {build}", binary.display());
-    binary
 }

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Makes the npm archive from the sources and the generated files in a directory: pack.sh DIRECTORY debug|release
+# Makes the npm archive from the sources and the generated files in a directory: pack.sh DIRECTORY PROFILE
 set -euo pipefail
 cd "$1"
 

@@ -1,7 +1,7 @@
-//! Checks that docs/internals/formats.md, or a page below docs/internals/formats/, has every format in `store/src/formats.rs`.
+//! Checks that docs/internals/formats.md, or a page below it, has every format in `store/src/formats.rs`.
 //!
 //! The docs must contain the rows of the table in that file's header, by format name and frozen file, and
-//! each change in `FORMAT_LOG` as a row `| number | date | change |`.
+//! each change in `FORMAT_LOG` as a row `| number | change |`.
 
 use super::File;
 
@@ -69,7 +69,7 @@ fn changes(text: &str) -> Vec<String> {
             .map(|value| value.trim_matches('"'))
     };
     values("number: ")
-        .zip(values("date: ").zip(values("change: ")))
-        .map(|(number, (date, change))| format!("| {number} | {date} | {change} |"))
+        .zip(values("change: "))
+        .map(|(number, change)| format!("| {number} | {change} |"))
         .collect()
 }

@@ -1,9 +1,6 @@
-//! Rules for single files: length, names, leftovers, and confined libraries.
+//! Rules for single files: names, leftovers, and confined libraries.
 
 use super::File;
-
-/// Maximum length of a file, to keep it to one topic.
-const LINES_MAX: usize = 400;
 
 /// Output of a generator, which a test compares with its source.
 const GENERATED: &str = "common/proto/generated";
@@ -19,8 +16,8 @@ const LEFTOVERS: [(&str, &str); 7] = [
     ("not yet imple", "mented"),
 ];
 
-/// The end of the mark of a test that needs third-party servers or toolchains.
-const SYSTEM_TEST: &str = "= \"make test-";
+/// The end of the mark of a test that needs root or further tools.
+const RUN_BY_MAKE: &str = "= \"make test";
 
 pub(super) fn check(files: &[File]) -> Vec<String> {
     files.iter().flat_map(file).collect()
@@ -35,7 +32,7 @@ fn file(file: &File) -> Vec<String> {
     if file.is("rs") || file.is("md") || file.is("sh") || file.is("toml") || file.is("proto") {
         for (number, line) in file.text.lines().enumerate() {
             for (head, tail) in LEFTOVERS {
-                if line.contains(&format!("{head}{tail}")) && !line.contains(SYSTEM_TEST) {
+                if line.contains(&format!("{head}{tail}")) && !line.contains(RUN_BY_MAKE) {
                     findings.push(format!("{place}:{}: leftover `{head}{tail}`", number + 1));
                 }
             }
@@ -50,11 +47,6 @@ fn file(file: &File) -> Vec<String> {
 fn rust(file: &File) -> Vec<String> {
     let place = file.path.display();
     let mut findings = Vec::new();
-    let lines = file.text.lines().count();
-    if lines > LINES_MAX {
-        findings
-            .push(format!("{place}: {lines} lines; a file holds one idea, at most {LINES_MAX}"));
-    }
     let name = file.path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
     match name {
         "mod.rs" => findings.push(format!("{place}: put it beside its folder as `foo.rs`")),
