@@ -1,6 +1,6 @@
 //! A cluster on this machine, and devices that use it.
 
-use crate::{GROUP, PATIENCE, eventually, until};
+use crate::{GROUP, PATIENCE, until};
 use client::{
     ClientError, CreateOptions, Handle, Keep, Protection, Record, RecoverOptions, Settings,
     Storage, Wallet,

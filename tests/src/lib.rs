@@ -34,11 +34,7 @@ pub use writers::{Writers, Written, verify};
 /// Id of the first wallet group.
 pub const GROUP: u32 = 2;
 
-// Compiles the examples in the README and the guide to the SDK.
-#[cfg(doctest)]
-#[doc = include_str!("../../README.md")]
-mod readme {}
-
+// Compiles the examples in the README of the client and the guides to the SDK.
 #[cfg(doctest)]
 #[doc = include_str!("../../client/README.md")]
 mod client_readme {}

@@ -101,13 +101,13 @@ fn unpack_packages(project: &Path, target: &Path) -> String {
     patches
 }
 
-mod system {
+mod platforms {
     use super::*;
 
     /// The project starts without a lock file, so it gets the newest versions. Its two programs are built together, so
     /// that the other dependencies compile once.
     #[tokio::test(flavor = "multi_thread")]
-    #[ignore = "make test-system"]
+    #[ignore = "make test-platforms"]
     async fn an_up_to_date_project_syncs_with_the_client_from_git_and_from_packages() {
         let scratch = tempfile::tempdir().unwrap();
         let project = scratch.path().join("project");
