@@ -11,14 +11,17 @@ mod verify;
 use std::sync::LazyLock;
 
 use net::outbound::{self, Answer};
+use reqwest::RequestBuilder;
 use serde_json::Value;
 
 /// Sends a request to a verifier. Asserts that the OpenAPI document has its route and the code of a refusal.
-async fn send_documented(request: reqwest::RequestBuilder) -> Answer {
+async fn send_documented(request: RequestBuilder) -> Answer {
     static DOCUMENT: LazyLock<Value> =
         LazyLock::new(|| serde_json::from_str(include_str!("../../src/openapi.json")).unwrap());
-    let url = request.try_clone().unwrap().build().unwrap().url().clone();
-    let answer = outbound::send(request).await.unwrap();
+    let (client, request) = request.build_split();
+    let request = request.unwrap();
+    let url = request.url().clone();
+    let answer = outbound::send(RequestBuilder::from_parts(client, request)).await.unwrap();
     if answer.status.is_success() {
         let is_route = |route: &String| match route.split_once('{') {
             Some((start, _)) => url.path().starts_with(start),
