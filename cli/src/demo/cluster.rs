@@ -20,9 +20,6 @@ use std::{
     path::PathBuf,
 };
 
-/// Number of wallet groups in the demo's cluster.
-pub(super) const WALLET_GROUPS: u32 = 4;
-
 /// State of the demo.
 pub(super) struct Demo {
     pub(super) cluster: Cluster,
@@ -40,7 +37,6 @@ impl Demo {
         let scratch = Scratch::new("holdfast-demo")?;
         let mut options =
             Options::dev(3, std::env::current_exe()?, scratch.path().join("cluster"))?;
-        options.wallet_groups = WALLET_GROUPS;
         options.detached = keep;
         let cluster = Cluster::start(&options).await?;
         let ca_pem = std::fs::read_to_string(cluster.ca())?;

@@ -1,15 +1,12 @@
 //! Kills nodes, and checks that writes resume and no acknowledged data is lost.
 
-use super::{
-    cluster::{Demo, WALLET_GROUPS},
-    stage::Shown,
-};
+use super::{cluster::Demo, stage::Shown};
 use crate::failure::Failure;
 use client::{Record, Wallet, credential::Format};
-use ops::cluster::group_of;
 use rand::Rng;
 use serde_json::json;
 use std::time::{Duration, Instant};
+use types::GroupId;
 
 /// Pushes before the leader is killed, and as many after it.
 const PUSHES: usize = 20;
@@ -29,7 +26,8 @@ impl Demo {
         &mut self,
         one: &mut Wallet,
     ) -> Result<Shown<usize>, Failure> {
-        let group = group_of(&one.id(), WALLET_GROUPS);
+        // Three nodes have one wallet group.
+        let group = GroupId::FIRST_WALLET.0;
         let leader = self.cluster.wait_leader(group, LEADER_WITHIN).await?;
         let victim = self.cluster.find(&leader);
         let victim = victim.ok_or_else(|| Failure::unavailable(format!("no node is {leader}")))?;

@@ -16,7 +16,8 @@ fn against(config: &Path, out: &Path) -> Output {
 fn an_existing_cluster_passes_until_it_is_gone() {
     let scratch = Scratch::new("holdfast-test").unwrap();
     let (dir, out) = (scratch.path().join("cluster"), scratch.path().join("out"));
-    let options = Options::dev(3, testkit::server(), dir.clone()).unwrap();
+    let options =
+        Options { wallet_groups: 4, ..Options::dev(3, testkit::server(), dir.clone()).unwrap() };
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let cluster = runtime.block_on(Cluster::start(&options)).unwrap();
 

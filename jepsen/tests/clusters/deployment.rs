@@ -27,6 +27,7 @@ impl Deployment {
             fs::set_permissions(file(name), Permissions::from_mode(0o600)).unwrap();
         }
         let mut options = Options::dev(nodes, testkit::server(), file("cluster")).unwrap();
+        options.wallet_groups = 4;
         options.overrides.extend([
             ("registration.mode".into(), "token".into()),
             ("registration.token_file".into(), file("token").to_str().unwrap().into()),

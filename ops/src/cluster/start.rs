@@ -31,7 +31,7 @@ pub struct Options {
     pub program: PathBuf,
     /// A new directory for all files.
     pub dir: PathBuf,
-    /// Number of wallet groups.
+    /// Number of wallet groups; 0 for the server's default.
     pub wallet_groups: u32,
     /// Residency region of the wallets.
     pub region: u8,
@@ -65,7 +65,7 @@ impl Options {
             nodes: dcs.iter().enumerate().map(plan).collect::<Result<_, _>>()?,
             program,
             dir,
-            wallet_groups: 4,
+            wallet_groups: 0,
             region: 0,
             allow_single_dc: nodes == 1,
             overrides: Overrides::new(),
