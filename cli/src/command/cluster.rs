@@ -77,6 +77,13 @@ pub(crate) struct NewArgs {
     /// Data directory of every node. Default: `data` next to its configuration.
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
+    /// Archive of scheduled backups: s3://BUCKET/PREFIX, or a directory that all nodes mount. `admin backup schedule`
+    /// starts them.
+    #[arg(long, value_name = "ARCHIVE")]
+    backup_to: Option<String>,
+    /// Archive of the journal. Default: that of the backups.
+    #[arg(long, value_name = "ARCHIVE", requires = "backup_to")]
+    journal_to: Option<String>,
     /// Let every client create wallets. Default: clients need a registration token.
     #[arg(long)]
     open_registration: bool,
@@ -142,13 +149,15 @@ fn new(args: NewArgs, output: &Output) -> Result<(), Failure> {
         open_registration: args.open_registration,
         passphrase,
         data_dir: args.data_dir,
+        backup_to: args.backup_to.as_deref(),
+        journal_to: args.journal_to.as_deref(),
     };
     let dir = absolute(&args.dir)?;
     let written = prepare(&dir, &hosts)?;
     let peers: Vec<&str> = written.iter().map(|node| node.peer.as_str()).collect();
     let endpoints: Vec<&str> = written.iter().map(|node| node.endpoint.as_str()).collect();
     let nodes = written.iter().map(|node| format!("  {:<16} {}\n", node.name, node.dir.display()));
-    let text = format!(
+    let mut text = format!(
         "Wrote the cluster {} into {dir}.\n\n{}\n\
          1. Copy each directory to its machine, and start there:\n\
          \x20    holdfast node --config {}/config.toml\n\
@@ -164,6 +173,10 @@ fn new(args: NewArgs, output: &Output) -> Result<(), Failure> {
         peers.join(" "),
         dir = dir.display(),
     );
+    if args.backup_to.is_some() {
+        text += "\n4. Start the backups with `holdfast admin backup schedule`, and keep a copy of epoch.key: \
+                 backups do not contain it.";
+    }
     output.result(text, &json!({ "dir": dir, "nodes": written, "peers": peers }));
     Ok(())
 }

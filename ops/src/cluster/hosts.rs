@@ -7,6 +7,7 @@ use super::{
     files::{self, PreparedNode, Shared},
     plan::{self, NodePlan, Overrides, PlanError},
 };
+use atomic_file::{Access, Draft};
 use node::{
     config::{Config, FILE_SETTINGS},
     epoch_key,
@@ -41,6 +42,10 @@ pub struct RealHosts<'a> {
     pub passphrase: Option<Secret>,
     /// Data directory of every node. Default: next to its configuration.
     pub data_dir: Option<PathBuf>,
+    /// Archive of scheduled backups.
+    pub backup_to: Option<&'a str>,
+    /// Archive of the journal. Default: that of the backups.
+    pub journal_to: Option<&'a str>,
 }
 
 /// Writes the CA, certificates, epoch key and one configuration per node into a new directory. Removes the directory if
@@ -52,6 +57,7 @@ pub fn prepare(dir: &Path, hosts: &RealHosts<'_>) -> Result<Vec<PreparedNode>, C
     plan::check_name("the cluster name", hosts.cluster)?;
     plan::check(hosts.nodes, hosts.allow_single_dc)?;
     hosts.aliases.iter().try_for_each(|alias| plan::check_host(alias))?;
+    [hosts.backup_to, hosts.journal_to].into_iter().flatten().try_for_each(check_archive)?;
     if hosts.public_port == hosts.peer_port {
         let problem =
             format!("port {} cannot be both the public and the peer port", hosts.peer_port);
@@ -60,17 +66,39 @@ pub fn prepare(dir: &Path, hosts: &RealHosts<'_>) -> Result<Vec<PreparedNode>, C
     files::fill_dir(dir, || write_cluster(dir, hosts))
 }
 
+/// A relative path would start at each node's configuration, and so put the backups on the nodes' own disks.
+fn check_archive(archive: &str) -> Result<(), PlanError> {
+    let is_valid = match archive.split_once("://") {
+        Some((scheme, bucket)) => scheme == "s3" && !bucket.is_empty() && !bucket.starts_with('/'),
+        None => Path::new(archive).is_absolute(),
+    };
+    if is_valid {
+        return Ok(());
+    }
+    Err(PlanError(format!(
+        "{archive:?} is no archive for all nodes; name s3://BUCKET/PREFIX, or the absolute path of a directory \
+         that all nodes mount"
+    )))
+}
+
 fn write_cluster(dir: &Path, hosts: &RealHosts<'_>) -> Result<Vec<PreparedNode>, ClusterError> {
     let authority = Authority::new(hosts.cluster)?;
     files::write_authority(dir, &authority, hosts.aliases)?;
     // 32 random bytes cannot be guessed, and in hex they are one word to copy.
     let token = (!hosts.open_registration).then(|| hex::encode(rand::random::<[u8; 32]>()));
+    let mut overrides = overrides(hosts.passphrase.is_some(), hosts.data_dir.as_deref());
+    for (key, archive) in [("backup.to", hosts.backup_to), ("backup.journal_to", hosts.journal_to)]
+    {
+        if let Some(archive) = archive {
+            overrides.insert(key.into(), archive.into());
+        }
+    }
     let shared = Shared {
         dir,
         authority: &authority,
         epoch_key: &epoch_key::generate(hosts.passphrase.as_ref()),
         registration_token: token.as_deref(),
-        overrides: &overrides(hosts.passphrase.is_some(), hosts.data_dir.as_deref()),
+        overrides: &overrides,
         peers: &hosts.nodes.iter().map(|node| node.authority(hosts.peer_port)).collect::<Vec<_>>(),
     };
     let write = |node| shared.write_node(node, hosts.public_port, hosts.peer_port);
@@ -238,17 +266,15 @@ fn replace(
     key: &Path,
     credential: &Credential,
 ) -> Result<Renewed, FileError> {
-    let new = |file: &Path| {
-        let new = file.with_added_extension("new");
-        // Remove leftovers of an earlier attempt.
-        let _ = fs::remove_file(&new);
-        new
+    let draft = |file: &Path, text: &str, access| {
+        Draft::new(file, access)
+            .and_then(|draft| draft.write(text.as_bytes()))
+            .map_err(files::unwritable(file))
     };
-    let (new_key, new_certificate) = (new(key), new(certificate));
-    files::write_secret(&new_key, credential.key.as_bytes())?;
-    files::write_public(&new_certificate, &credential.certificate)?;
-    for (new, file) in [(new_key, key), (new_certificate, certificate)] {
-        fs::rename(new, file).map_err(files::unwritable(file))?;
-    }
+    // Both are written first, so that a full disk leaves a pair that matches.
+    let new_key = draft(key, &credential.key, Access::Private)?;
+    let new_certificate = draft(certificate, &credential.certificate, Access::Public)?;
+    new_key.commit().map_err(files::unwritable(key))?;
+    new_certificate.commit().map_err(files::unwritable(certificate))?;
     Ok(Renewed { name: name.to_owned(), certificate: certificate.into(), key: key.into() })
 }

@@ -34,6 +34,43 @@ fn hosts(nodes: &[NodePlan]) -> RealHosts<'_> {
         open_registration: false,
         passphrase: None,
         data_dir: None,
+        backup_to: None,
+        journal_to: None,
+    }
+}
+
+#[test]
+fn first_and_added_nodes_get_the_archives() {
+    let scratch = Scratch::new("holdfast-test").unwrap();
+    let dir = scratch.path().join("cluster");
+    let nodes = [node("a,north,127.0.0.1")];
+    let plan = RealHosts {
+        backup_to: Some("s3://backups/one"),
+        journal_to: Some("/mnt/journal"),
+        ..hosts(&nodes)
+    };
+
+    let mut written = prepare(&dir, &plan).unwrap();
+    written.extend(add(&dir, &[node("b,south,127.0.0.2")]).unwrap());
+
+    for files in written {
+        let config = ::node::config::Config::load(&files.config).unwrap();
+        assert_eq!(config.settings.backup.to, "s3://backups/one");
+        assert_eq!(config.settings.backup.journal_to, "/mnt/journal");
+    }
+}
+
+#[test]
+fn an_archive_that_nodes_cannot_share_is_refused() {
+    let scratch = Scratch::new("holdfast-test").unwrap();
+    let dir = scratch.path().join("cluster");
+    let nodes = [node("a,north,127.0.0.1")];
+    for bad in ["", "backups", "s3://", "s3:///prefix", "gs://bucket"] {
+        for (backup_to, journal_to) in [(Some(bad), None), (Some("/mnt/backups"), Some(bad))] {
+            let refused = prepare(&dir, &RealHosts { backup_to, journal_to, ..hosts(&nodes) });
+            assert!(matches!(refused, Err(ClusterError::Plan(_))), "{bad:?}");
+            assert!(!dir.exists());
+        }
     }
 }
 
