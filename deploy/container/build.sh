@@ -1,13 +1,13 @@
 #!/bin/sh
-# Builds the image of one node from the program of `make build`, without a registry:
+# Builds the image of one node from the program of `make release`, without a registry:
 #
 #     deploy/container/build.sh [IMAGE]
 #
 # Without IMAGE it is holdfast:latest, and holdfast:VERSION, which the chart asks for.
-# HOLDFAST_PROGRAM names another program than target/release/holdfast. Needs buildah.
+# HOLDFAST_PROGRAM names another program than target/dist/holdfast. Needs buildah.
 set -eu
 here=$(cd "$(dirname "$0")" && pwd)
-program=${HOLDFAST_PROGRAM:-$here/../../target/release/holdfast}
+program=${HOLDFAST_PROGRAM:-$here/../../target/dist/holdfast}
 
 context=$(mktemp -d)
 trap 'rm -rf "$context"' EXIT
