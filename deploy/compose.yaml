@@ -1,4 +1,4 @@
-# Three nodes for a first try, with open registration. docs/operating/compose.md has the commands.
+# Three nodes for a first try, with open registration. docs/operating/install.md has the commands.
 name: holdfast
 
 x-node: &node

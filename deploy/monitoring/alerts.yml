@@ -42,140 +42,140 @@ groups:
         labels: {service: holdfast, priority: P1}
         annotations:
           summary: "More than 5 % of the pushes fail, a group has no leader, no seal works, or no node is ready."
-          runbook: docs/runbooks/writes-failing.md
+          runbook: docs/runbooks.md#holdfastwritesfailing
       - alert: HoldfastErrorBudgetBurnsFast
         expr: job:holdfast_requests_failed:ratio1h > 14.4 * 0.0005 and job:holdfast_requests_failed:ratio5m > 14.4 * 0.0005
         for: 2m
         labels: {service: holdfast, priority: P1}
         annotations:
           summary: "At this rate, the monthly budget of 99.95 % availability is gone in two days."
-          runbook: docs/runbooks/error-budget-burns-fast.md
+          runbook: docs/runbooks.md#holdfasterrorbudgetburnsfast
       - alert: HoldfastErrorBudgetBurns
         expr: job:holdfast_requests_failed:ratio6h > 6 * 0.0005 and job:holdfast_requests_failed:ratio30m > 6 * 0.0005
         for: 15m
         labels: {service: holdfast, priority: P2}
         annotations:
           summary: "At this rate, the monthly budget of 99.95 % availability is gone in five days."
-          runbook: docs/runbooks/error-budget-burns.md
+          runbook: docs/runbooks.md#holdfasterrorbudgetburns
       - alert: HoldfastZeroLossViolated
         expr: min by (job) (holdfast_zero_loss >= 0 and on (job, instance) holdfast_raft_committed_index > 0) == 0
         for: 1m
         labels: {service: holdfast, priority: P1}
         annotations:
           summary: "The loss of one data centre could lose acknowledged writes."
-          runbook: docs/runbooks/zero-loss-violated.md
+          runbook: docs/runbooks.md#holdfastzerolossviolated
       - alert: HoldfastNodeDown
         expr: up{job=~".*holdfast.*",job!~"holdfast-verifier.*"} == 0
         for: 5m
         labels: {service: holdfast, priority: P2}
         annotations:
           summary: "{{ $labels.instance }} does not answer."
-          runbook: docs/runbooks/node-down.md
+          runbook: docs/runbooks.md#holdfastnodedown
       - alert: HoldfastReplicaLagging
         expr: max by (job, node) (holdfast_raft_follower_lag) > 1000
         for: 10m
         labels: {service: holdfast, priority: P2}
         annotations:
           summary: "Node {{ $labels.node }} is more than 1,000 entries behind."
-          runbook: docs/runbooks/replica-lagging.md
+          runbook: docs/runbooks.md#holdfastreplicalagging
       - alert: HoldfastCertificateExpiring
         expr: holdfast_certificate_expiry_timestamp_seconds{certificate!="public"} - time() < 30 * 86400 or holdfast_certificate_expiry_timestamp_seconds - time() < 7 * 86400
         for: 15m
         labels: {service: holdfast, priority: P3}
         annotations:
           summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires within 30 days."
-          runbook: docs/runbooks/certificate-expiring.md
+          runbook: docs/runbooks.md#holdfastcertificateexpiring
       - alert: HoldfastDiskLow
         expr: holdfast_disk_low == 1 or predict_linear(holdfast_disk_free_bytes[6h], 86400) < 0 and holdfast_disk_free_bytes offset 1h
         for: 5m
         labels: {service: holdfast, priority: P2}
         annotations:
           summary: "The disk of {{ $labels.instance }} is below its reserve, or will be full within a day."
-          runbook: docs/runbooks/disk-low.md
+          runbook: docs/runbooks.md#holdfastdisklow
       - alert: HoldfastNotRecoverable
         expr: max by (job) (holdfast_recoverable) == 0
         for: 15m
         labels: {service: holdfast, priority: P2}
         annotations:
           summary: "A restore from the newest backup and the journal would lose wallets or revocations."
-          runbook: docs/runbooks/not-recoverable.md
+          runbook: docs/runbooks.md#holdfastnotrecoverable
       - alert: HoldfastBackupOld
         expr: time() - max by (job) (holdfast_backup_taken_timestamp_seconds) > 26 * 3600
         for: 15m
         labels: {service: holdfast, priority: P2}
         annotations:
           summary: "The last backup is older than 26 hours."
-          runbook: docs/runbooks/backup-old.md
+          runbook: docs/runbooks.md#holdfastbackupold
       - alert: HoldfastDrillOld
         expr: time() - max by (job) (holdfast_backup_verified_timestamp_seconds) > 8 * 86400
         for: 15m
         labels: {service: holdfast, priority: P3}
         annotations:
           summary: "No backup was restored and compared for 8 days."
-          runbook: docs/runbooks/drill-old.md
+          runbook: docs/runbooks.md#holdfastdrillold
       - alert: HoldfastClockOffset
         expr: abs(holdfast_clock_offset_seconds) > 2
         for: 5m
         labels: {service: holdfast, priority: P2}
         annotations:
           summary: "The clock of {{ $labels.instance }} is off by more than 2 seconds."
-          runbook: docs/runbooks/clock-offset.md
+          runbook: docs/runbooks.md#holdfastclockoffset
       - alert: HoldfastNodeQuarantined
         expr: holdfast_quarantined == 1
         for: 10m
         labels: {service: holdfast, priority: P2}
         annotations:
           summary: "{{ $labels.instance }} is in quarantine and gets no new id."
-          runbook: docs/runbooks/node-quarantined.md
+          runbook: docs/runbooks.md#holdfastnodequarantined
       - alert: HoldfastSealFailing
         expr: holdfast_seal_up == 0
         for: 5m
         labels: {service: holdfast, priority: P2}
         annotations:
           summary: "{{ $labels.instance }} cannot use its seal {{ $labels.seal }}."
-          runbook: docs/runbooks/seal-failing.md
+          runbook: docs/runbooks.md#holdfastsealfailing
       - alert: HoldfastSealTokenExpiring
         expr: holdfast_seal_token_remaining_seconds < clamp_max(holdfast_seal_token_lease_seconds / 3, 30 * 86400) or holdfast_seal_token_failing == 1
         for: 1m
         labels: {service: holdfast, priority: P2}
         annotations:
           summary: "{{ $labels.instance }} cannot renew the token of its seal {{ $labels.seal }}."
-          runbook: docs/runbooks/seal-token-expiring.md
+          runbook: docs/runbooks.md#holdfastsealtokenexpiring
       - alert: HoldfastAuditExportFailing
         expr: max by (job) (holdfast_audit_export_failing) == 1
         for: 15m
         labels: {service: holdfast, priority: P2}
         annotations:
           summary: "The audit log is not exported."
-          runbook: docs/runbooks/audit-export-failing.md
+          runbook: docs/runbooks.md#holdfastauditexportfailing
       - alert: HoldfastEpochOld
         expr: time() - max by (job) (holdfast_oldest_epoch_timestamp_seconds > 0) > 29 * 86400
         for: 15m
         labels: {service: holdfast, priority: P2}
         annotations:
           summary: "A key epoch is older than 29 days, so erasures may not become final within 30."
-          runbook: docs/runbooks/epoch-old.md
+          runbook: docs/runbooks.md#holdfastepochold
       - alert: HoldfastNotSelfHealing
         expr: max by (job) (holdfast_self_healing) == 0
         for: 15m
         labels: {service: holdfast, priority: P2}
         annotations:
           summary: "The cluster may not survive the loss of a node without an operator."
-          runbook: docs/runbooks/not-self-healing.md
+          runbook: docs/runbooks.md#holdfastnotselfhealing
       - alert: HoldfastNodeLocked
         expr: holdfast_locked == 1
         for: 5m
         labels: {service: holdfast, priority: P2}
         annotations:
           summary: "{{ $labels.instance }} waits for an operator to unlock it."
-          runbook: docs/runbooks/node-not-ready.md
+          runbook: docs/runbooks.md#holdfastnodelocked
       - alert: HoldfastNodeNotReady
         expr: holdfast_voting == 0 unless holdfast_locked == 1
         for: 10m
         labels: {service: holdfast, priority: P2}
         annotations:
           summary: "{{ $labels.instance }} runs, but cannot serve."
-          runbook: docs/runbooks/node-not-ready.md
+          runbook: docs/runbooks.md#holdfastnodenotready
       - alert: HoldfastNetworkUnstable
         expr: >-
           max by (job, instance) (holdfast_peer_connections) < on (job) group_left count by (job) (holdfast_raft_term{group="0"}) - 1
@@ -187,42 +187,42 @@ groups:
         labels: {service: holdfast, priority: P2}
         annotations:
           summary: "{{ $labels.instance }} misses peers, loses requests, or sees leaders change often."
-          runbook: docs/runbooks/node-not-ready.md
+          runbook: docs/runbooks.md#holdfastnetworkunstable
       - alert: HoldfastNodeRestarting
         expr: changes(holdfast_start_timestamp_seconds[30m]) >= 3
         for: 1m
         labels: {service: holdfast, priority: P2}
         annotations:
           summary: "{{ $labels.instance }} has restarted three times within 30 minutes."
-          runbook: docs/runbooks/node-down.md
+          runbook: docs/runbooks.md#holdfastnoderestarting
       - alert: HoldfastDamageFound
         expr: time() - holdfast_damage_found_timestamp_seconds < 3600 or increase(holdfast_stored_unopened_total[30m]) > 0
         for: 1m
         labels: {service: holdfast, priority: P2}
         annotations:
           summary: "{{ $labels.instance }} has found damaged data."
-          runbook: docs/runbooks/damage.md
+          runbook: docs/runbooks.md#holdfastdamagefound
       - alert: HoldfastRepairUnfinished
         expr: max by (job) (holdfast_repairing) == 1 or min by (job) (holdfast_nodes_fenced) > 0
         for: 15m
         labels: {service: holdfast, priority: P2}
         annotations:
           summary: "A repair has not ended, or a fenced node has not returned."
-          runbook: docs/runbooks/damage.md
+          runbook: docs/runbooks.md#holdfastrepairunfinished
       - alert: HoldfastDataMissing
         expr: holdfast_state_gaps > 0
         for: 10m
         labels: {service: holdfast, priority: P1}
         annotations:
           summary: "{{ $labels.instance }} lacks rows that no peer has supplied."
-          runbook: docs/runbooks/damage.md
+          runbook: docs/runbooks.md#holdfastdatamissing
       - alert: HoldfastScrubOverdue
         expr: holdfast_scrub_overdue == 1
         for: 15m
         labels: {service: holdfast, priority: P3}
         annotations:
           summary: "{{ $labels.instance }} has not checked its files in time."
-          runbook: docs/runbooks/damage.md
+          runbook: docs/runbooks.md#holdfastscruboverdue
       - alert: HoldfastReplicasDiffer
         expr: >-
           max by (job) (increase(holdfast_digests_unclear_total[30m])) > 0
@@ -234,56 +234,56 @@ groups:
         labels: {service: holdfast, priority: P1}
         annotations:
           summary: "Replicas of a group differ, and no majority has settled it."
-          runbook: docs/runbooks/replicas-differ.md
+          runbook: docs/runbooks.md#holdfastreplicasdiffer
       - alert: HoldfastPeerWentBack
         expr: max by (job) (increase(holdfast_peers_went_back_total[30m])) > 0
         for: 1m
         labels: {service: holdfast, priority: P2}
         annotations:
           summary: "A node has lost entries that it had acknowledged."
-          runbook: docs/runbooks/replicas-differ.md
+          runbook: docs/runbooks.md#holdfastpeerwentback
       - alert: HoldfastDiskStalled
         expr: max_over_time(holdfast_disk_stalled[15m]) == 1
         for: 1m
         labels: {service: holdfast, priority: P2}
         annotations:
           summary: "The disk of {{ $labels.instance }} has hung."
-          runbook: docs/runbooks/disk-slow.md
+          runbook: docs/runbooks.md#holdfastdiskstalled
       - alert: HoldfastDiskSlow
         expr: holdfast_disk_slow == 1 or histogram_quantile(0.99, rate(holdfast_log_sync_seconds_bucket[5m])) > 0.1
         for: 10m
         labels: {service: holdfast, priority: P2}
         annotations:
           summary: "The disk of {{ $labels.instance }} is far slower than the others, or its syncs take over 0.1 s."
-          runbook: docs/runbooks/disk-slow.md
+          runbook: docs/runbooks.md#holdfastdiskslow
       - alert: HoldfastPushesSlow
         expr: histogram_quantile(0.99, sum by (job, le) (rate(holdfast_request_seconds_bucket{method="Wallets/Push"}[5m]))) > 0.5
         for: 10m
         labels: {service: holdfast, priority: P3}
         annotations:
           summary: "More than 1 % of the pushes take over 0.5 s."
-          runbook: docs/runbooks/disk-slow.md
+          runbook: docs/runbooks.md#holdfastpushesslow
       - alert: HoldfastCosignerFailing
         expr: max by (job) (increase(holdfast_audit_witness_failures_total[10m])) > 0
         for: 15m
         labels: {service: holdfast, priority: P2}
         annotations:
           summary: "A cosigner does not sign the checkpoints of the audit log."
-          runbook: docs/runbooks/audit-export-failing.md
+          runbook: docs/runbooks.md#holdfastcosignerfailing
       - alert: HoldfastBackgroundPaused
         expr: max by (job) (holdfast_background_paused) == 1
         for: 1d
         labels: {service: holdfast, priority: P2}
         annotations:
           summary: "Background work has been paused for a day."
-          runbook: docs/runbooks/pause-or-hold.md
+          runbook: docs/runbooks.md#holdfastbackgroundpaused
       - alert: HoldfastFormatLevelHeld
         expr: max by (job) (holdfast_format_level_held) == 1
         for: 7d
         labels: {service: holdfast, priority: P3}
         annotations:
           summary: "The format level has been held for a week."
-          runbook: docs/runbooks/pause-or-hold.md
+          runbook: docs/runbooks.md#holdfastformatlevelheld
 
   - name: holdfast-verifier
     rules:
@@ -296,28 +296,28 @@ groups:
         labels: {service: holdfast, priority: P1}
         annotations:
           summary: "More than 5 % of the results are unknown for want of a list, or no verifier answers."
-          runbook: docs/runbooks/verifications-failing.md
+          runbook: docs/runbooks.md#holdfastverificationsfailing
       - alert: HoldfastVerifierDown
         expr: up{job=~"holdfast-verifier.*"} == 0
         for: 5m
         labels: {service: holdfast, priority: P2}
         annotations:
           summary: "The verifier {{ $labels.instance }} does not answer."
-          runbook: docs/runbooks/verifier-down.md
+          runbook: docs/runbooks.md#holdfastverifierdown
       - alert: HoldfastVerifierListsOverdue
         expr: sum by (job, instance) (holdfast_verifier_lists{kind!="device",state!="fresh"}) > 0
         for: 15m
         labels: {service: holdfast, priority: P2}
         annotations:
           summary: "{{ $labels.instance }} cannot refresh a list that verification needs."
-          runbook: docs/runbooks/verifier-lists-overdue.md
+          runbook: docs/runbooks.md#holdfastverifierlistsoverdue
       - alert: HoldfastVerifierCacheFailing
         expr: increase(holdfast_verifier_cache_errors_total[15m]) > 0
         for: 1m
         labels: {service: holdfast, priority: P2}
         annotations:
           summary: "The cache of {{ $labels.instance }} is full, or cannot be written."
-          runbook: docs/runbooks/verifier-cache-failing.md
+          runbook: docs/runbooks.md#holdfastverifiercachefailing
       - alert: HoldfastVerifierCertificateExpiring
         expr: >-
           holdfast_verifier_certificate_expiry_seconds{certificate="identity"} - time() < 30 * 86400
@@ -326,4 +326,4 @@ groups:
         labels: {service: holdfast, priority: P3}
         annotations:
           summary: "The {{ $labels.certificate }} certificate of the verifier {{ $labels.instance }} expires soon."
-          runbook: docs/runbooks/verifier-certificate-expiring.md
+          runbook: docs/runbooks.md#holdfastverifiercertificateexpiring

@@ -1,12 +1,12 @@
 #cloud-config
-# Prepares a Debian or Ubuntu machine for a node. docs/operating/bootstrap.md then installs it.
+# Prepares a Debian or Ubuntu machine for a node. docs/operating/install.md then installs it.
 #
 # Every process of a machine can read its user data, so certificates and keys do not belong here.
 package_update: true
 package_upgrade: true
 packages: [curl, libstdc++6]
 ssh_pwauth: false
-# bootstrap.md logs in as root, with the key pair of the machine.
+# install.sh logs in as root, with the key pair of the machine.
 disable_root: false
 ntp:
   enabled: true

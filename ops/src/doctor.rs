@@ -175,7 +175,7 @@ pub async fn of_cluster(nodes: &Nodes) -> Result<Vec<Finding>, RequestError> {
     let machines = machines.await;
     let mut findings = Findings("cluster", Vec::new());
     if status.bootstrapped && !status.outage.is_empty() {
-        findings.problem("outage", &status.outage, "see docs/runbooks/writes-failing.md");
+        findings.problem("outage", &status.outage, "see docs/runbooks.md#holdfastwritesfailing");
     }
     findings.1.extend(machines.iter().flatten().flat_map(of_machine));
     for error in machines.iter().filter_map(|machine| machine.as_ref().err()) {
@@ -224,7 +224,7 @@ fn check_status(findings: &mut Findings<'_>, status: &StatusReply) {
             &status.self_healing,
             "start or replace the nodes that are named; `holdfast admin status` shows the progress",
         ),
-        ("recoverable", &status.recoverable, "see docs/runbooks/not-recoverable.md"),
+        ("recoverable", &status.recoverable, "see docs/runbooks.md#holdfastnotrecoverable"),
     ] {
         match promise {
             Some(promise) if promise.unknown => {
@@ -236,7 +236,7 @@ fn check_status(findings: &mut Findings<'_>, status: &StatusReply) {
         }
     }
     for repair in status.repairs.iter().chain([&status.repair]).filter(|text| !text.is_empty()) {
-        findings.problem("repair", repair, "see docs/operating/damage.md");
+        findings.problem("repair", repair, "see docs/operating/failures.md");
     }
     if status.background_paused {
         findings.problem("background", "paused", "run `holdfast admin background resume`");
@@ -247,7 +247,7 @@ fn check_status(findings: &mut Findings<'_>, status: &StatusReply) {
         findings.problem("format_level", format_args!("held at {}", status.format_level), remedy);
     }
     for warning in &status.warnings {
-        let remedy = "see docs/operating/join-and-replace.md and rotation.md";
+        let remedy = "see docs/operating/nodes.md and keys.md";
         findings.problem("settings", warning, remedy);
     }
     let mut check_age = |check, note: Option<&BackupNote>, max_h: u64, command: &str| {

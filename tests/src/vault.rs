@@ -1,4 +1,4 @@
-//! A real Vault with a transit engine, and the policy of docs/operating/hsm.md.
+//! A real Vault with a transit engine, and the policy of docs/operating/keys.md.
 
 use crate::{ClusterPlan, PATIENCE, free_port, tools, until};
 use ops::cluster::{files::write_secret, ports::ReservedPort};

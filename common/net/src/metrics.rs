@@ -1,6 +1,6 @@
 //! Registry of the node's metrics, with their descriptions.
 //!
-//! Every metric needs a description to be registered, so the generated page `docs/operating/metrics.md` is
+//! Every metric needs a description to be registered, so the generated page `docs/metrics.md` is
 //! complete. Output of a node would not be: `prometheus-client` omits families without a sample.
 //!
 //! All names begin with `holdfast_`. Several nodes in one process have separate metrics.

@@ -45,7 +45,7 @@ pub enum RunError {
     /// Data on the disk is damaged. The node has left a marker for its next start.
     #[error(
         "{0}; this node neither votes nor acknowledges any more. Start it again: it rebuilds damaged data from the \
-         other nodes, and takes a new id if its log is not reliable (docs/operating/damage.md)"
+         other nodes, and takes a new id if its log is not reliable (docs/operating/failures.md)"
     )]
     Damaged(String),
     /// The cluster no longer counts on this node, or has registered its machine under a new id. The process must

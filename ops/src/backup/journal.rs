@@ -33,7 +33,7 @@ pub(super) use reader::VerifiedJournal;
 const SIGN_OF_LIFE_MS: u64 = 86_400_000;
 const CLOSED: &str = "the journal has changes that the cluster has lost, as after the start of an old disk image, and \
                       cannot be continued; keep it, and write a backup and a journal to new archives \
-                      (docs/operating/damage.md)";
+                      (docs/operating/failures.md)";
 const SUFFIX: &str = ".facts";
 const GROUPS_MAX: u32 = GroupId::FIRST_WALLET.0 + Slot::COUNT as u32;
 

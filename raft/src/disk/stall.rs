@@ -164,7 +164,7 @@ impl StallDetector {
             if let (Some(call), Some(exit)) = (overdue, disk.exit.get()) {
                 fatal.raise(format!(
                     "the disk of {path} hangs: {call}; no acknowledged write is lost; check the device and its \
-                     mount, and start the node again (docs/operating/disk-full.md)"
+                     mount, and start the node again (docs/operating/failures.md)"
                 ));
                 exit();
             }

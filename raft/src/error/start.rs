@@ -23,7 +23,7 @@ pub enum StartError {
     /// The node's directory is damaged. A repair note is saved for the next start.
     #[error(
         "{found}; this node neither votes nor acknowledges any more. Start it again: it rebuilds damaged data \
-         from the other nodes, and takes a new id if its log is not reliable (docs/operating/damage.md)"
+         from the other nodes, and takes a new id if its log is not reliable (docs/operating/failures.md)"
     )]
     Damaged { found: String },
     #[error("{action} {path}")]

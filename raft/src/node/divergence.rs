@@ -95,7 +95,7 @@ impl Divergence {
             reason,
             "this replica has diverged and serves nothing; the node will be fenced, and keeps its old directory. That \
              may hold the only copy of acknowledged writes and revocations: find out whether a node ran on an old copy \
-             of its disk, and rescue the directory before you delete it (docs/operating/damage.md)"
+             of its disk, and rescue the directory before you delete it (docs/operating/failures.md)"
         );
         let text: String = self.found.lock().values().map(|line| format!("{line}\n")).collect();
         let directory = env.config.directory.clone();

@@ -73,7 +73,7 @@ async fn clean_up(node: &Inner, folders: Vec<PathBuf>) -> io::Result<()> {
     tracing::info!("repair finished");
     for folder in diverged {
         node.repairs.note_old_files(Some(format!(
-            "{} may have writes that the cluster lost; examine it, then remove it (docs/operating/damage.md)",
+            "{} may have writes that the cluster lost; examine it, then remove it (docs/operating/failures.md)",
             folder.display()
         )));
         let folder = Arc::new(folder);

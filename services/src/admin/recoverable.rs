@@ -74,7 +74,7 @@ impl AdminService {
         if conditions.any(|node| node.has_other_history) {
             return Ok(Some(
                 "a replica has diverged, and the archives may follow its history; begin new archives, then remove its \
-                 old files (docs/operating/damage.md)"
+                 old files (docs/operating/failures.md)"
                     .into(),
             ));
         }

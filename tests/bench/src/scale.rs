@@ -1,6 +1,6 @@
 //! A cluster with default settings: empty, with many wallets, and after six more nodes have joined.
 //!
-//! Prints the table of docs/operating/capacity.md. All nodes share this machine, so more of them serve no higher rate
+//! Prints a table of docs/performance.md. All nodes share this machine, so more of them serve no higher rate
 //! here. CPU time and disk per node show what separate machines gain.
 
 use crate::{holdfast::Holdfast, plan::Plan};

@@ -4,21 +4,18 @@
 //! be in the real output, in that order. Words that vary between runs are masked first (see [`mask`]). A line `…`
 //! marks omitted lines, and a `…` at the end of a line cuts it short.
 //!
-//! Comments steer the test. All but the first apply to the next block of commands.
+//! Comments steer the test. They apply to the next block of commands.
 //!
 //! | comment | effect |
 //! |---|---|
-//! | `<!-- after: PAGE -->` | runs the blocks of that page first |
 //! | `<!-- run: COMMAND -->` | runs a command first; `../previous` has the output of the block before |
+//! | `<!-- script: FILE -->` | runs the commands of that file in `tests/operating` first |
 //! | `<!-- exit: N -->` | the block must end with this exit code, not with 0; `any` if that depends on the machine |
 //! | `<!-- answers: FLAGS -->` | appends flags that stand in for the reader's answers on the terminal |
 //! | `<!-- background -->` | the commands keep running, as in a terminal of their own; their output is `../terminal` |
 //! | `<!-- expect: TEXT -->` | a line has this text with its numbers unmasked; `…` stands for any text |
 
-use std::{
-    fs,
-    path::{Path, PathBuf},
-};
+use std::{fs, path::PathBuf};
 
 /// Commands that change nothing.
 const READERS: [&str; 13] = [
@@ -32,8 +29,7 @@ const READERS: [&str; 13] = [
     "holdfast doctor",
     "holdfast wallet list",
     "curl ",
-    // `du` fails if the node deletes a file meanwhile.
-    "ssh root@10.0.0.1 du ",
+    "holdfast admin backup list",
     "openssl s_client",
     "openssl x509",
 ];
@@ -49,10 +45,21 @@ pub(crate) struct Block {
     pub(crate) is_background: bool,
     /// The lines of the `text` block, if there is one.
     pub(crate) shown: Option<Vec<String>>,
-    expected: Vec<String>,
+    pub(crate) expected: Vec<String>,
 }
 
 impl Block {
+    /// Commands that are on no page.
+    pub(crate) fn new(commands: impl Into<String>) -> Block {
+        let commands = commands.into();
+        Block { place: commands.clone(), commands, ..Block::default() }
+    }
+
+    pub(crate) fn expecting(mut self, text: &str) -> Block {
+        self.expected.push(text.to_owned());
+        self
+    }
+
     /// Whether the commands only look at the cluster, so that they can be repeated until it has settled.
     pub(crate) fn only_reads(&self) -> bool {
         let reads = |line: &str| READERS.iter().any(|reader| line.starts_with(reader));
@@ -103,13 +110,28 @@ pub(crate) fn read(page: &str) -> String {
     fs::read_to_string(path(page)).unwrap()
 }
 
-/// The blocks of a page, after those of the page that it builds on.
-pub(crate) fn blocks(page: &str) -> Vec<Block> {
+/// The anchor by which links name a heading.
+pub(crate) fn anchor(heading: &str) -> String {
+    let mut anchor = heading.trim_start_matches(['#', ' ']).to_lowercase().replace(' ', "-");
+    anchor.retain(|letter| letter.is_alphanumeric() || "-_".contains(letter));
+    anchor
+}
+
+/// The blocks of `PAGE`, or of `PAGE#ANCHOR` for a section of the second level.
+pub(crate) fn blocks(part: &str) -> Vec<Block> {
+    let (page, section) = part.split_once('#').unwrap_or((part, ""));
+    let mut is_inside = section.is_empty();
     let text = read(page);
     let mut blocks: Vec<Block> = Vec::new();
     let mut next = Block::default();
     let mut lines = text.lines().enumerate();
     while let Some((number, line)) = lines.next() {
+        if !section.is_empty() && line.starts_with("## ") {
+            is_inside = anchor(line) == section;
+        }
+        if !is_inside {
+            continue;
+        }
         let place = format!("{page}:{}", number + 1);
         let comment = line.strip_prefix("<!-- ").and_then(|rest| rest.strip_suffix(" -->"));
         match (line, comment.and_then(|comment| comment.split_once(": "))) {
@@ -119,12 +141,12 @@ pub(crate) fn blocks(page: &str) -> Vec<Block> {
             }
             ("```text", _) => blocks.last_mut().unwrap().shown = Some(fenced(&mut lines)),
             ("<!-- background -->", _) => next.is_background = true,
-            (_, Some(("after", earlier))) => {
-                let earlier = Path::new(page).with_file_name(earlier);
-                blocks.extend(self::blocks(earlier.to_str().unwrap()));
-            }
             (_, Some(("run", command))) => {
                 blocks.push(Block { place, commands: command.to_owned(), ..Block::default() });
+            }
+            (_, Some(("script", file))) => {
+                let commands = read(&format!("../../tests/operating/{file}"));
+                blocks.push(Block { place, commands, ..Block::default() });
             }
             (_, Some(("answers", flags))) => next.commands = format!(" {flags}"),
             (_, Some(("exit", "any"))) => next.may_fail = true,

@@ -1,12 +1,13 @@
-//! The machines of one page, and the operator's shell.
+//! The machines of one procedure, and the operator's shell.
 //!
 //! * The pages' machines are 10.0.X.Y. Here they are 127.R.X.Y with a random R, all of them this machine, with the
 //!   ports of the page.
 //! * `ssh`, `scp`, `systemctl`, `systemd-sysusers` and `chown` are those of `tests/operating/bin`: a machine is a
 //!   directory, and a node starts as its unit file says. All other programs are real.
+//! * Buckets are directories, unless the test brings a server.
 //! * Each block runs in its own `sh -eu`, in a directory that looks like a checkout. It inherits exported variables.
 
-use crate::page::Block;
+use crate::page::{self, Block};
 use std::{
     fs::{self, File},
     net::TcpListener,
@@ -19,6 +20,7 @@ use std::{
 use tempfile::TempDir;
 use tests::{
     binary,
+    s3::S3,
     tools::{environment, repository},
 };
 
@@ -33,30 +35,61 @@ pub(crate) struct Site {
     _reserved: TcpListener,
     directory: TempDir,
     background: Vec<Child>,
+    /// Texts of the pages about buckets, each with its replacement.
+    buckets: Vec<(&'static str, String)>,
 }
 
 impl Site {
     pub(crate) fn new() -> Site {
         let directory = tempfile::tempdir().unwrap();
         let work = directory.path().join("work");
-        fs::create_dir_all(work.join("target/release")).unwrap();
+        fs::create_dir_all(work.join("target/dist")).unwrap();
         fs::create_dir(directory.path().join("machines")).unwrap();
         fs::write(directory.path().join("exports"), "").unwrap();
         for folder in ["deploy", "cli"] {
             symlink(repository(folder), work.join(folder)).unwrap();
         }
-        symlink(binary(), work.join("target/release/holdfast")).unwrap();
+        symlink(binary(), work.join("target/dist/holdfast")).unwrap();
         let reserve = |net: u8| {
             TcpListener::bind(format!("127.{net}.0.1:7600")).ok()?;
             Some((net, TcpListener::bind(format!("127.{net}.0.1:7599")).ok()?))
         };
         let mut nets = std::iter::repeat_with(|| rand::random_range(16..250));
         let (net, reserved) = nets.find_map(reserve).unwrap();
-        Site { net, _reserved: reserved, directory, background: Vec::new() }
+        let buckets = vec![("s3://", format!("{}/buckets/", directory.path().display()))];
+        Site { net, _reserved: reserved, directory, background: Vec::new(), buckets }
     }
 
-    /// Runs a block, and returns its output. The error says how it differs from the page.
-    pub(crate) fn run(&mut self, block: &Block) -> Result<String, String> {
+    /// A site whose buckets are on this server. Nodes get its credentials only as the pages say.
+    pub(crate) fn with_buckets(server: &S3) -> Site {
+        let [endpoint, _, key_id, secret, region] = server.variables().map(|(_, value)| value);
+        let mut site = Site::new();
+        // Without credentials, a node would turn to Amazon and to the metadata service of this machine.
+        site.run(&Block::new(format!(
+            "export AWS_ALLOW_HTTP=true AWS_ENDPOINT={endpoint} AWS_METADATA_ENDPOINT={endpoint}"
+        )));
+        site.buckets = vec![
+            ("https://s3.example.org", endpoint),
+            ("YOUR_KEY_ID", key_id),
+            ("YOUR_SECRET", secret),
+            ("YOUR_REGION", region),
+        ];
+        site
+    }
+
+    /// Runs the blocks of these pages and sections.
+    pub(crate) fn follow(&mut self, parts: &[&str]) {
+        for part in parts {
+            let blocks = page::blocks(part);
+            assert!(!blocks.is_empty(), "{part} has no commands");
+            for block in &blocks {
+                self.run(block);
+            }
+        }
+    }
+
+    /// Runs a block, and returns its output. Panics if that differs from the page.
+    pub(crate) fn run(&mut self, block: &Block) -> String {
         let file = self.directory.path().join(if block.is_background { "terminal" } else { "out" });
         if block.is_background {
             self.background.push(self.start(block, &file));
@@ -73,11 +106,11 @@ impl Site {
                 (_, Some(line)) => format!("no line {line:?}"),
                 (_, None) => {
                     fs::write(self.directory.path().join("previous"), &output).unwrap();
-                    return Ok(output);
+                    return output;
                 }
             };
             if !block.is_background && !block.only_reads() || began.elapsed() > SETTLE_MAX {
-                return Err(format!("{}: {problem}\n{output}", block.place));
+                panic!("{}: {problem}\n{output}", block.place);
             }
             sleep(Duration::from_millis(250));
         }
@@ -85,7 +118,10 @@ impl Site {
 
     fn start(&self, block: &Block, output: &Path) -> Child {
         let directory = self.directory.path();
-        let commands = block.commands.replace("10.0.", &format!("127.{}.", self.net));
+        let mut commands = block.commands.replace("10.0.", &format!("127.{}.", self.net));
+        for (text, replacement) in &self.buckets {
+            commands = commands.replace(text, replacement);
+        }
         let script = match block.is_background {
             true => format!(". ../exports\nexec {commands}"),
             false => format!(". ../exports\n{commands}\nexport -p > ../exports"),
@@ -108,7 +144,7 @@ impl Site {
 impl Drop for Site {
     fn drop(&mut self) {
         for child in &mut self.background {
-            let _ = Command::new("kill").arg(child.id().to_string()).status();
+            signal("TERM", &child.id().to_string());
             let _ = child.wait();
         }
         let directory = self.directory.path();
@@ -116,8 +152,13 @@ impl Drop for Site {
             // Most have ended already. Another process may have the id now, so the command line is checked.
             let command = fs::read_to_string(format!("/proc/{pid}/cmdline")).unwrap_or_default();
             if command.contains(directory.to_str().unwrap()) {
-                let _ = Command::new("kill").args(["-KILL", pid]).status();
+                signal("KILL", pid);
             }
         }
     }
+}
+
+/// Uses the shell's `kill`, because the program is not in Debian's base system. The process may have ended already.
+fn signal(name: &str, pid: &str) {
+    let _ = Command::new("sh").args(["-c", &format!("kill -{name} {pid}")]).status();
 }

@@ -52,7 +52,7 @@ impl StoppedNode {
         let (code, log) = self.cluster.run_node(self.node).await;
         assert_eq!(code, 4, "{case}: {log}");
         let name = file.file_name().unwrap().to_str().unwrap();
-        for part in [name, "Start it again", "docs/operating/damage.md"] {
+        for part in [name, "Start it again", "docs/operating/failures.md"] {
             assert!(log.contains(part), "{case}: no {part:?} in {log}");
         }
         log

@@ -1,4 +1,4 @@
-//! Further machines, which join the cluster and leave it as docs/operating/join-and-replace.md describes.
+//! Further machines, which join the cluster and leave it as docs/operating/nodes.md describes.
 //!
 //! `holdfast cluster add` writes their files. They come one after the other, at one address in a data centre of their
 //! own. Faults meet their peers and not the machines themselves.

@@ -41,7 +41,7 @@ async fn the_manual_has_every_metric_and_the_alerts_use_no_other() {
     let names =
         Vec::from_iter(verifier.metrics().known().iter().map(|it| it.name().replace(PREFIX, "")));
 
-    let manual = read("docs/operating/metrics.md");
+    let manual = read("docs/metrics.md");
     for name in &names {
         assert!(manual.contains(&format!("\n| `{PREFIX}{name}` |")), "{name}");
     }
