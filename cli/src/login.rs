@@ -1,17 +1,14 @@
 //! Logs in at an identity provider, and keeps the login in a file that only its owner can read.
 
 use crate::{failure::Failure, output::Output, passphrase::passphrase};
+use atomic_file::{Access, Draft};
 use client::{Login, ProviderReply};
 use node::{
     error::FileError,
     files::{authorities, decode, read_secret},
 };
 use ops::login::{Flow, log_in, request_token};
-use std::{
-    io::Write,
-    path::{Path, PathBuf},
-};
-use tempfile::NamedTempFile;
+use std::path::{Path, PathBuf};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct LoginArgs {
@@ -95,13 +92,11 @@ pub(crate) async fn run(
         load(file)?;
     }
     let unwritable = |error| FileError::new(file, format_args!("cannot be written: {error}"));
-    let mut new = NamedTempFile::new_in(std::path::absolute(file)?.parent().unwrap_or(file))
-        .map_err(unwritable)?;
+    // An unwritable file fails before the user logs in.
+    let draft = Draft::with_random_name(file, Access::Private).map_err(unwritable)?;
     let (flow, ca) = (args.flow()?, args.provider_ca()?);
     let login = log_in(provider, ca.as_deref(), flow, args.mfa, show_page(output)).await?;
-    new.write_all(login.to_file().expose())
-        .and_then(|()| Ok(new.persist(file).map(drop)?))
-        .map_err(unwritable)?;
+    draft.write(login.to_file().expose()).and_then(Draft::commit).map_err(unwritable)?;
     Ok(())
 }
 

@@ -10,10 +10,11 @@
 //! them encrypted.
 
 use std::fs::{self, DirBuilder, File, OpenOptions};
-use std::io::{self, Read, Write};
+use std::io::{self, Read};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
+use atomic_file::{Access, DRAFT_EXTENSION};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use types::Secret;
@@ -139,7 +140,7 @@ impl Profile {
 
     /// Overwrites and removes the codes, including a partially written file.
     pub(crate) fn remove_codes(&self) -> Result<()> {
-        for path in [self.path(CODES), self.path(&unfinished(CODES))] {
+        for path in [self.path(CODES), self.path(CODES).with_added_extension(DRAFT_EXTENSION)] {
             let file = match OpenOptions::new().write(true).open(&path) {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
                 opened => opened.map_err(disk("open", &path))?,
@@ -172,21 +173,8 @@ impl Profile {
     /// Replaces a file atomically: readers see the old or the new contents.
     pub(crate) fn write(&self, name: &str, bytes: &[u8]) -> Result<()> {
         let path = self.path(name);
-        let fresh = self.path(&unfinished(name));
-        let mut file = open_private(&fresh)?;
-        file.set_len(0)
-            .and_then(|()| file.write_all(bytes))
-            .and_then(|()| file.sync_all())
-            .map_err(disk("write", &fresh))?;
-        fs::rename(&fresh, &path).map_err(disk("replace", &path))?;
-        let dir = File::open(&self.dir).and_then(|dir| dir.sync_all());
-        dir.map_err(disk("sync", &self.dir))
+        atomic_file::replace(&path, bytes, Access::Private).map_err(disk("write", &path))
     }
-}
-
-/// Name of the temporary file that replaces `name` when it is complete.
-fn unfinished(name: &str) -> String {
-    format!("{name}.new")
 }
 
 fn overwrite(mut file: &File) -> io::Result<()> {

@@ -1,11 +1,11 @@
 //! Disk access: small files beside the database, blocking work, and an engine that reports its faults.
 
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::fs::{self, File};
+use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
+use atomic_file::Access;
 use parking_lot::Mutex;
 
 pub(crate) mod monitored;
@@ -15,14 +15,7 @@ pub(crate) mod stall;
 /// Replaces a file durably and atomically. Only its owner can read it. After an error the old content is still in
 /// place, unless only the last directory sync failed.
 pub(crate) fn replace(directory: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
-    let next = directory.join(format!("{name}.next"));
-    let mut options = OpenOptions::new();
-    options.write(true).create(true).truncate(true).mode(0o600);
-    let mut file = options.open(&next)?;
-    file.write_all(bytes)?;
-    file.sync_all()?;
-    fs::rename(&next, directory.join(name))?;
-    File::open(directory)?.sync_all()
+    atomic_file::replace(&directory.join(name), bytes, Access::Private)
 }
 
 /// Removes a file durably.

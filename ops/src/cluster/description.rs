@@ -2,6 +2,7 @@
 //! `holdfast dev --json`.
 
 use super::{Cluster, admin::OperatorFiles, files::unwritable};
+use atomic_file::Access;
 use node::error::FileError;
 use serde::{Deserialize, Serialize};
 use std::{
@@ -128,11 +129,9 @@ impl Cluster {
     /// The file cannot be written.
     pub fn write_description(&self) -> Result<(), FileError> {
         let file = file_in(self.dir());
-        let new = file.with_extension("json.new");
         serde_json::to_vec_pretty(&self.description())
             .map_err(io::Error::from)
-            .and_then(|text| fs::write(&new, text))
-            .and_then(|()| fs::rename(&new, &file))
+            .and_then(|text| atomic_file::replace(&file, &text, Access::Public))
             .map_err(unwritable(&file))
     }
 }

@@ -2,14 +2,14 @@
 
 use crate::failure::Failure;
 use anyhow::Context;
+use atomic_file::{Access, Draft};
 use client::credential::status::TrustAnchors;
 use node::{error::FileError, files::read_text};
 use std::{
     fs,
-    io::{self, Read, Write},
+    io::{self, Read},
     path::Path,
 };
-use tempfile::NamedTempFile;
 
 /// Reads a file, or standard input for `-`.
 pub(super) fn read(file: &Path) -> Result<Vec<u8>, Failure> {
@@ -54,12 +54,5 @@ pub(super) fn write_private(file: &Path, bytes: &[u8]) -> Result<(), Failure> {
 
 /// As [`write_private`], with the plain I/O error. The write is atomic and replaces no file.
 pub(super) fn write_new(file: &Path, bytes: &[u8]) -> io::Result<()> {
-    let dir = file.parent().filter(|dir| !dir.as_os_str().is_empty());
-    // A temporary file with mode 0600, which is removed if anything fails before it gets its final name.
-    let mut unfinished =
-        NamedTempFile::with_prefix_in(".holdfast-", dir.unwrap_or(Path::new(".")))?;
-    unfinished.write_all(bytes)?;
-    unfinished.as_file().sync_all()?;
-    unfinished.persist_noclobber(file)?;
-    Ok(())
+    Draft::with_random_name(file, Access::Private)?.write(bytes)?.commit_new()
 }

@@ -1,12 +1,14 @@
 //! `wallet session`: exports a session token for other tools, and creates proofs with the key that it is
 //! bound to.
 
-use super::{ProfileArgs, files::write_private};
+use super::ProfileArgs;
 use crate::{failure::Failure, output::Output};
+use atomic_file::Access;
 use clap::Subcommand;
 use client::ExportedSession;
+use node::error::FileError;
 use serde_json::json;
-use std::{fs, path::PathBuf};
+use std::path::PathBuf;
 
 /// File in the profile with the token and its ephemeral key.
 const FILE: &str = "session.json";
@@ -54,14 +56,10 @@ async fn open(profile: &ProfileArgs, file: PathBuf, output: &Output) -> Result<(
     // These settings have just worked, so the profile stores them.
     let settings = wallet.settings().clone();
     wallet.reconnect(settings)?;
+    // The wallet holds the lock of the profile, so the file has no other writer.
+    atomic_file::replace(&file, session.to_file().expose(), Access::Private)
+        .map_err(|error| FileError::new(&file, format_args!("cannot be written: {error}")))?;
     drop(wallet);
-    // Replace the file atomically.
-    let fresh = file.with_extension("json.new");
-    if fresh.exists() {
-        fs::remove_file(&fresh)?;
-    }
-    write_private(&fresh, session.to_file().expose())?;
-    fs::rename(&fresh, &file)?;
     output.result(
         &session.token,
         &json!({

@@ -1,10 +1,8 @@
 //! The Migration Object in a file that this device keeps current.
 
-use std::fs::{self, File};
-use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
+use atomic_file::{Access, Draft};
 use crypto::{export::Password, jwe};
 use serde::{Deserialize, Serialize};
 use sync::random::rng;
@@ -57,16 +55,9 @@ impl Transfer<&mut Wallet> {
             path: kept.path.clone(),
             source,
         };
-        replace_file(&kept.path, &object).map_err(failed)?;
+        Draft::with_random_name(&kept.path, Access::Private)
+            .and_then(|draft| draft.write(object.as_bytes())?.commit())
+            .map_err(failed)?;
         Ok(self.wallet.local.set_note(KEPT_NOTE, &kept)?)
     }
-}
-
-fn replace_file(path: &Path, text: &str) -> io::Result<()> {
-    let unfinished = path.with_added_extension("new");
-    let mut file =
-        File::options().mode(0o600).write(true).create(true).truncate(true).open(&unfinished)?;
-    file.write_all(text.as_bytes())?;
-    file.sync_all()?;
-    fs::rename(unfinished, path)
 }

@@ -5,9 +5,10 @@
 //! atomically, and returns after the sync.
 
 use std::fs::{self, File};
-use std::io::{self, Read, Write};
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
+use atomic_file::{Access, DRAFT_EXTENSION};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use types::hash::sha256;
@@ -45,7 +46,8 @@ pub(super) fn open(directory: &Path) -> io::Result<Vec<PathBuf>> {
         let file = file?.path();
         match file.extension().and_then(|extension| extension.to_str()) {
             Some("list") => files.push(file),
-            Some("unfinished") => fs::remove_file(file)?,
+            // Earlier versions use the second extension.
+            Some(DRAFT_EXTENSION | "unfinished") => fs::remove_file(file)?,
             _ => {}
         }
     }
@@ -54,14 +56,8 @@ pub(super) fn open(directory: &Path) -> io::Result<Vec<PathBuf>> {
 
 pub(super) fn write(directory: &Path, stamp: &Stamp, token: &[u8]) -> io::Result<()> {
     let rest = [&serde_json::to_vec(stamp)?, &b"\n"[..], token].concat();
-    let path = path(directory, &stamp.uri);
-    let unfinished = path.with_extension("unfinished");
-    let mut file = File::create(&unfinished)?;
-    file.write_all(format!("{}\n", first_line(&rest)).as_bytes())?;
-    file.write_all(&rest)?;
-    file.sync_all()?;
-    fs::rename(unfinished, path)?;
-    File::open(directory)?.sync_all()
+    let content = [first_line(&rest).as_bytes(), b"\n", &rest].concat();
+    atomic_file::replace(&path(directory, &stamp.uri), &content, Access::Public)
 }
 
 pub(super) fn read(file: &Path) -> io::Result<(Stamp, Bytes)> {

@@ -175,7 +175,7 @@ async fn a_version_that_cannot_be_written_counts_and_its_predecessor_does_not_re
     let (site, credential) = (origin.site(""), origin.credential("1"));
     let edge = site.start().await;
     assert_eq!(edge.reason(&credential).await, "ok");
-    let obstacle = site.cached_files()[0].with_extension("unfinished");
+    let obstacle = site.cached_files()[0].with_added_extension(atomic_file::DRAFT_EXTENSION);
     fs::create_dir(&obstacle).unwrap();
 
     origin.publish("1", &[1], now_s());
