@@ -3,11 +3,12 @@
 //! A node connects only to the origins in its settings, also after a redirect, and passes on nothing of the client's
 //! request but the URI. Requests for the same list share one fetch. Clients verify the lists.
 
-use std::collections::HashMap;
+use std::num::NonZeroUsize;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use lru::LruCache;
 use net::outbound::{self, Options};
 use parking_lot::Mutex;
 use proto::v1::StatusListReply;
@@ -17,9 +18,9 @@ use tokio::sync::{OnceCell, Semaphore};
 use crate::admission::rate::{KeyedRate, Rate};
 use crate::error::{Result, ServiceError};
 
-/// A cache above either size is emptied.
+/// Above either size, the cache evicts the least recently used lists.
 const BYTES_MAX: usize = 32 << 20;
-const LISTS_MAX: usize = 1024;
+const LISTS_MAX: NonZeroUsize = NonZeroUsize::new(1024).unwrap();
 const FETCHES_AT_ONCE: usize = 8;
 /// Keeps clients from flooding issuers through this node.
 const FETCHES: Rate = Rate { burst: 100, every: Duration::from_millis(100) };
@@ -62,7 +63,7 @@ pub struct StatusCache {
     policy: StatusPolicy,
     /// Built on first use, because it loads the system's certificates.
     client: OnceLock<Result<Client, String>>,
-    lists: Mutex<HashMap<Url, Arc<Fetched>>>,
+    lists: Mutex<LruCache<Url, Arc<Fetched>>>,
     rate: KeyedRate<()>,
     fetches: Semaphore,
 }
@@ -71,7 +72,8 @@ impl StatusCache {
     pub(crate) fn new(policy: StatusPolicy) -> Self {
         let rate = KeyedRate::new(FETCHES, FETCHES);
         let fetches = Semaphore::new(FETCHES_AT_ONCE);
-        Self { policy, client: OnceLock::new(), lists: Mutex::default(), rate, fetches }
+        let lists = Mutex::new(LruCache::sparse(LISTS_MAX));
+        Self { policy, client: OnceLock::new(), lists, rate, fetches }
     }
 
     /// Returns the list at this URI, from the cache or from its issuer.
@@ -108,11 +110,14 @@ impl StatusCache {
             .take((), Instant::now())
             .map_err(|wait| ServiceError::too_fast("requests to issuers", wait))?;
         lists.retain(|_, entry| is_fresh(entry));
-        let tokens = lists.values().filter_map(|entry| entry.get()?.1.as_ref().ok());
-        if lists.len() >= LISTS_MAX || tokens.map(Bytes::len).sum::<usize>() > BYTES_MAX {
-            lists.clear();
+        let mut bytes: usize = lists.iter().map(|(_, entry)| size_bytes(entry)).sum();
+        while bytes > BYTES_MAX
+            && let Some((_, evicted)) = lists.pop_lru()
+        {
+            // A fetch may have ended since the sum.
+            bytes = bytes.saturating_sub(size_bytes(&evicted));
         }
-        Ok(Arc::clone(lists.entry(url.clone()).or_default()))
+        Ok(Arc::clone(lists.get_or_insert(url.clone(), Arc::default)))
     }
 
     async fn fetch(&self, url: Url) -> Result<Bytes, String> {
@@ -130,4 +135,24 @@ impl StatusCache {
         }
         Ok(answer.body.into())
     }
+}
+
+fn size_bytes(entry: &Fetched) -> usize {
+    entry.get().and_then(|(_, token)| token.as_ref().ok()).map_or(0, Bytes::len)
+}
+
+#[test]
+fn a_full_cache_keeps_the_list_in_use() {
+    let cache = StatusCache::new(StatusPolicy { issuers: Vec::new(), kept: Duration::MAX });
+    let entry = |number: u32| {
+        cache.entry(&format!("https://issuer.example/{number}").parse().unwrap()).unwrap()
+    };
+    let token = Bytes::from(vec![0; BYTES_MAX / 4]);
+
+    for number in 0..10 {
+        entry(number).set((Instant::now(), Ok(token.clone()))).unwrap();
+        assert!(entry(0).initialized(), "after list {number}");
+    }
+
+    assert!(!entry(1).initialized());
 }

@@ -44,7 +44,7 @@ const WHAT: &str = "state key";
 macro_rules! tables {
     ($($number:literal $name:ident $(($($field:ident: $type:ty),+))? = $row:ty, $kind:literal;)+) => {
         /// A key of a group's replicated state, without its [`Prefix`].
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum Key {
             $(#[doc = $kind] $name $(($($type),+))?,)+
         }

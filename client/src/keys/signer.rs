@@ -6,11 +6,13 @@
 //!   a signature.
 //! * [`Signer::prepare`] makes a key agreement before the rules ask for it.
 
+use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::time::Duration;
 
 use crypto::es256::{self, Signature};
 use crypto::{CryptoError, MemberKeys, Secret32, SoftwareMember};
+use lru::LruCache;
 use parking_lot::Mutex;
 use rand::CryptoRng;
 use sync::random::rng;
@@ -27,13 +29,13 @@ type Result<T> = std::result::Result<T, CryptoError>;
 /// No valid signature has these bytes.
 const EMPTY: Signature = [0; 64];
 /// One operation needs at most three agreements.
-const AGREEMENTS_MAX: usize = 8;
+const AGREEMENTS_MAX: NonZeroUsize = NonZeroUsize::new(8).unwrap();
 
 #[derive(Clone)]
 pub(crate) enum Signer {
     Software(Arc<SoftwareMember>),
-    /// With the last agreements, oldest first.
-    Outside(OutsideKeys, Arc<Mutex<Vec<(PublicKey, Secret32)>>>),
+    /// With the last agreements.
+    Outside(OutsideKeys, Arc<Mutex<LruCache<PublicKey, Secret32>>>),
 }
 
 impl From<SoftwareMember> for Signer {
@@ -44,7 +46,7 @@ impl From<SoftwareMember> for Signer {
 
 impl Signer {
     pub(super) fn outside(keys: OutsideKeys) -> Self {
-        Self::Outside(keys, Arc::default())
+        Self::Outside(keys, Arc::new(Mutex::new(LruCache::sparse(AGREEMENTS_MAX))))
     }
 
     pub(crate) fn is_outside(&self) -> bool {
@@ -90,21 +92,12 @@ impl Signer {
         let (Self::Outside(keys, agreed), Ok(peer)) = (self, PublicKey::parse(point)) else {
             return Ok(());
         };
-        let known = {
-            let mut agreed = agreed.lock();
-            agreed.iter().position(|(known, _)| *known == peer).map(|at| agreed.remove(at).1)
-        };
-        let secret = match known {
-            Some(secret) => secret,
-            // The point may come from the cluster, and not all hardware checks it.
-            None if es256::is_on_curve(&peer) => keys.agree(&peer, limit).await?,
-            None => return Ok(()),
-        };
-        let mut agreed = agreed.lock();
-        if agreed.len() == AGREEMENTS_MAX {
-            agreed.remove(0);
+        let is_known = agreed.lock().promote(&peer);
+        // The point may come from the cluster, and not all hardware checks it.
+        if !is_known && es256::is_on_curve(&peer) {
+            let secret = keys.agree(&peer, limit).await?;
+            agreed.lock().put(peer, secret);
         }
-        agreed.push((peer, secret));
         Ok(())
     }
 
@@ -144,13 +137,11 @@ impl MemberKeys for Signer {
     fn agree(&self, peer: &PublicKey) -> Result<Secret32> {
         match self {
             Self::Software(member) => member.agree(peer),
-            Self::Outside(_, agreed) => {
-                let agreed = agreed.lock();
-                let found = agreed.iter().find(|(known, _)| known == peer);
-                found
-                    .map(|(_, secret)| Secret32::new(secret.expose()))
-                    .ok_or(CryptoError::DoesNotOpen)
-            }
+            Self::Outside(_, agreed) => agreed
+                .lock()
+                .peek(peer)
+                .map(|secret| Secret32::new(secret.expose()))
+                .ok_or(CryptoError::DoesNotOpen),
         }
     }
 

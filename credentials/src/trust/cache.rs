@@ -1,21 +1,23 @@
 //! A bounded cache of validated chains.
 //!
 //! An entry holds the result for each anchor. It lasts until the next moment at which a certificate of the chain, or
-//! an anchor, begins or ends. Only chains that lead to an anchor are kept. A full cache starts over.
+//! an anchor, begins or ends. Only chains that lead to an anchor are kept. A full cache evicts the least recently
+//! used one.
 
-use std::collections::HashMap;
 use std::fmt;
+use std::num::NonZeroUsize;
 use std::ops::Range;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crypto::issuer::IssuerKey;
+use lru::LruCache;
 
 use super::anchor::{Anchor, Identity};
 use super::path::{self, Chain, PathError};
 use crate::signer::Signer;
 
 /// With the limit on the size of a chain, that is at most 32 MiB, and usually one.
-const ENTRIES_MAX: usize = 1_024;
+const ENTRIES_MAX: NonZeroUsize = NonZeroUsize::new(1_024).unwrap();
 
 /// A chain with the results of its validation.
 pub(super) struct Validated {
@@ -29,28 +31,35 @@ pub(super) struct Validated {
     period_s: Range<u64>,
 }
 
+type Entries = LruCache<Vec<Vec<u8>>, Arc<Validated>>;
+
 /// The owner must replace the cache when it changes its anchors.
-#[derive(Default)]
-pub(super) struct Cache(RwLock<HashMap<Vec<Vec<u8>>, Arc<Validated>>>);
+pub(super) struct Cache(Mutex<Entries>);
+
+impl Default for Cache {
+    fn default() -> Self {
+        Self(Mutex::new(LruCache::sparse(ENTRIES_MAX)))
+    }
+}
 
 impl Cache {
+    fn entries(&self) -> MutexGuard<'_, Entries> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     pub(super) fn validate(
         &self,
         chain: &[Vec<u8>],
         anchors: &[Anchor],
         now_s: u64,
     ) -> Result<Arc<Validated>, PathError> {
-        let cached = self.0.read().unwrap_or_else(PoisonError::into_inner).get(chain).cloned();
+        let cached = self.entries().get(chain).cloned();
         if let Some(cached) = cached.filter(|cached| cached.period_s.contains(&now_s)) {
             return Ok(cached);
         }
         let validated = Arc::new(validate(chain, anchors, now_s)?);
         if validated.results.iter().any(|(_, result)| result.is_ok()) {
-            let mut entries = self.0.write().unwrap_or_else(PoisonError::into_inner);
-            if entries.len() >= ENTRIES_MAX {
-                entries.clear();
-            }
-            entries.insert(chain.to_vec(), validated.clone());
+            self.entries().put(chain.to_vec(), validated.clone());
         }
         Ok(validated)
     }
@@ -65,7 +74,7 @@ impl Clone for Cache {
 
 impl fmt::Debug for Cache {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} chains", self.0.read().unwrap_or_else(PoisonError::into_inner).len())
+        write!(f, "{} chains", self.entries().len())
     }
 }
 

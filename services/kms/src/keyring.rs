@@ -2,12 +2,13 @@
 //!
 //! Any one seal of an epoch unwraps. While a seal is out of reach, new keys lack its part, and a later rewrap adds it.
 
-use std::collections::HashMap;
+use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use crypto::{DataKey, EpochKey, RootKey, Secret32, ServerKeyring};
+use lru::LruCache;
 use parking_lot::Mutex;
 use types::{Ciphertext, WalletId, WrappedKey};
 
@@ -21,8 +22,8 @@ mod tests;
 
 /// Takes the place of a wallet when service keys and root keys are wrapped. Real ids are hashes.
 const NO_WALLET: WalletId = WalletId::from_bytes([0xff; 32]);
-/// Unwrapped data keys to remember, with about 700 bytes each. At this number all are forgotten.
-const OPENED_MAX: usize = 4096;
+/// Unwrapped data keys to remember, with about 700 bytes each. The least recently used one gives way.
+const OPENED_MAX: NonZeroUsize = NonZeroUsize::new(4096).unwrap();
 /// Time after a failure for which requests prefer the other seal.
 const AVOIDED: Duration = Duration::from_secs(15);
 
@@ -115,7 +116,7 @@ pub struct Keyring {
     is_contradicted: AtomicBool,
     root: Mutex<Option<Arc<RootKey>>>,
     /// By wallet and wrapped form, so that a key is found exactly where it would be unwrapped.
-    opened: Mutex<HashMap<(WalletId, Ciphertext), Arc<DataKey>>>,
+    opened: Mutex<LruCache<(WalletId, Ciphertext), Arc<DataKey>>>,
 }
 
 impl Keyring {
@@ -127,7 +128,7 @@ impl Keyring {
             epochs: Mutex::default(),
             is_contradicted: AtomicBool::default(),
             root: Mutex::default(),
-            opened: Mutex::default(),
+            opened: Mutex::new(LruCache::sparse(OPENED_MAX)),
         };
         keyring.adopt(None);
         keyring
@@ -276,7 +277,8 @@ impl Keyring {
 
     /// Wraps the data key of a new wallet, with every seal that works.
     pub async fn wrap(&self, wallet: WalletId, key: &Arc<DataKey>) -> Result<Ciphertext> {
-        let wrapped = match self.epochs().1.current() {
+        let (_, epochs) = self.epochs();
+        let wrapped = match epochs.current() {
             None if self.is_locked() => return Err(KeyError::Locked),
             None => self.first_key()?.wrap(&mut crate::rng(), &wallet, key.key()).into(),
             Some(epoch) => {
@@ -306,7 +308,7 @@ impl Keyring {
                 .encode()
             }
         };
-        self.remember(wallet, &wrapped, key);
+        self.remember(&epochs, wallet, &wrapped, key);
         Ok(wrapped)
     }
 
@@ -315,17 +317,24 @@ impl Keyring {
         if let Some(key) = self.opened.lock().get(&(wallet, wrapped.clone())) {
             return Ok(Arc::clone(key));
         }
+        let (_, epochs) = self.epochs();
         let key = Arc::new(DataKey::from_key(self.open_anew(wallet, wrapped).await?));
-        self.remember(wallet, wrapped, &key);
+        self.remember(&epochs, wallet, wrapped, &key);
         Ok(key)
     }
 
-    fn remember(&self, wallet: WalletId, wrapped: &Ciphertext, key: &Arc<DataKey>) {
-        let mut opened = self.opened.lock();
-        if opened.len() >= OPENED_MAX {
-            opened.clear();
+    /// Caches a key if `epochs` is still the list. A newer one may have destroyed the key's epoch while the seal worked.
+    fn remember(
+        &self,
+        epochs: &Arc<Epochs>,
+        wallet: WalletId,
+        wrapped: &Ciphertext,
+        key: &Arc<DataKey>,
+    ) {
+        let loaded = self.epochs.lock();
+        if Arc::ptr_eq(&loaded.1, epochs) {
+            self.opened.lock().put((wallet, wrapped.clone()), Arc::clone(key));
         }
-        opened.insert((wallet, wrapped.clone()), Arc::clone(key));
     }
 
     async fn open_anew(&self, wallet: WalletId, wrapped: &Ciphertext) -> Result<Secret32> {

@@ -4,19 +4,18 @@
 //! while the stored wallet has the same head. Each push reads the stored head. Data keys do not follow from a head and
 //! are not kept here.
 //!
-//! A full cache is emptied.
+//! A full cache evicts the least recently used wallets.
 
-use std::collections::HashMap;
-use std::mem::take;
 use std::sync::Arc;
 
+use lru::LruCache;
 use parking_lot::Mutex;
 use store::Reader;
 use store::read::StoredWallet;
 use store::rows::WalletRow;
 use types::{Entries, Entry, HeadHash, Membership, WalletId};
 
-/// Size above which the cache is emptied, in bytes.
+/// Size above which the cache evicts, in bytes.
 const BYTES_MAX: usize = 8 << 20;
 /// Memory for a wallet beside its members and entries, in bytes.
 const WALLET_BYTES: usize = 1024;
@@ -33,10 +32,15 @@ pub(super) struct Covered {
 #[derive(Default)]
 pub(super) struct HeadCache(Mutex<Wallets>);
 
-#[derive(Default)]
 struct Wallets {
-    covered: HashMap<WalletId, Arc<Covered>>,
+    covered: LruCache<WalletId, Arc<Covered>>,
     bytes: usize,
+}
+
+impl Default for Wallets {
+    fn default() -> Self {
+        Self { covered: LruCache::unbounded(), bytes: 0 }
+    }
 }
 
 impl HeadCache {
@@ -45,7 +49,7 @@ impl HeadCache {
         let wallet = row.head.head().wallet;
         let head = row.head.hash();
         let covered = {
-            let wallets = self.0.lock();
+            let mut wallets = self.0.lock();
             wallets.covered.get(&wallet).filter(|covered| covered.head == head).cloned()?
         };
         let membership = covered.membership.clone();
@@ -63,14 +67,13 @@ impl HeadCache {
     pub(super) fn add(&self, wallet: WalletId, covered: Arc<Covered>) {
         let mut wallets = self.0.lock();
         wallets.bytes += covered.bytes();
-        if let Some(former) = wallets.covered.insert(wallet, covered) {
+        if let Some(former) = wallets.covered.put(wallet, covered) {
             wallets.bytes -= former.bytes();
         }
-        if wallets.bytes > BYTES_MAX {
-            let full = take(&mut *wallets);
-            // Freeing thousands of states takes milliseconds, without the lock.
-            drop(wallets);
-            drop(full);
+        while wallets.bytes > BYTES_MAX
+            && let Some((_, evicted)) = wallets.covered.pop_lru()
+        {
+            wallets.bytes -= evicted.bytes();
         }
     }
 }
@@ -96,7 +99,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_full_cache_is_emptied() {
+    fn a_full_cache_keeps_its_size_and_the_active_wallet() {
         let mut rng = StdRng::seed_from_u64(1);
         let device = SoftwareMember::generate_device(&mut rng);
         let genesis = Genesis { region: 0, nonce: [1; 32], members: vec![*device.member()] };
@@ -119,9 +122,10 @@ mod tests {
                 cache.add(WalletId::from_bytes([wallet; 32]), covered);
             }
             let wallets = cache.0.lock();
-            let expected: usize = wallets.covered.values().map(|covered| covered.bytes()).sum();
+            let expected: usize = wallets.covered.iter().map(|(_, covered)| covered.bytes()).sum();
             assert_eq!(wallets.bytes, expected);
             assert!(wallets.bytes <= BYTES_MAX);
+            assert!(wallets.covered.contains(&WalletId::ZERO));
             largest = largest.max(wallets.covered.len());
         }
         assert!((10..25).contains(&largest), "{largest} wallets at most");

@@ -4,24 +4,28 @@
 //! from one batch to the next, until a snapshot replaces the state. Its hash is kept too, because the digest
 //! needs it again when the row changes.
 //!
-//! A full cache is emptied. The next batches then read the rows that they need once more.
+//! A full cache evicts the least recently used rows, and only between two batches.
 
-use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
+use lru::LruCache;
 
 use crate::digest::PairHash;
 use crate::fault::Fault;
 use crate::keys::Key;
 
-/// Size above which the cache is emptied between two batches, in bytes. There is one cache per group.
+/// Size above which the cache evicts, in bytes. There is one cache per group.
 const LIMIT_BYTES: usize = 512 << 10;
 /// Memory for a row beside its value, in bytes.
 const ROW_BYTES: usize = 200;
 
-#[derive(Default)]
 pub(super) struct RowCache {
-    rows: BTreeMap<Key, CachedRow>,
+    rows: LruCache<Key, CachedRow>,
     bytes: usize,
+}
+
+impl Default for RowCache {
+    fn default() -> Self {
+        Self { rows: LruCache::unbounded(), bytes: 0 }
+    }
 }
 
 /// A row as the engine has it.
@@ -45,20 +49,17 @@ impl RowCache {
         key: &Key,
         read: impl FnOnce() -> Result<Option<Vec<u8>>, Fault>,
     ) -> Result<Option<&[u8]>, Fault> {
-        let row = match self.rows.entry(*key) {
-            Entry::Occupied(row) => row.into_mut(),
-            Entry::Vacant(entry) => {
-                let row = CachedRow { value: read()?, hash: None };
-                self.bytes += row.size_bytes();
-                entry.insert(row)
-            }
-        };
+        let row = self.rows.try_get_or_insert(*key, || {
+            let row = CachedRow { value: read()?, hash: None };
+            self.bytes += row.size_bytes();
+            Ok::<_, Fault>(row)
+        })?;
         Ok(row.value.as_deref())
     }
 
     /// Removes a row that is about to change.
     pub(super) fn remove(&mut self, key: &Key) -> Option<CachedRow> {
-        let row = self.rows.remove(key)?;
+        let row = self.rows.pop(key)?;
         self.bytes -= row.size_bytes();
         Some(row)
     }
@@ -74,20 +75,22 @@ impl RowCache {
         if is_read_again {
             let row = CachedRow { value: Some(value.to_vec()), hash: Some(hash) };
             self.bytes += row.size_bytes();
-            self.rows.insert(key, row);
+            self.rows.put(key, row);
         }
     }
 
-    /// Empties the cache if it is too large.
+    /// Evicts rows until the cache is within its limit.
     pub(super) fn trim(&mut self) {
-        if self.bytes > LIMIT_BYTES {
-            *self = RowCache::default();
+        while self.bytes > LIMIT_BYTES
+            && let Some((_, evicted)) = self.rows.pop_lru()
+        {
+            self.bytes -= evicted.size_bytes();
         }
     }
 }
 
 #[test]
-fn a_full_cache_is_emptied() {
+fn a_full_cache_keeps_its_size_and_the_row_in_use() {
     let (mut cache, hash) = (RowCache::default(), PairHash::of(&[], &[]));
     let mut largest = 0;
     for number in 0..5_000 {
@@ -97,9 +100,10 @@ fn a_full_cache_is_emptied() {
         cache.get_or_read(&Key::Journal(number), || Ok(Some(vec![0; 100]))).unwrap();
         largest = largest.max(cache.rows.len());
         cache.trim();
-        let expected: usize = cache.rows.values().map(CachedRow::size_bytes).sum();
+        let expected: usize = cache.rows.iter().map(|(_, row)| row.size_bytes()).sum();
         assert_eq!(cache.bytes, expected);
         assert!(cache.bytes <= LIMIT_BYTES);
+        cache.get_or_read(&Key::Journal(0), || panic!("the row in use was evicted")).unwrap();
     }
     assert!(largest > 1_000, "{largest} rows at most");
 }

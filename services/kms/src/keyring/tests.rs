@@ -2,6 +2,7 @@
 //! Keyrings with key files. `tests/tests/custody` has the other providers, with real servers.
 
 use std::path::Path;
+use std::sync::atomic::AtomicUsize;
 
 use crypto::shamir;
 use rand::SeedableRng;
@@ -177,4 +178,81 @@ async fn a_destroyed_key_is_no_failure_of_its_seal_until_the_list_is_confirmed()
         load(&restarted, &old).await;
         assert_eq!(restarted.health().iter().all(|(_, error)| error.is_none()), is_doubted);
     }
+}
+
+/// Stands in for an HSM, and counts the keys that it unwraps.
+struct CountingProvider(Arc<AtomicUsize>);
+
+#[async_trait::async_trait]
+impl KeyProvider for CountingProvider {
+    async fn create(&self, _: &KeyName) -> Result<(), ProviderError> {
+        Ok(())
+    }
+
+    async fn wrap(
+        &self,
+        _: &KeyName,
+        _: WalletId,
+        key: &Secret32,
+    ) -> Result<Vec<u8>, ProviderError> {
+        Ok(key.expose().to_vec())
+    }
+
+    async fn unwrap(
+        &self,
+        _: &KeyName,
+        _: WalletId,
+        wrapped: &[u8],
+    ) -> Result<Secret32, ProviderError> {
+        self.0.fetch_add(1, Ordering::Relaxed);
+        tokio::task::yield_now().await;
+        Ok(Secret32::new(wrapped.try_into().unwrap()))
+    }
+
+    async fn destroy(&self, _: &KeyName) -> Result<(), ProviderError> {
+        Ok(())
+    }
+}
+
+#[tokio::test]
+async fn a_full_cache_sends_only_the_idle_wallet_back_to_the_hsm() {
+    let dir = tempfile::tempdir().unwrap();
+    let unwraps = Arc::new(AtomicUsize::new(0));
+    let hsm = Seal::new("hsm", CountingProvider(unwraps.clone()));
+    let keyring = Keyring::new(vec![hsm, seal(dir.path(), "file")]);
+    rotate(&keyring).await;
+    let create = async |number: usize| {
+        let wallet = WalletId::from_bytes(types::hash::sha256([&number.to_be_bytes()[..]]));
+        (wallet, keyring.wrap(wallet, &data_key()).await.unwrap())
+    };
+    let (active, active_key) = create(1).await;
+    let (idle, idle_key) = create(2).await;
+    unwraps.store(0, Ordering::Relaxed);
+
+    for number in 3..=OPENED_MAX.get() + 1 {
+        create(number).await;
+        keyring.open(active, &active_key).await.unwrap();
+    }
+
+    assert_eq!(unwraps.load(Ordering::Relaxed), 0);
+    keyring.open(idle, &idle_key).await.unwrap();
+    assert_eq!(unwraps.load(Ordering::Relaxed), 1);
+}
+
+#[tokio::test]
+async fn a_key_is_not_cached_if_its_epoch_ends_while_the_hsm_unwraps_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let hsm = Seal::new("hsm", CountingProvider(Arc::default()));
+    let keyring = Keyring::new(vec![hsm, seal(dir.path(), "file")]);
+    let mut epochs = rotate(&keyring).await;
+    let wrapped = keyring.wrap(WALLET, &data_key()).await.unwrap();
+    epochs.0.push(keyring.create_epoch(3, false, ClusterId::ZERO, 3).await.unwrap());
+    load(&keyring, &epochs).await;
+    epochs.0[..2].iter_mut().for_each(Epoch::begin_destruction);
+
+    let (opened, ()) =
+        tokio::join!(biased; keyring.open(WALLET, &wrapped), load(&keyring, &epochs));
+
+    assert!(opened.is_ok());
+    assert_eq!(keyring.open(WALLET, &wrapped).await.err(), Some(KeyError::UnknownEpoch(2)));
 }
