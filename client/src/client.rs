@@ -9,7 +9,10 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use prost::Message;
-use proto::{convert::detail_of, v1};
+use proto::{
+    convert::{detail_of, quota_of},
+    v1,
+};
 use tonic::{Request, Status};
 use types::ids::WalletId;
 
@@ -66,6 +69,18 @@ pub(crate) enum Retries {
     KeepingDoubt,
     /// After one attempt at each node, for callers that have their own pauses.
     EachNodeOnce,
+}
+
+/// The error of a call, with the part of a refusal for which [`ClientError`] has no field.
+pub(crate) struct CallError {
+    pub(crate) error: ClientError,
+    pub(crate) quota: Option<v1::QuotaDetail>,
+}
+
+impl<E: Into<ClientError>> From<E> for CallError {
+    fn from(error: E) -> Self {
+        Self { error: error.into(), quota: None }
+    }
 }
 
 /// Shows the endpoints.
@@ -175,12 +190,12 @@ impl Client {
         wallet: &WalletId,
         commit: &v1::Commit,
         registration_token: Option<&str>,
-    ) -> Result<()> {
+    ) -> Result<(), CallError> {
         // The cluster replaces a frozen leader long before an attempt ends. A slow leader gets its time at the retry.
         let Deadlines { attempt, overall, .. } = self.deadlines;
         let is_brief = commit.encoded_len() <= SMALL_PUSH_BYTES && attempt <= overall / 2;
         let mut first_limit = is_brief.then_some(attempt / 5 * 3);
-        let push = self.call(self.deadlines, Some(wallet), |node| {
+        let push = self.call_in_detail(self.deadlines, Some(wallet), |node| {
             let token = registration_token.map(str::to_owned);
             let reply = self.methods.push(node, commit.clone(), token);
             let Some(limit) = first_limit.take() else { return reply };
@@ -190,6 +205,20 @@ impl Client {
             })
         });
         push.await.map(drop)
+    }
+
+    /// Sends a commit, and returns its receipt. Retries have one effect.
+    pub(crate) async fn push_for_receipt(
+        &self,
+        commit: &v1::Commit,
+    ) -> Result<Option<String>, CallError> {
+        let attempt = |node| -> Attempt<v1::PushReply> {
+            let request =
+                Request::new(v1::PushRequest { commit: Some(commit.clone()), receipt: true });
+            let channel = self.methods.channel(node);
+            Box::pin(unary(channel, "/holdfast.v1.Wallets/Push", request, self.deadlines.attempt))
+        };
+        Ok(self.call_in_detail(self.deadlines, None, attempt).await?.receipt)
     }
 
     /// Calls a method that may be repeated, with a session if it needs one.
@@ -216,10 +245,19 @@ impl Client {
     /// Tries nodes until one succeeds or refuses for good, or the overall deadline passes.
     pub(crate) async fn call<T: Reply>(
         &self,
+        deadlines: Deadlines,
+        wallet: Option<&WalletId>,
+        attempt: impl FnMut(NodeIndex) -> Attempt<T>,
+    ) -> Result<T> {
+        self.call_in_detail(deadlines, wallet, attempt).await.map_err(|failed| failed.error)
+    }
+
+    async fn call_in_detail<T: Reply>(
+        &self,
         Deadlines { attempt: per_attempt, overall, .. }: Deadlines,
         wallet: Option<&WalletId>,
         mut attempt: impl FnMut(NodeIndex) -> Attempt<T>,
-    ) -> Result<T> {
+    ) -> Result<T, CallError> {
         let leaders = &self.state.leaders;
         let started = Instant::now();
         let mut node = leaders.first(wallet);
@@ -257,7 +295,8 @@ impl Client {
                                 (started.elapsed().as_secs(), refusal.to_string());
                             return Err(Unavailable::Unknown { seconds, last }.into());
                         }
-                        failure => failure?,
+                        Err(error) => return Err(CallError { error, quota: quota_of(&status) }),
+                        Ok(failure) => failure,
                     }
                 }
                 None => Failure::timeout(),

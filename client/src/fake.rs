@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use crypto::dpop;
 use futures::{FutureExt, StreamExt, stream};
-use proto::convert::status_with_detail;
+use prost::Message;
+use proto::convert::{status_with_detail, status_with_encoded_detail};
 use proto::v1::{self, error_detail::Retry};
 use time::{OffsetDateTime, format_description::well_known::Rfc2822};
 use tonic::{Code, Request, Response, Status, metadata::AsciiMetadataValue};
@@ -35,6 +36,8 @@ pub(crate) enum Fault {
     LoseRequest,
     /// The cluster refuses the commit for good, with this error code.
     Refuse(&'static str),
+    /// The cluster refuses the commit for this limit and unit, which its message does not name.
+    Quota(u64, &'static str),
     /// The node refuses the commit and names the leader.
     NotLeader(NodeIndex),
     /// The call never returns.
@@ -284,6 +287,11 @@ impl Methods for Fake {
             }
             Some(Fault::LoseRequest) => lost,
             Some(Fault::Refuse(code)) => Err(refusal(detail(code, Retry::Never))),
+            Some(Fault::Quota(limit, unit)) => {
+                let mut bytes = detail("quota_full", Retry::Never).encode_to_vec();
+                bytes.extend(v1::QuotaDetail { limit, unit: unit.into() }.encode_to_vec());
+                Err(status_with_encoded_detail(Code::ResourceExhausted, "", &bytes))
+            }
             Some(Fault::NotLeader(node)) => {
                 let leader = format!("https://node{}:7000", node + 1);
                 let detail = detail("not_leader", Retry::Safe);

@@ -117,6 +117,8 @@ pub struct Wallet {
     unsaved_since: Option<HeadHash>,
     /// Receipts that the caller has not taken yet; `None` if none are requested.
     receipts: Option<Vec<String>>,
+    /// The limit for which the cluster refused the last commit, if it named one.
+    exceeded_quota: Option<proto::v1::QuotaDetail>,
     client: Client,
     member: Signer,
     key_file: Arc<KeyFile>,
@@ -167,6 +169,7 @@ impl Wallet {
             settings,
             unsaved_since: None,
             receipts: None,
+            exceeded_quota: None,
             client,
             member,
             key_file,

@@ -7,8 +7,9 @@ use std::time::Duration;
 use crypto::{CryptoError, KeyringError, SignatureRefused};
 use http::HeaderMap;
 use kms::{KeyError, ProviderError};
-use proto::convert::{ConvertError, status_with_detail};
-use proto::v1::ErrorDetail;
+use prost::Message;
+use proto::convert::{ConvertError, status_with_encoded_detail};
+use proto::v1::{ErrorDetail, QuotaDetail};
 use raft::{ClusterError, Node, ProposeError, ReadError};
 use tonic::Status;
 use types::membership::LinkRefused;
@@ -272,6 +273,17 @@ impl ServiceError {
         }
         detail
     }
+
+    /// The limit that the wallet would exceed, if that is the cause.
+    pub fn quota(&self) -> Option<QuotaDetail> {
+        let Self::Rejected(Rejection::QuotaFull { what, limit }) = self else { return None };
+        Some(QuotaDetail { limit: *limit, unit: what.clone() })
+    }
+
+    /// The detail and the quota, as gRPC carries them.
+    pub fn encode_detail(&self) -> Vec<u8> {
+        [self.detail().encode_to_vec(), self.quota().unwrap_or_default().encode_to_vec()].concat()
+    }
 }
 
 fn code_of_rejection(rejection: &Rejection) -> Code {
@@ -302,7 +314,11 @@ fn code_of_commit(refused: &CommitRefused) -> Code {
 
 impl From<ServiceError> for Status {
     fn from(error: ServiceError) -> Self {
-        let mut status = status_with_detail(error.code().status(), &error.detail());
+        let mut status = status_with_encoded_detail(
+            error.code().status(),
+            &with_causes(&error),
+            &error.encode_detail(),
+        );
         status.metadata_mut().as_mut().extend(error.headers());
         status
     }

@@ -9,7 +9,7 @@
 
 use bytes::Bytes;
 use prost::Message;
-use proto::convert::status_with_detail;
+use proto::convert::status_with_encoded_detail;
 use proto::peer::forward_reply::Outcome;
 use proto::peer::{ForwardReply, ForwardRequest};
 use proto::v1::ErrorDetail;
@@ -68,8 +68,8 @@ impl Handlers {
             Some(Outcome::Refusal(refusal)) => {
                 let code = Grpc::from_i32(i32::try_from(refusal.status).unwrap_or(i32::MAX));
                 let detail =
-                    ErrorDetail::decode(refusal.detail).map_err(|_| ServiceError::Broken)?;
-                Err(status_with_detail(code, &detail))
+                    ErrorDetail::decode(&*refusal.detail).map_err(|_| ServiceError::Broken)?;
+                Err(status_with_encoded_detail(code, &detail.message, &refusal.detail))
             }
             None => Err(lost(method).into()),
         }

@@ -159,7 +159,7 @@ fn encode_frames(frames: Response<Frames<impl Message + 'static>>) -> Response<R
 
 fn forward_reply(result: Result<Bytes>) -> Response<ForwardReply> {
     let refusal = |error: ServiceError| {
-        let detail = error.detail().encode_to_vec().into();
+        let detail = error.encode_detail().into();
         Outcome::Refusal(Refusal { status: error.code().status() as u32, detail })
     };
     Response::new(ForwardReply { outcome: Some(result.map_or_else(refusal, Outcome::Body)) })

@@ -201,6 +201,8 @@ fn problem() -> Value {
             "retry_after_ms": { "type": "integer", "description": "How long to wait." },
             "found_seq": { "type": "integer", "description": "With a conflict: the sequence number of the stored head." },
             "found_head": { "type": "string", "description": "With a conflict: the hash of the stored head." },
+            "limit": { "type": "integer", "description": "With quota_full: the limit that the wallet would exceed." },
+            "unit": { "type": "string", "examples": ["bytes", "records", "links"], "description": "With quota_full: the unit of the limit." },
         },
     })
 }

@@ -5,9 +5,9 @@ use http::header::{
     CACHE_CONTROL, CONTENT_TYPE, HeaderName, RETRY_AFTER, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS,
 };
 use http::{HeaderMap, HeaderValue, StatusCode};
-use proto::convert::detail_of;
-use proto::v1::ErrorDetail;
+use proto::convert::{detail_of, quota_of};
 use proto::v1::error_detail::Retry;
+use proto::v1::{ErrorDetail, QuotaDetail};
 use serde_json::{Value, json};
 use services::error::{Code, ServiceError};
 use tonic::Status;
@@ -27,6 +27,7 @@ pub(super) const RETRIES: [&str; 3] = ["never", "safe", "same_request"];
 pub(super) struct Problem {
     status: StatusCode,
     detail: Box<ErrorDetail>,
+    quota: Option<QuotaDetail>,
     /// The challenge for a client with an access token.
     headers: Box<HeaderMap>,
 }
@@ -70,6 +71,10 @@ impl Problem {
             body["found_seq"] = json!(detail.found_seq);
             body["found_head"] = json!(base64url(&detail.found_head));
         }
+        if let Some(quota) = &self.quota {
+            body["limit"] = json!(quota.limit);
+            body["unit"] = json!(quota.unit);
+        }
         body
     }
 }
@@ -95,15 +100,21 @@ impl IntoResponse for Problem {
 impl From<ServiceError> for Problem {
     fn from(error: ServiceError) -> Self {
         let headers = Box::new(error.headers());
-        Self { status: error.code().http(), detail: Box::new(error.detail()), headers }
+        Self {
+            status: error.code().http(),
+            detail: Box::new(error.detail()),
+            quota: error.quota(),
+            headers,
+        }
     }
 }
 
 impl From<Status> for Problem {
     fn from(status: Status) -> Self {
         let detail = detail_of(&status).unwrap_or_else(|| ServiceError::Broken.detail());
+        let quota = quota_of(&status);
         let code = Code::named(&detail.code);
         let status = code.map_or(StatusCode::INTERNAL_SERVER_ERROR, Code::http);
-        Self { status, detail: Box::new(detail), headers: Box::default() }
+        Self { status, detail: Box::new(detail), quota, headers: Box::default() }
     }
 }

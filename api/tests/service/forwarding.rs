@@ -2,16 +2,19 @@
 
 use prost::Message;
 use proto::admin::{TransferRequest, UnlockRequest};
+use proto::convert::quota_of;
 use proto::peer::forward_client::ForwardClient;
 use proto::peer::forward_reply::Outcome;
 use proto::peer::{DescribeRequest, ForwardRequest};
-use proto::v1::{CreateRequest, ErrorDetail};
+use proto::v1::{CreateRequest, ErrorDetail, QuotaDetail};
+use store::Policy;
 use testkit::wait::within;
 use tonic::{Code, Request};
 
 use crate::support::authority::as_operator;
 use crate::support::client::new_key;
 use crate::support::cluster::{Cluster, Member, PASSPHRASE, Setup};
+use crate::support::http::{body_of, path_of, request, with_json};
 use crate::support::owner::{Change, Owner, forged};
 use crate::support::{PATIENCE, code};
 
@@ -30,6 +33,30 @@ async fn any_node_accepts_a_push_and_names_the_leader() {
     assert_eq!(leader.push(&commit).await.unwrap().leader, "", "the leader itself answered");
     let invalid = forged(&owner.draft(Change::default()));
     assert_eq!(code(follower.push(&invalid).await), "bad_signature", "errors are unchanged");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_node_names_an_exceeded_limit_in_fields_over_grpc_and_http() {
+    let cluster = Cluster::start(3, Setup::default()).await;
+    let mut owner = Owner::new(1);
+    let (leader, follower) = cluster.leader_and_follower(&owner.wallet()).await;
+    leader.create(&owner.first).await.unwrap();
+    cluster.limit(&owner.wallet(), Policy { wallet_records: 16, ..Policy::default() }).await;
+    let records = owner.new_records(17, 5);
+    let commit = owner.draft(records);
+    let path = format!("{}/head", path_of(&owner.wallet()));
+
+    for node in [leader, follower] {
+        let status = node.push(&commit).await.unwrap_err();
+        let answer = node.send(with_json(request("PUT", &path), &body_of(&commit))).await;
+
+        assert_eq!(quota_of(&status), Some(QuotaDetail { limit: 16, unit: "records".into() }));
+        assert_eq!(answer.error(), (409, "quota_full"));
+        assert_eq!(answer.body["limit"], 16);
+        assert_eq!(answer.body["unit"], "records");
+        let message = crate::support::detail(&status).message;
+        assert!(message.contains("limit of 16 records "), "released clients parse this: {message}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -101,14 +101,12 @@ impl Wallet {
         registration_token: Option<&str>,
     ) -> Result<()> {
         self.load_route();
-        let Some(receipts) = self.receipts.as_mut().filter(|_| registration_token.is_none()) else {
-            client.push(&self.local.wallet(), commit, registration_token).await?;
-            self.store_route();
-            return Ok(());
+        let sent = match self.receipts.as_mut().filter(|_| registration_token.is_none()) {
+            Some(receipts) => client.push_for_receipt(commit).await.map(|new| receipts.extend(new)),
+            None => client.push(&self.local.wallet(), commit, registration_token).await,
         };
-        let request = v1::PushRequest { commit: Some(commit.clone()), receipt: true };
-        let reply: v1::PushReply = client.ask("/holdfast.v1.Wallets/Push", request, None).await?;
-        receipts.extend(reply.receipt);
+        self.exceeded_quota = sent.as_ref().err().and_then(|failed| failed.quota.clone());
+        sent.map_err(|failed| failed.error)?;
         self.store_route();
         Ok(())
     }

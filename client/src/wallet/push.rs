@@ -95,7 +95,8 @@ impl Wallet {
             let (chain, changes) = build(self.known()?)?;
             let mut commit = self.sign_commit(chain, changes)?.commit;
             self.sign(&mut commit).await?;
-            match self.client.push(&self.id(), &(&commit).into(), None).await {
+            let sent = self.client.push(&self.id(), &(&commit).into(), None).await;
+            match sent.map_err(|failed| failed.error) {
                 Ok(()) => return self.refresh().await,
                 Err(error) if error.is_conflict() => self.refresh().await?,
                 Err(error) if error.is_behind_journal() && self.commit_journal().await? => {

@@ -36,7 +36,8 @@ pub struct PartialPush {
     pub report: PushReport,
     /// Sorted names of records with unconfirmed changes, including deletions.
     pub unsent: Vec<String>,
-    /// The limit that the wallet would exceed, if that is the cause.
+    /// The limit that the wallet would exceed, if that is the cause. Nodes of earlier versions name it only in the
+    /// message of `error`.
     pub over: Option<OverQuota>,
     /// The error of the push.
     pub error: ClientError,
@@ -75,7 +76,7 @@ impl Wallet {
             return (error, None);
         };
         // An unreadable local copy must not hide the error of the push.
-        let over = self.over_quota(&message).ok().flatten().filter(|_| code == "quota_full");
+        let over = self.over_quota().ok().flatten().filter(|_| code == "quota_full");
         if let Some(OverQuota { unit, excess, .. }) = &over {
             let what = if *unit == "bytes" { "records with at least" } else { "at least" };
             message += &format!(": delete {what} {excess} {unit}, then push again");
@@ -97,18 +98,17 @@ impl Wallet {
         Ok(names)
     }
 
-    /// Calculates by how much the pending changes exceed the limit in `message`: "… limit of 10000 records …". `None`
-    /// if it names no limit, or one that deletions do not help with.
-    fn over_quota(&self, message: &str) -> Result<Option<OverQuota>> {
-        let mut words = message.split_once("limit of ").map_or("", |(_, rest)| rest).split(' ');
-        let limit = words.next().and_then(|word| word.parse().ok());
-        let unit = words.next().unwrap_or_default();
-        let unit = ["bytes", "records"].into_iter().find(|known| *known == unit);
-        let (Some(limit), Some(unit)) = (limit, unit) else { return Ok(None) };
+    /// Calculates by how much the pending changes exceed the limit that the cluster named. `None` if it named no
+    /// limit, or one that deletions do not help with.
+    fn over_quota(&self) -> Result<Option<OverQuota>> {
+        let Some(quota) = &self.exceeded_quota else { return Ok(None) };
         let changes = self.local.change_infos()?;
-        let total = match unit {
-            "bytes" => self.local.size()? + changes.iter().map(|change| change.growth).sum::<i64>(),
-            _ => {
+        let (unit, total) = match quota.unit.as_str() {
+            "bytes" => {
+                let growth: i64 = changes.iter().map(|change| change.growth).sum();
+                ("bytes", self.local.size()? + growth)
+            }
+            "records" => {
                 let held = self.known.as_ref().map_or(0, |known| known.entries.len());
                 let growth = |change: &ChangeInfo| match (change.is_deletion, change.base) {
                     (true, _) => -1,
@@ -116,11 +116,12 @@ impl Wallet {
                     (false, _) => 0,
                 };
                 let growth: i64 = changes.iter().map(growth).sum();
-                i64::try_from(held).unwrap_or(i64::MAX).saturating_add(growth)
+                ("records", i64::try_from(held).unwrap_or(i64::MAX).saturating_add(growth))
             }
+            _ => return Ok(None),
         };
-        let excess = u64::try_from(total).unwrap_or(0).saturating_sub(limit);
-        Ok((excess > 0).then_some(OverQuota { unit, limit, excess }))
+        let excess = u64::try_from(total).unwrap_or(0).saturating_sub(quota.limit);
+        Ok((excess > 0).then_some(OverQuota { unit, limit: quota.limit, excess }))
     }
 
     /// Returns the ids of all records with a local change, in push order.

@@ -523,3 +523,12 @@ pub mod error_detail {
         }
     }
 }
+/// With code "quota_full": the limit that the wallet would exceed. Decode it from the same bytes as the ErrorDetail.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct QuotaDetail {
+    #[prost(uint64, tag = "8")]
+    pub limit: u64,
+    /// Such as "bytes", "records" or "links". Empty if the node names no limit.
+    #[prost(string, tag = "9")]
+    pub unit: ::prost::alloc::string::String,
+}

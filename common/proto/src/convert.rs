@@ -8,7 +8,7 @@ use types::FormatError;
 mod commit;
 mod detail;
 
-pub use detail::{DETAIL_KEY, detail_of, status_with_detail};
+pub use detail::{DETAIL_KEY, detail_of, quota_of, status_with_detail, status_with_encoded_detail};
 
 /// Reason why a message cannot be converted.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -159,7 +159,8 @@ impl Cluster {
             OperationId { caller: Caller::named("test"), request: RequestId::from_bytes([42; 32]) };
         let command = Box::new(SystemCommand::SetPolicy(policy));
         let command = Command::System(operation.admin_request(after), command);
-        let reply = self.node.propose(group, &command).await.unwrap();
+        let leader = self.nodes.iter().find(|member| member.node.is_leader(group)).unwrap();
+        let reply = leader.node.propose(group, &command).await.unwrap();
         assert!(matches!(reply, Reply::System(_)), "{reply:?}");
     }
 

@@ -126,18 +126,18 @@ async fn a_push_over_a_limit_says_how_much_to_delete() {
     phone.delete("a").unwrap();
     phone.put(record("b", "smaller")).unwrap();
     phone.put(record("d", &"x".repeat(50_000))).unwrap();
-    let explain = |limit: &str| {
-        let message = format!("the wallet's limit of {limit} would be passed");
-        let code = "quota_full".to_owned();
-        let (error, over) =
-            phone.explain_quota(Refusal::Cluster { code, message, found: None }.into());
-        (error.to_string(), over)
+    let mut explain = async |fault| {
+        fake.set_faults([fault]);
+        let partial = phone.push_or_explain().await.unwrap_err();
+        assert_eq!(partial.error.code(), "quota_full");
+        (partial.error.to_string(), partial.over)
     };
-    let (_, records) = explain("2 records");
+    let (_, records) = explain(Fault::Quota(2, "records")).await;
     assert_eq!(records.unwrap().excess, 2, "the device's own record, b, c and d");
-    assert_eq!(explain("4 records").1, None);
-    assert_eq!(explain("7 links").1, None, "no deletion helps");
-    let (message, bytes) = explain(&format!("{stored} bytes"));
+    assert_eq!(explain(Fault::Refuse("quota_full")).await.1, None, "an older node names no limit");
+    assert_eq!(explain(Fault::Quota(4, "records")).await.1, None);
+    assert_eq!(explain(Fault::Quota(1, "links")).await.1, None, "no deletion helps");
+    let (message, bytes) = explain(Fault::Quota(stored as u64, "bytes")).await;
     let OverQuota { unit, limit, excess } = bytes.unwrap();
     assert_eq!((unit, limit), ("bytes", stored as u64));
     assert!(message.contains(&format!("at least {excess} bytes")), "{message}");
