@@ -32,4 +32,4 @@ pub(crate) use metadata::{Metadata, ReusePolicy, Source};
 pub use offer::{Offer, TransactionCode};
 pub use replay::replay_issuance;
 pub use web::Http;
-pub(crate) use web::{check_link, form, get, is_in_doubt, post_form, success};
+pub(crate) use web::{check_link, form, get, post_form, success};

@@ -207,7 +207,8 @@ impl<'a> Exchange<'a> {
     }
 
     async fn send(&mut self, request: reqwest::RequestBuilder) -> Result<Value, LoginError> {
-        let answer = outbound::send(request).await.map_err(LoginError::Unavailable)?;
+        let answer =
+            outbound::send(request).await.map_err(|error| LoginError::Unavailable(error.into()))?;
         if let Some(nonce) = answer.headers.get("dpop-nonce").and_then(|it| it.to_str().ok()) {
             self.nonce = Some(nonce.to_owned());
         }

@@ -12,7 +12,7 @@ use credentials::status::Status;
 use super::handle::{Holder, Result, Update, detached};
 use super::receive::not_received;
 use crate::credential::batch::{Access, Batch, Holders, Lease, new_id};
-use crate::openid::{HolderError, Metadata, is_in_doubt};
+use crate::openid::{HolderError, Metadata};
 use crate::runtime::Instant;
 use crate::wallet::{Held, Survey};
 use crate::{TransactionError, Wallet, clock};
@@ -117,7 +117,7 @@ impl Holder {
             false => self.use_lease(&metadata, &mut access, &mut batches).await,
         };
         let may_be_spent = access.lease.as_ref().is_some_and(|lease| lease.may_spend);
-        if is_late || may_be_spent && result.as_ref().is_err_and(is_in_doubt) {
+        if is_late || may_be_spent && matches!(result, Err(HolderError::Unreachable { .. })) {
             // The lease stays, so that only this device sends that token again.
             self.abandon(access_id, &lease).await?;
             return result.map(|()| false);
@@ -200,9 +200,13 @@ impl Holder {
             && !access.needs_refresh;
         if !can_collect {
             match self.agent.refresh(metadata, &access.grant).await {
-                Err(error) if error.is_invalid_grant() => {
+                Err(failed) if failed.error.is_invalid_grant() => {
                     access.end("the issuer no longer takes its refresh token".into());
                     return Ok(());
+                }
+                Err(failed) if failed.is_throttled => {
+                    access.lease.iter_mut().for_each(|lease| lease.may_spend = false);
+                    return Err(failed.error);
                 }
                 grant => access.set_grant(grant?),
             }

@@ -104,6 +104,26 @@ pub(super) struct Attestation {
     key: Key,
 }
 
+/// The error of a request that carries a token.
+#[derive(Debug)]
+pub(crate) struct RequestError {
+    pub(crate) error: HolderError,
+    /// Whether the server answered 429, and so has not used the token.
+    pub(crate) is_throttled: bool,
+}
+
+impl From<HolderError> for RequestError {
+    fn from(error: HolderError) -> Self {
+        Self { error, is_throttled: false }
+    }
+}
+
+impl From<RequestError> for HolderError {
+    fn from(failed: RequestError) -> Self {
+        failed.error
+    }
+}
+
 impl Agent {
     /// A grant without tokens. It uses DPoP and a wallet attestation if the server and the app have them.
     pub(super) async fn begin(
@@ -198,19 +218,21 @@ impl Agent {
         (key, token): (Option<&Key>, &str),
         nonce: &mut Option<String>,
         limit: usize,
-    ) -> Result<Option<Bytes>> {
+    ) -> Result<Option<Bytes>, RequestError> {
         let url = request.uri().to_string();
         if let Some(key) = key {
             let target = crypto::dpop::Request { method: "POST", uri: &url, token };
-            let (key, nonce) = (key.software()?, nonce.as_deref());
-            let proof = crypto::dpop::build_with_nonce(&mut rng(), &key, &target, nonce, now_s())?;
+            let (key, nonce) = (key.software().map_err(HolderError::from)?, nonce.as_deref());
+            let proof = crypto::dpop::build_with_nonce(&mut rng(), &key, &target, nonce, now_s())
+                .map_err(HolderError::from)?;
             set_secret(&mut request, "dpop", &proof)?;
         }
         let response = self.fetch(request, limit, TIMEOUT).await?;
         *nonce = header(&response, "dpop-nonce").map(str::to_owned);
+        let is_throttled = response.status() == http::StatusCode::TOO_MANY_REQUESTS;
         match success(&url, response) {
             Err(error) if error.is_refusal("use_dpop_nonce") && nonce.is_some() => Ok(None),
-            answer => answer.map(Some),
+            answer => answer.map(Some).map_err(|error| RequestError { error, is_throttled }),
         }
     }
 
@@ -220,7 +242,7 @@ impl Agent {
         metadata: &Metadata,
         client: (&Grant, Option<&Attestation>),
         pairs: &[(&str, &str)],
-    ) -> Result<Grant> {
+    ) -> Result<Grant, RequestError> {
         let url = metadata.server_endpoint("token_endpoint")?;
         let (mut grant, mut nonce) = (client.0.clone(), None);
         for _ in 0..NONCE_ATTEMPTS {
@@ -235,7 +257,7 @@ impl Agent {
                 return Ok(grant);
             }
         }
-        Err(nonces_refused(url))
+        Err(nonces_refused(url).into())
     }
 
     /// Redeems a code of either kind.
@@ -274,8 +296,12 @@ impl Agent {
     }
 
     /// Uses the refresh token. The new grant may lack an access token. After [`HolderError::Unreachable`], the token
-    /// may be spent; after any other error, this call has not spent it.
-    pub(crate) async fn refresh(&self, metadata: &Metadata, grant: &Grant) -> Result<Grant> {
+    /// may be spent, unless the request was throttled; after any other error, this call has not spent it.
+    pub(crate) async fn refresh(
+        &self,
+        metadata: &Metadata,
+        grant: &Grant,
+    ) -> Result<Grant, RequestError> {
         let missing =
             || HolderError::Usage("the issuer gave no refresh token; log in again".into());
         let token = grant.refresh_token.as_ref().ok_or_else(missing)?;

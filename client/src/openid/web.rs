@@ -120,7 +120,7 @@ pub(crate) fn success(url: &str, response: Response<Bytes>) -> Result<Bytes> {
     let status = response.status().as_u16();
     match status {
         200..300 => return Ok(response.into_body()),
-        429 => return Err(unreachable(url, THROTTLED)),
+        429 => return Err(unreachable(url, "HTTP status 429: too many requests")),
         408 | 500.. => return Err(unreachable(url, &format!("HTTP status {status}"))),
         _ => {}
     }
@@ -137,13 +137,6 @@ pub(crate) fn success(url: &str, response: Response<Bytes>) -> Result<Bytes> {
     });
     let code = body["error"].as_str().filter(|code| is_code(code)).or(challenged);
     Err(refusal(url, code.unwrap_or(&format!("http_{status}")), &body))
-}
-
-const THROTTLED: &str = "HTTP status 429: too many requests";
-
-/// Whether a failed request may have taken effect.
-pub(crate) fn is_in_doubt(error: &HolderError) -> bool {
-    matches!(error, HolderError::Unreachable { reason, .. } if reason != THROTTLED)
 }
 
 /// A refusal with the `error_description` of `details`.

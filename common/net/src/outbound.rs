@@ -1,6 +1,6 @@
 //! All outbound HTTP: to buckets, identity providers, transit servers, cosigners, issuers and ticket systems.
 //!
-//! Every client has the same rules, which docs/operating/outbound.md explains:
+//! Every client has the same rules, which docs/operating/network.md explains:
 //!
 //! * It trusts the authorities of the system, unless its setting names others.
 //! * It obeys `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY`, and reaches loopback and link-local addresses directly.
@@ -117,16 +117,40 @@ pub struct Answer {
     pub body: Vec<u8>,
 }
 
+/// Why a request has no usable answer.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum SendError {
+    /// The body is too large, as sent or after decoding.
+    #[error("the answer has more than {ANSWER_MAX} bytes")]
+    TooLarge,
+    /// Any other failure, with its causes.
+    #[error("{0}")]
+    Failed(String),
+}
+
+impl From<reqwest::Error> for SendError {
+    fn from(error: reqwest::Error) -> Self {
+        Self::Failed(describe(error))
+    }
+}
+
+impl From<SendError> for String {
+    fn from(error: SendError) -> Self {
+        error.to_string()
+    }
+}
+
 /// Sends a request and reads the answer.
 ///
 /// # Errors
 /// There is no complete answer in time, or it is too large.
-pub async fn send(request: RequestBuilder) -> Result<Answer, String> {
-    let (mut response, mut body) = (request.send().await.map_err(describe)?, Vec::new());
-    while let Some(chunk) = response.chunk().await.map_err(describe)? {
+pub async fn send(request: RequestBuilder) -> Result<Answer, SendError> {
+    let (mut response, mut body) = (request.send().await?, Vec::new());
+    while let Some(chunk) = response.chunk().await? {
         body.extend_from_slice(&chunk);
         if body.len() > ANSWER_MAX {
-            return Err(format!("the answer has more than {ANSWER_MAX} bytes"));
+            return Err(SendError::TooLarge);
         }
     }
     let headers = std::mem::take(response.headers_mut());
@@ -136,7 +160,7 @@ pub async fn send(request: RequestBuilder) -> Result<Answer, String> {
 }
 
 /// Without `Accept-Encoding`, a server may use any coding (RFC 9110, section 12.5.3). Some store their files as gzip.
-fn decode(encoding: &[u8], body: Vec<u8>) -> Result<Vec<u8>, String> {
+fn decode(encoding: &[u8], body: Vec<u8>) -> Result<Vec<u8>, SendError> {
     match &encoding.to_ascii_lowercase()[..] {
         b"" | b"identity" => Ok(body),
         b"gzip" | b"x-gzip" => {
@@ -144,14 +168,16 @@ fn decode(encoding: &[u8], body: Vec<u8>) -> Result<Vec<u8>, String> {
             let mut decoder = MultiGzDecoder::new(&body[..]).take(ANSWER_MAX as u64 + 1);
             match decoder.read_to_end(&mut plain) {
                 Ok(..=ANSWER_MAX) => Ok(plain),
-                Ok(_) => Err(format!("the answer has more than {ANSWER_MAX} bytes")),
-                Err(error) => Err(format!("the answer is no valid gzip: {error}")),
+                Ok(_) => Err(SendError::TooLarge),
+                Err(error) => {
+                    Err(SendError::Failed(format!("the answer is no valid gzip: {error}")))
+                }
             }
         }
-        other => Err(format!(
+        other => Err(SendError::Failed(format!(
             "the answer has the content encoding \"{}\"; only gzip is supported",
             other[..other.len().min(40)].escape_ascii()
-        )),
+        ))),
     }
 }
 
@@ -184,9 +210,9 @@ fn gzip_is_decoded_within_the_limit_and_other_encodings_are_named() {
         packed
     };
     assert_eq!(decode(b"GZIP", packed(ANSWER_MAX)).unwrap().len(), ANSWER_MAX);
-    assert!(decode(b"gzip", packed(ANSWER_MAX + 1)).unwrap_err().contains("more than"));
-    assert!(decode(b"gzip", b"plain".to_vec()).unwrap_err().contains("no valid gzip"));
-    assert!(decode(b"br", vec![1]).unwrap_err().contains("\"br\""));
+    assert_eq!(decode(b"gzip", packed(ANSWER_MAX + 1)), Err(SendError::TooLarge));
+    assert!(decode(b"gzip", b"plain".to_vec()).unwrap_err().to_string().contains("no valid gzip"));
+    assert!(decode(b"br", vec![1]).unwrap_err().to_string().contains("\"br\""));
 }
 
 #[test]

@@ -115,7 +115,7 @@ impl Peer {
         let answer = outbound::send(request).await;
         let outcome = if answer.is_ok() { "answered" } else { "failed" };
         self.metrics.forwards.get_or_create(&[("outcome", outcome)]).inc();
-        answer.inspect_err(|error| tracing::debug!(peer = self.url, error, "forward failed")).ok()
+        answer.inspect_err(|error| tracing::debug!(peer = self.url, %error, "forward failed")).ok()
     }
 }
 

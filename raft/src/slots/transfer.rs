@@ -30,7 +30,7 @@ use crate::wire::{decode, encode};
 const ROUNDS: usize = 8;
 /// Time for another node to read a slot.
 const READ_BACK: Duration = Duration::from_secs(20);
-/// The answer of older programs to a request for a digest.
+/// The answer of older programs to a request for a digest. They send no code, so this text is part of their protocol.
 const UNKNOWN_KIND: &str = "this node does not know the kind of request";
 
 type Outcome<T = ()> = Result<T, Box<dyn Error + Send + Sync>>;

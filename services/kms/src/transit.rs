@@ -67,7 +67,8 @@ impl Server {
         if !body.is_null() {
             request = request.body(body.to_string());
         }
-        let answer = outbound::send(request).await.map_err(|problem| refusal(None, &problem))?;
+        let answer =
+            outbound::send(request).await.map_err(|error| refusal(None, &error.to_string()))?;
         let json: Value =
             serde_json::from_slice(Secret::new(answer.body).expose()).unwrap_or_default();
         let reason = json["errors"][0]

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use futures::stream::{FuturesUnordered, StreamExt};
 use http::StatusCode;
 use http::header::{ACCEPT, CACHE_CONTROL};
+use net::outbound::SendError;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep_until;
 use tokio_util::sync::CancellationToken;
@@ -20,8 +21,6 @@ use super::version::{Content, Version};
 use crate::clock::now_s;
 
 const STATUS_TYPES: &str = "application/statuslist+jwt, application/statuslist+cwt;q=0.9";
-/// How [`net::outbound::send`] refuses a large answer.
-const TOO_LARGE: &str = "the answer has more than";
 const PAUSE_MAX_S: u64 = 60;
 /// A file whose token is unchanged gets the list's new age this often.
 const SAVE_EVERY_S: u64 = 60;
@@ -67,8 +66,8 @@ async fn download(entry: &Entry) -> (Instant, Result<Bytes, Failure>) {
             Err("it redirects too often, or to an origin that the settings do not name".into())
         }
         Ok(answer) => Err(format!("the origin answered {}", answer.status)),
-        Err(cause) if cause.starts_with(TOO_LARGE) => return (began, Err(("full", cause))),
-        Err(cause) => Err(cause),
+        Err(cause @ SendError::TooLarge) => return (began, Err(("full", cause.into()))),
+        Err(cause) => Err(cause.into()),
     };
     (began, token.map_err(|cause| ("unreachable", cause)))
 }

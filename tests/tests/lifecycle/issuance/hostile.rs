@@ -264,3 +264,24 @@ async fn other_choices_of_an_issuer_work_and_no_token_is_sent_twice() {
     scene.set(SERVER, "/code_challenge_methods_supported", json!(["plain"]));
     assert_fails(authorize().await, "invalid_message", "S256");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_throttled_renewal_ends_its_lease_and_one_in_doubt_keeps_it() {
+    let cluster = TestCluster::start(1).await;
+    let authority = Authority::new("Busy").unwrap();
+    for (status, keeps_lease) in [(429, false), (503, true)] {
+        let wallet = new_wallet(&cluster).await;
+        let scene = Scene::new(Issuer::new(URL, &authority, Settings::default()).unwrap(), &wallet);
+        let name = scene.receive().await.unwrap().name;
+        scene.rule(move |path, response| {
+            if path.ends_with("/token") {
+                *response.status_mut() = http::StatusCode::from_u16(status).unwrap();
+            }
+        });
+
+        assert_fails(scene.holder.renew(&name).await, "unreachable", &status.to_string());
+
+        let batch: Value = serde_json::from_slice(&wallet.get(&name).unwrap().body).unwrap();
+        assert_eq!(batch["access"]["lease"].is_object(), keeps_lease, "after {status}");
+    }
+}
