@@ -1,48 +1,69 @@
-//! Names this program's commands in the advice of the SDK.
+//! Names this program's commands in the errors of the SDK.
 //!
-//! The SDK also runs in apps that have no commands, so its texts describe the next step in words.
+//! The SDK also runs in apps that have no commands, so its messages describe the next step in words. The type or the
+//! code of an error selects the command. Advice that fits only one command stands in the module of that command.
 
-/// Words of the SDK, and what the program shows instead.
-const COMMANDS: [(&str, &str); 9] = [
-    ("create one, or recover one", "`create` makes one, `recover` fetches one"),
-    ("list the records to see their names", "`list` shows the names"),
-    ("export one from an open wallet", "`holdfast wallet session` writes one"),
-    ("or during a recovery", "or by `recover`"),
-    ("heal the wallet from this device", "run `heal`"),
-    ("heal the wallet with a merge", "run `heal --merge`"),
-    ("an export of the wallet", "`export-wallet`"),
-    ("neither an exported wallet", "neither a file of `export-wallet`"),
-    ("needs a wallet import", "needs `import-wallet`"),
-];
+use client::{ClientError, ProfileError, Refusal, Usage, Violation};
+use types::FollowRefused;
 
-/// Replaces each description of a step with its command.
-pub(crate) fn with_commands(text: &str) -> String {
-    COMMANDS.iter().fold(text.to_owned(), |text, (words, command)| text.replace(words, command))
+/// The message for an error that a command helps with.
+pub(crate) fn with_command(error: &ClientError) -> Option<String> {
+    Some(match error {
+        ClientError::Profile(ProfileError::Empty(dir)) => format!(
+            "there is no wallet in {}: `create` makes one, `recover` fetches one",
+            dir.display()
+        ),
+        ClientError::Refused(Refusal::NoSuchRecord(name)) => {
+            format!("no record is named {name:?}; `list` shows the names")
+        }
+        ClientError::Refused(Refusal::Cluster { code, .. }) if code == "not_found" => {
+            format!("{error}; to return a wallet that a restore has lost, run `heal`")
+        }
+        ClientError::Usage(Usage::SessionFile) => {
+            "this is not a session file: `holdfast wallet session` writes one".into()
+        }
+        ClientError::Usage(Usage::RevokesItself) => {
+            "a device cannot revoke itself: do it on another device, or by `recover`".into()
+        }
+        ClientError::Integrity(Violation::Follow(rollback @ FollowRefused::Rollback { .. })) => {
+            format!("{rollback}; if its operator has restored a backup, run `heal`")
+        }
+        ClientError::Integrity(Violation::Follow(fork @ FollowRefused::Fork)) => format!(
+            "{fork}; if the operator has restored a backup, run `heal --merge`. If that refuses, \
+             `export-wallet` saves this device's records for a new wallet"
+        ),
+        _ => return None,
+    })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use client::Violation;
-    use std::{fs, path::Path};
-    use types::FollowRefused;
+    use crate::failure::Failure;
+    use client::{AccessError, HolderError};
 
     #[test]
-    fn a_fork_names_both_commands() {
-        let text = with_commands(&Violation::Follow(FollowRefused::Fork).to_string());
-        let advice = "run `heal --merge`. If that refuses, `export-wallet` saves";
-        assert!(text.contains(advice), "{text}");
+    fn a_fork_names_both_commands_in_every_kind_of_error() {
+        let fork = || ClientError::from(Violation::Follow(FollowRefused::Fork));
+        let failures: [Failure; 3] =
+            [fork().into(), AccessError::from(fork()).into(), HolderError::from(fork()).into()];
+
+        for failure in failures {
+            let text = failure.message();
+            assert!(text.contains("`heal --merge`") && text.contains("`export-wallet`"), "{text}");
+            assert_eq!(failure.exit_code(), 4);
+        }
     }
 
     #[test]
-    fn the_sdk_still_uses_all_these_words() {
-        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-        let folders = ["client/src", "client/sync/src", "credentials/src"];
-        let files = folders.iter().flat_map(|name| testkit::files_below(&root.join(name)).unwrap());
-        let sources: String = files.map(|file| fs::read_to_string(file).unwrap()).collect();
-        let code = Vec::from_iter(sources.lines().filter(|line| !line.trim().starts_with("//")));
-        for (words, _) in COMMANDS {
-            assert!(code.iter().any(|line| line.contains(words)), "{words}");
-        }
+    fn the_code_of_a_refusal_selects_the_advice_and_its_text_does_not() {
+        let advises_healing = |code: &str, message: &str| {
+            let refusal =
+                Refusal::Cluster { code: code.into(), message: message.into(), found: None };
+            Failure::from(ClientError::from(refusal)).message().contains("`heal`")
+        };
+
+        assert!(advises_healing("not_found", "any words"));
+        assert!(!advises_healing("refused", "heal the wallet from this device"));
     }
 }

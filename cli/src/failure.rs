@@ -1,6 +1,6 @@
 //! Errors of commands and their exit codes.
 
-use crate::{advice::with_commands, escape::escape_hidden};
+use crate::{advice, escape::escape_hidden};
 use client::{AccessError, Class, ClientError, HolderError};
 use node::error::{FileError, with_causes};
 use ops::{
@@ -52,32 +52,47 @@ impl Failure {
         Failure { error: self.error.context(action), ..self }
     }
 
+    /// Adds the next step to the message.
+    pub(crate) fn advise(self, advice: &str) -> Failure {
+        Failure { error: anyhow::anyhow!("{}; {advice}", self.message()), ..self }
+    }
+
     pub(crate) fn exit_code(&self) -> u8 {
         self.class.exit_code()
     }
 
-    /// The error and its causes in one line, with the commands that help.
+    /// The error and its causes in one line.
     pub(crate) fn message(&self) -> String {
-        with_commands(&with_causes(&*self.error))
+        with_causes(&*self.error)
     }
 }
 
 impl From<ClientError> for Failure {
     fn from(error: ClientError) -> Failure {
-        Failure::of(error.class(), error)
+        match advice::with_command(&error) {
+            Some(message) => Failure::of(error.class(), message),
+            None => Failure::of(error.class(), error),
+        }
     }
 }
 
 impl From<AccessError> for Failure {
     fn from(error: AccessError) -> Failure {
-        Failure::of(error.class(), error)
+        match error {
+            AccessError::Client(error) => error.into(),
+            error => Failure::of(error.class(), error),
+        }
     }
 }
 
 /// The message can quote an issuer or a verifier.
 impl From<HolderError> for Failure {
     fn from(error: HolderError) -> Failure {
-        Failure::of(error.class(), escape_hidden(&with_causes(&error)))
+        let failure = match error {
+            HolderError::Wallet(error) => error.into(),
+            error => Failure::of(error.class(), error),
+        };
+        Failure::of(failure.class, escape_hidden(&failure.message()))
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::{ProfileArgs, list::quote_invisible, registration_token, sync};
 use crate::{failure::Failure, output::Output};
-use client::{ClientError, Comparison, Healed, Violation, Wallet};
+use client::{ClientError, Comparison, Healed, Usage, Violation, Wallet};
 use serde_json::json;
 use std::path::PathBuf;
 use types::FollowRefused;
@@ -78,7 +78,7 @@ pub(super) async fn heal(
             "fork: the servers' version of the wallet lacks a revocation that this device knows, or has other changes of members, so the two cannot be merged. This device keeps its records: save them with `export-wallet`, and import them into a new wallet",
         ));
     }
-    match healed? {
+    match healed.map_err(explain_healing)? {
         Healed::Nothing => output.result("the servers have lost nothing that this device has", &json!({ "healed": "nothing" })),
         Healed::Returned(records) => output.result("the servers have again what this device had synced; on your other devices run `pull`, or `heal --merge` if that reports a fork", &json!({ "healed": "returned", "records": records })),
         Healed::Merged => {
@@ -87,6 +87,18 @@ pub(super) async fn heal(
         }
     }
     Ok(())
+}
+
+/// Names the commands for a device that cannot heal the wallet alone.
+fn explain_healing(error: ClientError) -> Failure {
+    let advice = match &error {
+        ClientError::Usage(Usage::Record { .. }) => "to merge, run `heal --merge`",
+        _ if error.refusal_code() == Some("conflict") => {
+            "to merge, run `heal --merge`; to export, run `export-wallet`"
+        }
+        _ => return error.into(),
+    };
+    Failure::from(error).advise(advice)
 }
 
 pub(super) async fn list(wallet: &mut Wallet, output: &Output) -> Result<(), Failure> {

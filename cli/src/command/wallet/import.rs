@@ -5,7 +5,7 @@ use super::{
     list::{portability_text, quote_invisible, waiting_text},
     records::{Incomplete, refile},
 };
-use crate::{advice::with_commands, failure::Failure, output::Output};
+use crate::{failure::Failure, output::Output};
 use client::{
     Class, Wallet,
     credential::{CredentialError, Item, Thumbprint, composed},
@@ -20,7 +20,7 @@ pub(super) struct ImportArgs {
     /// "card (2).txt".
     #[arg(required = true)]
     files: Vec<PathBuf>,
-    /// Store the files unread, even if they are credentials.
+    /// Store the files as opaque files, even if they are credentials.
     #[arg(long)]
     opaque: bool,
 }
@@ -67,7 +67,11 @@ pub(super) fn run(wallet: &mut Wallet, args: &ImportArgs, output: &Output) -> Re
         } else if composed(&filed.name) != composed(&item.name) {
             text.push_str(&format!(", beside other content named {}", quote_invisible(&item.name)));
         }
-        let notes = Vec::from_iter(item.notes().iter().map(|note| with_commands(note)));
+        let mut notes = item.notes().to_vec();
+        if !args.opaque && item.details().is_none() && Wallet::check_import(&record.body, 0).is_ok()
+        {
+            notes.push("a file with a whole wallet needs `import-wallet`".into());
+        }
         output.result(
             format!("{text}; {}", portability_text(prospect(&info)?)),
             &json!({

@@ -112,7 +112,9 @@ fn read(path: &Path) -> Result<Vec<u8>, Failure> {
     for step in [Wallet::IMPORT_START as u64].into_iter().chain(std::iter::repeat(16 << 20)) {
         let read =
             (&file).take(step).read_to_end(&mut bytes).map_err(FileError::unreadable(path))?;
-        Wallet::check_import(&bytes, size.max(bytes.len() as u64))?;
+        Wallet::check_import(&bytes, size.max(bytes.len() as u64)).map_err(|error| {
+            Failure::from(error).advise("`export-wallet` writes the files that this command reads")
+        })?;
         if read == 0 {
             break;
         }
