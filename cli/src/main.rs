@@ -7,6 +7,7 @@ mod command;
 mod demo;
 mod escape;
 mod failure;
+mod help;
 mod login;
 mod output;
 mod passphrase;
@@ -24,7 +25,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 ///
 /// Exit codes: 0 done, 1 refused, 2 usage, 3 unavailable, 4 integrity violation detected.
 #[derive(Debug, Parser)]
-#[command(name = "holdfast", version, propagate_version = true, max_term_width = 100)]
+#[command(name = "holdfast", version, propagate_version = true, max_term_width = help::WIDTH_MAX)]
 struct Args {
     /// Write results as JSON, one object per line.
     #[arg(long, global = true)]
@@ -60,7 +61,7 @@ enum Command {
 }
 
 fn main() -> ExitCode {
-    let args = Args::parse();
+    let args: Args = help::parse();
     let output = Output::new(args.json);
     let is_node = matches!(args.command, Command::Node(_));
     let code = run(args.command, &output).map_or_else(|failure| output.failure(&failure), |()| 0);

@@ -142,7 +142,7 @@ fn is_credential(entry: &Entry) -> bool {
 }
 
 fn opaque(reason: impl std::fmt::Display) -> Content {
-    Content::Opaque(format!("stored unread: {reason}"))
+    Content::Opaque(format!("stored as an opaque file: {reason}"))
 }
 
 fn is_json(file: &[u8]) -> bool {
@@ -229,7 +229,7 @@ fn read_json(text: &str) -> Result<Found> {
         [] => Found::Whole(opaque("its list has no credential")),
         [Ok((_, Content::Opaque(reason)))] => Found::Whole(Content::Opaque(reason.clone())),
         _ if 2 * known < parts.len() => {
-            Found::Whole(opaque("most entries of its list are no credentials of a known format"))
+            Found::Whole(opaque("most entries of its list are not credentials of a known format"))
         }
         _ => Found::Parts(parts),
     })
@@ -246,7 +246,7 @@ fn read_value(value: &Value) -> Result<Content> {
         None if value["transaction_id"].is_string() => {
             opaque("the issuer has deferred the credential")
         }
-        None => opaque("its JSON is no credential, credential response or private key"),
+        None => opaque("its JSON is not a credential, a credential response or a private key"),
     })
 }
 
@@ -260,7 +260,7 @@ fn read_token(token: &[u8]) -> Result<Content> {
     match object(0) {
         _ if Mdoc::resembles(token) => read_mdoc(token),
         None if token.is_empty() => Ok(opaque("it is empty")),
-        None => Ok(opaque("its text is no JWT, mdoc or JSON")),
+        None => Ok(opaque("not a JWT, an mdoc or JSON")),
         Some(_) if sd_jwt::resembles(token) || is_w3c() => read_jwt(token),
         Some(header) if header["enc"].is_string() => {
             Ok(opaque("it is encrypted; a Migration Object needs a wallet import"))

@@ -61,7 +61,7 @@ enum WalletCommand {
     },
     /// Show the log of presentations: when, to whom, and which claims.
     Transactions,
-    /// Store a file under a name, unread. `push` sends it.
+    /// Store an opaque file under a name. `push` sends it.
     Put(records::PutArgs),
     /// Write a stored file to standard output.
     Get(records::GetArgs),
@@ -128,7 +128,7 @@ enum WalletCommand {
     Recover(recover::RecoverArgs),
     /// Open a session for other tools, such as curl.
     Session(session::SessionArgs),
-    /// Verify and store credentials. Other files are stored unread.
+    /// Verify and store credentials. Other files are stored as opaque files.
     Import(import::ImportArgs),
     /// Write the stored files to a directory, byte for byte.
     Export(export::ExportArgs),

@@ -12,7 +12,7 @@ fn a_wallet_survives_pairing_loss_recovery_and_migration() {
         json!({"type": ["VerifiableCredential", "Degree"], "issuer": "https://uni.example"});
     let response = dev.file("degree", json!({"credentials": [{"credential": degree}]}).to_string());
     let import = ["import", &response, &dev.file("ticket", "seat 7")];
-    phone.text(&import).done().shows(&["degree: ldp_vc", "stored unread: "]);
+    phone.text(&import).done().shows(&["degree: ldp_vc", "stored as an opaque file: "]);
     assert_eq!(phone.run(&["status"]).done().json()["records"][0]["status"], "valid");
     phone.run(&["set", "degree", "issuer=me"]).fails(2, &["comes from the credential"]);
     phone.run(&["set", "ticket", "row=3"]).done();

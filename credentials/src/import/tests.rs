@@ -136,8 +136,8 @@ fn w3c_credentials_have_type_issuer_and_validity() {
 fn notes_explain_opaque_files_and_departures() {
     for (file, note) in [
         ("\0\0\0\x01binary".to_owned(), "neither text nor an mdoc"),
-        ("Dear Sir. See ~ below. ".repeat(20), "no JWT, mdoc or JSON"),
-        (format!("{{\"keys\": [{HOLDER_JWK}]}}"), "its JSON is no credential"),
+        ("Dear Sir. See ~ below. ".repeat(20), "not a JWT"),
+        (format!("{{\"keys\": [{HOLDER_JWK}]}}"), "its JSON is not a credential"),
         (json!({"transaction_id": "1"}).to_string(), "deferred"),
         (token().trim_end_matches('~').to_owned(), "the last '~' is missing"),
         (

@@ -49,27 +49,29 @@ fn list_command(path: &[&str], found: &mut BTreeSet<String>) {
     let command = [&["holdfast"][..], path].concat().join(" ");
     found.insert(command.clone());
     let mut section = "";
+    let mut lists_commands = false;
     let mut value = "";
     for line in help.lines() {
         let Some(entry) = line.strip_prefix("  ") else {
             section = line;
+            lists_commands = false;
             continue;
         };
         let name = entry.trim_start().split("  ").next().unwrap();
         let is_argument = section == "Arguments:" && entry.starts_with(['<', '[']);
         // A wrapped description is indented further, and may begin with the name of a flag.
         let is_flag = name.starts_with('-') && !entry.starts_with("     ");
-        if section == "Commands:" && !entry.starts_with(' ') && name != "help" {
+        // Commands stand under several headings.
+        lists_commands |= section.ends_with(':') && entry.starts_with(char::is_lowercase);
+        if lists_commands && !entry.starts_with(' ') && name != "help" {
             list_command(&[path, &[name]].concat(), found);
-        } else if is_argument || section != "Commands:" && is_flag {
+        } else if is_argument || !lists_commands && is_flag {
             found.insert(format!("{command} {name}"));
             value = name.find(" <").map_or("", |at| &name[at..]);
         }
         let alias = entry.split_once("[alias:").and_then(|(_, rest)| rest.trim().split(']').next());
         match alias {
-            Some(alias) if section == "Commands:" => {
-                list_command(&[path, &[alias]].concat(), found)
-            }
+            Some(alias) if lists_commands => list_command(&[path, &[alias]].concat(), found),
             Some(alias) => drop(found.insert(format!("{command} {alias}{value}"))),
             None => {}
         }
