@@ -10,7 +10,7 @@ mod probe;
 
 use crate::layout::now_s;
 use axum::{Router, body::Bytes, response::Html, routing::get};
-use history::History;
+use history::{History, Intervals};
 use node::local::Local;
 use probe::Probe;
 use std::time::Duration;
@@ -58,6 +58,7 @@ pub(crate) fn start(local: &Local) -> Router {
             // A node that has just started is not ready.
             ticks.tick().await;
             let mut outage = None;
+            let mut intervals = Intervals::new(every);
             loop {
                 let was_available = outage == Some(false);
                 tokio::select! {
@@ -68,13 +69,16 @@ pub(crate) fn start(local: &Local) -> Router {
                 if history.days.is_empty() && !local.has_wallets() {
                     continue;
                 }
+                let began = Instant::now();
                 outage = local.has_outage().await;
                 if was_available && outage != Some(false) {
                     publish.send_modify(|pages| pages.expires = Instant::now());
                 }
                 // The wallet of the probes may be in a group that still works.
                 let results = if outage == Some(true) { [false; 3] } else { probe.run().await };
-                history.add(results, now_s());
+                // A node that was frozen during the round has not measured that time.
+                let duration = began.elapsed().min(ROUND_MAX);
+                history.add(results, intervals.count(duration), now_s());
                 // Saved first, so that a crash loses no incident that the page has shown.
                 if let Err(error) = history.save(&file) {
                     tracing::warn!(%error, file = %file.display(), "the uptime is not saved");
@@ -98,4 +102,20 @@ fn results_that_are_overdue_are_not_shown() {
         let page = Pages::render(&History::default(), Some([true; 3]), life).current();
         assert!(String::from_utf8_lossy(&page).contains(text), "{text}");
     }
+}
+
+#[test]
+fn uptime_is_a_share_of_the_time_although_failed_probes_take_longer() {
+    let mut history = History::default();
+    let mut intervals = Intervals::new(Duration::from_secs(2));
+
+    // The service works for 90 s, and then fails for 30 s.
+    for (rounds, is_ok, duration_ms) in [(45, true, 30), (2, false, 15_000)] {
+        for _ in 0..rounds {
+            history.add([is_ok; 3], intervals.count(Duration::from_millis(duration_ms)), 0);
+        }
+    }
+
+    let page = page::render(&history, None, 0).0;
+    assert!(page.contains(">75 % uptime"), "{page}");
 }

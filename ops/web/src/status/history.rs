@@ -1,12 +1,8 @@
 //! The results of a node's probes: counts by day, and incidents. They are in a file of its data directory.
 
+use atomic_file::Access;
 use serde::{Deserialize, Serialize};
-use std::{
-    collections::BTreeMap,
-    fs,
-    io::{self, Write},
-    path::Path,
-};
+use std::{collections::BTreeMap, fs, io, path::Path, time::Duration};
 
 pub(super) const DAYS: u64 = 90;
 pub(super) const DAY_S: u64 = 86_400;
@@ -25,8 +21,9 @@ pub(super) struct History {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Day {
+    /// Measured time, in intervals between probes. A slow round counts for each interval that it takes.
     pub(super) rounds: u32,
-    /// By operation.
+    /// The intervals with a failure, by operation.
     pub(super) failures: [u32; 3],
 }
 
@@ -37,6 +34,29 @@ pub(super) struct Incident {
     pub(super) ended_s: Option<u64>,
     /// By operation.
     pub(super) affects: [bool; 3],
+}
+
+/// Converts the durations of rounds to whole intervals. Probes that fail take longer than others, so a count of rounds
+/// would overstate the uptime.
+pub(super) struct Intervals {
+    every: Duration,
+    /// The part of an interval that earlier rounds have left over.
+    rest: Duration,
+}
+
+impl Intervals {
+    /// `every` must not be zero.
+    pub(super) fn new(every: Duration) -> Intervals {
+        Intervals { every, rest: Duration::ZERO }
+    }
+
+    /// The intervals from the start of a round of this duration to the start of the next one.
+    pub(super) fn count(&mut self, round: Duration) -> u32 {
+        let time = self.rest + round.max(self.every);
+        let intervals = time.div_duration_f64(self.every) as u32;
+        self.rest = time.saturating_sub(self.every * intervals);
+        intervals
+    }
 }
 
 impl History {
@@ -58,19 +78,17 @@ impl History {
     }
 
     pub(super) fn save(&self, file: &Path) -> io::Result<()> {
-        let new = file.with_extension("new");
-        let mut out = fs::File::create(&new)?;
-        out.write_all(&serde_json::to_vec(self)?)?;
-        out.sync_data()?;
-        fs::rename(new, file)
+        atomic_file::replace(file, &serde_json::to_vec(self)?, Access::Public)
     }
 
     /// Records the results of one round of probes; `true` is a success.
-    pub(super) fn add(&mut self, results: [bool; 3], now_s: u64) {
+    pub(super) fn add(&mut self, results: [bool; 3], intervals: u32, now_s: u64) {
         let day = self.days.entry(now_s / DAY_S).or_default();
-        day.rounds = day.rounds.saturating_add(1);
+        day.rounds = day.rounds.saturating_add(intervals);
         for (failures, is_ok) in day.failures.iter_mut().zip(results) {
-            *failures = failures.saturating_add(u32::from(!is_ok));
+            if !is_ok {
+                *failures = failures.saturating_add(intervals);
+            }
         }
         let affects = results.map(|is_ok| !is_ok);
         match (
@@ -108,7 +126,7 @@ mod tests {
         for (minute, results) in
             (0..).zip([[true; 3], [true, false, true], [false, false, true], [true; 3]])
         {
-            history.add(results, DAY_S + 60 * minute);
+            history.add(results, 1, DAY_S + 60 * minute);
         }
 
         history.save(&file)?;
@@ -125,7 +143,7 @@ mod tests {
     #[test]
     fn only_ninety_days_are_kept() {
         let mut history = History::default();
-        (0..300).for_each(|day| history.add([day % 2 == 0; 3], day * DAY_S));
+        (0..300).for_each(|day| history.add([day % 2 == 0; 3], 1, day * DAY_S));
         assert_eq!(
             (history.days.keys().next(), history.incidents.len()),
             (Some(&210), INCIDENTS_MAX)

@@ -43,7 +43,7 @@ pub(super) fn render(history: &History, results: Option<[bool; 3]>, now_s: u64) 
     )
 }
 
-/// The share of rounds that succeeded, rounded down; `None` without rounds.
+/// The share of the measured time in which the operation worked, rounded down; `None` without rounds.
 fn percent<'a>(days: impl IntoIterator<Item = &'a Day>, operation: usize) -> Option<f64> {
     let add = |(rounds, failures), day: &Day| {
         (rounds + u64::from(day.rounds), failures + u64::from(day.failures[operation]))
