@@ -114,11 +114,13 @@ impl Holder {
             }
             if poll_at <= Instant::now() {
                 let ttl_s = self.ask_issuer(issuer, uri).await;
-                issuer_failures *= u32::from(ttl_s.is_err());
-                let pause = ttl_s.as_ref().map_or_else(
-                    |_| backoff(&mut issuer_failures),
-                    |ttl_s| Duration::from_secs(*ttl_s),
-                );
+                let pause = match ttl_s {
+                    Ok(ttl_s) => {
+                        issuer_failures = 0;
+                        Duration::from_secs(ttl_s)
+                    }
+                    Err(_) => backoff(&mut issuer_failures),
+                };
                 poll_at = Instant::now() + pause;
                 report(ttl_s.map(drop));
             }
