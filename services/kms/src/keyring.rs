@@ -323,7 +323,7 @@ impl Keyring {
         Ok(key)
     }
 
-    /// Caches a key if `epochs` is still the list. A newer one may have destroyed the key's epoch while the seal worked.
+    /// Caches a key if `epochs` is still the list. A newer one may have ended the key's epoch while the seal worked.
     fn remember(
         &self,
         epochs: &Arc<Epochs>,
