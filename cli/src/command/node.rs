@@ -82,9 +82,7 @@ async fn serve(
 
 /// Restarts this program in the same process with the same arguments. Returns only if that fails.
 fn restart(error: RunError) -> Failure {
-    let refused = match std::env::current_exe() {
-        Ok(program) => Command::new(program).args(std::env::args_os().skip(1)).exec(),
-        Err(refused) => refused,
-    };
+    let program = ops::cluster::process::this_program();
+    let refused = Command::new(program).args(std::env::args_os().skip(1)).exec();
     Failure::unavailable(error).context(format!("the node cannot restart itself: {refused}"))
 }

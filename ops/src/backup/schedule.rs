@@ -204,8 +204,7 @@ impl Leader<'_> {
         let backup = found.ok_or_else(|| {
             BackupError::Refused("the archive has no backup of this cluster".into())
         })?;
-        let program =
-            std::env::current_exe().map_err(|error| FileError::at("this program", error))?;
+        let program = crate::cluster::process::this_program();
         let (archive, trust, keys) =
             (self.archive()?, self.trust()?, KeySource::Cluster(&self.nodes));
         let outcome = async {

@@ -14,6 +14,12 @@ use std::{
     time::{Duration, Instant},
 };
 
+/// A path that starts the running program again, also after an upgrade has replaced its file.
+pub fn this_program() -> PathBuf {
+    let file = std::env::current_exe().ok().filter(|file| file.exists());
+    file.unwrap_or_else(|| "/proc/self/exe".into())
+}
+
 /// Polling interval while a process ends.
 const POLL: Duration = Duration::from_millis(5);
 

@@ -66,3 +66,19 @@ async fn a_scheduled_backup_spares_the_reserve_and_a_drill_waits_for_the_end_of_
     admin(&cluster, "background resume").await.succeeded();
     cluster.await_status(0, "a drill", |status| status.backup_verified.is_some()).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_drills_after_its_program_file_was_replaced() {
+    let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let program = directory.path().join("holdfast");
+    std::fs::hard_link(testkit::server(), &program).unwrap();
+    let mut plan = ClusterPlan::of(1).with_archive();
+    plan.options.program = program.clone();
+    let cluster = plan.start().await;
+
+    std::fs::remove_file(&program).unwrap();
+    tests::write_script(&program, "exit 1");
+    admin(&cluster, "backup schedule --every 1d --drill-every 1h").await.succeeded();
+
+    cluster.await_status(0, "a drill", |status| status.backup_verified.is_some()).await;
+}
