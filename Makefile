@@ -71,9 +71,9 @@ package-tests:
 	$(TEST) --tests -- --ignored $(PACKAGE_TESTS) --skip platforms::
 
 server-tests:
-	$(TEST) --tests -- --ignored system:: $(PACKAGE_TESTS:%=--skip %)
+	$(TEST) --tests -- --include-ignored system:: $(PACKAGE_TESTS:%=--skip %)
 
-test-platforms: setup system-tools ## backups on Ceph and Swift, and the library and packages for phones; not in CI
+test-platforms: setup system-tools ## backups on Ceph and Swift, the packages for phones, and the client with the newest dependencies; not in CI
 	@bash xtask/tools.sh platforms
 	$(TEST) --tests -- --ignored platforms::
 	bash client/bindings/native/check-phones.sh $(TOOLS)/phones holdfast-ffi
@@ -126,7 +126,7 @@ jepsen: build tools ## a campaign of chaos, about an hour; SEED=N, NODES=5 for o
 
 jepsen-on-%:
 	target/release/jepsen campaign --minutes $(or $(MINUTES),$(if $(filter 3,$*),2,1)) --nodes $* --move-slots \
-	    --seed $(SEED) --runs-file jepsen/RUNS.md --out target/jepsen/$(shell date -u +%Y%m%d-%H%M%S)-$*
+	    --seed $(SEED) --runs-file target/jepsen/RUNS.md --out target/jepsen/$(shell date -u +%Y%m%d-%H%M%S)-$*
 
 mutants: setup tools ## shows that chaos and repair tests catch planted mistakes; MUTANTS="NAME NAME" for some
 	@$(WITH_CACHE) bash xtask/mutants.sh $(MUTANTS)

@@ -18,6 +18,8 @@ git diff --quiet HEAD || say "the release is built from the last commit, without
 tool=$cache/cyclonedx
 [ -x "$tool/bin/cargo-cyclonedx" ] || cargo install --quiet --debug --locked --root "$tool" cargo-cyclonedx@0.5.10
 
+# A failed release must not leave the program of an earlier commit to be installed.
+rm -f "$out"/{holdfast,holdfast.cdx.json,SHA256SUMS}
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 git archive --prefix=holdfast/ HEAD | tar -x -C "$work"
@@ -32,11 +34,11 @@ export SOURCE_DATE_EPOCH LIBCLANG_PATH CARGO_HOME=$work/cargo CARGO_TARGET_DIR=$
 export CFLAGS="-ffile-prefix-map=$work=/build" CXXFLAGS="-ffile-prefix-map=$work=/build"
 export RUSTFLAGS="--remap-path-prefix=$work=/build"
 cd "$work/holdfast"
-cargo build --profile dist --locked --package holdfast-cli
+cargo build --profile lto --locked --package holdfast-cli
 "$tool/bin/cargo-cyclonedx" cyclonedx --quiet --format json --spec-version 1.5 --describe binaries --manifest-path cli/Cargo.toml
-"$work/target/dist/holdfast" demo
+"$work/target/lto/holdfast" demo
 
-install "$work/target/dist/holdfast" "$out/"
+install "$work/target/lto/holdfast" "$out/"
 sed "s|$work|/build|g" cli/holdfast_bin.cdx.json >"$out/holdfast.cdx.json"
 cd "$out"
 sha256sum holdfast holdfast.cdx.json | tee SHA256SUMS

@@ -3,6 +3,7 @@
 #
 # This is a shortcut for the demo and the tests. It takes the sources that Cargo.lock names, leaves out unused ones, and
 # compiles the rest in large parts. `make release` and plain cargo build the stock crate instead.
+# After a change of this script or of the flags in .cargo/config.toml, remove that directory.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 # shellcheck source=xtask/install.sh

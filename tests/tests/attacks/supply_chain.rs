@@ -1,7 +1,7 @@
-//! The features of our crates. deny.toml has the rules for dependencies.
+//! What goes into a build, beyond the rules of deny.toml.
 
 use serde_json::Value;
-use std::process::Command;
+use std::{fs, process::Command};
 use tests::tools::repository;
 
 /// The crates of the workspace.
@@ -38,4 +38,15 @@ fn only_listed_parts_of_the_sdk_are_features() {
         "holdfast-tls/diagnosis",
     ];
     assert_eq!(found, listed, "a feature must not turn off a check");
+}
+
+/// Attack 98. cargo-deny accepts every source that is a path.
+#[test]
+fn no_dependency_is_patched() {
+    for file in ["Cargo.toml", ".cargo/config.toml"] {
+        let table: toml::Table = fs::read_to_string(repository(file)).unwrap().parse().unwrap();
+        for key in ["patch", "paths", "replace", "source"] {
+            assert!(!table.contains_key(key), "{file} has `{key}`");
+        }
+    }
 }
