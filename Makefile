@@ -65,7 +65,7 @@ test-system: setup tools deny ## cargo-deny, and the tests with third-party serv
 	$(TOGETHER) package-tests server-tests
 
 # The first kind mostly compiles, and the second mostly waits.
-PACKAGE_TESTS := packages:: python_ typescript::
+PACKAGE_TESTS := python_ typescript::
 
 package-tests:
 	$(TEST) --tests -- --ignored $(PACKAGE_TESTS) --skip platforms::

@@ -1,0 +1,18 @@
+//! Programs of released versions still compile. `xtask/freeze_api` has written one that uses the whole API.
+//!
+//! An error in that program is a break for users, such as a changed signature, a lost trait, or a new variant of an
+//! exhaustive enum. Change the library, not the program.
+
+#![cfg(all(
+    feature = "credentials",
+    feature = "directory",
+    feature = "passphrase",
+    feature = "tracing"
+))]
+
+#[allow(warnings, clippy::all, reason = "generated, and never run")]
+mod of_510913a {
+    use holdfast_client as client;
+
+    include!("released/510913a.rs");
+}
