@@ -1,7 +1,7 @@
 //! Names this program's commands in the errors of the SDK.
 //!
-//! The SDK also runs in apps that have no commands, so its messages describe the next step in words. The type or the
-//! code of an error selects the command. Advice that fits only one command stands in the module of that command.
+//! The SDK also runs in apps that have no commands, so its messages describe the next step in words. The type
+//! of an error selects the command. Advice that fits only one command stands in the module of that command.
 
 use client::{ClientError, ProfileError, Refusal, Usage, Violation};
 use types::FollowRefused;
@@ -15,9 +15,6 @@ pub(crate) fn with_command(error: &ClientError) -> Option<String> {
         ),
         ClientError::Refused(Refusal::NoSuchRecord(name)) => {
             format!("no record is named {name:?}; `list` shows the names")
-        }
-        ClientError::Refused(Refusal::Cluster { code, .. }) if code == "not_found" => {
-            format!("{error}; to return a wallet that a restore has lost, run `heal`")
         }
         ClientError::Usage(Usage::SessionFile) => {
             "this is not a session file: `holdfast wallet session` writes one".into()
@@ -56,14 +53,14 @@ mod tests {
     }
 
     #[test]
-    fn the_code_of_a_refusal_selects_the_advice_and_its_text_does_not() {
+    fn a_refusal_of_the_cluster_gets_no_advice_that_may_not_fit() {
         let advises_healing = |code: &str, message: &str| {
             let refusal =
                 Refusal::Cluster { code: code.into(), message: message.into(), found: None };
             Failure::from(ClientError::from(refusal)).message().contains("`heal`")
         };
 
-        assert!(advises_healing("not_found", "any words"));
+        assert!(!advises_healing("not_found", "no wallet with this id was erased"));
         assert!(!advises_healing("refused", "heal the wallet from this device"));
     }
 }

@@ -140,7 +140,7 @@ fn show(cluster: &Description, urls: Option<(&str, &str)>, files: &Path, output:
     if let Some(node) = cluster.endpoints.first() {
         let (cert, key) = (cluster.operator_cert.display(), cluster.operator_key.display());
         text += &format!(
-            "Status page: {node}/status (probes begin with the first wallet)\n\
+            "Status page: {node}/status\n\
              Console:     {node}/console (import ca.pem and operator.p12 into your browser)\n\
              Its login:   openssl pkcs12 -export -in {cert} -inkey {key} -out operator.p12\n"
         );
