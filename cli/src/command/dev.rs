@@ -38,11 +38,9 @@ pub(crate) struct DevArgs {
     /// Let web pages of this origin call a new cluster, such as `http://localhost:5173`.
     #[arg(long, value_name = "ORIGIN")]
     allow_origin: Vec<String>,
-    /// Let the nodes of a new cluster probe for the page /status at this interval, in seconds; 0 for no probes. Each
-    /// node adds a test wallet once the cluster has a wallet.
-    #[arg(long, value_name = "S", default_value_t = 10)]
-    #[arg(value_parser = clap::value_parser!(u32).range(..=3600))]
-    probe_every: u32,
+    /// Let the nodes of a new cluster probe for the page /status at this interval, in seconds.
+    #[arg(long, value_name = "S", value_parser = clap::value_parser!(u32).range(1..=3600))]
+    probe_every: Option<u32>,
 }
 
 pub(crate) async fn run(mut args: DevArgs, output: &Output) -> Result<(), Failure> {
@@ -116,7 +114,9 @@ async fn start(
     if !args.allow_origin.is_empty() {
         options.overrides.insert("listen.allowed_origins".into(), args.allow_origin.clone().into());
     }
-    options.overrides.insert("status_page.probe_s".into(), args.probe_every.into());
+    if let Some(probe_s) = args.probe_every {
+        options.overrides.insert("status_page.probe_s".into(), probe_s.into());
+    }
     Ok(Cluster::start(&options).await?)
 }
 
@@ -140,7 +140,7 @@ fn show(cluster: &Description, urls: Option<(&str, &str)>, files: &Path, output:
     if let Some(node) = cluster.endpoints.first() {
         let (cert, key) = (cluster.operator_cert.display(), cluster.operator_key.display());
         text += &format!(
-            "Status page: {node}/status\n\
+            "Status page: {node}/status (it measures in a cluster created with --probe-every)\n\
              Console:     {node}/console (import ca.pem and operator.p12 into your browser)\n\
              Its login:   openssl pkcs12 -export -in {cert} -inkey {key} -out operator.p12\n"
         );

@@ -6,7 +6,8 @@ use crate::{page::Block, site::Site};
 #[ignore = "make test"]
 fn dev_names_a_console_that_opens_and_a_status_page_that_measures() {
     let mut site = Site::new();
-    let dev = Block::new("holdfast dev --nodes 1 --dir dev").expecting("Ctrl-C ends it");
+    let dev =
+        Block::new("holdfast dev --nodes 1 --dir dev --probe-every 2").expecting("Ctrl-C ends it");
     let output = site.run(&Block { is_background: true, ..dev });
     let line = |label| output.lines().find_map(|line| line.strip_prefix(label)).unwrap().trim();
     let open =
