@@ -9,13 +9,14 @@ fn refused(exit_code: i32, commands: &str, reason: &str) -> Block {
 }
 
 #[test]
+#[ignore = "make test"]
 fn mistakes_leave_the_other_nodes_running() {
     let mut site = Site::new();
     site.follow(&[CREATE]);
     let process_of_b = Block::new("ssh root@10.0.1.1 'systemctl is-active holdfast && cat pid'");
     let before = site.run(&process_of_b);
 
-    site.run(&refused(2, "deploy/systemd/install.sh 10.0.1.1 new-cluster/b", "has a node already"));
+    site.run(&refused(2, &format!("{RESTART} 10.0.2.1=new-cluster/b"), "node/c, but"));
     site.run(&refused(2, &format!("{RESTART} 10.0.2.1=elsewhere"), "no node was restarted"));
 
     site.run(&Block::new("echo 'export SECRET=1' > new-cluster/holdfast.env"));
@@ -24,9 +25,56 @@ fn mistakes_leave_the_other_nodes_running() {
     site.run(&Block::new(
         "rm new-cluster/holdfast.env && echo 'typo = 1' >> new-cluster/a/config.toml",
     ));
-    site.run(&refused(1, RESTART, "typo"));
+    site.run(&refused(1, RESTART, "typo").expecting("journalctl"));
 
     // Node a is down now, so b must stay.
     site.run(&refused(3, "deploy/systemd/restart.sh 10.0.1.1=new-cluster/b", "self_healing"));
+
+    let force = "deploy/systemd/restart.sh --force 10.0.0.1=new-cluster/a";
+    site.run(&Block::new("sed -i /^typo/d new-cluster/a/config.toml"));
+    site.run(&refused(2, &format!("{force} 10.0.1.1=new-cluster/b"), "takes one node"));
+    site.run(&Block::new(force));
+    site.run(&Block::new("holdfast admin status --wait self_healing"));
     assert_eq!(site.run(&process_of_b), before);
+}
+
+#[test]
+#[ignore = "make test"]
+fn an_upgrade_tries_the_new_program_and_keeps_the_old_one() {
+    let mut site = Site::new();
+    site.follow(&[CREATE]);
+    let upgrade = "deploy/systemd/restart.sh --program download --force 10.0.0.1=new-cluster/a";
+    let node = Block::new("ssh root@10.0.0.1 'cat pid && /usr/bin/holdfast --version'");
+    let before = site.run(&node);
+
+    site.run(&Block::new("echo '#!/no/such/loader' > download"));
+    site.run(&refused(2, upgrade, "does not run on"));
+    assert_eq!(site.run(&node), before);
+
+    // This program works, but is not executable yet. Its second install must keep the old one too.
+    let wrapper = r#"printf '#!/bin/sh\nexec "%s/target/dist/holdfast" "$@"\n' "$PWD" > download"#;
+    site.run(&Block::new(wrapper));
+    site.run(&Block::new(upgrade));
+    site.run(&Block::new(upgrade));
+    site.run(&Block::new("cmp download ../machines/10.0.0.1/usr/bin/holdfast"));
+    site.run(&Block::new("cmp target/dist/holdfast ../machines/10.0.0.1/usr/bin/holdfast.old"));
+}
+
+#[test]
+fn an_install_keeps_prepared_files_and_never_replaces_a_key() {
+    let mut site = Site::new();
+    site.run(&Block::new("ssh root@10.0.1.1 'mkdir /etc/holdfast && touch /etc/holdfast/token'"));
+    site.follow(&[CREATE]);
+    site.run(&Block::new("ssh root@10.0.1.1 'cd /etc/holdfast && test -f token && test ! -e b'"));
+
+    let install = "deploy/systemd/install.sh 10.0.1.1 new-cluster/b";
+    site.run(&refused(2, install, "has a node already"));
+    site.run(&Block::new("ssh root@10.0.1.1 rm /etc/holdfast/config.toml"));
+    site.run(&refused(2, install, "has a node already"));
+
+    // Only the first connection fails, which is the one that looks for a node.
+    let flaky = r#"mkdir flaky && printf '#!/bin/sh\nrm "$0"; exit 255' > flaky/ssh"#;
+    site.run(&Block::new(flaky));
+    site.run(&Block::new("chmod +x flaky/ssh"));
+    site.run(&Block { exit_code: 255, ..Block::new(format!("PATH=flaky:$PATH {install}")) });
 }
