@@ -29,7 +29,7 @@ impl Subject {
     pub fn named(name: &str) -> Self {
         let mut params = CertificateParams::default();
         params.distinguished_name.push(DnType::CommonName, name);
-        Self { params, key: KeyPair::generate().unwrap() }
+        Self { params, key: KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap() }
     }
 
     /// A node or an operator with this URI and organizational unit, for both sides of TLS.

@@ -175,7 +175,7 @@ fn the_cache_is_bounded_and_keeps_trusted_chains_only() {
         let chain = [leaf.chain[0].clone(), number.to_be_bytes().to_vec()];
         assert_eq!(trust.check(&chain, Role::Issuer, VCT, NOW_S), Ok(()));
     }
-    assert!(has(6), "{trust:?}");
+    assert!(has(1_024), "{trust:?}");
 }
 
 #[test]
