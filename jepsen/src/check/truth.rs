@@ -24,12 +24,12 @@ pub(super) fn check(history: &History) -> Verdict {
     let statuses: Vec<(u64, Status)> = history.of_harness("status").collect();
     for node in &run.nodes {
         let probes: Vec<_> = probes.iter().filter(|(_, probe)| probe.node == *node).collect();
+        let is_clear = |harm: &Harm| !harm.is_unknown && !harm.erratic.contains(node);
         // The periods beyond the bound in which a condition holds for each probe, under all harm that it met.
         let periods = |holds: &dyn Fn(&Probe, &Harm) -> bool| -> Vec<(u64, u64)> {
             let streaks = probes.split(|(ended, probe)| {
                 let met =
                     || stretches.iter().filter(|(from, to, _)| from <= ended && *to > probe.since);
-                let is_clear = |harm: &Harm| !harm.is_unknown && !harm.erratic.contains(node);
                 met().next().is_none()
                     || !met().all(|(.., harm)| is_clear(harm) && holds(probe, harm))
             });
@@ -90,8 +90,10 @@ pub(super) fn check(history: &History) -> Verdict {
                 );
             }
         }
-        // Its followers may commit without it, so clients need not notice.
-        for period in periods(&|_, harm| harm.stalled.contains(node)) {
+        // Its followers may commit without it, so the fault sets the period, and not the probes.
+        let hangs = stretches.split(|(.., harm)| !(is_clear(harm) && harm.stalled.contains(node)));
+        let hangs = hangs.filter_map(|hang| Some((hang.first()?.0, hang.last()?.1)));
+        for period in hangs.filter(|(from, to)| !was_starved(history, *from, *to)) {
             let counts_on_it = |status: &Status| {
                 status.leaders.contains(node)
                     || (status.self_healing && status.voters.contains(node))

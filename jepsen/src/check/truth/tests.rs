@@ -80,6 +80,22 @@ fn a_node_whose_disk_hangs_must_not_lead_or_count_as_a_reserve() {
 }
 
 #[test]
+fn a_hung_disk_is_judged_also_while_no_probe_returns() {
+    let mut story = HistoryBuilder::new("once");
+    story.nemesis("run", json!({"nodes": NODES}));
+    story.nemesis("hang-write", json!({"phase": "start", "state": "installed", "targets": ["n1"]}));
+    story.later(8 * SECOND);
+    let status = json!({
+        "node": "n1", "since": 8 * SECOND, "self_healing": false, "voters": NODES, "leaders": ["n1"],
+    });
+    story.nemesis("status", status);
+    story.later(SECOND);
+    story.nemesis("hang-write", json!({"phase": "stop", "state": "installed"}));
+
+    expect(&check(&story.history()), "fail: n1: stalled");
+}
+
+#[test]
 fn a_node_that_was_not_observed_proves_nothing() {
     let mut story = HistoryBuilder::new("once");
     story.nemesis("run", json!({"nodes": NODES}));
