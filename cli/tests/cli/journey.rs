@@ -67,6 +67,13 @@ fn a_wallet_survives_pairing_loss_recovery_and_migration() {
         assert_eq!(imported["restored"].as_array().unwrap().len(), count);
     }
     let before = fs::read(dev.path("object")).unwrap();
-    new.run(&["delete", "degree"]).done();
+    // An export at the same path is not this device's to replace.
+    fs::copy(dev.path("whole"), dev.path("object")).unwrap();
+    let deleted = new.run(&["delete", "degree"]).done();
+    assert!(deleted.err.contains("another file has taken its place"), "{}", deleted.err);
+    assert_eq!(fs::read(dev.path("object")).unwrap(), fs::read(dev.path("whole")).unwrap());
+
+    fs::write(dev.path("object"), &before).unwrap();
+    new.run(&["push"]).done();
     assert!(fs::read(dev.path("object")).unwrap().len() < before.len());
 }

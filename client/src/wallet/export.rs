@@ -21,7 +21,7 @@ use crate::credential::{Filing, Item};
 use crate::error::{AccessError, Result};
 
 /// No wallet gives a larger file.
-const FILE_MAX: u64 = 1 << 30;
+pub(super) const FILE_MAX: u64 = 1 << 30;
 
 /// Result of an import.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
