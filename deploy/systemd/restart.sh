@@ -26,8 +26,15 @@ check_node() {
         [ -f "$2/$file" ] || fail 2 "$2/$file is missing; no node was restarted"
     done
     wanted=$(identity < "$2/node.pem") || fail 2 "$2/node.pem names no node; no node was restarted"
-    certificate=$(ssh "root@$1" cat /etc/holdfast/node.pem)
-    # `--copy node.pem` must be able to replace a damaged certificate.
+    # A restored cluster may have the same names.
+    openssl verify -no_check_time -CAfile "$HOLDFAST_CA" -untrusted "$2/node.pem" "$2/node.pem" > /dev/null ||
+        fail 2 "$2 is not of the cluster in $HOLDFAST_CA; no node was restarted"
+    for file in $files; do
+        [ "${file##*/}" != epoch.key ] || ssh "root@$1" test ! -e /etc/holdfast/epoch.key ||
+            fail 2 "the epoch.key of $1 may be newer than that in $2, so move it aside first; no node was restarted"
+    done
+    certificate=$(ssh "root@$1" 'cat /etc/holdfast/node.pem || test -f /etc/holdfast/config.toml')
+    # `--copy node.pem` must be able to replace a damaged or missing certificate.
     found=$(echo "$certificate" | identity) || return 0
     [ "$found" = "$wanted" ] || fail 2 "$1 runs $found, but $2 is for $wanted; no node was restarted"
 }

@@ -157,12 +157,13 @@ fn new(args: NewArgs, output: &Output) -> Result<(), Failure> {
     let peers: Vec<&str> = written.iter().map(|node| node.peer.as_str()).collect();
     let endpoints: Vec<&str> = written.iter().map(|node| node.endpoint.as_str()).collect();
     let nodes = written.iter().map(|node| format!("  {:<16} {}\n", node.name, node.dir.display()));
+    let single_dc = if args.allow_single_dc { " --allow-single-dc" } else { "" };
     let mut text = format!(
         "Wrote the cluster {} into {dir}.\n\n{}\n\
          1. Copy each directory to its machine, and start there:\n\
          \x20    holdfast node --config {}/config.toml\n\
          2. Form the cluster, once, from here:\n\
-         \x20    holdfast admin bootstrap --endpoints {} \\\n\
+         \x20    holdfast admin bootstrap{single_dc} --endpoints {} \\\n\
          \x20        --ca {dir}/ca.pem --cert {dir}/operator.pem --key {dir}/operator.key \\\n\
          \x20        {}\n\
          3. Move {dir}/ca.key to where no network reaches it: it can add nodes and operators.",
@@ -175,7 +176,8 @@ fn new(args: NewArgs, output: &Output) -> Result<(), Failure> {
     );
     if args.backup_to.is_some() {
         text += "\n4. Start the backups with `holdfast admin backup schedule`, and keep a copy of epoch.key: \
-                 backups do not contain it.";
+                 backups do not contain it. A directory for backups must be writable on every node; with \
+                 systemd, name it in ReadWritePaths=.";
     }
     output.result(text, &json!({ "dir": dir, "nodes": written, "peers": peers }));
     Ok(())

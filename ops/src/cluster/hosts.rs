@@ -68,6 +68,11 @@ pub fn prepare(dir: &Path, hosts: &RealHosts<'_>) -> Result<Vec<PreparedNode>, C
 
 /// A relative path would start at each node's configuration, and so put the backups on the nodes' own disks.
 fn check_archive(archive: &str) -> Result<(), PlanError> {
+    if archive.contains("://") && archive.contains('@') {
+        let problem =
+            "the address of an archive takes no credentials; write them into holdfast.env";
+        return Err(PlanError(problem.into()));
+    }
     let is_valid = match archive.split_once("://") {
         Some((scheme, bucket)) => scheme == "s3" && !bucket.is_empty() && !bucket.starts_with('/'),
         None => Path::new(archive).is_absolute(),

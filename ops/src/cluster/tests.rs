@@ -65,7 +65,7 @@ fn an_archive_that_nodes_cannot_share_is_refused() {
     let scratch = Scratch::new("holdfast-test").unwrap();
     let dir = scratch.path().join("cluster");
     let nodes = [node("a,north,127.0.0.1")];
-    for bad in ["", "backups", "s3://", "s3:///prefix", "gs://bucket"] {
+    for bad in ["", "backups", "s3://", "s3:///prefix", "gs://bucket", "s3://key:secret@bucket"] {
         for (backup_to, journal_to) in [(Some(bad), None), (Some("/mnt/backups"), Some(bad))] {
             let refused = prepare(&dir, &RealHosts { backup_to, journal_to, ..hosts(&nodes) });
             assert!(matches!(refused, Err(ClusterError::Plan(_))), "{bad:?}");

@@ -18,6 +18,9 @@ fn mistakes_leave_the_other_nodes_running() {
 
     site.run(&refused(2, &format!("{RESTART} 10.0.2.1=new-cluster/b"), "node/c, but"));
     site.run(&refused(2, &format!("{RESTART} 10.0.2.1=elsewhere"), "no node was restarted"));
+    site.run(&refused(2, &RESTART.replace(".sh", ".sh --copy epoch.key"), "may be newer"));
+    site.run(&Block::new("holdfast cluster new --name example --dir other --node a,north,10.0.0.1 --allow-single-dc").expecting("bootstrap --allow-single-dc"));
+    site.run(&refused(2, "deploy/systemd/restart.sh 10.0.0.1=other/a", "is not of the cluster"));
 
     site.run(&Block::new("echo 'export SECRET=1' > new-cluster/holdfast.env"));
     site.run(&refused(2, RESTART, "without `export`"));
@@ -33,7 +36,8 @@ fn mistakes_leave_the_other_nodes_running() {
     let force = "deploy/systemd/restart.sh --force 10.0.0.1=new-cluster/a";
     site.run(&Block::new("sed -i /^typo/d new-cluster/a/config.toml"));
     site.run(&refused(2, &format!("{force} 10.0.1.1=new-cluster/b"), "takes one node"));
-    site.run(&Block::new(force));
+    site.run(&Block::new("ssh root@10.0.0.1 rm /etc/holdfast/node.pem"));
+    site.run(&Block::new(force.replace("--force", "--force --copy node.pem")));
     site.run(&Block::new("holdfast admin status --wait self_healing"));
     assert_eq!(site.run(&process_of_b), before);
 }
