@@ -11,6 +11,11 @@ use std::{
     path::Path,
 };
 
+/// A path without the control characters that a terminal would obey.
+pub(super) fn shown(file: &Path) -> String {
+    file.to_string_lossy().replace(char::is_control, "\u{fffd}")
+}
+
 /// Reads a file, or standard input for `-`.
 pub(super) fn read(file: &Path) -> Result<Vec<u8>, Failure> {
     let limit = client::DATA_MAX as u64 + 1;
@@ -24,7 +29,7 @@ pub(super) fn read(file: &Path) -> Result<Vec<u8>, Failure> {
         Some("-") => read(&mut io::stdin().lock()),
         _ => fs::File::open(file).and_then(|mut file| read(&mut file)),
     };
-    bytes.with_context(|| format!("{} cannot be read", file.display())).map_err(Failure::usage)
+    bytes.with_context(|| format!("{} cannot be read", shown(file))).map_err(Failure::usage)
 }
 
 /// Returns an argument, or the text on standard input for `-`.

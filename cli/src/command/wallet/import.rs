@@ -1,7 +1,7 @@
 //! `wallet import`: stores files as new records and replaces none.
 
 use super::{
-    files::read,
+    files::{read, shown},
     list::{portability_text, quote_invisible, waiting_text},
     records::{Incomplete, refile},
 };
@@ -48,7 +48,7 @@ pub(super) fn run(wallet: &mut Wallet, args: &ImportArgs, output: &Output) -> Re
             match wallet.credentials_mut().add(item.filing(holds)) {
                 Ok(filed) => stored.push((file, item, filed)),
                 Err(error) if matches!(error.class(), Class::Usage | Class::Refused) => {
-                    refused.add(Failure::from(error).context(file.display().to_string()));
+                    refused.add(Failure::from(error).context(shown(file)));
                 }
                 Err(error) => return Err(error),
             }
@@ -87,9 +87,10 @@ pub(super) fn run(wallet: &mut Wallet, args: &ImportArgs, output: &Output) -> Re
 }
 
 fn read_file(file: &Path, opaque: bool) -> Result<Vec<Result<Item, Failure>>, Failure> {
-    let name = file.file_name().and_then(|name| name.to_str()).ok_or_else(|| {
-        Failure::usage(format!("{} has no name that can be stored", file.display()))
-    })?;
+    let name = file
+        .file_name()
+        .and_then(|name| name.to_str())
+        .ok_or_else(|| Failure::usage(format!("{} has no name that can be stored", shown(file))))?;
     let bytes = read(file)?;
     let refused = |place: String, error: CredentialError| {
         Failure::refused(format!("{place}: {error}; {}", error.advice()))
@@ -101,8 +102,8 @@ fn read_file(file: &Path, opaque: bool) -> Result<Vec<Result<Item, Failure>>, Fa
     let items = items.unwrap_or_else(|error| vec![Err(error)]);
     let count = items.len();
     let place = |number: usize| match count {
-        1 => file.display().to_string(),
-        _ => format!("{}, entry {number}", file.display()),
+        1 => shown(file),
+        _ => format!("{}, entry {number}", shown(file)),
     };
     let named = (1..).zip(items).map(|(n, item)| item.map_err(|error| refused(place(n), error)));
     Ok(named.collect())
