@@ -1,6 +1,7 @@
 //! Clients whose only endpoint is a load balancer that forwards TCP.
 
-use client::{Deadlines, Wallet};
+use client::{Client, Deadlines, Event, Protection, Record, Wallet};
+use futures::StreamExt;
 use ops::cluster::{admin::operator_tls, nodes::Nodes};
 use proto::admin::KeysRequest;
 use std::sync::{Arc, Mutex};
@@ -8,6 +9,7 @@ use std::time::Duration;
 use tests::{ClusterPlan, TestCluster, eventually, push_record, spawn_watch};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Notify;
+use tokio::time::timeout;
 
 /// Relays connections to a node that serves, or to one that answers `unavailable` because it is in no cluster.
 #[derive(Default)]
@@ -90,4 +92,26 @@ async fn pushes_and_pulls_leave_a_silent_connection() {
     balancer.freeze.notify_waiters();
 
     assert_eq!(wallet.pull().await.unwrap().seq, seq);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn reads_with_a_callers_timeout_and_their_watch_leave_a_silent_connection() {
+    let (cluster, balancer, _, wallet) = Balancer::start().await;
+    let wallet = wallet.into_shared();
+    let direct = Client::from_settings(&cluster.settings_at(0)).unwrap();
+    let writer = direct.load(&wallet.save().unwrap(), &Protection::FileMode).await.unwrap();
+    let mut watch = wallet.watch();
+    assert_eq!(watch.next().await.unwrap().unwrap(), Event::Online);
+
+    balancer.freeze.notify_waiters();
+
+    let mut failures = 0;
+    while !matches!(timeout(Duration::from_millis(1500), wallet.pull()).await, Ok(Ok(_))) {
+        failures += 1;
+        assert!(failures <= 3, "reads still fail after 5 s");
+    }
+    writer.transact(|tx| tx.put(Record::new("opaque", "licence", "B"))).await.unwrap();
+    let change =
+        async { while !matches!(watch.next().await.unwrap().unwrap(), Event::Changed { .. }) {} };
+    timeout(Duration::from_secs(8), change).await.expect("the watch moves before its pings fail");
 }

@@ -67,7 +67,10 @@ impl Transport for Recorder {
         mut request: Request<Body>,
     ) -> BoxFuture<'static, Result<Response<Body>, Status>> {
         let method = request.uri().path().rsplit('/').next().unwrap().to_owned();
-        self.calls.lock().unwrap().push((method, request.headers().clone()));
+        // Health checks depend on the speed of the machine.
+        if method != "Check" {
+            self.calls.lock().unwrap().push((method, request.headers().clone()));
+        }
         if self.path == Path::OldNode {
             request.headers_mut().remove(OPEN);
         }

@@ -2,11 +2,14 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
 
+mod both_clusters;
 mod errors;
+mod failover;
 mod keys;
 mod origins;
 mod packages;
 mod public_certificate;
+mod released;
 mod replicas;
 mod system;
 mod watches;

@@ -17,6 +17,7 @@ use crate::support::{ERIKA, World, query};
 
 mod copies;
 mod policies;
+mod replicas;
 
 struct Device {
     wallet: SharedWallet,
