@@ -5,7 +5,6 @@ use std::{fs, path::Path, sync::Arc};
 use crate::client::{Client, Deadlines};
 use crate::endpoint::Endpoint;
 use crate::error::{Result, Usage};
-use crate::methods::grpc::Grpc;
 use crate::settings::Settings;
 use crate::transport::{Channel, Transport};
 
@@ -27,6 +26,16 @@ impl Client {
     /// Returns a client with the default deadlines. Fails like [`ClientBuilder::build`].
     pub fn from_settings(settings: &Settings) -> Result<Self> {
         Self::builder().settings(settings).build()
+    }
+
+    /// Replaces the endpoints and the CA for all clones of this client and all their wallets. Calls and watches in
+    /// progress move to the new nodes. An endpoint that stays keeps its connections, unless the CA changes. Profiles
+    /// keep their stored settings.
+    ///
+    /// Fails like [`ClientBuilder::build`]. Nothing changes then.
+    pub fn set_settings(&self, settings: &Settings) -> Result<()> {
+        self.replace_nodes(settings, self.rebuild(settings).channels()?);
+        Ok(())
     }
 
     /// Returns a builder for new connections with the same transport and deadlines.
@@ -87,31 +96,33 @@ impl ClientBuilder {
     /// Fails with [`Usage`] if there is
     /// no endpoint, or if an endpoint or the CA is invalid.
     pub fn build(self) -> Result<Client> {
+        let channels = self.channels()?;
+        let ca_pem = String::from_utf8_lossy(&self.ca_pem.unwrap_or_default()).into_owned();
+        let settings = Settings { endpoints: self.endpoints, ca_pem };
+        Ok(Client::new(channels, self.deadlines, settings, self.transport))
+    }
+
+    fn channels(&self) -> Result<Vec<Channel>> {
         if self.endpoints.is_empty() {
             return Err(Usage::NoEndpoint.into());
         }
         let endpoints = self.endpoints.iter().map(|url| Endpoint::parse(url));
         let endpoints = endpoints.collect::<Result<Vec<_>, _>>()?;
-        let transport = self.transport.clone().map_or_else(|| self.default_transport(), Ok)?;
-        let channel =
-            |node: &Endpoint| Channel { transport: transport.clone(), node: node.clone().into() };
-        let channels = endpoints.iter().map(channel).collect();
-        let methods = Arc::new(Grpc { channels, attempt: self.deadlines.attempt });
-        let ca_pem = String::from_utf8_lossy(&self.ca_pem.unwrap_or_default()).into_owned();
-        let settings = Settings { endpoints: self.endpoints, ca_pem };
-        Ok(Client::new(methods, endpoints, self.deadlines, settings, self.transport))
+        let Some(transport) = &self.transport else { return Ok(self.default_channels(endpoints)?) };
+        Ok(endpoints.into_iter().map(|node| Channel::new(transport.clone(), node)).collect())
     }
 
     #[cfg(not(target_family = "wasm"))]
-    fn default_transport(&self) -> Result<Arc<dyn Transport>, Usage> {
+    fn default_channels(&self, endpoints: Vec<Endpoint>) -> Result<Vec<Channel>, Usage> {
         use crate::{tls::Trust, transport::connections::Connections};
 
         let trust = self.ca_pem.as_deref().map_or_else(Trust::system, Trust::from_pem)?;
-        Ok(Arc::new(Connections::new(trust, self.deadlines.connect)))
+        let connections = || Arc::new(Connections::new(trust.clone(), self.deadlines.connect));
+        Ok(endpoints.into_iter().map(|node| Channel::new(connections(), node)).collect())
     }
 
     #[cfg(target_family = "wasm")]
-    fn default_transport(&self) -> Result<Arc<dyn Transport>, Usage> {
+    fn default_channels(&self, _: Vec<Endpoint>) -> Result<Vec<Channel>, Usage> {
         Err(Usage::Invalid("WebAssembly has no sockets: give the client a transport"))
     }
 }

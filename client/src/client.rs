@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use futures::FutureExt;
 use parking_lot::Mutex;
 use prost::Message;
 use proto::{
@@ -17,13 +18,15 @@ use tonic::{Request, Status};
 use types::ids::WalletId;
 
 use crate::clock;
-use crate::endpoint::{Endpoint, Leaders, NodeIndex};
+use crate::deadline::Deadline;
+use crate::endpoint::NodeIndex;
 use crate::error::{ClientError, Result, Unavailable, Usage};
 use crate::methods::{Attempt, Methods, grpc};
+use crate::nodes::Nodes;
 use crate::retry::{Failure, backoff, never_connected, setup_error};
 use crate::runtime::{Instant, sleep, timeout};
 use crate::session::Session;
-use crate::settings::Settings;
+use crate::settings::{Settings, SettingsCell};
 use crate::transport::{Channel, Transport};
 
 mod challenge;
@@ -31,6 +34,8 @@ pub(crate) mod route;
 
 /// A slow link carries a push of this size in about a second, so a longer silence points to the node.
 const SMALL_PUSH_BYTES: usize = 64 << 10;
+/// If the end of its call leaves an attempt less time than this, its timeout says nothing about the node.
+const FAIR_ATTEMPT: Duration = Duration::from_millis(500);
 
 /// Timeouts of a client. Every call ends within `overall`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,7 +45,7 @@ pub struct Deadlines {
     /// Limit for one response of one node, and for the gap between two frames of a stream. The first attempt of a small
     /// push gets three fifths of it, if `overall` leaves time for a whole second attempt.
     pub attempt: Duration,
-    /// Limit for a call, including all retries.
+    /// Limit for a call, including its wait for other calls, all its steps and all retries.
     pub overall: Duration,
 }
 
@@ -51,10 +56,10 @@ impl Default for Deadlines {
     }
 }
 
-/// Connection to one cluster. Clones are cheap and share connections and the leader cache.
+/// Connection to one cluster. Clones are cheap and share settings, connections, leaders and the health of nodes.
 #[derive(Clone)]
 pub struct Client {
-    pub(crate) methods: Arc<dyn Methods>,
+    pub(crate) methods: Methods,
     pub(crate) deadlines: Deadlines,
     pub(crate) retries: Retries,
     state: Arc<State>,
@@ -91,10 +96,9 @@ impl std::fmt::Debug for Client {
 }
 
 struct State {
-    settings: Settings,
+    settings: SettingsCell,
     /// `None` for the default transport.
     transport: Option<Arc<dyn Transport>>,
-    leaders: Leaders,
     /// Whether any node has answered. If so, the settings are valid, and setup errors of other nodes are retried.
     answered: AtomicBool,
     /// Whether a wallet has offered its stored route.
@@ -107,16 +111,16 @@ struct State {
 
 impl Client {
     pub(crate) fn new(
-        methods: Arc<dyn Methods>,
-        endpoints: Vec<Endpoint>,
+        channels: Vec<Channel>,
         deadlines: Deadlines,
         settings: Settings,
         transport: Option<Arc<dyn Transport>>,
     ) -> Self {
+        let nodes = Arc::new(Nodes::new(channels, deadlines.attempt));
+        let methods = Methods { nodes, attempt: deadlines.attempt };
         let state = State {
-            settings,
+            settings: SettingsCell::new(settings),
             transport,
-            leaders: Leaders::new(endpoints),
             answered: AtomicBool::new(false),
             has_route: AtomicBool::new(false),
             challenges_until_s: AtomicU64::new(0),
@@ -125,16 +129,29 @@ impl Client {
         Self { methods, deadlines, retries: Retries::UntilDeadline, state: Arc::new(state) }
     }
 
-    /// The endpoints and the CA of this client.
+    /// The current endpoints and CA of this client.
     pub fn settings(&self) -> &Settings {
-        &self.state.settings
+        self.state.settings.get()
+    }
+
+    pub(crate) fn replace_nodes(&self, settings: &Settings, channels: Vec<Channel>) {
+        // No connection outlasts the authority under which it was verified.
+        let replace =
+            |old: &Settings| self.nodes().replace(channels, old.ca_pem == settings.ca_pem);
+        self.state.settings.set(settings, replace);
+    }
+
+    /// The deadline of a call that begins now, or that of the surrounding call.
+    pub(crate) fn deadline(&self) -> Deadline {
+        Deadline::after(self.deadlines.overall)
     }
 
     /// Returns a client with the same connections and other deadlines. The limit for connecting stays as it is.
     #[must_use]
     pub fn with_deadlines(&self, deadlines: Deadlines) -> Self {
         let deadlines = Deadlines { connect: self.deadlines.connect, ..deadlines };
-        Self { methods: self.methods.with_attempt(deadlines.attempt), deadlines, ..self.clone() }
+        let methods = Methods { attempt: deadlines.attempt, ..self.methods.clone() };
+        Self { methods, deadlines, ..self.clone() }
     }
 
     pub(crate) fn with_retries(&self, retries: Retries) -> Self {
@@ -151,20 +168,34 @@ impl Client {
         self.state.clock_offsets_s.lock().get(&node).copied()
     }
 
-    pub(crate) fn leaders(&self) -> &Leaders {
-        &self.state.leaders
+    pub(crate) fn nodes(&self) -> &Nodes {
+        &self.methods.nodes
     }
 
     /// Returns the node to ask first about a wallet.
     pub(crate) fn node_for(&self, wallet: &WalletId) -> NodeIndex {
-        self.state.leaders.first(Some(wallet))
+        self.nodes().first(Some(wallet))
     }
 
     /// Replaces the connection of a failed attempt, because the endpoint may be a load balancer.
     pub(crate) fn reconnect_after(&self, node: NodeIndex, failure: &Failure) {
         if let Some(channel) = self.methods.channel(node).filter(|_| !failure.keeps_connection) {
-            channel.transport.reconnect(&channel.node);
+            channel.reconnect();
         }
+    }
+
+    /// Learns from a failed attempt, and returns the node for the next one.
+    pub(crate) fn fail_over(
+        &self,
+        node: NodeIndex,
+        wallet: Option<&WalletId>,
+        failure: &Failure,
+    ) -> NodeIndex {
+        self.reconnect_after(node, failure);
+        if !failure.keeps_connection && self.nodes().count() > 1 {
+            self.nodes().suspect(node);
+        }
+        self.nodes().failed(node, wallet, &failure.leader)
     }
 
     /// Chooses another date for the next proof if a node rejected the last one. Returns `false` if none is left to
@@ -258,19 +289,28 @@ impl Client {
         wallet: Option<&WalletId>,
         mut attempt: impl FnMut(NodeIndex) -> Attempt<T>,
     ) -> Result<T, CallError> {
-        let leaders = &self.state.leaders;
-        let started = Instant::now();
-        let mut node = leaders.first(wallet);
+        let (nodes, started, deadline) = (self.nodes(), Instant::now(), Deadline::after(overall));
+        // A request that is not sent leaves no doubt.
+        if deadline.has_passed() && !overall.is_zero() {
+            return Err(deadline.not_done("earlier steps of the call used up its time").into());
+        }
+        let is_read = wallet.is_some() && !T::CHANGES_WALLET;
+        let mut node = nodes.first(wallet);
+        let mut last = None;
         let mut in_doubt = false;
         let mut failures = 0;
         let mut corrected_dates = 0;
         let mut unreachable = Unreachable::default();
         loop {
-            let left = overall.saturating_sub(started.elapsed());
-            let failure = match timeout(per_attempt.min(left), attempt(node)).await {
+            let limit = per_attempt.min(deadline.left());
+            let answer = match is_read {
+                true => nodes.monitor_read(node, attempt(node)).left_future(),
+                false => nodes.monitor(node, attempt(node)).right_future(),
+            };
+            let failure = match timeout(limit, Box::pin(answer)).await {
                 Some(Ok(answer)) => {
                     self.state.answered.store(true, Ordering::Relaxed);
-                    leaders.answered(node, wallet, answer.leader());
+                    nodes.answered(node, wallet, answer.leader());
                     return Ok(answer);
                 }
                 Some(Err(status)) if self.correct_date(node, &status, &mut corrected_dates) => {
@@ -278,10 +318,10 @@ impl Client {
                 }
                 Some(Err(status)) => {
                     unreachable.note(node, &status);
-                    if let Some((node, problem)) = unreachable.setup_error(leaders.count())
+                    if let Some((node, problem)) = unreachable.setup_error(nodes.count())
                         && !self.state.answered.load(Ordering::Relaxed)
                     {
-                        let endpoint = leaders.endpoint(node).to_string();
+                        let endpoint = nodes.url(node);
                         let problem = problem.to_string();
                         return Err(Usage::Connection { endpoint, problem }.into());
                     }
@@ -299,27 +339,33 @@ impl Client {
                         Ok(failure) => failure,
                     }
                 }
+                None if limit < self.deadlines.attempt.min(FAIR_ATTEMPT) => {
+                    in_doubt |= T::CHANGES_WALLET;
+                    break;
+                }
                 None => Failure::timeout(),
             };
             in_doubt |= T::CHANGES_WALLET && failure.in_doubt;
             failures += 1;
-            self.reconnect_after(node, &failure);
-            let next = leaders.failed(node, wallet);
-            node = leaders.find(&failure.leader).unwrap_or(next);
+            node = self.fail_over(node, wallet, &failure);
+            last = Some(failure.why);
             // Try each other node once without a pause: this node may be the only one that is down.
-            let tried_all = failures as usize >= leaders.count();
+            let tried_all = failures as usize >= nodes.count();
             let pause = if tried_all { backoff(failures) } else { Duration::ZERO };
             let pause = failure.wait.max(pause);
             let is_last = tried_all && self.retries == Retries::EachNodeOnce;
-            if is_last || started.elapsed() + pause >= overall {
-                let seconds = overall.as_secs();
-                let last = failure.why;
-                return match in_doubt {
-                    true => Err(Unavailable::Unknown { seconds, last }.into()),
-                    false => Err(Unavailable::NotDone { seconds, last }.into()),
-                };
+            if is_last || pause >= deadline.left() {
+                break;
             }
             sleep(pause).await;
+            if deadline.has_passed() {
+                break;
+            }
+        }
+        let last = last.unwrap_or_else(|| Failure::timeout().why);
+        match in_doubt {
+            true => Err(Unavailable::Unknown { seconds: deadline.seconds(), last }.into()),
+            false => Err(deadline.not_done(last).into()),
         }
     }
 }
@@ -331,7 +377,7 @@ pub(crate) async fn unary<R: Message + Default + 'static>(
     request: Request<impl Message + 'static>,
     timeout: Duration,
 ) -> Result<R, Status> {
-    let channel = channel.ok_or_else(|| Status::unimplemented(path))?;
+    let channel = channel.ok_or_else(grpc::retired)?;
     Ok(grpc::unary(channel, path, request, timeout).await?.into_inner())
 }
 

@@ -1,10 +1,6 @@
-//! Node addresses and the leader cache, which stores leaders per slot, because all wallets of a slot share a group. A
-//! leader hint is followed only to a configured endpoint, so a server cannot redirect clients elsewhere.
+//! Node addresses.
 
 use std::fmt;
-use std::sync::atomic::{AtomicU16, AtomicUsize, Ordering};
-
-use types::ids::{Slot, WalletId};
 
 use crate::error::Usage;
 
@@ -72,69 +68,8 @@ impl fmt::Display for Endpoint {
     }
 }
 
-/// Index of an endpoint in the configured list.
+/// Number of a node within its client. It is never used again after the settings have dropped the node.
 pub(crate) type NodeIndex = usize;
-
-/// Leader cache: the node to ask first, for each slot and in general.
-pub(crate) struct Leaders {
-    endpoints: Vec<Endpoint>,
-    /// Per slot: index of the leader plus one; 0 if unknown.
-    by_slot: Vec<AtomicU16>,
-    /// The node that answered last, or the next one after a failure.
-    preferred: AtomicUsize,
-}
-
-impl Leaders {
-    pub(crate) fn new(endpoints: Vec<Endpoint>) -> Self {
-        let by_slot = (0..Slot::COUNT).map(|_| AtomicU16::new(0)).collect();
-        Self { endpoints, by_slot, preferred: AtomicUsize::new(0) }
-    }
-
-    pub(crate) fn count(&self) -> usize {
-        self.endpoints.len()
-    }
-
-    pub(crate) fn endpoint(&self, node: NodeIndex) -> &Endpoint {
-        &self.endpoints[node]
-    }
-
-    /// The node to ask first for a wallet, or for a request without one.
-    pub(crate) fn first(&self, wallet: Option<&WalletId>) -> NodeIndex {
-        let known = wallet.map_or(0, |wallet| self.slot(wallet).load(Ordering::Relaxed));
-        match known {
-            0 => self.preferred.load(Ordering::Relaxed) % self.endpoints.len(),
-            leader => usize::from(leader) - 1,
-        }
-    }
-
-    /// Finds the configured endpoint that a leader hint names.
-    pub(crate) fn find(&self, hint: &str) -> Option<NodeIndex> {
-        let hint = Endpoint::parse(hint).ok()?;
-        self.endpoints.iter().position(|endpoint| *endpoint == hint)
-    }
-
-    /// Records that `node` answered, and the leader that it named for the wallet's group.
-    pub(crate) fn answered(&self, node: NodeIndex, wallet: Option<&WalletId>, leader: &str) {
-        self.preferred.store(node, Ordering::Relaxed);
-        if let (Some(wallet), Some(leader)) = (wallet, self.find(leader)) {
-            self.slot(wallet).store(u16::try_from(leader + 1).unwrap_or(0), Ordering::Relaxed);
-        }
-    }
-
-    /// Clears the cached leader of a wallet's group and returns the node to try after `node`.
-    pub(crate) fn failed(&self, node: NodeIndex, wallet: Option<&WalletId>) -> NodeIndex {
-        if let Some(wallet) = wallet {
-            self.slot(wallet).store(0, Ordering::Relaxed);
-        }
-        let next = (node + 1) % self.endpoints.len();
-        self.preferred.store(next, Ordering::Relaxed);
-        next
-    }
-
-    fn slot(&self, wallet: &WalletId) -> &AtomicU16 {
-        &self.by_slot[usize::from(Slot::of(wallet).get())]
-    }
-}
 
 #[cfg(test)]
 mod tests;

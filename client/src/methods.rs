@@ -1,14 +1,18 @@
-//! Requests from a client to a single node, each for one attempt. Tests replace [`grpc`] with a simulated cluster.
+//! Requests from a client to a single node, each for one attempt.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::{future::BoxFuture, stream::BoxStream};
+use futures::future::{BoxFuture, FutureExt, TryFutureExt, ready};
+use futures::stream::BoxStream;
+use prost::Message;
 use proto::v1;
 use tonic::{Request, Response, Status};
+use tracing::Instrument;
 use types::ChallengeUse;
 
 use crate::endpoint::NodeIndex;
+use crate::nodes::Nodes;
 use crate::transport::{Channel, WATCH};
 
 pub(crate) mod grpc;
@@ -40,32 +44,109 @@ impl Read {
     }
 }
 
-/// The wallet methods of a node.
-pub(crate) trait Methods: Send + Sync {
+/// The wallet methods of the nodes.
+#[derive(Clone)]
+pub(crate) struct Methods {
+    pub(crate) nodes: Arc<Nodes>,
+    /// Deadline that the client sends with a unary request.
+    pub(crate) attempt: Duration,
+}
+
+impl Methods {
     /// Sends a commit. The first one of a wallet creates it and comes with a registration token, empty if the cluster
     /// needs none.
-    fn push(
+    pub(crate) fn push(
         &self,
         node: NodeIndex,
         commit: v1::Commit,
         registration_token: Option<String>,
-    ) -> Attempt<v1::PushReply>;
-    /// The connection, for the services beside the wallet methods.
-    fn channel(&self, node: NodeIndex) -> Option<Channel>;
-    /// The same connections, with another deadline for a unary request.
-    fn with_attempt(&self, attempt: Duration) -> Arc<dyn Methods>;
+    ) -> Attempt<v1::PushReply> {
+        let commit = Some(commit);
+        let reply = match registration_token {
+            None => self.unary(
+                node,
+                "/holdfast.v1.Wallets/Push",
+                v1::PushRequest { commit, receipt: false },
+            ),
+            Some(registration_token) => {
+                let request = v1::CreateRequest { commit, registration_token };
+                self.unary(node, "/holdfast.v1.Wallets/Create", request)
+            }
+        };
+        reply.map_ok(Response::into_inner).boxed()
+    }
 
-    fn challenge(&self, node: NodeIndex, usage: ChallengeUse) -> Attempt<v1::ChallengeReply>;
+    /// The connection, for the services beside the wallet methods. `None` if the node has left the settings.
+    pub(crate) fn channel(&self, node: NodeIndex) -> Option<Channel> {
+        self.nodes.channel(node)
+    }
+
+    pub(crate) fn challenge(
+        &self,
+        node: NodeIndex,
+        usage: ChallengeUse,
+    ) -> Attempt<v1::ChallengeReply> {
+        let path = match usage {
+            ChallengeUse::Session => "/holdfast.v1.Devices/Challenge",
+            ChallengeUse::Recovery => "/holdfast.v1.Recovery/Challenge",
+        };
+        self.unary(node, path, v1::ChallengeRequest {}).map_ok(Response::into_inner).boxed()
+    }
+
     /// Opens sessions for the wallets of a code, or for the wallet of a device if the request has no locator. The
     /// response headers contain the node's time.
-    fn open(&self, node: NodeIndex, request: v1::OpenRequest) -> Attempt<Response<v1::OpenReply>>;
+    pub(crate) fn open(
+        &self,
+        node: NodeIndex,
+        request: v1::OpenRequest,
+    ) -> Attempt<Response<v1::OpenReply>> {
+        if !request.locator.is_empty() {
+            return self.unary(node, "/holdfast.v1.Recovery/Open", request);
+        }
+        let v1::OpenRequest { challenge, signature, .. } = request;
+        let request = v1::OpenSessionRequest { challenge, signature };
+        let reply = self.unary(node, "/holdfast.v1.Devices/OpenSession", request);
+        reply.map_ok(|reply| reply.map(|session| v1::OpenReply { sessions: vec![session] })).boxed()
+    }
+
     /// Reads a wallet. The request contains the session token and its proof.
-    fn read(
+    pub(crate) fn read(
         &self,
         node: NodeIndex,
         method: Read,
         request: Request<v1::PullRequest>,
-    ) -> Attempt<Frames>;
+    ) -> Attempt<Frames> {
+        self.stream(node, method.path(), request)
+    }
+
     /// Lists the links of a wallet. The request contains the session token and its proof.
-    fn links(&self, node: NodeIndex, request: Request<v1::LinksRequest>) -> Attempt<Links>;
+    pub(crate) fn links(
+        &self,
+        node: NodeIndex,
+        request: Request<v1::LinksRequest>,
+    ) -> Attempt<Links> {
+        self.stream(node, LINKS, request)
+    }
+
+    fn unary<R: Message + Default + 'static>(
+        &self,
+        node: NodeIndex,
+        path: &'static str,
+        message: impl Message + 'static,
+    ) -> Attempt<Response<R>> {
+        let Some(channel) = self.channel(node) else { return ready(Err(grpc::retired())).boxed() };
+        let mut request = Request::new(message);
+        let span = grpc::traced(path, &mut request);
+        grpc::unary(channel, path, request, self.attempt).instrument(span).boxed()
+    }
+
+    fn stream<R: Message + Default + 'static>(
+        &self,
+        node: NodeIndex,
+        path: &'static str,
+        request: Request<impl Message + 'static>,
+    ) -> Attempt<grpc::Messages<R>> {
+        let Some(channel) = self.channel(node) else { return ready(Err(grpc::retired())).boxed() };
+        grpc::stream(channel, path, request).map_ok(Response::into_inner).boxed()
+    }
 }

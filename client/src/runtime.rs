@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use futures::future::{Either, select};
 
-pub(crate) use platform::{Instant, SystemTime, UNIX_EPOCH, run_blocking, sleep, spawn};
+pub(crate) use platform::{
+    Instant, SystemTime, UNIX_EPOCH, run_blocking, sleep, spawn, spawn_if_running,
+};
 
 /// Returns `None` if `work` takes longer than `limit`.
 pub(crate) async fn timeout<T>(limit: Duration, work: impl Future<Output = T>) -> Option<T> {
@@ -25,6 +27,13 @@ mod platform {
         tokio::spawn(task);
     }
 
+    /// Drops the task if the thread has no runtime, as can happen in a destructor.
+    pub(crate) fn spawn_if_running(task: impl Future<Output = ()> + Send + 'static) {
+        if let Ok(runtime) = tokio::runtime::Handle::try_current() {
+            runtime.spawn(task);
+        }
+    }
+
     /// Runs `work` on a thread that may block. Returns `None` if it panics.
     pub(crate) async fn run_blocking<T: Send + 'static>(
         work: impl FnOnce() -> T + Send + 'static,
@@ -38,7 +47,7 @@ mod platform {
     use std::time::Duration;
 
     use send_wrapper::SendWrapper;
-    pub(crate) use wasm_bindgen_futures::spawn_local as spawn;
+    pub(crate) use wasm_bindgen_futures::{spawn_local as spawn, spawn_local as spawn_if_running};
     pub(crate) use web_time::{Instant, SystemTime, UNIX_EPOCH};
 
     /// A timer of JavaScript fires at once if its delay exceeds 31 bits of milliseconds.

@@ -2,7 +2,7 @@
 //!
 //! The member signs a challenge that names a new key. Every request carries a proof made with that key (RFC 9449,
 //! DPoP), so the token alone is useless. The key leaves the process only through
-//! [`Wallet::session`](crate::Wallet::session).
+//! [`SharedWallet::session`](crate::SharedWallet::session).
 //!
 //! A node answers a proof that names its connection with a pass. The pass replaces the proof of later pulls on that
 //! connection.

@@ -2,11 +2,13 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use http::{Request, Response};
+use http_body_util::BodyExt;
 use tonic::{Status, body::Body};
 
 use crate::endpoint::Endpoint;
@@ -18,6 +20,8 @@ pub(crate) mod connections;
 pub(crate) const WATCH: &str = "/holdfast.v1.Wallets/Watch";
 
 /// Sends gRPC calls. The client chooses nodes, retries, and keeps deadlines.
+///
+/// After a slow, failed or dropped call, the client also sends health checks, from a task of its own.
 pub trait Transport: Send + Sync {
     /// Sends one call to a node, and returns when the response's headers have arrived. The request's URI is only a path.
     ///
@@ -59,11 +63,25 @@ impl fmt::Debug for dyn Transport {
 /// The way to one node, as tonic uses it.
 #[derive(Clone)]
 pub(crate) struct Channel {
-    pub(crate) transport: Arc<dyn Transport>,
+    transport: Arc<dyn Transport>,
     pub(crate) node: Arc<Endpoint>,
+    frames: Arc<AtomicU64>,
 }
 
 impl Channel {
+    pub(crate) fn new(transport: Arc<dyn Transport>, node: Endpoint) -> Self {
+        Self { transport, node: Arc::new(node), frames: Arc::default() }
+    }
+
+    /// Counts the data frames of responses, as a sign of life. Watches have other connections, and do not count.
+    pub(crate) fn frames_received(&self) -> u64 {
+        self.frames.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn reconnect(&self) {
+        self.transport.reconnect(&self.node);
+    }
+
     pub(crate) fn binding(
         &self,
         age_max: Duration,
@@ -82,6 +100,17 @@ impl tower::Service<Request<Body>> for Channel {
     }
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
-        self.transport.send(&self.node, request)
+        if request.uri().path() == WATCH {
+            return self.transport.send(&self.node, request);
+        }
+        let (response, frames) = (self.transport.send(&self.node, request), self.frames.clone());
+        Box::pin(async move {
+            Ok(response.await?.map(|body| {
+                Body::new(body.map_frame(move |frame| {
+                    frames.fetch_add(u64::from(frame.is_data()), Ordering::Relaxed);
+                    frame
+                }))
+            }))
+        })
     }
 }

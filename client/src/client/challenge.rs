@@ -13,7 +13,7 @@ use super::{Client, Deadlines, Reply};
 use crate::error::{ClientError, Refusal, Result, Unavailable};
 use crate::keys::Signer;
 use crate::retry::backoff;
-use crate::runtime::{Instant, sleep};
+use crate::runtime::sleep;
 use crate::session::Session;
 
 /// A challenge is valid once, at the node that issued it. If that node does not accept the answer within this time,
@@ -44,15 +44,14 @@ impl Client {
         let key = Arc::new(key);
         let is_code = member.member().locator().is_some();
         let wallet = wallet.filter(|_| !is_code);
-        let started = Instant::now();
-        let deadlines = self.deadlines;
+        let deadline = self.deadline();
         let mut failures = 0;
         loop {
-            let request = answer_challenge(self, member, wallet, &key).await?;
-            let once = Deadlines { overall: ANSWER_FOR, ..deadlines };
+            let request = deadline.scope(answer_challenge(self, member, wallet, &key)).await?;
+            let once = Deadlines { overall: ANSWER_FOR, ..self.deadlines };
             let opened =
                 self.call(once, wallet.as_ref(), |node| self.methods.open(node, request.clone()));
-            let last = match opened.await {
+            let last = match deadline.scope(opened).await {
                 Ok(reply) => return Ok(Session::from_reply(&reply, &key)),
                 Err(ClientError::Unavailable(Unavailable::NotDone { last, .. })) => last,
                 Err(ClientError::Unavailable(error)) => error.to_string(),
@@ -66,9 +65,8 @@ impl Client {
             };
             failures += 1;
             let pause = backoff(failures);
-            if started.elapsed() + pause >= deadlines.overall {
-                let seconds = deadlines.overall.as_secs();
-                return Err(Unavailable::NotDone { seconds, last }.into());
+            if pause >= deadline.left() {
+                return Err(deadline.not_done(last));
             }
             sleep(pause).await;
         }
@@ -105,7 +103,7 @@ async fn answer_challenge(
     };
     let challenge = challenge.encode();
     let signature =
-        member.signature(CHALLENGE_TAG, &challenge, client.deadlines.overall).await?.signature;
+        member.signature(CHALLENGE_TAG, &challenge, client.deadline().left()).await?.signature;
     Ok(v1::OpenRequest {
         locator: locator.map_or_else(Vec::new, |locator| locator.as_bytes().to_vec()).into(),
         challenge: challenge.into(),

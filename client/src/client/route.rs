@@ -23,7 +23,7 @@ impl Client {
     pub(crate) fn route(&self, wallet: &WalletId) -> Route {
         let endpoint = match self.node_for(wallet) {
             0 => String::new(),
-            node => self.leaders().endpoint(node).to_string(),
+            node => self.nodes().url(node),
         };
         Route { endpoint, challenges_until_s: self.state.challenges_until_s.load(Relaxed) }
     }
@@ -35,10 +35,10 @@ impl Client {
         }
         let Route { endpoint, challenges_until_s } = route();
         self.state.challenges_until_s.fetch_max(challenges_until_s, Relaxed);
-        if let Some(node) = self.leaders().find(&endpoint)
+        if let Some(node) = self.nodes().find(&endpoint)
             && !self.state.answered.load(Relaxed)
         {
-            self.leaders().answered(node, None, "");
+            self.nodes().answered(node, None, "");
         }
     }
 
@@ -50,8 +50,9 @@ impl Client {
     /// Whether a pull may open a session.
     pub(crate) fn opens_in_pull(&self) -> bool {
         let left_s = self.state.challenges_until_s.load(Relaxed).saturating_sub(clock::now_s());
+        let channel = self.nodes().channel(self.nodes().first(None));
         // A longer time comes from a clock that was ahead.
         !(1..=CHALLENGES_FOR_S).contains(&left_s)
-            && self.methods.channel(0).is_some_and(|it| it.binding(Duration::MAX).is_some())
+            && channel.is_some_and(|it| it.binding(Duration::MAX).is_some())
     }
 }

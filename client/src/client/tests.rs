@@ -51,3 +51,14 @@ async fn calls_can_be_spawned() {
     is_send(wallet.replace_recovery_code(&code, |_| {})).await.unwrap();
     drop(is_send(wallet.watch(|_| std::ops::ControlFlow::Break(()))));
 }
+
+#[tokio::test]
+async fn a_push_after_the_deadline_of_its_call_is_not_sent() {
+    let (fake, mut wallet, _) = create().await;
+    wallet.put(record("licence", "one")).unwrap();
+
+    let late = Deadline::after(Duration::ZERO).scope(wallet.push()).await;
+
+    assert_error!(late, ClientError::Unavailable(Unavailable::NotDone { .. }));
+    assert_eq!(fake.pushed().len(), 1, "only the creation");
+}

@@ -13,13 +13,13 @@ use tonic::{Request, Status};
 use types::{Challenge, ChallengeUse, ClusterId, Suite, WalletId};
 
 use super::{receive, within};
-use crate::client::{Client, Deadlines, Reply};
+use crate::client::{Client, Reply};
 use crate::endpoint::NodeIndex;
-use crate::error::{ClientError, Result, Unavailable};
+use crate::error::{ClientError, Result};
 use crate::keys::Signer;
 use crate::methods::{Read, grpc};
 use crate::retry::Failure;
-use crate::runtime::{Instant, sleep, timeout};
+use crate::runtime::{sleep, timeout};
 use crate::session::{Session, sensitive};
 use crate::transport::Channel;
 
@@ -42,7 +42,7 @@ pub(crate) async fn open_and_pull(
     wallet: WalletId,
     request: v1::PullRequest,
 ) -> Result<(Session, Option<Received>)> {
-    let Deadlines { attempt, overall, .. } = client.deadlines;
+    let (attempt, deadline) = (client.deadlines.attempt, client.deadline());
     let Connected { node, channel, binding } = connect(client, &wallet).await?;
     let key = Arc::new(SoftwareKey::generate(&mut rng()));
     let challenge = Challenge {
@@ -57,9 +57,8 @@ pub(crate) async fn open_and_pull(
         ephemeral: *key.public(),
     };
     let mut signed = challenge.encode();
-    signed.extend(device.signature(TAG, &signed, overall).await?.signature);
+    signed.extend(device.signature(TAG, &signed, deadline.left()).await?.signature);
 
-    let started = Instant::now();
     let pull = async {
         let mut request = Request::new(request);
         request.metadata_mut().insert("holdfast-open", sensitive(&hex::encode(signed))?);
@@ -69,44 +68,37 @@ pub(crate) async fn open_and_pull(
         session.keep_pass(binding, reply.metadata());
         Ok((session, receive(&mut reply.into_inner(), attempt).await?))
     };
-    let status = match within(overall, pull).await {
+    let pull = client.nodes().monitor_read(node, Box::pin(pull));
+    let status = match within(deadline.left(), pull).await {
         Ok(Ok((session, received))) => {
-            client.leaders().answered(node, Some(&wallet), received.leader());
+            client.nodes().answered(node, Some(&wallet), received.leader());
             return Ok((session, Some(received?)));
         }
         Ok(Err(status)) | Err(status) => status,
     };
-    let left = || overall.saturating_sub(started.elapsed());
     // An older node misses the token. A node behind a proxy that ends TLS sees another binding.
     if detail_of(&status).is_some_and(|it| matches!(&*it.code, "session" | "unimplemented")) {
         // So does any node if the connection was replaced meanwhile.
         if let Some(now) = channel.binding(Duration::MAX)
-            && timeout(left(), now).await.and_then(Result::ok) == Some(binding)
+            && timeout(deadline.left(), now).await.and_then(Result::ok) == Some(binding)
         {
             client.require_challenges();
         }
     } else {
         match Failure::of(&status).map_err(ClientError::from) {
             Ok(failure) => {
-                client.reconnect_after(node, &failure);
-                if failure.wait >= left() {
-                    return Err(not_done(overall, failure.why));
+                client.fail_over(node, Some(&wallet), &failure);
+                if failure.wait >= deadline.left() {
+                    return Err(deadline.not_done(failure.why));
                 }
-                client.leaders().failed(node, Some(&wallet));
                 sleep(failure.wait).await;
             }
             Err(error) if error.is_unauthenticated() => {}
             Err(error) => return Err(error),
         }
     }
-    let client = client.with_deadlines(Deadlines { overall: left(), ..client.deadlines });
     let key = SoftwareKey::generate(&mut rng());
-    match client.open_session(device, wallet, key).await {
-        Err(ClientError::Unavailable(Unavailable::NotDone { last, .. })) => {
-            Err(not_done(overall, last))
-        }
-        session => Ok((session?, None)),
-    }
+    Ok((deadline.scope(client.open_session(device, wallet, key)).await?, None))
 }
 
 async fn connect(client: &Client, wallet: &WalletId) -> Result<Connected> {
@@ -114,14 +106,10 @@ async fn connect(client: &Client, wallet: &WalletId) -> Result<Connected> {
         let channel = client.methods.channel(node);
         Box::pin(async move {
             let unbound = || Status::unavailable("the transport has no binding for this node");
-            let channel = channel.ok_or_else(unbound)?;
+            let channel = channel.ok_or_else(grpc::retired)?;
             let binding = channel.binding(CONNECTION_AGE_MAX).ok_or_else(unbound)?.await?;
             Ok(Connected { node, channel, binding })
         })
     });
     connected.await
-}
-
-fn not_done(overall: Duration, last: String) -> ClientError {
-    Unavailable::NotDone { seconds: overall.as_secs(), last }.into()
 }

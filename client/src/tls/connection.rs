@@ -86,7 +86,7 @@ impl Connection {
         }
     }
 
-    fn open_binding(&self, age_max: Duration) -> Option<[u8; 32]> {
+    pub(crate) fn open_binding(&self, age_max: Duration) -> Option<[u8; 32]> {
         let binding = self.current.lock().1.last.lock().upgrade()?;
         (binding.since.elapsed() <= age_max).then_some(binding.value)
     }

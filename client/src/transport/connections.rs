@@ -1,25 +1,29 @@
 //! The default transport: TLS connections that open on first use, so that building a client needs no runtime.
 //!
 //! All requests to a node share one connection. Watches have their own, because a node serves only 128 calls at a time
-//! on a connection, and a watch never ends.
+//! on a connection, and a watch never ends. Each runtime has its own too, because a connection works only while the
+//! runtime that opened it runs.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, FutureExt};
 use http::{Request, Response};
 use http_body_util::BodyExt;
 use parking_lot::Mutex;
+use tokio::runtime::{self, Handle};
 use tonic::{Status, body::Body};
 use tower::{Service, ServiceExt};
 
 use super::{Transport, WATCH};
 use crate::endpoint::Endpoint;
+use crate::runtime::timeout;
 use crate::tls::{self, Trust};
 
 /// Leaves room for watches whose end the node has not seen yet.
 const WATCHES_PER_CONNECTION: usize = 120;
 
+/// The connections to one node. They close when the client drops the node.
 #[derive(Clone)]
 pub(crate) struct Connections {
     trust: Trust,
@@ -29,11 +33,17 @@ pub(crate) struct Connections {
 
 /// Each watch holds its connection, so the count of references tells their number.
 struct Connection {
-    node: Endpoint,
+    runtime: runtime::Id,
     is_for_watches: bool,
     tls: tls::Connection,
     /// Each watch holds this while the node serves it.
     served: Arc<()>,
+}
+
+impl Connection {
+    fn has_lost_runtime(&self) -> bool {
+        self.tls.channel().ready_oneshot().now_or_never().is_some_and(|ready| ready.is_err())
+    }
 }
 
 impl Connections {
@@ -42,18 +52,20 @@ impl Connections {
     }
 
     fn choose(&self, node: &Endpoint, is_for_watches: bool) -> Result<Arc<Connection>, Status> {
+        let runtime = Handle::current().id();
         let mut open = self.open.lock();
         let fits = |found: &&Arc<Connection>| {
             let has_room = !is_for_watches || Arc::strong_count(found) <= WATCHES_PER_CONNECTION;
-            found.is_for_watches == is_for_watches && has_room && found.node == *node
+            found.is_for_watches == is_for_watches && has_room && found.runtime == runtime
         };
         let chosen = match open.iter().find(fits) {
             Some(found) => found.clone(),
             None => {
                 let tls = self.trust.connection(node, self.connect);
                 let tls = tls.map_err(|error| Status::invalid_argument(error.to_string()))?;
-                let (node, served) = (node.clone(), Arc::default());
-                let new = Arc::new(Connection { node, is_for_watches, tls, served });
+                let served = Arc::default();
+                let new = Arc::new(Connection { runtime, is_for_watches, tls, served });
+                open.retain(|kept| !kept.has_lost_runtime());
                 open.push(new.clone());
                 new
             }
@@ -70,14 +82,26 @@ impl Transport for Connections {
         age_max: Duration,
     ) -> Option<BoxFuture<'static, Result<[u8; 32], Status>>> {
         let (this, node) = (self.clone(), node.clone());
-        Some(Box::pin(async move { this.choose(&node, false)?.tls.binding(age_max).await }))
+        Some(Box::pin(async move {
+            let connection = this.choose(&node, false)?;
+            if let Some(binding) = connection.tls.open_binding(age_max) {
+                return Ok(binding);
+            }
+            // The handshake outlives a caller with a short timeout, and serves the next. It may wait for an earlier one.
+            let limit = this.connect.saturating_mul(2);
+            let handshake = async move { timeout(limit, connection.tls.binding(age_max)).await };
+            tokio::spawn(handshake).await.ok().flatten().unwrap_or_else(|| {
+                Err(Status::from_error(tonic::ConnectError("no connection in time".into()).into()))
+            })
+        }))
     }
 
     /// Keeps connections on which the node still serves watches: those would stay open, and pile up. A node that
     /// loses its majority ends its watches.
-    fn reconnect(&self, node: &Endpoint) {
+    fn reconnect(&self, _: &Endpoint) {
+        let runtime = Handle::current().id();
         for connection in self.open.lock().iter() {
-            if connection.node == *node && Arc::strong_count(&connection.served) == 1 {
+            if connection.runtime == runtime && Arc::strong_count(&connection.served) == 1 {
                 connection.tls.reconnect();
             }
         }

@@ -95,7 +95,7 @@ impl Transport for ScopedTransport {
         node: &Endpoint,
         age_max: Duration,
     ) -> Option<BoxFuture<'static, Result<[u8; 32], Status>>> {
-        let (own, node) = (CURRENT.get(), node.clone());
+        let (own, node) = (CURRENT.try_with(Clone::clone).ok()?, node.clone());
         Some(Box::pin(async move { own.choose(&node)?.binding(age_max).await }))
     }
 
@@ -104,7 +104,11 @@ impl Transport for ScopedTransport {
         node: &Endpoint,
         request: Request<Body>,
     ) -> BoxFuture<'static, Result<Response<Body>, Status>> {
-        let own = CURRENT.get();
+        let Ok(own) = CURRENT.try_with(Clone::clone) else {
+            return Box::pin(async {
+                Err(Status::unimplemented("a health check belongs to no device"))
+            });
+        };
         let channel = own.choose(node).map(Connection::channel);
         Box::pin(async move {
             let mut channel = channel?;
