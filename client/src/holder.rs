@@ -9,6 +9,7 @@ mod lists;
 mod present;
 mod receive;
 mod renew;
+mod replica;
 mod select;
 mod updates;
 

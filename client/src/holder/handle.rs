@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 
 use crate::openid::{Agent, Attester, HolderError, Http, check_link};
 use crate::wallet::Survey;
-use crate::{SharedWallet, Wallet, runtime};
+use crate::{ClientError, SharedWallet, TransactionError, Wallet, runtime};
 
 pub(super) type Result<T> = std::result::Result<T, HolderError>;
 
@@ -89,10 +89,19 @@ impl Holder {
         &self,
         call: impl FnOnce(&mut Wallet) -> Result<T>,
     ) -> Result<T> {
-        let _hold = self.wallet.hold().await?;
-        let value = self.wallet.offline(call)?;
-        self.wallet.flush().await?;
-        Ok(value)
+        self.wallet.edit(call).await
+    }
+
+    /// Commits a step once, also if the leader fails meanwhile.
+    pub(super) async fn transact<T>(&self, step: impl Fn(&mut Wallet) -> Result<T>) -> Result<T> {
+        let ended = self.wallet.try_update(|transaction| transaction.overlay(&step)).await;
+        ended.map_err(|error| match error {
+            TransactionError::Aborted(error) => error,
+            TransactionError::Failed(error) => error.into(),
+            TransactionError::Unknown(doubt) => {
+                ClientError::from(<TransactionError>::Unknown(doubt)).into()
+            }
+        })
     }
 
     pub(super) async fn survey(&self) -> Result<Survey> {
@@ -101,10 +110,7 @@ impl Holder {
 
     /// Sends the changes of these records. The user's other changes keep waiting for a push.
     pub(super) async fn push(&self, names: Vec<String>) -> Result<()> {
-        Ok(self
-            .wallet
-            .online(async move |wallet: &mut Wallet| wallet.push_only(names).await)
-            .await?)
+        Ok(self.wallet.push_only(names).await?)
     }
 }
 

@@ -1,6 +1,7 @@
-//! Answers the request of a verifier, in two steps with the user's consent between them. Neither uses the cluster.
+//! Answers the request of a verifier, in two steps with the user's consent between them.
 //!
-//! The device logs a presentation before it sends it, so a crash cannot make a used copy look unused.
+//! The device logs a presentation before it sends it, so a crash cannot make a used copy look unused. A device
+//! needs no cluster for that. A replica logs by a transaction, which claims the copy against the other replicas.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -18,6 +19,7 @@ use sync::random::rng;
 use super::handle::{Holder, Result};
 use super::select::{Choice, Disclosure, records, resembles, select};
 use crate::credential::batch::new_id;
+use crate::deadline::Deadline;
 use crate::openid::{HolderError, TIMEOUT, check_link, get, post_form, success};
 use crate::runtime::{SystemTime, UNIX_EPOCH, timeout};
 use crate::wallet::{LogEntry, Logged, Outcome};
@@ -25,6 +27,8 @@ use crate::{Wallet, clock};
 
 /// The user does not wait longer for stale status lists.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
+/// Nor longer for a replica to log the verifier's answer.
+const OUTCOME_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The party that asks.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -84,6 +88,10 @@ impl Holder {
 
     /// Like [`Holder::request`], and takes the records with these names where they fit.
     pub async fn request_with(&self, link: &str, preferred: &[String]) -> Result<Presentation> {
+        // A verifier may hand out its request only once, and the user should see the copies that are left.
+        if self.is_replica().await? {
+            self.wallet.pull().await?;
+        }
         let openid4vp::Received { request, chain, name, .. } = self.fetch_request(link).await?;
         timeout(STATUS_TIMEOUT, self.check_stale_lists(&request)).await.transpose()?;
         let (anchors, choices) = self
@@ -154,12 +162,14 @@ impl Holder {
     /// Fails with [`HolderError::NoCredential`], and sends nothing, if a credential has changed or was withdrawn since
     /// the request. Fails with [`HolderError::ShareUsed`], and sends nothing, if this device has no copy of its
     /// own left; see [`Presentation::allow_borrowed`]. After [`HolderError::Unreachable`] the verifier may have the claims.
+    ///
+    /// A replica first claims the copies in the cluster, and sends nothing if that fails.
     pub async fn present(&self, presentation: Presentation) -> Result<Option<String>> {
         let Presentation { request, asking, choices: agreed, may_borrow, .. } = presentation;
         let (id, has_attester) = (entry_id(), self.agent.has_attester());
+        let names = Vec::from_iter(agreed.iter().map(|choice| choice.disclosure.name.clone()));
         // Another presentation may have taken the copies meanwhile.
         let take = |wallet: &mut Wallet| {
-            let names = Vec::from_iter(agreed.iter().map(|choice| choice.disclosure.name.clone()));
             let choices = select(wallet, &request.query, &names, has_attester)?;
             let is_agreed = |(now, before): (&Choice, &Choice)| {
                 (&now.query_id, &now.disclosure.name) == (&before.query_id, &before.disclosure.name)
@@ -177,7 +187,7 @@ impl Holder {
             wallet.log_presentation(&id, &entry(wallet, &asking, &choices, Outcome::Unknown))?;
             Ok(choices)
         };
-        let choices = self.locally(take).await?;
+        let choices = self.write_log(names.clone(), take).await?;
         let (outcome, answer) = match self.sign(&request, &choices).await {
             Ok(token) => {
                 let answer = self.respond(&request, &Answer::Presentations(token)).await;
@@ -192,27 +202,31 @@ impl Holder {
             Err(error) => (Outcome::Declined, Err(error)),
         };
         // The verifier's answer counts, even if the log keeps an unknown outcome.
-        let _ = self
-            .locally(|wallet| {
-                Ok(wallet.log_presentation(&id, &entry(wallet, &asking, &choices, outcome))?)
-            })
-            .await;
+        let logged = self.log(&id, &asking, &choices, outcome);
+        let _ = Deadline::after(OUTCOME_TIMEOUT).scope(logged).await;
         answer
     }
 
     /// Tells the verifier that the user has refused, and logs that. No claim leaves, and no copy is used.
     pub async fn decline(&self, presentation: Presentation) -> Result<()> {
         let Presentation { request, asking, choices, .. } = presentation;
-        self.locally(|wallet| {
-            Ok(wallet.log_presentation(
-                &entry_id(),
-                &entry(wallet, &asking, &choices, Outcome::Declined),
-            )?)
-        })
-        .await?;
+        self.log(&entry_id(), &asking, &choices, Outcome::Declined).await?;
         self.respond(&request, &Answer::Error { code: "access_denied".into(), description: None })
             .await
             .map(drop)
+    }
+
+    async fn log(
+        &self,
+        id: &str,
+        asking: &Verifier,
+        choices: &[Choice],
+        outcome: Outcome,
+    ) -> Result<()> {
+        let step = |wallet: &mut Wallet| {
+            Ok(wallet.log_presentation(id, &entry(wallet, asking, choices, outcome))?)
+        };
+        self.write_log(Vec::new(), step).await
     }
 
     async fn sign(&self, request: &Request, choices: &[Choice]) -> Result<VpToken> {

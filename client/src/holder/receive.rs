@@ -72,7 +72,7 @@ pub struct Received {
     pub is_device_bound: bool,
     /// Whether the issuer has given a refresh token.
     pub is_renewable: bool,
-    /// Whether the cluster has the record. If not, the next push or update sends it.
+    /// Whether the cluster has the record. If not, the next push or update sends it, and a replica keeps trying.
     pub is_pushed: bool,
     /// Why the issuer has refused this credential, while it gave others. There is no record then.
     pub error: Option<String>,
@@ -98,25 +98,25 @@ impl Holder {
         offer: &Offer,
         options: &ReceiveOptions,
     ) -> Result<Authorization> {
-        check_name(options)?;
+        self.check_storable(offer, options).await?;
         self.agent.authorize(offer, &options.client_id, &options.redirect_uri).await
     }
 
     /// Redeems an offer, stores its credentials on this device, and pushes them. Works without the cluster.
     ///
     /// After a wrong transaction code, call it again. Fails if the issuer refuses all credentials.
+    ///
+    /// A replica, which is a wallet in memory with a [saved state](crate::SavedState), fails before it uses the offer if
+    /// the keys would be device-bound, or if it cannot reach the cluster.
     pub async fn receive(
         &self,
         offer: &Offer,
         access: Access<'_>,
         options: &ReceiveOptions,
     ) -> Result<Vec<Received>> {
-        check_name(options)?;
+        self.check_storable(offer, options).await?;
         // An offer works once, so the wallet must be usable before.
-        let is_online = match timeout(PULL_TIMEOUT, self.wallet.pull()).await {
-            Some(Err(error)) if error.class() != Class::Unavailable => return Err(error.into()),
-            pulled => pulled.is_some_and(|pulled| pulled.is_ok()),
-        };
+        let is_online = self.pull_before_redeeming().await?;
         let survey = self.survey().await?;
         let holders = Holders::of(&survey.membership, &survey.device);
         let grant = match access {
@@ -134,6 +134,28 @@ impl Holder {
         .await
     }
 
+    async fn check_storable(&self, offer: &Offer, options: &ReceiveOptions) -> Result<()> {
+        check_name(options)?;
+        let Some(bound) = offer.credentials.iter().find(|offered| is_bound(offered, options))
+        else {
+            return Ok(());
+        };
+        let name = options.name.clone().unwrap_or_else(|| default_name(bound));
+        self.locally(|wallet| Ok(wallet.check_can_keep(&name)?)).await
+    }
+
+    /// Returns whether the cluster has answered. A replica cannot go on without it.
+    async fn pull_before_redeeming(&self) -> Result<bool> {
+        if self.is_replica().await? {
+            self.wallet.pull().await?;
+            return Ok(true);
+        }
+        match timeout(PULL_TIMEOUT, self.wallet.pull()).await {
+            Some(Err(error)) if error.class() != Class::Unavailable => Err(error.into()),
+            pulled => Ok(pulled.is_some_and(|pulled| pulled.is_ok())),
+        }
+    }
+
     async fn receive_all(
         &self,
         offer: &Offer,
@@ -146,11 +168,10 @@ impl Holder {
         let replaceable = if options.name.is_some() { offer.credentials.len() } else { 0 };
         let (mut received, mut refusal) = (Vec::new(), None);
         for offered in &offer.credentials {
-            let is_bound = options.device_keys || offered.needs_attested_keys;
             let mut batch = Batch::new(
                 offer.source(&offered.id),
                 offered,
-                is_bound,
+                is_bound(offered, options),
                 access.clone(),
                 holders.clone(),
             );
@@ -187,7 +208,14 @@ impl Holder {
         if names.len() > 1 {
             self.locally(|wallet| name_records(wallet, &access.id, &names)).await?;
         }
-        let is_pushed = is_online && self.push(names).await.is_ok();
+        let is_pushed = is_online && self.push(names.clone()).await.is_ok();
+        if !is_pushed {
+            let push = move |holder: Holder| {
+                let names = names.clone();
+                async move { holder.push(names).await }
+            };
+            self.resend(push).await;
+        }
         stored.into_iter().for_each(|received| received.is_pushed = is_pushed);
         Ok(received)
     }
@@ -232,6 +260,10 @@ pub(super) fn not_received(name: &str) -> HolderError {
     ))
 }
 
+fn is_bound(offered: &Offered, options: &ReceiveOptions) -> bool {
+    options.device_keys || offered.needs_attested_keys
+}
+
 fn check_name(options: &ReceiveOptions) -> Result<()> {
     let Some(name) = &options.name else { return Ok(()) };
     // A number may follow the name.
@@ -271,8 +303,11 @@ fn file(wallet: &mut Wallet, name: &str, batch: &mut Batch, replaceable: usize) 
     };
     let series = (2..).map(|number: u32| with_remark(name, &number.to_string()));
     let series = [name.to_owned()].into_iter().chain(series).take(replaceable);
+    let is_replica = wallet.is_replica()?;
     let replaced = series.filter_map(|name| wallet.get(&name).ok()).find(|record| {
         record.kind == batch::KIND
+            // The successor of a device-bound credential would be device-bound too.
+            && !(is_replica && record.policy == REISSUE)
             && has(record, FIELD_TYPE, &batch.credential_type)
             && has(record, FIELD_FORMAT, &batch.format)
             // Two credentials of one offer can have the same type and format.

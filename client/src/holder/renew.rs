@@ -15,7 +15,7 @@ use crate::credential::batch::{Access, Batch, Holders, Lease, new_id};
 use crate::openid::{HolderError, Metadata};
 use crate::runtime::Instant;
 use crate::wallet::{Held, Survey};
-use crate::{TransactionError, Wallet, clock};
+use crate::{Wallet, clock};
 
 /// An attempt that has paused for so long, as on a sleeping phone, does not use the token.
 const START_MAX_S: u64 = 45;
@@ -125,6 +125,14 @@ impl Holder {
         access.set_lease(None);
         self.note(&access, &batches).await?;
         let shared = self.share(access_id).await;
+        if shared.is_err() {
+            let access_id = access_id.clone();
+            let share = move |holder: Holder| {
+                let access_id = access_id.clone();
+                async move { holder.share(&access_id).await }
+            };
+            self.resend(share).await;
+        }
         result.and(shared).map(|()| false)
     }
 
@@ -316,28 +324,6 @@ impl Holder {
         };
         self.locally(|wallet| Ok(wallet.settle_renewals()?)).await?;
         Ok(value)
-    }
-
-    /// Commits a step once, also if the leader fails meanwhile.
-    async fn transact<T>(&self, step: impl Fn(&mut Wallet) -> Result<T>) -> Result<T> {
-        loop {
-            let mut last = None;
-            let mut keep = |value| last = Some(value);
-            let ended = self
-                .wallet
-                .transact(|transaction| transaction.overlay(|wallet| step(wallet).map(&mut keep)))
-                .await;
-            match ended {
-                Ok(()) => {}
-                Err(TransactionError::Aborted(error)) => return Err(error),
-                Err(TransactionError::Failed(error)) => return Err(error.into()),
-                Err(TransactionError::Unknown(doubt)) if self.wallet.resolve(&doubt).await? => {}
-                Err(TransactionError::Unknown(_)) => continue,
-            }
-            if let Some(value) = last {
-                return Ok(value);
-            }
-        }
     }
 }
 

@@ -243,6 +243,7 @@ impl<W: Deref<Target = Wallet>> Credentials<W> {
 
 impl Credentials<&mut Wallet> {
     /// Replaces the authorities under which this device trusts the certificates of verifiers. They stay in its profile.
+    /// A saved state has none, so set them after each load.
     pub fn set_verifier_anchors(&mut self, anchors: &TrustAnchors) -> Result<()> {
         Ok(self.wallet.local.set_note(VERIFIERS_NOTE, anchors)?)
     }

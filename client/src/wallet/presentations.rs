@@ -1,7 +1,8 @@
 //! The transaction log: who asked for which claims, and which copy they got. It has no values of claims.
 //!
 //! Each device writes its own reserved records, with one field for each entry. They have no body, so devices of every
-//! scope store them. An entry is a local change until the next push. The entries also tell which copies are used.
+//! scope store them. Except on a replica, an entry is a local change until the next push. The entries also tell which
+//! copies are used.
 
 use std::collections::BTreeMap;
 use std::ops::Deref;
