@@ -8,7 +8,7 @@ use client::{Keep, Storage, Wallet};
 use serde_json::json;
 use sha2::{Digest, Sha256};
 use std::{env, fs, process::Command};
-use store::formats::{AUDIT_LEVEL, MOVE_LEVEL, REGISTER_LEVEL, SCHEDULE_LEVEL};
+use store::formats::{AUDIT_LEVEL, CONTROL_LEVEL, MOVE_LEVEL, REGISTER_LEVEL, SCHEDULE_LEVEL};
 use tests::{ClusterPlan, admin, push_record, recover_options, set_passphrase};
 
 #[tokio::main]
@@ -69,6 +69,10 @@ async fn main() {
         cluster.await_rewrap().await;
         let action = first.history().await.unwrap()[0].id.clone();
         expected["custody"] = json!({ "role": role, "erased": erased.id().to_string(), "certificate": certificate, "action": action });
+    }
+    if cluster.status(0).await.unwrap().format_level >= CONTROL_LEVEL.into() {
+        admin(&cluster, "bar leaver").await.succeeded();
+        expected["bars"] = admin(&cluster, "bars").await.succeeded();
     }
     for command in ["backup", "journal"] {
         admin(&cluster, &format!("{command} --to {}/backup", dir.display())).await.succeeded();

@@ -116,6 +116,11 @@ impl TestCluster {
         run(self.operator_command(arguments)).await
     }
 
+    /// Runs `holdfast admin` as this operator. The arguments are separated by blanks.
+    pub async fn run_as(&self, operator: &OperatorFiles, arguments: &str) -> Finished {
+        run(self.admin_command(operator, &Vec::from_iter(arguments.split_whitespace()))).await
+    }
+
     /// The command that [`TestCluster::run_admin`] runs.
     pub fn operator_command(&self, arguments: &[&str]) -> Command {
         self.admin_command(&self.operator(), arguments)

@@ -6,6 +6,7 @@ mod support;
 
 mod administration;
 mod backups;
+mod bars;
 mod forwarding;
 mod gate;
 mod http;

@@ -68,6 +68,19 @@ fn a_grant_lasts_for_the_hour_of_its_first_approval_or_until_its_attempt_ends() 
 }
 
 #[test]
+fn an_approval_ends_with_its_certificate() {
+    let until =
+        |ends_ms| SystemCommand::ApproveUntil { action: [1; 32], ends_ms, text: String::new() };
+    let now_ms = 5 * HOUR_MS;
+    for (later_ms, expected) in [(9, DONE), (10, UNFINISHED)] {
+        let mut group = Replica::fresh(GroupId::SYSTEM);
+        assert_eq!(ask(&mut group, "ada", now_ms, until(now_ms + 10)), UNFINISHED);
+
+        assert_eq!(ask(&mut group, "bob", now_ms + later_ms, until(u64::MAX)), expected);
+    }
+}
+
+#[test]
 fn a_retried_approval_gets_its_first_reply_and_has_no_effect() {
     let mut group = Replica::fresh(GroupId::SYSTEM);
     let first = request(&group, "ada", 1, approve(1, false));

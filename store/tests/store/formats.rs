@@ -24,10 +24,12 @@ use crate::support::replica::{GROUP, Replica};
 use crate::{backups, restore, slots};
 
 mod archives;
+mod bars;
 mod custody;
 mod groups;
 mod independent;
 mod keys;
+mod pushes;
 
 type Lines = Vec<(String, Vec<u8>)>;
 

@@ -5,6 +5,7 @@ mod access;
 mod archives;
 mod audit;
 mod backups;
+mod bars;
 mod damage;
 mod dishonest;
 mod disks;

@@ -145,6 +145,9 @@ async fn read(archive: &str) {
         let options = recover_options("new", client::Keep::All);
         access.plan(client::Storage::Memory, &options).await.unwrap();
     }
+    if let Some(bars) = released.expected.get("bars") {
+        assert_eq!(cluster.run_admin(&["bars"]).await.succeeded(), *bars);
+    }
     if let Some((file, password)) = pair("export") {
         let (mut empty, _) = cluster.create_wallet("empty").await;
         empty.import(&hex::decode(file).unwrap(), password).unwrap();

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
 
 mod accounts;
+mod bars;
 mod commitment;
 mod erasure;
 mod expiry;
@@ -16,6 +17,7 @@ mod schedule;
 mod secrets;
 mod system;
 mod token;
+mod validity;
 
 use client::ClientError;
 use ops::cluster::files::write_secret;

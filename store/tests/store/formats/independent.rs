@@ -131,7 +131,7 @@ pub(super) fn row(key: &Key) -> Shape {
         Key::Locator(_) => List(&Bytes),
         Key::AuditLeaf(_) => Bytes,
         Key::Receipt(..) => {
-            Fields(&[Raw(32), Choice(&[NONE, Number, Number, Fields(&[Number, Byte]), NONE])])
+            Fields(&[Raw(32), Choice(&[NONE, Number, Number, Fields(&[Number, Byte]), NONE, NONE])])
         }
         Key::ReceiptOrder(_) => Fields(&[Raw(16), Bytes]),
         Key::Cluster => CLUSTER,
@@ -148,7 +148,7 @@ pub(super) fn row(key: &Key) -> Shape {
         Key::Expiry(_) => Fields(&[Bytes, Number, Number]),
         Key::Expiries => RING,
         Key::Schedule => Fields(&[SCHEDULE, Byte, Maybe(&Fields(&[RUN, Number]))]),
-        Key::Activity(..) => Bytes,
+        Key::Activity(..) | Key::HistoryNode(..) => Bytes,
         Key::Erasure(_) => Fields(&[Number, Number, Bytes, Number, Byte]),
         Key::Touched(_) | Key::MinEpoch => Number,
         Key::Role(_) => ROLES,
@@ -156,6 +156,7 @@ pub(super) fn row(key: &Key) -> Shape {
         Key::Archives => Fields(&[ARCHIVE, ARCHIVE, List(&Number)]),
         Key::Grants => List(&Fields(&[Raw(16), Bytes, Number])),
         Key::Groups => Fields(&[Maybe(&Number), Maybe(&Fields(&[Number, List(&Number)]))]),
+        Key::OwnBars => List(&Fields(&[STAFF, STAFF, Number])),
         Key::Approvals => List(&Fields(&[Raw(32), Raw(16), Byte, Number])),
     }
 }
@@ -181,6 +182,7 @@ const REGISTER: Shape = Fields(&[Bytes, Number, Bytes]);
 const SCHEDULE: Shape = Fields(&[Number; 4]);
 const RUN: Shape = Fields(&[Bytes; 3]);
 const ROLES: Shape = Fields(&[Bytes, Bytes, List(&Bytes)]);
+const STAFF: Shape = Fields(&[Bytes, Choice(&[NONE; 2])]);
 const WALLET_STEP: Shape =
     Choice(&[Fields(&[Number, Number, Bytes, Raw(32)]), Fields(&[Bytes, Raw(32)])]);
 const BACKUP: Shape = Fields(&[Raw(32), Number, Number, Number, List(&Number)]);
@@ -235,7 +237,10 @@ const SYSTEM: Shape = Choice(&[
         NONE,
     ]),
     Fields(&[Raw(32), Number, List(&Fields(&[Number; 2]))]),
+    Fields(&[STAFF, List(&STAFF), Byte]),
+    List(&Raw(16)),
+    Fields(&[Raw(32), Number, Bytes]),
 ]);
 
 pub(super) const COMMAND: Shape =
-    Choice(&[PUSH, Fields(&[REQUEST, SYSTEM]), Fields(&[PUSH, Bytes])]);
+    Choice(&[PUSH, Fields(&[REQUEST, SYSTEM]), Fields(&[PUSH, Bytes]), Fields(&[PUSH, Bytes])]);

@@ -81,6 +81,29 @@ async fn staff_log_in_get_roles_and_step_up_at_each_product() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make test-system"]
+async fn a_bar_ends_a_login_with_a_group_and_a_stored_role() {
+    let Some(dex) = Product::start("dex").await else { return };
+    let cluster = dex.cluster(1, recipe("dex")).await;
+    let login = dex.log_in(&cluster, "admin login --browser --mfa").await.succeeded();
+    let subject = login["subject"].as_str().unwrap();
+    cluster.run_admin(&["roles", "grant", subject, "auditor"]).await.succeeded();
+    let revoked = cluster.run_admin(&["roles", "revoke", subject, "operator"]).await;
+    assert!(revoked.err.contains("members of admins"), "{revoked:?}");
+    assert_eq!(revoked.succeeded()["changed"], false);
+    assert_eq!(admin_as(&cluster, "ada", "bar admin").await.succeeded()["kinds"], json!(["login"]));
+
+    cluster.run_admin(&["bar", subject]).await.succeeded();
+
+    for command in ["limits", "roles", "keys rotate"] {
+        admin_as(&cluster, "ada", command).await.failed(1, "is barred");
+    }
+    assert_eq!(cluster.run_admin(&["roles"]).await.succeeded()["subjects"][0]["barred"], true);
+    cluster.run_admin(&["unbar", subject]).await.succeeded();
+    admin_as(&cluster, "ada", "limits").await.succeeded();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-system"]
 async fn a_back_end_names_its_scope() {
     let Some(okta) = Product::start("okta").await else { return };
     let cluster = okta.cluster(1, recipe("okta")).await;
