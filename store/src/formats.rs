@@ -14,6 +14,8 @@
 //! | archives, trimmed journals, approved attempts | [`crate::command`], [`crate::rows`] | `tests/formats/v007_archives.hex` |
 //! | batches and deletions of registers | [`crate::command`], [`crate::rows`] | `tests/formats/v007_keys.hex` |
 //! | new groups, slots of a restore | [`crate::command`], [`crate::rows`] | `tests/formats/v008_groups.hex` |
+//! | bars, and the end of approvals | [`crate::command`], [`crate::rows`] | `tests/formats/v009_bars.hex` |
+//! | admitted pushes, subtrees of histories | [`crate::command`], [`crate::keys`] | `tests/formats/v009_pushes.hex` |
 //! | audit leaves | [`crate::audit`] | `tests/formats/v001_audit.hex` |
 //! | chunks, manifests, journal segments | [`crate::backup`] | `tests/formats/v001_backup.hex` |
 //!
@@ -47,9 +49,12 @@ pub const AUDIT_LEVEL: u8 = 6;
 pub const RECOVERABLE_LEVEL: u8 = 7;
 /// From this level on, a cluster can add wallet groups.
 pub const GROWTH_LEVEL: u8 = 8;
+/// From this level on, group 1 has the bars of staff.
+/// Wallets have a reserve of links for their owners, and subtrees of their histories.
+pub const CONTROL_LEVEL: u8 = 9;
 
 /// The newest format level that this release knows. It reads and writes all formats up to this level.
-pub const LEVEL: u8 = GROWTH_LEVEL;
+pub const LEVEL: u8 = CONTROL_LEVEL;
 
 /// The format levels that a program knows. A cluster begins a level when all its nodes run programs that know
 /// it, and never goes back. Commands that need a level are not proposed before.
@@ -72,6 +77,7 @@ fn since(command: &Command) -> u8 {
         }
         Command::Push(_) => FIRST_LEVEL,
         Command::DescribedPush(..) => AUDIT_LEVEL,
+        Command::AdmittedPush(..) => CONTROL_LEVEL,
         Command::System(_, command) => level_of(command),
     }
 }
@@ -87,6 +93,8 @@ pub fn level_of(command: &SystemCommand) -> u8 {
             | Key::MinEpoch
             | Key::Register(Register::EPOCHS),
         ) => AUDIT_LEVEL,
+        Ok(Key::Register(Register::BARS)) => CONTROL_LEVEL,
+        Ok(Key::HistoryNode(..)) => CONTROL_LEVEL,
         Ok(Key::JournalStart) => RECOVERABLE_LEVEL,
         Ok(Key::Body(..)) if is_large(value.len()) => REGISTER_LEVEL,
         Ok(Key::Register(_)) => REGISTER_LEVEL,
@@ -95,6 +103,12 @@ pub fn level_of(command: &SystemCommand) -> u8 {
     let is_new =
         |delta: &MembershipDelta| delta.is_erasure() || WrappedKey::has_parts(&delta.data_key);
     match command {
+        ChangeBars { .. } | WithdrawApprovals(_) | ApproveUntil { .. } => CONTROL_LEVEL,
+        RestoreRegisters { registers, .. }
+            if registers.iter().any(|of| of.id == Register::BARS) =>
+        {
+            CONTROL_LEVEL
+        }
         Move(_) | Transfer(..) => MOVE_LEVEL,
         Groups(_) | RestoreSlots(_) => GROWTH_LEVEL,
         Reseal(_) | Retire(_) => RECOVERABLE_LEVEL,

@@ -102,6 +102,7 @@ tables! {
     12 Activity(wallet: WalletRef, seq: u64, id: u64) = Ciphertext, "an activity"; // Id 0: the push of this head.
     13 Erasure(wallet: WalletRef) = ErasureRow, "an erasure";
     14 Touched(wallet: WalletRef) = u64, "changes during a move"; // Counts those without a new head.
+    15 HistoryNode(wallet: WalletRef, level: u8, index: u64) = TreeHash, "a subtree of a history"; // May be missing.
 
     // Rows of the group.
     32 Applied = AppliedRow, "the applied position"; // Holds the digest and is not part of it.
@@ -145,6 +146,8 @@ tables! {
     64 Archives = ArchivesRow, "the backups and journals";
     65 Grants = Vec<Grant>, "the approved attempts";
     66 Groups = GroupsRow, "the changes of groups";
+    // A row of group 1 that is not restored.
+    67 OwnBars = Bars, "the bars from before a restore";
 }
 
 impl Key {

@@ -30,6 +30,7 @@ use crate::{codec, incarnation};
 mod access;
 mod apply;
 mod archives;
+mod bars;
 mod bookkeeping;
 mod bootstrap;
 mod epochs;

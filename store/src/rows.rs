@@ -11,6 +11,7 @@ use crate::codec::{self, DecodeError, count};
 
 mod access;
 mod archives;
+mod bars;
 mod group;
 mod register;
 mod schedule;
@@ -26,6 +27,7 @@ pub use access::{Approval, Grant, RoleRow};
 pub use archives::{
     ArchiveFacts, ArchiveNote, ArchivesRow, BackupFacts, EpochRange, JournalFacts, JournalOffsets,
 };
+pub use bars::{Bar, Bars, StaffId, StaffKind};
 pub use group::{
     AppliedRow, AuditLeafRow, GroupCountersRow, JournalRow, LocatorRow, MembershipAt, ReceiptRow,
     RestoreRow, RowSequence,

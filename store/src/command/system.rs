@@ -13,7 +13,7 @@ use crate::codec::{self, blob};
 use crate::digest::StateDigest;
 use crate::journal::MembershipDelta;
 use crate::policy::Policy;
-use crate::rows::{ArchiveNote, Register, Retention, RoleRow, ScheduleChange};
+use crate::rows::{ArchiveNote, Register, Retention, RoleRow, ScheduleChange, StaffId};
 
 /// An admin request. The order of the variants is part of the format: new ones are appended.
 ///
@@ -105,6 +105,12 @@ pub enum SystemCommand {
     Groups(GroupStep),
     /// Gives the slots the owners that they have in a backup.
     RestoreSlots(RestoredSlots),
+    /// Sets or lifts bars in group 1. Refused if `by` is barred, or would be.
+    ChangeBars { by: StaffId, staff: Vec<StaffId>, is_barred: bool },
+    /// Deletes the open approvals of these callers. It leaves no receipt and no audit leaf.
+    WithdrawApprovals(Vec<Caller>),
+    /// As `ApproveAttempt`, with a certificate that expires at this time. A first approval ends with it.
+    ApproveUntil { action: [u8; 32], ends_ms: u64, text: String },
 }
 
 /// The initial configuration of a cluster.
@@ -170,6 +176,8 @@ pub enum SystemReply {
     },
     /// The step has more to do, and must be repeated.
     Unfinished,
+    /// The state was as the request wanted it already.
+    Unchanged,
 }
 
 impl SystemCommand {

@@ -26,9 +26,7 @@ pub(super) fn change_roles(
     if is_granted {
         roles.extend_from_slice(&change.roles);
     } else {
-        let mut open: Vec<Approval> = view.get(&Key::Approvals)?.unwrap_or_default();
-        open.retain(|approval| approval.caller != subject);
-        view.put(&Key::Approvals, &open);
+        withdraw(view, &[subject])?;
     }
     if roles.is_empty() {
         view.delete(&key)
@@ -38,9 +36,22 @@ pub(super) fn change_roles(
     Ok(SystemReply::Done)
 }
 
+pub(super) fn withdraw(view: &mut View<'_>, callers: &[Caller]) -> Outcome {
+    cluster(view)?;
+    let mut open: Vec<Approval> = view.get(&Key::Approvals)?.unwrap_or_default();
+    open.retain(|approval| !callers.contains(&approval.caller));
+    view.put(&Key::Approvals, &open);
+    Ok(SystemReply::Done)
+}
+
 /// One person may have both a certificate and an account, so the two approvals must be of the same kind.
-/// With `request`, the second approval grants that attempt.
-pub(super) fn approve(view: &mut View<'_>, new: Approval, request: Option<RequestId>) -> Outcome {
+/// With `request`, the second approval grants that attempt. A first one lasts at most until `ends_ms`.
+pub(super) fn approve(
+    view: &mut View<'_>,
+    new: Approval,
+    request: Option<RequestId>,
+    ends_ms: u64,
+) -> Outcome {
     cluster(view)?;
     let mut open: Vec<Approval> = view.get(&Key::Approvals)?.unwrap_or_default();
     let is_same =
@@ -56,7 +67,7 @@ pub(super) fn approve(view: &mut View<'_>, new: Approval, request: Option<Reques
                 "{APPROVALS_MAX} of your approvals wait for a second person; try again later"
             );
         }
-        open.push(new);
+        open.push(new.until(ends_ms));
     }
     view.put(&Key::Approvals, &open);
     if let Some((first, request)) = first.zip(request) {

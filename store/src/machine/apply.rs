@@ -3,8 +3,8 @@
 use super::error::{ApplyError, Outcome, refuse};
 use super::view::View;
 use super::{
-    access, archives, bookkeeping, bootstrap, epochs, groups, guards, moves, nodes, placement,
-    push, receipts, registers, restore, settings, transfer, wallet,
+    access, archives, bars, bookkeeping, bootstrap, epochs, groups, guards, moves, nodes,
+    placement, push, receipts, registers, restore, settings, transfer, wallet,
 };
 use crate::admin_request::AdminRequest;
 use crate::audit::{AuditKind, AuditRecord};
@@ -14,8 +14,9 @@ use crate::rows::{Approval, Register, Retention};
 
 pub(super) fn apply(view: &mut View<'_>, command: &Command) -> Result<Reply, Fault> {
     let outcome = match command {
-        Command::Push(push) => push::apply(view, push, None),
-        Command::DescribedPush(push, activity) => push::apply(view, push, Some(activity)),
+        Command::Push(push) => push::apply(view, push, None, false),
+        Command::DescribedPush(push, activity) => push::apply(view, push, Some(activity), false),
+        Command::AdmittedPush(push, activity) => push::apply(view, push, Some(activity), true),
         Command::System(request, command) => admin(view, request, command).map(Reply::System),
     };
     match outcome {
@@ -53,6 +54,7 @@ fn admin(view: &mut View<'_>, request: &AdminRequest, command: &SystemCommand) -
         NoteArchive { is_scheduled, note } => return archives::note(view, *is_scheduled, note),
         TrimJournal(before) => return archives::trim_journal(view, *before),
         EndAttempt(attempt) => return access::end_attempt(view, *attempt),
+        WithdrawApprovals(callers) => return access::withdraw(view, callers),
         FinishRestore { .. } => {}
         _ => guards::check_open(view)?,
     }
@@ -60,6 +62,7 @@ fn admin(view: &mut View<'_>, request: &AdminRequest, command: &SystemCommand) -
         Record(text)
         | Approve { text, .. }
         | ApproveAttempt { text, .. }
+        | ApproveUntil { text, .. }
         | SetEpochs { text, .. } => (AuditKind::Event, text.as_str()),
         _ => (AuditKind::AdminRequest, ""),
     };
@@ -100,7 +103,22 @@ fn admin(view: &mut View<'_>, request: &AdminRequest, command: &SystemCommand) -
             view,
             Approval { action, caller: request.caller, by_certificate, time_ms: request.time_ms },
             matches!(command, ApproveAttempt { .. }).then_some(request.request),
+            u64::MAX,
         ),
+        &ApproveUntil { action, ends_ms, .. } => access::approve(
+            view,
+            Approval {
+                action,
+                caller: request.caller,
+                by_certificate: true,
+                time_ms: request.time_ms,
+            },
+            Some(request.request),
+            ends_ms,
+        ),
+        ChangeBars { by, staff, is_barred } => {
+            bars::change(view, by, staff, *is_barred, request.time_ms)
+        }
         SetEpochs { version, epochs, .. } => {
             let register =
                 Register { id: Register::EPOCHS, version: *version, value: epochs.clone() };
@@ -121,6 +139,7 @@ fn admin(view: &mut View<'_>, request: &AdminRequest, command: &SystemCommand) -
         | NoteArchive { .. }
         | TrimJournal(_)
         | EndAttempt(_)
+        | WithdrawApprovals(_)
         | Transfer(..) => Ok(SystemReply::Done),
     }?;
     receipts::keep(view, &mut counters, request, content, &reply)?;

@@ -73,10 +73,10 @@ pub(super) fn retire(view: &mut View<'_>, registers: &[Register], time_ms: u64) 
     Ok(SystemReply::Done)
 }
 
-/// Whether this is the next version of a permanent register other than the list of epochs.
+/// Whether this is the next version of a permanent register other than the lists of epochs and bars.
 fn is_next(view: &mut View<'_>, new: &Register) -> Result<bool, Fault> {
     let old: Option<Register> = view.get(&Key::Register(new.id))?;
-    Ok(new.id != Register::EPOCHS
+    Ok(![Register::EPOCHS, Register::BARS].contains(&new.id)
         && old.and_then(|old| old.version.checked_add(1)) == Some(new.version))
 }
 
@@ -94,15 +94,18 @@ pub(super) fn raise(view: &mut View<'_>, new: &Register) -> Result<(), Fault> {
     Ok(())
 }
 
-/// Removes the key epochs that a fresh cluster has made for itself, and their journal. A backup brings its own.
-pub(super) fn forget_epochs(view: &mut View<'_>) -> Result<(), Fault> {
+/// Removes the key epochs and the bars of a fresh cluster, and their journal. A backup brings its own.
+pub(super) fn forget_lists(view: &mut View<'_>) -> Result<(), Fault> {
     view.delete(&Key::MinEpoch);
-    if view.get::<Register>(&Key::Register(Register::EPOCHS))?.is_some() {
+    for list in [Register::EPOCHS, Register::BARS].map(Key::Register) {
+        if view.get::<Register>(&list)?.is_none() {
+            continue;
+        }
         for offset in 0..view.get(&Key::JournalEnd)?.unwrap_or_default() {
             view.delete(&Key::RegisterJournal(offset));
         }
         view.delete(&Key::JournalEnd);
-        view.delete(&Key::Register(Register::EPOCHS));
+        view.delete(&list);
     }
     Ok(())
 }

@@ -11,7 +11,7 @@ use types::{Membership, Rejection, WrappedKey};
 
 use super::error::{Outcome, refuse, refused};
 use super::view::View;
-use super::{bookkeeping, epochs, nodes, receipts, transfer, wallet};
+use super::{bars, bookkeeping, epochs, nodes, receipts, transfer, wallet};
 use crate::command::{RestoredSlots, SystemReply};
 use crate::digest::StateDigest;
 use crate::journal::MembershipDelta;
@@ -54,6 +54,7 @@ pub(super) fn begin(view: &mut View<'_>, backup: [u8; 32]) -> Outcome {
         );
     }
 
+    bars::set_aside(view)?;
     for number in counters.receipts.first..counters.receipts.next {
         receipts::remove(view, number)?;
     }
@@ -65,7 +66,7 @@ pub(super) fn begin(view: &mut View<'_>, backup: [u8; 32]) -> Outcome {
             view.delete(&Key::AuditNode(level, index));
         }
     }
-    super::registers::forget_epochs(view)?;
+    super::registers::forget_lists(view)?;
     view.delete(&Key::JournalStart);
     view.delete(&Key::Counters);
     view.delete(&Key::Policy);
@@ -249,6 +250,7 @@ pub(super) fn finish(
             found.digest
         );
     }
+    bars::merge(view)?;
     restore.finished = true;
     view.put(&Key::Restore, &restore);
     Ok(progress(&restore))

@@ -4,17 +4,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{ControlFlow, Range};
 
 use types::Ciphertext;
-use types::ids::{Locator, RegisterId, Slot, TreeHash, WalletId};
+use types::ids::{Locator, RegisterId, RequestId, Slot, TreeHash, WalletId};
 use types::tree::{consistency_proof, inclusion_proof, leaf_hash, tree_hash};
 
 use super::Reader;
-use crate::engine::Direction;
+use crate::admin_request::Caller;
+use crate::engine::{Column, Direction};
 use crate::fault::Fault;
 use crate::journal::{JournalPage, MembershipDelta};
 use crate::keys::{Key, WalletRef};
 use crate::policy::Policy;
 use crate::rows::{
-    AuditLeafRow, GroupCountersRow, JournalRow, LocatorRow, Register, RestoreRow, Stage,
+    AuditLeafRow, Bars, GroupCountersRow, JournalRow, LocatorRow, ReceiptRow, Register, RestoreRow,
+    Stage,
 };
 
 /// Maximum number of journal entries per page.
@@ -31,6 +33,22 @@ impl Reader {
     /// new one.
     pub fn requests(&self) -> Result<u64, Fault> {
         self.counters().map(|counters| counters.receipts.next)
+    }
+
+    /// Whether the group has applied this admin request lately.
+    pub fn has_receipt(&self, caller: Caller, request: RequestId) -> Result<bool, Fault> {
+        Ok(self.get::<ReceiptRow>(&Key::Receipt(caller, request))?.is_some())
+    }
+
+    /// Whether the group has applied any admin request of this caller lately.
+    pub fn knows_caller(&self, caller: Caller) -> Result<bool, Fault> {
+        let range = [0, 0xff].map(|byte| Key::Receipt(caller, RequestId::from_bytes([byte; 32])));
+        let mut is_known = false;
+        self.each(range.into(), Direction::Forward, |_, _: ReceiptRow| {
+            is_known = true;
+            ControlFlow::Break(())
+        })?;
+        Ok(is_known)
     }
 
     pub fn policy(&self) -> Result<Policy, Fault> {
@@ -54,6 +72,15 @@ impl Reader {
 
     pub fn register(&self, id: RegisterId) -> Result<Option<Register>, Fault> {
         self.get(&Key::Register(id))
+    }
+
+    /// The bars in force, in group 1. Those of a backup count once its restore is finished.
+    pub fn bars(&self) -> Result<Bars, Fault> {
+        if self.restoring()? {
+            return Ok(self.get(&Key::OwnBars)?.unwrap_or_default());
+        }
+        Bars::from_register(self.register(Register::BARS)?.as_ref())
+            .map_err(|source| Fault::Corrupt { column: Column::State, kind: "the bars", source })
     }
 
     pub fn temporary_register(&self, id: RegisterId) -> Result<Option<Register>, Fault> {
@@ -154,7 +181,7 @@ impl Reader {
         let end = self.journal_end()?;
         let next = end.min(from.saturating_add(entries)).max(from);
         let mut first_of: BTreeMap<WalletId, u32> = BTreeMap::new();
-        let mut changed = Vec::new();
+        let mut changed: Vec<RegisterId> = Vec::new();
         if next > from {
             changed = self.collect(
                 (Key::RegisterJournal(from), Key::RegisterJournal(next - 1)),
@@ -192,6 +219,9 @@ impl Reader {
             }
             deltas.push(delta);
         }
+        // The list of bars may be long, so a page has it once.
+        let mut has_bars = false;
+        changed.retain(|id| *id != Register::BARS || !std::mem::replace(&mut has_bars, true));
         let register = |id| Ok(self.register(id)?.unwrap_or_else(|| Register::deleted(id)));
         let registers = changed.into_iter().map(register).collect::<Result<_, Fault>>()?;
         Ok(JournalPage { deltas, registers, next, more: next < end, moved, unreadable })

@@ -9,7 +9,7 @@ use crate::fault::Fault;
 use crate::formats::FIRST_LEVEL;
 use crate::keys::Key;
 use crate::rows::{
-    ArchivesRow, BackupRow, ClusterRow, EpochRow, Grant, LevelRow, PlacementRow, RoleRow,
+    Approval, ArchivesRow, BackupRow, ClusterRow, EpochRow, Grant, LevelRow, PlacementRow, RoleRow,
     ScheduleRow, SlotMapRow, Switch,
 };
 
@@ -50,6 +50,10 @@ impl Reader {
 
     pub fn archives(&self) -> Result<ArchivesRow, Fault> {
         Ok(self.get(&Key::Archives)?.unwrap_or_default())
+    }
+
+    pub fn approvals(&self) -> Result<Vec<Approval>, Fault> {
+        Ok(self.get(&Key::Approvals)?.unwrap_or_default())
     }
 
     pub fn grants(&self) -> Result<Vec<Grant>, Fault> {

@@ -6,6 +6,8 @@ use types::RequestId;
 
 use crate::admin_request::Caller;
 
+const APPROVAL_MS: u64 = 3_600_000;
+
 /// The roles of a subject of an identity provider.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RoleRow {
@@ -41,10 +43,15 @@ pub struct Grant {
 /// Ages count between the clocks of the proposers. The group's clock never returns from a jump ahead, and would
 /// keep approvals for ever.
 fn is_fresh(given_ms: u64, now_ms: u64) -> bool {
-    given_ms.abs_diff(now_ms) < 3_600_000
+    given_ms.abs_diff(now_ms) < APPROVAL_MS
 }
 
 impl Approval {
+    /// Dates the approval back, if its hour would outlast this time.
+    pub(crate) fn until(self, ends_ms: u64) -> Self {
+        Self { time_ms: self.time_ms.min(ends_ms.saturating_sub(APPROVAL_MS)), ..self }
+    }
+
     pub fn holds_at(&self, now_ms: u64) -> bool {
         is_fresh(self.time_ms, now_ms)
     }

@@ -38,6 +38,8 @@ pub struct ExpiryRow {
 impl Register {
     /// The register with the key epochs.
     pub const EPOCHS: RegisterId = RegisterId::from_bytes([0xee; 32]);
+    /// The register with the bars of staff.
+    pub const BARS: RegisterId = RegisterId::from_bytes([0xba; 32]);
 
     /// Stands for a deleted register in the journal. No version is later.
     pub fn deleted(id: RegisterId) -> Self {
