@@ -36,6 +36,7 @@ use tower::Service;
 
 use crate::certificate::ConnectionIdentity;
 
+mod clients;
 mod frames;
 mod guard;
 mod limits;
@@ -43,10 +44,12 @@ mod request_body;
 mod slots;
 mod tickets;
 
+pub use clients::{CertificateValidity, ClientTrust};
 pub use frames::FrameRate;
 pub use limits::ConnectionLimits;
 pub use slots::limit_key;
 
+use clients::ClientCertificate;
 use guard::GuardedStream;
 use request_body::RequestBody;
 use slots::ConnectionSlots;
@@ -75,7 +78,20 @@ pub fn serve(
     shutdown: CancellationToken,
     limits: ConnectionLimits,
 ) -> BoxFuture<'static, ()> {
-    accept(listener, Some(tls), router, shutdown, limits)
+    accept(listener, Some(tls), None, router, shutdown, limits)
+}
+
+/// As [`serve`], for a port whose clients may have certificates. Once `clients` no longer accepts one, requests get no
+/// identity from it, and its connections are closed with their streams.
+pub fn serve_mutual(
+    listener: TcpListener,
+    tls: Arc<ArcSwap<ServerConfig>>,
+    clients: Arc<ArcSwap<ClientTrust>>,
+    router: Router,
+    shutdown: CancellationToken,
+    limits: ConnectionLimits,
+) -> BoxFuture<'static, ()> {
+    accept(listener, Some(tls), Some(clients), router, shutdown, limits)
 }
 
 /// As [`serve`], without TLS: for loopback addresses, or behind a proxy that ends TLS.
@@ -85,12 +101,13 @@ pub fn serve_plain(
     shutdown: CancellationToken,
     limits: ConnectionLimits,
 ) -> BoxFuture<'static, ()> {
-    accept(listener, None, router, shutdown, limits)
+    accept(listener, None, None, router, shutdown, limits)
 }
 
 fn accept(
     listener: TcpListener,
     tls: Option<Arc<ArcSwap<ServerConfig>>>,
+    clients: Option<Arc<ArcSwap<ClientTrust>>>,
     router: Router,
     shutdown: CancellationToken,
     limits: ConnectionLimits,
@@ -124,8 +141,13 @@ fn accept(
             };
             // Without this, small frames wait for the acknowledgement of earlier ones.
             let _ = stream.set_nodelay(true);
-            let connection =
-                Connection { router: router.clone(), limits, address, end: graceful.clone() };
+            let connection = Connection {
+                router: router.clone(),
+                clients: clients.clone(),
+                limits,
+                address,
+                end: graceful.clone(),
+            };
             let tls = tls.as_mut().map(ResumingConfig::current);
             connections.spawn(async move {
                 // Each stage is boxed, so that a connection holds the memory of its present stage only.
@@ -169,6 +191,7 @@ impl RejectedConnections {
 
 struct Connection {
     router: Router,
+    clients: Option<Arc<ArcSwap<ClientTrust>>>,
     limits: ConnectionLimits,
     address: SocketAddr,
     end: CancellationToken,
@@ -189,12 +212,12 @@ impl Connection {
             .inspect_err(|error| tracing::debug!(%address, %error, "TLS handshake"))
             .ok()?;
         let tls = stream.get_ref().1;
-        let leaf = tls.peer_certificates().and_then(|chain| chain.first());
-        if leaf.is_some() && tls.handshake_kind() == Some(HandshakeKind::Resumed) {
+        let chain = tls.peer_certificates().and_then(|chain| chain.split_first());
+        if chain.is_some() && tls.handshake_kind() == Some(HandshakeKind::Resumed) {
             tracing::warn!(%address, "refused to resume a TLS session with a client certificate");
             return None;
         }
-        let identity = match leaf.map(ConnectionIdentity::of) {
+        let identity = match chain.map(|(leaf, _)| ConnectionIdentity::of(leaf)) {
             None => None,
             Some(Ok(identity)) => Some(identity),
             Some(Err(error)) => {
@@ -202,16 +225,24 @@ impl Connection {
                 return None;
             }
         };
+        let certificate = identity.zip(chain).map(|(identity, chain)| {
+            Arc::new(ClientCertificate::new(identity, chain, self.clients.clone()))
+        });
         let exported = tls.export_keying_material([0; 32], b"EXPORTER-Channel-Binding", None);
         let binding = exported.ok().map(|value| ChannelBinding { value, since });
         let is_http2 = tls.alpn_protocol() == Some(b"h2");
-        Some(Box::pin(self.serve(Box::new(stream), identity, binding, is_http2)))
+        let serving: BoxFuture<'_, ()> =
+            Box::pin(self.serve(Box::new(stream), certificate.clone(), binding, is_http2));
+        let Some(certificate) = certificate else { return Some(serving) };
+        Some(Box::pin(async move {
+            tokio::select! { () = serving => {}, () = certificate.until_invalid() => {} }
+        }))
     }
 
     async fn serve(
         &self,
         stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
-        identity: Option<ConnectionIdentity>,
+        certificate: Option<Arc<ClientCertificate>>,
         binding: Option<ChannelBinding>,
         is_http2: bool,
     ) {
@@ -222,8 +253,8 @@ impl Connection {
         let service = hyper::service::service_fn(move |request: Request<Incoming>| {
             has_request.store(true, Ordering::Relaxed);
             let (mut request, responded) = RequestBody::of(request, limits);
-            if let Some(identity) = &identity {
-                request.extensions_mut().insert(identity.clone());
+            if let Some(certificate) = &certificate {
+                certificate.identify(request.extensions_mut());
             }
             if let Some(binding) = binding {
                 request.extensions_mut().insert(binding);
