@@ -13,6 +13,7 @@ mod body;
 mod cors;
 mod grpc;
 mod http;
+mod recheck;
 mod record;
 mod service;
 

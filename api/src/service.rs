@@ -7,6 +7,7 @@ use axum::Router;
 use axum::middleware::{from_fn, from_fn_with_state};
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use net::ConnectionIdentity;
 use proto::admin::admin_server::AdminServer;
 use proto::peer::forward_server::ForwardServer;
 use proto::v1::accounts_server::AccountsServer;
@@ -19,6 +20,7 @@ use proto::v1::recovery_server::RecoveryServer;
 use proto::v1::status_lists_server::StatusListsServer;
 use proto::v1::wallets_server::WalletsServer;
 use services::admission::limits::{HEALING_MAX, MESSAGE_MAX, SMALL_MESSAGE_MAX};
+use services::error::ServiceError;
 use services::{JournalWake, Parts, Services, ticks};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -32,6 +34,7 @@ use types::limits::MAIL_MAX;
 use crate::grpc::gate::RequestGate;
 use crate::grpc::{Handlers, peer, web};
 use crate::http::{self, probes};
+use crate::recheck::recheck;
 use crate::record::record;
 
 /// Interval of health updates.
@@ -91,6 +94,7 @@ impl Service {
             .max_encoding_message_size(MESSAGE_MAX);
         let admin = Routes::from(Router::new()).add_service(admin).into_axum_router();
         let admin = admin.route_layer(from_fn_with_state(handlers(), record));
+        let admin = admin.route_layer(from_fn_with_state(handlers(), recheck));
         let methods = routes.prepare().into_axum_router().merge(admin).with_state(());
         let json = http::routes(&gate, &methods).unwrap_or_else(|error| {
             tracing::error!(%error, "the built-in schema cannot be served as JSON");
@@ -149,6 +153,14 @@ impl Service {
                 }
             }
         }
+    }
+
+    /// Checks a certificate for routes beside those of this service.
+    ///
+    /// # Errors
+    /// It names no operator of this cluster, or one whose bar this node knows.
+    pub fn check_operator(&self, identity: &ConnectionIdentity) -> Result<(), ServiceError> {
+        self.handlers.auth.check_operator(Some(identity))
     }
 
     /// Gets a notification when a caller waits for the scheduled journal.

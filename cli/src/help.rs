@@ -32,7 +32,7 @@ const ADMIN: &[Group] = &[
         &["transfer", "move-slots", "resize-groups", "background", "format-level"],
     ),
     ("Back up and recover", &["backup", "journal", "restore", "force-quorum"]),
-    ("Manage keys and access", &["unlock", "keys", "login", "roles"]),
+    ("Manage keys and access", &["unlock", "keys", "login", "roles", "bar", "unbar", "bars"]),
     ("Manage wallets", &["invite", "limits", "wallet"]),
     ("Get support", &["report", "webhook"]),
 ];

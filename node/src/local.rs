@@ -13,6 +13,7 @@ use hyper_util::{
 };
 use net::{ConnectionIdentity, IdentityKind};
 use raft::Node;
+use services::error::ServiceError;
 use std::{io, sync::Arc, time::Duration};
 use store::Reader;
 use tokio::runtime::Handle;
@@ -34,6 +35,7 @@ pub struct Local {
     pub journal_wake: services::JournalWake,
     pub(crate) node: Node,
     pub(crate) api: Router,
+    pub(crate) service: api::Service,
     pub(crate) tasks: TaskTracker,
     pub(crate) metrics: ProgramMetrics,
     pub(crate) draining: CancellationToken,
@@ -57,11 +59,17 @@ impl Local {
         Endpoint::from_static("http://local").connect_with_connector_lazy(connect)
     }
 
-    /// The name of the operator that a connection's certificate names, if it is one of this cluster.
-    pub fn operator<'a>(&self, identity: Option<&'a ConnectionIdentity>) -> Option<&'a str> {
-        let identity =
-            identity.filter(|identity| identity.cluster == self.config.identity.cluster)?;
-        (identity.kind == IdentityKind::Operator).then_some(&identity.name)
+    /// The name of the operator that a connection's certificate names.
+    ///
+    /// # Errors
+    /// It names no operator of this cluster, or one whose bar this node knows.
+    pub fn operator<'a>(
+        &self,
+        identity: Option<&'a ConnectionIdentity>,
+    ) -> Result<&'a str, ServiceError> {
+        let identity = identity.ok_or(ServiceError::Operator)?;
+        self.service.check_operator(identity)?;
+        Ok(&identity.name)
     }
 
     /// Runs a task until the node begins to drain. It has a thread of its own, so it may block without delaying Raft.

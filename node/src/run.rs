@@ -110,23 +110,26 @@ async fn serve(
         journal_wake: service.journal_wake(),
         node: node.clone(),
         api,
+        service: service.clone(),
         tasks,
         metrics: metrics.clone(),
         draining: closed.clone(),
     };
     let mut listeners = JoinSet::new();
-    listeners.spawn(listener::serve(
+    listeners.spawn(listener::serve_mutual(
         ports.public,
         certificates.public.clone(),
+        certificates.operators.clone(),
         api::allow_origins(local.api.clone(), &config.settings.listen.allowed_origins)
             .merge(support::routes(local.clone()))
             .merge(services(&local)),
         closed.clone(),
         open_files::limit_connections(config.connection_limits()),
     ));
-    listeners.spawn(listener::serve(
+    listeners.spawn(listener::serve_mutual(
         ports.peer,
         certificates.peer.server(),
+        certificates.peers.clone(),
         raft::peer_routes(&node).merge(service.peer_routes()),
         ended.clone(),
         ConnectionLimits::PEER,

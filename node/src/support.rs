@@ -20,9 +20,8 @@ async fn serve(
     Path(file): Path<String>,
     identity: Option<Extension<ConnectionIdentity>>,
 ) -> Response {
-    if local.operator(identity.as_deref()).is_none() {
-        return (StatusCode::FORBIDDEN, "this needs an operator's certificate of this cluster\n")
-            .into_response();
+    if let Err(error) = local.operator(identity.as_deref()) {
+        return (StatusCode::FORBIDDEN, format!("{error}\n")).into_response();
     }
     let failed = |error: String| (StatusCode::INTERNAL_SERVER_ERROR, error);
     match file.as_str() {

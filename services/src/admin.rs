@@ -29,6 +29,7 @@ mod access;
 mod approvals;
 mod background;
 mod backup;
+mod bars;
 mod evidence;
 mod forced_quorum;
 mod keys;

@@ -5,25 +5,25 @@
 use std::sync::Arc;
 
 use http::HeaderMap;
+use parking_lot::Mutex;
 use proto::v1::ProviderReply;
 use rand::RngExt;
-use types::GroupId;
+use store::rows::Bars;
 
 use crate::context::Context;
 use crate::error::{AccessError, Result, ServiceError};
 use crate::keys::Keys;
 use crate::methods::Method;
 use crate::registers::Registers;
-use crate::roles::{Audit, Permission, Role};
 
 mod bearer;
 pub(crate) mod oidc;
 pub(crate) mod operator;
 mod replay;
 pub(crate) mod session;
+mod staff;
 
 use oidc::{OidcPolicy, Provider};
-use operator::Operator;
 use replay::SeenProofs;
 
 /// The owner of wallets, as the gate has authenticated them.
@@ -45,6 +45,8 @@ pub struct Authenticator {
     /// The identity providers.
     staff: Option<Provider>,
     owners: Option<Provider>,
+    /// The bars as they were last read, for the time in which the replica is stalled or damaged.
+    last_bars: Mutex<Arc<Bars>>,
 }
 
 impl Authenticator {
@@ -63,6 +65,7 @@ impl Authenticator {
             pass_key: kms::rng().random(),
             staff: staff.map(Provider::new),
             owners: owners.map(Provider::new),
+            last_bars: Mutex::default(),
         }
     }
 
@@ -96,47 +99,5 @@ impl Authenticator {
             provider.check_step_up(&claims, now_s)?;
         }
         Ok(Account { issuer: provider.policy.login.issuer.clone(), subject: claims.sub })
-    }
-
-    /// Authenticates staff, and checks their roles in a linearizable state. Only the methods that show or repair a
-    /// cluster without a majority then fall back to this node's state.
-    pub async fn admit_staff(
-        &self,
-        method: &Method,
-        headers: &HeaderMap,
-        target: (&str, &str),
-    ) -> Result<Operator> {
-        let provider = self.provider(true).map_err(|_| ServiceError::Operator)?;
-        let now_s = self.cx.clock.now_s();
-        let claims = provider.authenticate(self, headers, target).await?;
-        self.cx.check_group(GroupId::SYSTEM)?;
-        let node = &self.cx.node;
-        let mut operator = Operator::subject(&provider.policy.login.issuer, &claims.sub);
-        let reader = match node.read(GroupId::SYSTEM).await {
-            Err(_)
-                if method.rule.is_some_and(|rule| {
-                    rule.permission == Permission::Observe || rule.audit == Audit::Later
-                }) =>
-            {
-                node.replica(GroupId::SYSTEM)?
-            }
-            reader => reader?,
-        };
-        operator.roles = reader
-            .roles(operator.caller)?
-            .iter()
-            .flat_map(|row| &row.roles)
-            .filter_map(|name| Role::named(name))
-            .collect();
-        for role in provider.roles(&claims) {
-            if !operator.roles.contains(&role) {
-                operator.roles.push(role);
-            }
-        }
-        operator.authorize(method)?;
-        if method.is_sensitive() {
-            provider.check_step_up(&claims, now_s)?;
-        }
-        Ok(operator)
     }
 }

@@ -137,6 +137,9 @@ pub const METHODS: &[Method] = &[
     staff("/holdfast.admin.v1.Admin/Roles", false, ReadAudit, Before, Never),
     staff("/holdfast.admin.v1.Admin/GrantRole", true, ManageRoles, Before, WithToken),
     staff("/holdfast.admin.v1.Admin/RevokeRole", true, ManageRoles, Before, Never),
+    staff("/holdfast.admin.v1.Admin/Bars", false, ReadAudit, Before, Never),
+    staff("/holdfast.admin.v1.Admin/Bar", true, ManageRoles, Before, Never),
+    staff("/holdfast.admin.v1.Admin/Unbar", true, ManageRoles, Before, WithToken),
     staff("/holdfast.admin.v1.Admin/Invite", true, Invite, Before, Never),
     staff("/holdfast.admin.v1.Admin/CheckWallet", true, CheckWallet, Before, Never),
     staff("/holdfast.admin.v1.Admin/InspectWallet", true, Support, Before, Never),
@@ -159,6 +162,11 @@ impl Method {
         self.rule.map_or(self.writes && !self.path.ends_with("/Register"), |rule| {
             rule.permission.is_sensitive()
         })
+    }
+
+    /// Whether a majority must confirm the access of staff. The other methods show or repair a cluster without one.
+    pub fn needs_majority(&self) -> bool {
+        self.rule.is_some_and(|rule| rule.permission != Observe && rule.audit != Later)
     }
 
     /// The method with exactly this path.

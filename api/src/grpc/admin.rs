@@ -4,6 +4,7 @@ use proto::admin::admin_server::Admin;
 use proto::admin::*;
 use services::Operator;
 use services::error::{Result, ServiceError};
+use services::methods::Method;
 use store::SnapshotSource;
 use store::rows::Switch;
 use tonic::{Request, Response};
@@ -92,10 +93,15 @@ impl Admin for Handlers {
 
     async fn export(&self, request: Request<ExportRequest>) -> Reply<Self::ExportStream> {
         let group = GroupId(request.get_ref().group);
-        match self.cx.route(group).await? {
-            Some(to) => self.relay(to, EXPORT, &request, |_, _| {}).await,
-            None => self.export_here(group, from_gate(&request)?).await,
-        }
+        let operator: Operator = from_gate(&request)?;
+        let method: Method = from_gate(&request)?;
+        let response: Response<Self::ExportStream> = match self.cx.route(group).await? {
+            Some(to) => self.relay(to, EXPORT, &request, |_, _| {}).await?,
+            None => self.export_here(group, from_gate(&request)?).await?,
+        };
+        let this = self.clone();
+        let guard = async move { this.auth.guard(&operator, &method).await };
+        Ok(response.map(|frames| frames.until(guard)))
     }
 
     async fn journal(&self, request: Request<JournalRequest>) -> Reply<JournalReply> {
@@ -125,7 +131,8 @@ impl Admin for Handlers {
     }
 
     async fn recover(&self, request: Request<RecoverRequest>) -> Reply<RecoverReply> {
-        reply(self.admin.force_quorum(&from_gate(&request)?, request.get_ref()).await)
+        let method: Method = from_gate(&request)?;
+        reply(self.admin.force_quorum(&from_gate(&request)?, &method, request.get_ref()).await)
     }
 
     async fn identity(&self, request: Request<IdentityRequest>) -> Reply<Subject> {
@@ -142,6 +149,18 @@ impl Admin for Handlers {
 
     async fn revoke_role(&self, request: Request<RoleRequest>) -> Reply<Subject> {
         reply(self.admin.change_role(&from_gate(&request)?, request.into_inner(), false).await)
+    }
+
+    async fn bar(&self, request: Request<BarRequest>) -> Reply<BarReply> {
+        reply(self.admin.change_bars(&from_gate(&request)?, request.into_inner(), true).await)
+    }
+
+    async fn unbar(&self, request: Request<BarRequest>) -> Reply<BarReply> {
+        reply(self.admin.change_bars(&from_gate(&request)?, request.into_inner(), false).await)
+    }
+
+    async fn bars(&self, _: Request<BarsRequest>) -> Reply<BarsReply> {
+        reply(self.admin.bars().await)
     }
 
     async fn limits(&self, _: Request<LimitsRequest>) -> Reply<WalletLimits> {

@@ -14,7 +14,6 @@ use axum::middleware::Next;
 use axum::response::Response;
 use http::header::AUTHORIZATION;
 use http_body_util::BodyExt;
-use net::ConnectionIdentity;
 use net::listener::{ChannelBinding, PeerAddress, limit_key};
 use proto::convert::detail_of;
 use services::admission::RequestPermit;
@@ -198,11 +197,8 @@ impl RequestGate {
                 request.extensions_mut().insert(operator);
             }
         } else if method.access == Access::Operator {
-            let operator = Operator::authenticate(
-                request.extensions().get::<ConnectionIdentity>(),
-                &cx.trust_domain,
-            )?;
-            operator.authorize(method)?;
+            let connection = request.extensions();
+            let operator = Box::pin(auth.admit_operator(method, connection)).await?;
             request.extensions_mut().insert(operator);
         }
         let (permit, admission) = permits.request(method, address, info.memory_factor)?;

@@ -12,6 +12,7 @@ use services::admission::FramePermit;
 use services::error::ServiceError;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout, timeout_at};
+use tokio_util::task::AbortOnDropHandle;
 use tonic::{Response, Status};
 
 /// Frames buffered ahead of the client. A small pull fits, so that it leaves in one packet.
@@ -40,6 +41,7 @@ pub(crate) struct Frames<T> {
     slots: mpsc::Receiver<Slot<T>>,
     end: Arc<End>,
     has_ended: bool,
+    guard: Option<AbortOnDropHandle<ServiceError>>,
 }
 
 /// How the sender has ended a stream.
@@ -61,7 +63,7 @@ pub(super) struct Sender<T> {
 fn channel<T>(stall_max: Duration) -> (Sender<T>, Frames<T>) {
     let (sender, receiver) = mpsc::channel(BUFFER);
     let end = Arc::<End>::default();
-    let frames = Frames { slots: receiver, end: Arc::clone(&end), has_ended: false };
+    let frames = Frames { slots: receiver, end: Arc::clone(&end), has_ended: false, guard: None };
     (Sender { slots: sender, last: Mutex::default(), end, stall_max }, frames)
 }
 
@@ -90,10 +92,26 @@ where
     Response::new(frames)
 }
 
+impl<T> Frames<T> {
+    /// Ends the stream with the error of `guard` once that returns, and withholds the buffered frames.
+    pub(super) fn until(self, guard: impl Future<Output = ServiceError> + Send + 'static) -> Self {
+        Self { guard: Some(AbortOnDropHandle::new(tokio::spawn(guard))), ..self }
+    }
+}
+
 impl<T> Stream for Frames<T> {
     type Item = Result<T, Status>;
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        if self.has_ended {
+            return Poll::Ready(None);
+        }
+        if let Some(guard) = &mut self.guard
+            && let Poll::Ready(error) = guard.poll_unpin(context)
+        {
+            self.has_ended = true;
+            return Poll::Ready(Some(Err(error.unwrap_or(ServiceError::Broken).into())));
+        }
         loop {
             let is_over = self.end.is_complete.load(Ordering::Acquire) && self.slots.is_empty();
             let next = if is_over { None } else { ready!(self.slots.poll_recv(context)) };
@@ -104,7 +122,6 @@ impl<T> Stream for Frames<T> {
                         return Poll::Ready(Some(Ok(frame)));
                     }
                 }
-                None if self.has_ended => return Poll::Ready(None),
                 None => {
                     self.has_ended = true;
                     return Poll::Ready(self.end.error.get().cloned().map(Err));

@@ -9,7 +9,6 @@ use axum::routing::get;
 use http::header::{ACCEPT, CONTENT_TYPE, VARY};
 use http::{StatusCode, Uri};
 use net::ConnectionIdentity;
-use services::Operator;
 
 use crate::grpc::Handlers;
 
@@ -52,7 +51,7 @@ async fn readyz(State(probes): State<Probes>, uri: Uri) -> (StatusCode, String) 
 async fn metrics(State(probes): State<Probes>, request: Request) -> Response {
     let identity = request.extensions().get::<ConnectionIdentity>();
     if probes.is_public
-        && let Err(error) = Operator::authenticate(identity, &probes.handlers.cx.trust_domain)
+        && let Err(error) = probes.handlers.auth.check_operator(identity)
     {
         return (StatusCode::FORBIDDEN, format!("{error}\n")).into_response();
     }

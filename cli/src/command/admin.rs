@@ -2,6 +2,7 @@
 
 mod access;
 mod backup;
+mod bars;
 mod connection;
 mod force_quorum;
 mod form;
@@ -107,6 +108,12 @@ enum AdminCommand {
         #[command(subcommand)]
         command: Option<access::RolesCommand>,
     },
+    /// End all access of a member of staff, by certificate, role or group.
+    Bar(bars::BarArgs),
+    /// Lift a bar. With a login, this needs two people.
+    Unbar(bars::BarArgs),
+    /// List the barred staff.
+    Bars,
     /// Issue a registration token for one wallet.
     Invite(wallets::InviteArgs),
     /// Show or change the limits of each wallet. A change needs two people.
@@ -186,6 +193,9 @@ pub(crate) async fn run(args: AdminArgs, output: &Output) -> Result<(), Failure>
         AdminCommand::Unlock(args) => keys::unlock(args, nodes, output).await?,
         AdminCommand::Keys(command) => keys::run(command, nodes, output).await?,
         AdminCommand::Roles { command } => access::roles(command, nodes, output).await?,
+        AdminCommand::Bar(args) => bars::bar(args, nodes, output).await?,
+        AdminCommand::Unbar(args) => bars::unbar(args, nodes, output).await?,
+        AdminCommand::Bars => bars::list(nodes, output).await?,
         AdminCommand::Invite(args) => wallets::invite(args, nodes, output).await?,
         AdminCommand::Limits(args) => wallets::limits(args, nodes, output).await?,
         AdminCommand::Wallet(command) => wallets::run(command, nodes, output).await?,

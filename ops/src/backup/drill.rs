@@ -20,7 +20,7 @@ use super::signatures::Trust;
 use super::{Phase, Progress, Report};
 use crate::cluster::admin::operator_tls;
 use crate::cluster::nodes::Nodes;
-use crate::cluster::{Cluster, ClusterError, Options, Scratch};
+use crate::cluster::{Cluster, ClusterError, Options, Scratch, operator};
 
 /// Share of a disk that a drill leaves free. Kubernetes evicts pods below 15 %. On a disk that is fuller already, a
 /// drill takes a tenth of the free space.
@@ -81,7 +81,10 @@ pub fn drill<'a>(
             let cluster =
                 start(program.clone(), scratch.path(), backup.manifest.wallet_groups, region);
             let cluster = cluster.await.map_err(|error| BackupError::Drill(Box::new(error)))?;
-            let nodes = Nodes::new(cluster.endpoints(), operator_tls(&cluster.operator())?);
+            // The restore would lift a bar of its operator's name, and the rows would differ.
+            let files = operator(cluster.dir(), &format!("drill-{:x}", rand::random::<u64>()));
+            let files = files.map_err(|error| BackupError::Drill(Box::new(error)))?;
+            let nodes = Nodes::new(cluster.endpoints(), operator_tls(&files)?);
             verified.restore(&nodes, verified.check_target(&nodes).await?, groups, report).await?;
             for expected in groups {
                 report(Progress::Group(Phase::Compare, expected.meta.group));

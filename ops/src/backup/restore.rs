@@ -312,7 +312,11 @@ impl Restoring<'_> {
         }
         let (rows, digest) = (backup.summary.restored_rows, backup.summary.restored.to_bytes());
         let finish = RestoreFinish { rows, digest: digest.to_vec() };
-        self.step(group, Step::Finish(finish)).await?;
+        if self.step(group, Step::Finish(finish)).await?.lifted_own_bar {
+            let note = "the backup bars your own name; that bar is lifted, so that this cluster has an operator. If \
+                        the barred person's credentials are valid here, let another operator run `holdfast admin bar`";
+            (self.report)(Progress::Note(note.into()));
+        }
         Ok(true)
     }
 

@@ -45,6 +45,7 @@ impl From<Status> for Refusal {
                 StatusCode::SERVICE_UNAVAILABLE
             }
             tonic::Code::InvalidArgument => StatusCode::BAD_REQUEST,
+            tonic::Code::PermissionDenied => StatusCode::FORBIDDEN,
             _ => StatusCode::CONFLICT,
         };
         Refusal(code, status.message().to_owned())
@@ -73,8 +74,9 @@ async fn authenticate(
     next: Next,
 ) -> Result<Response, Refusal> {
     let forbidden = |reason: &str| Refusal(StatusCode::FORBIDDEN, reason.to_owned());
-    let name = local.operator(request.extensions().get::<ConnectionIdentity>());
-    let name = name.ok_or_else(|| forbidden("The console needs an operator's certificate. Import yours into the browser, and restart it."))?;
+    let identity = request.extensions().get::<ConnectionIdentity>();
+    let identity = identity.ok_or_else(|| forbidden("The console needs an operator's certificate. Import yours into the browser, and restart it."))?;
+    let name = local.operator(Some(identity)).map_err(|error| forbidden(&error.to_string()))?;
     if ![Method::GET, Method::HEAD].contains(request.method()) && !is_same_origin(&request) {
         return Err(forbidden("This request does not come from a page of this console."));
     }

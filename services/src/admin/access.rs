@@ -3,7 +3,7 @@
 use proto::admin::{RoleRequest, RolesReply, SetLimitsRequest, Subject, WalletLimits};
 use store::Policy;
 use store::command::SystemCommand;
-use store::rows::{RoleRow, Switch};
+use store::rows::{Bars, RoleRow, StaffId, StaffKind, Switch};
 use types::GroupId;
 
 use super::AdminService;
@@ -15,14 +15,15 @@ impl AdminService {
     /// Lists the staff with their roles.
     pub async fn roles(&self) -> Result<RolesReply> {
         self.cx.check_group(GroupId::SYSTEM)?;
+        let bars = self.read_bars().await?;
         let rows = self.cx.node.read(GroupId::SYSTEM).await?.all_roles()?;
         let staff = rows.into_iter().filter(|row| row.issuer != Switch::ISSUER);
-        let mut subjects: Vec<_> = staff.map(to_subject).collect();
+        let mut subjects: Vec<_> = staff.map(|row| to_subject(row, &bars)).collect();
         subjects.sort_by(|one, other| one.name.cmp(&other.name));
         Ok(RolesReply { subjects })
     }
 
-    /// Grants or revokes a role.
+    /// Grants or revokes a role, and says whether that has changed anything.
     pub async fn change_role(
         &self,
         operator: &Operator,
@@ -30,10 +31,10 @@ impl AdminService {
         is_granted: bool,
     ) -> Result<Subject> {
         let RoleRequest { subject, role, request_id, mut issuer } = request;
-        if Role::named(&role).is_none() {
+        let Some(named) = Role::named(&role) else {
             let roles: Vec<_> = Role::ALL.iter().map(|role| role.name()).collect();
             return Err(ServiceError::Malformed(format!("a role is one of {}", roles.join(", "))));
-        }
+        };
         if !crypto::jwt::is_subject(&subject)
             || !(issuer.is_empty() || crypto::jwt::is_subject(&issuer))
         {
@@ -51,11 +52,26 @@ impl AdminService {
         }
         self.cx.check_group(GroupId::SYSTEM)?;
         let caller = Operator::subject(&issuer, &subject).caller;
+        let bars = self.read_bars().await?;
+        let mut operation = self.operation(operator, &request_id)?;
+        // A request without effect gets its receipt under another id, so that a retry has the same answer.
+        let idle = operation.step("unchanged", 0);
+        let before = self.cx.node.read(GroupId::SYSTEM).await?;
+        let has_role = before.roles(caller)?.is_some_and(|row| row.roles.contains(&role));
+        let changed = before.has_receipt(operation.caller, operation.request)?
+            || (has_role != is_granted && !before.has_receipt(idle.caller, idle.request)?);
+        if !changed {
+            operation = idle;
+        }
         let row = RoleRow { issuer, subject, roles: vec![role] };
         let change = SystemCommand::ChangeRoles { subject: caller, row: row.clone(), is_granted };
-        self.submit(GroupId::SYSTEM, self.operation(operator, &request_id)?, change).await?;
+        self.submit(GroupId::SYSTEM, operation, change).await?;
         let now = self.cx.node.read(GroupId::SYSTEM).await?.roles(caller)?;
-        Ok(to_subject(now.unwrap_or(RoleRow { roles: Vec::new(), ..row })))
+        Ok(Subject {
+            changed: Some(changed),
+            groups_with_role: if is_granted { Vec::new() } else { self.auth.groups_with(named) },
+            ..to_subject(now.unwrap_or(RoleRow { roles: Vec::new(), ..row }), &bars)
+        })
     }
 
     /// The limits in group 1, which every node has and a backup restores.
@@ -104,6 +120,7 @@ impl AdminService {
     }
 }
 
-fn to_subject(RoleRow { issuer, subject, roles }: RoleRow) -> Subject {
-    Subject { name: subject, roles, issuer }
+fn to_subject(RoleRow { issuer, subject, roles }: RoleRow, bars: &Bars) -> Subject {
+    let barred = bars.contains(&StaffId { name: subject.clone(), kind: StaffKind::Login });
+    Subject { name: subject, roles, issuer, barred, ..Subject::default() }
 }

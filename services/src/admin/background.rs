@@ -36,6 +36,7 @@ impl AdminService {
             self.monitor_recoverability(),
             self.archives.trim_journals(),
             self.expire_invitations(),
+            self.remember_bars(),
         );
     }
 

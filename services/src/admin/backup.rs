@@ -125,6 +125,9 @@ impl AdminService {
             }
         };
         let operation = self.operation(operator, &request_id)?;
+        let lifted_own_bar = group == GroupId::PUBLIC
+            && matches!(command, SystemCommand::FinishRestore { .. })
+            && self.lift_restored_bar(operator, backup).await?;
         let is_surplus = matches!(command, SystemCommand::FinishRestore { rows: 0, .. });
         let SystemReply::Restored { rows, finished } =
             self.submit(group, operation, command).await?
@@ -136,7 +139,7 @@ impl AdminService {
             let limits = SystemCommand::SetPolicy(self.cx.read(GroupId::PUBLIC).await?.policy()?);
             self.submit(group, operation.step("limits", 0), limits).await?;
         }
-        Ok(RestoreReply { rows, finished })
+        Ok(RestoreReply { rows, finished, lifted_own_bar })
     }
 
     /// Gives a cluster without wallets the groups and slots of a backup. Group 0 changes last, so a caller that finds

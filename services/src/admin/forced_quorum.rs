@@ -11,6 +11,7 @@ use types::{NodeId, NodeInfo};
 use super::AdminService;
 use crate::auth::operator::Operator;
 use crate::error::{Result, ServiceError};
+use crate::methods::Method;
 
 /// Stands before the subject of an access token. The name in a certificate has no colon.
 const SUBJECT: &str = "oidc:";
@@ -23,6 +24,7 @@ impl AdminService {
     pub async fn force_quorum(
         &self,
         operator: &Operator,
+        method: &Method,
         request: &RecoverRequest,
     ) -> Result<RecoverReply> {
         let RecoverRequest { surviving, plan: approved } = request;
@@ -31,8 +33,10 @@ impl AdminService {
         }
         let node = &self.cx.node;
         let plan = node.plan_quorum(surviving).await?;
+        self.approvals.retain(|earlier| self.may_still_approve(earlier, operator, method));
         if approved.is_empty() {
             let approved_by = self.approvals.add(plan.id, None, Instant::now());
+            let approved_by = approved_by.iter().map(name_of).collect();
             return Ok(self.plan_reply(&plan, approved_by, false).await);
         }
         if approved != plan.id.as_slice() {
@@ -49,13 +53,9 @@ impl AdminService {
         }
         tracing::warn!(operator = operator.name, "an operator approves a forced quorum");
         // One person may have both a certificate and an account, so only two of a kind count.
-        let name = if operator.issuer.is_some() {
-            format!("{SUBJECT}{}", operator.name)
-        } else {
-            operator.name.clone()
-        };
-        let mut approved_by = self.approvals.add(plan.id, Some(&name), Instant::now());
-        approved_by.retain(|other| other.starts_with(SUBJECT) == operator.issuer.is_some());
+        let mut approvers = self.approvals.add(plan.id, Some(operator), Instant::now());
+        approvers.retain(|other| other.issuer.is_some() == operator.issuer.is_some());
+        let approved_by = Vec::from_iter(approvers.iter().map(name_of));
         let [first, second, ..] = approved_by.as_slice() else {
             return Ok(self.plan_reply(&plan, approved_by, false).await);
         };
@@ -63,6 +63,15 @@ impl AdminService {
             .map(|name| format!("spiffe://{}/operator/{name}", self.cx.trust_domain));
         let plan = node.force_quorum(surviving, plan.id, operators).await?;
         Ok(self.plan_reply(&plan, approved_by, true).await)
+    }
+
+    /// Whether an earlier approval still counts. It outlasts an access token, which may be valid for only minutes.
+    fn may_still_approve(&self, earlier: &Operator, caller: &Operator, method: &Method) -> bool {
+        let is_valid = earlier.validity.is_none_or(|then| {
+            self.cx.clock.now_s() <= then.ends_s
+                && caller.validity.is_none_or(|now| now.authorities == then.authorities)
+        });
+        is_valid && self.auth.check_known(earlier, method).is_ok()
     }
 
     async fn plan_reply(
@@ -93,4 +102,9 @@ impl AdminService {
             begun,
         }
     }
+}
+
+fn name_of(operator: &Operator) -> String {
+    let prefix = if operator.issuer.is_some() { SUBJECT } else { "" };
+    format!("{prefix}{}", operator.name)
 }

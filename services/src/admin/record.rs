@@ -7,7 +7,7 @@ use std::time::Duration;
 use raft::OperationId;
 use serde_json::Value;
 use store::command::{SystemCommand, SystemReply};
-use store::formats::{AUDIT_LEVEL, RECOVERABLE_LEVEL};
+use store::formats::{AUDIT_LEVEL, CONTROL_LEVEL, RECOVERABLE_LEVEL};
 use store::rows::Grant;
 use tokio::time::Instant;
 use types::{GroupId, RequestId, tagged};
@@ -53,7 +53,7 @@ impl AdminService {
         if rule.second_person == SecondPerson::Always
             || rule.second_person == SecondPerson::WithToken && !by_certificate
         {
-            return self.approve(operation, hash, by_certificate, text).await.map(Some);
+            return self.approve(operation, hash, &operator, text).await.map(Some);
         }
         let batch = (operator.caller, method.path);
         let is_batched = rule.audit == Audit::Batched;
@@ -84,7 +84,7 @@ impl AdminService {
         &self,
         mut operation: OperationId,
         action: [u8; 32],
-        by_certificate: bool,
+        operator: &Operator,
         text: String,
     ) -> Result<RequestId> {
         self.cx.check_group(GroupId::SYSTEM)?;
@@ -93,10 +93,8 @@ impl AdminService {
             RequestId::from_bytes(tagged("holdfast/1 attempt", &[operation.request.as_bytes()]));
         operation.request = attempt;
         let has_grants = self.cx.node.level() >= RECOVERABLE_LEVEL;
-        let approval = match has_grants {
-            true => SystemCommand::ApproveAttempt { action, by_certificate, text },
-            false => SystemCommand::Approve { action, by_certificate, text },
-        };
+        self.withdraw_barred_approvals().await?;
+        let approval = approval(self.cx.node.level(), operator, action, text);
         if self.submit(GroupId::SYSTEM, operation, approval).await? != SystemReply::Done {
             return Err(AccessError::Approval.into());
         }
@@ -119,5 +117,22 @@ impl AdminService {
         {
             tracing::warn!(%error, "the approval of a refused request lasts until its hour ends");
         }
+    }
+}
+
+/// The command for an approval. One by a certificate ends with that certificate, and with a change of the authorities.
+fn approval(level: u8, operator: &Operator, mut action: [u8; 32], text: String) -> SystemCommand {
+    if let Some(validity) = operator.validity {
+        action = tagged("holdfast/1 certified approval", &[&action, &validity.authorities]);
+        if level >= CONTROL_LEVEL {
+            let ends_ms = validity.ends_s.saturating_mul(1_000);
+            return SystemCommand::ApproveUntil { action, ends_ms, text };
+        }
+    }
+    let by_certificate = operator.issuer.is_none();
+    if level >= RECOVERABLE_LEVEL {
+        SystemCommand::ApproveAttempt { action, by_certificate, text }
+    } else {
+        SystemCommand::Approve { action, by_certificate, text }
     }
 }

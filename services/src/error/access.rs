@@ -24,6 +24,8 @@ pub enum AccessError {
     StepUp { acr_values: String, max_age_s: u64 },
     #[error("this needs the permission {}, and no role of {caller} has it; see `holdfast admin roles`", .permission.name())]
     Forbidden { caller: String, permission: Permission },
+    #[error("{0} is barred; another operator can lift that with `holdfast admin unbar`")]
+    Barred(String),
     #[error("your approval is recorded; a second person must run the same command within an hour")]
     Approval,
     #[error(
@@ -41,7 +43,7 @@ impl AccessError {
             Self::Proof(_) => Code::Proof,
             Self::Nonce(_) => Code::Nonce,
             Self::StepUp { .. } => Code::StepUp,
-            Self::Forbidden { .. } => Code::Forbidden,
+            Self::Forbidden { .. } | Self::Barred(_) => Code::Forbidden,
             Self::Approval | Self::ApprovalUsed => Code::Approval,
             Self::Provider(_) => Code::Unavailable,
         }
@@ -64,7 +66,11 @@ impl AccessError {
                     "\"insufficient_user_authentication\", acr_values={acr_values:?}, max_age=\"{max_age_s}\""
                 )
             }
-            Self::Forbidden { .. } | Self::Approval | Self::ApprovalUsed | Self::Provider(_) => {
+            Self::Forbidden { .. }
+            | Self::Barred(_)
+            | Self::Approval
+            | Self::ApprovalUsed
+            | Self::Provider(_) => {
                 return headers;
             }
         };

@@ -96,7 +96,7 @@ codes! {
     StepUp "step_up" Unauthenticated UNAUTHORIZED Never Caller
         "The action needs a recent login with several factors; the header `www-authenticate` says which."
     Forbidden "forbidden" PermissionDenied FORBIDDEN Never Caller
-        "No role of the caller has the permission for this method."
+        "No role of the caller has the permission for this method, or the caller is barred."
     Approval "approval" FailedPrecondition CONFLICT Never Caller
         "The request counts as the first approval. A second person must send the same one within an hour."
     Registration "registration" PermissionDenied FORBIDDEN Never Caller

@@ -72,12 +72,34 @@ pub(super) async fn roles(
             let call = async |mut node: Client, request| node.grant_role(request).await;
             nodes.ask(RoleRequest::from(args), call).await?
         }
-        RolesCommand::Revoke(args) => {
-            let call = async |mut node: Client, request| node.revoke_role(request).await;
-            nodes.ask(RoleRequest::from(args), call).await?
-        }
+        RolesCommand::Revoke(args) => return revoke(args, nodes, output).await,
     };
     output.result(text(&subject), &to_json(&subject));
+    Ok(())
+}
+
+async fn revoke(args: RoleArgs, nodes: &Nodes, output: &Output) -> Result<(), Failure> {
+    let role = args.role.clone();
+    let call = async |mut node: Client, request| node.revoke_role(request).await;
+    let subject = nodes.ask(RoleRequest::from(args), call).await?;
+    let Subject { name, issuer, groups_with_role, .. } = &subject;
+    let line = match subject.changed {
+        Some(false) => format!(
+            "nothing changed: {name} ({issuer}) has no stored role {role}. Check the spelling with `holdfast admin \
+             roles`; to end access by a certificate or a group, use `holdfast admin bar`"
+        ),
+        _ => text(&subject),
+    };
+    let mut value = to_json(&subject);
+    // Null from older nodes, which do not tell.
+    value["changed"] = json!(subject.changed);
+    output.result(line, &value);
+    if !groups_with_role.is_empty() && !subject.barred {
+        output.warning(&format!(
+            "members of {} at the provider keep the role {role}; `holdfast admin bar` ends that too",
+            groups_with_role.join(", ")
+        ));
+    }
     Ok(())
 }
 
@@ -92,11 +114,16 @@ async fn list(nodes: &Nodes, output: &Output) -> Result<(), Failure> {
     Ok(())
 }
 
-fn text(Subject { name, roles, issuer }: &Subject) -> String {
+fn text(Subject { name, roles, issuer, barred, .. }: &Subject) -> String {
     let roles = if roles.is_empty() { "no role".into() } else { roles.join(", ") };
-    format!("{name} ({}): {roles}", if issuer.is_empty() { "certificate" } else { issuer })
+    let bar = if *barred { " (barred)" } else { "" };
+    format!("{name} ({}): {roles}{bar}", if issuer.is_empty() { "certificate" } else { issuer })
 }
 
-fn to_json(Subject { name, roles, issuer }: &Subject) -> Value {
-    json!({ "subject": name, "issuer": issuer, "roles": roles })
+fn to_json(Subject { name, roles, issuer, barred, .. }: &Subject) -> Value {
+    let mut value = json!({ "subject": name, "issuer": issuer, "roles": roles });
+    if *barred {
+        value["barred"] = json!(true);
+    }
+    value
 }
