@@ -17,7 +17,7 @@ use serde::Deserialize;
 use std::collections::BTreeSet;
 
 /// The steps that must succeed at the first attempt.
-const STEPS: [&str; 9] = [
+const STEPS: [&str; 11] = [
     "schedule",
     "foreign-key",
     "replace",
@@ -25,8 +25,10 @@ const STEPS: [&str; 9] = [
     "last-backup",
     "lead",
     "pull",
+    "last-bar",
     "recoverable",
     "restore",
+    "barred",
 ];
 
 #[derive(Deserialize)]
@@ -39,6 +41,11 @@ struct ForeignKey {
 #[derive(Deserialize)]
 struct RestoreStep {
     accepted: bool,
+}
+
+#[derive(Deserialize)]
+struct Barred {
+    admitted: usize,
 }
 
 #[derive(Deserialize)]
@@ -114,6 +121,10 @@ fn accidents(cluster: &[Operation<'_>], findings: &mut Findings) {
                 .value::<RestoreStep>(line, answer)
                 .filter(|step| step.accepted)
                 .map(|_| "unguarded: a cluster in use has begun a restore"),
+            "bar" | "barred" => findings
+                .value::<Barred>(line, answer)
+                .filter(|nodes| nodes.admitted > 0)
+                .map(|_| "admitted: a node serves a barred operator"),
             "last-backup" => match findings.value(line, answer) {
                 Some(LastBackup { spans: true, destroyed: true }) => {
                     Some("destroyed: the newest backup needs an epoch that is destroyed")

@@ -5,6 +5,7 @@
 //! | a node starts with a foreign key | before the faults, and before the first rotation | [`accidents`] |
 //! | owners push, add and lose devices, set passphrases and erase | under the faults | [`owner`] |
 //! | operators rotate, destroy, back up, move slots, and send a restore step | under the faults | [`staff`] |
+//! | operators are barred, and try every node | under the faults, and around the restore | [`bars`] |
 //! | further machines join and are removed | under the faults | [`machine`] |
 //! | a joined machine leads, its clock jumps, and a backup spans a rotation | after healing | [`accidents`] |
 //! | wallets change after the last backup; the cluster is lost and restored | at the end | [`disaster`] |
@@ -12,12 +13,16 @@
 //! The seed shuffles the operations. The clients continue after the faults until each kind has succeeded once.
 
 mod accidents;
+mod bars;
 mod disaster;
 mod machine;
 mod owner;
 mod staff;
 
-use super::{Context, Running};
+use super::{
+    Context, Running,
+    patience::{PATIENCE, Patience},
+};
 use crate::{
     cluster::{HarnessError, TestCluster},
     history::OF_THE_CLIENT,
@@ -39,7 +44,7 @@ use std::{
 use tokio::time::sleep;
 
 /// The operations that must succeed once before the cluster counts as healed.
-pub(crate) const MIXED: [&str; 14] = [
+pub(crate) const MIXED: [&str; 15] = [
     "create",
     "push",
     "add",
@@ -52,17 +57,14 @@ pub(crate) const MIXED: [&str; 14] = [
     "backups",
     "move",
     "restore-step",
+    "bar",
     "join",
     "remove",
 ];
 /// Key of the operations that concern no wallet.
 pub(crate) const CLUSTER: &str = "lifecycle-cluster";
-/// Time limit of each operation and condition in a cluster without faults.
-const PATIENCE: Duration = Duration::from_secs(40);
 /// Interval between two looks at a condition.
 const POLL: Duration = Duration::from_millis(100);
-/// Delay before an operation is repeated.
-const AGAIN: Duration = Duration::from_millis(500);
 /// Number of wallets that are in use at one time.
 const OWNERS: usize = 2;
 /// The archives, in the directory of the cluster.
@@ -141,10 +143,13 @@ impl Lifecycle {
         self.step("last-backup", self.back_up_across_rotation(cluster)).await?;
         self.step("lead", self.lead(&machine)).await?;
         self.change_after_backup(&mut chosen).await?;
+        self.step("last-bar", self.bar_after_backup()).await?;
         self.step("recoverable", self.await_recoverable()).await?;
         let mut restored = None;
         self.step("restore", self.lose_and_restore(cluster, machine, &mut restored)).await?;
-        self.return_to(restored?, chosen).await
+        let restored = restored?;
+        self.step("barred", bars::try_after_restore(&restored)).await;
+        self.return_to(restored, chosen).await
     }
 
     fn operator(&self) -> &Operator {
@@ -173,28 +178,6 @@ impl Lifecycle {
     /// Whether the faults are over, and all these operations have succeeded.
     fn is_done(&self, ops: &[&str]) -> bool {
         self.context.over.is_cancelled() && ops.iter().all(|op| !lock(&self.missing).contains(op))
-    }
-}
-
-/// Limits the attempts of a client. Its time begins when the cluster has healed.
-#[derive(Default)]
-struct Patience(Option<Instant>);
-
-impl Patience {
-    fn has_ended(&mut self, context: &Context) -> bool {
-        context.healed.is_cancelled()
-            && self.0.get_or_insert_with(Instant::now).elapsed() > PATIENCE
-    }
-
-    /// Waits before the next attempt. Returns `None`, and records why, if there is none.
-    async fn wait(&mut self, context: &Context, key: &str, op: &str) -> Option<()> {
-        if self.has_ended(context) {
-            let reason = format!("`{op}` does not succeed in a healed cluster");
-            context.client().invoke("give-up", key, op).fail(reason);
-            return None;
-        }
-        sleep(AGAIN).await;
-        Some(())
     }
 }
 

@@ -7,13 +7,10 @@ use ops::{
     backup::{self, Archive, ListedBackup, Trust},
     cluster::nodes::new_request_id,
 };
-use proto::{
-    admin::{
-        BackupSchedule, EpochRequest, KeyEpoch, KeysRequest, MoveSlotRequest, RestoreBegin,
-        RestoreRequest, ScheduleBackupsRequest, SlotsRequest, StatusReply, StatusRequest,
-        admin_client::AdminClient, restore_request::Step, schedule_backups_request::Change,
-    },
-    convert::detail_of,
+use proto::admin::{
+    BackupSchedule, EpochRequest, KeyEpoch, KeysRequest, MoveSlotRequest, RestoreBegin,
+    RestoreRequest, ScheduleBackupsRequest, SlotsRequest, StatusReply, StatusRequest,
+    admin_client::AdminClient, restore_request::Step, schedule_backups_request::Change,
 };
 use rand::{
     RngExt,
@@ -37,7 +34,7 @@ const EPOCHS_MAX: usize = 4;
 pub(super) async fn run(lifecycle: Lifecycle) -> Result<(), ClientError> {
     let (context, mut patience) = (&lifecycle.context, Patience::default());
     let (mut random, mut client) = (context.random("staff"), context.client());
-    let mut ops = ["rotate", "destroy", "backups", "move", "restore-step", "status"];
+    let mut ops = ["rotate", "destroy", "backups", "move", "restore-step", "bar", "status"];
     while !lifecycle.is_done(&ops) && !patience.has_ended(context) {
         ops.shuffle(&mut random);
         for op in ops {
@@ -48,6 +45,7 @@ pub(super) async fn run(lifecycle: Lifecycle) -> Result<(), ClientError> {
                 "backups" => lifecycle.backups().await.map(|listed| describe(&listed)),
                 "move" => lifecycle.move_slot(&mut random).await,
                 "restore-step" => lifecycle.send_restore_step(&mut random).await,
+                "bar" => lifecycle.bar_new_operator(random.random()).await,
                 _ => lifecycle.recoverable().await,
             };
             if end(open, answer) {
@@ -92,12 +90,7 @@ impl Lifecycle {
     where
         F: Future<Output = Result<Response<R>, Status>>,
     {
-        match self.operators[0].ask(&call).await {
-            Err(status) if detail_of(&status).is_some_and(|detail| detail.code == "approval") => {
-                self.operators[1].ask(&call).await
-            }
-            answer => answer,
-        }
+        self.operators[0].ask_with(&self.operators[1], call).await
     }
 
     pub(super) async fn status(&self) -> Result<StatusReply, Status> {
