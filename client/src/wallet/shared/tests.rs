@@ -9,6 +9,8 @@ use crate::fake::{Fake, Fault};
 use crate::store::{MemoryStore, RowChange, Store, StoreError};
 use crate::wallet::tests::{assert_error, create, create_at, create_on_disk, open, record};
 
+mod concurrency;
+
 /// Two replicas of one device. The wallet has the record "licence" with the value "one".
 async fn replicas() -> (Fake, SharedWallet, SharedWallet) {
     let (fake, wallet, _) = create().await;
