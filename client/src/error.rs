@@ -128,6 +128,29 @@ impl ClientError {
         }
     }
 
+    /// A copy for another caller. Errors of disks and keys keep only their text.
+    pub(crate) fn duplicate(&self) -> Self {
+        match self {
+            Self::Refused(error) => error.clone().into(),
+            Self::Usage(error) => error.clone().into(),
+            Self::Unavailable(error) => error.clone().into(),
+            Self::Integrity(error) => error.clone().into(),
+            Self::Profile(ProfileError::Empty(dir)) => ProfileError::Empty(dir.clone()).into(),
+            Self::Local(LocalError::Damaged(part)) => LocalError::Damaged(part).into(),
+            other => LocalError::Disk(other.to_string().into()).into(),
+        }
+    }
+
+    /// Blames conflicts for a deadline that passed after so many `attempts` were overtaken.
+    pub(crate) fn after_conflicts(self, attempts: u32) -> Self {
+        match self {
+            Self::Unavailable(Unavailable::NotDone { .. }) if attempts > 1 => {
+                Unavailable::Contended { attempts }.into()
+            }
+            other => other,
+        }
+    }
+
     /// Whether another handle holds the directory.
     pub(crate) fn is_busy(&self) -> bool {
         matches!(self, Self::Profile(ProfileError::Busy(_)) | Self::Local(LocalError::Busy))
@@ -257,9 +280,8 @@ pub enum Unavailable {
         last: String,
     },
     /// The outcome is unknown. The SDK keeps the request and sends the same bytes with the next call.
-    #[error(
-        "no node confirmed within {seconds} s; it may have taken effect. Repeat it: the same request is sent again, with one effect. Last answer: {last}"
-    )]
+    /// A transaction is never sent again: `last` then names its [`Doubt`](crate::Doubt).
+    #[error("{}", Self::describe_unknown(*.seconds, .last))]
     Unknown {
         /// Overall deadline of the call, in seconds.
         seconds: u64,
@@ -272,4 +294,20 @@ pub enum Unavailable {
         /// How often this device merged and pushed.
         attempts: u32,
     },
+}
+
+impl Unavailable {
+    /// Begins the message of a transaction whose outcome is unknown.
+    pub(crate) const IN_DOUBT: &str = "the transaction may have taken effect: resolve ";
+
+    /// Repeating a push has one effect, but repeating a transaction may have two.
+    fn describe_unknown(seconds: u64, last: &str) -> String {
+        if last.starts_with(Self::IN_DOUBT) {
+            return last.to_owned();
+        }
+        format!(
+            "no node confirmed within {seconds} s; it may have taken effect. Repeat it: the same request is sent \
+             again, with one effect. Last answer: {last}"
+        )
+    }
 }

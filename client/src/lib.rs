@@ -2,43 +2,33 @@
 //!
 //! ```no_run
 //! # async fn example(saved: &[u8], key: &[u8; 32]) -> Result<(), Box<dyn std::error::Error>> {
-//! use holdfast_client::{Client, Protection, Record, SavedState, Secret32};
+//! use holdfast_client::{Client, Protection, SavedState, Secret32};
 //!
 //! let cluster = Client::builder().endpoint("https://wallets.example:443").build()?;
 //! let wallet = cluster.load(&SavedState::parse(saved)?, &Protection::Key(Secret32::new(key))).await?;
-//! wallet.transact(|tx| tx.put(Record::new("opaque", "licence", *b"any bytes"))).await?;
+//! wallet.key_value().put("licence", "any bytes").await?;
 //! # Ok(()) }
 //! ```
 //!
 //! A [`Client`] has the connections to a cluster, and every wallet that it creates or opens shares them. A
-//! [`SharedWallet`] is the handle for tasks: it has transactions and watches, and reaches all methods of a [`Wallet`].
-//! [`Storage`] says where the wallet is on this device, and [`Protection`] where its keys are.
+//! [`SharedWallet`] is an open wallet, which any number of tasks use at once. [`Storage`] says where it is on this
+//! device, and [`Protection`] where its keys are.
 //!
-//! [`SharedWallet::holder`] returns the [`Holder`], which receives credentials from issuers, keeps them current and
-//! presents them to verifiers.
-//!
-//! [`Wallet`] itself creates and opens a wallet, reads and changes its [`Record`]s offline, and synchronizes them with
-//! [`push`](Wallet::push), [`pull`](Wallet::pull) and [`watch`](Wallet::watch). Each other feature has a handle, which
-//! borrows the wallet:
-//!
-//! | accessor | handle | purpose |
-//! |---|---|---|
-//! | `members()`, `members_mut()` | [`Members`] | list, pair and revoke devices; encrypt all records again |
-//! | `credentials()`, `credentials_mut()` | [`Credentials`] | store credential files; check their status |
-//! | `recovery()` | [`RecoverySecrets`] | renew the recovery code; set the recovery passphrase |
-//! | `transfer()`, `transfer_mut()` | [`Transfer`] | export and import the wallet; Migration Objects |
-//! | `audit()` | [`AuditTrail`] | history, proofs and receipts from the audit log |
-//! | `ownership()` | [`Ownership`] | bind the wallet to an account; erase it |
-//!
-//! `members`, `credentials` and `transfer` only read, so they also work on a [`Snapshot`]. Methods of released
-//! versions, such as [`Wallet::devices`], call the handles and keep working.
+//! | to | use |
+//! |---|---|
+//! | read and write values in the cluster | [`SharedWallet::key_value`] |
+//! | change several [`Record`]s at once | [`SharedWallet::update`] |
+//! | work offline, and synchronize later | [`SharedWallet::put`], [`SharedWallet::push`], [`SharedWallet::pull`] |
+//! | follow other devices | [`SharedWallet::watch`] |
+//! | receive, renew and present credentials | [`SharedWallet::holder`] |
+//! | add and remove devices | [`SharedWallet::pair`], [`SharedWallet::revoke`] |
 //!
 //! ```no_run
-//! # async fn example(wallet: &mut holdfast_client::Wallet) -> Result<(), holdfast_client::ClientError> {
-//! let devices = wallet.members_mut().pull().await?;
+//! # async fn example(wallet: holdfast_client::SharedWallet) -> Result<(), holdfast_client::ClientError> {
+//! let devices = wallet.present_devices().await?;
 //! if let Some(lost) = devices.iter().find(|device| device.active && device.has_name("phone")) {
-//!     wallet.members_mut().revoke(lost.id).await?;
-//!     println!("it may still read {:?}", wallet.members().exposure(lost.id)?.records);
+//!     wallet.revoke(lost.id).await?;
+//!     println!("it may still read {:?}", wallet.exposure(lost.id)?.records);
 //! }
 //! # Ok(()) }
 //! ```
@@ -48,7 +38,7 @@
 //! | type | purpose |
 //! |---|---|
 //! | [`Regions`] | lets the user choose among the clusters of several residency regions |
-//! | [`Joining`] | adds this device by pairing; the other device calls [`Members::pair`] |
+//! | [`Joining`] | adds this device by pairing; the other device calls [`SharedWallet::pair`] |
 //! | [`Recovery`] | gets a wallet back with the recovery code or the recovery passphrase |
 //! | [`Revoker`], [`Account`] | revoke devices with the revoker code, or after a login at the identity provider |
 //! | [`store`], [`Transport`], [`MemberKeys`] | your own storage, network and keys |
@@ -57,7 +47,7 @@
 //!
 //! # Features
 //!
-//! All are on by default.
+//! All but `testing` are on by default.
 //!
 //! | feature | adds |
 //! |---|---|
@@ -65,6 +55,7 @@
 //! | `passphrase` | recovery passphrases |
 //! | `directory` | [`Storage::Directory`], on Unix |
 //! | `tracing` | spans for calls, and their context in each request |
+//! | `testing` | a cluster in memory, for the unit tests of a service |
 //!
 //! # Errors and guarantees
 //!
@@ -80,6 +71,7 @@ mod client;
 mod clock;
 #[cfg(feature = "credentials")]
 pub mod credential;
+mod deadline;
 mod endpoint;
 mod error;
 pub mod external;
@@ -88,11 +80,13 @@ mod fake;
 mod fetch;
 #[cfg(feature = "credentials")]
 mod holder;
+mod key_value;
 mod keys;
 mod local;
 mod mailbox;
 mod methods;
 mod naming;
+mod nodes;
 #[cfg(feature = "credentials")]
 mod openid;
 mod place;
@@ -104,6 +98,8 @@ mod runtime;
 mod session;
 mod settings;
 pub mod store;
+#[cfg(all(any(test, feature = "testing"), not(target_family = "wasm")))]
+pub mod testing;
 #[cfg(not(target_family = "wasm"))]
 pub mod tls;
 mod transport;
@@ -131,6 +127,7 @@ pub use holder::{
     Access, Disclosure, Holder, HolderOptions, Presentation, ReceiveOptions, Received, Update,
     Updates, Verifier,
 };
+pub use key_value::{Entry, KeyValue, Page, Version, WriteError};
 pub use keys::{AsyncKeys, OutsideKeys, Protection};
 pub use local::{MergeReport, RecordInfo};
 #[cfg(feature = "credentials")]
@@ -142,6 +139,7 @@ pub use openid::{
 };
 pub use place::Storage;
 /// Former name of [`Storage`].
+#[doc(hidden)]
 pub use place::Storage as Place;
 pub use proto::v1::ProviderReply;
 pub use rand::CryptoRng;
@@ -154,10 +152,9 @@ pub use sync::sharing::{Scope, Sharing, SyncPolicy};
 pub use transport::Transport;
 pub use types::{HeadHash, Member, MemberId, MemberKind, PublicKey, RecordId, Secret, WalletId};
 /// Former name of [`PairingRequest`].
+#[doc(hidden)]
 pub use wallet::PairingRequest as ApprovalRequest;
 pub use wallet::Residency;
-#[cfg(feature = "directory")]
-pub use wallet::Snapshot;
 pub use wallet::{
     Action, AuditTrail, Authority, Codes, Comparison, CreateOptions, Device, Doubt, Event,
     Exposure, Freshness, Healed, JoinOptions, Joining, Keep, Members, NewWallet, OverQuota,
@@ -165,6 +162,7 @@ pub use wallet::{
     RecoveryReport, RecoverySecrets, Revoker, SavedState, SharedWallet, Summary, Transaction,
     TransactionError, Wallet, Watch,
 };
+pub use wallet::{Batch, Snapshot};
 #[cfg(feature = "credentials")]
 pub use wallet::{BatchInfo, Credentials, Imported, LogEntry, Logged, Outcome, Transfer};
 #[cfg(feature = "passphrase")]

@@ -7,10 +7,11 @@
 //! Values are envelopes of purpose 4, bound to the record's id and version. `work` sets the top bit of the version,
 //! so that a local change is never mistaken for a verified value. Wallets in memory store plain values.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 
 use crypto::{LocalKey, Secret32};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use sync::random::rng;
 use types::hash::tagged_16;
@@ -25,6 +26,7 @@ mod meta;
 mod overlay;
 mod past;
 mod records;
+mod spellings;
 mod table;
 mod update;
 
@@ -55,6 +57,7 @@ const REMOVED: Table<u32, &[u8]> = Table::new("removed");
 const WALLET_ROW: &str = "wallet";
 const STATE_ROW: &str = "state";
 const NAME_KEY_ROW: &str = "name key";
+const SPELLINGS_ROW: &str = "spellings";
 
 type Result<T, E = LocalError> = std::result::Result<T, E>;
 
@@ -72,9 +75,17 @@ pub(crate) struct Local {
     /// Key that blinds names in the index.
     name_key: Arc<Secret32>,
     defers_syncs: bool,
+    shared: Arc<Shared>,
+}
+
+#[derive(Default)]
+struct Shared {
     /// Whether changes wait for [`Local::sync`].
-    is_unsynced: Arc<AtomicBool>,
-    edits: Arc<AtomicU64>,
+    is_unsynced: AtomicBool,
+    edits: AtomicU64,
+    /// The state that was last stored or loaded.
+    current: Mutex<Option<Arc<Known>>>,
+    overlays: Mutex<Vec<Weak<overlay::Overlay>>>,
 }
 
 impl Local {
@@ -98,6 +109,7 @@ impl Local {
                 NAME_KEY_ROW,
                 &*cipher.encrypt_row(NAME_KEY_ROW, name_key.expose())?,
             );
+            batch.insert(META, SPELLINGS_ROW, &[]);
             tables.0.write(batch.0, true)?;
             name_key
         } else {
@@ -118,8 +130,7 @@ impl Local {
     }
 
     fn new(tables: Tables, cipher: Arc<Cipher>, name_key: Arc<Secret32>) -> Self {
-        let (is_unsynced, edits) = Default::default();
-        Self { tables, cipher, name_key, defers_syncs: false, is_unsynced, edits }
+        Self { tables, cipher, name_key, defers_syncs: false, shared: Arc::default() }
     }
 
     /// Returns bytes that no other copy has, not even one of the same wallet.
@@ -145,21 +156,22 @@ impl Local {
     fn write(&self, change: impl FnOnce(&mut Batch) -> Result<()>) -> Result<()> {
         let mut batch = Batch::default();
         change(&mut batch)?;
+        self.preserve(&batch.0)?;
         self.tables.0.write(batch.0, !self.defers_syncs)?;
-        self.is_unsynced.store(self.defers_syncs, Ordering::Relaxed);
+        self.shared.is_unsynced.store(self.defers_syncs, Ordering::Relaxed);
         Ok(())
     }
 
     /// Like [`Local::write`], for the user's changes of records.
     fn edit(&self, change: impl FnOnce(&mut Batch) -> Result<()>) -> Result<()> {
-        self.edits.fetch_add(1, Ordering::Relaxed);
+        self.shared.edits.fetch_add(1, Ordering::Relaxed);
         self.write(change)
     }
 
     /// A number that grows with each change of the user, also through a clone. A push sees by it whether the records
     /// have changed while it waited.
     pub(crate) fn edits(&self) -> u64 {
-        self.edits.load(Ordering::Relaxed)
+        self.shared.edits.load(Ordering::Relaxed)
     }
 
     /// Waits for a store that writes asynchronously.
@@ -175,9 +187,9 @@ impl Local {
 
     /// Syncs deferred changes.
     pub(crate) fn sync(&self) -> Result<()> {
-        if self.is_unsynced.load(Ordering::Relaxed) {
+        if self.shared.is_unsynced.load(Ordering::Relaxed) {
             self.tables.0.write(Vec::new(), true)?;
-            self.is_unsynced.store(false, Ordering::Relaxed);
+            self.shared.is_unsynced.store(false, Ordering::Relaxed);
         }
         Ok(())
     }
@@ -211,9 +223,19 @@ impl Local {
         row.map(|row| parse(row).ok_or(LocalError::Damaged("the head"))).transpose()
     }
 
-    /// Whether this is the stored head.
-    pub(crate) fn is_at(&self, head: &SignedHead) -> Result<bool> {
-        Ok(self.state()?.is_some_and(|state| state.head.hash() == head.hash()))
+    /// Like [`Local::known`], but loads the state only if another process has moved the head.
+    pub(crate) fn current(&self) -> Result<Option<Arc<Known>>> {
+        let stored = self.state()?.map(|state| state.head.hash());
+        let mut current = self.shared.current.lock();
+        if current.as_ref().map(|known| known.head.hash()) != stored {
+            *current = self.known()?.map(Arc::new);
+        }
+        Ok(current.clone())
+    }
+
+    /// Spares [`Local::current`] the loading of a state that was just stored.
+    pub(crate) fn set_current(&self, known: Arc<Known>) {
+        *self.shared.current.lock() = Some(known);
     }
 
     /// Hash of a head up to the known one.

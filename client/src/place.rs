@@ -12,6 +12,7 @@ use crate::store::{RowChange, Store};
 
 #[cfg(feature = "directory")]
 mod directory;
+pub(crate) mod waiting;
 
 #[cfg(feature = "directory")]
 pub(crate) use directory::Directory;
@@ -42,6 +43,12 @@ pub(crate) enum Place {
     Custom(Arc<dyn Store>),
 }
 
+/// Keeps a directory open once it is taken.
+pub(crate) struct Hold {
+    #[cfg(feature = "directory")]
+    _directory: Option<directory::Hold>,
+}
+
 impl Place {
     /// Creates a missing directory if the wallet `is_new`.
     #[cfg_attr(not(feature = "directory"), expect(unused_variables, reason = "only directories"))]
@@ -59,8 +66,13 @@ impl Place {
         if let Self::Directory(directory) = self { Some(directory) } else { None }
     }
 
-    pub(crate) fn is_directory(&self) -> bool {
-        !matches!(self, Self::Memory | Self::Custom(_))
+    /// False for a directory that is only read.
+    pub(crate) fn is_writable(&self) -> bool {
+        match self {
+            #[cfg(feature = "directory")]
+            Self::Directory(directory) => directory.profile.is_held(),
+            Self::Memory | Self::Custom(_) => true,
+        }
     }
 
     /// Names the place in errors.
@@ -87,7 +99,10 @@ impl Place {
     pub(crate) fn write(&self, name: &str, bytes: &[u8]) -> Result<()> {
         match self {
             #[cfg(feature = "directory")]
-            Self::Directory(directory) => Ok(directory.profile.write(name, bytes)?),
+            Self::Directory(directory) => {
+                let _hold = directory.enter()?;
+                Ok(directory.profile.write(name, bytes)?)
+            }
             Self::Memory => Ok(()),
             Self::Custom(store) => write_row(&**store, name, Some(bytes)),
         }
@@ -98,6 +113,7 @@ impl Place {
     pub(crate) fn write_settings(&self, settings: &Settings) -> Result<()> {
         #[cfg(feature = "directory")]
         if let Some(directory) = self.directory() {
+            let _hold = directory.enter()?;
             directory.profile.write_settings(settings)?;
         }
         Ok(())
@@ -135,7 +151,7 @@ impl Place {
         }
     }
 
-    /// Lets other processes change a directory. The local copy fails until [`Place::take_back`] succeeds.
+    /// Lets other processes change a directory now, unless it has a [`Hold`].
     pub(crate) fn release(&self) {
         #[cfg(feature = "directory")]
         if let Some(directory) = self.directory() {
@@ -143,19 +159,37 @@ impl Place {
         }
     }
 
-    pub(crate) fn is_released(&self) -> bool {
+    pub(crate) fn hold(&self) -> Hold {
+        Hold {
+            #[cfg(feature = "directory")]
+            _directory: self.directory().map(Directory::hold),
+        }
+    }
+
+    /// Sets whether a directory is taken when the local copy is used, and released soon after. Otherwise the copy of a
+    /// released directory fails until [`Place::take_back`] succeeds. Returns the former setting.
+    pub(crate) fn set_on_demand(&self, is_on_demand: bool) -> bool {
         #[cfg(feature = "directory")]
         if let Some(directory) = self.directory() {
-            return directory.is_released();
+            return directory.set_on_demand(is_on_demand);
         }
-        false
+        is_on_demand
+    }
+
+    /// How often a directory was taken back.
+    pub(crate) fn takes(&self) -> u64 {
+        #[cfg(feature = "directory")]
+        if let Some(directory) = self.directory() {
+            return directory.takes();
+        }
+        0
     }
 
     /// Takes a released directory back, without waiting. Other processes may have changed the wallet.
     pub(crate) fn take_back(&self) -> Result<()> {
         #[cfg(feature = "directory")]
         if let Some(directory) = self.directory() {
-            directory.take_back()?;
+            directory.take()?;
         }
         Ok(())
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::future::{Either, select};
 
 pub(crate) use platform::{
-    Instant, SystemTime, UNIX_EPOCH, run_blocking, sleep, spawn, spawn_if_running,
+    Id, Instant, SystemTime, UNIX_EPOCH, id, run_blocking, sleep, spawn, spawn_if_running,
 };
 
 /// Returns `None` if `work` takes longer than `limit`.
@@ -21,7 +21,13 @@ pub(crate) async fn timeout<T>(limit: Duration, work: impl Future<Output = T>) -
 mod platform {
     pub(crate) use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
+    pub(crate) use tokio::runtime::Id;
     pub(crate) use tokio::time::sleep;
+
+    /// Names the runtime of this thread.
+    pub(crate) fn id() -> Id {
+        tokio::runtime::Handle::current().id()
+    }
 
     pub(crate) fn spawn(task: impl Future<Output = ()> + Send + 'static) {
         tokio::spawn(task);
@@ -49,6 +55,12 @@ mod platform {
     use send_wrapper::SendWrapper;
     pub(crate) use wasm_bindgen_futures::{spawn_local as spawn, spawn_local as spawn_if_running};
     pub(crate) use web_time::{Instant, SystemTime, UNIX_EPOCH};
+
+    pub(crate) type Id = u8;
+
+    pub(crate) fn id() -> Id {
+        0
+    }
 
     /// A timer of JavaScript fires at once if its delay exceeds 31 bits of milliseconds.
     const DELAY_MAX: Duration = Duration::from_millis(i32::MAX as u64);

@@ -3,13 +3,14 @@
 //! `put`, `delete`, `get` and `list` work offline, and changes are on disk when the call returns. A process that is
 //! killed at any moment loses no change and applies none twice.
 //!
-//! One process at a time changes a profile. A [`Snapshot`] can be read at any time, and a process that only watches
-//! can let others change the wallet between two updates ([`Wallet::share_while_watching`]).
+//! [`Wallet`] is the core, and each file below adds one feature to it. It is a view of the local copy and of the
+//! connection. Callers use [`SharedWallet`], which gives each call its own view.
 
 use std::fmt;
 use std::sync::Arc;
 
 use crypto::MemberKeys;
+use parking_lot::Mutex;
 use types::ids::{HeadHash, MemberId, WalletId};
 
 use crate::client::Client;
@@ -17,8 +18,6 @@ use crate::error::{Result, Usage};
 use crate::keys::{KeyFile, Protection, Signer};
 use crate::local::{Known, Local};
 use crate::place::{Place, Storage};
-use crate::session::Session;
-use crate::settings::Settings;
 
 mod aliases;
 #[cfg(feature = "credentials")]
@@ -36,8 +35,10 @@ mod export;
 #[cfg(feature = "credentials")]
 mod files;
 mod handles;
+mod head;
 mod heal;
 mod history;
+mod index;
 mod join;
 mod keep;
 mod lost;
@@ -57,6 +58,7 @@ mod records;
 mod recover;
 #[cfg(any(target_family = "wasm", test))]
 mod released_js;
+mod replica;
 mod residency;
 mod restored;
 mod revoker;
@@ -64,10 +66,10 @@ mod saved;
 mod sent;
 mod shared;
 mod sharing;
-#[cfg(feature = "directory")]
 mod snapshot;
 #[cfg(feature = "credentials")]
 mod status;
+mod steps;
 #[cfg(feature = "credentials")]
 mod survey;
 mod watch;
@@ -99,40 +101,48 @@ pub use recover::{Freshness, RecoverOptions, Recovery, RecoveryReport};
 pub use residency::Residency;
 pub use revoker::Revoker;
 pub use saved::SavedState;
-pub use shared::{Doubt, Event, SharedWallet, Transaction, TransactionError, Watch};
-#[cfg(feature = "directory")]
+pub use shared::{Batch, Doubt, Event, SharedWallet, Transaction, TransactionError, Watch};
 pub use snapshot::Snapshot;
 #[cfg(feature = "credentials")]
 pub(crate) use survey::{Due, Held, Survey};
 
+use connection::Connection;
 use open::{Env, Loaded};
+use steps::Steps;
 
 /// The records of the transaction log are named `PAGES/DEVICE/NUMBER`.
 const PAGES: &str = "holdfast/presentations";
+const UNFINISHED: Usage = Usage::Unfinished("the creation of a wallet");
 
-/// An open wallet. Every call can fail with [`crate::LocalError`] if the local copy is damaged or the disk fails.
+/// One view of an open wallet. Programs of released versions use it directly, and then hold its directory throughout.
+#[doc(hidden)]
 pub struct Wallet {
-    settings: Settings,
-    /// Set while `settings` are not yet stored in the profile: the head hash from before they were changed.
-    unsaved_since: Option<HeadHash>,
-    /// Receipts that the caller has not taken yet; `None` if none are requested.
-    receipts: Option<Vec<String>>,
-    /// The limit for which the cluster refused the last commit, if it named one.
-    exceeded_quota: Option<proto::v1::QuotaDetail>,
-    client: Client,
+    // The device and its local state, which all views share.
     member: Signer,
     key_file: Arc<KeyFile>,
+    key: Arc<Mutex<Option<commit::CachedKey>>>,
+    place: Place,
+    local: Local,
+    index: Arc<Mutex<Option<index::Index>>>,
+    steps: Steps,
+
+    connection: Arc<Connection>,
+
+    // The state of this view.
+    /// The client of the connection when the call began.
+    client: Client,
+    /// The head that this view saw last. That of the local copy may be newer.
+    known: Option<Arc<Known>>,
     /// The recovery code, which reads the wallet until this device is a member.
     code: Option<Signer>,
-    local: Local,
-    known: Option<Known>,
-    session: Option<Session>,
-    key: Option<commit::CachedKey>,
-    /// Whether other processes may change the wallet while this one watches.
+    /// The limit for which the cluster refused the last commit, if it named one.
+    exceeded_quota: Option<proto::v1::QuotaDetail>,
+    /// Whether it belongs to a [`SharedWallet`], and so runs in steps.
+    is_shared: bool,
+    /// Whether an unshared wallet releases its directory while it watches or pairs.
     shares: bool,
     /// Whether the recovery of this process has continued a restored wallet.
     was_restored: bool,
-    place: Place,
 }
 
 impl fmt::Debug for Wallet {
@@ -164,40 +174,47 @@ pub struct Summary {
 
 impl Wallet {
     fn new(env: Env, member: Signer, key_file: Arc<KeyFile>, local: Local) -> Self {
-        let Env { settings, client, place } = env;
+        let Env { client, place, .. } = env;
         Self {
-            settings,
-            unsaved_since: None,
-            receipts: None,
-            exceeded_quota: None,
-            client,
             member,
             key_file,
-            code: None,
+            key: Arc::default(),
+            steps: Steps::new(place.clone()),
+            place,
             local,
+            index: Arc::default(),
+            connection: Arc::new(Connection::new(client.clone())),
+            client,
             known: None,
-            session: None,
-            key: None,
+            code: None,
+            exceeded_quota: None,
+            is_shared: false,
             shares: false,
             was_restored: false,
-            place,
         }
     }
 
     fn env(&self) -> Env {
-        Env {
-            settings: self.settings.clone(),
-            client: self.client.clone(),
-            place: self.place.clone(),
-        }
+        Env { place: self.place.clone(), ..Env::of(&self.client) }
     }
 
-    /// Returns a second wallet on the same local copy, without a verified state.
+    /// Returns another view, at the same head. Copies no data.
     fn view(&self) -> Self {
-        let mut view =
-            Self::new(self.env(), self.member.clone(), self.key_file.clone(), self.local.clone());
-        view.was_restored = self.was_restored;
-        view
+        Self {
+            member: self.member.clone(),
+            key_file: self.key_file.clone(),
+            key: self.key.clone(),
+            place: self.place.clone(),
+            local: self.local.clone(),
+            index: self.index.clone(),
+            steps: self.steps.clone(),
+            connection: self.connection.clone(),
+            client: self.client.clone(),
+            known: self.known.clone(),
+            code: self.code.clone(),
+            exceeded_quota: None,
+            ..*self
+        }
     }
 
     /// The wallet's id.
@@ -227,7 +244,11 @@ impl Wallet {
     }
 
     fn known(&self) -> Result<&Known> {
-        self.known.as_ref().ok_or_else(|| Usage::Unfinished("the creation of a wallet").into())
+        Ok(self.known.as_deref().ok_or(UNFINISHED)?)
+    }
+
+    fn shared_known(&self) -> Result<Arc<Known>> {
+        Ok(self.known.clone().ok_or(UNFINISHED)?)
     }
 }
 

@@ -1,22 +1,51 @@
-//! The local copy as a transaction sees it: the records at the head, and only the transaction's own changes.
+//! The local copy as a transaction sees it: the records at one head, and only the transaction's own changes.
+//!
+//! Before the local copy changes a row, each overlay gets the old value. So a transaction holds no lock.
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::sync::{Arc, Weak};
+
+use parking_lot::Mutex;
+use zeroize::Zeroizing;
 
 use super::table::Tables;
 use super::{Local, PRIVATE, WORK};
-use crate::store::{MemoryStore, RowChange, Store, StoreError};
+use crate::store::{RowChange, Store, StoreError};
 
-/// Reads from `below`, and writes to `above` only.
-struct Overlay {
+/// Values by key. `None` hides a row.
+type Rows = BTreeMap<Vec<u8>, Option<Zeroizing<Vec<u8>>>>;
+
+/// Reads from `below`, and writes to the tables `above` only.
+pub(super) struct Overlay {
     below: Arc<dyn Store>,
-    above: MemoryStore,
+    above: Mutex<BTreeMap<String, Rows>>,
 }
 
 impl Local {
-    /// Returns a copy without local changes. Its own changes stay in memory.
+    /// Returns a copy of the present state without local changes. Its own changes stay in memory.
     pub(crate) fn overlay(&self) -> Self {
-        let overlay = Overlay { below: self.tables.0.clone(), above: MemoryStore::default() };
-        Self::new(Tables(Arc::new(overlay)), self.cipher.clone(), self.name_key.clone())
+        let overlay = Arc::new(Overlay { below: self.tables.0.clone(), above: Mutex::default() });
+        let mut overlays = self.shared.overlays.lock();
+        overlays.retain(|overlay| overlay.strong_count() > 0);
+        overlays.push(Arc::downgrade(&overlay));
+        Self::new(Tables(overlay), self.cipher.clone(), self.name_key.clone())
+    }
+
+    /// Gives all overlays the values that these changes will replace.
+    pub(super) fn preserve(&self, changes: &[RowChange]) -> Result<(), StoreError> {
+        for overlay in self.shared.overlays.lock().iter().filter_map(Weak::upgrade) {
+            let mut above = overlay.above.lock();
+            for RowChange { table, key, .. } in changes.iter().filter(|row| !is_hidden(&row.table))
+            {
+                if let Entry::Vacant(row) =
+                    above.entry(table.clone()).or_default().entry(key.clone())
+                {
+                    row.insert(overlay.below.get(table, key)?.map(Zeroizing::new));
+                }
+            }
+        }
+        Ok(())
     }
 }
 
@@ -26,9 +55,11 @@ fn is_hidden(table: &str) -> bool {
 
 impl Store for Overlay {
     fn get(&self, table: &str, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
-        match self.above.get(table, key)? {
-            None if !is_hidden(table) => self.below.get(table, key),
-            found => Ok(found),
+        let above = self.above.lock();
+        match above.get(table).and_then(|rows| rows.get(key)) {
+            Some(value) => Ok(value.as_deref().cloned()),
+            None if is_hidden(table) => Ok(None),
+            None => self.below.get(table, key),
         }
     }
 
@@ -38,17 +69,30 @@ impl Store for Overlay {
         prefix: &[u8],
         visit: &mut dyn FnMut(&[u8], &[u8]),
     ) -> Result<(), StoreError> {
+        let mut above = self.above.lock();
+        let rows = above.entry(table.to_owned()).or_default();
         if !is_hidden(table) {
             self.below.scan(table, prefix, &mut |key, value| {
-                if let Ok(None) = self.above.get(table, key) {
+                if !rows.contains_key(key) {
                     visit(key, value);
                 }
             })?;
         }
-        self.above.scan(table, prefix, visit)
+        for (key, value) in
+            rows.range(prefix.to_vec()..).take_while(|row| row.0.starts_with(prefix))
+        {
+            if let Some(value) = value {
+                visit(key, value);
+            }
+        }
+        Ok(())
     }
 
-    fn write(&self, changes: Vec<RowChange>, is_durable: bool) -> Result<(), StoreError> {
-        self.above.write(changes, is_durable)
+    fn write(&self, changes: Vec<RowChange>, _: bool) -> Result<(), StoreError> {
+        let mut above = self.above.lock();
+        for RowChange { table, key, value } in changes {
+            above.entry(table).or_default().insert(key, value.map(Zeroizing::new));
+        }
+        Ok(())
     }
 }

@@ -10,8 +10,14 @@ use crate::local::Local;
 use crate::profile::Profile;
 use crate::store::{DirectoryStore, Store};
 
+mod lease;
+
+pub(super) use lease::Hold;
+use lease::{Lease, LeasedStore};
+
 pub(crate) struct Directory {
     pub(crate) profile: Profile,
+    lease: Mutex<Lease>,
     copy: Mutex<Option<Arc<DirectoryStore>>>,
     /// Tells this local copy from one that has replaced it while it was released.
     identity: OnceLock<Option<Vec<u8>>>,
@@ -25,6 +31,7 @@ impl Directory {
         let profile = if is_new { Profile::open(dir)? } else { Profile::existing(dir)? };
         Ok(Arc::new(Self {
             profile,
+            lease: Mutex::default(),
             copy: Mutex::default(),
             identity: OnceLock::new(),
             reads_in_place: false,
@@ -35,13 +42,14 @@ impl Directory {
     pub(crate) fn read_only(dir: &Path, reads_in_place: bool) -> Result<Arc<Self>> {
         Ok(Arc::new(Self {
             profile: Profile::read_only(dir)?,
+            lease: Mutex::default(),
             copy: Mutex::default(),
             identity: OnceLock::new(),
             reads_in_place,
         }))
     }
 
-    pub(super) fn open_copy(&self) -> Result<Option<Arc<dyn Store>>> {
+    pub(super) fn open_copy(self: &Arc<Self>) -> Result<Option<Arc<dyn Store>>> {
         let mut open = self.copy.lock();
         // redb opens a file only once.
         open.take().inspect(|copy| copy.close());
@@ -54,7 +62,8 @@ impl Directory {
                 Some(path) => DirectoryStore::read(&path)?,
             }
         };
-        Ok(Some(open.insert(Arc::new(copy)).clone()))
+        let copy = open.insert(Arc::new(copy)).clone();
+        Ok(Some(Arc::new(LeasedStore { directory: Arc::downgrade(self), copy })))
     }
 
     pub(super) fn remove_copy(&self) -> Result<()> {
@@ -67,7 +76,7 @@ impl Directory {
         Ok(self.copy.lock().as_ref().map_or(Ok(true), |copy| copy.is_current())?)
     }
 
-    pub(super) fn release(&self) {
+    fn close(&self) {
         if let Some(copy) = &*self.copy.lock() {
             if let Ok(identity) = Local::identity(&**copy) {
                 self.identity.get_or_init(|| identity);
@@ -77,11 +86,11 @@ impl Directory {
         self.profile.release();
     }
 
-    pub(super) fn is_released(&self) -> bool {
+    fn is_released(&self) -> bool {
         self.copy.lock().as_ref().is_some_and(|copy| copy.is_closed())
     }
 
-    pub(super) fn take_back(&self) -> Result<()> {
+    fn take_back(&self) -> Result<()> {
         if let Some(copy) = self.copy.lock().as_ref().filter(|copy| copy.is_closed()) {
             self.profile.take_back()?;
             self.reopen(copy).inspect_err(|_| {
@@ -102,6 +111,6 @@ impl Directory {
 
 impl Drop for Directory {
     fn drop(&mut self) {
-        self.release();
+        self.close();
     }
 }

@@ -1,5 +1,7 @@
-//! Methods of released versions. Each one calls a handle or a [`Recovery`], and new methods do not go here.
+//! Deprecated names of released versions. Each one adapts to the core, and new methods do not go here.
 
+use std::future::poll_fn;
+use std::ops::ControlFlow;
 #[cfg(all(feature = "credentials", feature = "directory"))]
 use std::path::Path;
 
@@ -15,12 +17,13 @@ use {
     std::collections::BTreeSet,
 };
 
+use super::watch::{Follower, Progress, Source};
 use super::{
-    Action, Authority, Device, Exposure, Keep, PairingRequest, RecoverOptions, Recovery,
-    RecoveryReport, Storage, Wallet,
+    Action, Authority, Codes, CreateOptions, Device, Env, Exposure, Keep, PairingRequest,
+    PullReport, RecoverOptions, Recovery, RecoveryReport, SharedWallet, Storage, Wallet,
 };
-use crate::error::{AccessError, Result};
-use crate::{Account, Settings};
+use crate::error::{AccessError, ClientError, Result};
+use crate::{Account, Client, Settings};
 #[cfg(feature = "passphrase")]
 use crate::{Handle, PassphraseAccess};
 
@@ -28,25 +31,27 @@ use crate::{Handle, PassphraseAccess};
 macro_rules! alias {
     (fn $old:ident(&self $(, $name:ident: $type:ty)*) $(-> $result:ty)? => $handle:ident().$new:ident) => {
         #[doc = concat!("See `", stringify!($new), "` of [`Wallet::", stringify!($handle), "`].")]
+        #[deprecated = "use the method of `SharedWallet`"]
         pub fn $old(&self $(, $name: $type)*) $(-> $result)? {
             self.$handle().$new($($name),*)
         }
     };
     (fn $old:ident(&mut self $(, $name:ident: $type:ty)*) $(-> $result:ty)? => $handle:ident().$new:ident) => {
         #[doc = concat!("See `", stringify!($new), "` of [`Wallet::", stringify!($handle), "`].")]
+        #[deprecated = "use the method of `SharedWallet`"]
         pub fn $old(&mut self $(, $name: $type)*) $(-> $result)? {
             self.$handle().$new($($name),*)
         }
     };
     (async fn $old:ident(&mut self $(, $name:ident: $type:ty)*) $(-> $result:ty)? => $handle:ident().$new:ident) => {
         #[doc = concat!("See `", stringify!($new), "` of [`Wallet::", stringify!($handle), "`].")]
+        #[deprecated = "use the method of `SharedWallet`"]
         pub async fn $old(&mut self $(, $name: $type)*) $(-> $result)? {
             self.$handle().$new($($name),*).await
         }
     };
 }
 
-/// Methods of released versions. New programs use the handles.
 impl Wallet {
     alias!(fn admitted_by_code(&self) -> Result<Vec<Device>> => members().admitted_by_code);
     alias!(fn devices(&self) -> Result<Vec<Device>> => members().list);
@@ -126,16 +131,19 @@ impl Wallet {
         -> Result<()> => transfer_mut().set_transaction_log);
 
     /// See [`crate::Members::pull`].
+    #[deprecated = "use `SharedWallet::present_devices`"]
     pub fn present_devices(&mut self) -> BoxFuture<'_, Result<Vec<Device>>> {
         Box::pin(async move { self.members_mut().pull().await })
     }
 
     /// See [`crate::Members::revoke`].
+    #[deprecated = "use `SharedWallet::revoke`"]
     pub fn revoke(&mut self, device: MemberId) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move { self.members_mut().revoke(device).await })
     }
 
     /// [`crate::RecoverySecrets::renew_code`] with the `old` code, keeping all devices.
+    #[deprecated = "use `SharedWallet::renew_code`"]
     pub async fn replace_recovery_code(
         &mut self,
         old: &RecoveryCode,
@@ -145,6 +153,7 @@ impl Wallet {
     }
 
     /// See [`Recovery::plan`].
+    #[deprecated = "use `Recovery::plan`"]
     pub fn plan_recovery<'a>(
         storage: Storage,
         settings: Settings,
@@ -155,6 +164,7 @@ impl Wallet {
     }
 
     /// See [`Recovery::run`].
+    #[deprecated = "use `Recovery::open`"]
     pub fn recover(
         storage: Storage,
         settings: Settings,
@@ -167,9 +177,144 @@ impl Wallet {
     }
 }
 
+impl Wallet {
+    /// Opens a profile directory, and holds it until the wallet is dropped.
+    #[cfg(feature = "directory")]
+    #[deprecated = "use `SharedWallet::open`"]
+    pub fn open(
+        dir: impl Into<std::path::PathBuf>,
+        passphrase: Option<&crate::Secret>,
+    ) -> Result<Self> {
+        Self::open_directory(&dir.into(), passphrase)
+    }
+
+    #[cfg(feature = "directory")]
+    #[deprecated = "use `Snapshot::open`"]
+    pub fn snapshot(
+        dir: impl Into<std::path::PathBuf>,
+        passphrase: Option<&crate::Secret>,
+    ) -> Result<super::Snapshot> {
+        super::Snapshot::open(dir, passphrase)
+    }
+
+    #[cfg(feature = "directory")]
+    #[deprecated = "use `Snapshot::read`"]
+    pub fn read<T>(
+        dir: impl Into<std::path::PathBuf>,
+        passphrase: Option<&crate::Secret>,
+        mut read: impl FnMut(&Self) -> T,
+    ) -> Result<T> {
+        super::Snapshot::read(dir, passphrase, |snapshot| read(&snapshot.0))
+    }
+
+    /// Creates a wallet. `announce` receives the codes before the first request to the cluster.
+    #[deprecated = "use `Client::new_wallet`"]
+    pub async fn create(
+        storage: Storage,
+        settings: Settings,
+        options: CreateOptions,
+        announce: impl FnOnce(&Codes),
+    ) -> Result<Self> {
+        Self::create_in(storage, Env::new(settings)?, options, announce).await
+    }
+
+    /// The same over the connections of `client`, which must lead to the cluster of `settings`.
+    #[deprecated = "use `Client::new_wallet`"]
+    pub async fn create_with(
+        client: Client,
+        storage: Storage,
+        settings: Settings,
+        options: CreateOptions,
+        announce: impl FnOnce(&Codes),
+    ) -> Result<Self> {
+        Self::create_in(storage, Env { settings, ..Env::of(&client) }, options, announce).await
+    }
+
+    /// Lets other processes change the profile while this wallet watches, except while `on_change` runs. If the future
+    /// of that watch is dropped, offline calls fail with [`crate::LocalError::Busy`].
+    #[deprecated = "use `SharedWallet`"]
+    pub fn share_while_watching(&mut self) {
+        self.shares = true;
+    }
+
+    /// Awaits a future that does not need the wallet, and shares the profile like a watch.
+    #[deprecated = "use `SharedWallet`"]
+    pub async fn share_during<T>(
+        &mut self,
+        wait: impl Future<Output = T>,
+    ) -> Result<T, AccessError> {
+        self.release_during(wait).await
+    }
+
+    /// Pulls, and then calls `on_change` for each change until it returns `Break`.
+    #[deprecated = "use `SharedWallet::watch`"]
+    pub async fn watch(
+        &mut self,
+        mut on_change: impl FnMut(&PullReport) -> ControlFlow<()>,
+    ) -> Result<()> {
+        let mut follower = Follower::new(self, Source::Pull);
+        loop {
+            let seen = self.shared_known()?;
+            let progress = self.share_while_pending(Box::pin(follower.next())).await;
+            self.resume_patiently().await?;
+            let is_live = matches!(progress?, Progress::Stored { is_live: true });
+            if self
+                .report_since(&seen, is_live)?
+                .is_some_and(|report| on_change(&report).is_break())
+            {
+                return Ok(());
+            }
+        }
+    }
+
+    async fn share_while_pending<T>(&self, mut work: BoxFuture<'_, T>) -> T {
+        if !self.shares {
+            return work.await;
+        }
+        poll_fn(|context| {
+            let polled = self.steps.run(|| {
+                let before = self.place.set_on_demand(true);
+                let polled = work.as_mut().poll(context);
+                self.place.set_on_demand(before);
+                polled
+            });
+            if polled.is_pending() {
+                self.place.release();
+            }
+            polled
+        })
+        .await
+    }
+}
+
+#[doc(hidden)]
+impl SharedWallet {
+    /// Calls any method of the core that works offline. `call` must not use another shared wallet.
+    #[deprecated = "use the flat methods of `SharedWallet`"]
+    pub fn offline<T, E: From<ClientError>>(
+        &self,
+        call: impl FnOnce(&mut Wallet) -> Result<T, E>,
+    ) -> Result<T, E> {
+        self.inspect_core(call)
+    }
+
+    /// Calls any method of the core, after earlier calls of this method and earlier commits of records. `call` must not
+    /// use another shared wallet.
+    #[deprecated = "use the flat methods of `SharedWallet`"]
+    pub async fn online<T, E: From<ClientError>>(
+        &self,
+        call: impl AsyncFnOnce(&mut Wallet) -> Result<T, E>,
+    ) -> Result<T, E> {
+        let _turn = self.await_turn(self.deadline()).await?;
+        self.call_unbounded(call).await
+    }
+}
+
 #[cfg(feature = "passphrase")]
+#[doc(hidden)]
 impl PassphraseAccess {
     /// See [`Recovery::plan`].
+    #[deprecated = "use `Recovery::plan`"]
     pub async fn plan(
         &self,
         storage: Storage,
@@ -179,6 +324,7 @@ impl PassphraseAccess {
     }
 
     /// See [`Recovery::run`].
+    #[deprecated = "use `Recovery::open`"]
     pub async fn recover(
         self,
         storage: Storage,

@@ -27,8 +27,6 @@ use crate::runtime::{Instant, sleep};
 
 /// Maximum idle time of a decrypted wallet key in memory.
 const KEY_IDLE: Duration = Duration::from_secs(5 * 60);
-/// Minimum number of commits that are built again after conflicts before an operation can fail.
-const ATTEMPTS_MAX: u32 = 50;
 const DAMAGED: LocalError = LocalError::Damaged("the commit in progress");
 
 /// A decrypted wallet key, wiped from memory when dropped.
@@ -44,7 +42,7 @@ pub(super) struct Pending {
     message: v1::Commit,
     /// The local state after acceptance. `None` if the commit was loaded from the local copy.
     after: Option<(Known, Vec<Fresh>)>,
-    /// [`crate::local::Local::edits`] when the commit was built.
+    /// [`Wallet::edits`] when the commit was built.
     edits: Option<u64>,
 }
 
@@ -92,12 +90,12 @@ impl Wallet {
 
     /// Builds and signs a commit on top of the known head.
     pub(super) fn sign_commit(&self, chain: Chain, changes: RecordChanges) -> Result<Draft> {
-        Ok(draft::commit(self.known.as_ref(), chain, changes, &self.member, clock::now_s())?)
+        Ok(draft::commit(self.known.as_deref(), chain, changes, &self.member, clock::now_s())?)
     }
 
     /// Adds the signatures of an outside key to a commit. Returns whether it lacked any.
     pub(super) async fn sign(&self, commit: &mut Commit) -> Result<bool> {
-        Ok(self.member.complete(commit, self.client.deadlines.overall).await?)
+        Ok(self.member.complete(commit, self.client.deadline().left()).await?)
     }
 
     /// Asks an outside key for the agreements that open the wallet key: at the known head, after the commit in progress,
@@ -106,7 +104,7 @@ impl Wallet {
         if self.member.is_outside() {
             let pending = self.pending_records()?.map(|pending| pending.commit.links);
             for links in [&self.local.links()?, &pending.unwrap_or_default(), further] {
-                self.member.prepare_grant(links, self.client.deadlines.overall).await?;
+                self.member.prepare_grant(links, self.client.deadline().left()).await?;
             }
         }
         Ok(())
@@ -116,12 +114,8 @@ impl Wallet {
     pub(super) fn draft(&mut self, chain: Chain, changes: RecordChanges) -> Result<Pending> {
         let Draft { commit, after, fresh } = self.sign_commit(chain, changes)?;
         let message = v1::Commit::from(&commit);
-        let pending = Pending {
-            commit,
-            message,
-            after: Some((after, fresh)),
-            edits: Some(self.local.edits()),
-        };
+        let pending =
+            Pending { commit, message, after: Some((after, fresh)), edits: Some(self.edits()) };
         let row = if pending.is_revocation() { REVOCATION } else { PENDING };
         self.local.set_row(row, Some(&pending.message.encode_to_vec()))?;
         // Also within a batch: it is on disk before it is sent.
@@ -131,9 +125,15 @@ impl Wallet {
 
     /// Removes a commit that can no longer be accepted.
     pub(super) fn forget(&self, pending: &Pending) -> Result<()> {
-        let is_separate = pending.is_revocation() && self.local.row(REVOCATION)?.is_some();
-        let row = if is_separate { REVOCATION } else { PENDING };
-        Ok(self.local.set_row(row, None)?)
+        for row in [REVOCATION, PENDING] {
+            // Another call may have stored its own commit meanwhile.
+            if let Some(bytes) = self.local.row(row)?
+                && Pending::parse(&bytes)?.commit.head.hash() == pending.commit.head.hash()
+            {
+                self.local.set_row(row, None)?;
+            }
+        }
+        Ok(())
     }
 
     /// Sends the commits of `next` until the cluster accepts one, and returns it. Returns `None` once `next` does.
@@ -146,26 +146,53 @@ impl Wallet {
         merges: bool,
         mut next: impl FnMut(&mut Self) -> Result<Option<Pending>>,
     ) -> Result<Option<Commit>> {
-        let (started, mut attempts) = (Instant::now(), 0);
+        let (mut deadline, mut precedence, mut attempts) = (None, None, 0);
         loop {
-            self.prepare_keys(&[]).await?;
+            self.prepare_draft().await?;
             let Some(mut pending) = next(self)? else { return Ok(None) };
-            match self.send(&mut pending, "").await {
-                Ok(()) => return Ok(Some(pending.commit)),
-                // The next attempt conflicts with the head that this adds.
-                Err(error) if error.is_behind_journal() && self.commit_journal().await? => {}
-                Err(error) if !error.is_conflict() => return Err(error),
-                Err(conflict) if !merges => {
-                    self.forget(&pending)?;
-                    return Err(conflict);
-                }
-                Err(_) => self.refresh().await?,
+            if !pending.commit.links.is_empty() {
+                precedence.get_or_insert_with(|| self.connection.member_changes.subscribe());
+            }
+            let deadline = *deadline.get_or_insert_with(|| self.client.deadline());
+            let attempt = deadline.scope(self.attempt(&mut pending, merges)).await;
+            if attempt.map_err(|error| error.after_conflicts(attempts))? {
+                return Ok(Some(pending.commit));
             }
             attempts += 1;
-            if attempts >= ATTEMPTS_MAX && started.elapsed() > self.client.deadlines.overall {
+            sleep(backoff(attempts).min(deadline.left())).await;
+            if deadline.has_passed() {
                 return Err(Unavailable::Contended { attempts }.into());
             }
-            sleep(backoff(attempts)).await;
+        }
+    }
+
+    /// Takes over the head of the local copy, with the keys for a commit that follows it.
+    pub(super) async fn prepare_draft(&mut self) -> Result<()> {
+        self.resume().await?;
+        while self.member.is_outside() {
+            self.prepare_keys(&[]).await?;
+            if !self.resume().await? {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns `false` if the commit must be built again.
+    async fn attempt(&mut self, pending: &mut Pending, merges: bool) -> Result<bool> {
+        match self.send(pending, "").await {
+            Ok(()) => Ok(true),
+            // The next attempt conflicts with the head that this adds.
+            Err(error) if error.is_behind_journal() && self.commit_journal().await? => Ok(false),
+            Err(error) if !error.is_conflict() => Err(error),
+            Err(conflict) if !merges => self.forget(pending).and(Err(conflict)),
+            Err(_) => {
+                self.refresh().await?;
+                // Another call may have sent the same commit. The pull has settled its records, but not its links.
+                let Commit { head, links, .. } = &pending.commit;
+                Ok(!links.is_empty()
+                    && self.local.head_hash(head.head().seq).ok() == Some(head.hash()))
+            }
         }
     }
 
@@ -197,12 +224,17 @@ impl Wallet {
             }
             Err(error) => return Err(error),
         }
-        self.apply(pending)?;
+        // If the head has moved, another call has stored the commit.
+        if self.reload()? {
+            self.check_stored(&pending.commit.head)?;
+        } else {
+            self.apply(pending)?;
+        }
         if self.local.is_refused()? {
             // The cluster may have accepted the commit before it refused the device. A new session shows the current
             // state.
-            self.session = None;
-            self.session = self.take_session().await.ok();
+            self.connection.set_session(None);
+            let _ = self.take_session().await;
         }
         Ok(())
     }
@@ -213,7 +245,7 @@ impl Wallet {
         let commit = &pending.commit;
         let (mut known, fresh, changes) = match pending.after.take() {
             // The commit contains the latest changes of its records.
-            Some((known, fresh)) if pending.edits == Some(self.local.edits()) => {
+            Some((known, fresh)) if pending.edits == Some(self.edits()) => {
                 let changes = record_ids(commit, &fresh).map(|id| (id, None)).collect();
                 (known, fresh, changes)
             }
@@ -249,13 +281,13 @@ impl Wallet {
             changes: &changes,
             settles_pending: true,
         })?;
-        self.known = Some(known);
+        self.set_known(known);
         Ok(())
     }
 
     /// Returns the state after a commit of this device, which is based on the current state.
     fn known_after(&self, commit: &Commit) -> Result<Known> {
-        let stored = self.known.as_ref().map(Known::stored);
+        let stored = self.known.as_deref().map(Known::stored);
         let accepted = accept(stored.as_ref(), commit).map_err(|_| DAMAGED)?;
         Ok(Known {
             head: commit.head,
@@ -288,16 +320,21 @@ impl Wallet {
         let is_current = |cached: &CachedKey| {
             cached.key.generation() == generation && cached.used.elapsed() < KEY_IDLE
         };
-        let key = match self.key.take().filter(is_current) {
+        let cached = self.key.lock().take();
+        let key = match cached.filter(is_current) {
             Some(cached) => cached.key,
             None => {
-                let links = self.local.links()?;
+                let links = self.links()?;
                 let keyring = Keyring::open(self.reader(), self.local.wallet(), &links, u32::MAX)?;
                 Arc::new(keyring.newest().ok_or(LocalError::Damaged("the links"))?)
             }
         };
-        self.key = Some(CachedKey { key: key.clone(), used: Instant::now() });
+        *self.key.lock() = Some(CachedKey { key: key.clone(), used: Instant::now() });
         Ok(key)
+    }
+
+    pub(super) fn forget_key(&self) {
+        *self.key.lock() = None;
     }
 }
 

@@ -1,15 +1,18 @@
-//! Connection settings of a wallet, how the profile stores them, and the session for reading.
+//! The connection of a wallet to its cluster: the client, its settings in the profile, the session and receipts.
 
 use crypto::{MemberKeys, Secret32, es256::SoftwareKey};
 use futures::future::BoxFuture;
+use parking_lot::Mutex;
 use proto::v1;
 use sync::{random::rng, verify::Received};
+use tokio::sync::watch;
 
 use super::Wallet;
-use crate::client::{Deadlines, route::Route};
+use crate::client::{Client, Deadlines, route::Route};
 use crate::error::{ClientError, Refusal, Result};
 use crate::fetch::first::open_and_pull;
 use crate::keys::Signer;
+use crate::place::waiting::when_free;
 use crate::session::{Session, export::ExportedSession};
 use crate::settings::Settings;
 
@@ -18,52 +21,76 @@ pub(super) const ERASED_NOTE: &str = "erased";
 /// Note with the [`Route`].
 const ROUTE_NOTE: &str = "route";
 
+/// All views of a wallet share this. It has no records and no keys of the wallet.
+pub(super) struct Connection {
+    /// A running watch follows each replacement.
+    pub(super) client: watch::Sender<Client>,
+    session: Mutex<Option<Session>>,
+    /// Settings that the profile stores once they have reached the cluster.
+    unsaved: Mutex<Option<Settings>>,
+    /// Receipts that the caller has not taken yet; `None` if none are requested.
+    pub(super) receipts: Mutex<Option<Vec<String>>>,
+    /// Has a receiver for each change of members that is being sent. Further commits of records wait for those.
+    pub(super) member_changes: watch::Sender<()>,
+}
+
+impl Connection {
+    pub(super) fn new(client: Client) -> Self {
+        let (session, unsaved, receipts, member_changes) = Default::default();
+        Self { client: watch::Sender::new(client), session, unsaved, receipts, member_changes }
+    }
+
+    fn session(&self) -> Option<Session> {
+        self.session.lock().clone().filter(Session::is_fresh)
+    }
+
+    pub(super) fn set_session(&self, session: Option<Session>) {
+        *self.session.lock() = session;
+    }
+}
+
 impl Wallet {
     /// Replaces the endpoints and the CA, and stores them in the profile. Fails with [`crate::Usage`] if the settings
     /// are invalid. Nothing changes then.
     pub fn reconnect(&mut self, settings: Settings) -> Result<()> {
         let client = self.client.rebuild(&settings).build()?;
         self.place.write_settings(&settings)?;
-        (self.settings, self.client, self.session) = (settings, client, None);
-        self.unsaved_since = None;
+        *self.connection.unsaved.lock() = None;
+        self.connection.set_session(None);
+        self.set_client(client);
         Ok(())
     }
 
     /// Uses other endpoints and another CA from now on. The profile stores them once they have reached the cluster of
-    /// this wallet: after a successful pull or push, when the wallet is dropped. Fails with [`crate::Usage`] if the
-    /// settings are invalid. Nothing changes then.
+    /// this wallet. Fails with [`crate::Usage`] if the settings are invalid. Nothing changes then.
     pub fn try_settings(&mut self, settings: Settings) -> Result<()> {
-        self.client = self.client.rebuild(&settings).build()?;
-        self.unsaved_since = Some(self.known()?.head.hash());
-        (self.settings, self.session) = (settings, None);
+        let client = self.client.rebuild(&settings).build()?;
+        *self.connection.unsaved.lock() = Some(client.settings().clone());
+        self.connection.set_session(None);
+        self.set_client(client);
         Ok(())
     }
 
-    /// Stores the new settings if they have reached the cluster of this wallet.
-    pub(super) fn save_settings_if_reached(&mut self) -> Result<()> {
-        let Some(before) = self.unsaved_since else { return Ok(()) };
-        let reached = self.session.is_some() || self.known()?.head.hash() != before;
-        if reached {
-            self.place.write_settings(&self.settings)?;
-            self.unsaved_since = None;
-        }
-        Ok(())
+    fn set_client(&mut self, client: Client) {
+        self.connection.client.send_replace(client.clone());
+        self.client = client;
     }
 
     /// Sets the deadlines of all further calls. The profile does not store them. Another limit for connecting needs
     /// connections of its own. Fails with [`crate::Usage`] if the
     /// settings of this wallet are invalid.
     pub fn set_deadlines(&mut self, deadlines: Deadlines) -> Result<()> {
-        self.client = match deadlines.connect == self.client.deadlines.connect {
+        let client = match deadlines.connect == self.client.deadlines.connect {
             true => self.client.with_deadlines(deadlines),
-            false => self.client.rebuild(&self.settings).deadlines(deadlines).build()?,
+            false => self.client.rebuild(self.settings()).deadlines(deadlines).build()?,
         };
+        self.set_client(client);
         Ok(())
     }
 
     /// The current connection settings.
     pub fn settings(&self) -> &Settings {
-        &self.settings
+        self.client.settings()
     }
 
     /// Opens a session for other tools, such as curl. It contains the token and its key. Fails like [`Wallet::pull`].
@@ -85,13 +112,15 @@ impl Wallet {
         self.code.as_ref().unwrap_or(&self.member)
     }
 
-    /// Takes the current session, or opens a new one. The caller puts it back if a node accepted it.
+    /// Returns the current session, or opens a new one. It stays until a node refuses it.
     pub(super) async fn take_session(&mut self) -> Result<Session> {
-        if let Some(session) = self.session.take().filter(Session::is_fresh) {
+        if let Some(session) = self.connection.session() {
             return Ok(session);
         }
         let key = SoftwareKey::generate(&mut rng());
-        self.open_session(key).await
+        let session = self.open_session(key).await?;
+        self.connection.set_session(Some(session.clone()));
+        Ok(session)
     }
 
     async fn open_session(&mut self, key: SoftwareKey) -> Result<Session> {
@@ -99,7 +128,7 @@ impl Wallet {
         let wallet = self.local.wallet();
         let opened = self.client.open_session(self.reader(), wallet, key).await;
         let session = opened.map_err(|error| self.explain_refusal(error))?;
-        self.note_session(&session)?;
+        self.note_session(&session).await?;
         Ok(session)
     }
 
@@ -109,7 +138,7 @@ impl Wallet {
         request: &v1::PullRequest,
     ) -> Result<Option<Received>> {
         self.load_route();
-        let has_session = self.session.as_ref().is_some_and(Session::is_fresh);
+        let has_session = self.connection.session().is_some();
         let is_code = self.reader().member().locator().is_some();
         if has_session || is_code || !self.client.opens_in_pull() {
             return Ok(None);
@@ -117,17 +146,48 @@ impl Wallet {
         let opened =
             Box::pin(open_and_pull(&self.client, self.reader(), self.id(), request.clone())).await;
         let (session, received) = opened.map_err(|error| self.explain_refusal(error))?;
-        self.note_session(&session)?;
-        self.session = Some(session);
+        self.note_session(&session).await?;
+        self.connection.set_session(Some(session));
         Ok(received)
+    }
+
+    /// Sends a commit, and keeps its receipt if one was requested.
+    pub(super) async fn push_commit(
+        &mut self,
+        client: &Client,
+        commit: &v1::Commit,
+        registration_token: Option<&str>,
+    ) -> Result<()> {
+        self.load_route();
+        let needs_receipt =
+            registration_token.is_none() && self.connection.receipts.lock().is_some();
+        let sent = match needs_receipt {
+            true => client.push_for_receipt(commit).await,
+            false => client.push(&self.id(), commit, registration_token).await.map(|()| None),
+        };
+        self.exceeded_quota = sent.as_ref().err().and_then(|failed| failed.quota.clone());
+        if let Some(receipt) = sent.map_err(|failed| failed.error)? {
+            self.connection.receipts.lock().get_or_insert_default().push(receipt);
+        }
+        self.note_answer().await;
+        Ok(())
     }
 
     pub(super) fn load_route(&self) {
         self.client.start_on(|| self.stored_route().unwrap_or_default());
     }
 
-    /// Writes only if the route has changed. A route is a hint, so a failed write is no error.
-    pub(super) fn store_route(&self) {
+    /// Takes the directory back after the cluster has answered, and stores new settings and a new route. Both only spare
+    /// the next process some work, so a failure is no error.
+    pub(super) async fn note_answer(&self) {
+        if when_free(|| self.place.take_back()).await.is_err() {
+            return;
+        }
+        let reached =
+            self.connection.unsaved.lock().take_if(|unsaved| *unsaved == *self.settings());
+        if let Some(settings) = reached {
+            let _ = self.place.write_settings(&settings);
+        }
         let route = self.client.route(&self.id());
         if self.stored_route().is_some_and(|stored| stored != route) {
             let _ = self.local.set_note(ROUTE_NOTE, &route);
@@ -136,24 +196,21 @@ impl Wallet {
 
     /// `None` if the local copy cannot be read now.
     fn stored_route(&self) -> Option<Route> {
-        if self.place.is_released() {
-            return None;
-        }
         self.local.note(ROUTE_NOTE).ok().map(Option::unwrap_or_default)
     }
 
-    fn note_session(&self, session: &Session) -> Result<()> {
-        // A watch that shares the wallet stores this when it takes the wallet back.
-        if !self.place.is_released() {
-            self.local.set_refused(false)?;
-            self.note_data_centres(&session.data_centres)?;
-        }
-        Ok(())
+    async fn note_session(&self, session: &Session) -> Result<()> {
+        self.note_answer().await;
+        self.local.set_refused(false)?;
+        self.note_data_centres(&session.data_centres)
     }
 
     /// Replaces the cluster's deliberately vague refusal with its cause, which a member of this wallet knows. If this
     /// device was revoked, stores that until a session opens again.
     pub(super) fn explain_refusal(&mut self, error: ClientError) -> ClientError {
+        if matches!(error, ClientError::Refused(_)) {
+            self.connection.set_session(None);
+        }
         let error = match error.refusal_code() {
             Some("denied" | "member_inactive") => Refusal::NotActive(self.reader().id()).into(),
             Some("erased") => Refusal::Erased.into(),
@@ -164,7 +221,6 @@ impl Wallet {
         };
         if matches!(&error, ClientError::Refused(Refusal::NotActive(id)) if *id == self.member.id())
         {
-            self.session = None;
             // The refusal matters more than a failed write. The next refusal is stored again.
             let _ = self.local.set_refused(true);
         }
@@ -172,12 +228,5 @@ impl Wallet {
             let _ = self.local.set_note(ERASED_NOTE, &true);
         }
         error
-    }
-}
-
-impl Drop for Wallet {
-    fn drop(&mut self) {
-        // A failed write only means that the caller must pass the settings again next time.
-        let _ = self.save_settings_if_reached();
     }
 }

@@ -18,7 +18,6 @@ use crate::error::{ClientError, Refusal, Result, Unavailable};
 use crate::keys::Keys;
 use crate::local::PENDING;
 use crate::place::CODES;
-use crate::settings::Settings;
 
 /// Options for a new wallet.
 pub struct CreateOptions {
@@ -67,7 +66,10 @@ pub struct NewWallet {
 
 impl Client {
     /// Generates the keys, id and codes of a wallet. If an earlier creation in the same storage was interrupted,
-    /// continues it as [`Wallet::create`] does; only then may it ask the cluster.
+    /// continues it with the same codes. If the options now ask for other codes or another region, it begins again,
+    /// unless the earlier wallet has reached the cluster.
+    ///
+    /// Fails with [`crate::ProfileError`] if the storage cannot be used.
     pub async fn new_wallet(&self, storage: Storage, options: CreateOptions) -> Result<NewWallet> {
         let (wallet, codes) = Wallet::prepare_creation(storage, Env::of(self), &options).await?;
         Ok(NewWallet { wallet, codes, options })
@@ -91,43 +93,15 @@ impl NewWallet {
         self.wallet.save_at(1, first.commit.head.hash())
     }
 
-    /// Sends the wallet to the cluster. Fails like [`Wallet::create`].
+    /// Sends the wallet to the cluster. Fails with the code `registration` if the cluster requires a token; otherwise
+    /// like [`SharedWallet::push`].
     pub async fn create(self) -> Result<SharedWallet> {
-        Ok(self.wallet.finish_creation(&self.options).await?.into_shared())
+        let deadline = self.wallet.client.deadline();
+        Ok(deadline.scope(self.wallet.finish_creation(&self.options)).await?.into_shared())
     }
 }
 
 impl Wallet {
-    /// Creates a wallet. `announce` receives the codes before the first request to the cluster.
-    ///
-    /// If an earlier call in the same profile was interrupted, this call completes that wallet and announces the same
-    /// codes again. If the options now ask for other codes or another region, it creates a new wallet instead, unless
-    /// the earlier one has already reached the cluster. If a version that stored no codes started the wallet,
-    /// `announce` is not called, and the codes shown earlier are valid.
-    ///
-    /// Fails with [`crate::ProfileError`] if the storage cannot be used, and with [`ClientError::Refused`] and the
-    /// code `registration` if the cluster requires a token; otherwise like [`Wallet::push`].
-    pub async fn create(
-        storage: Storage,
-        settings: Settings,
-        options: CreateOptions,
-        announce: impl FnOnce(&Codes),
-    ) -> Result<Self> {
-        Self::create_in(storage, Env::new(settings)?, options, announce).await
-    }
-
-    /// As [`Wallet::create`], over the connections of `client`, which must lead to the cluster of `settings`. A back end
-    /// that creates many wallets saves a TLS handshake for each.
-    pub async fn create_with(
-        client: Client,
-        storage: Storage,
-        settings: Settings,
-        options: CreateOptions,
-        announce: impl FnOnce(&Codes),
-    ) -> Result<Self> {
-        Self::create_in(storage, Env { settings, ..Env::of(&client) }, options, announce).await
-    }
-
     pub(crate) async fn create_in(
         storage: Storage,
         env: Env,
@@ -198,10 +172,7 @@ impl Wallet {
     async fn has_arrived(&mut self) -> Result<bool> {
         match self.take_session().await {
             Err(ClientError::Refused(Refusal::NotActive(_))) => Ok(false),
-            session => {
-                self.session = Some(session?);
-                Ok(true)
-            }
+            session => session.map(|_| true),
         }
     }
 

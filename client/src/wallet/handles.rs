@@ -9,11 +9,13 @@ use super::Wallet;
 /// Devices and other members: lists, pairing, revocation.
 ///
 /// `W` is `&Wallet` from [`Wallet::members`], or `&mut Wallet` from [`Wallet::members_mut`].
+#[doc(hidden)]
 pub struct Members<W> {
     pub(super) wallet: W,
 }
 
 /// The recovery code and the recovery passphrase. [`crate::Recovery`] uses them on a new device.
+#[doc(hidden)]
 pub struct RecoverySecrets<'a> {
     pub(super) wallet: &'a mut Wallet,
 }
@@ -22,16 +24,19 @@ pub struct RecoverySecrets<'a> {
 ///
 /// `W` is `&Wallet` from [`Wallet::credentials`], or `&mut Wallet` from [`Wallet::credentials_mut`].
 #[cfg(feature = "credentials")]
+#[doc(hidden)]
 pub struct Credentials<W> {
     pub(super) wallet: W,
 }
 
 /// The wallet's part of the audit log: history, proofs and receipts.
+#[doc(hidden)]
 pub struct AuditTrail<'a> {
     pub(super) wallet: &'a mut Wallet,
 }
 
 /// The binding to an account, and erasure. Each needs the recovery code.
+#[doc(hidden)]
 pub struct Ownership<'a> {
     pub(super) wallet: &'a mut Wallet,
 }
@@ -40,6 +45,7 @@ pub struct Ownership<'a> {
 ///
 /// `W` is `&Wallet` from [`Wallet::transfer`], or `&mut Wallet` from [`Wallet::transfer_mut`].
 #[cfg(feature = "credentials")]
+#[doc(hidden)]
 pub struct Transfer<W> {
     pub(super) wallet: W,
 }

@@ -32,7 +32,7 @@ pub struct JoinOptions {
     pub by_digits: bool,
 }
 
-/// A device that waits to be paired: show the invitation, [`connect`](Self::connect), [`finish`](Self::finish).
+/// A device that waits to be paired: show the invitation, [`connect`](Self::connect), [`open`](Self::open).
 pub struct Joining {
     env: Env,
     options: JoinOptions,
@@ -114,7 +114,7 @@ impl Joining {
     }
 
     /// A future that tells the other device that this one gives up, when it is awaited. Take it after
-    /// [`connect`](Self::connect), and await it if the user says no or interrupts [`finish`](Self::finish).
+    /// [`connect`](Self::connect), and await it if the user says no or interrupts [`open`](Self::open).
     pub fn cancellation(&self) -> impl Future<Output = Result<()>> + use<> {
         let channel = self.channel();
         async { channel?.cancel().await }
@@ -136,6 +136,7 @@ impl Joining {
     }
 
     /// Waits up to two minutes for the user's confirmation on the other device, and loads the wallet.
+    #[doc(hidden)]
     pub async fn finish(self) -> Result<Wallet> {
         let mut channel = self.channel()?;
         let Self { env, options, keys, .. } = self;
@@ -163,11 +164,14 @@ impl Joining {
         let (mut wallet, head) = channel.cancel_on_error(added).await?;
 
         let received = wallet.fetch_whole().await?;
-        let verified = verify(wallet.id(), None, &[], &wallet.member, &received)?;
-        if !continues(&verified.head_hashes, &head) {
-            return Err(Violation::from(FollowRefused::Fork).into());
-        }
-        wallet.advance(verified)?;
+        let store = move |wallet: &mut Wallet| {
+            let verified = verify(wallet.id(), None, &[], &wallet.member, &received)?;
+            if !continues(&verified.head_hashes, &head) {
+                return Err(Violation::from(FollowRefused::Fork).into());
+            }
+            wallet.advance(verified)
+        };
+        wallet.run_blocking(store).await?;
         wallet.local.flush().await?;
         Ok(wallet)
     }

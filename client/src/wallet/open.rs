@@ -43,15 +43,13 @@ pub(super) enum Loaded {
 }
 
 impl Wallet {
-    /// Opens the wallet in a profile directory, with the endpoints that it has stored. Works offline, and needs no
-    /// runtime. Waits a few seconds if another process holds the profile.
-    ///
-    /// Fails with [`ProfileError`] if the directory cannot be used, [`crate::Refusal::WrongPassphrase`],
-    /// [`LocalError::Damaged`] if the local copy is damaged, or [`Usage::Unfinished`] if the creation or recovery of
-    /// the wallet is incomplete.
+    /// Opens the wallet in a profile directory, with the endpoints that it has stored.
     #[cfg(feature = "directory")]
-    pub fn open(dir: impl Into<std::path::PathBuf>, passphrase: Option<&Secret>) -> Result<Self> {
-        let directory = crate::place::Directory::open(&dir.into(), false)?;
+    pub(super) fn open_directory(
+        dir: &std::path::Path,
+        passphrase: Option<&Secret>,
+    ) -> Result<Self> {
+        let directory = crate::place::Directory::open(dir, false)?;
         Self::open_in(Env::stored_in(directory)?, &by_passphrase(passphrase))
     }
 
@@ -73,7 +71,11 @@ impl Wallet {
         let local = env.place.open_copy()?.map(|store| Local::open(store, local, None));
         let Some(local) = local.transpose()?.flatten() else { return Ok(Loaded::Nothing(env)) };
         let mut wallet = Self::new(env, signer, file.into(), local);
-        wallet.known = wallet.local.known()?;
+        wallet.reload()?;
+        if wallet.place.is_writable() {
+            // After a failure, a search reads all records, and a damaged one is reported where it is read.
+            let _ = wallet.local.index_spellings();
+        }
         if wallet.known.is_some() {
             // An earlier process stopped after the cluster had confirmed the wallet.
             wallet.place.remove_codes()?;
@@ -84,11 +86,12 @@ impl Wallet {
     /// Loads the contents of the location in which a wallet is created or recovered. An interrupted wallet gets the
     /// current endpoints, and its plain keys are encrypted if a passphrase is given.
     pub(super) fn load_from(storage: Storage, env: Env, protection: &Protection) -> Result<Loaded> {
+        let settings = env.settings.clone();
         let loaded = Self::load(Env { place: Place::open(storage, true)?, ..env }, protection)?;
         if let Loaded::Wallet(wallet) = &loaded
             && wallet.is_unfinished()
         {
-            wallet.place.write_settings(&wallet.settings)?;
+            wallet.place.write_settings(&settings)?;
             if matches!(protection, Protection::Passphrase(_)) && wallet.key_file.is_plain() {
                 wallet.store_keys(wallet.key_file.encode(protection)?)?;
             }

@@ -36,7 +36,7 @@ impl PairingRequest {
         self.channel.cancel().await
     }
 
-    /// A future that declines when it is awaited. Take it before [`Members::pair`], to interrupt that call.
+    /// A future that declines when it is awaited. Take it before [`crate::SharedWallet::pair`], to interrupt that call.
     pub fn cancellation(&self) -> impl Future<Output = Result<()>> + use<> {
         self.channel.clone().cancel()
     }
@@ -68,23 +68,27 @@ impl Members<&mut Wallet> {
             (Ok(secret), _) => {
                 let pairing = secret.pairing();
                 let mut mailbox = Mailbox::new(&self.wallet.client, pairing.mailbox);
-                mailbox.open(&self.wallet.take_session().await?, rng().random(), false).await?;
+                let session = self.wallet.take_session().await?;
+                let opened = mailbox.open(&session, rng().random(), false).await;
+                opened.inspect_err(|_| self.wallet.connection.set_session(None))?;
                 let channel = Channel::new(mailbox, pairing);
-                self.wallet.share_during(PairingRequest::receive(channel, None)).await?
+                self.wallet.release_during(PairingRequest::receive(channel, None)).await?
             }
             (_, Ok(number)) => {
                 let session = self.wallet.take_session().await?;
                 let mut mailbox = Mailbox::new(&self.wallet.client, number.mailbox());
                 self.count_digit_pairing()?;
                 let exchange = Exchange::new(&mut rng(), mailbox.id);
-                mailbox.open(&session, Exchange::commitment(&exchange.public()), true).await?;
+                let opened =
+                    mailbox.open(&session, Exchange::commitment(&exchange.public()), true).await;
+                opened.inspect_err(|_| self.wallet.connection.set_session(None))?;
                 let request = async {
                     let other = mailbox.receive(DEVICE_STEP).await?;
                     mailbox.send(exchange.public()).await?;
                     let (pairing, digits) = exchange.finish(&other).map_err(tampered)?;
                     PairingRequest::receive(Channel::new(mailbox, pairing), Some(digits)).await
                 };
-                self.wallet.share_during(request).await?
+                self.wallet.release_during(request).await?
             }
             _ => Err(Usage::Code("compare it with the screen of the new device").into()),
         }
@@ -121,7 +125,6 @@ impl Members<&mut Wallet> {
         let grant = Writer::default().sized(&link).sized(&signature).sized(known.head.to_stored());
         let grant = self
             .wallet
-            .local
             .links()?
             .iter()
             .fold(grant, |grant, link| grant.sized(link.to_stored()))
@@ -130,7 +133,7 @@ impl Members<&mut Wallet> {
         channel.send(&grant).await?;
 
         let patience = if digits.is_some() { USER_STEP } else { DEVICE_STEP };
-        let answer = self.wallet.share_during(channel.receive(patience)).await??;
+        let answer = self.wallet.release_during(channel.receive(patience)).await??;
         let signatures = [&signature, answer.expose()].concat();
         let link = SignedLink::parse(&link, &signatures).map_err(tampered)?;
         let name = Record::of_device(&member.id(), name).encode();
@@ -157,12 +160,13 @@ impl Members<&mut Wallet> {
 }
 
 impl Wallet {
-    /// Awaits a future that does not need the wallet, such as a question to the user. After
-    /// [`Wallet::share_while_watching`], other processes may change the profile meanwhile, with the same limit.
-    pub async fn share_during<T>(&mut self, wait: impl Future<Output = T>) -> Result<T> {
-        self.release();
+    /// Awaits a future that does not need the wallet. If the wallet `shares`, other processes may change it meanwhile.
+    pub(super) async fn release_during<T>(&mut self, wait: impl Future<Output = T>) -> Result<T> {
+        if self.shares {
+            self.place.release();
+        }
         let result = wait.await;
-        self.take_back().await?;
+        self.resume_patiently().await?;
         Ok(result)
     }
 }

@@ -91,7 +91,9 @@ impl Wallet {
         build: impl Fn(&Known) -> Result<(Chain, RecordChanges)>,
     ) -> Result<()> {
         const ATTEMPTS: u32 = 20;
+        let _precedence = self.connection.member_changes.subscribe();
         for _ in 0..ATTEMPTS {
+            self.resume().await?;
             let (chain, changes) = build(self.known()?)?;
             let mut commit = self.sign_commit(chain, changes)?.commit;
             self.sign(&mut commit).await?;
@@ -133,7 +135,7 @@ impl Wallet {
     /// Builds the next commit of local changes. `None` if the head contains them all.
     fn draft_records(&mut self, unsent: &mut Unsent) -> Result<Option<Pending>> {
         let known = self.known()?;
-        let since = Some((known.head.hash(), self.local.edits()));
+        let since = Some((known.head.hash(), self.edits()));
         let membership = &known.membership;
         if membership.erased() {
             return Err(Refusal::Erased.into());
@@ -161,11 +163,11 @@ impl Wallet {
         if rotates {
             key = chain.rotate(&self.member, Some(&key))?.into();
         }
-        let known = self.known.as_ref();
+        let known = self.known.as_deref();
         let changes = self.local.encrypt_changes(&unsent.ids, known, &key)?;
         unsent.ids.drain(..changes.count());
         let pending = self.draft(chain, changes)?;
-        unsent.since = Some((pending.commit.head.hash(), self.local.edits()));
+        unsent.since = Some((pending.commit.head.hash(), self.edits()));
         Ok(Some(pending))
     }
 }

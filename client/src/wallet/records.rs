@@ -22,17 +22,20 @@ impl Wallet {
     }
 
     /// Like [`Wallet::put`], also for reserved names.
-    pub(super) fn put_any(&mut self, mut record: Record) -> Result<()> {
+    pub(super) fn put_any(&mut self, record: Record) -> Result<()> {
+        self.put_with(record, true)
+    }
+
+    /// Without `keeps_conflicts`, the new record has only its own conflicts.
+    pub(super) fn put_with(&mut self, mut record: Record, keeps_conflicts: bool) -> Result<()> {
         let present = self.find(&record.name)?;
         if let Some(before) = present.as_ref().and_then(|present| present.record.as_ref()) {
             record.name.clone_from(&before.name);
-            let kept: Vec<_> = before
-                .conflicts
-                .iter()
-                .filter(|conflict| !record.conflicts.contains(conflict))
-                .cloned()
-                .collect();
-            record.conflicts.extend(kept);
+            for conflict in &before.conflicts {
+                if keeps_conflicts && !record.conflicts.contains(conflict) {
+                    record.conflicts.push(conflict.clone());
+                }
+            }
             if record.sharing == Sharing::default() {
                 record.sharing = before.sharing.clone();
             }
@@ -46,7 +49,9 @@ impl Wallet {
         present: Option<RecordInfo>,
         mut record: Record,
     ) -> Result<()> {
-        if !is_private(&record) && !self.scope()?.covers(&self.device(), &record) {
+        if is_private(&record) {
+            self.check_can_keep(&record.name)?;
+        } else if !self.scope()?.covers(&self.device(), &record) {
             record.sharing.devices.insert(self.device());
         }
         record.check()?;
@@ -164,18 +169,23 @@ impl Wallet {
         Ok(result)
     }
 
-    /// Finds the record with this name as given, in NFC or in NFD. If other programs created several, returns the one
-    /// with the lowest id.
+    /// Finds the record with this name: as given, in NFC, in NFD, or else in any spelling. If other programs created
+    /// several, returns the one with the lowest id.
     pub(super) fn find(&self, name: &str) -> Result<Option<RecordInfo>> {
+        let mut equivalent = None;
         for name in typed::spellings(name) {
             for id in self.local.named(&name)? {
-                let found = self.local.record(&id)?;
-                if found.as_ref().is_some_and(|found| has_name(found.record.as_ref(), &name)) {
-                    return Ok(found);
+                match self.local.record(&id)? {
+                    Some(found) if has_name(found.record.as_ref(), &name) => {
+                        return Ok(Some(found));
+                    }
+                    found => {
+                        equivalent = equivalent.or(found.filter(|found| is_spelled(found, &name)))
+                    }
                 }
             }
         }
-        Ok(None)
+        Ok(equivalent)
     }
 
     /// Like [`Wallet::find`], but only returns the record.
@@ -183,15 +193,13 @@ impl Wallet {
         Ok(self.find(name)?.and_then(|found| found.record))
     }
 
-    /// Like [`Wallet::find`], but also finds a name that is stored in neither normal form. That reads all records.
+    /// Like [`Wallet::find`], also in the copy of an older version that cannot be written. That may read all records.
     pub(super) fn search(&self, name: &str) -> Result<Option<RecordInfo>> {
         let found = self.find(name)?;
-        if found.is_some() || name.is_ascii() {
+        if found.is_some() || name.is_ascii() || self.local.has_all_spellings()? {
             return Ok(found);
         }
-        let name = typed::composed(name);
-        let is_it = |record: &Record| typed::composed(&record.name) == name;
-        Ok(self.records()?.flatten().find(|info| info.record.as_ref().is_some_and(is_it)))
+        Ok(self.records()?.flatten().find(|info| is_spelled(info, name)))
     }
 
     /// The spelling in which a name is stored, which is also the key of a device-bound file.
@@ -221,6 +229,12 @@ impl Drop for Batch<'_> {
     fn drop(&mut self) {
         self.0.local.defer_syncs(self.1);
     }
+}
+
+fn is_spelled(info: &RecordInfo, name: &str) -> bool {
+    info.record
+        .as_ref()
+        .is_some_and(|record| typed::composed(&record.name) == typed::composed(name))
 }
 
 fn has_name(record: Option<&Record>, name: &str) -> bool {

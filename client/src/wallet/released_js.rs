@@ -63,7 +63,7 @@ impl Client {
             wallet.local.set_row(PENDING, Some(&parse_commit(&json).ok_or(DAMAGED)?))?;
         }
         // Checks that the parts match the head.
-        wallet.known = wallet.local.known()?;
+        wallet.reload()?;
         Ok(wallet)
     }
 }
@@ -84,7 +84,7 @@ impl Wallet {
         let fresh: Vec<_> =
             known.entries.iter().map(at_head).collect::<Option<_>>().ok_or(DAMAGED)?;
         let name_row = |fresh: &Fresh| {
-            Some(self.local.name_row(&fresh.at_head().record?.name, &fresh.entry.id))
+            Some(self.local.name_rows(&fresh.at_head().record?.name, &fresh.entry.id))
         };
         // The deletion of a new record matters only if the commit in progress may create that record.
         changes.retain(|id, change| *change != (0, None) || is_sending && sent.contains_key(id));
@@ -102,7 +102,7 @@ impl Wallet {
             links,
             head_hashes: &[known.head.hash()],
             fresh: &fresh,
-            name_rows: &fresh.iter().filter_map(name_row).collect::<Vec<_>>(),
+            name_rows: &fresh.iter().filter_map(name_row).flatten().collect::<Vec<_>>(),
             removed: &[],
             changes: &changes,
             settles_pending: false,

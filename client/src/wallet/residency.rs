@@ -34,10 +34,9 @@ impl Wallet {
     /// [`Wallet::pull`].
     pub fn refresh_residency(&mut self) -> BoxFuture<'_, Result<Residency>> {
         Box::pin(async move {
-            self.session = None;
+            self.connection.set_session(None);
             let session = self.take_session().await?;
             self.store_data_centres(&session.data_centres)?;
-            self.session = Some(session);
             self.residency()
         })
     }

@@ -1,98 +1,102 @@
-//! A wallet that many tasks use at once.
+//! The handle of a wallet, which many tasks use at once.
 //!
-//! Calls that need the cluster take turns. Offline calls do not wait for them: they run on a second view of the same
-//! local copy, whenever the call in progress waits. So they see the state before or after each of its steps.
+//! Each call gets its own view of the wallet and runs in [steps](super::steps), so it excludes no other call while it
+//! waits. Two queues only save requests: reads share a pull, and commits of records go one after the other, because the
+//! cluster accepts one for each head.
 
-use std::cell::RefCell;
+use std::collections::HashMap;
 use std::fmt;
-use std::future::poll_fn;
-use std::pin::pin;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
-use parking_lot::ReentrantMutex;
-use tokio::sync::{MappedMutexGuard, Mutex, MutexGuard, watch::Sender};
+use parking_lot::Mutex;
+use tokio::sync::watch::{Receiver, Sender};
+use tokio::sync::{Mutex as Queue, MutexGuard as Turn};
 use types::{MemberId, WalletId};
 
-use super::{Env, PullReport, PushReport, SavedState, Wallet};
-use crate::client::Client;
-use crate::error::{ClientError, Result, Unavailable, Usage};
-use crate::keys::Protection;
-use crate::local::RecordInfo;
-use crate::place::{Place, Storage};
-use crate::{Record, runtime};
+use super::connection::Connection;
+use super::steps::Steps;
+use super::{PartialPush, PullReport, PushReport, SavedState, Wallet};
+use crate::deadline::Deadline;
+use crate::error::{ClientError, Result, Usage};
+use crate::local::Local;
+use crate::place::waiting::when_free_blocking;
 
-mod idle;
+mod methods;
+mod open;
+mod outcome;
+mod pulls;
 mod transaction;
 mod watch;
 
-use idle::{Hold, Idle, when_free};
-pub use transaction::{Doubt, Transaction, TransactionError};
+pub use methods::Batch;
+pub use outcome::{Doubt, TransactionError};
+pub use transaction::Transaction;
 pub use watch::{Event, Watch};
 
 const CLOSED: Usage = Usage::Invalid("the wallet is closed: open it again");
+const EARLIER_CALL: &str = "an earlier call of this wallet is still in progress";
 
-/// An open wallet. Clones are cheap, and all use the same state and the connections of one [`Client`].
+/// An open wallet. Clones are cheap, and all use the same state and the connections of one [`crate::Client`].
 ///
-/// While no call is in progress, it holds no lock and no file, so that other processes can use its directory. If one
-/// of them holds it, a call waits for five seconds at most, and one that is not `async` blocks its thread meanwhile.
+/// Methods that are not `async` send no request. Local changes are in the storage when their call returns, and
+/// [`push`](Self::push) sends them. Every call can fail with [`crate::LocalError`] if the storage does.
+///
+/// While it is idle or waits for the network, other processes can use its directory. If one of them holds it, a call
+/// waits for five seconds at most, and one that is not `async` blocks its thread meanwhile.
 #[derive(Clone)]
 pub struct SharedWallet(Arc<Shared>);
 
-/// The wallets are `None` after [`SharedWallet::close`].
 struct Shared {
     id: WalletId,
     device: MemberId,
-    client: Client,
-    online: Mutex<Option<Wallet>>,
-    /// The model of offline views, with the state that the last one knew. Its lock also covers each step of an online
-    /// call.
-    offline: ReentrantMutex<RefCell<Option<Wallet>>>,
+    /// Locked only to take a view. `None` after [`SharedWallet::close`].
+    core: Mutex<Option<Wallet>>,
+    connection: Arc<Connection>,
+    /// Has a receiver for each call in progress.
     is_closed: Sender<bool>,
-    idle: Arc<Idle>,
+    pulls: pulls::Pulls,
+    commits: Queue<()>,
+    /// News of the task that serves all watches. Each runtime has its own, because another one may be idle.
+    feeds: Mutex<HashMap<crate::runtime::Id, Weak<watch::Feed>>>,
 }
 
-impl Client {
-    /// Opens the wallet in a directory or a store, with this client's connections. Works offline.
-    ///
-    /// Fails like [`Wallet::open`], and with [`Usage::Invalid`] if the keys have another protection.
-    pub async fn open(&self, storage: Storage, protection: &Protection) -> Result<SharedWallet> {
-        let open = || {
-            let place = Place::open(storage.clone(), false)?;
-            Wallet::open_in(Env { place, ..Env::of(self) }, protection)
-        };
-        Ok(when_free(open).await?.into_shared())
-    }
+/// A call in progress.
+struct Call {
+    steps: Steps,
+    local: Local,
+    is_closed: Receiver<bool>,
+}
 
-    /// Opens a wallet in memory as the device that saved this state, and fetches its records. Adds no device. Any
-    /// number of processes can do that at once.
-    ///
-    /// Fails with [`crate::ClientError::Integrity`] if the cluster's history lacks the saved head, and with
-    /// [`Usage::Invalid`] if the keys have another protection; otherwise like [`Wallet::pull`].
-    pub async fn load(&self, saved: &SavedState, protection: &Protection) -> Result<SharedWallet> {
-        Ok(Wallet::from_saved(Env::of(self), saved, protection).await?.into_shared())
+impl Call {
+    /// Runs `work` in steps, and waits until the storage has its changes.
+    fn run<T, E: From<ClientError>>(
+        &self,
+        work: impl Future<Output = Result<T, E>>,
+    ) -> impl Future<Output = Result<T, E>> {
+        let work = self.steps.drive(work);
+        async move {
+            let result = work.await;
+            let flushed = self.local.flush().await.map_err(ClientError::from);
+            result.and_then(|value| flushed.map(|()| value).map_err(E::from))
+        }
     }
 }
 
 impl Wallet {
     /// Turns this wallet into a handle that tasks can share.
-    pub fn into_shared(self) -> SharedWallet {
+    pub fn into_shared(mut self) -> SharedWallet {
+        (self.is_shared, self.shares, self.known) = (true, false, None);
+        self.steps.run(|| self.place.set_on_demand(true));
         SharedWallet(Arc::new(Shared {
             id: self.id(),
             device: self.device(),
-            client: self.client.clone(),
-            offline: ReentrantMutex::new(RefCell::new(Some(self.view()))),
+            connection: self.connection.clone(),
+            core: Mutex::new(Some(self)),
             is_closed: Sender::new(false),
-            idle: Idle::new(self.place.clone()),
-            online: Mutex::new(Some(self)),
+            pulls: pulls::Pulls::default(),
+            commits: Queue::new(()),
+            feeds: Mutex::default(),
         }))
-    }
-
-    /// Loads the verified state again if another view or process has moved the head.
-    fn reload(&mut self) -> Result<()> {
-        if !self.known.as_ref().map_or(Ok(false), |known| self.local.is_at(&known.head))? {
-            self.known = self.local.known()?;
-        }
-        Ok(())
     }
 
     /// Gives device-bound files the records that a merge has taken from them.
@@ -114,198 +118,208 @@ impl SharedWallet {
         self.0.device
     }
 
-    /// See [`Wallet::get`]. Reads the local copy, which may be behind the cluster; a transaction reads the latest head.
-    pub fn get(&self, name: &str) -> Result<Record> {
-        self.with_view(|wallet| wallet.get(name))
-    }
-
-    /// See [`Wallet::list`].
-    pub fn list(&self) -> Result<Vec<RecordInfo>> {
-        self.with_view(|wallet| wallet.list())
-    }
-
-    /// See [`Wallet::save`].
-    pub fn save(&self) -> Result<SavedState> {
-        self.offline(|wallet| wallet.save())
-    }
-
-    /// See [`Wallet::put`]. Waits for the storage, and not for the cluster.
-    pub async fn put(&self, record: Record) -> Result<()> {
-        let _hold = self.hold().await?;
-        self.with_view(|wallet| wallet.put(record))?;
-        self.flush().await
-    }
-
-    /// See [`Wallet::delete`]. Waits for the storage, and not for the cluster.
-    pub async fn delete(&self, name: &str) -> Result<()> {
-        let _hold = self.hold().await?;
-        self.with_view(|wallet| wallet.delete(name))?;
-        self.flush().await
-    }
-
-    /// Waits until a [`Store`](crate::store::Store) that writes asynchronously has all changes.
-    pub async fn flush(&self) -> Result<()> {
-        let local = self.view()?.local.clone();
-        Ok(local.flush().await?)
-    }
-
-    /// See [`Wallet::push`]. It merges with the changes of other replicas and devices; a transaction never does.
+    /// Sends all local changes, in several commits if necessary, and merges them with those of other devices.
+    ///
+    /// # Errors
+    /// [`crate::Unavailable`] at the deadline: accepted commits stay, and the next push sends the rest, with one effect.
+    /// [`crate::Refusal::Cluster`] with `quota_full` and the amount to delete if the wallet would exceed a limit.
+    /// Otherwise like [`pull`](Self::pull).
     pub async fn push(&self) -> Result<PushReport> {
-        self.online(async |wallet| {
+        self.call_in_turn(async |wallet| {
             wallet.refile()?;
             wallet.push().await
         })
         .await
     }
 
-    /// See [`Wallet::pull`].
-    pub async fn pull(&self) -> Result<PullReport> {
-        self.online(async |wallet| {
-            let report = wallet.pull().await?;
-            wallet.refile().map(|()| report)
+    /// Like [`push`](Self::push), but a failure reports which changes were sent and which were not.
+    pub async fn push_or_explain(&self) -> Result<PushReport, Box<PartialPush>> {
+        let pushed = self.call_in_turn(async |wallet| Ok(wallet.push_or_explain().await)).await;
+        pushed.unwrap_or_else(|error| {
+            let report = PushReport::default();
+            let explained = self.inspect_core(|wallet| {
+                Ok::<_, ClientError>(wallet.partial_push(report.clone(), error.duplicate()))
+            });
+            let (report, unsent) =
+                explained.map_or((report, Vec::new()), |push| (push.report, push.unsent));
+            Err(Box::new(PartialPush { report, unsent, over: None, error }))
         })
-        .await
+    }
+
+    /// Like [`push`](Self::push), but never merges: it fails with the code `conflict` if the cluster has a newer head
+    /// than the local copy. The refused commit has no effect, now or later.
+    pub async fn push_unmerged(&self) -> Result<PushReport> {
+        self.call_in_turn(async |wallet| wallet.push_unmerged().await).await
+    }
+
+    /// Like [`push`](Self::push), for the records with these names only.
+    #[cfg(feature = "credentials")]
+    pub(crate) async fn push_only(&self, names: Vec<String>) -> Result<()> {
+        self.call_in_turn(async move |wallet| wallet.push_only(names).await).await
+    }
+
+    /// Fetches the changes of other devices, and verifies them before storing them.
+    ///
+    /// Fails with [`ClientError::Integrity`] if the data is invalid, [`crate::Unavailable`] if no node answers in time,
+    /// or [`crate::Refusal::NotActive`] if this device was revoked.
+    pub async fn pull(&self) -> Result<PullReport> {
+        Ok(self.pull_then(Wallet::refile).await?.0)
+    }
+
+    /// Like [`pull`](Self::pull), and also returns the device-bound files that got new records.
+    #[cfg(feature = "credentials")]
+    pub async fn pull_and_refile(&self) -> Result<(PullReport, Vec<crate::credential::Refiled>)> {
+        self.pull_then(|wallet| wallet.credentials_mut().refile_kept()).await
+    }
+
+    async fn pull_then<T>(&self, then: fn(&mut Wallet) -> Result<T>) -> Result<(PullReport, T)> {
+        let (call, mut wallet) = self.begin()?;
+        let pull = call.run(async {
+            wallet.resume().await?;
+            let before = wallet.shared_known()?;
+            let report = match self.catch_up(&mut wallet).await? {
+                Some(report) => report,
+                None => wallet.changes_since(&before)?,
+            };
+            wallet.update_kept_file();
+            Ok((PullReport { merged: wallet.local.take_merged()?, ..report }, then(&mut wallet)?))
+        });
+        self.deadline().scope(pull).await
     }
 
     /// Makes sure that this handle has the head of a state that another replica has saved, and pulls if it is behind.
     /// Also takes over a newer protection, so that [`SharedWallet::save`] does not return to the old one.
     ///
     /// Fails with [`ClientError::Integrity`] if the cluster's history lacks that head, and with [`Usage::Invalid`] for the
-    /// state of another device; otherwise like [`Wallet::pull`].
+    /// state of another device; otherwise like [`pull`](Self::pull).
     pub async fn require(&self, saved: &SavedState) -> Result<()> {
-        if self.offline(|wallet| wallet.has_reached(saved))? {
-            return Ok(());
-        }
-        self.online(async |wallet| {
-            wallet.refresh().await?;
+        self.call(async |wallet| {
+            if wallet.has_reached(saved)? {
+                return Ok(());
+            }
+            self.catch_up(wallet).await?;
             wallet.check_saved(saved)
         })
         .await
     }
 
-    /// Calls any method of [`Wallet`] that works offline, also while a push is in progress.
-    ///
-    /// After a change, call [`SharedWallet::flush`] if the store writes asynchronously. Settings, deadlines and receipts
-    /// belong to the connection, so use [`SharedWallet::online`] for them. `call` runs under this wallet's lock, so it must
-    /// not use another shared wallet.
-    pub fn offline<T, E: From<ClientError>>(
-        &self,
-        call: impl FnOnce(&mut Wallet) -> Result<T, E>,
-    ) -> Result<T, E> {
-        self.with_view(|wallet| {
-            wallet.reload()?;
-            call(wallet)
-        })
+    /// Waits until a [`Store`](crate::store::Store) that writes asynchronously has all changes.
+    pub async fn flush(&self) -> Result<()> {
+        let (call, _) = self.begin()?;
+        Ok(call.local.flush().await?)
     }
 
-    /// Calls any method of [`Wallet`], after the calls that began earlier. Fails with [`Unavailable::NotDone`] if those
-    /// last beyond the overall deadline. `call` must not use another shared wallet; a transaction may.
-    ///
-    /// ```no_run
-    /// # async fn example(wallet: holdfast_client::SharedWallet) -> Result<(), holdfast_client::ClientError> {
-    /// let devices = wallet.online(async |wallet| wallet.members_mut().pull().await).await?;
-    /// # Ok(()) }
-    /// ```
-    pub async fn online<T, E: From<ClientError>>(
-        &self,
-        call: impl AsyncFnOnce(&mut Wallet) -> Result<T, E>,
-    ) -> Result<T, E> {
-        let mut turn = self.take_turn().await?;
-        let result = self.in_steps(call(&mut turn.wallet)).await;
-        let flushed = turn.wallet.local.flush().await.map_err(ClientError::from);
-        let value = result?;
-        Ok(flushed.map(|()| value)?)
-    }
-
-    /// Ends all watches, waits for the call in progress, wipes the keys and closes the storage. All later calls of all
+    /// Ends all watches, waits for the calls in progress, wipes the keys and closes the storage. All later calls of all
     /// clones fail. Changes that were not pushed stay in the storage.
     ///
     /// Fails if the store cannot write them, or if a call lasts beyond the overall deadline. Call it again then.
     pub async fn close(&self) -> Result<()> {
         self.0.is_closed.send_replace(true);
-        let mut open = self.await_turn().await?;
-        self.0.offline.lock().take();
-        if let Some(wallet) = &*open {
-            wallet.local.flush().await?;
+        if self.0.is_closed.receiver_count() > 0 {
+            self.deadline().wait(EARLIER_CALL, self.0.is_closed.closed()).await?;
         }
-        self.0.idle.close();
-        *open = None;
+        let open = self.0.core.lock().as_ref().map(Wallet::view);
+        if let Some(wallet) = open {
+            wallet.steps.drive(wallet.local.flush()).await?;
+            wallet.place.release();
+        }
+        *self.0.core.lock() = None;
+        self.0.connection.set_session(None);
         Ok(())
-    }
-
-    /// Like [`Wallet::open`], and also waits for a shared wallet of this process, which keeps its directory for a moment
-    /// after each call.
-    #[cfg(feature = "directory")]
-    pub fn open(dir: &std::path::Path, passphrase: Option<&crate::Secret>) -> Result<Self> {
-        Ok(idle::when_free_blocking(|| Wallet::open(dir, passphrase))?.into_shared())
     }
 
     pub(crate) fn is_closed(&self) -> bool {
         *self.0.is_closed.borrow()
     }
 
-    fn view(&self) -> Result<Wallet> {
-        let model = self.0.offline.lock();
-        let view = model.borrow().as_ref().map(Wallet::view);
-        Ok(view.filter(|_| !self.is_closed()).ok_or(CLOSED)?)
+    /// The deadline of a call that begins now.
+    pub(crate) fn deadline(&self) -> Deadline {
+        self.0.connection.client.borrow().deadline()
     }
 
-    /// Waits for the directory without blocking the thread.
-    pub(crate) async fn hold(&self) -> Result<Hold<'_>> {
-        when_free(|| self.0.idle.hold()).await
+    /// Begins a call. Its view has no head until it [resumes](Wallet::resume).
+    fn begin(&self) -> Result<(Call, Wallet)> {
+        let is_closed = self.0.is_closed.subscribe();
+        let view = self.0.core.lock().as_ref().map(Wallet::view);
+        let mut wallet = view.filter(|_| !self.is_closed()).ok_or(CLOSED)?;
+        wallet.client = self.0.connection.client.borrow().clone();
+        Ok((Call { steps: wallet.steps.clone(), local: wallet.local.clone(), is_closed }, wallet))
     }
 
-    /// The view may have an old verified state or none, which records do not need.
-    fn with_view<T, E: From<ClientError>>(
+    /// Runs one step on this thread.
+    pub(crate) fn inspect_core<T, E: From<ClientError>>(
         &self,
-        call: impl FnOnce(&mut Wallet) -> Result<T, E>,
+        step: impl FnOnce(&mut Wallet) -> Result<T, E>,
     ) -> Result<T, E> {
-        let mut view = self.view()?;
-        let _hold = self.0.idle.hold_blocking()?;
-        let model = self.0.offline.lock();
-        view.known = model.borrow_mut().as_mut().and_then(|model| model.known.take());
-        let result = call(&mut view);
-        if let Some(model) = &mut *model.borrow_mut() {
-            model.known = view.known.take();
-        }
-        result
-    }
-
-    async fn await_turn(&self) -> Result<MutexGuard<'_, Option<Wallet>>> {
-        if let Ok(turn) = self.0.online.try_lock() {
-            return Ok(turn);
-        }
-        let limit = self.0.client.deadlines.overall;
-        runtime::timeout(limit, self.0.online.lock()).await.ok_or_else(|| {
-            let last = "an earlier call of this wallet is still in progress".to_owned();
-            Unavailable::NotDone { seconds: limit.as_secs(), last }.into()
+        let (call, mut wallet) = self.begin()?;
+        let _hold = wallet.place.hold();
+        when_free_blocking(|| wallet.place.take_back())?;
+        call.steps.run(|| {
+            wallet.reload()?;
+            step(&mut wallet)
         })
     }
 
-    async fn take_turn(&self) -> Result<Turn<'_>> {
-        let turn = self.await_turn().await?;
-        let wallet = MutexGuard::try_map(turn, |open| open.as_mut().filter(|_| !self.is_closed()));
-        let mut wallet = wallet.map_err(|_| CLOSED)?;
-        let hold = self.hold().await?;
-        wallet.reload()?;
-        Ok(Turn { wallet, _hold: hold })
-    }
-
-    /// Runs work of the current turn, and lets offline calls in only while it waits.
-    async fn in_steps<T>(&self, work: impl Future<Output = T>) -> T {
-        let mut work = pin!(work);
-        poll_fn(|context| {
-            let _step = self.0.offline.lock();
-            work.as_mut().poll(context)
+    /// Runs one step, and waits until the storage has its changes.
+    pub(crate) async fn edit<T, E: From<ClientError>>(
+        &self,
+        step: impl FnOnce(&mut Wallet) -> Result<T, E>,
+    ) -> Result<T, E> {
+        let (call, mut wallet) = self.begin()?;
+        call.run(async {
+            wallet.resume().await?;
+            step(&mut wallet)
         })
         .await
     }
-}
 
-/// The right to move the head.
-struct Turn<'a> {
-    wallet: MappedMutexGuard<'a, Wallet>,
-    _hold: Hold<'a>,
+    /// Runs `work` in steps, within one deadline.
+    pub(crate) async fn call<T, E: From<ClientError>>(
+        &self,
+        work: impl AsyncFnOnce(&mut Wallet) -> Result<T, E>,
+    ) -> Result<T, E> {
+        self.deadline().scope(self.call_unbounded(work)).await
+    }
+
+    /// Runs `work` in steps. Each request has its own deadline.
+    pub(crate) async fn call_unbounded<T, E: From<ClientError>>(
+        &self,
+        work: impl AsyncFnOnce(&mut Wallet) -> Result<T, E>,
+    ) -> Result<T, E> {
+        let (call, mut wallet) = self.begin()?;
+        call.run(async {
+            wallet.resume().await?;
+            work(&mut wallet).await
+        })
+        .await
+    }
+
+    async fn call_in_turn<T>(&self, work: impl AsyncFnOnce(&mut Wallet) -> Result<T>) -> Result<T> {
+        let deadline = self.deadline();
+        let _turn = self.await_turn(deadline).await?;
+        deadline.scope(self.call_unbounded(work)).await
+    }
+
+    /// Waits for earlier commits of records. Changes of members never wait, and go first.
+    pub(super) async fn await_turn(&self, deadline: Deadline) -> Result<Turn<'_, ()>> {
+        let turn = async {
+            let turn = self.0.commits.lock().await;
+            self.0.connection.member_changes.closed().await;
+            turn
+        };
+        deadline.wait(EARLIER_CALL, turn).await
+    }
+
+    /// Waits for a pull that begins after this call. Returns its report if this call made it.
+    async fn catch_up(&self, wallet: &mut Wallet) -> Result<Option<PullReport>> {
+        let pull = self.0.pulls.join(self.deadline(), wallet.client.deadlines.attempt / 2).await?;
+        wallet.resume().await?;
+        let Some(pull) = pull else { return Ok(None) };
+        let received = wallet.fetch(false).await?;
+        let report = wallet.store(received).await?;
+        pull.succeed();
+        Ok(Some(report))
+    }
 }
 
 impl fmt::Debug for SharedWallet {

@@ -1,17 +1,21 @@
 //! Read-only view of a wallet. Works while another process changes the wallet, and on read-only file systems.
 
 use std::ops::Deref;
-use std::path::PathBuf;
+#[cfg(feature = "directory")]
+use {
+    super::{Env, open::by_passphrase},
+    crate::{ClientError, Secret, place::Directory},
+    std::path::PathBuf,
+};
 
-use types::Secret;
+use super::Wallet;
+use crate::error::Result;
+use crate::{MemberId, RecordInfo, Settings, WalletId};
 
-use super::{Env, Wallet, open::by_passphrase};
-use crate::error::{ClientError, Result};
-use crate::place::Directory;
+/// The local copy of a wallet at one moment.
+pub struct Snapshot(pub(super) Wallet);
 
-/// A wallet as stored in its profile at one moment. Offers all methods of [`Wallet`] that take `&self`.
-pub struct Snapshot(Wallet);
-
+#[doc(hidden)]
 impl Deref for Snapshot {
     type Target = Wallet;
 
@@ -20,16 +24,47 @@ impl Deref for Snapshot {
     }
 }
 
-impl Wallet {
+impl Snapshot {
+    /// The wallet's id.
+    pub fn id(&self) -> WalletId {
+        self.0.id()
+    }
+
+    /// This device's member id.
+    pub fn device(&self) -> MemberId {
+        self.0.device()
+    }
+
+    /// The endpoints and the CA.
+    pub fn settings(&self) -> &Settings {
+        self.0.settings()
+    }
+
+    /// Reads the user's records one by one, in no particular order. Needs less memory than [`Snapshot::list`].
+    pub fn records(&self) -> Result<impl Iterator<Item = Result<RecordInfo>>> {
+        self.0.records()
+    }
+
+    /// Returns a function that tells the [`prospect`](Self::prospect) of a record.
+    #[cfg(feature = "credentials")]
+    pub fn prospects(
+        &self,
+    ) -> Result<impl FnMut(&RecordInfo) -> Result<crate::credential::Prospect>> {
+        self.0.credentials().prospects()
+    }
+}
+
+#[cfg(feature = "directory")]
+impl Snapshot {
     /// Reads the current state of the wallet in a profile directory. Works offline, waits for no other process and
-    /// writes nothing. Fails like [`Wallet::open`].
-    pub fn snapshot(dir: impl Into<PathBuf>, passphrase: Option<&Secret>) -> Result<Snapshot> {
+    /// writes nothing. Fails like [`crate::Client::open`].
+    pub fn open(dir: impl Into<PathBuf>, passphrase: Option<&Secret>) -> Result<Self> {
         let env = Env::stored_in(Directory::read_only(&dir.into(), false)?)?;
-        Ok(Snapshot(Self::open_in(env, &by_passphrase(passphrase))?))
+        Ok(Self(Wallet::open_in(env, &by_passphrase(passphrase))?))
     }
 
     /// Calls `read` with the current state of the wallet in a profile directory, and returns its result. Like
-    /// [`Wallet::snapshot`], but does not load the wallet into memory unless another process has it open. If another
+    /// [`Snapshot::open`], but does not load the wallet into memory unless another process has it open. If another
     /// process changes the wallet meanwhile, calls `read` again.
     pub fn read<T>(
         dir: impl Into<PathBuf>,
@@ -50,7 +85,7 @@ impl Wallet {
         mut read: impl FnMut(&Self) -> T,
     ) -> Result<T> {
         let protection = by_passphrase(passphrase);
-        match Self::open_in(env(true)?, &protection) {
+        match Wallet::open_in(env(true)?, &protection).map(Self) {
             Ok(wallet) => {
                 let result = read(&wallet);
                 if wallet.place.directory().map_or(Ok(true), |directory| directory.is_current())? {
@@ -61,7 +96,7 @@ impl Wallet {
             Err(ClientError::Local(_)) => {}
             Err(error) => return Err(error),
         }
-        Ok(read(&Self::open_in(env(false)?, &protection)?))
+        Ok(read(&Self(Wallet::open_in(env(false)?, &protection)?)))
     }
 }
 

@@ -107,7 +107,7 @@ impl Credentials<&mut Wallet> {
             by_list.entry(uri.clone()).or_default();
         }
         // These connections carry no session, and so name no wallet.
-        let client = self.wallet.client.rebuild(&self.wallet.settings).build()?;
+        let client = self.wallet.client.rebuild(self.wallet.settings()).build()?;
         for (uri, items) in by_list {
             let list: Result<StatusListReply, _> = match client
                 .ask("/holdfast.v1.StatusLists/Fetch", StatusListRequest { uri: uri.clone() }, None)

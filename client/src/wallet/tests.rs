@@ -14,7 +14,7 @@ use super::*;
 use crate::error::{ClientError, ProfileError, Refusal, Unavailable};
 use crate::fake::{Fake, Fault};
 use crate::local::{MergeReport, RecordInfo};
-use crate::{Secret, place::Directory};
+use crate::{Secret, Settings, place::Directory};
 
 /// Asserts that a result is an error of this pattern.
 macro_rules! assert_error {
@@ -25,13 +25,17 @@ macro_rules! assert_error {
 }
 pub(crate) use assert_error;
 
+mod control;
 mod convergence;
+mod deletions;
 mod formats;
 mod hostile;
 pub(super) mod kill;
+mod lies;
 mod recovery;
 mod reports;
 mod revocation;
+mod rogue;
 mod sharing;
 
 /// Dependencies of a wallet on the fake cluster.
@@ -291,7 +295,8 @@ async fn a_revoked_device_reads_nothing_more() {
 
 #[tokio::test]
 async fn a_watch_reports_every_change_and_survives_broken_streams() {
-    let (_, mut phone, mut tablet) = two_devices().await;
+    let (fake, mut phone, mut tablet) = two_devices().await;
+    fake.end_streams();
     let mut seen = Vec::new();
     // Every stream of the fake cluster ends after one pull, so each change arrives on a new stream.
     let watching = tablet.watch(|report| {

@@ -1,209 +1,185 @@
-//! Watch: follows changes through a stream of pulls, and reconnects when it breaks.
+//! The watch loop: stores the changes that a stream of pulls brings, and opens another stream when it breaks.
 //!
-//! A watch can share the profile. It then holds the lock only while it stores a change. When it takes the lock again,
-//! it reloads the state that other processes may have changed.
+//! Between two streams it pulls once, which finds a node that answers. So it polls in a network that blocks streams.
 
-use std::{mem, ops::ControlFlow, time::Duration};
+use std::mem;
+use std::pin::pin;
+use std::time::Duration;
 
-use futures::future::BoxFuture;
+use futures::future::{Either, select};
 use sync::verify::Received;
+use tokio::sync::watch;
 use tonic::Status;
-use types::Entries;
 
 use super::{PullReport, Wallet};
-use crate::error::{ClientError, Result};
-use crate::fetch;
+use crate::client::{Client, Retries};
+use crate::error::{Class, ClientError, Result, Unavailable};
+use crate::fetch::{self, Held};
 use crate::local::{Known, MergeReport};
 use crate::methods::Frames;
 use crate::retry::{Failure, backoff};
-use crate::runtime::sleep;
+use crate::runtime::{Instant, sleep};
 
-/// Interval of attempts to take the profile back from another process.
-const TAKE_BACK_INTERVAL: Duration = Duration::from_millis(20);
+/// Shorter failures, such as the election of a leader, are not reported.
+const OFFLINE_AFTER: Duration = Duration::from_secs(1);
 
-/// Progress of a watch between two reports.
-#[derive(Default)]
-struct Watch {
-    source: Source,
-    failures: u32,
+/// News of a [`Follower`].
+#[derive(Clone)]
+pub(super) enum Progress {
+    /// The local copy has caught up. The first frame of a stream answers the request, and all later ones are live.
+    Stored { is_live: bool },
+    /// No node answers, for this reason.
+    Offline(String),
 }
 
-/// Where the next pull comes from.
+/// Where the next change comes from.
 #[derive(Default)]
-enum Source {
-    /// A single pull. In a network that blocks streams, the watch polls.
+pub(super) enum Source {
     #[default]
     Pull,
     NewStream,
-    /// The first frame answers the request. All later ones are live changes.
     Stream {
         frames: Frames,
-        live: bool,
+        held: Held,
+        is_live: bool,
     },
 }
 
-impl Wallet {
-    /// Lets other processes change the wallet in this profile while this one watches, except while `on_change` runs.
-    /// The watch reports their changes like any other. If the future of a shared [`Wallet::watch`] is dropped before
-    /// it completes, all further calls fail with [`crate::LocalError::Busy`].
-    pub fn share_while_watching(&mut self) {
-        self.shares = true;
+pub(super) struct Follower {
+    wallet: Wallet,
+    clients: watch::Receiver<Client>,
+    source: Source,
+    /// Pulls since a stream last delivered a frame.
+    pulls: u32,
+    failing_since: Option<Instant>,
+}
+
+impl Follower {
+    pub(super) fn new(wallet: &Wallet, source: Source) -> Self {
+        let mut clients = wallet.connection.client.subscribe();
+        let mut wallet = wallet.view();
+        wallet.client = clients.borrow_and_update().with_retries(Retries::EachNodeOnce);
+        Self { wallet, clients, source, pulls: 0, failing_since: None }
     }
 
-    /// Pulls, and then stores every change as it arrives. Calls `on_change` for each one until it returns `Break`.
-    ///
-    /// After a connection failure the watch pulls and opens a new stream, without a limit on retries. Where a network
-    /// blocks streams, it polls. Fails with integrity errors and refusals like [`Wallet::pull`], but not while the
-    /// cluster is unavailable.
-    pub async fn watch(
-        &mut self,
-        mut on_change: impl FnMut(&PullReport) -> ControlFlow<()>,
-    ) -> Result<()> {
-        let mut watch = Watch::default();
+    /// Waits for news. Fails only if a retry cannot succeed.
+    pub(super) async fn next(&mut self) -> Result<Progress> {
         loop {
-            let report = self.next_change(&mut watch).await?;
-            if on_change(&report).is_break() {
-                return Ok(());
+            let mut clients = self.clients.clone();
+            let round = match select(pin!(clients.changed()), Box::pin(self.round())).await {
+                Either::Left(_) => None,
+                Either::Right((round, _)) => Some(round),
+            };
+            match round {
+                None => *self = Self::new(&self.wallet, Source::NewStream),
+                Some(Ok(None)) => {}
+                Some(Ok(Some(stored))) => {
+                    self.failing_since = None;
+                    return Ok(stored);
+                }
+                Some(Err(error)) if !is_passing(&error) => return Err(error),
+                Some(Err(error)) => {
+                    let since = self.failing_since.get_or_insert_with(Instant::now);
+                    if since.elapsed() >= OFFLINE_AFTER {
+                        return Ok(Progress::Offline(reason(error)));
+                    }
+                }
             }
         }
     }
 
-    /// Waits for the next report with news. Releases a shared wallet meanwhile.
-    fn next_change<'a>(&'a mut self, watch: &'a mut Watch) -> BoxFuture<'a, Result<PullReport>> {
-        Box::pin(async move {
-            loop {
-                self.release();
-                match self.receive(watch).await {
-                    Ok(Some(report))
-                        if !report.unchanged || report.merged != MergeReport::default() =>
-                    {
-                        return Ok(report);
-                    }
-                    Ok(Some(_)) => {}
-                    Ok(None) => {
-                        watch.failures += 1;
-                        // Up to half a second: where streams do not get through, this loop polls.
-                        let pause = backoff(watch.failures) * watch.failures.min(5);
-                        sleep(pause).await;
-                    }
-                    Err(error) => {
-                        // Store the refusal now, because the local copy was closed when it arrived.
-                        let _ = self.take_back().await;
-                        return Err(self.explain_refusal(error));
-                    }
-                }
-            }
-        })
-    }
-
-    /// Receives and stores one pull. Returns `None` after a failure that a retry can resolve.
-    async fn receive(&mut self, watch: &mut Watch) -> Result<Option<PullReport>> {
-        let received = match mem::take(&mut watch.source) {
+    /// Returns `None` if a stream has opened or broken.
+    async fn round(&mut self) -> Result<Option<Progress>> {
+        let is_live = match mem::take(&mut self.source) {
             Source::Pull => {
-                watch.source = Source::NewStream;
-                match self.fetch(false).await {
-                    Err(ClientError::Unavailable(_)) => return Ok(None),
-                    received => received?,
-                }
+                (self.source, self.pulls) = (Source::NewStream, self.pulls.saturating_add(1));
+                self.wallet.resume().await?;
+                self.wallet.refresh().await?;
+                false
             }
-            Source::NewStream => {
-                let session = match self.take_session().await {
-                    Err(ClientError::Unavailable(_)) => return Ok(None),
-                    session => session?,
-                };
-                let request = fetch::request(&session, self.known.as_ref());
-                match fetch::watch(&self.client, &session, request).await {
-                    Err(status) => return refusal(&status),
-                    Ok(frames) => watch.source = Source::Stream { frames, live: false },
-                }
-                self.session = Some(session);
-                return Ok(Some(PullReport { unchanged: true, ..PullReport::default() }));
-            }
-            Source::Stream { mut frames, live } => {
-                // Keep no wallet key in memory during the wait, which can be long.
-                self.key = None;
+            Source::NewStream => return self.open_stream().await,
+            Source::Stream { mut frames, held, is_live } => {
                 let received = match fetch::next(&mut frames).await {
-                    Err(status) => return refusal(&status),
                     Ok(received) => received?,
+                    Err(status) => return self.broken(&status),
                 };
-                watch.failures = 0;
-                let (report, continues) = self.take_turn(received).await?;
-                if continues {
-                    watch.source = Source::Stream { frames, live: true };
-                }
-                return Ok(Some(PullReport { live, ..report }));
+                let head = received.head;
+                let next =
+                    Held { head: Some((head.head().seq, head.hash())), links: head.head().links };
+                self.store(held, received).await?;
+                (self.source, self.pulls) =
+                    (Source::Stream { frames, held: next, is_live: true }, 0);
+                is_live
             }
         };
-        Ok(Some(self.take_turn(received).await?.0))
+        self.wallet.update_kept_file();
+        // Keep no wallet key in memory during the wait, which can be long.
+        self.wallet.forget_key();
+        Ok(Some(Progress::Stored { is_live }))
     }
 
-    /// Stores a received pull, unless other processes have changed the head in the meantime. The pull then no longer
-    /// fits, and the report contains their changes instead. Also returns whether the next change of the same stream
-    /// will fit.
-    async fn take_turn(&mut self, received: Received) -> Result<(PullReport, bool)> {
-        let head = |known: &Option<Known>| known.as_ref().map(|known| known.head.hash());
-        let before = self.take_back().await?;
-        self.local.set_refused(false)?;
-        self.prepare_keys(&received.links).await?;
-        self.save_settings_if_reached()?;
-        Ok(match before {
-            Some(before) if head(&self.known) != Some(before.head.hash()) => {
-                let fits = head(&self.known) == Some(received.head.hash());
-                (self.changes_since(&before)?, fits)
-            }
-            _ => (self.store_pull(received)?, true),
-        })
-    }
-
-    /// Releases the wallet to other processes if it is shared.
-    pub(super) fn release(&mut self) {
-        if self.shares {
-            self.place.release();
+    async fn open_stream(&mut self) -> Result<Option<Progress>> {
+        if self.pulls > 0 {
+            let failures = self.pulls - 1;
+            // Up to half a second between polls. Up to five seconds between failures, so that thousands of watches do
+            // not flood a cluster that returns.
+            let factor_max = if self.failing_since.is_some() { 50 } else { 5 };
+            sleep(backoff(failures) * failures.clamp(1, factor_max)).await;
         }
-    }
-
-    /// Takes a released wallet back as soon as no other process holds it, and reloads it. Returns the state from
-    /// before the release.
-    pub(super) async fn take_back(&mut self) -> Result<Option<Known>> {
-        while self.place.is_released() {
-            match self.place.take_back() {
-                Ok(()) => return Ok(mem::replace(&mut self.known, self.local.known()?)),
-                Err(error) if error.is_busy() => sleep(TAKE_BACK_INTERVAL).await,
-                Err(error) => return Err(error),
-            }
+        self.wallet.resume().await?;
+        let held = Held::of(self.wallet.known()?);
+        let session = self.wallet.take_session().await?;
+        match fetch::watch(&self.wallet.client, &session, held.request(&session)).await {
+            Ok(frames) => self.source = Source::Stream { frames, held, is_live: false },
+            Err(status) => return self.broken(&status),
         }
         Ok(None)
     }
 
-    /// Sorted names of the user's records that differ between the head and `before`.
-    pub(super) fn changed_names(&self, before: &Entries) -> Result<Vec<String>> {
-        let mut changed = Vec::new();
-        for entry in self.known()?.entries.iter() {
-            if before.get(&entry.id) != Some(entry)
-                && let Some(record) = self.local.at_head(&entry.id)?.and_then(|found| found.record)
-                && !record.is_reserved()
-            {
-                changed.push(record.name);
-            }
+    /// Stores the changes after `held`. Other calls may have moved the head since.
+    async fn store(&mut self, held: Held, received: Received) -> Result<()> {
+        let wallet = &mut self.wallet;
+        wallet.resume().await?;
+        let (own, seq) = (wallet.known()?.head, received.head.head().seq);
+        if held.head.is_some_and(|(_, hash)| hash == own.hash()) {
+            wallet.prepare_keys(&received.links).await?;
+            wallet.store(received).await?;
+        } else if seq > own.head().seq
+            || wallet.local.head_hash(seq).ok() != Some(received.head.hash())
+        {
+            wallet.refresh().await?;
         }
-        changed.sort_unstable();
-        Ok(changed)
+        Ok(())
     }
 
-    /// Reports the changes of other processes since `before`.
-    fn changes_since(&self, before: &Known) -> Result<PullReport> {
-        let (now, changed) = (self.known()?, self.changed_names(&before.entries)?);
-        let is_gone = |id| now.entries.get(id).is_none();
-        let removed = before.entries.iter().filter(|entry| is_gone(&entry.id)).count();
-        Ok(PullReport { seq: now.head.head().seq, changed, removed, ..PullReport::default() })
+    /// Fails with the refusal behind the end of a stream, if there is one.
+    fn broken(&mut self, status: &Status) -> Result<Option<Progress>> {
+        Failure::of(status)
+            .map(|_| None)
+            .map_err(|refusal| self.wallet.explain_refusal(refusal.into()))
     }
 }
 
-/// Returns the refusal behind an error, or `None` if the stream can be opened again.
-fn refusal<T>(status: &Status) -> Result<Option<T>> {
-    match Failure::of(status).map_err(ClientError::from) {
-        Err(error) if !error.is_unauthenticated() => Err(error),
-        _ => Ok(None),
+impl Wallet {
+    /// Reports the changes since `seen`, and all merges since the last report. Returns `None` if there are none.
+    pub(super) fn report_since(&self, seen: &Known, live: bool) -> Result<Option<PullReport>> {
+        let report = self.changes_since(seen)?;
+        let merged = self.local.take_merged()?;
+        let has_news = !report.unchanged || merged != MergeReport::default();
+        Ok(has_news.then_some(PullReport { merged, live, ..report }))
+    }
+}
+
+/// Whether a watch outlasts this error.
+pub(super) fn is_passing(error: &ClientError) -> bool {
+    error.class() == Class::Unavailable || error.is_unauthenticated()
+}
+
+/// The message of a call also names its deadline, which a watch does not have.
+fn reason(error: ClientError) -> String {
+    match error {
+        ClientError::Unavailable(Unavailable::NotDone { last, .. }) => last,
+        error => error.to_string(),
     }
 }
 

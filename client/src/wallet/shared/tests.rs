@@ -4,11 +4,13 @@ use std::time::Duration;
 use futures::{FutureExt, StreamExt};
 
 use super::*;
-use crate::Refusal;
 use crate::fake::{Fake, Fault};
+use crate::place::waiting::when_free;
 use crate::store::{MemoryStore, RowChange, Store, StoreError};
 use crate::wallet::tests::{assert_error, create, create_at, create_on_disk, open, record};
+use crate::{Client, Protection, Refusal, Storage, runtime};
 
+mod calls;
 mod concurrency;
 
 /// Two replicas of one device. The wallet has the record "licence" with the value "one".
@@ -139,10 +141,10 @@ async fn an_idle_wallet_leaves_its_directory_to_others_and_sees_their_changes() 
     assert_eq!(*open(&fake, &dir).unwrap().get("licence").unwrap().body, b"own");
 }
 
-/// The streams of the fake cluster end at once, as in a network that blocks them.
 #[tokio::test]
 async fn a_watch_polls_without_streams_and_ends_with_its_wallet() {
-    let (_, wallet, other) = replicas().await;
+    let (fake, wallet, other) = replicas().await;
+    fake.end_streams();
     let mut watch = wallet.watch();
     assert_eq!(watch.next().await.unwrap().unwrap(), Event::Online);
     write(&other, "two").await.unwrap();
@@ -189,16 +191,17 @@ async fn handles_of_one_directory_save_the_same_protection() {
     let (fake, _home, dir, first) = create_on_disk().await;
     let (first, key) = (first.into_shared(), Protection::Key(crate::Secret32::new(&[1; 32])));
     let second = fake.client().open(Storage::Directory(dir), &Protection::FileMode).await.unwrap();
-    first.offline(|wallet| wallet.set_protection(&key)).unwrap();
+    first.set_protection(&key).await.unwrap();
     fake.client().load(&second.save().unwrap(), &key).await.unwrap();
 }
 
-/// Fails so many flushes.
+/// Fails so many flushes, and counts the records that are read.
 #[derive(Default)]
-struct Flaky(MemoryStore, AtomicU32);
+struct Flaky(MemoryStore, AtomicU32, AtomicU32);
 
 impl Store for Flaky {
     fn get(&self, table: &str, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
+        self.2.fetch_add((table == "base").into(), Ordering::Relaxed);
         self.0.get(table, key)
     }
 

@@ -4,23 +4,25 @@
 //! cluster accepts one commit for each head, so transactions are linearizable across replicas and devices. After a
 //! conflict the transaction runs again. Its commit is never stored, so no later call sends it.
 
-use std::fmt;
-use std::str::FromStr;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 use sync::draft::{Chain, Draft};
 use sync::verify::Verified;
-use types::{FollowRefused, HeadHash, WalletId};
+use types::FollowRefused;
 
-use super::SharedWallet;
-use crate::Record;
+use super::outcome::{Doubt, TransactionError};
+use super::{Call, SharedWallet};
 use crate::client::Retries;
+use crate::deadline::Deadline;
 use crate::error::{ClientError, Refusal, Result, Unavailable, Usage, Violation};
+use crate::place::{Hold, Place};
 use crate::retry::backoff;
-use crate::runtime::{Instant, sleep};
+use crate::runtime::sleep;
 use crate::wallet::Wallet;
 use crate::wallet::records::{check_unreserved, is_private};
+use crate::wallet::steps::Steps;
+use crate::{Record, RecordInfo};
 
 const ENDED: Usage = Usage::Invalid("the transaction has ended: use it only inside its function");
 const TOO_LARGE: Usage = Usage::Invalid(
@@ -32,58 +34,20 @@ const TOO_LARGE: Usage = Usage::Invalid(
 #[derive(Clone)]
 pub struct Transaction(Arc<Mutex<Option<Wallet>>>);
 
-/// Why a transaction has not returned a value.
-#[derive(Debug, thiserror::Error)]
-pub enum TransactionError<E = ClientError> {
-    /// The function failed. Nothing was written.
-    #[error(transparent)]
-    Aborted(E),
-    /// Nothing was written, and nothing will be.
-    #[error(transparent)]
-    Failed(ClientError),
-    /// The commit was sent, and no node confirmed it. [`SharedWallet::resolve`] finds out whether it took effect.
-    #[error("the transaction may have taken effect: resolve {0}")]
-    Unknown(Doubt),
-}
-
-/// Names a commit whose outcome is unknown. It is no secret, and any device of the wallet can resolve its text.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Doubt {
-    wallet: WalletId,
-    seq: u64,
-    head: HeadHash,
-}
-
-impl fmt::Display for Doubt {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}-{}-{}", self.wallet, self.seq, self.head)
-    }
-}
-
-impl FromStr for Doubt {
-    type Err = ClientError;
-
-    fn from_str(text: &str) -> Result<Self> {
-        let parse = || {
-            let (wallet, (seq, head)) = text
-                .split_once('-')
-                .and_then(|(wallet, rest)| Some((wallet, rest.split_once('-')?)))?;
-            let seq = seq.parse().ok().filter(|seq| *seq > 1)?;
-            Some(Self { wallet: wallet.parse().ok()?, seq, head: head.parse().ok()? })
-        };
-        parse().ok_or_else(|| Usage::Invalid("this text names no transaction").into())
-    }
-}
-
 impl Transaction {
     /// Returns the record with this name. Fails with [`Usage::Record`] if it is outside the scope of this device.
     pub fn get(&self, name: &str) -> Result<Option<Record>> {
+        Ok(self.info(name)?.and_then(|found| found.record))
+    }
+
+    /// Like [`Transaction::get`], with the record's id and its version at the head, which is 0 for a new record.
+    pub fn info(&self, name: &str) -> Result<Option<RecordInfo>> {
         self.with(|wallet| match wallet.search(name)? {
             None if wallet.is_elsewhere(name)? => {
                 let problem = "exists on other devices only; widen the scope of this one";
                 Err(Usage::Record { name: name.to_owned(), problem }.into())
             }
-            found => Ok(found.and_then(|found| found.record)),
+            found => Ok(found),
         })
     }
 
@@ -92,13 +56,29 @@ impl Transaction {
         self.with(|wallet| Ok(wallet.list()?.into_iter().filter_map(|info| info.record).collect()))
     }
 
-    /// See [`Wallet::put`].
+    /// See [`Wallet::page`]. It lacks the records that this transaction adds.
+    pub(crate) fn page(
+        &self,
+        prefix: &str,
+        after: Option<&str>,
+        limit: usize,
+    ) -> Result<Vec<RecordInfo>> {
+        self.with(|wallet| wallet.page(prefix, after, limit))
+    }
+
+    /// Like [`SharedWallet::put`], but the record keeps only the conflicts that it is given with.
     pub fn put(&self, record: Record) -> Result<()> {
         if is_private(&record) {
             let problem = "is for this device only, so it cannot be part of a transaction";
             return Err(Usage::Record { name: record.name, problem }.into());
         }
-        self.with(|wallet| wallet.put(record))
+        check_unreserved(&record.name)?;
+        self.with(|wallet| wallet.put_with(record, false))
+    }
+
+    /// See [`SharedWallet::settle`].
+    pub fn settle(&self, name: &str, take: Option<usize>) -> Result<()> {
+        self.with(|wallet| wallet.settle(name, take))
     }
 
     /// Deletes a record. Returns whether there was one.
@@ -134,12 +114,12 @@ enum Sent {
 }
 
 impl SharedWallet {
-    /// Runs `function` on the latest head, and commits all its changes or none. If another replica or device commits
+    /// Runs `function` on the latest head, and commits all its changes or none. If another call or device commits
     /// first, runs it again on that head, so it should have no other effects.
     ///
     /// A commit counts even if the local copy cannot store it; the next pull then does.
     /// Dropping the future leaves the outcome unknown, without a [`Doubt`]. Fails with [`Unavailable::Contended`] if
-    /// conflicts last beyond the overall deadline; otherwise like [`Wallet::push`].
+    /// conflicts last beyond the overall deadline; otherwise like [`SharedWallet::push`].
     pub async fn transact<T, E>(
         &self,
         mut function: impl FnMut(&Transaction) -> Result<T, E>,
@@ -147,53 +127,110 @@ impl SharedWallet {
         self.transact_async(move |transaction| std::future::ready(function(&transaction))).await
     }
 
-    /// Like [`SharedWallet::transact`], with a function that waits. Other online calls of this wallet wait for it.
+    /// Like [`SharedWallet::transact`], with a function that waits. Its time counts towards the deadline, and other
+    /// processes cannot use the directory meanwhile.
     pub async fn transact_async<T, E, F: Future<Output = Result<T, E>>>(
         &self,
         function: impl FnMut(Transaction) -> F,
     ) -> Result<T, TransactionError<E>> {
-        self.run_transaction(function).await.map_err(TransactionError::Failed)?
+        self.run_transaction(false, function).await
+    }
+
+    /// Like [`SharedWallet::transact`], and resolves an unknown outcome itself: it returns the function's value if the
+    /// commit took effect, and runs it again if not. The outcome stays unknown only if no node tells it by the deadline.
+    pub async fn update<T>(
+        &self,
+        function: impl FnMut(&Transaction) -> Result<T>,
+    ) -> Result<T, TransactionError> {
+        self.try_update(function).await
+    }
+
+    /// Like [`SharedWallet::update`], for a function with its own type of error.
+    pub async fn try_update<T, E>(
+        &self,
+        mut function: impl FnMut(&Transaction) -> Result<T, E>,
+    ) -> Result<T, TransactionError<E>> {
+        self.run_transaction(true, move |transaction| std::future::ready(function(&transaction)))
+            .await
+    }
+
+    /// Like [`SharedWallet::try_update`], with a function that waits, as in [`SharedWallet::transact_async`].
+    pub async fn update_async<T, E, F: Future<Output = Result<T, E>>>(
+        &self,
+        function: impl FnMut(Transaction) -> F,
+    ) -> Result<T, TransactionError<E>> {
+        self.run_transaction(true, function).await
+    }
+
+    /// Runs `function` on the latest head, and commits nothing.
+    pub(crate) async fn read<T>(
+        &self,
+        function: impl FnOnce(&Transaction) -> Result<T>,
+    ) -> Result<T> {
+        let (call, mut wallet) = self.begin()?;
+        self.deadline().scope(call.run(self.catch_up(&mut wallet))).await?;
+        let (transaction, _hold) = call.steps.drive(wallet.begin_transaction()).await?;
+        function(&transaction)
     }
 
     async fn run_transaction<T, E, F: Future<Output = Result<T, E>>>(
         &self,
+        resolves: bool,
+        function: impl FnMut(Transaction) -> F,
+    ) -> Result<T, TransactionError<E>> {
+        let (call, wallet) = self.begin().map_err(TransactionError::Failed)?;
+        let outcome =
+            self.deadline().scope(self.run_attempts(&call, wallet, resolves, function)).await;
+        // The outcome is that of the cluster, even if the store has failed.
+        let _ = call.local.flush().await;
+        outcome.map_err(TransactionError::Failed)?
+    }
+
+    async fn run_attempts<T, E, F: Future<Output = Result<T, E>>>(
+        &self,
+        Call { steps, .. }: &Call,
+        mut wallet: Wallet,
+        resolves: bool,
         mut function: impl FnMut(Transaction) -> F,
     ) -> Result<Result<T, TransactionError<E>>> {
-        let mut turn = self.take_turn().await?;
-        let (wallet, started, mut attempts) = (&mut *turn.wallet, Instant::now(), 0);
-        let outcome = loop {
-            self.in_steps(Box::pin(wallet.refresh())).await?;
-            // The function holds no lock, because offline calls change nothing that an overlay shows.
-            let transaction = Transaction(Arc::new(Some(wallet.overlay()).into()));
-            let result = function(transaction.clone()).await;
-            let changed = transaction.0.lock().take().ok_or(ENDED)?;
-            let value = match result {
-                Ok(value) if changed.local.change_count()? == 0 => break Ok(value),
-                Ok(value) => value,
-                Err(error) => break Err(TransactionError::Aborted(error)),
+        let (deadline, mut turn, mut attempts) = (self.deadline(), None, 0);
+        steps.drive(self.catch_up(&mut wallet)).await?;
+        loop {
+            let result = {
+                let (transaction, _hold) = steps.drive(wallet.begin_transaction()).await?;
+                let result = function(transaction.clone()).await;
+                let changed = transaction.0.lock().take().ok_or(ENDED)?;
+                result.map(|value| (value, changed))
             };
-            match self.in_steps(Box::pin(wallet.commit_overlay(changed))).await? {
-                Sent::Committed => break Ok(value),
-                Sent::Unknown(doubt) => break Err(TransactionError::Unknown(doubt)),
+            let (value, changed) = match result {
+                Ok((value, changed)) if changed.local.change_count()? == 0 => return Ok(Ok(value)),
+                Ok(written) => written,
+                Err(error) => return Ok(Err(TransactionError::Aborted(error))),
+            };
+            if turn.is_none() {
+                turn = Some(self.await_turn(deadline).await?);
+            }
+            let sent = match resolves {
+                true => steps.drive(wallet.commit_and_resolve(changed)).await,
+                false => steps.drive(wallet.commit_overlay(changed)).await,
+            };
+            match sent.map_err(|error| error.after_conflicts(attempts))? {
+                Sent::Committed => return Ok(Ok(value)),
+                Sent::Unknown(doubt) => return Ok(Err(TransactionError::Unknown(doubt))),
                 Sent::Overtaken => attempts += 1,
             }
-            if started.elapsed() > wallet.client.deadlines.overall {
+            if deadline.has_passed() {
                 return Err(Unavailable::Contended { attempts }.into());
             }
-            // A pause that grew would favour the replica that has just won.
-            sleep(backoff(1) / 2).await;
-        };
-        // The outcome is that of the cluster, even if the store has failed.
-        let _ = wallet.local.flush().await;
-        Ok(outcome)
+        }
     }
 
     /// Returns whether a transaction with an unknown outcome took effect. If it did not, it never will: while its
     /// commit could still arrive, this call takes its place with one that changes nothing.
     ///
-    /// Fails like [`Wallet::push`]. Call it again then.
+    /// Fails like [`SharedWallet::push`]. Call it again then.
     pub async fn resolve(&self, doubt: &Doubt) -> Result<bool> {
-        self.online(async |wallet| Box::pin(wallet.resolve(doubt)).await).await
+        self.call(async |wallet| Box::pin(wallet.resolve(doubt)).await).await
     }
 }
 
@@ -215,22 +252,47 @@ impl Wallet {
                 return Ok(false);
             }
         }
-        let (seconds, last) =
-            (self.client.deadlines.overall.as_secs(), "no commit was confirmed".into());
+        let (seconds, last) = (self.client.deadline().seconds(), "no commit was confirmed".into());
         Err(Unavailable::Unknown { seconds, last }.into())
     }
 
+    /// The hold keeps out other processes, whose changes an overlay cannot hide.
+    async fn begin_transaction(&mut self) -> Result<(Transaction, Hold)> {
+        self.prepare_draft().await?;
+        Ok((Transaction(Arc::new(Some(self.overlay()).into())), self.place.hold()))
+    }
+
     fn overlay(&self) -> Self {
-        let mut view = self.view();
-        (view.local, view.known) = (self.local.overlay(), self.known.clone());
         // A transaction that outlives its wallet must not keep the directory.
-        view.place = crate::place::Place::Memory;
-        view
+        let (place, steps) = (Place::Memory, Steps::new(Place::Memory));
+        Self { local: self.local.overlay(), place, steps, ..self.view() }
+    }
+
+    /// Like [`Wallet::commit_overlay`], and keeps half of the time for resolving an unknown outcome.
+    async fn commit_and_resolve(&mut self, changed: Wallet) -> Result<Sent> {
+        let half = Deadline::after(self.client.deadline().left() / 2);
+        let sent = match half.scope(self.commit_overlay(changed.view())).await {
+            Err(ClientError::Unavailable(Unavailable::NotDone { .. })) => {
+                self.commit_overlay(changed).await?
+            }
+            sent => sent?,
+        };
+        let Sent::Unknown(doubt) = sent else { return Ok(sent) };
+        Ok(match Box::pin(self.resolve(&doubt)).await {
+            Ok(true) => Sent::Committed,
+            Ok(false) => Sent::Overtaken,
+            Err(_) => Sent::Unknown(doubt),
+        })
     }
 
     /// Sends the changes of an overlay. An error means that the commit has no effect, now or later.
-    async fn commit_overlay(&mut self, mut changed: Wallet) -> Result<Sent> {
-        let Draft { mut commit, mut after, fresh } = self.draft_overlay(&mut changed)?;
+    async fn commit_overlay(&mut self, changed: Wallet) -> Result<Sent> {
+        self.resume().await?;
+        if self.known()?.head.hash() != changed.known()?.head.hash() {
+            return Ok(Sent::Overtaken);
+        }
+        let Draft { mut commit, mut after, fresh } = self.draft_overlay(changed)?;
+        self.begin_deleting(&commit)?;
         self.sign(&mut commit).await?;
         let (seq, head) = (commit.head.head().seq, commit.head.hash());
         let doubt = Doubt { wallet: self.id(), seq, head };
@@ -242,6 +304,8 @@ impl Wallet {
             }
             // An attempt whose response was lost may have caused the conflict.
             Err(error) if error.is_conflict() => {
+                // A pause that grew would favour the replica that has just won.
+                sleep(backoff(1) / 2).await;
                 let found = self.refresh().await.ok().and_then(|()| self.local.head_hash(seq).ok());
                 return Ok(match found {
                     Some(found) if found == head => Sent::Committed,
@@ -256,7 +320,7 @@ impl Wallet {
                     last: cause.to_string(),
                 };
                 return if is_continued.map_err(not_done)? {
-                    Ok(Sent::Overtaken)
+                    self.refresh().await.map(|()| Sent::Overtaken)
                 } else {
                     Err(error)
                 };
@@ -277,7 +341,7 @@ impl Wallet {
         Ok(Sent::Committed)
     }
 
-    fn draft_overlay(&mut self, changed: &mut Wallet) -> Result<Draft> {
+    fn draft_overlay(&mut self, mut changed: Wallet) -> Result<Draft> {
         if changed.local.change_infos()?.iter().all(|change| change.is_deletion) {
             // Two replicas would build the same commit within one second, and both would see it succeed. A record that
             // is encrypted again makes each commit unique.
@@ -290,7 +354,7 @@ impl Wallet {
         let mut chain = Chain::of(self.known()?);
         let key = self.current_key(&mut chain)?;
         let ids = changed.push_order()?;
-        let changes = changed.local.encrypt_changes(&ids, self.known.as_ref(), &key)?;
+        let changes = changed.local.encrypt_changes(&ids, self.known.as_deref(), &key)?;
         if changes.count() < ids.len() {
             return Err(TOO_LARGE.into());
         }
@@ -299,16 +363,7 @@ impl Wallet {
 
     /// Stores a commit like one of another device, so that changes which wait for a push are merged with it.
     fn store_own(&mut self, own: Verified) -> Result<()> {
-        for id in &own.removed {
-            if let Some(record) = self.local.at_head(id)?.and_then(|at_head| at_head.record)
-                && self.local.change(id)?.is_none()
-                && self.local.device_file(&record.name)?.is_some()
-            {
-                self.local.set_device_file(&record.name, None)?;
-            }
-        }
-        self.local.note_deleted(&own.removed)?;
-        self.advance(own)?;
+        self.advance_or_skip(own)?;
         self.update_kept_file();
         Ok(())
     }

@@ -1,11 +1,12 @@
-//! The watch of a shared wallet, as a stream of events.
+//! The watches of a wallet, as streams of events.
 //!
-//! A task follows the cluster and stores each change, whether or not the stream is read. The stream only compares the
-//! head with the one that it reported last. So a slow reader gets fewer and larger events, holds no lock, and fills no
-//! queue. It also learns of changes that another call of this wallet stored first.
+//! One task follows the cluster for all of them, and stores each change whether or not they are read. A watch only
+//! compares the head with the one that it reported last. So a slow reader gets fewer and larger events, holds no lock,
+//! and fills no queue. It also learns of changes that another call of this wallet stored first.
 
 use std::collections::BTreeSet;
 use std::pin::{Pin, pin};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -13,22 +14,18 @@ use futures::future::{Either, select};
 use futures::stream::{self, BoxStream};
 use futures::{Stream, StreamExt};
 use sync::record::RESERVED_PREFIX;
-use sync::{random::rng, verify::Received};
-use tokio::sync::{oneshot, watch};
-use types::Entries;
+use tokio::sync::watch;
 
 use super::SharedWallet;
-use crate::client::{Client, Retries};
-use crate::error::{Class, ClientError, Result};
-use crate::fetch::{self, Held};
-use crate::keys::Signer;
-use crate::retry::{Failure, backoff};
-use crate::runtime::{self, Instant, sleep};
-use crate::session::Session;
-use crate::wallet::Wallet;
+use crate::error::Result;
+use crate::local::Known;
+use crate::runtime;
+use crate::wallet::head::gone;
+use crate::wallet::watch::{Follower, Progress, Source, is_passing};
+use crate::wallet::{PullReport, Wallet};
 
-/// Shorter failures, such as the election of a leader, are not reported.
-const OFFLINE_AFTER: Duration = Duration::from_secs(1);
+/// The pause of a watch after its storage or its task has failed.
+const RETRY: Duration = Duration::from_millis(100);
 
 /// News of a [`Watch`].
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -62,256 +59,199 @@ impl Stream for Watch {
     }
 }
 
-/// The last [`Event::Offline`] or [`Event::Online`]. The task sends it again after each change.
-type Link = Option<Event>;
+/// The last news of the task. The task ends with the last receiver.
+pub(super) type Feed = watch::Receiver<Option<Result<Progress>>>;
 
 impl SharedWallet {
-    /// Follows the wallet, and reports every change after the present head.
+    /// Follows the wallet, and reports every change after the present head. All watches share one stream.
     pub fn watch(&self) -> Watch {
-        self.watch_with(false)
+        self.watch_events(false)
     }
 
     /// Like [`SharedWallet::watch`], and repeats [`Event::Online`] after each head, also one that only changes members.
     #[cfg(feature = "credentials")]
     pub(crate) fn watch_heads(&self) -> Watch {
-        self.watch_with(true)
+        self.watch_events(true)
     }
 
-    fn watch_with(&self, repeats: bool) -> Watch {
-        let wallet = self.clone();
-        let seen = self.offline(|wallet| Ok(wallet.known()?.entries.clone()));
-        let events = stream::once(async move {
-            match seen {
-                Ok(seen) => {
-                    stream::unfold(Reader::start(wallet, seen, repeats), Reader::next).boxed()
-                }
-                Err(error) => stream::iter([Err(error)]).boxed(),
+    /// Like [`SharedWallet::watch`], with the report of a pull for each new head, also one that only changes members.
+    pub fn watch_reports(&self) -> BoxStream<'static, Result<PullReport>> {
+        self.watch_with(Source::Pull, |wallet, seen, progress, _| {
+            wallet.report_since(seen, matches!(progress, Some(Progress::Stored { is_live: true })))
+        })
+    }
+
+    fn watch_events(&self, repeats: bool) -> Watch {
+        let mut was_online = None;
+        Watch(self.watch_with(Source::NewStream, move |wallet, seen, progress, is_new| {
+            if repeats && is_new && was_online == Some(true) {
+                was_online = None;
             }
-        });
-        Watch(events.flatten().fuse().boxed())
+            let event = match (wallet.event_since(seen)?, progress) {
+                (None, Some(Progress::Stored { .. })) => Event::Online,
+                (None, Some(Progress::Offline(reason))) => Event::Offline(reason),
+                (changed, _) => return Ok(changed),
+            };
+            let is_online = event == Event::Online;
+            Ok((was_online.replace(is_online) != Some(is_online)).then_some(event))
+        }))
     }
-}
 
-struct Reader {
-    wallet: SharedWallet,
-    seen: Entries,
-    reported: Link,
-    repeats: bool,
-    /// Dropping this ends the task.
-    link: watch::Receiver<Link>,
-    error: oneshot::Receiver<ClientError>,
-}
+    /// `describe` gets the head of its last call, the task's progress, and whether that is new.
+    fn watch_with<T: Send + 'static>(
+        &self,
+        first: Source,
+        describe: impl FnMut(&Wallet, &Known, Option<Progress>, bool) -> Result<Option<T>>
+        + Send
+        + 'static,
+    ) -> BoxStream<'static, Result<T>> {
+        let (wallet, seen) = (self.clone(), self.inspect_core(|wallet| wallet.shared_known()));
+        let begin = async move {
+            let (seen, shared) = (seen?, wallet.feed(first));
+            Ok(Reader {
+                wallet,
+                seen,
+                feed: Feed::clone(&shared),
+                shared,
+                describe: Box::new(describe),
+            })
+        };
+        let items = stream::once(begin).flat_map(|reader: Result<Reader<T>>| match reader {
+            Ok(reader) => stream::try_unfold(reader, Reader::next).boxed(),
+            Err(error) => stream::iter([Err(error)]).boxed(),
+        });
+        items.fuse().boxed()
+    }
 
-impl Reader {
-    fn start(wallet: SharedWallet, seen: Entries, repeats: bool) -> Option<Self> {
-        let ((sender, link), (failed, error)) = (watch::channel(None), oneshot::channel());
-        let followed = wallet.clone();
+    /// Joins the running task, or starts one.
+    fn feed(&self, first: Source) -> Arc<Feed> {
+        let mut feeds = self.0.feeds.lock();
+        feeds.retain(|_, feed| feed.strong_count() > 0);
+        let running = feeds.entry(runtime::id()).or_default();
+        let is_alive = |feed: &Arc<Feed>| {
+            feed.has_changed().is_ok() && !matches!(*feed.borrow(), Some(Err(_)))
+        };
+        if let Some(feed) = running.upgrade().filter(is_alive) {
+            return feed;
+        }
+        let ((news, feed), begun) = (watch::channel(None), self.begin());
         runtime::spawn(async move {
-            let mut is_closed = followed.0.is_closed.subscribe();
+            let Ok((mut call, wallet)) = begun else { return };
             let is_closed =
-                pin!(async { is_closed.wait_for(|is_closed| *is_closed).await.is_ok() });
-            let is_dropped = pin!(sender.closed());
-            let following = Box::pin(follow(&followed, &sender));
-            if let Either::Right((error, _)) =
+                pin!(async { call.is_closed.wait_for(|is_closed| *is_closed).await.is_ok() });
+            let is_dropped = pin!(news.closed());
+            let following = pin!(call.steps.drive(follow(wallet, first, &news)));
+            if let Either::Right((Err(error), _)) =
                 select(select(is_closed, is_dropped), following).await
             {
-                let _ = failed.send(error);
+                news.send_replace(Some(Err(error)));
             }
         });
-        Some(Self { wallet, seen, reported: None, repeats, link, error })
-    }
-
-    async fn next(reader: Option<Self>) -> Option<(Result<Event>, Option<Self>)> {
-        let mut reader = reader?;
-        let mut has_ended = false;
-        while !*reader.wallet.0.is_closed.borrow() {
-            let link = reader.link.borrow_and_update().clone();
-            let Reader { wallet, seen, .. } = &mut reader;
-            let hold = wallet.hold().await;
-            match hold.and_then(|_hold| wallet.offline(|wallet| wallet.changes_after(seen))) {
-                Ok(Some(event)) => return Some((Ok(event), Some(reader))),
-                Err(_) if *reader.wallet.0.is_closed.borrow() => return None,
-                Err(error) if !is_passing(&error) => return Some((Err(error), None)),
-                _ => {}
-            }
-            if let Some(event) = link.filter(|link| reader.reported.as_ref() != Some(link)) {
-                reader.reported = Some(event.clone());
-                return Some((Ok(event), Some(reader)));
-            }
-            if has_ended {
-                return reader.error.try_recv().ok().map(|error| (Err(error), None));
-            }
-            has_ended = reader.link.changed().await.is_err();
-            reader.reported.take_if(|_| reader.repeats && !has_ended);
-        }
-        None
+        let feed = Arc::new(feed);
+        *running = Arc::downgrade(&feed);
+        feed
     }
 }
 
 /// Stores the cluster's changes until an error that lasts.
-async fn follow(wallet: &SharedWallet, link: &watch::Sender<Link>) -> ClientError {
-    let (client, session) = match wallet.take_turn().await {
-        Ok(turn) => (turn.wallet.client.clone(), turn.wallet.session.clone()),
-        Err(_) => (wallet.0.client.clone(), None),
-    };
-    let member = match wallet.view() {
-        Ok(view) => view.member.clone(),
-        Err(error) => return error,
-    };
-    let client = client.with_retries(Retries::EachNodeOnce);
-    let mut follower = Follower { wallet, link, client, member, session, failures: 0 };
-    let mut failing_since = None;
+async fn follow(
+    mut wallet: Wallet,
+    first: Source,
+    news: &watch::Sender<Option<Result<Progress>>>,
+) -> Result<()> {
+    let mut follower = Follower::new(&wallet, first);
     loop {
-        let round = follower.stream_then_pull().await;
-        failing_since.take_if(|_| round.is_ok() || follower.failures == 0);
-        let pause = match round {
-            // Up to half a second: where streams do not get through, this loop polls.
-            Ok(()) => backoff(follower.failures) * follower.failures.min(5),
-            Err(error) if is_passing(&error) => {
-                let since: &Instant = failing_since.get_or_insert_with(Instant::now);
-                let is_reported = matches!(*link.borrow(), Some(Event::Offline(_)));
-                if since.elapsed() >= OFFLINE_AFTER && !is_reported {
-                    link.send_replace(Some(Event::Offline(reason(&error))));
+        let progress = follower.next().await?;
+        if let Progress::Stored { .. } = progress {
+            let refiled = wallet.reload().and_then(|_| wallet.refile());
+            match refiled.and(wallet.local.flush().await.map_err(Into::into)) {
+                Err(error) if is_passing(&error) => {
+                    tracing::warn!(%error, "the storage lacks a change until the next write")
                 }
-                // Up to five seconds, so that thousands of watches do not flood a cluster that returns.
-                backoff(follower.failures) * follower.failures.min(50)
+                stored => stored?,
             }
-            Err(error) => {
-                return wallet.view().map_or_else(
-                    |closed| closed,
-                    |mut view| {
-                        let _hold = wallet.0.idle.hold();
-                        view.explain_refusal(error)
-                    },
-                );
+        }
+        news.send_replace(Some(Ok(progress)));
+    }
+}
+
+type Describe<T> = dyn FnMut(&Wallet, &Known, Option<Progress>, bool) -> Result<Option<T>> + Send;
+
+struct Reader<T> {
+    wallet: SharedWallet,
+    seen: Arc<Known>,
+    feed: Feed,
+    /// Lets later watches find the task.
+    shared: Arc<Feed>,
+    describe: Box<Describe<T>>,
+}
+
+impl<T> Reader<T> {
+    async fn next(mut self) -> Result<Option<(T, Self)>> {
+        while !self.wallet.is_closed() {
+            // Read first, so that the changes before a failure are reported before it.
+            let failure = match &*self.feed.borrow() {
+                Some(Err(error)) => Some(error.duplicate()),
+                _ => None,
+            };
+            match self.look().await {
+                Ok(Some(item)) => return Ok(Some((item, self))),
+                Err(_) if self.wallet.is_closed() => break,
+                Err(error) if !is_passing(&error) => return Err(error),
+                Err(_) if failure.is_none() => runtime::sleep(RETRY).await,
+                _ => match failure {
+                    Some(error) => return Err(error),
+                    None => self.await_news().await,
+                },
             }
-        };
-        follower.failures = follower.failures.saturating_add(1);
-        sleep(pause).await;
-    }
-}
-
-struct Follower<'a> {
-    wallet: &'a SharedWallet,
-    link: &'a watch::Sender<Link>,
-    client: Client,
-    member: Signer,
-    session: Option<Session>,
-    /// Rounds since a stream last delivered a change.
-    failures: u32,
-}
-
-impl Follower<'_> {
-    /// Follows one stream until it breaks. Then pulls once, which also finds a node that answers.
-    async fn stream_then_pull(&mut self) -> Result<()> {
-        match self.stream().await {
-            Err(error) if !is_passing(&error) => return Err(error),
-            _ => {}
         }
-        let (session, held) = (self.session().await?, self.held().await?);
-        let received = fetch::pull(&self.client, &session, &held.request(&session)).await;
-        let received = self.keep_session(received)?;
-        self.store(held, received).await
+        Ok(None)
     }
 
-    async fn stream(&mut self) -> Result<()> {
-        let (session, mut held) = (self.session().await?, self.held().await?);
-        let broken = |status| Failure::of(&status).map(drop).map_err(ClientError::from);
-        let mut frames = match fetch::watch(&self.client, &session, held.request(&session)).await {
-            Ok(frames) => frames,
-            Err(status) => return self.keep_session(broken(status)),
-        };
-        loop {
-            let received = match fetch::next(&mut frames).await {
-                Ok(received) => received?,
-                Err(status) => return self.keep_session(broken(status)),
+    async fn look(&mut self) -> Result<Option<T>> {
+        // A watch that is no longer polled must not delay the closing of its wallet.
+        let (_, mut wallet) = self.wallet.begin()?;
+        let steps = wallet.steps.clone();
+        let look = async {
+            wallet.resume().await?;
+            let (progress, is_new) = {
+                let news = self.feed.borrow_and_update();
+                (news.as_ref().and_then(|news| news.as_ref().ok()).cloned(), news.has_changed())
             };
-            let head = &received.head;
-            let next =
-                Held { head: Some((head.head().seq, head.hash())), links: head.head().links };
-            self.store(held, received).await?;
-            (held, self.failures) = (next, 0);
+            let item = (self.describe)(&wallet, &self.seen, progress, is_new)?;
+            self.seen = wallet.shared_known()?;
+            Ok(item)
+        };
+        steps.drive(look).await
+    }
+
+    async fn await_news(&mut self) {
+        // A clone leaves the news unread.
+        let has_ended = self.feed.clone().changed().await.is_err();
+        if has_ended && !self.wallet.is_closed() && !matches!(*self.feed.borrow(), Some(Err(_))) {
+            // The task has ended with the runtime on which this watch began.
+            runtime::sleep(RETRY).await;
+            self.shared = self.wallet.feed(Source::NewStream);
+            self.feed = Feed::clone(&self.shared);
         }
-    }
-
-    async fn store(&self, held: Held, received: Received) -> Result<()> {
-        if held.head.is_none_or(|(_, hash)| hash != received.head.hash()) {
-            let store = async move |wallet: &mut Wallet| {
-                Box::pin(wallet.store_watched(held, received)).await
-            };
-            self.wallet.online(store).await?;
-        }
-        self.link.send_replace(Some(Event::Online));
-        Ok(())
-    }
-
-    async fn held(&self) -> Result<Held> {
-        let _hold = self.wallet.hold().await?;
-        self.wallet.offline(|wallet| Ok(Held::of(wallet.known()?)))
-    }
-
-    async fn session(&mut self) -> Result<Session> {
-        if let Some(session) = self.session.clone().filter(Session::is_fresh) {
-            return Ok(session);
-        }
-        let key = crypto::es256::SoftwareKey::generate(&mut rng());
-        let opened = self.client.open_session(&self.member, self.wallet.id(), key);
-        Ok(self.session.insert(Box::pin(opened).await?).clone())
-    }
-
-    /// Forgets the session if a node has refused it.
-    fn keep_session<T>(&mut self, result: Result<T>) -> Result<T> {
-        self.session.take_if(|_| result.as_ref().is_err_and(ClientError::is_unauthenticated));
-        result
-    }
-}
-
-fn is_passing(error: &ClientError) -> bool {
-    error.class() == Class::Unavailable || error.is_unauthenticated()
-}
-
-/// The message of a call also names its deadline, which a watch does not have.
-fn reason(error: &ClientError) -> String {
-    match error {
-        ClientError::Unavailable(crate::Unavailable::NotDone { last, .. }) => last.clone(),
-        error => error.to_string(),
     }
 }
 
 impl Wallet {
-    /// Stores the changes after `held`. Other calls may have moved the head since.
-    async fn store_watched(&mut self, held: Held, received: Received) -> Result<()> {
-        let (own, seq) = (self.known()?.head, received.head.head().seq);
-        if held.head.is_some_and(|(_, hash)| hash == own.hash()) {
-            self.prepare_keys(&received.links).await?;
-            self.verify_and_store(&received)?;
-        } else if seq > own.head().seq || self.local.head_hash(seq)? != received.head.hash() {
-            self.refresh().await?;
-        }
-        // Keep no wallet key in memory during the wait, which can be long.
-        self.key = None;
-        self.update_kept_file();
-        self.refile()
-    }
-
-    /// Compares the head with `seen`, and updates that. Returns `None` if no record of the user differs.
-    fn changes_after(&self, seen: &mut Entries) -> Result<Option<Event>> {
-        let now = self.known()?;
-        if now.entries == *seen {
-            return Ok(None);
-        }
-        let changed = self.changed_names(seen)?;
-        let is_gone = |id| seen.get(&id).is_some() && now.entries.get(&id).is_none();
+    /// Returns `None` if no record of the user differs between `seen` and the head.
+    fn event_since(&self, seen: &Known) -> Result<Option<Event>> {
+        let PullReport { seq, changed, removed, .. } = self.changes_since(seen)?;
         let mut deleted = BTreeSet::new();
-        if seen.iter().any(|entry| is_gone(entry.id)) {
-            let removed = self.local.removed()?.into_iter().filter(|removed| is_gone(removed.id));
+        if removed > 0 {
+            let ids = BTreeSet::from_iter(gone(&seen.entries, &self.known()?.entries));
+            let removed =
+                self.local.removed()?.into_iter().filter(|removed| ids.contains(&removed.id));
             deleted.extend(removed.filter_map(|removed| removed.name));
         }
         deleted.retain(|name| {
             !name.starts_with(RESERVED_PREFIX) && changed.binary_search(name).is_err()
         });
-        seen.clone_from(&now.entries);
-        let (seq, deleted) = (now.head.head().seq, Vec::from_iter(deleted));
+        let deleted = Vec::from_iter(deleted);
         Ok((changed.len() + deleted.len() > 0).then_some(Event::Changed { seq, changed, deleted }))
     }
 }

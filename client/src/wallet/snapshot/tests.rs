@@ -9,13 +9,13 @@ async fn a_read_is_repeated_if_another_process_changes_the_wallet_meanwhile() {
         let place = crate::place::Place::Directory(Directory::read_only(&profile, in_place)?);
         Ok(Env { place, ..tests::env(&fake) })
     };
-    let read = |wallet: &Wallet| body(wallet, "licence");
-    assert_eq!(Wallet::read_in(env, None, read).unwrap(), "one", "while the wallet is open");
+    let read = |wallet: &Snapshot| body(wallet, "licence");
+    assert_eq!(Snapshot::read_in(env, None, read).unwrap(), "one", "while the wallet is open");
     drop(wallet);
-    assert_eq!(Wallet::read_in(env, None, read).unwrap(), "one");
+    assert_eq!(Snapshot::read_in(env, None, read).unwrap(), "one");
 
     let mut calls = 0;
-    let seen = Wallet::read_in(env, None, |wallet| {
+    let seen = Snapshot::read_in(env, None, |wallet| {
         calls += 1;
         if calls == 1 {
             open(&fake, &profile).unwrap().put(record("licence", "two")).unwrap();

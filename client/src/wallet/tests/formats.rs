@@ -53,7 +53,8 @@ async fn write(dir: &Path) {
 
 fn check(dir: &Path) {
     let wallet = open(&Fake::default(), dir).unwrap();
-    assert_eq!(wallet.settings, env(&Fake::default()).settings);
+    let stored = wallet.place.directory().unwrap().profile.settings().unwrap();
+    assert_eq!(stored, env(&Fake::default()).settings);
     assert_eq!(body(&wallet, "badge"), "at the head");
     assert_eq!(body(&wallet, "licence"), "changed here");
     assert!(wallet.get("ticket").is_err());
@@ -139,7 +140,10 @@ async fn the_first_profile_format_opens_and_is_still_written() {
         shape.sort();
         shape
     };
-    assert_eq!(shape(&dump(&new)), shape(&frozen));
+    // The first version ignores this row. Opening its profile adds it.
+    let mut expected = Vec::from_iter(FROZEN.lines().map(parse));
+    expected.push(Line { table: "meta".into(), key: b"spellings".into(), bytes: Vec::new() });
+    assert_eq!([shape(&dump(&new)), shape(&dump(&old))], [shape(&expected), shape(&expected)]);
     let tables: BTreeSet<_> = frozen.iter().map(|line| line.table.as_str()).collect();
     let all = ["base", "entries", "file", "heads", "here", "links", "meta", "names", "work"];
     assert!(tables.into_iter().eq(all), "something in every table");

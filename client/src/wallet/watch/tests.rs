@@ -1,6 +1,9 @@
 //! Watches that share their profile.
 
+#![allow(deprecated, reason = "tests the adapters")]
+
 use std::cell::{Cell, RefCell};
+use std::ops::ControlFlow;
 
 use tokio::time;
 
@@ -66,30 +69,29 @@ async fn a_profile_stores_only_settings_that_reached_its_wallet() {
     let (fake, _home, profile, wallet) = create_on_disk().await;
     drop(wallet);
     let stored = || Profile::read_only(&profile).unwrap().settings().unwrap().endpoints;
-    // Does the same as `try_settings`, with a client for the fake cluster.
-    let open_with = |url: &str| {
-        let mut wallet = open(&fake, &profile).unwrap();
-        wallet.settings.endpoints = vec![url.to_owned()];
-        wallet.unsaved_since = Some(wallet.summary().unwrap().head);
+    let open_with = |fake: &crate::fake::Fake, url: &str| {
+        let mut wallet = open(fake, &profile).unwrap();
+        wallet
+            .try_settings(crate::Settings {
+                endpoints: vec![url.to_owned()],
+                ca_pem: String::new(),
+            })
+            .unwrap();
         wallet
     };
+    let (other, ..) = create().await;
     for url in ["https://pull:1", "https://push:1"] {
-        let mut wallet = open_with(url);
+        let mut wallet = open_with(&fake, url);
         wallet.put(record("offline", url)).unwrap();
-        wallet.save_settings_if_reached().unwrap();
         assert_ne!(stored(), [url], "no request was sent");
         match url {
             "https://push:1" => drop(wallet.push().await.unwrap()),
             _ => drop(wallet.pull().await.unwrap()),
         }
-        wallet.save_settings_if_reached().unwrap();
         assert_eq!(stored(), [url]);
     }
     // Another cluster answers, but it does not have this wallet.
-    let (_, other, _) = create().await;
-    let mut wallet = open_with("https://elsewhere:1");
-    wallet.client = other.client.clone();
+    let mut wallet = open_with(&other, "https://elsewhere:1");
     assert!(wallet.pull().await.is_err());
-    wallet.save_settings_if_reached().unwrap();
     assert_eq!(stored(), ["https://push:1"]);
 }

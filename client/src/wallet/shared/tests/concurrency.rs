@@ -218,3 +218,52 @@ async fn a_transaction_that_clears_the_conflicts_of_a_record_removes_them() {
     phone.pull().await.unwrap();
     assert!(phone.get("licence").unwrap().conflicts.is_empty());
 }
+
+#[tokio::test]
+async fn a_read_overtakes_one_that_is_no_longer_polled_and_its_late_answer_is_no_rollback() {
+    let (fake, wallet, other) = patient_replicas().await;
+    wallet.set_deadlines(Deadlines { overall: MINUTE, ..fake.client().deadlines }).unwrap();
+    let gate = fake.hold_pulls().await;
+    let mut forgotten = Box::pin(read(&wallet));
+    until_sent(&fake, "Wallets/Pull", &mut forgotten).await;
+    // The forgotten read keeps its place at the gate, so the next one asks a copy of the cluster.
+    other.put(record("licence", "two")).await.unwrap();
+    other.push().await.unwrap();
+    wallet.0.connection.client.send_replace(patient(&fake.copy()));
+    wallet.0.connection.set_session(None);
+
+    assert_eq!(read(&wallet).await, "two");
+
+    drop(gate);
+    assert_eq!(forgotten.await, "two");
+}
+
+#[tokio::test]
+async fn watches_that_come_and_go_miss_no_change_and_leave_no_task() {
+    let (_, wallet, other) = patient_replicas().await;
+    for _ in 0..20 {
+        assert_eq!(next(&mut wallet.watch()).await.unwrap(), Event::Online);
+    }
+    let mut last = wallet.watch();
+    next(&mut last).await.unwrap();
+
+    write(&other, "two").await.unwrap();
+
+    assert!(matches!(next(&mut last).await.unwrap(), Event::Changed { seq: 3, .. }));
+    drop(last);
+    runtime::timeout(MINUTE, wallet.0.is_closed.closed()).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_running_watch_opens_a_stream_at_new_endpoints() {
+    let (fake, wallet, other) = patient_replicas().await;
+    let mut watch = wallet.watch();
+    next(&mut watch).await.unwrap();
+
+    let endpoints = vec!["https://node3:7000".to_owned()];
+    wallet.reconnect(crate::Settings { endpoints, ca_pem: String::new() }).unwrap();
+    write(&other, "two").await.unwrap();
+
+    assert!(matches!(next(&mut watch).await.unwrap(), Event::Changed { seq: 3, .. }));
+    assert_eq!(fake.calls("Wallets/Watch"), 2);
+}

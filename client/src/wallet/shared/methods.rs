@@ -1,0 +1,345 @@
+//! The flat methods of a wallet, with the names that they have in every language. The file of each feature has its code.
+
+use std::collections::BTreeSet;
+use std::ops::Deref;
+#[cfg(all(feature = "credentials", feature = "directory"))]
+use std::path::Path;
+
+#[cfg(feature = "credentials")]
+use {
+    crate::credential::status::{Check, TrustAnchors},
+    crate::credential::{Filed, Filing, Item, Prospect, Refiled},
+    crate::{BatchInfo, Imported, LogEntry, Password, Secret},
+    serde_json::Value,
+};
+
+use super::SharedWallet;
+#[cfg(feature = "passphrase")]
+use crate::Handle;
+use crate::error::{AccessError, ClientError, Result};
+use crate::wallet::{
+    Action, Authority, Comparison, Device, Exposure, Healed, Keep, PairingRequest, PullReport,
+    Residency, SavedState, Snapshot, Summary,
+};
+use crate::{
+    Account, Deadlines, ExportedSession, MemberId, Protection, Record, RecordId, RecordInfo,
+    RecoveryCode, Scope, Settings, Sharing,
+};
+
+/// The local copy during [`SharedWallet::batch`].
+pub struct Batch(Snapshot);
+
+impl Deref for Batch {
+    type Target = Snapshot;
+
+    fn deref(&self) -> &Snapshot {
+        &self.0
+    }
+}
+
+/// Defines methods that read the local copy.
+macro_rules! reads {
+    ($wallet:ident: $($(#[$meta:meta])* pub fn $name:ident($($arg:ident: $type:ty),*) -> $result:ty => $body:expr;)*) => {
+        /// Reads of the local copy, which may be behind the cluster.
+        impl SharedWallet {
+            $($(#[$meta])* pub fn $name(&self $(, $arg: $type)*) -> $result {
+                self.inspect_core(|$wallet| $body)
+            })*
+        }
+
+        impl Snapshot {
+            $($(#[$meta])* pub fn $name(&self $(, $arg: $type)*) -> $result {
+                let $wallet = &self.0;
+                $body
+            })*
+        }
+    };
+}
+
+/// Defines methods that change the local copy.
+macro_rules! changes {
+    ($wallet:ident: $($(#[$meta:meta])* pub fn $name:ident($($arg:ident: $type:ty),*) -> $result:ty => $body:expr;)*) => {
+        /// Changes of the local copy. They wait for the storage, and not for the cluster.
+        impl SharedWallet {
+            $($(#[$meta])* pub async fn $name(&self $(, $arg: $type)*) -> $result {
+                self.edit(|$wallet| $body).await
+            })*
+        }
+
+        impl Batch {
+            $($(#[$meta])* pub fn $name(&mut self $(, $arg: $type)*) -> $result {
+                let $wallet = &mut self.0.0;
+                $body
+            })*
+        }
+    };
+}
+
+/// Defines methods that call the cluster.
+macro_rules! calls {
+    ($(#[$group:meta])* has_one_deadline = $is_bounded:literal, $wallet:ident:
+     $($(#[$meta:meta])* pub fn $name:ident $(<$error:ident>)? ($($arg:ident: $type:ty),*) -> $result:ty => $body:expr;)*) => {
+        $(#[$group])*
+        impl SharedWallet {
+            $($(#[$meta])* pub async fn $name $(<$error>)? (&self $(, $arg: $type)*) -> $result {
+                let (call, mut $wallet) = self.begin()?;
+                let work = call.run(async move {
+                    $wallet.resume().await?;
+                    $body.await
+                });
+                if $is_bounded { self.deadline().scope(work).await } else { work.await }
+            })*
+        }
+    };
+}
+
+reads! { wallet:
+    /// Returns the record with this name, in any Unicode spelling. Fails with [`crate::Refusal::NoSuchRecord`].
+    pub fn get(name: &str) -> Result<Record> => wallet.get(name);
+    /// Like [`get`](Self::get), with the record's version and whether it waits for a push.
+    pub fn info(name: &str) -> Result<RecordInfo> => wallet.info(name);
+    /// Lists the user's records, sorted by name.
+    pub fn list() -> Result<Vec<RecordInfo>> => wallet.list();
+    /// Summarizes the latest head.
+    pub fn summary() -> Result<Summary> => wallet.summary();
+    /// Returns the state from which [`crate::Client::load`] opens this wallet. It has no records, so push changes first.
+    pub fn save() -> Result<SavedState> => wallet.save();
+    /// The records that this device stores.
+    pub fn scope() -> Result<Scope> => wallet.scope();
+    /// Ids of the records outside the scope. This device knows neither their names nor their content.
+    pub fn omitted() -> Result<BTreeSet<RecordId>> => wallet.omitted();
+    /// Where the wallet is stored.
+    pub fn residency() -> Result<Residency> => wallet.residency();
+    /// A code for the head of this device: its number, the beginning of its hash, and check digits.
+    pub fn comparison_code() -> Result<String> => wallet.comparison_code();
+    /// Compares the code of another device with this one's history.
+    pub fn compare(code: &str) -> Result<Comparison> => wallet.compare(code);
+    /// Lists all current and former members, in the order in which they were added.
+    pub fn devices() -> Result<Vec<Device>> => wallet.members().list();
+    /// The other active devices that the present recovery code or passphrase has added, and those that they have paired.
+    pub fn admitted_by_code() -> Result<Vec<Device>> => wallet.members().admitted_by_code();
+    /// Reports the data that a device can read. Call it right after [`SharedWallet::revoke`].
+    pub fn exposure(device: MemberId) -> Result<Exposure> => wallet.members().exposure(device);
+}
+
+#[cfg(feature = "credentials")]
+reads! { wallet:
+    /// The file of a record or of a conflicting value. `None` if the issuer must issue it again for this device.
+    pub fn content(record: &Record) -> Result<Option<Secret>> => wallet.credentials().content(record);
+    /// The device-bound file of a record. `None` on all devices except the one that imported it.
+    pub fn kept_here(name: &str) -> Result<Option<Secret>> => wallet.credentials().kept_here(name);
+    /// Whether the content exists only on this device: it was never pushed, or it is device-bound.
+    pub fn is_only_here(name: &str) -> Result<bool> => wallet.credentials().is_only_here(name);
+    /// The device-bound files whose records another device has deleted or replaced, each under a free name.
+    pub fn stray_files() -> Result<Vec<Filing>> => wallet.credentials().stray_files();
+    /// Thumbprints of the holders' private keys in this wallet. Credentials bound to one of them are portable.
+    pub fn holder_keys() -> Result<BTreeSet<String>> => wallet.credentials().holder_keys();
+    /// The fate of a record if this device is lost. [`Snapshot::prospects`] is faster for many.
+    pub fn prospect(info: &RecordInfo) -> Result<Prospect> => wallet.credentials().prospects()?(info);
+    /// Parses the credential of a record, if this device has it.
+    pub fn credential(record: &Record) -> Result<Option<Item>> => wallet.credentials().parse(record);
+    /// The status of a credential by its dates and the last refresh. `None` for other records.
+    pub fn status(record: &Record) -> Result<Option<Check>> => wallet.credentials().status(record);
+    /// The state of a received credential. `None` for other records, and for a credential of another device.
+    pub fn batch_info(record: &Record) -> Result<Option<BatchInfo>> => wallet.credentials().batch(record);
+    /// The presentations of all devices, oldest first.
+    pub fn transactions() -> Result<Vec<LogEntry>> => wallet.credentials().transactions();
+    /// The Migration Object for the credentials that this device stores, and its new password.
+    pub fn migration_object() -> Result<(String, Password)> => wallet.transfer().migration_object();
+    /// A sentence about each credential that the Migration Object lacks, and each record that may be one.
+    pub fn missing_from_migration() -> Result<Vec<String>> => wallet.transfer().missing_from_migration();
+    /// The transactions of TS10, section 3.1, that were imported or set.
+    pub fn transaction_log() -> Result<Vec<Value>> => wallet.transfer().transaction_log();
+}
+
+changes! { wallet:
+    /// Stores a record in place of any with the same name. Keeps the old one's conflicts, and its sharing unless the new
+    /// one has its own. Fails with [`crate::Usage`] if the record is invalid.
+    pub fn put(record: Record) -> Result<()> => wallet.put(record);
+    /// Deletes a record with its conflicts and its device-bound file. Fails with [`crate::Refusal::NoSuchRecord`].
+    pub fn delete(name: &str) -> Result<()> => wallet.delete(name);
+    /// Drops the conflicts of a record. `None` keeps its value; `Some(n)` takes the `n`th conflicting one, from 1.
+    pub fn settle(name: &str, take: Option<usize>) -> Result<()> => wallet.settle(name, take);
+    /// Sets where a record is stored. This device keeps it in any case.
+    pub fn share(name: &str, sharing: Sharing) -> Result<()> => wallet.share(name, sharing);
+    /// Drops all changes that were not pushed, except the transaction log. A push that was sent may still take effect.
+    pub fn discard() -> Result<()> => wallet.discard();
+    /// Names this device. The name is encrypted like a record.
+    pub fn name_this_device(name: &str) -> Result<()> => wallet.members_mut().name_this_device(name);
+    /// Encrypts the device's keys with another passphrase or key, or stores them in clear. Earlier copies of the profile
+    /// and earlier saved states still open with the old protection. Fails for outside keys.
+    pub fn set_protection(protection: &Protection) -> Result<()> => wallet.set_protection(protection);
+}
+
+#[cfg(feature = "credentials")]
+changes! { wallet:
+    /// Stores a parsed file in place of any record with the same name.
+    pub fn put_file(filing: Filing) -> Result<()> => wallet.credentials_mut().put(filing);
+    /// Stores a parsed file once. If other content has its name, `card.txt` becomes `card (2).txt`.
+    pub fn add_file(filing: Filing) -> Result<Filed> => wallet.credentials_mut().add(filing);
+    /// Makes a credential portable if its key is now in the wallet, and gives stray files new records.
+    pub fn refile_kept() -> Result<Vec<Refiled>> => wallet.credentials_mut().refile_kept();
+    /// Replaces the trust anchors with which this device verifies status lists.
+    pub fn set_trust_anchors(anchors: &TrustAnchors) -> Result<()>
+        => wallet.credentials_mut().set_trust_anchors(anchors);
+    /// Replaces the authorities under which this device trusts the certificates of verifiers.
+    pub fn set_verifier_anchors(anchors: &TrustAnchors) -> Result<()>
+        => wallet.credentials_mut().set_verifier_anchors(anchors);
+    /// Imports an export or a Migration Object into an empty wallet. A file with a bad item changes nothing.
+    pub fn import_wallet(file: &[u8], password: &str) -> Result<Imported, AccessError>
+        => wallet.transfer_mut().import(file, password);
+    /// Imports the intact items of a damaged file. [`Imported::skipped`] names the others.
+    pub fn import_available(file: &[u8], password: &str) -> Result<Imported, AccessError>
+        => wallet.transfer_mut().import_available(file, password);
+    /// Replaces the transaction log. It is synchronized like a record.
+    pub fn set_transaction_log(transactions: &[Value]) -> Result<()>
+        => wallet.transfer_mut().set_transaction_log(transactions);
+}
+
+#[cfg(all(feature = "credentials", feature = "directory"))]
+changes! { wallet:
+    /// Keeps the Migration Object in a file, which every push and pull replaces if the credentials have changed.
+    pub fn keep_migration_file(path: &Path, password: &Password) -> Result<()>
+        => wallet.transfer_mut().keep_migration_file(Some((path, password)));
+    /// Stops updating that file.
+    pub fn end_migration_file() -> Result<()> => wallet.transfer_mut().keep_migration_file(None);
+    /// Brings that file up to date now, and reports a failure. Another file that has taken its place stays.
+    pub fn update_migration_file() -> Result<()> => wallet.transfer_mut().update_migration_file();
+}
+
+calls! {
+    /// Calls of the cluster. Each ends within the overall deadline, and can fail like [`SharedWallet::push`].
+    has_one_deadline = true, wallet:
+    /// Pulls from one node, which may be up to a second behind the cluster. Suitable for display.
+    pub fn pull_at_least() -> Result<PullReport> => wallet.pull_at_least();
+    /// Fetches the records within a scope, and drops the others unless they have local changes.
+    pub fn set_scope(scope: Scope) -> Result<()> => wallet.set_scope(scope);
+    /// Asks where the wallet is stored. An older cluster names no data centres.
+    pub fn refresh_residency() -> Result<Residency> => wallet.refresh_residency();
+    /// Opens a session for other tools, such as curl. It contains the token and its key.
+    pub fn session() -> Result<ExportedSession> => wallet.session();
+    /// Lists the members as the cluster has them now. Resolve names on this list before a revocation.
+    pub fn present_devices() -> Result<Vec<Device>> => wallet.members_mut().pull();
+    /// Revokes another device and changes the wallet key in one commit. Once this returns, every node refuses the device.
+    /// Fails with [`crate::Refusal::NotActive`] if it was already known to be inactive.
+    pub fn revoke(device: MemberId) -> Result<()> => wallet.members_mut().revoke(device);
+    /// Lets an account revoke the devices of this wallet and erase it, in place of an earlier account.
+    pub fn bind(code: &RecoveryCode, account: &Account) -> Result<()> => wallet.ownership().bind(code, account);
+    /// Ends the binding to an account, if there is one.
+    pub fn unbind(code: &RecoveryCode) -> Result<()> => wallet.ownership().unbind(code);
+    /// Erases the wallet on the servers. This cannot be undone. See [`crate::erasure_certificate`].
+    pub fn erase(code: &RecoveryCode) -> Result<()> => wallet.ownership().erase(code);
+    /// Lists all actions on this wallet, oldest first.
+    pub fn history() -> Result<Vec<Action>> => wallet.audit().history();
+    /// Returns the proof that an action is in the audit log. It reveals this action and no other.
+    pub fn prove(action: &Action) -> Result<String> => wallet.audit().prove(action);
+    /// Encrypts all records with a new password. Needs the cluster only for records that this device does not store.
+    #[cfg(feature = "credentials")]
+    pub fn export_wallet() -> Result<(Vec<u8>, Password)> => wallet.transfer_mut().export();
+    /// Also exports offline, on a revoked device and after a fork. Returns a sentence about each missing record.
+    #[cfg(feature = "credentials")]
+    pub fn export_available() -> Result<(Vec<u8>, Password, Vec<String>)> => wallet.transfer_mut().export_available();
+}
+
+calls! {
+    /// Calls that wait for a person or for issuers, or send the whole wallet. Each request has its own deadline.
+    has_one_deadline = false, wallet:
+    /// Connects to the device that shows this [invitation](crate::Joining::invitation), which is then used up.
+    pub fn pairing_request(invitation: &str) -> Result<PairingRequest, AccessError>
+        => wallet.members_mut().pairing_request(invitation);
+    /// Adds the device after the user has confirmed it, and returns its id.
+    pub fn pair(request: PairingRequest) -> Result<MemberId, AccessError> => wallet.members_mut().pair(request);
+    /// Calls `announce` with a new recovery code. One commit then adds it, and revokes the old code, the passphrase, the
+    /// binding to an account, and the devices of [`admitted_by_code`](Self::admitted_by_code) that `keep` does not name.
+    pub fn renew_code(authority: Authority<'_>, keep: &Keep, announce: impl FnOnce(&RecoveryCode)) -> Result<()>
+        => wallet.recovery().renew_code(authority, keep, announce);
+    /// Like [`renew_code`](Self::renew_code), but changes nothing if `announce` fails, whose result is the inner one.
+    pub fn try_renew_code<E>(
+        authority: Authority<'_>, keep: &Keep, announce: impl FnOnce(&RecoveryCode) -> Result<(), E>
+    ) -> Result<Result<(), E>> => wallet.recovery().try_renew_code(authority, keep, announce);
+    /// Replaces the recovery passphrase. `announce` first gets the handle, which the user must keep.
+    #[cfg(feature = "passphrase")]
+    pub fn set_passphrase(code: &RecoveryCode, passphrase: &str, announce: impl FnOnce(&Handle))
+        -> Result<(), AccessError> => wallet.recovery().set_passphrase(code, passphrase, announce);
+    /// Like [`set_passphrase`](Self::set_passphrase), but sets none if `announce` fails, whose result is the inner one.
+    #[cfg(feature = "passphrase")]
+    pub fn try_set_passphrase<E>(code: &RecoveryCode, passphrase: &str, announce: impl FnOnce(&Handle) -> Result<(), E>)
+        -> Result<Result<(), E>, AccessError> => wallet.recovery().try_set_passphrase(code, passphrase, announce);
+    /// Fetches the status lists of all credentials. If a list does not arrive, the last result stays, with a note.
+    #[cfg(feature = "credentials")]
+    pub fn refresh_status() -> Result<()> => wallet.credentials_mut().refresh_status();
+    /// Encrypts all records with the current wallet key, so that the keys of revoked devices open none of them. Returns
+    /// how many had an older key. After an interruption, call it again.
+    pub fn reencrypt() -> Result<usize> => wallet.members_mut().reencrypt();
+    /// Returns lost changes to a restored cluster, which may need a registration token if it has lost the whole wallet.
+    /// Fails with a fork if another member has continued an older state; `merges_fork` keeps both histories' changes.
+    pub fn heal(registration_token: &str, merges_fork: bool) -> Result<Healed>
+        => wallet.heal(registration_token, merges_fork);
+}
+
+impl SharedWallet {
+    /// How many bytes [`check_import`](Self::check_import) reads.
+    #[cfg(feature = "credentials")]
+    pub const IMPORT_START: usize = super::Wallet::IMPORT_START;
+
+    /// Checks the beginning and the size of a file, so that a wrong one need not be read.
+    #[cfg(feature = "credentials")]
+    pub fn check_import(start: &[u8], size: u64) -> Result<(), AccessError> {
+        super::Wallet::check_import(start, size)
+    }
+
+    /// Reads one state of the local copy. Other calls wait meanwhile, so `read` must not use another wallet.
+    pub fn inspect<T, E: From<ClientError>>(
+        &self,
+        read: impl FnOnce(&Snapshot) -> Result<T, E>,
+    ) -> Result<T, E> {
+        self.inspect_core(|wallet| read(&Snapshot(wallet.view())))
+    }
+
+    /// Makes several local changes, which reach the disk together, also if `change` fails after them. Other calls wait
+    /// meanwhile, so `change` must not use another wallet.
+    pub async fn batch<T, E: From<ClientError>>(
+        &self,
+        change: impl FnOnce(&mut Batch) -> Result<T, E>,
+    ) -> Result<T, E> {
+        self.edit(|wallet| wallet.batch(|wallet| change(&mut Batch(Snapshot(wallet.view()))))?)
+            .await
+    }
+
+    /// Whether the recovery that returned this wallet found it restored from a backup. Devices that were in use since
+    /// may have later changes, which [`heal`](Self::heal) returns.
+    pub fn was_restored(&self) -> Result<bool> {
+        Ok(self.begin()?.1.was_restored())
+    }
+
+    /// The current endpoints and CA.
+    pub fn settings(&self) -> Result<Settings> {
+        Ok(self.begin()?.1.settings().clone())
+    }
+
+    /// Gives this wallet and its watches connections of their own, and stores the settings in its profile.
+    /// [`crate::Client::set_settings`] changes those of all wallets of a client.
+    pub fn reconnect(&self, settings: Settings) -> Result<()> {
+        self.inspect_core(|wallet| wallet.reconnect(settings))
+    }
+
+    /// Like [`reconnect`](Self::reconnect), but stores the settings only once they have reached the wallet's cluster.
+    pub fn try_settings(&self, settings: Settings) -> Result<()> {
+        self.begin()?.1.try_settings(settings)
+    }
+
+    /// Sets the deadlines of all further calls. Another limit for connecting needs connections of its own.
+    pub fn set_deadlines(&self, deadlines: Deadlines) -> Result<()> {
+        self.begin()?.1.set_deadlines(deadlines)
+    }
+
+    /// Asks for a signed receipt with every further commit.
+    pub fn request_receipts(&self) -> Result<()> {
+        self.begin().map(|(_, mut wallet)| wallet.audit().request_receipts())
+    }
+
+    /// Returns the receipts since the last call, oldest first.
+    pub fn take_receipts(&self) -> Result<Vec<String>> {
+        Ok(self.begin()?.1.audit().take_receipts())
+    }
+}

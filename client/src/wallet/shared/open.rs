@@ -1,0 +1,61 @@
+//! The ways to a [`SharedWallet`], other than its creation.
+
+use super::SharedWallet;
+use crate::client::Client;
+use crate::error::{AccessError, Result};
+use crate::keys::Protection;
+use crate::place::waiting::when_free;
+use crate::place::{Place, Storage};
+use crate::wallet::{Env, Joining, RecoverOptions, Recovery, RecoveryReport, SavedState, Wallet};
+
+impl Client {
+    /// Opens the wallet in a directory or a store, with this client's connections. Works offline.
+    ///
+    /// Fails with [`crate::ProfileError`] if the directory cannot be used, [`crate::Refusal::WrongPassphrase`], or
+    /// [`crate::Usage`] if the keys have another protection or the creation or recovery of the wallet is incomplete.
+    pub async fn open(&self, storage: Storage, protection: &Protection) -> Result<SharedWallet> {
+        let open = || {
+            let place = Place::open(storage.clone(), false)?;
+            Wallet::open_in(Env { place, ..Env::of(self) }, protection)
+        };
+        Ok(when_free(open).await?.into_shared())
+    }
+
+    /// Opens a wallet in memory as the device that saved this state, and fetches its records. Adds no device. Any
+    /// number of processes can do that at once.
+    ///
+    /// Fails with [`crate::ClientError::Integrity`] if the cluster's history lacks the saved head, and with
+    /// [`crate::Usage::Invalid`] if the keys have another protection; otherwise like [`SharedWallet::pull`].
+    pub async fn load(&self, saved: &SavedState, protection: &Protection) -> Result<SharedWallet> {
+        let load = Wallet::from_saved(Env::of(self), saved, protection);
+        Ok(self.deadline().scope(load).await?.into_shared())
+    }
+}
+
+#[cfg(feature = "directory")]
+impl SharedWallet {
+    /// Opens the wallet in a profile directory, with the endpoints that it has stored. Works offline, and needs no
+    /// runtime. Blocks for a few seconds if another process holds the profile. Fails like [`Client::open`].
+    pub fn open(dir: &std::path::Path, passphrase: Option<&crate::Secret>) -> Result<Self> {
+        let open = || Wallet::open_directory(dir, passphrase);
+        Ok(crate::place::waiting::when_free_blocking(open)?.into_shared())
+    }
+}
+
+impl Recovery {
+    /// Runs the recovery as [`Recovery::run`] describes, and opens the wallet.
+    pub async fn open(
+        self,
+        options: RecoverOptions,
+    ) -> Result<(SharedWallet, RecoveryReport), AccessError> {
+        let (wallet, report) = self.run(options).await?;
+        Ok((wallet.into_shared(), report))
+    }
+}
+
+impl Joining {
+    /// Waits up to two minutes for the user's confirmation on the other device, and loads the wallet.
+    pub async fn open(self) -> Result<SharedWallet, AccessError> {
+        Ok(self.finish().await?.into_shared())
+    }
+}

@@ -1,0 +1,65 @@
+//! Lets calls of one wallet run side by side. A step is the code between two waits, and one step runs at a time.
+//!
+//! A step has the local copy to itself, also against other processes. No lock outlasts it.
+
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::task::ready;
+
+use futures::FutureExt;
+use parking_lot::ReentrantMutex;
+use tokio::sync::watch;
+
+use crate::error::Result;
+use crate::place::Place;
+use crate::runtime;
+use crate::store::LocalError;
+
+/// Clones take turns with each other.
+#[derive(Clone)]
+pub(super) struct Steps {
+    /// Re-entrant, because a callback of the caller may read the wallet during a step.
+    lock: Arc<ReentrantMutex<()>>,
+    /// Has a receiver for each long step.
+    long: watch::Sender<()>,
+    place: Place,
+}
+
+impl Steps {
+    pub(super) fn new(place: Place) -> Self {
+        Self { lock: Arc::default(), long: watch::Sender::new(()), place }
+    }
+
+    pub(super) fn run<T>(&self, step: impl FnOnce() -> T) -> T {
+        let _lock = self.lock.lock();
+        let _hold = self.place.hold();
+        step()
+    }
+
+    /// Runs a long step on a thread that may block. It completes even if the caller stops waiting.
+    pub(super) async fn run_long<T: Send + 'static>(
+        self,
+        step: impl FnOnce() -> Result<T> + Send + 'static,
+    ) -> Result<T> {
+        let running = self.long.subscribe();
+        let ended = runtime::run_blocking(move || {
+            let _running = running;
+            self.run(step)
+        });
+        ended.await.ok_or_else(|| LocalError::Disk("its thread has stopped".into()))?
+    }
+
+    /// Makes each poll of `work` a step. Waits for long steps without blocking the thread.
+    pub(super) fn drive<F: Future>(&self, work: F) -> impl Future<Output = F::Output> {
+        let (mut work, mut waiting) = (Box::pin(work), None);
+        poll_fn(move |context| {
+            if self.long.receiver_count() > 0 {
+                ready!(
+                    waiting.get_or_insert_with(|| self.long.closed().boxed()).poll_unpin(context)
+                );
+            }
+            waiting = None;
+            self.run(|| work.as_mut().poll(context))
+        })
+    }
+}
