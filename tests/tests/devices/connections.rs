@@ -161,7 +161,7 @@ async fn an_app_that_starts_pulls_with_one_request_at_the_node_that_it_remembers
 
     expected[leader] += 1;
     assert_eq!(count().await, expected);
-    let residency = wallet.online(async |wallet| wallet.residency()).await.unwrap();
+    let residency = wallet.residency().unwrap();
     assert_eq!(residency.data_centres.len(), 3);
     drop(wallet);
     cluster.kill(leader);
@@ -214,7 +214,7 @@ async fn a_session_is_proved_once_for_each_connection_and_only_for_that_one() {
         headers.insert(OPEN, hex::encode(bytes).parse().unwrap());
         assert_eq!(send(headers.clone()).await, code);
     }
-    let other = wallet.online(async |wallet| wallet.session().await).await.unwrap();
+    let other = wallet.session().await.unwrap();
     let mut headers = recorder.headers(3);
     headers.insert("authorization", format!("DPoP {}", other.token).parse().unwrap());
     assert_eq!(send(headers).await, "proof", "a pass is for one token");
@@ -226,7 +226,7 @@ async fn a_revoked_device_is_refused_on_a_verified_connection() {
     let phone = Phone::new(&cluster).await;
     let mut tablet = cluster.add_device(&phone.code, "tablet").await;
     let (wallet, recorder) = phone.start(&cluster, Path::Direct).await;
-    let device = wallet.online(async |wallet| wallet.summary()).await.unwrap().device;
+    let device = wallet.summary().unwrap().device;
     wallet.pull().await.unwrap();
     let other = cluster.create_wallet("other").await.0.id();
     assert_eq!(pull(recorder.first().channel(), other, recorder.headers(0)).await, "other_wallet");

@@ -67,7 +67,7 @@ async fn outside_keys_that_stop_answering_lose_no_change() {
     assert_eq!(remote.agreements.load(Relaxed), 2, "for the local copy, and for the wallet key");
 
     let short = Deadlines { overall: Duration::from_secs(1), ..Deadlines::default() };
-    wallet.online(async |wallet| wallet.set_deadlines(short)).await.unwrap();
+    wallet.set_deadlines(short).unwrap();
     wallet.put(Record::new("opaque", "licence", "two")).await.unwrap();
     remote.hangs.store(true, Relaxed);
     assert_eq!(wallet.push().await.unwrap_err().code(), "keys_unavailable");
@@ -138,7 +138,7 @@ async fn the_protection_of_a_profile_changes_and_the_old_one_stops_working() {
     for new in
         [Protection::Passphrase(Secret::new(b"words".to_vec())), data_key(), Protection::FileMode]
     {
-        wallet.offline(|wallet| wallet.set_protection(&new)).unwrap();
+        wallet.set_protection(&new).await.unwrap();
         wallet.close().await.unwrap();
         assert!(client.open(storage.clone(), &old).await.is_err(), "{old:?} after {new:?}");
         wallet = client.open(storage.clone(), &new).await.unwrap();

@@ -22,7 +22,7 @@ async fn a_later_write_on_another_replica_wins_and_no_device_is_added() {
         let again = client.load(&saved, &data_key()).await.unwrap();
         assert_eq!(*again.get("licence").unwrap().body, b"v2");
     }
-    let members = a.online(async |wallet| wallet.members_mut().pull().await).await.unwrap();
+    let members = a.present_devices().await.unwrap();
     assert_eq!(members.len(), 2, "the device and the recovery code");
 }
 
@@ -70,7 +70,7 @@ async fn replicas_report_a_restore_and_continue_only_when_told_to() {
     lost.back_up().await;
     let mut stolen = lost.add_device(&code, "stolen").await;
     let device = stolen.device();
-    old.online(async |wallet| wallet.members_mut().revoke(device).await).await.unwrap();
+    old.revoke(device).await.unwrap();
     let (young, _) = create(&connect(&lost), Storage::Memory, data_key()).await;
     lost.write_journal().await;
     let target = ClusterPlan::of(1).start_with_key_of(&lost).await;

@@ -237,7 +237,7 @@ impl Scene {
         let mut states = Vec::new();
         for device in &devices {
             device.wallet.pull().await.unwrap();
-            let log = device.wallet.offline(|wallet| wallet.credentials().transactions()).unwrap();
+            let log = device.wallet.transactions().unwrap();
             assert_eq!(
                 log.iter().filter(|entry| entry.outcome == Outcome::Sent).count(),
                 shown.len()
@@ -287,11 +287,7 @@ async fn after_a_crash_at_any_point_of_a_renewal_another_device_has_a_valid_cred
         devices[0].holder.update().await.unwrap();
         let crashed = devices[0].wallet.device();
 
-        devices[1]
-            .wallet
-            .online(async |wallet| wallet.members_mut().revoke(crashed).await)
-            .await
-            .unwrap();
+        devices[1].wallet.revoke(crashed).await.unwrap();
         let updates = devices[1].holder.update().await.unwrap();
 
         match updates.last() {

@@ -58,8 +58,7 @@ impl Device {
     }
 
     async fn move_to_new_wallet(&self, world: &World) -> Device {
-        let (file, password) =
-            self.wallet.online(async |wallet| wallet.transfer_mut().export().await).await.unwrap();
+        let (file, password) = self.wallet.export_wallet().await.unwrap();
         let (mut wallet, _) = world.cluster.create_wallet("new").await;
         let password = password.text();
         wallet.transfer_mut().import(&file, str::from_utf8(password.expose()).unwrap()).unwrap();
@@ -133,7 +132,7 @@ async fn the_updates_of_a_revoked_device_end_with_its_refusal() {
     tests::until("the note arrives", async || lost.wallet.get("note").ok()).await;
 
     let id = lost.wallet.device();
-    phone.wallet.online(async |wallet| wallet.members_mut().revoke(id).await).await.unwrap();
+    phone.wallet.revoke(id).await.unwrap();
 
     let rest = tokio::time::timeout(PATIENCE, updates.collect::<Vec<_>>()).await.unwrap();
     assert!(rest.last().unwrap().as_ref().unwrap_err().to_string().contains("revoked"), "{rest:?}");
@@ -152,7 +151,7 @@ async fn withdrawn_and_expired_credentials_are_not_presented_also_after_consent(
     assert_eq!(phone.holder.present(agreed).await.unwrap_err().code(), "no_credential");
     // The tablet has read no list.
     let tablet = Device::add(&world, &code).await;
-    let status = tablet.wallet.offline(|wallet| wallet.credentials().status(&wallet.get("pid")?));
+    let status = tablet.wallet.inspect(|wallet| wallet.status(&wallet.get("pid")?));
     assert_eq!(status.unwrap().unwrap().status, Status::Suspended);
     world.issuer.revoke(ERIKA).await.unwrap();
     assert!(tablet.refusal(&world).await.ends_with("\"pid\" is revoked"));
@@ -204,7 +203,7 @@ async fn after_a_revocation_elsewhere_a_watching_device_renews_and_revokes_a_tok
     let mut updates = phone.holder.updates();
 
     let lost = lost.wallet.device();
-    other.wallet.online(async |wallet| wallet.members_mut().revoke(lost).await).await.unwrap();
+    other.wallet.revoke(lost).await.unwrap();
 
     assert_eq!(next(&mut updates).await, renewed());
     let update = next(&mut updates).await;
@@ -225,10 +224,10 @@ async fn a_healed_wallet_has_the_newest_token_after_a_restore() {
     world.cluster.write_journal().await;
     let restored = ClusterPlan::of(1).start_with_key_of(&world.cluster).await;
     restored.restore_with_journal(&world.cluster, "").await.succeeded();
-    phone.wallet.online(async |wallet| wallet.reconnect(restored.settings())).await.unwrap();
+    phone.wallet.reconnect(restored.settings()).unwrap();
 
     assert_eq!(phone.holder.renew("pid").await.unwrap_err().code(), "rollback");
-    phone.wallet.online(async |wallet| wallet.heal("", true).await).await.unwrap();
+    phone.wallet.heal("", true).await.unwrap();
 
     phone.renews("pid").await;
     assert_eq!(world.issuer.counters().reuses, 0);
@@ -266,7 +265,7 @@ async fn an_imported_wallet_knows_its_used_copies_and_renews() {
 
     let moved = phone.move_to_new_wallet(&world).await;
 
-    let batch = moved.wallet.offline(|wallet| wallet.credentials().batch(&wallet.get("pid")?));
+    let batch = moved.wallet.inspect(|wallet| wallet.batch_info(&wallet.get("pid")?));
     assert_eq!(batch.unwrap().unwrap().unused, 1);
     moved.has_no_copy(&world).await;
     moved.renews("pid").await;

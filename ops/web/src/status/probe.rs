@@ -4,8 +4,8 @@
 //! other probes, and a new wallet replaces the old one from time to time.
 
 use client::{
-    Class, ClientError, CreateOptions, Keep, Protection, Record, RecoverOptions, RecoveryCode,
-    Settings, Storage, Wallet,
+    AccessError, Class, Client, ClientError, CreateOptions, Keep, Protection, Record,
+    RecoverOptions, RecoveryCode, Settings, SharedWallet, Storage,
 };
 use node::{
     error::with_causes,
@@ -30,7 +30,7 @@ pub(super) struct Probe {
 }
 
 struct ProbeWallet {
-    device: Wallet,
+    device: SharedWallet,
     code: RecoveryCode,
     rounds: u32,
     /// The last result of each operation.
@@ -84,14 +84,11 @@ impl Probe {
             options.registration_token =
                 admin.invite(InviteRequest { valid_s: 600 }).await?.into_inner().token;
         }
-        let mut code = None;
-        let device = Wallet::create(Storage::Memory, settings(&self.local)?, options, |codes| {
-            code = codes
-                .recovery
-                .as_ref()
-                .and_then(|code| RecoveryCode::parse(code.reveal().as_str()).ok());
-        });
-        let device = device.await?;
+        let client = connect(settings(&self.local)?)?;
+        let new = client.new_wallet(Storage::Memory, options).await?;
+        let code = new.codes().and_then(|codes| codes.recovery.as_ref());
+        let code = code.and_then(|code| RecoveryCode::parse(code.reveal().as_str()).ok());
+        let device = new.create().await?;
         Ok(ProbeWallet {
             device,
             code: code.ok_or("the wallet has no recovery code")?,
@@ -102,10 +99,10 @@ impl Probe {
 }
 
 impl ProbeWallet {
-    async fn write(&mut self, local: &Local) -> Outcome {
+    async fn write(&self, local: &Local) -> Outcome {
         // Nodes join and leave, and authorities change.
         self.device.reconnect(settings(local)?)?;
-        self.device.put(Record::new("opaque", RECORD, self.rounds.to_be_bytes()))?;
+        self.device.put(Record::new("opaque", RECORD, self.rounds.to_be_bytes())).await?;
         self.device.push().await?;
         Ok(())
     }
@@ -119,12 +116,15 @@ impl ProbeWallet {
             keep,
             wallet: None,
         };
-        let (recovered, _) =
-            Wallet::recover(Storage::Memory, self.device.settings().clone(), &self.code, options)
-                .await?;
+        let recovery = connect(self.device.settings()?)?.recovery(Storage::Memory, &self.code);
+        let (recovered, _) = recovery.open(options).await?;
         recovered.get(RECORD)?;
         Ok(())
     }
+}
+
+fn connect(settings: Settings) -> Result<Client, ClientError> {
+    Client::builder().endpoints(settings.endpoints).ca_pem(settings.ca_pem).build()
 }
 
 fn settings(local: &Local) -> Outcome<Settings> {
@@ -142,9 +142,9 @@ async fn attempt<T>(
         tokio::time::timeout(TIMEOUT, operation).await.unwrap_or_else(|late| Err(late.into()));
     if let Err(error) = &outcome {
         tracing::warn!(probe, error = with_causes(&**error), "a probe of the status page failed");
-        *is_spent |= error
-            .downcast_ref::<ClientError>()
-            .is_some_and(|error| error.class() != Class::Unavailable);
+        let class = error.downcast_ref().map(ClientError::class);
+        let class = class.or(error.downcast_ref().map(AccessError::class));
+        *is_spent |= class.is_some_and(|class| class != Class::Unavailable);
     }
     outcome.ok()
 }

@@ -29,8 +29,7 @@ impl Device {
             ..CreateOptions::new("bench", Protection::FileMode)
         };
         let wallet = client.new_wallet(storage(&store), options).await?.create().await?;
-        let (first_head, first_copy) =
-            (wallet.online(async |wallet| wallet.summary()).await?, store.rows());
+        let (first_head, first_copy) = (wallet.summary()?, store.rows());
         push(&wallet, 1, size).await?;
         Ok(Device { store, wallet: Some(wallet), first_head, first_copy, size })
     }
@@ -81,11 +80,8 @@ async fn open(client: &Client, store: &MemoryStore) -> anyhow::Result<SharedWall
 }
 
 async fn push(wallet: &SharedWallet, records: usize, size: usize) -> anyhow::Result<()> {
-    let pushed = wallet.online(async move |wallet| {
-        for number in 0..records {
-            wallet.put(Record::new("opaque", format!("changing-{number}"), random_bytes(size)))?;
-        }
-        wallet.push().await
-    });
-    Ok(pushed.await.map(drop)?)
+    for number in 0..records {
+        wallet.put(Record::new("opaque", format!("changing-{number}"), random_bytes(size))).await?;
+    }
+    Ok(wallet.push().await.map(drop)?)
 }

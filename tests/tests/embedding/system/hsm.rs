@@ -159,10 +159,7 @@ async fn pair(client: &Client, wallet: &SharedWallet, name: &str) -> Wallet {
     };
     let mut joining = client.join(Storage::Memory, options).unwrap();
     let invitation = joining.invitation().to_owned();
-    let existing = wallet.online(async |wallet| {
-        let request = wallet.members_mut().pairing_request(&invitation).await?;
-        wallet.members_mut().pair(request).await
-    });
+    let existing = async { wallet.pair(wallet.pairing_request(&invitation).await?).await };
     let new = async {
         joining.connect().await?;
         joining.finish().await

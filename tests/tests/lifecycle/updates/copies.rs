@@ -23,7 +23,7 @@ async fn a_copy_stays_used_when_the_local_changes_are_discarded() {
     phone.present(&world).await;
     phone.wallet.put(Record::new("opaque", "draft", [])).await.unwrap();
 
-    phone.wallet.online(async |wallet| wallet.discard()).await.unwrap();
+    phone.wallet.discard().await.unwrap();
 
     assert!(phone.wallet.get("draft").is_err());
     phone.has_no_copy(&world).await;

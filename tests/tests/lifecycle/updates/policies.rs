@@ -5,10 +5,8 @@ use client::{Sharing, SyncPolicy};
 use super::*;
 
 impl Device {
-    fn set_policy(&self, name: &str, policy: SyncPolicy) {
-        self.wallet
-            .offline(|wallet| wallet.share(name, Sharing { policy, ..Sharing::default() }))
-            .unwrap();
+    async fn set_policy(&self, name: &str, policy: SyncPolicy) {
+        self.wallet.share(name, Sharing { policy, ..Sharing::default() }).await.unwrap();
     }
 }
 
@@ -17,13 +15,13 @@ async fn a_credential_that_becomes_device_only_keeps_its_token_and_is_renewed_af
     let world = World::start().await;
     let (phone, code) = Device::with(&world, OfferOptions::default()).await;
     let tablet = Device::add(&world, &code).await;
-    phone.set_policy("pid", SyncPolicy::DeviceOnly);
+    phone.set_policy("pid", SyncPolicy::DeviceOnly).await;
 
     phone.renews("pid").await;
 
     assert_eq!(tablet.holder.renew("pid").await.unwrap_err().code(), "no_credential");
     let lost = tablet.wallet.device();
-    phone.wallet.online(async |wallet| wallet.members_mut().revoke(lost).await).await.unwrap();
+    phone.wallet.revoke(lost).await.unwrap();
     assert_eq!(phone.holder.update().await.unwrap(), [renewed()]);
 }
 
@@ -34,7 +32,7 @@ async fn a_device_does_not_use_a_token_that_it_cannot_replace_in_every_record() 
         OfferOptions { formats: vec![Format::SdJwt, Format::Mdoc], ..OfferOptions::default() };
     let (phone, code) = Device::with(&world, both).await;
     let tablet = Device::add(&world, &code).await;
-    phone.set_policy("pid (2)", SyncPolicy::BackupOnly);
+    phone.set_policy("pid (2)", SyncPolicy::BackupOnly).await;
     phone.wallet.push().await.unwrap();
 
     let refused = tablet.holder.renew("pid").await;
@@ -54,7 +52,7 @@ async fn a_new_issuance_replaces_the_old_one_also_on_a_device_that_is_behind_or_
     for (name, settings) in [("Behind", world.cluster.settings()), ("Offline", nowhere)] {
         tablet.wallet.pull().await.unwrap();
         tablet.renews("pid").await;
-        phone.wallet.online(async |wallet| wallet.reconnect(settings)).await.unwrap();
+        phone.wallet.reconnect(settings).unwrap();
 
         phone
             .receive(
@@ -66,15 +64,11 @@ async fn a_new_issuance_replaces_the_old_one_also_on_a_device_that_is_behind_or_
             )
             .await;
 
-        phone
-            .wallet
-            .online(async |wallet| wallet.reconnect(world.cluster.settings()))
-            .await
-            .unwrap();
+        phone.wallet.reconnect(world.cluster.settings()).unwrap();
         phone.wallet.push().await.unwrap();
         tablet.wallet.pull().await.unwrap();
         assert_eq!(tablet.present(&world).await.1, name);
-        tablet.wallet.offline(|wallet| wallet.settle("pid", None)).unwrap();
+        tablet.wallet.settle("pid", None).await.unwrap();
         assert_eq!(tablet.present(&world).await.1, name);
     }
 }
@@ -97,7 +91,7 @@ async fn deferred_copies_whose_keys_a_lost_device_had_are_renewed_when_they_arri
     let (phone, code) =
         Device::with(&world, OfferOptions { deferred: true, ..OfferOptions::default() }).await;
     let lost = Device::add(&world, &code).await.wallet.device();
-    phone.wallet.online(async |wallet| wallet.members_mut().revoke(lost).await).await.unwrap();
+    phone.wallet.revoke(lost).await.unwrap();
     world.issuer.deliver(ERIKA).unwrap();
 
     let mut updates = phone.holder.updates();
