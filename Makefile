@@ -73,7 +73,7 @@ package-tests:
 server-tests:
 	$(TEST) --tests -- --include-ignored system:: $(PACKAGE_TESTS:%=--skip %)
 
-test-platforms: setup system-tools ## backups on Ceph and Swift, the packages for phones, and the client with the newest dependencies; not in CI
+test-platforms: setup system-tools ## backups on Ceph and Swift, the packages for phones, and the client with the newest dependencies and beside a released one; not in CI
 	@bash xtask/tools.sh platforms
 	$(TEST) --tests -- --ignored platforms::
 	bash client/bindings/native/check-phones.sh $(TOOLS)/phones holdfast-ffi
@@ -117,6 +117,7 @@ jepsen-slice: setup tools # most nemeses for 15 s, with seeds whose faults leave
 	@rm -rf target/jepsen/slice
 	target/ci/jepsen campaign --workload register,once,watch,devices --nemesis $(SLICE) --seconds 15 --seed 2638 $(SKIPPED) --out target/jepsen/slice/faults
 	target/ci/jepsen campaign --workload register,once --nemesis hang,rot,snapshot --seconds 15 --seed 2638 $(SKIPPED) --out target/jepsen/slice/disks
+	target/ci/jepsen campaign --workload kv,control --nemesis kill --seconds 15 --seed 2638 $(SKIPPED) --out target/jepsen/slice/control
 	target/ci/jepsen campaign --workload lifecycle --nemesis kill --seconds 10 --seed 1 $(SKIPPED) --out target/jepsen/slice/lifecycle
 
 jepsen: build tools ## a campaign of chaos, about an hour; SEED=N, NODES=5 for other sizes than 3,6, MINUTES=N for each nemesis, JOBS=1 for one size at a time

@@ -5,6 +5,7 @@
 //!
 //! `node_checks` examines the nodes' disks and logs.
 
+mod control;
 mod coverage;
 mod devices;
 mod findings;
@@ -43,11 +44,12 @@ pub struct Check {
 type Checker = fn(&History) -> Verdict;
 
 /// Names and functions of the checkers: first one for each workload, then those of the run as a whole.
-const CHECKERS: [(&str, Checker); 13] = [
+const CHECKERS: [(&str, Checker); 14] = [
     ("register", register::check),
     ("once", once::check),
     ("watch", watch::check),
     ("devices", devices::check),
+    ("control", control::check),
     ("lifecycle", lifecycle::check),
     ("kv", kv::check),
     ("coverage", coverage::check),
@@ -59,13 +61,14 @@ const CHECKERS: [(&str, Checker); 13] = [
     ("truth", truth::check),
 ];
 /// Number of workloads in [`CHECKERS`].
-const WORKLOADS: usize = 6;
+const WORKLOADS: usize = 7;
 
 /// Judges a whole history. Workloads without any event are left out, and so is `truth` without probes. A history of
-/// `kv` alone comes from another service, not from a run of the harness, so only that checker judges it.
+/// another service has only `kv`, and no event `run` that names it. Only that checker judges it.
 pub fn history(history: &History) -> Vec<Check> {
     let workloads: BTreeSet<&str> = history.events().map(|(_, event)| &*event.workload).collect();
-    let is_run = !workloads.iter().filter(|name| **name != "nemesis").eq(&["kv"]);
+    let is_run = history.run().workloads == ["kv"]
+        || !workloads.iter().filter(|name| **name != "nemesis").eq(&["kv"]);
     let mut checks = Vec::new();
     for (place, (name, check)) in CHECKERS.into_iter().enumerate() {
         if name == "truth" && !history.events().any(|(_, event)| event.op == "probe") {

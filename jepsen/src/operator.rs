@@ -6,6 +6,7 @@ use ops::cluster::{
     nodes::Nodes,
 };
 use proto::admin::{Group, GroupsRequest, StatusReply, StatusRequest, admin_client::AdminClient};
+use proto::convert::detail_of;
 use rustls::ClientConfig;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -83,6 +84,23 @@ impl Operator {
             }
         }
         Err(last)
+    }
+
+    /// As [`Operator::ask`]. A `second` operator repeats the request if the cluster asks for that.
+    pub(crate) async fn ask_with<R, F>(
+        &self,
+        second: &Operator,
+        call: impl Fn(AdminClient<Channel>) -> F,
+    ) -> Result<R, Status>
+    where
+        F: Future<Output = Result<Response<R>, Status>>,
+    {
+        match self.ask(&call).await {
+            Err(status) if detail_of(&status).is_some_and(|detail| detail.code == "approval") => {
+                second.ask(&call).await
+            }
+            answer => answer,
+        }
     }
 
     /// Connects to a node.

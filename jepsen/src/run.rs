@@ -17,7 +17,7 @@ use crate::{
     setup::layout,
     verdict::Verdict,
     workload::{
-        Access, Context, DEADLINES, Running, Workload,
+        Access, Context, DEADLINES, Running, Workload, control,
         erase::erase_wallets,
         lifecycle::{self, Lifecycle},
         probes, slots,
@@ -207,6 +207,12 @@ async fn exercise(
     {
         let remedy = "check --endpoints, --ca and --registration-token-file";
         return ("harness", Verdict::unknown(format!("create a wallet: {error}; {remedy}")));
+    }
+    if let Some(cluster) = cluster.as_deref()
+        && options.workloads.contains(&Workload::Control)
+        && let Err(error) = control::lower_limits(cluster, options.length).await
+    {
+        return ("harness", Verdict::unknown(format!("lower the limits of wallets: {error}")));
     }
     let (mut running, mut lifecycle) = (Running::new(), None);
     if let Some(cluster) = cluster.as_deref_mut()

@@ -3,22 +3,28 @@
 //!
 //! `history.md` has the meaning of the operations, and the rules for them.
 
+pub(crate) mod control;
 mod devices;
 pub(crate) mod erase;
+mod kv;
 pub(crate) mod lifecycle;
 mod once;
+mod patience;
 pub(crate) mod probes;
+mod raw_session;
 mod register;
 pub(crate) mod slots;
-mod stolen_device;
 mod watch;
+
+pub use control::sign_unreadable_records;
 
 use crate::history::{Client, OF_THE_CLIENT, Open, Recorder, WalletGroup};
 use crate::lock;
 use clap::ValueEnum;
 use client::{
-    ClientError, CreateOptions, Deadlines, Keep, Protection, PushReport, Record, RecoverOptions,
-    RecoveryCode, Refusal, Settings, Storage, Unavailable, Wallet,
+    AccessError, ClientError, CreateOptions, Deadlines, Keep, Protection, PushReport, Record,
+    RecoverOptions, Recovery, RecoveryCode, Refusal, Settings, SharedWallet, Storage, Unavailable,
+    tls::Trust,
 };
 use ops::cluster::group_of;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
@@ -64,6 +70,10 @@ pub enum Workload {
     Watch,
     /// A revoked device is refused by every node.
     Devices,
+    /// Replicas of a back end get, list, put, delete and swap: linearizable.
+    Kv,
+    /// A device keeps writing, uses up limits and signs unreadable data: the owner revokes, recovers and erases.
+    Control,
     /// Devices, keys, backups and machines come and go. Then the cluster is destroyed, and restored.
     Lifecycle,
 }
@@ -92,6 +102,8 @@ impl Workload {
                 (Workload::Once, _) => running.spawn(once::run(context, number)),
                 (Workload::Watch, 0) => running.spawn(watch::run(context)),
                 (Workload::Devices, 0..2) => running.spawn(devices::run(context, number)),
+                (Workload::Kv, 0) => running.spawn(kv::run(context)),
+                (Workload::Control, 0) => running.spawn(control::run(context)),
                 _ => break,
             };
         }
@@ -116,6 +128,13 @@ pub struct Access {
 }
 
 impl Access {
+    fn trust(&self) -> Result<Trust, ClientError> {
+        Ok(match self.ca_pem.as_bytes() {
+            [] => Trust::system()?,
+            ca_pem => Trust::from_pem(ca_pem)?,
+        })
+    }
+
     /// Settings of a client with all nodes, this one first, or with the balancer.
     fn starting_with(&self, node: usize) -> Settings {
         let mut endpoints = self.endpoints.clone();
@@ -217,42 +236,45 @@ impl Context {
     }
 
     /// Creates a wallet whose device starts with a node. Returns it with its recovery code.
-    pub(crate) async fn create(&self, node: usize) -> Result<(Wallet, RecoveryCode), ClientError> {
-        let mut code = String::new();
+    pub(crate) async fn create(
+        &self,
+        node: usize,
+    ) -> Result<(SharedWallet, RecoveryCode), ClientError> {
+        let cluster = client::Client::from_settings(&self.access.starting_with(node))?;
+        let (wallet, code) = self.create_with(&cluster).await?;
+        wallet.set_deadlines(DEADLINES)?;
+        Ok((wallet, code))
+    }
+
+    async fn create_with(
+        &self,
+        cluster: &client::Client,
+    ) -> Result<(SharedWallet, RecoveryCode), ClientError> {
         let options = CreateOptions {
             registration_token: self.access.registration_token.clone(),
             ..CreateOptions::new(format!("first of {}", self.canary), Protection::FileMode)
         };
-        let settings = self.access.starting_with(node);
-        let created = Wallet::create(Storage::Memory, settings, options, |codes| {
-            code.extend(codes.recovery.as_ref().map(|code| code.reveal().as_str().to_owned()));
-            lock(&self.codes).push(code.clone());
-        });
-        let mut wallet = created.await.inspect_err(|error| {
+        let new = cluster.new_wallet(Storage::Memory, options).await?;
+        let code = new.codes().and_then(|codes| codes.recovery.as_ref());
+        let code = code.ok_or(Refusal::NoWalletForCode)?.reveal().as_str().to_owned();
+        lock(&self.codes).push(code.clone());
+        let wallet = new.create().await.inspect_err(|error| {
             if !is_unknown(error) {
                 lock(&self.codes).retain(|other| *other != code);
             }
         })?;
         let recovery = RecoveryCode::parse(&code).map_err(|_| Refusal::NoWalletForCode)?;
-        wallet.set_deadlines(DEADLINES)?;
         Ok((wallet, recovery))
     }
 
     /// Repeats [`Context::create`] until it succeeds. Also returns the wallet's key in the history, or `None` once the
     /// run is over.
-    async fn wallet(&self, node: usize) -> Option<(String, Wallet, RecoveryCode)> {
+    async fn wallet(&self, node: usize) -> Option<(String, SharedWallet, RecoveryCode)> {
         while !self.over.is_cancelled() {
             if let Ok((wallet, code)) = self.create(node).await {
                 let number = self.keys.fetch_add(1, Ordering::Relaxed);
                 let key = format!("{}-{number}", self.workload);
-                // The other half stays in its groups, for the checker `service`.
-                if self.moves_slots && number.is_multiple_of(2) {
-                    let mut slots = lock(&self.slots);
-                    slots.push(Slot::of(&wallet.id()));
-                } else if let Some(groups) = self.access.wallet_groups {
-                    let group = group_of(&wallet.id(), groups).into();
-                    self.recorder.harness("wallet", &WalletGroup { key: key.clone(), group });
-                }
+                self.register(&key, number, &wallet);
                 return Some((key, wallet, code));
             }
             tokio::time::sleep(RETRY).await;
@@ -260,10 +282,22 @@ impl Context {
         None
     }
 
+    /// Lets the slot of every second wallet move, or records the group of the wallet.
+    fn register(&self, key: &str, number: usize, wallet: &SharedWallet) {
+        // The other half stays in its groups, for the checker `service`.
+        if self.moves_slots && number.is_multiple_of(2) {
+            let mut slots = lock(&self.slots);
+            slots.push(Slot::of(&wallet.id()));
+        } else if let Some(groups) = self.access.wallet_groups {
+            let group = group_of(&wallet.id(), groups).into();
+            self.recorder.harness("wallet", &WalletGroup { key: key.to_owned(), group });
+        }
+    }
+
     /// Adds a device to a wallet. Returns `None` once the run is over.
-    async fn device(&self, code: &RecoveryCode, settings: Settings) -> Option<Wallet> {
+    async fn device(&self, code: &RecoveryCode, settings: Settings) -> Option<SharedWallet> {
         while !self.over.is_cancelled() {
-            if let Ok(mut wallet) = recover(settings.clone(), code, Keep::All).await
+            if let Ok(wallet) = recover(settings.clone(), code, Keep::All).await
                 && wallet.set_deadlines(DEADLINES).is_ok()
             {
                 return Some(wallet);
@@ -274,7 +308,7 @@ impl Context {
     }
 
     /// Waits until the cluster has healed. From then on the device has all nodes, this one first, and more time.
-    async fn after_healing(&self, wallet: &mut Wallet, node: usize) -> Result<(), ClientError> {
+    async fn after_healing(&self, wallet: &SharedWallet, node: usize) -> Result<(), ClientError> {
         self.healed.cancelled().await;
         wallet.reconnect(self.access.starting_with(node))?;
         wallet.set_deadlines(HEALED)
@@ -293,8 +327,17 @@ async fn recover(
     settings: Settings,
     code: &RecoveryCode,
     keep: Keep,
-) -> Result<Wallet, ClientError> {
-    Ok(Wallet::recover(Storage::Memory, settings, code, recover_options(keep)).await?.0)
+) -> Result<SharedWallet, ClientError> {
+    let recovery = Recovery::by_code(Storage::Memory, settings, code)?;
+    Ok(recovery.open(recover_options(keep)).await.map_err(of_client)?.0)
+}
+
+/// The other errors say that the passphrase is not accepted.
+fn of_client(error: AccessError) -> ClientError {
+    match error {
+        AccessError::Client(error) => error,
+        _ => Refusal::WrongPassphrase.into(),
+    }
 }
 
 fn recover_options(keep: Keep) -> RecoverOptions {
@@ -306,12 +349,12 @@ fn recover_options(keep: Keep) -> RecoverOptions {
 async fn push(
     client: &mut Client,
     key: &str,
-    wallet: &mut Wallet,
+    wallet: &SharedWallet,
     name: &str,
     id: &str,
 ) -> Result<PushReport, ClientError> {
     let open = client.invoke("push", key, id);
-    let pushed = match wallet.put(Record::new("opaque", name, id)) {
+    let pushed = match wallet.put(Record::new("opaque", name, id)).await {
         Ok(()) => wallet.push().await,
         Err(error) => Err(error),
     };
@@ -323,7 +366,7 @@ async fn push(
         Err(error) => {
             end(open, &error);
             // A failed push is not retried, and an unknown outcome stays unknown.
-            let _ = wallet.discard();
+            let _ = wallet.discard().await;
             Err(error)
         }
     }

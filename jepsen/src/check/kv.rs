@@ -5,7 +5,8 @@
 //!
 //! The search follows Lowe's just-in-time linearization ("Testing for linearizability", 2017). It keeps every state
 //! that the history so far allows, and lets open operations take effect only when one of them ends. Unknown outcomes
-//! stay cheap: a `put` matters only if a read returned its value, and all `delete`s are alike, so they are counted.
+//! stay cheap: a `put` matters only if a read returned its value or a `cas` replaced it, and all `delete`s are alike,
+//! so they are counted. A `cas` that deletes counts among them.
 
 use super::{coverage::ACKNOWLEDGED_MIN, findings::Findings};
 use crate::{
@@ -29,6 +30,8 @@ struct Access<'a> {
     operation: Operation<'a>,
     is_read: bool,
     value: Held<'a>,
+    /// The value that the key must hold: the answer of a read, or the condition of a `cas`.
+    expects: Option<Held<'a>>,
     /// Line by which it has taken effect; `None` if it may never have.
     due: Option<usize>,
 }
@@ -64,27 +67,28 @@ pub(super) fn check(history: &History) -> Verdict {
 /// Parses the operations of one key. Returns `None` if one cannot be judged.
 fn accesses<'a>(operations: &[Operation<'a>], findings: &mut Findings) -> Option<Vec<Access<'a>>> {
     let (mut accesses, mut written) = (Vec::new(), BTreeSet::new());
-    // The line on which each value was first returned.
+    // The line on which each value was first returned or replaced.
     let mut seen: BTreeMap<Held<'a>, usize> = BTreeMap::new();
     for operation in operations.iter().filter(|operation| operation.outcome() != Type::Fail) {
         let Operation { invoke, begun, .. } = *operation;
         let (is_read, value) = match (invoke.op.as_str(), invoke.value.as_str(), operation.ok()) {
             ("get" | "final", _, None) => continue,
-            ("get" | "final", _, Some((line, answer))) => {
-                let value = findings.value(line, answer)?;
-                seen.entry(value).and_modify(|first| *first = line.min(*first)).or_insert(line);
-                (true, value)
-            }
-            ("put", Some(text), _) if written.insert(text) => (false, Some(text)),
-            ("delete", ..) => (false, None),
+            ("get" | "final", _, Some((line, answer))) => (true, findings.value(line, answer)?),
+            ("put" | "cas", Some(text), _) if written.insert(text) => (false, Some(text)),
+            ("delete", ..) | ("cas", None, _) => (false, None),
             _ => {
-                let expected = "`get`, `final`, `delete`, or `put` of a new text";
+                let expected = "`get`, `final`, `delete`, or `cas` or `put` of a new text";
                 findings.unclear(format!("line {begun}: no {expected}"));
                 return None;
             }
         };
         let due = operation.ok().map(|(line, _)| line);
-        accesses.push(Access { operation: *operation, is_read, value, due });
+        let expects =
+            if invoke.op == "cas" { Some(invoke.old.as_str()) } else { is_read.then_some(value) };
+        if let (Some(held), Some(line)) = (expects, due) {
+            seen.entry(held).and_modify(|first| *first = line.min(*first)).or_insert(line);
+        }
+        accesses.push(Access { operation: *operation, is_read, value, expects, due });
     }
     for put in accesses.iter_mut().filter(|access| access.due.is_none() && access.value.is_some()) {
         put.due = seen.get(&put.value).copied().filter(|line| *line > put.operation.begun);
@@ -149,10 +153,10 @@ fn advance<'a>(
             return None;
         }
         for number in open.difference(&done).filter(|_| is_better && !is_over) {
-            let Access { is_read, value, .. } = accesses[*number];
-            if !is_read {
+            let Access { is_read, value, expects, .. } = accesses[*number];
+            if !is_read && expects.is_none_or(|expected| expected == held) {
                 waiting.push(((value, done.iter().chain([number]).copied().collect()), spent));
-            } else if value.is_none() && spent < deletes {
+            } else if expects == Some(None) && spent < deletes {
                 waiting.push(((None, done.clone()), spent + 1));
             }
         }
@@ -160,9 +164,13 @@ fn advance<'a>(
     Some(next)
 }
 
-/// Names the rule that a read breaks.
+/// Names the rule that a read or a `cas` breaks.
 fn explain(read: &Access<'_>, accesses: &[Access<'_>]) -> String {
     let Operation { invoke, ended, .. } = read.operation;
+    if invoke.op == "cas" {
+        let (lines, old) = (read.operation.lines(), &invoke.old);
+        return format!("swapped: `cas` of {lines} took effect, but the key did not hold {old}");
+    }
     let writes = |write: &Access<'_>| {
         !write.is_read && write.value == read.value && Some(write.operation.begun) < ended
     };

@@ -23,11 +23,15 @@ pub(super) fn check(history: &History) -> Verdict {
     for operation in history.operations().filter(|operation| !operation.refused()) {
         // Each of these wallets has a device that may use all nodes.
         let kind = match (&*operation.invoke.workload, &*operation.invoke.op) {
-            ("register", "read") => "read",
+            ("register", "read") | ("kv", "get") => "read",
+            ("kv", "put" | "delete" | "cas") => "write",
+            ("control", "revoke" | "recover" | "erase") => "remedy",
             ("register", "cas") | ("once" | "watch" | "devices", "push" | "retry") => "write",
             _ => continue,
         };
-        wallets.entry((&operation.invoke.key, kind)).or_default().push(operation);
+        // A key of `kv` is WALLET/NAME.
+        let wallet = operation.invoke.key.split('/').next().unwrap_or_default();
+        wallets.entry((wallet, kind)).or_default().push(operation);
     }
     let (mut findings, healthy) = (Findings::default(), healthy_periods(history));
     for ((key, kind), operations) in wallets {
@@ -111,6 +115,21 @@ mod tests {
             ("rot", &["n1", "n2", "n3"], "(f)fffffffffff", "fail: stuck"),
         ] {
             expect(&verdict(fault, targets, steps), expected);
+        }
+    }
+
+    #[test]
+    fn remedies_and_key_value_calls_must_not_be_stuck() {
+        for (workload, op, keys, expected) in [
+            ("control", "revoke", ["control-1"; 2], "fail: control-1: stuck: no remedy"),
+            ("kv", "get", ["kv-1/a", "kv-1/b"], "fail: kv-1: stuck: no read"),
+        ] {
+            let mut story = HistoryBuilder::new(workload);
+            story.nemesis("run", json!({"nodes": ["n1", "n2", "n3"]}));
+            for key in keys.repeat(2) {
+                story.of(key).begin(1, op, "").later(3 * SECOND).end(1, Type::Fail, "");
+            }
+            expect(&check(&story.history()), expected);
         }
     }
 

@@ -1,8 +1,8 @@
 //! One device revokes another one, which keeps trying at every node while the first one keeps writing.
 
-use super::{Context, DEADLINES, RETRY, end, push, stolen_device::Reader};
+use super::{Context, DEADLINES, RETRY, end, push, raw_session::RawSession};
 use crate::history::{Client, Open};
-use client::{ClientError, Record, RecoveryCode, Refusal, Wallet};
+use client::{ClientError, Record, RecoveryCode, Refusal, SharedWallet};
 use rand::RngExt;
 use serde_json::{Value, json};
 use std::{
@@ -43,10 +43,10 @@ pub(super) async fn run(context: Context, number: usize) -> Result<(), ClientErr
         let _ = watching.await;
         revoked.extend(trying.await.ok());
     }
-    context.after_healing(&mut owner.wallet, number).await?;
+    context.after_healing(&owner.wallet, number).await?;
     owner.write(&context).await?;
     owner.wallet.pull().await?;
-    for stolen in &mut revoked {
+    for stolen in &revoked {
         stolen.try_again(&mut owner.client).await?;
     }
     Ok(())
@@ -56,7 +56,7 @@ pub(super) async fn run(context: Context, number: usize) -> Result<(), ClientErr
 struct Owner {
     client: Client,
     key: String,
-    wallet: Wallet,
+    wallet: SharedWallet,
     writes: usize,
 }
 
@@ -64,7 +64,7 @@ impl Owner {
     async fn write(&mut self, context: &Context) -> Result<(), ClientError> {
         self.writes += 1;
         let id = context.value(&self.key, self.writes);
-        push(&mut self.client, &self.key, &mut self.wallet, "owner", &id).await.map(drop)
+        push(&mut self.client, &self.key, &self.wallet, "owner", &id).await.map(drop)
     }
 
     async fn write_for(&mut self, context: &Context, time: Duration) {
@@ -103,9 +103,9 @@ struct Stolen {
     context: Context,
     key: String,
     name: String,
-    wallet: Wallet,
+    wallet: SharedWallet,
     /// Its session at each node, from before the revocation.
-    readers: Vec<Reader>,
+    readers: Vec<RawSession>,
 }
 
 impl Stolen {
@@ -115,14 +115,15 @@ impl Stolen {
         key: &str,
         name: String,
     ) -> Option<Stolen> {
-        let mut wallet = context.device(code, context.access.starting_with(0)).await?;
+        let wallet = context.device(code, context.access.starting_with(0)).await?;
         let Ok(session) = wallet.session().await else {
             sleep(RETRY).await;
             return None;
         };
         let session = Arc::new(session);
         let readers = 0..context.access.names.len();
-        let readers = readers.map(|node| Reader::new(&context.access, node, session.clone()));
+        let readers =
+            readers.map(|node| RawSession::new(&context.access, node, session.clone(), DEADLINES));
         let readers = readers.collect::<Result<_, _>>().ok()?;
         Some(Stolen { context: context.clone(), key: key.to_owned(), name, wallet, readers })
     }
@@ -132,7 +133,7 @@ impl Stolen {
     }
 
     /// Uses only this node from now on.
-    fn go_to(&mut self, node: usize) -> Result<(), ClientError> {
+    fn go_to(&self, node: usize) -> Result<(), ClientError> {
         self.wallet.reconnect(self.context.access.only(node))?;
         self.wallet.set_deadlines(DEADLINES)
     }
@@ -170,15 +171,15 @@ impl Stolen {
     ///
     /// A newly elected leader may have missed the revocation when it accepts the commit, and notices it when the
     /// commit is applied. By the second attempt it has applied the revocation.
-    async fn push(&mut self, turn: usize) -> Result<(), ClientError> {
+    async fn push(&self, turn: usize) -> Result<(), ClientError> {
         let value = self.context.value(&self.name, turn);
-        self.wallet.put(Record::new("opaque", "stolen", value))?;
+        self.wallet.put(Record::new("opaque", "stolen", value)).await?;
         let is_conflict = |error: &ClientError| error.refusal_code() == Some("conflict");
         let mut pushed = self.wallet.push_unmerged().await;
         if pushed.as_ref().is_err_and(is_conflict) {
             pushed = self.wallet.push_unmerged().await;
         }
-        self.wallet.discard()?;
+        self.wallet.discard().await?;
         match pushed {
             Err(error) if is_conflict(&error) => {
                 // While the device is a member, its next commit can be on top of the head.
@@ -213,7 +214,7 @@ impl Stolen {
     }
 
     /// Checks, when the cluster has healed, that no node opens a session for the device.
-    async fn try_again(&mut self, client: &mut Client) -> Result<(), ClientError> {
+    async fn try_again(&self, client: &mut Client) -> Result<(), ClientError> {
         for node in 0..self.readers.len() {
             self.go_to(node)?;
             for _ in 0..ASKED_MAX {

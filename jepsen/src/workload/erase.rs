@@ -61,9 +61,9 @@ async fn erase(settings: Settings, code: &str) -> Result<Option<WalletId>, Clien
     let (since, mut id) = (Instant::now(), None);
     loop {
         let attempt = async {
-            let mut wallet = recover(settings.clone(), &code, Keep::All).await?;
+            let wallet = recover(settings.clone(), &code, Keep::All).await?;
             id = Some(wallet.id());
-            wallet.ownership().erase(&code).await
+            wallet.erase(&code).await
         };
         match attempt.await {
             Ok(()) | Err(ClientError::Refused(Refusal::NoWalletForCode | Refusal::Erased)) => {

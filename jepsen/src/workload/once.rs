@@ -5,7 +5,7 @@
 
 use super::{Context, DEADLINES, RECORDS_MAX, end, is_unknown};
 use crate::history::Client;
-use client::{ClientError, Deadlines, Record, Wallet};
+use client::{ClientError, Deadlines, Record, SharedWallet};
 use rand::RngExt;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -18,37 +18,37 @@ const IMPATIENT_MS: u64 = 10;
 /// Fills one wallet after the other.
 pub(super) async fn run(context: Context, number: usize) -> Result<(), ClientError> {
     let mut filled = Vec::new();
-    while let Some((key, mut wallet, code)) = context.wallet(number).await {
+    while let Some((key, wallet, code)) = context.wallet(number).await {
         let first = wallet.summary()?.seq;
         let mut client = context.client();
         let mut random = context.random(&key);
         for turn in (1..RECORDS_MAX).take_while(|_| !context.over.is_cancelled()) {
             let id = context.value(&key, turn);
-            if wallet.put(Record::new("opaque", id.as_str(), id.as_str())).is_err() {
+            if wallet.put(Record::new("opaque", id.as_str(), id.as_str())).await.is_err() {
                 break;
             }
             if context.has_faults && random.random_ratio(1, IMPATIENT_EVERY) {
                 let overall = Duration::from_millis(random.random_range(1..=IMPATIENT_MS));
                 wallet.set_deadlines(Deadlines { overall, ..DEADLINES })?;
             }
-            send(&context, &mut client, &key, &mut wallet, &id).await?;
+            send(&context, &mut client, &key, &wallet, &id).await?;
             wallet.set_deadlines(DEADLINES)?;
             context.think(&mut random, THINK_MS).await;
         }
         filled.push((key, wallet, code, first));
     }
-    for (key, mut wallet, code, first) in filled {
-        context.after_healing(&mut wallet, number).await?;
+    for (key, wallet, code, first) in filled {
+        context.after_healing(&wallet, number).await?;
         let mut client = context.client();
         if wallet.summary()?.changes > 0 {
             let changed = wallet.list()?.into_iter().find(|info| info.changed);
             let record = changed.and_then(|info| info.record);
             let id = record.map(|record| record.name).unwrap_or_default();
-            attempt(&mut client, "retry", &key, &mut wallet, &id).await?;
+            attempt(&mut client, "retry", &key, &wallet, &id).await?;
         }
         let id = context.value(&key, 0);
-        wallet.put(Record::new("opaque", id.as_str(), id.as_str()))?;
-        attempt(&mut client, "push", &key, &mut wallet, &id).await?;
+        wallet.put(Record::new("opaque", id.as_str(), id.as_str())).await?;
+        attempt(&mut client, "push", &key, &wallet, &id).await?;
         let open = client.invoke("final", &key, Value::Null);
         wallet.pull().await?;
         let seq = wallet.summary()?.seq;
@@ -63,14 +63,14 @@ async fn send(
     context: &Context,
     client: &mut Client,
     key: &str,
-    wallet: &mut Wallet,
+    wallet: &SharedWallet,
     id: &str,
 ) -> Result<(), ClientError> {
     let mut op = "push";
     while let Err(error) = attempt(client, op, key, wallet, id).await {
         if op == "push" && !is_unknown(&error) {
             // The push was never sent.
-            let _ = wallet.discard();
+            let _ = wallet.discard().await;
             break;
         }
         op = "retry";
@@ -90,7 +90,7 @@ async fn attempt(
     client: &mut Client,
     op: &str,
     key: &str,
-    wallet: &mut Wallet,
+    wallet: &SharedWallet,
     id: &str,
 ) -> Result<(), ClientError> {
     let open = client.invoke(op, key, id);
@@ -98,7 +98,7 @@ async fn attempt(
         Ok(report) => open.ok(json!({"id": id, "seq": report.seq})),
         Err(error @ ClientError::Refused(_)) => {
             end(open, &error);
-            let _ = (wallet.discard(), wallet.pull().await);
+            let _ = (wallet.discard().await, wallet.pull().await);
         }
         Err(error) => {
             end(open, &error);

@@ -7,7 +7,7 @@ use crate::{
     net::probe::Prober,
     operator::Operator,
 };
-use client::{ClientError, Deadlines, Wallet};
+use client::{ClientError, Deadlines, SharedWallet};
 use futures::future::{join_all, try_join_all};
 use ops::cluster::group_of;
 use std::{
@@ -39,12 +39,12 @@ pub(crate) async fn start(
 }
 
 /// Creates a wallet in each group, with a device that uses only this node.
-async fn wallets_at(context: &Context, node: usize) -> Result<Vec<Wallet>, ClientError> {
+async fn wallets_at(context: &Context, node: usize) -> Result<Vec<SharedWallet>, ClientError> {
     let groups = context.access.wallet_groups.unwrap_or(1);
     let (mut wallets, since) = (BTreeMap::new(), Instant::now());
     while wallets.len() < groups as usize {
         match context.create(node).await {
-            Ok((mut wallet, _)) => {
+            Ok((wallet, _)) => {
                 wallet.reconnect(context.access.only(node))?;
                 wallet.set_deadlines(Deadlines { overall: DEADLINES.attempt, ..DEADLINES })?;
                 wallets.insert(group_of(&wallet.id(), groups), wallet);
@@ -60,12 +60,12 @@ async fn probe(
     context: Context,
     prober: Prober,
     node: usize,
-    mut wallets: Vec<Wallet>,
+    wallets: Vec<SharedWallet>,
 ) -> Result<(), ClientError> {
     let (name, endpoint) = (&context.access.names[node], &context.access.endpoints[node]);
     while !context.over.is_cancelled() {
         let since = context.recorder.ns_of(Instant::now());
-        let pulls = join_all(wallets.iter_mut().map(Wallet::pull));
+        let pulls = join_all(wallets.iter().map(SharedWallet::pull));
         let (ready, live, pulls) =
             tokio::join!(prober.ask(endpoint, "readyz"), prober.ask(endpoint, "livez"), pulls);
         let served = pulls.iter().flatten().count();

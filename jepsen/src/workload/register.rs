@@ -2,7 +2,7 @@
 
 use super::{Context, end, is_unknown, recover};
 use crate::history::Client;
-use client::{ClientError, Keep, Record, Wallet};
+use client::{ClientError, Keep, Record, SharedWallet};
 use rand::RngExt;
 use serde_json::Value;
 use tokio::task::JoinSet;
@@ -27,14 +27,14 @@ pub(super) async fn run(context: Context) -> Result<(), ClientError> {
         }
     }
     let mut client = context.client();
-    for (number, mut wallet) in devices.join_all().await.into_iter().enumerate() {
-        context.after_healing(&mut wallet, number).await?;
+    for (number, wallet) in devices.join_all().await.into_iter().enumerate() {
+        context.after_healing(&wallet, number).await?;
         if number == 0 {
-            wallet.discard()?;
+            wallet.discard().await?;
             wallet.pull().await?;
             let value = context.value(&key, 0);
             let open = client.cas(&key, held(&wallet), value.as_str());
-            wallet.put(Record::new("opaque", RECORD, value))?;
+            wallet.put(Record::new("opaque", RECORD, value)).await?;
             wallet.push_unmerged().await?;
             open.done();
         }
@@ -49,14 +49,19 @@ pub(super) async fn run(context: Context) -> Result<(), ClientError> {
 }
 
 /// The value that this device knows.
-fn held(wallet: &Wallet) -> Value {
+fn held(wallet: &SharedWallet) -> Value {
     match wallet.get(RECORD) {
         Ok(record) => String::from_utf8_lossy(&record.body).into_owned().into(),
         Err(_) => Value::Null,
     }
 }
 
-async fn device(context: Context, key: String, mut wallet: Wallet, number: usize) -> Wallet {
+async fn device(
+    context: Context,
+    key: String,
+    wallet: SharedWallet,
+    number: usize,
+) -> SharedWallet {
     let mut client = context.client();
     let name = format!("{key}-{number}");
     let mut random = context.random(&name);
@@ -68,16 +73,16 @@ async fn device(context: Context, key: String, mut wallet: Wallet, number: usize
                 Err(error) => end(open, &error),
             }
         } else {
-            write(&mut client, &key, &mut wallet, context.value(&name, turn)).await;
+            write(&mut client, &key, &wallet, context.value(&name, turn)).await;
         }
         context.think(&mut random, THINK_MS).await;
     }
     wallet
 }
 
-async fn write(client: &mut Client, key: &str, wallet: &mut Wallet, value: String) {
+async fn write(client: &mut Client, key: &str, wallet: &SharedWallet, value: String) {
     let open = client.cas(key, held(wallet), value.as_str());
-    let written = match wallet.put(Record::new("opaque", RECORD, value)) {
+    let written = match wallet.put(Record::new("opaque", RECORD, value)).await {
         Ok(()) => wallet.push_unmerged().await,
         Err(error) => Err(error),
     };
@@ -88,7 +93,7 @@ async fn write(client: &mut Client, key: &str, wallet: &mut Wallet, value: Strin
         false => end(open, &error),
     }
     // A write of unknown outcome may still take effect. It is not retried.
-    let _ = wallet.discard();
+    let _ = wallet.discard().await;
     if is_conflict || is_unknown(&error) {
         // The next write has to expect the present value.
         let _ = wallet.pull().await;

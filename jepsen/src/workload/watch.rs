@@ -2,10 +2,10 @@
 
 use super::{Context, RECORDS_MAX, RETRY, push};
 use crate::history::Client;
-use client::{ClientError, RecoveryCode, Wallet};
+use client::{ClientError, PullReport, RecoveryCode, SharedWallet};
+use futures::{StreamExt, stream::BoxStream};
 use serde_json::{Value, json};
 use std::{
-    ops::ControlFlow,
     sync::{
         Arc,
         atomic::{AtomicUsize, Ordering},
@@ -42,7 +42,7 @@ pub(super) async fn run(context: Context) -> Result<(), ClientError> {
 struct Filled {
     key: String,
     code: RecoveryCode,
-    writer: Wallet,
+    writer: SharedWallet,
     watchers: Vec<Watcher>,
 }
 
@@ -57,8 +57,16 @@ async fn fill(context: &Context) -> Option<Filled> {
     let mut watchers = Vec::new();
     for (number, node) in context.access.names.iter().enumerate() {
         let wallet = context.device(&code, context.access.only(number)).await?;
-        let (client, seen) = (context.client(), watch::Sender::new((0, false)));
-        watchers.push(Watcher { key: key.clone(), node: node.clone(), wallet, client, seen });
+        let seen = watch::Sender::new((wallet.summary().ok()?.seq, false));
+        let (client, reports) = (context.client(), wallet.watch_reports());
+        watchers.push(Watcher {
+            key: key.clone(),
+            node: node.clone(),
+            wallet,
+            reports,
+            client,
+            seen,
+        });
     }
     context.watching.cancel();
     let end = CancellationToken::new();
@@ -78,10 +86,10 @@ async fn fill(context: &Context) -> Option<Filled> {
 async fn write(
     context: Context,
     key: String,
-    mut wallet: Wallet,
+    wallet: SharedWallet,
     number: usize,
     pushed: Arc<AtomicUsize>,
-) -> Wallet {
+) -> SharedWallet {
     let mut client = context.client();
     let name = format!("{key}-{number}");
     let mut random = context.random(&name);
@@ -91,28 +99,28 @@ async fn write(
             break;
         }
         let id = context.value(&name, turn);
-        let _ = push(&mut client, &key, &mut wallet, &id, &id).await;
+        let _ = push(&mut client, &key, &wallet, &id, &id).await;
         context.think(&mut random, THINK_MS).await;
     }
     wallet
 }
 
 impl Filled {
-    /// Starts all watchers again, makes more commits for them to see, and reads the wallet on a new device.
-    async fn finish(mut self, context: &Context) -> Result<(), ClientError> {
+    /// Gives the running watches other endpoints, makes more commits for them to see, and reads the wallet on a new device.
+    async fn finish(self, context: &Context) -> Result<(), ClientError> {
         let end = CancellationToken::new();
         let (mut watching, mut seen) = (JoinSet::new(), Vec::new());
-        for (number, mut watcher) in self.watchers.into_iter().enumerate() {
-            context.after_healing(&mut watcher.wallet, number).await?;
+        for (number, watcher) in self.watchers.into_iter().enumerate() {
+            context.after_healing(&watcher.wallet, number).await?;
             seen.push(watcher.seen.subscribe());
             watching.spawn(watcher.watch(end.clone()));
         }
         let (key, mut client) = (self.key, context.client());
-        context.after_healing(&mut self.writer, 0).await?;
+        context.after_healing(&self.writer, 0).await?;
         // A watch begins with a pull. A commit that this pull brings proves nothing about the stream.
         for turn in 0..LAST_COMMITS {
             let id = context.value(&key, turn);
-            let seq = push(&mut client, &key, &mut self.writer, &id, &id).await?.seq;
+            let seq = push(&mut client, &key, &self.writer, &id, &id).await?.seq;
             let all = async {
                 for watcher in &mut seen {
                     let _ = watcher.wait_for(|(seen, _)| *seen >= seq).await;
@@ -125,8 +133,8 @@ impl Filled {
             }
         }
         end.cancel();
-        for Watcher { node, wallet, client, .. } in watching.join_all().await {
-            let value = json!({"watcher": node, "seq": wallet.summary()?.seq});
+        for Watcher { node, client, seen, .. } in watching.join_all().await {
+            let value = json!({"watcher": node, "seq": seen.borrow().0});
             client.notice("final", &key, value);
         }
         let open = client.invoke("final", &key, Value::Null);
@@ -147,7 +155,9 @@ impl Filled {
 struct Watcher {
     key: String,
     node: String,
-    wallet: Wallet,
+    wallet: SharedWallet,
+    /// A watch stores changes before it reports them, so a new stream could leave some out.
+    reports: BoxStream<'static, Result<PullReport, ClientError>>,
     client: Client,
     /// The last number that it got, and whether an open stream brought it.
     seen: watch::Sender<(u64, bool)>,
@@ -156,31 +166,26 @@ struct Watcher {
 impl Watcher {
     /// Watches until `end` is cancelled.
     async fn watch(mut self, end: CancellationToken) -> Watcher {
-        let from = self.wallet.summary().map_or(0, |summary| summary.seq);
+        let from = self.seen.borrow().0;
         self.client.notice("open", &self.key, json!({"watcher": self.node, "seq": from}));
-        while !end.is_cancelled() {
-            let Watcher { key, node, wallet, client, seen } = &mut self;
-            let watching = wallet.watch(|report| {
-                client.notice(
-                    "see",
-                    key,
-                    json!({
-                        "watcher": node, "seq": report.seq, "ids": report.changed,
-                        "live": report.live,
-                    }),
-                );
-                seen.send_replace((report.seq, report.live));
-                ControlFlow::Continue(())
-            });
-            tokio::select! {
-                // A watch ends by itself only with an error. The next attempt shows whether that persists.
-                ended = watching => {
-                    if let Err(error @ (ClientError::Integrity(_) | ClientError::Refused(_))) = ended {
-                        super::end(client.invoke("watch", key, json!({"watcher": node})), &error);
-                    }
+        while let Some(next) = end.run_until_cancelled(self.reports.next()).await {
+            match next {
+                Some(Ok(PullReport { seq, changed, live, .. })) => {
+                    let value =
+                        json!({"watcher": self.node, "seq": seq, "ids": changed, "live": live});
+                    self.client.notice("see", &self.key, value);
+                    self.seen.send_replace((seq, live));
+                }
+                Some(Err(error)) => {
+                    let open =
+                        self.client.invoke("watch", &self.key, json!({"watcher": self.node}));
+                    super::end(open, &error);
+                }
+                // A watch ends by itself only after an error. The next one shows whether that persists.
+                None => {
+                    self.reports = self.wallet.watch_reports();
                     sleep(RETRY).await;
                 }
-                () = end.cancelled() => {}
             }
         }
         self

@@ -1,7 +1,7 @@
 //! `jepsen serve`: a cluster under faults for a client in another process.
 
 use crate::{PATIENCE, Running, jepsen};
-use client::{CreateOptions, Protection, Record, Settings, Storage, Wallet};
+use client::{Client, CreateOptions, Protection, Record, Settings, SharedWallet, Storage};
 use jepsen::{
     faults::faults,
     history::{History, State},
@@ -41,11 +41,12 @@ impl Served {
         fs::read_to_string(self.scratch.path().join("log")).unwrap().contains(text)
     }
 
-    async fn create_wallet(&self) -> Wallet {
+    async fn create_wallet(&self) -> SharedWallet {
         let ca_pem = fs::read_to_string(&self.cluster.ca).unwrap();
         let settings = Settings { endpoints: self.cluster.endpoints.clone(), ca_pem };
         let options = CreateOptions::new("outside", Protection::FileMode);
-        Wallet::create(Storage::Memory, settings, options, |_| ()).await.unwrap()
+        let cluster = Client::from_settings(&settings).unwrap();
+        cluster.new_wallet(Storage::Memory, options).await.unwrap().create().await.unwrap()
     }
 
     /// Stops it, asserts that no node and no file remains, and returns its events.
@@ -59,8 +60,8 @@ impl Served {
     }
 }
 
-async fn push(wallet: &mut Wallet) {
-    wallet.put(Record::new("opaque", "name", rand::random::<[u8; 16]>().to_vec())).unwrap();
+async fn push(wallet: &SharedWallet) {
+    wallet.put(Record::new("opaque", "name", rand::random::<[u8; 16]>().to_vec())).await.unwrap();
     wallet.push().await.unwrap();
 }
 
@@ -71,10 +72,10 @@ async fn outside_clients_reach_partitioned_nodes_and_an_interrupt_removes_the_cl
         return;
     }
     let served = Served::start("--nemesis partition --seed 7").await;
-    let mut wallet = served.create_wallet().await;
+    let wallet = served.create_wallet().await;
 
     within(PATIENCE, "a partition", async || served.has_logged("cut-isolated")).await;
-    push(&mut wallet).await;
+    push(&wallet).await;
 
     let faults = faults(&served.stop(Signal::INT).await);
     assert_eq!((faults[0].state, faults[0].targets.len()), (State::Installed, 4));
@@ -83,12 +84,12 @@ async fn outside_clients_reach_partitioned_nodes_and_an_interrupt_removes_the_cl
 #[tokio::test]
 async fn links_of_clients_are_harmed_without_namespaces_and_the_healed_cluster_keeps_serving() {
     let served = Served::start("--network loopback --client-faults half-close --seconds 5").await;
-    let mut wallet = served.create_wallet().await;
+    let wallet = served.create_wallet().await;
 
     within(PATIENCE, "the fault", async || served.has_logged("client-half-close")).await;
-    push(&mut wallet).await;
+    push(&wallet).await;
     within(PATIENCE, "the end of the faults", async || served.has_logged("healed")).await;
-    push(&mut wallet).await;
+    push(&wallet).await;
 
     let faults = faults(&served.stop(Signal::TERM).await);
     assert!(matches!(&faults[..], [fault] if fault.felt > 0), "{faults:?}");

@@ -22,7 +22,7 @@ const MAY_USE: &[(&str, &str)] = &[
     ("backend", "client"),
     ("ffi", "sync client"),
     ("wasm", "client ffi"),
-    ("bindings", "ffi client tests"),
+    ("bindings", "ffi client jepsen tests"),
     ("store", "types"),
     ("raft", "types proto net store atomic-file"),
     ("kms", "types crypto net"),
@@ -33,7 +33,7 @@ const MAY_USE: &[(&str, &str)] = &[
     ("web", "proto net client node ops atomic-file"),
     ("cli", "types proto net audit client node ops web issuer verifier atomic-file"),
     ("bench", "crypto credentials issuer client ops"),
-    ("jepsen", "types proto net client node ops testkit"),
+    ("jepsen", "types crypto proto net sync client node ops testkit"),
     (
         "tests",
         "types crypto proto net audit sync client store raft services api node ops cli jepsen testkit credentials issuer verifier",

@@ -58,6 +58,44 @@ fn an_unknown_delete_takes_effect_once() {
 }
 
 #[test]
+fn a_swap_takes_effect_only_on_the_expected_value() {
+    let [a, b, c] = ["a", "b", "c"].map(Some);
+    for (old, new, outcome, last, expected) in [
+        (b, c, Type::Ok, c, "pass"),
+        (b, c, Type::Ok, b, "fail: lost"),
+        (a, c, Type::Ok, c, "fail: swapped"),
+        (None, c, Type::Ok, c, "fail: swapped"),
+        (a, c, Type::Info, b, "pass"),
+        (a, c, Type::Info, c, "fail: swapped"),
+        (b, c, Type::Fail, c, "fail: invented"),
+        (b, None, Type::Ok, None, "pass"),
+        (a, None, Type::Ok, None, "fail: swapped"),
+    ] {
+        let mut story = two();
+        story.begin_cas(3, old, new).end(3, outcome, new).ok(1, "final", Null, last);
+        expect(&check(&story.history()), expected);
+    }
+}
+
+#[test]
+fn only_one_of_two_concurrent_swaps_succeeds() {
+    let mut story = two();
+    story.begin_cas(3, "b", "c").begin_cas(4, "b", "d").end(3, Type::Ok, "c").end(4, Type::Ok, "d");
+
+    expect(&check(&story.ok(1, "final", Null, "d").history()), "fail: swapped");
+}
+
+#[test]
+fn a_swap_may_follow_an_unknown_write() {
+    for (op, value) in [("delete", None), ("put", Some("c"))] {
+        let mut story = two();
+        story.begin(3, op, value).end(3, Type::Info, value);
+        story.begin_cas(4, value, "d").end(4, Type::Ok, "d").ok(1, "final", Null, "d");
+        expect(&check(&story.history()), "pass");
+    }
+}
+
+#[test]
 fn a_history_that_proves_too_little_is_unknown() {
     let mut short = HistoryBuilder::new("kv");
     short.ok(1, "put", "a", "a").ok(1, "final", Null, "a");

@@ -76,7 +76,7 @@ impl Lifecycle {
         let node = cluster.cluster.find(&name).ok_or("a voter is no node")?;
 
         let own = restart_with(cluster, node, &foreign).await?;
-        let wallet = &mut owner.devices[0].wallet;
+        let wallet = &owner.devices[0].wallet;
         wallet.reconnect(self.context.access.only(node))?;
         let offer = async |group| {
             while self.transfer(group, &name).await.is_err() {

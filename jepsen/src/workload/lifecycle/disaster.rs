@@ -5,7 +5,7 @@
 use super::{
     BACKUPS, JOURNAL, Lifecycle, Outcome, PATIENCE, lock,
     machine::Machine,
-    owner::{Change, Device, Owner, of_client},
+    owner::{Change, Device, Owner},
     require, until,
 };
 use crate::{
@@ -13,9 +13,11 @@ use crate::{
     history::{Client, Open},
     operator::Operator,
     setup::layout,
-    workload::{HEALED, recover, recover_options},
+    workload::{HEALED, of_client, recover, recover_options},
 };
-use client::{ClientError, Keep, PassphraseAccess, Record, Settings, Storage, Wallet};
+use client::{
+    ClientError, Keep, PassphraseAccess, Record, Recovery, Settings, SharedWallet, Storage,
+};
 use ops::{
     backup::{self, Journal},
     cluster::Cluster,
@@ -78,7 +80,7 @@ impl Lifecycle {
             }
             // Two devices with different lost values would have a real conflict in their merges.
             if first == First::Recover && !owner.is_erased {
-                for device in &mut owner.devices {
+                for device in &owner.devices {
                     let pull =
                         until(async || Ok(device.wallet.pull().await.map(|_| Value::Null)?));
                     self.step("pull", pull).await?;
@@ -159,7 +161,7 @@ impl Return {
             self.owner.lost.append(&mut self.owner.devices);
         }
         // First, because the owner's next commit would lock them out again.
-        for Device { name, wallet } in &mut self.owner.lost {
+        for Device { name, wallet } in &self.owner.lost {
             let open = self.client.invoke("intrude", &self.owner.key, json!({"device": name}));
             let served = intrude(wallet, &self.settings, self.owner.is_erased).await;
             end(open, served.map(|by| json!({"device": name, "by": by})));
@@ -170,7 +172,7 @@ impl Return {
         if self.owner.is_erased {
             return;
         }
-        for Device { name, wallet } in &mut self.owner.devices {
+        for Device { name, wallet } in &self.owner.devices {
             let open = self.client.invoke("heal", &self.owner.key, json!({"device": name}));
             let healed = heal(wallet, &self.settings, first == First::Recover).await;
             end(open, healed.map(|records| json!({"device": name, "records": records})));
@@ -183,7 +185,9 @@ impl Return {
             let unlock = async {
                 let access =
                     PassphraseAccess::open(self.settings.clone(), handle, passphrase).await?;
-                access.plan(Storage::Memory, &recover_options(Keep::All)).await
+                Recovery::by_passphrase(Storage::Memory, &access)?
+                    .plan(&recover_options(Keep::All))
+                    .await
             };
             end(open, unlock.await.map(|_| value).map_err(of_client));
         }
@@ -209,7 +213,7 @@ impl Return {
 
 /// Tries all that a lost device can. Returns the way that has worked, or the refusal of a pull.
 async fn intrude(
-    wallet: &mut Wallet,
+    wallet: &SharedWallet,
     settings: &Settings,
     is_erased: bool,
 ) -> Result<&'static str, ClientError> {
@@ -227,13 +231,13 @@ async fn intrude(
     if wallet.heal("", false).await.is_ok() {
         return Ok("heal");
     }
-    let is_put = wallet.put(Record::new("opaque", "stolen", "of a thief")).is_ok();
+    let is_put = wallet.put(Record::new("opaque", "stolen", "of a thief")).await.is_ok();
     if is_put && wallet.push().await.is_ok() { Ok("push") } else { Err(refusal) }
 }
 
 /// Returns what the cluster has lost. The result has the records of the device afterwards.
 async fn heal(
-    wallet: &mut Wallet,
+    wallet: &SharedWallet,
     settings: &Settings,
     merges: bool,
 ) -> Result<Value, ClientError> {
@@ -245,7 +249,7 @@ async fn heal(
 }
 
 /// The current value of each record.
-fn records(wallet: &Wallet) -> Result<Value, ClientError> {
+fn records(wallet: &SharedWallet) -> Result<Value, ClientError> {
     let records = wallet.list()?.into_iter().filter_map(|info| info.record);
     let value = |record: &Record| String::from_utf8_lossy(&record.body).into_owned().into();
     Ok(records.map(|record| (record.name.clone(), value(&record))).collect::<Map<_, _>>().into())

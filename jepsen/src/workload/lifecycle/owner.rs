@@ -4,10 +4,9 @@
 //! the checker knows its state.
 
 use super::{Lifecycle, Patience, lock};
-use crate::workload::{DEADLINES, end, recover};
+use crate::workload::{DEADLINES, end, of_client, recover};
 use client::{
-    AccessError, ClientError, Handle, Keep, Record, RecoveryCode, Refusal, Wallet,
-    propose_passphrase,
+    ClientError, Handle, Keep, Record, RecoveryCode, Refusal, SharedWallet, propose_passphrase,
 };
 use rand::{
     RngExt,
@@ -80,7 +79,7 @@ pub(super) async fn run(lifecycle: Lifecycle, number: usize) -> Result<(), Clien
 /// A device, with its name in the history.
 pub(super) struct Device {
     pub(super) name: String,
-    pub(super) wallet: Wallet,
+    pub(super) wallet: SharedWallet,
 }
 
 pub(super) struct Owner {
@@ -190,11 +189,11 @@ impl Owner {
     ) -> Result<(), ClientError> {
         let text = |field: &str| value[field].as_str().unwrap_or_default();
         let last = self.devices[self.devices.len() - 1].wallet.device();
-        let wallet = &mut self.devices[0].wallet;
+        let wallet = &self.devices[0].wallet;
         match change {
             Change::Push => {
                 wallet.pull().await?;
-                wallet.put(Record::new("opaque", text("name"), text("value")))?;
+                wallet.put(Record::new("opaque", text("name"), text("value"))).await?;
                 wallet.push().await?;
             }
             Change::Add | Change::LoseAll => {
@@ -202,7 +201,7 @@ impl Owner {
                 let settings =
                     access.starting_with(self.random.random_range(0..access.names.len()));
                 let keep = if change == Change::Add { Keep::All } else { Keep::None };
-                let mut wallet = recover(settings, &self.code, keep).await?;
+                let wallet = recover(settings, &self.code, keep).await?;
                 wallet.set_deadlines(DEADLINES)?;
                 if change == Change::LoseAll {
                     self.lost.append(&mut self.devices);
@@ -215,7 +214,7 @@ impl Owner {
                     Err(ClientError::Refused(Refusal::NotActive(id))) if id == last => {}
                     revoked => revoked?,
                 }
-                wallet.members_mut().reencrypt().await?;
+                wallet.reencrypt().await?;
                 self.lost.extend(self.devices.pop());
             }
             Change::Passphrase => {
@@ -231,13 +230,5 @@ impl Owner {
             },
         }
         Ok(())
-    }
-}
-
-/// The other errors say that the passphrase is not accepted.
-pub(super) fn of_client(error: AccessError) -> ClientError {
-    match error {
-        AccessError::Client(error) => error,
-        _ => Refusal::WrongPassphrase.into(),
     }
 }

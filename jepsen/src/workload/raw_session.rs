@@ -1,67 +1,105 @@
-//! Reads of a stolen device, with a session from before its revocation.
+//! Requests of a stolen or rogue device to one node, without the SDK.
 //!
-//! A reader accepts everything that a node sends. The product's client would stop by itself once it learns of its
-//! revocation, and would hide a node that still serves it.
+//! A raw session accepts everything that the node sends. The SDK would stop by itself once it learns of its revocation,
+//! and would hide a node that still serves it.
 
 use super::{Access, DEADLINES};
-use client::{ClientError, Endpoint, ExportedSession, Refusal, Unavailable, tls::Trust};
+use client::{ClientError, Deadlines, Endpoint, ExportedSession, Refusal, Unavailable};
 use proto::{
     convert::detail_of,
     v1::{
-        PullReply, PullRequest, error_detail::Retry, pull_reply::Part,
+        PullReply, PullRequest, PushRequest, error_detail::Retry, pull_reply::Part,
         wallets_client::WalletsClient,
     },
 };
 use std::{sync::Arc, time::Duration};
+use sync::verify::Received;
 use tokio::time::timeout;
 use tonic::{Request, Status, Streaming, metadata::MetadataValue, transport::Channel};
-use types::{SignedHead, ids::MemberId};
+use types::{Commit, HeadHash, MemberId, SignedHead, SignedLink, commit::RecordHeader};
 
 /// Maximum time between two messages of a watch.
 const SILENCE: Duration = Duration::from_secs(120);
 
 /// A session of a device at one node.
 #[derive(Clone)]
-pub(super) struct Reader {
+pub(super) struct RawSession {
     wallets: WalletsClient<Channel>,
     session: Arc<ExportedSession>,
+    deadlines: Deadlines,
     /// The last head that it got.
     held: Option<SignedHead>,
 }
 
-impl Reader {
+impl RawSession {
     /// Connects to a node.
     pub(super) fn new(
         access: &Access,
         node: usize,
         session: Arc<ExportedSession>,
-    ) -> Result<Reader, ClientError> {
+        deadlines: Deadlines,
+    ) -> Result<RawSession, ClientError> {
         let endpoint = Endpoint::parse(&access.endpoints[node])?;
-        let trust = match access.ca_pem.as_bytes() {
-            [] => Trust::system()?,
-            ca_pem => Trust::from_pem(ca_pem)?,
-        };
-        let channel = trust.channel(&endpoint, DEADLINES.connect)?;
-        Ok(Reader { wallets: WalletsClient::new(channel), session, held: None })
+        let channel = access.trust()?.channel(&endpoint, deadlines.connect)?;
+        Ok(RawSession { wallets: WalletsClient::new(channel), session, deadlines, held: None })
     }
 
     /// Pulls once. With `at_least`, the node may answer without asking the leader.
     pub(super) async fn pull(&mut self, at_least: bool) -> Result<(), ClientError> {
         let request = self.request("Pull", at_least)?;
-        let mut frames = in_time(DEADLINES.attempt, self.wallets.pull(request)).await?.into_inner();
+        let mut frames =
+            in_time(self.deadlines.attempt, self.wallets.pull(request)).await?.into_inner();
         loop {
-            match next(&mut frames, DEADLINES.attempt).await?.part {
+            match next(&mut frames, self.deadlines.attempt).await?.part {
                 Some(Part::End(_)) => return Ok(()),
                 part => self.shown(part)?,
             };
         }
     }
 
+    /// Pulls the whole wallet. It must be the first read of this session.
+    pub(super) async fn pull_all(&mut self) -> Result<Received, ClientError> {
+        let request = self.request("Pull", false)?;
+        let mut frames =
+            in_time(self.deadlines.attempt, self.wallets.pull(request)).await?.into_inner();
+        self.shown(next(&mut frames, self.deadlines.attempt).await?.part)?;
+        let head = self.held.ok_or_else(|| unanswered("an answer without a start"))?;
+        let (mut received, mut entries) = (Received::new(head, true), Vec::new());
+        loop {
+            match next(&mut frames, self.deadlines.attempt).await?.part {
+                Some(Part::Trail(trail)) => {
+                    for head in &trail.heads {
+                        received.trail.push(SignedHead::try_from(head)?);
+                    }
+                }
+                Some(Part::Link(link)) => received.links.push(SignedLink::try_from(&link)?),
+                Some(Part::HeadHashes(bytes)) => {
+                    let hashes = bytes.as_chunks().0.iter().copied();
+                    received.head_hashes.extend(hashes.map(HeadHash::from_bytes));
+                }
+                Some(Part::Envelope(bytes)) => {
+                    entries.push(RecordHeader::parse(&bytes).map_err(unanswered)?.entry());
+                }
+                Some(Part::End(_)) => break,
+                _ => {}
+            }
+        }
+        entries.sort_unstable_by_key(|entry| entry.id);
+        received.entries = Some(entries);
+        Ok(received)
+    }
+
+    /// Sends a commit once. It may have taken effect unless it is refused.
+    pub(super) async fn push(&mut self, commit: &Commit) -> Result<(), ClientError> {
+        let request = PushRequest { commit: Some(commit.into()), receipt: false };
+        in_time(self.deadlines.overall, self.wallets.push(request)).await.map(drop)
+    }
+
     /// Watches until the node ends that, and calls `notify` with the number of each head.
     pub(super) async fn watch(&mut self, mut notify: impl FnMut(u64)) -> Result<(), ClientError> {
         let request = self.request("Watch", false)?;
         let mut frames =
-            in_time(DEADLINES.attempt, self.wallets.watch(request)).await?.into_inner();
+            in_time(self.deadlines.attempt, self.wallets.watch(request)).await?.into_inner();
         loop {
             let frame = next(&mut frames, SILENCE).await?;
             self.shown(frame.part)?.into_iter().for_each(&mut notify);
@@ -125,7 +163,7 @@ fn refused(code: &str, message: String) -> ClientError {
     Refusal::Cluster { code: code.to_owned(), message, found: None }.into()
 }
 
-/// Error of a read without an answer: nothing was changed.
+/// Error of a request without an answer.
 fn unanswered(last: impl ToString) -> ClientError {
     let (seconds, last) = (DEADLINES.attempt.as_secs(), last.to_string());
     Unavailable::NotDone { seconds, last }.into()
