@@ -19,6 +19,7 @@ mod profile;
 mod program;
 mod promises;
 mod real_hosts;
+mod remedies;
 mod transfer;
 mod verifier;
 mod waiting;

@@ -10,4 +10,5 @@ mod regions;
 mod support;
 mod system;
 mod trial;
+mod unreadable;
 mod updates;

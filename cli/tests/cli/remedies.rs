@@ -1,0 +1,65 @@
+//! Revocations and recoveries: what they accept, and what they report.
+
+use crate::{profile::Device, program::Dev};
+
+fn comparison_code(device: &Device) -> String {
+    device.run(&["compare"]).done().json()["code"].as_str().unwrap().to_owned()
+}
+
+fn id(device: &Device) -> String {
+    device.run(&["info", "--offline"]).done().json()["device"].as_str().unwrap().to_owned()
+}
+
+#[test]
+fn a_new_device_refuses_a_wallet_without_the_version_of_a_comparison_code() {
+    let dev = Dev::start();
+    let (other, _) = Device::create(&dev, "other");
+    let forked = comparison_code(&other);
+    other.push("note", "one");
+    other.push("note", "two");
+    let newer = comparison_code(&other);
+
+    for command in ["add-device", "recover"] {
+        let (phone, code) = Device::create(&dev, &format!("phone of {command}"));
+        let older = comparison_code(&phone);
+        phone.push("licence", "B");
+        let new = Device::new(&dev, command);
+        let at_least = |oldest: &str| {
+            new.first(&[command, "--no-passphrase", "--code-file", &code, "--at-least", oldest])
+        };
+
+        at_least("1-0000").fails(2, &["--at-least"]);
+        at_least(&newer).fails(4, &["rollback"]);
+        at_least(&forked).fails(4, &["fork"]);
+        assert_eq!(phone.run(&["pull"]).done().json()["unchanged"], true);
+
+        assert_eq!(at_least(&older).done().json()["at_least"], older);
+        assert_eq!(new.content("licence"), b"B");
+    }
+}
+
+#[test]
+fn a_revocation_that_changed_nothing_says_so() {
+    let dev = Dev::start();
+    let (lost, code) = Device::create(&dev, "lost");
+    let [first, second, third] =
+        ["first", "second", "third"].map(|name| Device::add(&dev, name, &code));
+
+    assert_eq!(first.run(&["revoke", "lost"]).done().json()["changed"], true);
+
+    assert_eq!(second.run(&["revoke", &id(&lost)]).done().json()["changed"], false);
+    let said = third.text(&["revoke", "lost"]).done().out;
+    assert!(said.starts_with("nothing changed: "), "{said}");
+}
+
+#[test]
+fn a_whole_id_names_its_device_although_another_has_it_as_its_name() {
+    let dev = Dev::start();
+    let (phone, code) = Device::create(&dev, "phone");
+    let stolen = id(&Device::add(&dev, "stolen", &code));
+    Device::add(&dev, &stolen, &code);
+
+    assert_eq!(phone.run(&["revoke", &stolen]).done().json()["revoked"], stolen);
+
+    assert_eq!(phone.members(), ["phone", stolen.as_str()]);
+}
