@@ -41,17 +41,17 @@ pub(crate) async fn run(args: DemoArgs, output: &Output) -> Result<(), Failure> 
 async fn show(stage: &mut Stage, keep: bool) -> Result<Demo, Failure> {
     let mut demo = stage.step("cluster", Demo::start(keep)).await?;
     stage.step("credentials", demo.write_credentials()).await?;
-    let (mut one, code) = stage.step("wallet", demo.create_wallet()).await?;
-    stage.step("push", demo.push_credentials(&mut one)).await?;
-    let killed = stage.step("failover", demo.kill_leader_while_pushing(&mut one)).await?;
-    let mut two = stage.step("recovery", demo.recover_on_device_two(&code)).await?;
-    stage.step("revocation", demo.revoke_device_one(&mut one, &mut two)).await?;
+    let (one, code) = stage.step("wallet", demo.create_wallet()).await?;
+    stage.step("push", demo.push_credentials(&one)).await?;
+    let killed = stage.step("failover", demo.kill_leader_while_pushing(&one)).await?;
+    let two = stage.step("recovery", demo.recover_on_device_two(&code)).await?;
+    stage.step("revocation", demo.revoke_device_one(&one, &two)).await?;
     stage.step("catch-up", demo.restart_killed_node(killed)).await?;
-    stage.step("revoked there too", demo.ask_restarted_node(killed, &mut one)).await?;
+    stage.step("revoked there too", demo.ask_restarted_node(killed, &one)).await?;
     stage.step("outage", demo.kill_all_and_restart()).await?;
-    stage.step("comparison", demo.compare_again(&mut two, &code)).await?;
-    let mut tablet = stage.step("approval", demo.pair_tablet(&mut two)).await?;
-    stage.step("lost phone", demo.lose_phone(two, &mut tablet)).await?;
+    stage.step("comparison", demo.compare_again(&two, &code)).await?;
+    let tablet = stage.step("approval", demo.pair_tablet(&two)).await?;
+    stage.step("lost phone", demo.lose_phone(two, &tablet)).await?;
     stage.step("passphrase", demo.recover_by_passphrase(tablet, &code)).await?;
     let parties = stage.step("issuance", demo.receive_on_phone()).await?;
     stage.step("presentation", demo.present_from_tablet(&parties)).await?;

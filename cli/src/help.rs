@@ -20,7 +20,7 @@ const WALLET: &[Group] = &[
     ("Sync with other devices", &["push", "pull", "watch", "settle"]),
     ("Add and revoke devices", &["devices", "join", "pair", "add-device", "revoke", "reencrypt"]),
     ("Recover after a loss", &["recover", "set-passphrase", "new-code"]),
-    ("Check and repair what the servers hold", &["history", "compare", "heal"]),
+    ("Check and repair what the servers hold", &["history", "compare", "heal", "unreadable"]),
     ("Move or erase a wallet", &["export-wallet", "import-wallet", "erase", "certificate"]),
 ];
 

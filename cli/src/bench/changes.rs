@@ -9,7 +9,7 @@ use super::{
     workloads::Content,
 };
 use crate::failure::Failure;
-use client::{ClientError, Endpoint, ExportedSession, Settings, Wallet, tls::Trust};
+use client::{ClientError, Endpoint, ExportedSession, Settings, SharedWallet, tls::Trust};
 use proto::v1::{PullRequest, pull_reply::Part, wallets_client::WalletsClient};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tonic::{Request, transport::Channel};
@@ -35,7 +35,7 @@ pub(super) async fn changes(target: &Target, options: &BenchOptions) -> Result<M
 /// A program with an exported session.
 struct Reader {
     settings: Settings,
-    wallet: Wallet,
+    wallet: SharedWallet,
     session: ExportedSession,
     node: WalletsClient<Channel>,
     request: PullRequest,
@@ -46,9 +46,9 @@ struct Reader {
 impl Reader {
     async fn new(access: Access, content: Content, n: usize) -> Result<Reader, Failure> {
         let settings = access.settings.clone();
-        let mut wallet = content.wallet(access, n).await?;
+        let wallet = content.wallet(access, n).await?;
         let before = wallet.summary()?;
-        content.push_changes(&mut wallet).await?;
+        content.push_changes(&wallet).await?;
         let mut reader = Reader {
             session: wallet.session().await?,
             node: connect(&settings, &settings.endpoints[0])?,

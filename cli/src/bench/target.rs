@@ -1,10 +1,14 @@
 //! The cluster under test: one started for the run, or an existing one.
 
 use super::BenchOptions;
-use crate::{command::wallet::registration_token, failure::Failure, output::Output};
+use crate::{
+    command::wallet::{recovery_code, registration_token},
+    failure::Failure,
+    output::Output,
+};
 use anyhow::Context;
 use client::{
-    Client, CreateOptions, Endpoint, Protection, RecoveryCode, Settings, Storage, Wallet,
+    Client, CreateOptions, Endpoint, Protection, RecoveryCode, Settings, SharedWallet, Storage,
 };
 use ops::cluster::{Cluster, Options, Scratch};
 use ops::load::{self, Figures, Load, processes};
@@ -128,22 +132,18 @@ impl Target {
 
 impl Access {
     /// Creates a wallet in memory and returns it with its recovery code.
-    pub(super) async fn create(self, n: usize) -> Result<(Wallet, RecoveryCode), Failure> {
-        let mut code = None;
+    pub(super) async fn create(self, n: usize) -> Result<(SharedWallet, RecoveryCode), Failure> {
         let options = self.options(format!("bench {n}"));
-        let wallet = Wallet::create(Storage::Memory, self.settings, options, |codes| {
-            let text = codes.recovery.as_ref().map(RecoveryCode::reveal);
-            code = text.and_then(|text| RecoveryCode::parse(text.as_str()).ok());
-        });
-        let wallet = wallet.await?;
-        let code = code.context("no recovery code was announced").map_err(Failure::refused)?;
-        Ok((wallet, code))
+        let new =
+            Client::from_settings(&self.settings)?.new_wallet(Storage::Memory, options).await?;
+        let code = recovery_code(&new)?;
+        Ok((new.create().await?, code))
     }
 
     /// Creates a wallet that no client uses. Its only record is the name of its device.
     async fn create_unused(self, client: Client, n: usize) -> Result<(), Failure> {
         let options = CreateOptions { recovery_code: false, ..self.options(format!("unused {n}")) };
-        Wallet::create_with(client, Storage::Memory, self.settings, options, |_| {}).await?;
+        client.new_wallet(Storage::Memory, options).await?.create().await?;
         Ok(())
     }
 

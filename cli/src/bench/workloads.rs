@@ -7,7 +7,7 @@ use super::{
 use crate::failure::Failure;
 use anyhow::Context;
 use client::{
-    Keep, Protection, Record, RecoverOptions, RecoveryCode, Settings, Storage, Wallet,
+    Keep, Protection, Record, RecoverOptions, RecoveryCode, Settings, SharedWallet, Storage,
     credential::Format,
 };
 use rand::Rng;
@@ -41,10 +41,10 @@ impl Content {
     }
 
     /// Creates the wallet of a client, with its stored records.
-    pub(super) async fn wallet(self, access: Access, n: usize) -> Result<Wallet, Failure> {
-        let (mut wallet, _) = access.create(n).await?;
+    pub(super) async fn wallet(self, access: Access, n: usize) -> Result<SharedWallet, Failure> {
+        let (wallet, _) = access.create(n).await?;
         for number in 0..self.stored {
-            wallet.put(record(&format!("stored-{number}"), self.size))?;
+            wallet.put(record(&format!("stored-{number}"), self.size)).await?;
             if (number + 1).is_multiple_of(STORED_AT_ONCE) {
                 wallet.push().await?;
             }
@@ -54,9 +54,9 @@ impl Content {
     }
 
     /// Changes the records of one operation and pushes them.
-    pub(super) async fn push_changes(self, wallet: &mut Wallet) -> Result<(), Failure> {
+    pub(super) async fn push_changes(self, wallet: &SharedWallet) -> Result<(), Failure> {
         for number in 0..self.changing {
-            wallet.put(record(&format!("changing-{number}"), self.size))?;
+            wallet.put(record(&format!("changing-{number}"), self.size)).await?;
         }
         wallet.push().await?;
         Ok(())
@@ -74,8 +74,8 @@ pub(super) async fn push(target: &Target, options: &BenchOptions) -> Result<Meas
     let content = Content::of(options);
     let wallet = |n| content.wallet(target.access.clone(), n);
     let wallets = prepare(CLIENTS_AT_ONCE, options.clients as usize, wallet).await?;
-    let push = move |mut wallet: Wallet| async move {
-        content.push_changes(&mut wallet).await?;
+    let push = move |wallet: SharedWallet| async move {
+        content.push_changes(&wallet).await?;
         Ok(wallet)
     };
     target.measure(options, wallets, push).await
@@ -87,15 +87,15 @@ pub(super) async fn pull(target: &Target, options: &BenchOptions) -> Result<Meas
     let wallet = |n| {
         let access = target.access.clone();
         async move {
-            let mut wallet = content.wallet(access, n).await?;
-            content.push_changes(&mut wallet).await?;
+            let wallet = content.wallet(access, n).await?;
+            content.push_changes(&wallet).await?;
             // Open the session now. It lasts a quarter of an hour.
             wallet.pull().await?;
             Ok(wallet)
         }
     };
     let wallets = prepare(CLIENTS_AT_ONCE, options.clients as usize, wallet).await?;
-    let pull = |mut wallet: Wallet| async move {
+    let pull = |wallet: SharedWallet| async move {
         match wallet.pull().await?.unchanged {
             true => Ok(wallet),
             false => Err(Failure::integrity("a pull found an unknown head")),
@@ -121,9 +121,9 @@ pub(super) async fn recover(target: &Target, options: &BenchOptions) -> Result<M
         let access = target.access.clone();
         async move {
             let settings = access.settings.clone();
-            let (mut wallet, code) = access.create(n).await?;
+            let (wallet, code) = access.create(n).await?;
             for credential in 0..CREDENTIALS {
-                wallet.put(record(&format!("credential-{credential:03}"), size))?;
+                wallet.put(record(&format!("credential-{credential:03}"), size)).await?;
             }
             wallet.push().await?;
             Ok(Lost { settings, code, size })
@@ -150,7 +150,7 @@ impl Lost {
         };
         let settings = self.settings.clone();
         let (wallet, _) =
-            client::Recovery::by_code(Storage::Memory, settings, &self.code)?.run(options).await?;
+            client::Recovery::by_code(Storage::Memory, settings, &self.code)?.open(options).await?;
         let records = wallet.list()?.into_iter().filter_map(|info| info.record);
         match records.filter(|record| record.body.len() == self.size).count() {
             CREDENTIALS => Ok(()),

@@ -26,11 +26,12 @@ mod session;
 mod set_passphrase;
 mod sync;
 mod transactions;
+mod unreadable;
 
 use crate::{failure::Failure, output::Output};
 pub(crate) use access::ProfileArgs;
 use clap::Subcommand;
-pub(crate) use create::registration_token;
+pub(crate) use create::{recovery_code, registration_token};
 pub(crate) use list::portability_text;
 
 /// Arguments of `holdfast wallet`.
@@ -122,6 +123,8 @@ enum WalletCommand {
     Compare(history::CompareArgs),
     /// Return the changes that the servers have lost, after their operator restored an old backup.
     Heal(history::HealArgs),
+    /// List the records and key grants that this device cannot decrypt, and who signed them.
+    Unreadable(unreadable::UnreadableArgs),
     /// Add this device to a wallet with the recovery code. No other device is revoked.
     AddDevice(recover::AddDeviceArgs),
     /// Get a wallet back after a loss, with the recovery code or the recovery passphrase. The other devices are revoked.
@@ -148,45 +151,46 @@ pub(crate) async fn run(args: WalletArgs, output: &Output) -> Result<(), Failure
         WalletCommand::Renew { name, edge } => {
             renew::run(&profile, name.as_deref(), &edge, output).await
         }
-        WalletCommand::Transactions => transactions::run(&*profile.open_to_read()?, output),
-        WalletCommand::Put(args) => profile.change(records::put, &args, output),
+        WalletCommand::Transactions => transactions::run(&profile.open_to_read()?, output),
+        WalletCommand::Put(args) => profile.change(records::put, &args, output).await,
         WalletCommand::Get(args) => records::get(&profile, &args, output),
-        WalletCommand::List => list::run(&*profile.open_to_read()?, output),
-        WalletCommand::Delete(args) => profile.change(records::delete, &args, output),
-        WalletCommand::Settle(args) => profile.change(records::settle, &args, output),
+        WalletCommand::List => list::run(&profile.open_to_read()?, output),
+        WalletCommand::Delete(args) => profile.change(records::delete, &args, output).await,
+        WalletCommand::Settle(args) => profile.change(records::settle, &args, output).await,
         WalletCommand::Status { trust_anchors } => {
-            list::refresh(&mut profile.open()?, trust_anchors.as_deref(), output).await
+            list::refresh(&profile.open()?, trust_anchors.as_deref(), output).await
         }
-        WalletCommand::Set(args) => profile.change(edit::set, &args, output),
-        WalletCommand::Policy(args) => profile.change(edit::policy, &args, output),
-        WalletCommand::Scope(args) => edit::scope(&mut profile.open()?, &args, output).await,
-        WalletCommand::Reencrypt => devices::reencrypt(&mut profile.open()?, output).await,
+        WalletCommand::Set(args) => profile.change(edit::set, &args, output).await,
+        WalletCommand::Policy(args) => profile.change(edit::policy, &args, output).await,
+        WalletCommand::Scope(args) => edit::scope(&profile.open()?, &args, output).await,
+        WalletCommand::Reencrypt => devices::reencrypt(&profile.open()?, output).await,
         WalletCommand::Join(args) => pairing::join(&profile, args, output).await,
-        WalletCommand::Pair(args) => pairing::pair(&mut profile.open()?, &args, output).await,
+        WalletCommand::Pair(args) => pairing::pair(&profile.open()?, &args, output).await,
         WalletCommand::SetPassphrase(args) => set_passphrase::run(&profile, &args, output).await,
         WalletCommand::NewCode(args) => new_code::run(&profile, &args, output).await,
         WalletCommand::Compare(args) => history::compare(&profile, &args, output).await,
-        WalletCommand::Heal(args) => history::heal(&mut profile.open()?, args, output).await,
+        WalletCommand::Heal(args) => history::heal(&profile.open()?, args, output).await,
+        WalletCommand::Unreadable(args) => profile.change(unreadable::run, &args, output).await,
         WalletCommand::ExportWallet(args) => {
-            migration::export(&mut profile.open()?, &args, output).await
+            migration::export(&profile.open()?, &args, output).await
         }
-        WalletCommand::ImportWallet(args) => profile.change(migration::import, &args, output),
-        WalletCommand::Push { receipt: None } => sync::push(&mut profile.open()?, output).await,
+        WalletCommand::ImportWallet(args) => profile.change(migration::import, &args, output).await,
+        WalletCommand::Push { receipt: None } => sync::push(&profile.open()?, output).await,
         WalletCommand::Push { receipt: Some(file) } => {
-            sync::push_with_receipt(&mut profile.open()?, &file, output).await
+            sync::push_with_receipt(&profile.open()?, &file, output).await
         }
-        WalletCommand::History => history::list(&mut profile.open()?, output).await,
+        WalletCommand::History => history::list(&profile.open()?, output).await,
         WalletCommand::Account(args) => account::run(&profile, args, output).await,
-        WalletCommand::Erase(args) => erase::run(&mut profile.open()?, &args, output).await,
+        WalletCommand::Erase(args) => erase::run(&profile.open()?, &args, output).await,
         WalletCommand::Certificate(args) => erase::certificate(&profile, &args, output).await,
-        WalletCommand::Pull => sync::pull(&mut profile.open()?, output).await,
+        WalletCommand::Pull => sync::pull(&profile.open()?, output).await,
         WalletCommand::Watch(args) => sync::watch(&profile, args, output).await,
-        WalletCommand::Devices => devices::list(&*profile.open_to_read()?, output),
+        WalletCommand::Devices => devices::list(&profile.open_to_read()?, output),
         WalletCommand::Revoke(args) => devices::revoke(&profile, args, output).await,
         WalletCommand::AddDevice(args) => recover::add_device(&profile, args, output).await,
         WalletCommand::Recover(args) => recover::run(&profile, args, output).await,
         WalletCommand::Session(args) => session::run(&profile, args, output).await,
-        WalletCommand::Import(args) => profile.change(import::run, &args, output),
-        WalletCommand::Export(args) => export::run(&*profile.open_to_read()?, &args, output),
+        WalletCommand::Import(args) => profile.change(import::run, &args, output).await,
+        WalletCommand::Export(args) => export::run(&profile.open_to_read()?, &args, output),
     }
 }

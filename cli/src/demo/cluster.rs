@@ -4,10 +4,14 @@ use super::{
     credentials::FILES,
     stage::{Kept, Shown},
 };
-use crate::{command::wallet::portability_text, failure::Failure, trial::Trial};
+use crate::{
+    command::wallet::{portability_text, recovery_code},
+    failure::Failure,
+    trial::Trial,
+};
 use anyhow::Context;
 use client::{
-    Codes, CreateOptions, Protection, RecoveryCode, Secret, Settings, Storage, Wallet,
+    Client, CreateOptions, Protection, RecoveryCode, Secret, Settings, SharedWallet, Storage,
     credential::{Credential, Filing, Prospect, Thumbprint},
 };
 use ops::cluster::{
@@ -75,19 +79,20 @@ impl Demo {
     }
 
     /// Creates a wallet with a recovery code on a new device.
-    pub(super) async fn create(&self, device: &str) -> Result<(Wallet, RecoveryCode), Failure> {
-        let mut code = None;
-        let announce = |codes: &Codes| {
-            let text = codes.recovery.as_ref().map(RecoveryCode::reveal);
-            code = text.and_then(|text| RecoveryCode::parse(text.as_str()).ok());
-        };
+    pub(super) async fn create(
+        &self,
+        device: &str,
+    ) -> Result<(SharedWallet, RecoveryCode), Failure> {
         let options = CreateOptions::new(format!("device {device}"), passphrase());
-        let wallet =
-            Wallet::create(self.device(device), self.settings.clone(), options, announce).await?;
-        Ok((wallet, code.context("no recovery code was announced").map_err(Failure::refused)?))
+        let new =
+            Client::from_settings(&self.settings)?.new_wallet(self.device(device), options).await?;
+        let code = recovery_code(&new)?;
+        Ok((new.create().await?, code))
     }
 
-    pub(super) async fn create_wallet(&self) -> Result<Shown<(Wallet, RecoveryCode)>, Failure> {
+    pub(super) async fn create_wallet(
+        &self,
+    ) -> Result<Shown<(SharedWallet, RecoveryCode)>, Failure> {
         let (wallet, code) = self.create("one").await?;
         let (id, device) = (wallet.id().to_string(), wallet.device().to_string());
         let text = format!("device one made wallet {}…", &id[..16]);
@@ -97,7 +102,7 @@ impl Demo {
     /// Imports and pushes every credential.
     pub(super) async fn push_credentials(
         &mut self,
-        one: &mut Wallet,
+        one: &SharedWallet,
     ) -> Result<Shown<()>, Failure> {
         let mut credentials = Vec::new();
         let mut keys = BTreeSet::new();
@@ -123,7 +128,7 @@ impl Demo {
                 "fields": record.fields,
             }));
             self.expected.insert(record.name.clone(), record.body.to_vec());
-            one.credentials_mut().put(filing)?;
+            one.put_file(filing).await?;
         }
         let report = one.push().await?;
         let text = format!(
@@ -134,7 +139,7 @@ impl Demo {
     }
 
     /// Compares every record of a wallet with its expected content and returns the number of bytes.
-    pub(super) fn compare(&self, wallet: &Wallet) -> Result<usize, Failure> {
+    pub(super) fn compare(&self, wallet: &SharedWallet) -> Result<usize, Failure> {
         let differs = |text: String| Err(Failure::integrity(text));
         let mut found = BTreeMap::new();
         for info in wallet.list()? {

@@ -7,7 +7,7 @@ use super::{
 use crate::failure::Failure;
 use client::{
     Class, ClientError, Keep, Record, RecoverOptions, Recovery, RecoveryCode, RecoveryReport,
-    Settings, Wallet, credential::Format,
+    Settings, SharedWallet, credential::Format,
 };
 use serde_json::json;
 use std::time::Duration;
@@ -20,7 +20,7 @@ impl Demo {
     pub(super) async fn recover_on_device_two(
         &self,
         code: &RecoveryCode,
-    ) -> Result<Shown<Wallet>, Failure> {
+    ) -> Result<Shown<SharedWallet>, Failure> {
         let (two, report) = self.recover("two", code, Keep::All).await?;
         let (records, bytes) = (self.expected.len(), self.compare(&two)?);
         let text = format!(
@@ -37,20 +37,20 @@ impl Demo {
         device: &str,
         code: &RecoveryCode,
         keep: Keep,
-    ) -> Result<(Wallet, RecoveryReport), Failure> {
+    ) -> Result<(SharedWallet, RecoveryReport), Failure> {
         let recovery = Recovery::by_code(self.device(device), self.settings.clone(), code)?;
-        Ok(recovery.run(recover_options(&format!("device {device}"), keep)).await?)
+        Ok(recovery.open(recover_options(&format!("device {device}"), keep)).await?)
     }
 
     /// Revokes device one from device two. All running nodes refuse device one from then on.
     pub(super) async fn revoke_device_one(
         &self,
-        one: &mut Wallet,
-        two: &mut Wallet,
+        one: &SharedWallet,
+        two: &SharedWallet,
     ) -> Result<Shown<()>, Failure> {
-        two.members_mut().revoke(one.device()).await?;
+        two.revoke(one.device()).await?;
         let body = b"too late".to_vec();
-        one.put(Record::new(Format::Opaque.kind(), "from-device-one", body))?;
+        one.put(Record::new(Format::Opaque.kind(), "from-device-one", body)).await?;
         let mut lines = Vec::new();
         for n in self.cluster.running() {
             lines.push(self.refused_by(n, one).await?);
@@ -65,7 +65,7 @@ impl Demo {
     pub(super) async fn ask_restarted_node(
         &self,
         restarted: usize,
-        one: &mut Wallet,
+        one: &SharedWallet,
     ) -> Result<Shown<()>, Failure> {
         let line = self.refused_by(restarted, one).await?;
         let text = "the node that was down when device one was revoked refuses it as well";
@@ -76,7 +76,7 @@ impl Demo {
     pub(super) async fn refused_by(
         &self,
         n: usize,
-        device: &mut Wallet,
+        device: &SharedWallet,
     ) -> Result<String, Failure> {
         let node = &self.cluster.nodes()[n];
         let (name, endpoints) = (&node.plan.name, vec![node.endpoint.clone()]);
@@ -94,7 +94,7 @@ impl Demo {
     /// recovery code.
     pub(super) async fn compare_again(
         &self,
-        two: &mut Wallet,
+        two: &SharedWallet,
         code: &RecoveryCode,
     ) -> Result<Shown<()>, Failure> {
         if !two.pull().await?.unchanged {

@@ -2,7 +2,7 @@
 
 use super::{cluster::Demo, stage::Shown};
 use crate::failure::Failure;
-use client::{Record, Wallet, credential::Format};
+use client::{Record, SharedWallet, credential::Format};
 use rand::Rng;
 use serde_json::json;
 use std::time::{Duration, Instant};
@@ -24,7 +24,7 @@ impl Demo {
     /// killed node.
     pub(super) async fn kill_leader_while_pushing(
         &mut self,
-        one: &mut Wallet,
+        one: &SharedWallet,
     ) -> Result<Shown<usize>, Failure> {
         // Three nodes have one wallet group.
         let group = GroupId::FIRST_WALLET.0;
@@ -32,11 +32,11 @@ impl Demo {
         let victim = self.cluster.find(&leader);
         let victim = victim.ok_or_else(|| Failure::unavailable(format!("no node is {leader}")))?;
         for n in 0..PUSHES {
-            self.put(one, n)?;
+            self.put(one, n).await?;
             one.push().await?;
         }
 
-        self.put(one, PUSHES)?;
+        self.put(one, PUSHES).await?;
         let cluster = &mut self.cluster;
         let mut killed_at = Instant::now();
         // `join!` polls the push first, so it is in flight when the leader is killed.
@@ -52,7 +52,7 @@ impl Demo {
         // kill and the first acknowledgement, or between two later ones.
         let mut outage = last.saturating_duration_since(killed_at);
         for n in PUSHES + 1..=2 * PUSHES {
-            self.put(one, n)?;
+            self.put(one, n).await?;
             one.push().await?;
             outage = outage.max(last.elapsed());
             last = Instant::now();
@@ -78,11 +78,11 @@ impl Demo {
     }
 
     /// Stores a random record on a device.
-    fn put(&mut self, device: &mut Wallet, n: usize) -> Result<(), Failure> {
+    async fn put(&mut self, device: &SharedWallet, n: usize) -> Result<(), Failure> {
         let mut body = vec![0; SIZE];
         rand::rng().fill_bytes(&mut body);
         let name = format!("note-{n:02}");
-        device.put(Record::new(Format::Opaque.kind(), &name, body.as_slice()))?;
+        device.put(Record::new(Format::Opaque.kind(), &name, body.as_slice())).await?;
         self.expected.insert(name, body);
         Ok(())
     }

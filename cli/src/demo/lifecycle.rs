@@ -32,8 +32,7 @@ impl Demo {
         let verifier = self.trial.start_verifier(&self.issuer_files()).await?;
         let (phone, code) = self.create("four").await?;
         let (tablet, _) = self.recover("five", &code, Keep::All).await?;
-        let parties =
-            Parties { verifier, code, phone: phone.into_shared(), tablet: tablet.into_shared() };
+        let parties = Parties { verifier, code, phone, tablet };
 
         let holder = parties.holder(&parties.phone)?;
         let offer = holder.offer(&self.trial.issuer.offer(OfferOptions::default())).await?;
@@ -87,7 +86,7 @@ impl Demo {
         parties: Parties,
     ) -> Result<Shown<()>, Failure> {
         let (phone, _) = self.recover("six", &parties.code, Keep::None).await?;
-        let claims = parties.present(&self.trial, &phone.into_shared(), NEW_NAME).await?;
+        let claims = parties.present(&self.trial, &phone, NEW_NAME).await?;
         let text = format!(
             "a new phone presents with the recovery code alone, and the verifier accepts {claims}"
         );

@@ -3,8 +3,8 @@
 use super::region::{self, Label, RegionArgs};
 use crate::{failure::Failure, output::Output, passphrase};
 use client::{
-    ClientError, ProfileError, Protection, Region, Secret, Settings, Snapshot, Storage, Wallet,
-    WalletId,
+    ClientError, ProfileError, Protection, Region, Secret, Settings, SharedWallet, Snapshot,
+    Storage, WalletId,
 };
 use std::{
     path::{Path, PathBuf},
@@ -65,39 +65,38 @@ impl ProfileArgs {
     }
 
     /// Opens the wallet for changes, with the given endpoints and CA, if any.
-    pub(crate) fn open(&self) -> Result<Wallet, Failure> {
-        let mut wallet = self.unlock(|dir, passphrase| Wallet::open(dir, passphrase))?;
+    pub(crate) fn open(&self) -> Result<SharedWallet, Failure> {
+        let wallet = self.unlock(SharedWallet::open)?;
         if !self.endpoints.is_empty() || self.ca.is_some() {
-            let settings = self.settings(Some(wallet.settings()))?;
+            let settings = self.settings(Some(&wallet.settings()?))?;
             wallet.try_settings(settings)?;
         }
-        wallet.share_while_watching();
         Ok(wallet)
     }
 
     /// Runs a command that changes records, and keeps the Migration Object current.
-    pub(super) fn change<A>(
+    pub(super) async fn change<A>(
         &self,
-        command: fn(&mut Wallet, &A, &Output) -> Result<(), Failure>,
+        command: impl AsyncFnOnce(&SharedWallet, &A, &Output) -> Result<(), Failure>,
         args: &A,
         output: &Output,
     ) -> Result<(), Failure> {
-        let mut wallet = self.open()?;
-        let result = command(&mut wallet, args, output);
-        super::migration::update(&mut wallet, output);
+        let wallet = self.open()?;
+        let result = command(&wallet, args, output).await;
+        super::migration::update(&wallet, output).await;
         result
     }
 
     /// Opens a read-only snapshot of the wallet. Works while another process uses the profile, on read-only
     /// file systems, and without the cluster; endpoints and CA are ignored.
     pub(super) fn open_to_read(&self) -> Result<Snapshot, Failure> {
-        self.unlock(|dir, passphrase| Wallet::snapshot(dir, passphrase))
+        self.unlock(|dir, passphrase| Snapshot::open(dir, passphrase))
     }
 
     /// Calls `read` with the wallet, and returns its result. As [`Self::open_to_read`], but needs little memory for a
     /// large wallet, and may call `read` twice.
-    pub(super) fn read<T>(&self, mut read: impl FnMut(&Wallet) -> T) -> Result<T, Failure> {
-        self.unlock(|dir, passphrase| Wallet::read(dir, passphrase, &mut read))
+    pub(super) fn read<T>(&self, mut read: impl FnMut(&Snapshot) -> T) -> Result<T, Failure> {
+        self.unlock(|dir, passphrase| Snapshot::read(dir, passphrase, &mut read))
     }
 
     /// Opens the profile. Asks for a passphrase only if the profile has one.

@@ -73,13 +73,13 @@ pub(super) async fn run(
             output.result(&token, &json!({ "token": token }));
         }
         AccountCommand::Bind(code) => {
-            let mut wallet = profile.open()?;
-            let account = Account::new(wallet.settings(), login::load(&file)?)?;
-            wallet.ownership().bind(&code.read()?, &account).await?;
+            let wallet = profile.open()?;
+            let account = Account::new(&wallet.settings()?, login::load(&file)?)?;
+            wallet.bind(&code.read()?, &account).await?;
             output.result("the wallet is bound to the account", &json!({ "bound": true }));
         }
         AccountCommand::Unbind(code) => {
-            profile.open()?.ownership().unbind(&code.read()?).await?;
+            profile.open()?.unbind(&code.read()?).await?;
             output.result("the wallet is bound to no account", &json!({ "bound": false }));
         }
         AccountCommand::List => {
@@ -98,9 +98,7 @@ pub(super) async fn run(
             }
         }
         AccountCommand::Revoke { wallet, devices } => {
-            let account = account()?;
-            account.revoke(wallet, &resolve(&account, wallet, &devices).await?).await?;
-            output.result("the devices are revoked", &json!({ "revoked": wallet.to_string() }));
+            revoke(&account()?, wallet, &devices, output).await?;
         }
         AccountCommand::Erase { wallet, yes } => {
             let account = account()?;
@@ -112,17 +110,35 @@ pub(super) async fn run(
     Ok(())
 }
 
-/// Completes the beginnings of ids with the wallet's active devices. The cluster checks whole ids.
-async fn resolve(
+async fn revoke(
     account: &Account,
     wallet: WalletId,
     devices: &[String],
-) -> Result<Vec<MemberId>, Failure> {
+    output: &Output,
+) -> Result<(), Failure> {
+    let bound = account.wallets().await?.into_iter().find(|bound| bound.wallet == wallet);
+    let active = bound.map_or_else(Vec::new, |bound| bound.devices);
+    let chosen = resolve(&active, devices)?;
+    account.revoke(wallet, &chosen).await?;
+    let changed = revokes_any(&active, &chosen);
+    let text = match changed {
+        true => "the devices are revoked",
+        false => "nothing changed: none of the devices was active",
+    };
+    output.result(text, &json!({ "revoked": wallet.to_string(), "changed": changed }));
+    Ok(())
+}
+
+/// An empty choice means all devices.
+fn revokes_any(active: &[MemberId], chosen: &[MemberId]) -> bool {
+    active.iter().any(|id| chosen.is_empty() || chosen.contains(id))
+}
+
+/// Completes the beginnings of ids with the wallet's active devices. The cluster checks whole ids.
+fn resolve(active: &[MemberId], devices: &[String]) -> Result<Vec<MemberId>, Failure> {
     if let Ok(ids) = devices.iter().map(|text| text.parse()).collect() {
         return Ok(ids);
     }
-    let bound = account.wallets().await?.into_iter().find(|bound| bound.wallet == wallet);
-    let active = bound.map_or_else(Vec::new, |bound| bound.devices);
     let find = |text: &String| match Vec::from_iter(active.iter().filter(|id| has_prefix(id, text)))
         [..]
     {
@@ -132,4 +148,17 @@ async fn resolve(
         ))),
     };
     devices.iter().map(find).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_revocation_changes_something_only_if_it_meets_an_active_device() {
+        let [active, former] = [1, 2].map(|byte| MemberId::from_bytes([byte; MemberId::LEN]));
+
+        assert!(revokes_any(&[active], &[]) && revokes_any(&[active], &[former, active]));
+        assert!(!revokes_any(&[], &[]) && !revokes_any(&[active], &[former]));
+    }
 }

@@ -2,7 +2,9 @@
 
 use super::{ProfileArgs, access::ProtectionArgs, region::Label};
 use crate::{failure::Failure, output::Output};
-use client::{ClientError, Codes, CreateOptions, ProfileError, Refusal, Wallet};
+use client::{
+    Client, ClientError, Codes, CreateOptions, NewWallet, ProfileError, RecoveryCode, Refusal,
+};
 use node::files::{decode, read_secret};
 use serde_json::json;
 use std::path::PathBuf;
@@ -41,17 +43,18 @@ pub(super) async fn run(
         registration_token: registration_token(args.registration_token_file)?,
     };
     let asked = Kinds { recovery: options.recovery_code, revoker: options.revoker };
-    let settings = profile.settings(None)?;
-    let mut shown = None;
-    let announce = |codes: &Codes| {
+    let cluster = Client::from_settings(&profile.settings(None)?)?;
+    let new = cluster.new_wallet(profile.location()?, options).await;
+    let new = new.map_err(|error| match is_locked(&error) {
+        true => Failure::from(error).context(LOCKED),
+        false => error.into(),
+    })?;
+    let shown = new.codes().map(|codes| {
         announce(codes, &region, output);
-        shown =
-            Some(Kinds { recovery: codes.recovery.is_some(), revoker: codes.revoker.is_some() });
-    };
-    let created = Wallet::create(profile.location()?, settings, options, announce).await;
-    let wallet = created.map_err(|error| match shown {
+        Kinds { recovery: codes.recovery.is_some(), revoker: codes.revoker.is_some() }
+    });
+    let wallet = new.create().await.map_err(|error| match shown {
         Some(shown) if shown.recovery || shown.revoker => Failure::from(error).context(NOT_YET),
-        _ if is_locked(&error) => Failure::from(error).context(LOCKED),
         _ => error.into(),
     })?;
     let summary = wallet.summary()?;
@@ -126,6 +129,13 @@ pub(super) fn announce(codes: &Codes, region: &Label, output: &Output) {
         output.line(format!("region:        {region}"));
         output.line("Write this down now and keep it away from the device. It is not shown again.");
     }
+}
+
+/// A copy of the recovery code, which outlives the creation.
+pub(crate) fn recovery_code(new: &NewWallet) -> Result<RecoveryCode, Failure> {
+    let code = new.codes().and_then(|codes| codes.recovery.as_ref());
+    let code = code.ok_or_else(|| Failure::refused("the new wallet has no recovery code"))?;
+    RecoveryCode::parse(code.reveal().as_str()).map_err(Failure::integrity)
 }
 
 /// Reads the registration token; an empty one without a file.

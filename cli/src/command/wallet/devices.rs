@@ -5,9 +5,12 @@ use super::{
     list::{all_names, names_text, quote_invisible},
     receive, renew,
     sync::aside::Aside,
+    unreadable,
 };
 use crate::{failure::Failure, output::Output, passphrase};
-use client::{Device, Exposure, Keep, Revoker, RevokerCode, Wallet};
+use client::{
+    ClientError, Device, Exposure, Keep, Refusal, Revoker, RevokerCode, SharedWallet, Snapshot,
+};
 use serde_json::{Value, json};
 use std::path::PathBuf;
 use types::{MemberId, MemberKind};
@@ -29,8 +32,8 @@ pub(super) struct RevokeArgs {
     code_file: Option<PathBuf>,
 }
 
-pub(super) fn list(wallet: &Wallet, output: &Output) -> Result<(), Failure> {
-    let devices = wallet.members().list()?;
+pub(super) fn list(wallet: &Snapshot, output: &Output) -> Result<(), Failure> {
+    let devices = wallet.devices()?;
     let aside = Aside::all(wallet)?;
     let from = |device: &Device| {
         let id = device.id.to_string();
@@ -67,46 +70,55 @@ pub(super) async fn revoke(
         revoker.revoke(id).await?;
         output.result(
             format!("{id} {REVOKED}. It may still read the records that it had"),
-            &json!({ "revoked": id.to_string() }),
+            &json!({ "revoked": id.to_string(), "changed": true }),
         );
         return Ok(());
     }
-    let mut wallet = profile.open()?;
-    let before = wallet.members().list()?;
-    let present = wallet.members_mut().pull().await?;
-    let id = match revoked_meanwhile(&before, &present, &args.device) {
-        Some(id) => id,
-        None => {
-            let id = find(&present, &args.device)?;
-            wallet.members_mut().revoke(id).await?;
-            id
-        }
-    };
-    let exposure = wallet.members().exposure(id)?;
+    let wallet = profile.open()?;
+    let (id, changed) = find_and_revoke(&wallet, &args.device).await?;
+    let exposure = wallet.exposure(id)?;
     let name = |device: &Device| device.name.clone().unwrap_or(device.id.to_string());
     let paired = Vec::from_iter(exposure.approved.iter().map(name));
-    let text = format!(
-        "{} {REVOKED}, and it cannot read later changes.\n{}",
-        quoted(&args.device),
-        exposure_text(&exposure, &paired)
-    );
+    let device = quoted(&args.device);
+    let outcome = match changed {
+        true => format!("{device} {REVOKED}, and it cannot read later changes"),
+        false => format!("nothing changed: {device} is revoked already"),
+    };
+    let text = format!("{outcome}.\n{}", exposure_text(&exposure, &paired));
     output.result(text, &json!({
         "revoked": id.to_string(), "could_read": exposure.records, "deleted": exposure.deleted,
         "further_records": exposure.further_records, "bound_elsewhere": exposure.bound_elsewhere,
-        "approved": paired,
+        "approved": paired, "changed": changed,
     }));
-    let wallet = wallet.into_shared();
+    unreadable::warn(&wallet, output);
     renew::after_revocation(&wallet, output).await;
-    let _ = wallet.offline(|wallet| {
-        receive::advise(wallet, output);
-        Ok::<_, Failure>(())
-    });
+    receive::advise(&wallet, output);
     if args.reencrypt {
-        wallet.online(async |wallet| reencrypt(wallet, output).await).await.map_err(|failure| {
+        reencrypt(&wallet, output).await.map_err(|failure| {
             failure.context("the device is revoked; run `reencrypt` to finish")
         })?;
     }
     Ok(())
+}
+
+/// Returns the device that the user means, and whether this call has revoked it.
+async fn find_and_revoke(wallet: &SharedWallet, text: &str) -> Result<(MemberId, bool), Failure> {
+    let before = wallet.devices()?;
+    // A whole id needs no names, so its revocation does not wait for the download of records.
+    if let Ok(id) = text.parse::<MemberId>() {
+        match wallet.revoke(id).await {
+            Ok(()) => return Ok((id, true)),
+            Err(ClientError::Refused(Refusal::NotActive(_))) => {}
+            Err(error) => return Err(error.into()),
+        }
+    }
+    let present = wallet.present_devices().await?;
+    if let Some(id) = revoked_meanwhile(&before, &present, text) {
+        return Ok((id, false));
+    }
+    let id = find(&present, text)?;
+    wallet.revoke(id).await?;
+    Ok((id, true))
 }
 
 /// The device that the user means, if another member or an earlier call has revoked it since the last pull. A name
@@ -152,14 +164,20 @@ fn exposure_text(exposure: &Exposure, paired: &[String]) -> String {
 
 const REVOKED: &str = "is revoked: the servers refuse it from now on";
 
-pub(super) async fn reencrypt(wallet: &mut Wallet, output: &Output) -> Result<(), Failure> {
-    let records = wallet.members_mut().reencrypt().await?;
+pub(super) async fn reencrypt(wallet: &SharedWallet, output: &Output) -> Result<(), Failure> {
+    let records = wallet.reencrypt().await?;
     output.result(format!("{records} records are encrypted again; the keys of revoked devices open none on the servers"), &json!({ "resealed": records }));
     Ok(())
 }
 
 /// Finds the only active member with this name, id or id prefix.
 pub(super) fn find(devices: &[Device], text: &str) -> Result<MemberId, Failure> {
+    // A stolen device may have taken the id of another one as its name.
+    if let Some(device) =
+        devices.iter().find(|device| device.active && text.parse().ok() == Some(device.id))
+    {
+        return Ok(device.id);
+    }
     let called = || devices.iter().filter(|device| is_called(device, text));
     let found: Vec<&Device> = called().filter(|device| device.active).collect();
     match found.as_slice() {

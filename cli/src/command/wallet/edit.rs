@@ -2,11 +2,11 @@
 
 use super::{
     devices,
-    records::{change_record, stored},
+    records::{change_record, count, stored},
 };
 use crate::{failure::Failure, output::Output};
 use client::{
-    Scope, Sharing, SyncPolicy, Wallet,
+    Batch, Scope, SharedWallet, Sharing, SyncPolicy,
     credential::{composed, filing},
 };
 use serde_json::json;
@@ -53,8 +53,17 @@ pub(super) struct ScopeArgs {
     scope: Option<Scope>,
 }
 
-pub(super) fn set(wallet: &mut Wallet, args: &SetArgs, output: &Output) -> Result<(), Failure> {
-    let mut record = wallet.get(&args.name)?;
+pub(super) async fn set(
+    wallet: &SharedWallet,
+    args: &SetArgs,
+    output: &Output,
+) -> Result<(), Failure> {
+    wallet.batch(|batch| set_fields(batch, args)).await?;
+    stored(wallet, &args.name, "changed", output)
+}
+
+fn set_fields(batch: &mut Batch, args: &SetArgs) -> Result<(), Failure> {
+    let mut record = batch.get(&args.name)?;
     for (field, value) in &args.fields {
         if !record.policy.is_empty() && DERIVED.contains(&field.as_str()) {
             return Err(Failure::usage(format!(
@@ -68,12 +77,11 @@ pub(super) fn set(wallet: &mut Wallet, args: &SetArgs, output: &Output) -> Resul
             false => record.fields.insert(field, value.clone()),
         };
     }
-    wallet.put(record)?;
-    stored(wallet, &args.name, "changed", output)
+    Ok(batch.put(record)?)
 }
 
-pub(super) fn policy(
-    wallet: &mut Wallet,
+pub(super) async fn policy(
+    wallet: &SharedWallet,
     args: &PolicyArgs,
     output: &Output,
 ) -> Result<(), Failure> {
@@ -82,11 +90,11 @@ pub(super) fn policy(
             "a record for this device only cannot be marked for others; leave out --for",
         ));
     }
-    let all = wallet.members().list()?;
+    let all = wallet.devices()?;
     let devices =
         args.devices.iter().map(|name| devices::find(&all, name)).collect::<Result<_, _>>()?;
     let sharing = Sharing { policy: args.policy, devices };
-    change_record(wallet, &args.name, output, |wallet| wallet.share(&args.name, sharing))?;
+    change_record(wallet, &args.name, output, |batch| batch.share(&args.name, sharing)).await?;
     if args.policy != SyncPolicy::DeviceOnly && wallet.get(&args.name)?.policy == filing::REISSUE {
         output.warning("the credential stays on the device that it is bound to; the cluster keeps only its description");
     }
@@ -94,7 +102,7 @@ pub(super) fn policy(
 }
 
 pub(super) async fn scope(
-    wallet: &mut Wallet,
+    wallet: &SharedWallet,
     args: &ScopeArgs,
     output: &Output,
 ) -> Result<(), Failure> {
@@ -102,7 +110,7 @@ pub(super) async fn scope(
         wallet.set_scope(scope).await?;
     }
     let scope = wallet.scope()?.name();
-    let records = wallet.records()?.count();
+    let records = count(wallet)?;
     output.result(
         format!("this device stores {scope} records: {records}"),
         &json!({ "scope": scope, "records": records }),

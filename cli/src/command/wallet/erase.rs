@@ -2,7 +2,7 @@
 
 use super::ProfileArgs;
 use crate::{failure::Failure, output::Output, passphrase};
-use client::{RecoveryCode, Settings, Wallet, erasure_certificate};
+use client::{RecoveryCode, Settings, SharedWallet, Snapshot, erasure_certificate};
 use serde_json::json;
 use std::path::PathBuf;
 use types::WalletId;
@@ -46,14 +46,14 @@ pub(super) fn confirm(wallet: WalletId, is_confirmed: bool) -> Result<(), Failur
 }
 
 pub(super) async fn run(
-    wallet: &mut Wallet,
+    wallet: &SharedWallet,
     args: &EraseArgs,
     output: &Output,
 ) -> Result<(), Failure> {
     let id = wallet.id();
     let code = args.code.read()?;
     confirm(id, args.yes)?;
-    wallet.ownership().erase(&code).await?;
+    wallet.erase(&code).await?;
     show_erased(id, output);
     Ok(())
 }
@@ -80,7 +80,7 @@ pub(super) async fn certificate(
     args: &CertificateArgs,
     output: &Output,
 ) -> Result<(), Failure> {
-    let wallet = args.wallet.map_or_else(|| profile.read(Wallet::id), Ok)?;
+    let wallet = args.wallet.map_or_else(|| profile.read(Snapshot::id), Ok)?;
     let certificate = erasure_certificate(&cluster(profile)?, wallet).await?;
     output.result(certificate.trim_end(), &json!({ "certificate": certificate }));
     Ok(())

@@ -5,7 +5,7 @@ use super::records::{Incomplete, to_reissue};
 use crate::{failure::Failure, output::Output};
 use anyhow::{Context, anyhow};
 use client::{
-    ClientError, Record, Refusal, Wallet,
+    ClientError, Record, Refusal, Snapshot,
     credential::{Filing, composed, filing::with_remark},
 };
 use serde_json::json;
@@ -46,7 +46,7 @@ impl Export {
     }
 }
 
-pub(super) fn run(wallet: &Wallet, args: &ExportArgs, output: &Output) -> Result<(), Failure> {
+pub(super) fn run(wallet: &Snapshot, args: &ExportArgs, output: &Output) -> Result<(), Failure> {
     let mut failed = Incomplete::default();
     let mut damaged = Vec::new();
     let mut exports = plan(wallet, &mut damaged)?;
@@ -80,7 +80,7 @@ pub(super) fn run(wallet: &Wallet, args: &ExportArgs, output: &Output) -> Result
 }
 
 fn write(
-    wallet: &Wallet,
+    wallet: &Snapshot,
     export: &Export,
     args: &ExportArgs,
     output: &Output,
@@ -89,7 +89,7 @@ fn write(
     let Some(value) = value else {
         return Err(anyhow!("{name:?} was written by a newer version; update this program"));
     };
-    let Some(bytes) = wallet.credentials().content(value)? else {
+    let Some(bytes) = wallet.content(value)? else {
         let note = to_reissue(value);
         if !args.names.is_empty() {
             return Err(note);
@@ -139,7 +139,7 @@ fn holds(file: &Path, bytes: &[u8]) -> bool {
 
 /// Assigns a unique file name to every value of the wallet. Names do not depend on the selected records, so
 /// a repeated export finds its files again.
-fn plan(wallet: &Wallet, damaged: &mut Vec<ClientError>) -> Result<Vec<Export>, Failure> {
+fn plan(wallet: &Snapshot, damaged: &mut Vec<ClientError>) -> Result<Vec<Export>, Failure> {
     let readable =
         wallet.records()?.filter_map(|info| info.map_err(|error| damaged.push(error)).ok());
     let mut records: Vec<_> = readable.collect();
@@ -170,7 +170,7 @@ fn plan(wallet: &Wallet, damaged: &mut Vec<ClientError>) -> Result<Vec<Export>, 
             exports.push(Export { name: name.clone(), file_name, value: aside.record() });
         }
     }
-    for Filing { record, kept_here } in wallet.credentials().stray_files()? {
+    for Filing { record, kept_here } in wallet.stray_files()? {
         let name = record.name.clone();
         let value = Some(kept_here.map_or(record, |file| Record::new("", "", file)));
         exports.push(Export { file_name: free(&mut taken, &file_name(&name), None), name, value });

@@ -2,7 +2,7 @@
 
 use super::{ProfileArgs, list::quote_invisible, registration_token, sync};
 use crate::{failure::Failure, output::Output};
-use client::{ClientError, Comparison, Healed, Usage, Violation, Wallet};
+use client::{ClientError, Comparison, Healed, SharedWallet, Snapshot, Usage, Violation};
 use serde_json::json;
 use std::path::PathBuf;
 use types::FollowRefused;
@@ -31,14 +31,14 @@ pub(super) async fn compare(
     output: &Output,
 ) -> Result<(), Failure> {
     let Some(code) = &args.code else {
-        let code = profile.read(Wallet::comparison_code)??;
+        let code = profile.read(Snapshot::comparison_code)??;
         output.result(
             format!("on your other device, run: holdfast wallet compare {code}"),
             &json!({ "code": code }),
         );
         return Ok(());
     };
-    let mut wallet = profile.open()?;
+    let wallet = profile.open()?;
     if let Comparison::Behind(_) = wallet.compare(code)? {
         wallet.pull().await?;
     }
@@ -66,7 +66,7 @@ pub(super) async fn compare(
 }
 
 pub(super) async fn heal(
-    wallet: &mut Wallet,
+    wallet: &SharedWallet,
     args: HealArgs,
     output: &Output,
 ) -> Result<(), Failure> {
@@ -101,9 +101,9 @@ fn explain_healing(error: ClientError) -> Failure {
     Failure::from(error).advise(advice)
 }
 
-pub(super) async fn list(wallet: &mut Wallet, output: &Output) -> Result<(), Failure> {
-    let actions = wallet.audit().history().await?;
-    let devices = wallet.members().list()?;
+pub(super) async fn list(wallet: &SharedWallet, output: &Output) -> Result<(), Failure> {
+    let actions = wallet.history().await?;
+    let devices = wallet.devices()?;
     for client::Action { id, seq, time_ms, actor, action, .. } in &actions {
         let member = actor.strip_prefix("member ");
         let device = devices.iter().find(|device| member == Some(&device.id.to_string()));

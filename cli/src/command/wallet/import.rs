@@ -7,8 +7,8 @@ use super::{
 };
 use crate::{failure::Failure, output::Output};
 use client::{
-    Class, Wallet,
-    credential::{CredentialError, Item, Thumbprint, composed},
+    Class, SharedWallet, Snapshot,
+    credential::{CredentialError, Filed, Item, Thumbprint, composed},
 };
 use serde_json::json;
 use std::path::{Path, PathBuf};
@@ -25,8 +25,12 @@ pub(super) struct ImportArgs {
     opaque: bool,
 }
 
-pub(super) fn run(wallet: &mut Wallet, args: &ImportArgs, output: &Output) -> Result<(), Failure> {
-    refile(wallet, output)?;
+pub(super) async fn run(
+    wallet: &SharedWallet,
+    args: &ImportArgs,
+    output: &Output,
+) -> Result<(), Failure> {
+    refile(wallet, output).await?;
     let mut refused = Incomplete::default();
     let mut files = Vec::new();
     for file in &args.files {
@@ -39,25 +43,37 @@ pub(super) fn run(wallet: &mut Wallet, args: &ImportArgs, output: &Output) -> Re
     }
     let total = files.len() + refused.len();
     // Credentials are portable if their key is in the wallet or part of this import.
-    let mut held = wallet.credentials().holder_keys()?;
+    let mut held = wallet.holder_keys()?;
     held.extend(files.iter().filter_map(|(_, item)| Some(item.holder_key()?.to_string())));
-    let stored = wallet.batch(|wallet| {
-        let mut stored = Vec::new();
-        for (file, item) in &files {
-            let holds = |key: &Thumbprint| held.contains(&key.to_string());
-            match wallet.credentials_mut().add(item.filing(holds)) {
-                Ok(filed) => stored.push((file, item, filed)),
-                Err(error) if matches!(error.class(), Class::Usage | Class::Refused) => {
-                    refused.add(Failure::from(error).context(shown(file)));
+    let stored = wallet
+        .batch(|batch| {
+            let mut stored = Vec::new();
+            for (file, item) in &files {
+                let holds = |key: &Thumbprint| held.contains(&key.to_string());
+                match batch.add_file(item.filing(holds)) {
+                    Ok(filed) => stored.push((file.as_path(), item, filed)),
+                    Err(error) if matches!(error.class(), Class::Usage | Class::Refused) => {
+                        refused.add(Failure::from(error).context(shown(file)));
+                    }
+                    Err(error) => return Err(error),
                 }
-                Err(error) => return Err(error),
             }
-        }
-        Ok(stored)
-    })??;
+            Ok(stored)
+        })
+        .await?;
     // An imported key makes credentials portable that were stored before it.
-    refile(wallet, output)?;
-    let mut prospect = wallet.credentials().prospects()?;
+    refile(wallet, output).await?;
+    wallet.inspect(|state| show(state, stored, args, output))?;
+    refused.end(total, "imported")
+}
+
+fn show(
+    wallet: &Snapshot,
+    stored: Vec<(&Path, &Item, Filed)>,
+    args: &ImportArgs,
+    output: &Output,
+) -> Result<(), Failure> {
+    let mut prospect = wallet.prospects()?;
     for (file, item, filed) in stored {
         let record = wallet.get(&filed.name)?;
         let info = wallet.info(&filed.name)?;
@@ -68,7 +84,9 @@ pub(super) fn run(wallet: &mut Wallet, args: &ImportArgs, output: &Output) -> Re
             text.push_str(&format!(", beside other content named {}", quote_invisible(&item.name)));
         }
         let mut notes = item.notes().to_vec();
-        if !args.opaque && item.details().is_none() && Wallet::check_import(&record.body, 0).is_ok()
+        if !args.opaque
+            && item.details().is_none()
+            && SharedWallet::check_import(&record.body, 0).is_ok()
         {
             notes.push("a file with a whole wallet needs `import-wallet`".into());
         }
@@ -83,7 +101,7 @@ pub(super) fn run(wallet: &mut Wallet, args: &ImportArgs, output: &Output) -> Re
         notes.iter().for_each(|note| output.text(format!("    {note}")));
     }
     output.text(waiting_text(wallet.summary()?.changes));
-    refused.end(total, "imported")
+    Ok(())
 }
 
 fn read_file(file: &Path, opaque: bool) -> Result<Vec<Result<Item, Failure>>, Failure> {

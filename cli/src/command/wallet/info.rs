@@ -2,7 +2,7 @@
 
 use super::ProfileArgs;
 use crate::{failure::Failure, output::Output};
-use client::{Deadlines, Wallet};
+use client::{Deadlines, Snapshot};
 use serde_json::json;
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -23,20 +23,20 @@ pub(super) async fn run(
     output: &Output,
 ) -> Result<(), Failure> {
     if args.offline {
-        return show(profile, &*profile.open_to_read()?, false, output);
+        return show(profile, &profile.open_to_read()?, false, output);
     }
-    let mut wallet = profile.open()?;
+    let wallet = profile.open()?;
     wallet.set_deadlines(Deadlines { overall: PATIENCE, ..Deadlines::default() })?;
     let asked = wallet.refresh_residency().await.map_err(Failure::from);
     if let Err(failure) = &asked {
         output.warning(&format!("this is what the device knows: {}", failure.message()));
     }
-    show(profile, &wallet, asked.is_ok(), output)
+    wallet.inspect(|state| show(profile, state, asked.is_ok(), output))
 }
 
 fn show(
     profile: &ProfileArgs,
-    wallet: &Wallet,
+    wallet: &Snapshot,
     is_current: bool,
     output: &Output,
 ) -> Result<(), Failure> {

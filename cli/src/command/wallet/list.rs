@@ -8,7 +8,7 @@ use crate::{
     output::Output,
 };
 use client::{
-    BatchInfo, ClientError, Device, RecordInfo, SyncPolicy, Wallet,
+    BatchInfo, ClientError, Device, RecordInfo, SharedWallet, Snapshot, SyncPolicy,
     credential::{
         BATCH_KIND, Moment, Prospect, composed,
         filing::{FIELD_ISSUER, FIELD_TYPE, FIELD_VALID_UNTIL, REISSUE},
@@ -31,23 +31,21 @@ const COLUMNS: [&str; 8] =
     ["NAME", "KIND", "TYPE", "ISSUER", "VALID UNTIL", "STATUS", "NEW PHONE", "NOTES"];
 
 pub(super) async fn refresh(
-    wallet: &mut Wallet,
+    wallet: &SharedWallet,
     anchors: Option<&Path>,
     output: &Output,
 ) -> Result<(), Failure> {
     if let Some(file) = anchors {
-        wallet.credentials_mut().set_trust_anchors(&read_anchors(file)?)?;
+        wallet.set_trust_anchors(&read_anchors(file)?).await?;
     }
-    output
-        .waiting("the cluster and the issuers", wallet.credentials_mut().refresh_status())
-        .await?;
-    run(wallet, output)
+    output.waiting("the cluster and the issuers", wallet.refresh_status()).await?;
+    wallet.inspect(|state| run(state, output))
 }
 
-pub(super) fn run(wallet: &Wallet, output: &Output) -> Result<(), Failure> {
+pub(super) fn run(wallet: &Snapshot, output: &Output) -> Result<(), Failure> {
     let records = wallet.list()?;
-    let devices = wallet.members().list()?;
-    let mut prospect = wallet.credentials().prospects()?;
+    let devices = wallet.devices()?;
+    let mut prospect = wallet.prospects()?;
     let state = |info| LocalState::of(wallet, info, prospect(info)?);
     let here = records.iter().map(state).collect::<Result<Vec<_>, _>>()?;
     if output.is_json() {
@@ -116,15 +114,15 @@ struct LocalState {
 }
 
 impl LocalState {
-    fn of(wallet: &Wallet, info: &RecordInfo, prospect: Prospect) -> Result<Self, Failure> {
+    fn of(wallet: &Snapshot, info: &RecordInfo, prospect: Prospect) -> Result<Self, Failure> {
         let Some(record) = &info.record else {
             return Ok(Self { here: false, check: None, prospect, batch: None });
         };
         Ok(Self {
-            here: record.policy != REISSUE || wallet.credentials().content(record)?.is_some(),
-            check: wallet.credentials().status(record)?,
+            here: record.policy != REISSUE || wallet.content(record)?.is_some(),
+            check: wallet.status(record)?,
             prospect,
-            batch: wallet.credentials().batch(record)?,
+            batch: wallet.batch_info(record)?,
         })
     }
 }
@@ -177,7 +175,8 @@ fn as_row(
     let Some(record) = &info.record else {
         let mut row = COLUMNS.map(|_| String::new());
         row[0] = info.id.to_string();
-        row[COLUMNS.len() - 1] = "written by a newer version; update this program".to_owned();
+        row[COLUMNS.len() - 1] =
+            "written by a newer version; update this program, or see `unreadable`".to_owned();
         return row;
     };
     let field = |name: &str| record.fields.get(name).map_or("", String::as_str);
@@ -290,9 +289,9 @@ pub(super) struct NewPhone {
 
 impl NewPhone {
     /// Reads the records one by one, because a push must not need more memory for a larger wallet.
-    pub(super) fn of(wallet: &Wallet) -> Result<NewPhone, ClientError> {
+    pub(super) fn of(wallet: &Snapshot) -> Result<NewPhone, ClientError> {
         let mut new_phone = NewPhone::default();
-        let mut prospect = wallet.credentials().prospects()?;
+        let mut prospect = wallet.prospects()?;
         for info in wallet.records()? {
             let info = info?;
             new_phone.add(&info, prospect(&info)?);

@@ -3,7 +3,7 @@
 use super::files::write_private;
 use super::list::{names_text, waiting_text};
 use crate::{failure::Failure, output::Output, passphrase};
-use client::{SharedWallet, Wallet};
+use client::SharedWallet;
 use node::error::FileError;
 use serde_json::json;
 use std::{
@@ -40,28 +40,28 @@ pub(super) struct ImportArgs {
 }
 
 pub(super) async fn export(
-    wallet: &mut Wallet,
+    wallet: &SharedWallet,
     args: &ExportArgs,
     output: &Output,
 ) -> Result<(), Failure> {
     let Some(file) = &args.file else {
-        wallet.transfer_mut().keep_migration_file(None)?;
+        wallet.end_migration_file().await?;
         output.result("no Migration Object is kept current", &json!({ "kept_current": false }));
         return Ok(());
     };
     let (bytes, password, missing) = if args.migration_object {
-        let (object, password) = wallet.transfer().migration_object()?;
-        for missing in wallet.transfer().missing_from_migration()? {
+        let (object, password) = wallet.migration_object()?;
+        for missing in wallet.missing_from_migration()? {
             output.warning(&format!("not in the Migration Object: {missing}"));
         }
         (object.into(), password, Vec::new())
     } else {
         let what = "the cluster, which has the records that this device does not store";
-        output.waiting(what, wallet.transfer_mut().export_available()).await?
+        output.waiting(what, wallet.export_available()).await?
     };
     write_private(file, &bytes)?;
     let kept = match args.keep_current {
-        true => wallet.transfer_mut().keep_migration_file(Some((file, &password))),
+        true => wallet.keep_migration_file(file, &password).await,
         false => Ok(()),
     };
     let password = password.reveal();
@@ -76,15 +76,15 @@ pub(super) async fn export(
     incomplete("the file has everything that this device could read, but lacks", &missing)
 }
 
-pub(super) fn import(
-    wallet: &mut Wallet,
+pub(super) async fn import(
+    wallet: &SharedWallet,
     args: &ImportArgs,
     output: &Output,
 ) -> Result<(), Failure> {
     let bytes = read(&args.file)?;
     let file = args.password_file.as_deref();
     let password = passphrase::text(file, "Password of the file: ", "--password-file")?;
-    let imported = wallet.transfer_mut().import_available(&bytes, password.as_str())?;
+    let imported = wallet.import_available(&bytes, password.as_str()).await?;
     let restored = &imported.restored;
     let reissue = &imported.reissue;
     let skipped = &imported.skipped;
@@ -97,7 +97,7 @@ pub(super) fn import(
         ),
         &json!({ "restored": restored, "reissue": reissue, "skipped": skipped }),
     );
-    if super::batches::has_any(wallet)? {
+    if wallet.inspect(super::batches::has_any)? {
         output.warning("stop using the exported wallet: if both wallets renew a received credential, its issuer ends the renewals");
     }
     incomplete("these items are not imported", skipped)
@@ -109,10 +109,10 @@ fn read(path: &Path) -> Result<Vec<u8>, Failure> {
     let size = file.metadata().map_err(FileError::unreadable(path))?.len();
     let mut bytes = Vec::new();
     // A pipe has no size, so the check is repeated while it is read.
-    for step in [Wallet::IMPORT_START as u64].into_iter().chain(std::iter::repeat(16 << 20)) {
+    for step in [SharedWallet::IMPORT_START as u64].into_iter().chain(std::iter::repeat(16 << 20)) {
         let read =
             (&file).take(step).read_to_end(&mut bytes).map_err(FileError::unreadable(path))?;
-        Wallet::check_import(&bytes, size.max(bytes.len() as u64)).map_err(|error| {
+        SharedWallet::check_import(&bytes, size.max(bytes.len() as u64)).map_err(|error| {
             Failure::from(error).advise("`export-wallet` writes the files that this command reads")
         })?;
         if read == 0 {
@@ -130,16 +130,9 @@ fn incomplete(what: &str, items: &[String]) -> Result<(), Failure> {
     }
 }
 
-/// As [`update`], for a shared wallet.
-pub(super) fn update_shared(wallet: &SharedWallet, output: &Output) {
-    if let Err(error) = wallet.offline(|wallet| wallet.transfer_mut().update_migration_file()) {
-        output.warning(&Failure::from(error).message());
-    }
-}
-
 /// Updates the Migration Object, if one is kept current. A failure is only a warning.
-pub(super) fn update(wallet: &mut Wallet, output: &Output) {
-    if let Err(error) = wallet.transfer_mut().update_migration_file() {
+pub(super) async fn update(wallet: &SharedWallet, output: &Output) {
+    if let Err(error) = wallet.update_migration_file().await {
         output.warning(&Failure::from(error).message());
     }
 }

@@ -4,7 +4,7 @@ use super::devices::{self, KeepArg, described};
 use super::{ProfileArgs, create, set_passphrase::FILE_OPTION};
 use crate::{failure::Failure, output::Output, passphrase};
 use client::{
-    Authority, Codes, Device, Handle, Keep, PassphraseAccess, RecoveryCode, Settings, Wallet,
+    Authority, Codes, Device, Handle, Keep, PassphraseAccess, RecoveryCode, Settings, SharedWallet,
 };
 use serde_json::json;
 use std::path::{Path, PathBuf};
@@ -72,15 +72,15 @@ pub(super) async fn run(
     args: &NewCodeArgs,
     output: &Output,
 ) -> Result<(), Failure> {
-    let wallet = &mut profile.open()?;
+    let wallet = &profile.open()?;
     let file = args.code_file.as_deref().or(args.recovery_passphrase_file.as_deref());
     let typed = TypedSecret::read(args.handle.as_deref(), file)?;
-    let present = wallet.members_mut().pull().await?;
+    let present = wallet.present_devices().await?;
     let keep = args.keep.as_ref().unwrap_or(&KeepArg::None).resolve(&present)?;
     if args.keep.is_none() {
-        confirm(&wallet.members().admitted_by_code()?)?;
+        confirm(&wallet.admitted_by_code()?)?;
     }
-    let secret = typed.open(wallet.settings()).await?;
+    let secret = typed.open(&wallet.settings()?).await?;
     let ended = replace(profile, wallet, &secret, &keep, output).await?;
     let lines: String =
         ended.iter().map(|member| format!("\n{}", devices::as_text(member))).collect();
@@ -107,7 +107,7 @@ fn confirm(admitted: &[Device]) -> Result<(), Failure> {
 /// Shows a new code and makes it the wallet's. Returns the members that this has revoked.
 pub(super) async fn replace(
     profile: &ProfileArgs,
-    wallet: &mut Wallet,
+    wallet: &SharedWallet,
     secret: &OwnerSecret,
     keep: &Keep,
     output: &Output,
@@ -123,14 +123,14 @@ pub(super) async fn replace(
         create::announce(&Codes { recovery, revoker: None }, &region, output);
         shown = Some(ONE_IS_VALID);
     };
-    let admitted = wallet.members().admitted_by_code()?;
-    let replaced = wallet.recovery().renew_code(authority, keep, announce).await;
+    let admitted = wallet.admitted_by_code()?;
+    let replaced = wallet.renew_code(authority, keep, announce).await;
     replaced.map_err(|error| match shown {
         Some(hint) => Failure::from(error).context(hint),
         None => error.into(),
     })?;
 
-    let members = wallet.members().list()?;
+    let members = wallet.devices()?;
     let codes = members.iter().filter(|member| member.kind == MemberKind::RecoveryCode);
     let added = codes.map(|code| code.added).max();
     let (ended, others): (Vec<_>, Vec<_>) =

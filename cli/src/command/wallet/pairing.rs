@@ -1,8 +1,8 @@
 //! `wallet join` and `wallet pair`: one device adds another.
 
-use super::{ProfileArgs, access::ProtectionArgs, edit::parse_scope};
+use super::{ProfileArgs, access::ProtectionArgs, edit::parse_scope, records::count};
 use crate::{failure::Failure, output::Output, passphrase};
-use client::{AccessError, JoinOptions, Joining, Scope, Wallet};
+use client::{AccessError, JoinOptions, Joining, Scope, SharedWallet};
 use qrcode::{QrCode, render::unicode::Dense1x2};
 use serde_json::json;
 use std::{io, path::PathBuf, thread, time::Duration};
@@ -85,11 +85,11 @@ pub(super) async fn join(
             }
         }
         output.text("waiting for your confirmation on the other device");
-        Ok(output.waiting("the other device, for two minutes at most", joining.finish()).await?)
+        Ok(output.waiting("the other device, for two minutes at most", joining.open()).await?)
     };
     let hint = "if `devices` on the other device lists this one after a `pull`, revoke it";
     let wallet = interruptible(joined, cancellation, hint, output).await?;
-    let records = wallet.records()?.count();
+    let records = count(&wallet)?;
     output.result(
         format!("this device has joined, with {records} records; both devices see the same wallet"),
         &json!({ "wallet": wallet.id().to_string(), "device": wallet.device().to_string(), "records": records }),
@@ -98,13 +98,12 @@ pub(super) async fn join(
 }
 
 pub(super) async fn pair(
-    wallet: &mut Wallet,
+    wallet: &SharedWallet,
     args: &PairArgs,
     output: &Output,
 ) -> Result<(), Failure> {
-    let code = async { passphrase::code(args.code_file.as_deref(), "Code of the new device: ") };
-    let code = wallet.share_during(code).await??;
-    let request = async { wallet.members_mut().pairing_request(code.as_str()).await };
+    let code = passphrase::code(args.code_file.as_deref(), "Code of the new device: ")?;
+    let request = wallet.pairing_request(code.as_str());
     let request = output.waiting("the new device, on which `join` must run", request).await?;
     let name = request.name.clone();
     let cancellation = request.cancellation();
@@ -118,12 +117,12 @@ pub(super) async fn pair(
         digits.iter().for_each(|digits| output.text(format!("digits:      {digits}")));
         let question = "This device will be able to read your whole wallet. Is it in front of you, and does it show the same?";
         let answer = confirm(question, request.closed(), output);
-        if !((args.yes && digits.is_none()) || wallet.share_during(answer).await??) {
+        if !((args.yes && digits.is_none()) || answer.await?) {
             cancel(request.decline(), output).await;
             return Err(Failure::refused(format!("{name:?} was not added")));
         }
         let what = "the confirmation of the new device, for two minutes at most";
-        Ok(output.waiting(what, wallet.members_mut().pair(request)).await?)
+        Ok(output.waiting(what, wallet.pair(request)).await?)
     };
     let hint = "if `devices` lists the new device after a `pull`, revoke it";
     let device = interruptible(paired, cancellation, hint, output).await?;

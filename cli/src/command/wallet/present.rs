@@ -58,13 +58,12 @@ pub(super) async fn run(
     output: &Output,
 ) -> Result<(), Failure> {
     let request = argument_or_input(&args.request)?;
-    let mut wallet = profile.open()?;
+    let wallet = profile.open()?;
     if let Some(file) = &args.verifier_anchors {
-        wallet.credentials_mut().set_verifier_anchors(&read_anchors(file)?)?;
+        wallet.set_verifier_anchors(&read_anchors(file)?).await?;
     }
     let stored_names = args.preferred.iter().map(|name| wallet.get(name).map(|record| record.name));
     let preferred = stored_names.collect::<Result<Vec<_>, _>>()?;
-    let wallet = wallet.into_shared();
     let holder = wallet.holder(args.edge.options())?;
     let presentation = holder.request_with(&request, &preferred);
     let mut presentation = output.waiting("the verifier", presentation).await?;
@@ -79,7 +78,7 @@ pub(super) async fn run(
     }
     if !has_consent(&presentation, &summary, args, output)? {
         let declined = output.waiting("the verifier", holder.decline(presentation)).await;
-        migration::update_shared(&wallet, output);
+        migration::update(&wallet, output).await;
         declined.map_err(|error| Failure::from(error).context("no claim was sent"))?;
         output.result("declined; no claim was sent", &json!({ "outcome": "declined" }));
         return if args.decline { Ok(()) } else { Err(Failure::refused("you have declined")) };
@@ -89,7 +88,7 @@ pub(super) async fn run(
         presentation.allow_borrowed();
     }
     let sent = output.waiting("the verifier", holder.present(presentation)).await;
-    migration::update_shared(&wallet, output);
+    migration::update(&wallet, output).await;
     let redirect_uri = sent.map_err(|error| match error {
         HolderError::Unreachable { .. } => {
             Failure::from(error).context("the verifier may have the claims")

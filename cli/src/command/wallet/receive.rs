@@ -10,7 +10,7 @@ use super::{
     records::Incomplete,
 };
 use crate::{escape::escape_hidden, failure::Failure, output::Output};
-use client::{Access, Holder, HolderOptions, Offer, ReceiveOptions, Received, Wallet};
+use client::{Access, Holder, HolderOptions, Offer, ReceiveOptions, Received, SharedWallet};
 use redirect::Redirect;
 use serde_json::json;
 
@@ -46,7 +46,7 @@ pub(super) async fn run(
     output: &Output,
 ) -> Result<(), Failure> {
     let offer = args.offer.as_deref().map(argument_or_input).transpose()?;
-    let wallet = profile.open()?.into_shared();
+    let wallet = profile.open()?;
     let holder = wallet.holder(HolderOptions::default())?;
     let mut options = ReceiveOptions {
         name: args.name.clone(),
@@ -61,7 +61,7 @@ pub(super) async fn run(
     } else {
         let names = match &args.again {
             Some(Some(name)) => vec![name.clone()],
-            _ => wallet.offline(|wallet| batches::to_receive_again(wallet))?,
+            _ => wallet.inspect(batches::to_receive_again)?,
         };
         for name in names {
             options.name = Some(name.clone());
@@ -84,7 +84,7 @@ pub(super) async fn run(
             failed.add(Failure::refused(escape_hidden(error)).context(quote_invisible(name)));
         }
     }
-    migration::update_shared(&wallet, output);
+    migration::update(&wallet, output).await;
     failed.end(total, "received")
 }
 
@@ -187,9 +187,9 @@ fn show(received: &[Received], output: &Output) {
 }
 
 /// Names the credentials that `receive --again` would get, if there are any.
-pub(super) fn advise(wallet: &Wallet, output: &Output) {
+pub(super) fn advise(wallet: &SharedWallet, output: &Output) {
     // Advice must not fail a command that has done its work.
-    let names = batches::to_receive_again(wallet).unwrap_or_default();
+    let names = wallet.inspect(batches::to_receive_again).unwrap_or_default();
     if !names.is_empty() {
         let advice = "`receive --again` has these credentials issued again for this device";
         output.warning(&format!("{advice}: {}", all_names(&names)));

@@ -8,7 +8,7 @@ use super::{
 use crate::{failure::Failure, output::Output};
 use anyhow::anyhow;
 use client::{
-    ClientError, Record, Secret, Wallet,
+    Batch, ClientError, Record, Secret, SharedWallet, Snapshot,
     credential::{
         BATCH_KIND, Filing, Format, Prospect, Refiled,
         filing::{FIELD_HOLDER_KEY, FIELD_ISSUER, FIELD_TYPE},
@@ -68,20 +68,26 @@ pub(super) struct SettleArgs {
     take: Option<usize>,
 }
 
-pub(super) fn put(wallet: &mut Wallet, args: &PutArgs, output: &Output) -> Result<(), Failure> {
-    refile(wallet, output)?;
+pub(super) async fn put(
+    wallet: &SharedWallet,
+    args: &PutArgs,
+    output: &Output,
+) -> Result<(), Failure> {
+    refile(wallet, output).await?;
+    // First, because other processes may change the record while this one waits for its input.
+    let body = read(&args.file)?;
     let present = wallet.get(&args.name);
     let name = present.as_ref().map_or(&args.name, |present| &present.name).clone();
-    let mut record = Record::new(Format::Opaque.kind(), &name, read(&args.file)?);
+    let mut record = Record::new(Format::Opaque.kind(), &name, body);
     if let Ok(present) = &present
         && present.kind == record.kind
     {
         record.fields = present.fields.clone();
     }
     if present.is_ok_and(|present| (&present.kind, &present.body) == (&record.kind, &record.body)) {
-        wallet.put(record)?;
+        wallet.put(record).await?;
     } else {
-        if !args.replace && wallet.credentials().is_only_here(&name)? {
+        if !args.replace && wallet.is_only_here(&name)? {
             if !is_attended(output) {
                 return Err(Failure::usage(format!(
                     "the present content of {:?} is on this device only and would be lost; save it with \
@@ -91,9 +97,8 @@ pub(super) fn put(wallet: &mut Wallet, args: &PutArgs, output: &Output) -> Resul
             }
             confirm_loss(&args.name, output)?;
         }
-        let replace =
-            |wallet: &mut Wallet| wallet.credentials_mut().put(Filing { record, kept_here: None });
-        change_record(wallet, &args.name, output, replace)?;
+        let replace = |batch: &mut Batch| batch.put_file(Filing { record, kept_here: None });
+        change_record(wallet, &args.name, output, replace).await?;
     }
     stored(wallet, &args.name, "stored", output)
 }
@@ -114,7 +119,7 @@ pub(super) fn get(profile: &ProfileArgs, args: &GetArgs, output: &Output) -> Res
 }
 
 /// Returns the content of a record, or of a value that was set aside in it.
-fn content(wallet: &Wallet, args: &GetArgs) -> Result<Secret, Failure> {
+fn content(wallet: &Snapshot, args: &GetArgs) -> Result<Secret, Failure> {
     let mut record = wallet.get(&args.name)?;
     if let Some(number) = args.conflict {
         let aside = number.checked_sub(1).and_then(|at| record.conflicts.get(at)?.record());
@@ -126,12 +131,12 @@ fn content(wallet: &Wallet, args: &GetArgs) -> Result<Secret, Failure> {
             ))
         })?;
     }
-    let content = wallet.credentials().content(&record)?;
+    let content = wallet.content(&record)?;
     let content = content.ok_or_else(|| Failure::refused(to_reissue(&record)))?;
     if record.kind != BATCH_KIND || args.with_secrets {
         return Ok(content);
     }
-    let copy = wallet.credentials().parse(&record)?;
+    let copy = wallet.credential(&record)?;
     let copy = copy.and_then(|copy| Some(Secret::new(copy.token()?.into())));
     copy.ok_or_else(|| Failure::refused(format!("{:?} has no copy yet; run `renew`", args.name)))
 }
@@ -148,26 +153,34 @@ pub(super) fn to_reissue(record: &Record) -> anyhow::Error {
     )
 }
 
-pub(super) fn delete(wallet: &mut Wallet, args: &NameArgs, output: &Output) -> Result<(), Failure> {
+pub(super) async fn delete(
+    wallet: &SharedWallet,
+    args: &NameArgs,
+    output: &Output,
+) -> Result<(), Failure> {
     // Ask only in a terminal session: the user may not know that there is no other copy.
-    if !args.force && wallet.credentials().is_only_here(&args.name)? && is_attended(output) {
+    if !args.force && wallet.is_only_here(&args.name)? && is_attended(output) {
         confirm_loss(&args.name, output)?;
     }
-    change_record(wallet, &args.name, output, |wallet| wallet.delete(&args.name))?;
+    change_record(wallet, &args.name, output, |batch| batch.delete(&args.name)).await?;
     stored(wallet, &args.name, "deleted", output)
 }
 
 /// Changes a record. If it is a holder's key, warns about the credentials that a new phone can no longer use.
-pub(super) fn change_record(
-    wallet: &mut Wallet,
+pub(super) async fn change_record(
+    wallet: &SharedWallet,
     name: &str,
     output: &Output,
-    change: impl FnOnce(&mut Wallet) -> Result<(), ClientError>,
+    change: impl FnOnce(&mut Batch) -> Result<(), ClientError>,
 ) -> Result<(), Failure> {
     let key = wallet.get(name).ok().filter(|record| record.kind == Format::HolderKey.kind());
-    change(wallet)?;
+    wallet.batch(change).await?;
     let Some(key) = key else { return Ok(()) };
-    let mut prospect = wallet.credentials().prospects()?;
+    wallet.inspect(|state| warn_without_key(state, &key, output))
+}
+
+fn warn_without_key(wallet: &Snapshot, key: &Record, output: &Output) -> Result<(), Failure> {
+    let mut prospect = wallet.prospects()?;
     let mut names = Vec::new();
     for info in wallet.list()? {
         if matches!(prospect(&info)?, Prospect::WithoutKey | Prospect::Unknown)
@@ -204,8 +217,13 @@ fn confirm_loss(name: &str, output: &Output) -> Result<(), Failure> {
 }
 
 /// Stores device-bound files again if the wallet has changed around them, and reports each.
-pub(super) fn refile(wallet: &mut Wallet, output: &Output) -> Result<(), Failure> {
-    for Refiled { name, before, portable } in wallet.credentials_mut().refile_kept()? {
+pub(super) async fn refile(wallet: &SharedWallet, output: &Output) -> Result<(), Failure> {
+    show_refiled(wallet.refile_kept().await?, output);
+    Ok(())
+}
+
+pub(super) fn show_refiled(refiled: Vec<Refiled>, output: &Output) {
+    for Refiled { name, before, portable } in refiled {
         let why = match (portable, name == before) {
             (true, _) => "its key is in the wallet now, so it is stored like any other record",
             (false, true) => {
@@ -217,22 +235,26 @@ pub(super) fn refile(wallet: &mut Wallet, output: &Output) -> Result<(), Failure
         };
         output.text(format!("{}: {why}", quote_invisible(&name)));
     }
-    Ok(())
 }
 
-pub(super) fn settle(
-    wallet: &mut Wallet,
+pub(super) async fn settle(
+    wallet: &SharedWallet,
     args: &SettleArgs,
     output: &Output,
 ) -> Result<(), Failure> {
-    wallet.settle(&args.name, args.take)?;
+    wallet.settle(&args.name, args.take).await?;
     // A device-bound file of a dropped value becomes a record of its own.
-    refile(wallet, output)?;
+    refile(wallet, output).await?;
     stored(wallet, &args.name, "settled", output)
 }
 
+/// The number of records on this device.
+pub(super) fn count(wallet: &SharedWallet) -> Result<usize, ClientError> {
+    wallet.inspect(|state| Ok(state.records()?.count()))
+}
+
 pub(super) fn stored(
-    wallet: &Wallet,
+    wallet: &SharedWallet,
     name: &str,
     what: &str,
     output: &Output,

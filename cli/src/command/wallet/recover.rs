@@ -5,7 +5,7 @@ use super::devices::{self, KeepArg, described};
 use super::new_code::{self, OwnerSecret};
 use super::{ProfileArgs, access::ProtectionArgs};
 use crate::{failure::Failure, output::Output, passphrase};
-use client::{Device, Keep, RecoverOptions, Recovery, RecoveryReport, Wallet};
+use client::{Device, Keep, RecoverOptions, Recovery, RecoveryReport, SharedWallet};
 use serde_json::json;
 use std::{
     io::{self, IsTerminal},
@@ -27,6 +27,8 @@ pub(super) struct AddDeviceArgs {
     /// Id of the wallet, if the code opens several.
     #[arg(long, value_name = "ID")]
     wallet: Option<WalletId>,
+    #[command(flatten)]
+    oldest: OldestArgs,
 }
 
 /// Arguments of `holdfast wallet recover`.
@@ -50,6 +52,8 @@ pub(super) struct RecoverArgs {
     /// Id of the wallet, if the code opens several.
     #[arg(long, value_name = "ID")]
     wallet: Option<WalletId>,
+    #[command(flatten)]
+    oldest: OldestArgs,
     /// Also replace the recovery code, since it was typed in. That ends the old code, the recovery passphrase
     /// and the binding to an account.
     #[arg(long)]
@@ -60,6 +64,32 @@ pub(super) struct RecoverArgs {
     /// Read the recovery passphrase from this file (mode 0600), not from the terminal.
     #[arg(long, value_name = "FILE", requires = "handle")]
     recovery_passphrase_file: Option<PathBuf>,
+}
+
+/// The oldest acceptable version of the wallet.
+#[derive(Debug, clap::Args)]
+struct OldestArgs {
+    /// A code that `compare` has shown. Refuse a wallet that is older, or has another history.
+    #[arg(long, value_name = "CODE")]
+    at_least: Option<String>,
+}
+
+impl OldestArgs {
+    fn apply_to(&self, recovery: Recovery) -> Result<Recovery, Failure> {
+        let Some(code) = &self.at_least else { return Ok(recovery) };
+        recovery.at_least(code).map_err(|error| Failure::from(error).context("--at-least"))
+    }
+
+    fn freshness_text(&self) -> String {
+        match &self.at_least {
+            Some(code) => format!("freshness: at least version {code}; later changes are unproven"),
+            None => {
+                "freshness: unproven (a code alone cannot tell the latest state from an older one; \
+                     `compare` checks that with another device)"
+                    .to_owned()
+            }
+        }
+    }
 }
 
 pub(super) async fn add_device(
@@ -77,9 +107,10 @@ pub(super) async fn add_device(
     };
     let settings = profile.settings(None)?;
     let recovery = Recovery::by_code(profile.location()?, settings, &code)?;
-    let (wallet, report) = recovery.run(options).await.map_err(|error| hint(error.into()))?;
+    let recovery = args.oldest.apply_to(recovery)?;
+    let (wallet, report) = recovery.open(options).await.map_err(|error| hint(error.into()))?;
     warn_if_restored(&wallet, output);
-    show(&wallet, &report, |_| true, output)
+    show(&wallet, &report, &args.oldest, |_| true, output)
 }
 
 pub(super) async fn run(
@@ -105,6 +136,7 @@ pub(super) async fn run(
         OwnerSecret::Code(code) => Recovery::by_code(location, settings, code)?,
         OwnerSecret::Passphrase(access) => Recovery::by_passphrase(location, access)?,
     };
+    let recovery = args.oldest.apply_to(recovery)?;
     let keep = args.keep.as_ref().unwrap_or(&KeepArg::None);
     let asks = at_terminal && !args.yes && !matches!(keep, KeepArg::All);
     if asks || matches!(keep, KeepArg::Devices(_)) {
@@ -119,7 +151,7 @@ pub(super) async fn run(
     } else {
         options.keep = keep.resolve(&[])?;
     }
-    let (mut wallet, report) = recovery.run(options).await.map_err(|error| hint(error.into()))?;
+    let (wallet, report) = recovery.open(options).await.map_err(|error| hint(error.into()))?;
     if args.keep.is_none() && !at_terminal && !args.yes && !report.revoked.is_empty() {
         warn(&report, output);
     }
@@ -130,20 +162,19 @@ pub(super) async fn run(
         ));
     }
     if !args.new_code {
-        show(&wallet, &report, |_| true, output)?;
+        show(&wallet, &report, &args.oldest, |_| true, output)?;
         output.text("the recovery code stays as it is; `wallet new-code` replaces it");
         return Ok(());
     }
     // The first line of JSON is the recovery. It omits the members whose state the new code decides.
     if output.is_json() {
-        show(&wallet, &report, |member| member.kind == MemberKind::Device, output)?;
+        show(&wallet, &report, &args.oldest, |member| member.kind == MemberKind::Device, output)?;
     }
     // A device that the old code adds from now on does not stay.
-    let kept = wallet.members().admitted_by_code()?.iter().map(|device| device.id).collect();
-    let replaced =
-        new_code::replace(profile, &mut wallet, &secret, &Keep::Devices(kept), output).await;
+    let kept = wallet.admitted_by_code()?.iter().map(|device| device.id).collect();
+    let replaced = new_code::replace(profile, &wallet, &secret, &Keep::Devices(kept), output).await;
     if !output.is_json() {
-        show(&wallet, &report, |_| true, output)?;
+        show(&wallet, &report, &args.oldest, |_| true, output)?;
     }
     replaced.map(drop).map_err(|failure| failure.context("the wallet is recovered"))
 }
@@ -184,8 +215,8 @@ fn warn(report: &RecoveryReport, output: &Output) {
     output.warning(&text);
 }
 
-fn warn_if_restored(wallet: &Wallet, output: &Output) {
-    if wallet.was_restored() {
+fn warn_if_restored(wallet: &SharedWallet, output: &Output) {
+    if wallet.was_restored().unwrap_or_default() {
         output.warning(
             "the servers have this wallet from a restore, and may lack its latest records. If you have another device, run `heal --merge` on it, or `export-wallet` if it is revoked",
         );
@@ -198,14 +229,16 @@ fn revoked_devices(report: &RecoveryReport) -> Vec<String> {
 
 /// Shows the members that the recovery has found, in their present state.
 fn show(
-    wallet: &Wallet,
+    wallet: &SharedWallet,
     report: &RecoveryReport,
+    oldest: &OldestArgs,
     is_shown: fn(&Device) -> bool,
     output: &Output,
 ) -> Result<(), Failure> {
-    let mut members = wallet.members().list()?;
+    let mut members = wallet.devices()?;
     members.retain(|now| is_shown(now) && report.devices.iter().any(|found| found.id == now.id));
     let records = wallet.list()?.len();
+    super::unreadable::warn(wallet, output);
     super::receive::advise(wallet, output);
     if output.is_json() {
         output.value(&json!({
@@ -217,21 +250,19 @@ fn show(
             "devices": members.iter().map(devices::as_json).collect::<Vec<_>>(),
             "revoked": report.revoked.iter().map(ToString::to_string).collect::<Vec<_>>(),
             "freshness": "unproven",
+            "at_least": oldest.at_least,
         }));
         return Ok(());
     }
     output.line(format!("wallet {}", report.wallet));
     output.line(format!("{records} records after {} changes, every byte verified", report.changes));
-    output.line(
-        "freshness: unproven (a code alone cannot tell the latest state from an older one; `compare` \
-         checks that with another device)",
-    );
+    output.line(oldest.freshness_text());
     for device in &members {
         output.line(devices::as_text(device));
     }
     if !report.revoked.is_empty() {
         output.line(format!("the recovery has revoked {} of these devices", report.revoked.len()));
-        if super::batches::has_renewable(wallet)? {
+        if wallet.inspect(super::batches::has_renewable)? {
             output.line("they may have the keys of your credentials; `renew` replaces those");
         }
     }

@@ -30,7 +30,7 @@ pub(super) async fn run(
     edge: &EdgeArgs,
     output: &Output,
 ) -> Result<(), Failure> {
-    let updates = update(&profile.open()?.into_shared(), name, edge, output).await?;
+    let updates = update(&profile.open()?, name, edge, output).await?;
     let count = |is_counted: fn(&&Update) -> bool| updates.iter().filter(is_counted).count();
     match (
         count(|update| matches!(update, Update::NeedsLogin { .. })),
@@ -44,10 +44,10 @@ pub(super) async fn run(
 
 /// Renews what a revoked device could use. A failure is only a warning, because the revocation has worked.
 pub(super) async fn after_revocation(wallet: &SharedWallet, output: &Output) {
-    if wallet.offline(|wallet| wallet.omitted()).is_ok_and(|omitted| !omitted.is_empty()) {
+    if wallet.omitted().is_ok_and(|omitted| !omitted.is_empty()) {
         output.warning("this device does not store all records; if those are received credentials, run `renew` on a device that has them");
     }
-    if wallet.offline(|wallet| batches::has_any(wallet)).is_ok_and(|has_any| !has_any) {
+    if wallet.inspect(batches::has_any).is_ok_and(|has_any| !has_any) {
         return;
     }
     let problem = match update(wallet, None, &EdgeArgs::default(), output).await {
@@ -82,7 +82,7 @@ async fn update(
         lines.is_empty().then(|| "no status has changed, and no renewal is due".to_owned()),
     );
     output.result(lines.join("\n"), &json!({ "updates": values }));
-    migration::update_shared(wallet, output);
+    migration::update(wallet, output).await;
     Ok(updates)
 }
 

@@ -3,7 +3,7 @@
 
 use super::ProfileArgs;
 use crate::{failure::Failure, output::Output};
-use atomic_file::Access;
+use atomic_file::{Access, Draft};
 use clap::Subcommand;
 use client::ExportedSession;
 use node::error::FileError;
@@ -51,15 +51,13 @@ pub(super) async fn run(
 }
 
 async fn open(profile: &ProfileArgs, file: PathBuf, output: &Output) -> Result<(), Failure> {
-    let mut wallet = profile.open()?;
+    let wallet = profile.open()?;
     let session = wallet.session().await?;
     // These settings have just worked, so the profile stores them.
-    let settings = wallet.settings().clone();
-    wallet.reconnect(settings)?;
-    // The wallet holds the lock of the profile, so the file has no other writer.
-    atomic_file::replace(&file, session.to_file().expose(), Access::Private)
+    wallet.reconnect(wallet.settings()?)?;
+    Draft::with_random_name(&file, Access::Private)
+        .and_then(|draft| draft.write(session.to_file().expose())?.commit())
         .map_err(|error| FileError::new(&file, format_args!("cannot be written: {error}")))?;
-    drop(wallet);
     output.result(
         &session.token,
         &json!({

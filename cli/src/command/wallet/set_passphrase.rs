@@ -30,7 +30,7 @@ pub(super) async fn run(
     args: &SetPassphraseArgs,
     output: &Output,
 ) -> Result<(), Failure> {
-    let mut wallet = profile.open()?;
+    let wallet = profile.open()?;
     let region = profile.label(&wallet.id())?;
     let code = passphrase::recovery_code(args.code_file.as_deref())?;
     let file = args.recovery_passphrase_file.as_deref();
@@ -53,7 +53,7 @@ pub(super) async fn run(
         );
     };
     let chosen = own.as_ref().map_or(proposal.as_str(), |own| own.as_str());
-    let set = wallet.recovery().set_passphrase(&code, chosen, announce).await;
+    let set = wallet.set_passphrase(&code, chosen, announce).await;
     set.map_err(|error| match is_shown {
         true => Failure::from(error).context(UNCONFIRMED),
         false => error.into(),

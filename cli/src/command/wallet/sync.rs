@@ -2,19 +2,26 @@
 
 pub(super) mod aside;
 
-use super::{ProfileArgs, batches, list::NewPhone, records::refile, renew};
+use super::{
+    ProfileArgs, batches,
+    list::NewPhone,
+    records::{refile, show_refiled},
+    renew, unreadable,
+};
 use crate::{failure::Failure, output::Output};
 use aside::Aside;
-use client::{Deadlines, MergeReport, PullReport, PushReport, Wallet, credential::BATCH_KIND};
+use client::{
+    ClientError, MergeReport, PartialPush, PullReport, PushReport, SharedWallet,
+    credential::BATCH_KIND,
+};
+use futures::TryStreamExt;
 use ops::cluster::files::write_secret;
 use serde_json::{Value, json};
-use std::{ops::ControlFlow, path::Path, time::Duration};
+use std::{path::Path, time::Duration};
 use tokio::signal;
 
 /// Maximum number of unsent records that are listed by name.
 const NAMES_SHOWN: usize = 10;
-/// An automatic update holds the profile during each call to the cluster. Other processes wait five seconds for it.
-const UPDATE_DEADLINE: Duration = Duration::from_secs(4);
 
 /// Arguments of `holdfast wallet watch`.
 #[derive(Debug, clap::Args)]
@@ -26,9 +33,9 @@ pub(super) struct WatchArgs {
     delay: Option<Duration>,
 }
 
-pub(super) async fn push(wallet: &mut Wallet, output: &Output) -> Result<(), Failure> {
-    refile(wallet, output)?;
-    let partial = match wallet.push_or_explain().await {
+pub(super) async fn push(wallet: &SharedWallet, output: &Output) -> Result<(), Failure> {
+    refile(wallet, output).await?;
+    let partial = match push_all(|| wallet.push_or_explain()).await {
         Ok(report) => return show_pushed(wallet, &report, &[], &Value::Null, output),
         Err(partial) => partial,
     };
@@ -43,16 +50,45 @@ pub(super) async fn push(wallet: &mut Wallet, output: &Output) -> Result<(), Fai
     Err(partial.error.into())
 }
 
+/// Pushes again after a deadline if commits got through, because a large push over a slow link may need several.
+async fn push_all<F>(mut push: impl FnMut() -> F) -> Result<PushReport, Box<PartialPush>>
+where
+    F: Future<Output = Result<PushReport, Box<PartialPush>>>,
+{
+    let mut total = PushReport::default();
+    loop {
+        let partial = match push().await {
+            Ok(report) => return Ok(sum(total, report)),
+            Err(partial) => *partial,
+        };
+        let has_progressed = partial.report.commits > 0;
+        total = sum(total, partial.report);
+        if !has_progressed || !matches!(partial.error, ClientError::Unavailable(_)) {
+            return Err(Box::new(PartialPush { report: total, ..partial }));
+        }
+    }
+}
+
+fn sum(earlier: PushReport, mut later: PushReport) -> PushReport {
+    later.commits += earlier.commits;
+    later.written += earlier.written;
+    later.removed += earlier.removed;
+    later.merged.set_aside.extend(earlier.merged.set_aside);
+    later.merged.survived.extend(earlier.merged.survived);
+    later.merged.kept.extend(earlier.merged.kept);
+    later
+}
+
 pub(super) async fn push_with_receipt(
-    wallet: &mut Wallet,
+    wallet: &SharedWallet,
     file: &Path,
     output: &Output,
 ) -> Result<(), Failure> {
     // The receipt comes once, so the file must be writable before the push.
     write_secret(file, b"")?;
-    wallet.audit().request_receipts();
+    wallet.request_receipts()?;
     let pushed = push(wallet, output).await;
-    match wallet.audit().take_receipts().pop() {
+    match wallet.take_receipts()?.pop() {
         Some(receipt) => std::fs::write(file, receipt)?,
         None => {
             std::fs::remove_file(file)?;
@@ -64,7 +100,7 @@ pub(super) async fn push_with_receipt(
 
 /// Shows the pushed and the unsent records.
 fn show_pushed(
-    wallet: &Wallet,
+    wallet: &SharedWallet,
     report: &PushReport,
     unsent: &[String],
     over: &Value,
@@ -82,9 +118,9 @@ fn show_pushed(
         let more = if unsent.len() > names.len() { ", …" } else { "" };
         text.push_str(&format!("\nstill to push: {}: {}{more}", unsent.len(), names.join(", ")));
     }
-    let aside = Aside::of_changes(wallet, &[], merged)?;
+    let aside = wallet.inspect(|state| Aside::of_changes(state, &[], merged))?;
     text.push_str(&merged_text(merged, &aside));
-    let new_phone = NewPhone::of(wallet)?;
+    let new_phone = wallet.inspect(NewPhone::of)?;
     output.result(
         text,
         &json!({
@@ -103,14 +139,14 @@ fn show_pushed(
     Ok(())
 }
 
-pub(super) async fn pull(wallet: &mut Wallet, output: &Output) -> Result<(), Failure> {
-    refile(wallet, output)?;
-    let report = wallet.pull().await?;
-    super::migration::update(wallet, output);
+pub(super) async fn pull(wallet: &SharedWallet, output: &Output) -> Result<(), Failure> {
+    refile(wallet, output).await?;
+    let (report, refiled) = wallet.pull_and_refile().await?;
+    super::migration::update(wallet, output).await;
     show_pulled(wallet, &report, output)?;
-    // The pulled records may contain the key of a credential that is kept here, or may have replaced its
-    // record.
-    refile(wallet, output)
+    unreadable::warn(wallet, output);
+    show_refiled(refiled, output);
+    Ok(())
 }
 
 pub(super) async fn watch(
@@ -120,34 +156,20 @@ pub(super) async fn watch(
 ) -> Result<(), Failure> {
     let mut options = args.edge.options();
     options.delay = args.delay.unwrap_or(options.delay);
-    let wallet = &mut profile.open()?;
-    // The updates use the profile like another process, so the loop below also reports their changes.
-    let second = async {
-        let mut second = profile.open()?;
-        second.set_deadlines(Deadlines { overall: UPDATE_DEADLINE, ..Deadlines::default() })?;
-        Ok::<_, Failure>(second.into_shared())
-    };
-    let shared = wallet.share_during(second).await??;
-    let mut holder = Some(shared.holder(options)?);
+    let wallet = &profile.open()?;
+    let mut holder = Some(wallet.holder(options)?);
+    let mut reports = wallet.watch_reports();
     output.text(format!("watching wallet {}; Ctrl-C ends it", wallet.id()));
     let follow = async {
-        let mut has_received = batches::has_any(wallet)?;
+        let mut has_received = wallet.inspect(batches::has_any)?;
         loop {
             if let Some(holder) = holder.take_if(|_| has_received) {
                 tokio::spawn(renew::follow(holder, *output));
             }
-            // Return after each change, so that other processes can use the wallet in between.
-            let mut change = None;
-            let next = wallet.watch(|report| {
-                change = Some(report.clone());
-                ControlFlow::Break(())
-            });
-            next.await?;
-            if let Some(report) = change {
-                show_pulled(wallet, &report, output)?;
-                let mut changed = report.changed.iter().filter_map(|name| wallet.get(name).ok());
-                has_received = has_received || changed.any(|record| record.kind == BATCH_KIND);
-            }
+            let Some(report) = reports.try_next().await? else { return Ok::<_, Failure>(()) };
+            show_pulled(wallet, &report, output)?;
+            let mut changed = report.changed.iter().filter_map(|name| wallet.get(name).ok());
+            has_received = has_received || changed.any(|record| record.kind == BATCH_KIND);
         }
     };
     tokio::select! {
@@ -156,9 +178,9 @@ pub(super) async fn watch(
     }
 }
 
-fn show_pulled(wallet: &Wallet, report: &PullReport, output: &Output) -> Result<(), Failure> {
+fn show_pulled(wallet: &SharedWallet, report: &PullReport, output: &Output) -> Result<(), Failure> {
     let PullReport { seq, unchanged, changed, removed, merged, .. } = report;
-    let aside = Aside::of_changes(wallet, changed, merged)?;
+    let aside = wallet.inspect(|state| Aside::of_changes(state, changed, merged))?;
     let text = match unchanged {
         true => format!("nothing new; the head is number {seq}"),
         false => format!(
@@ -198,4 +220,27 @@ fn merged_text(report: &MergeReport, aside: &[Aside]) -> String {
 
 fn merged_json(report: &MergeReport) -> Value {
     json!({ "set_aside": report.set_aside, "survived": report.survived, "kept": report.kept })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use client::Unavailable;
+    use std::future::ready;
+
+    #[tokio::test]
+    async fn a_push_outlasts_its_deadline_only_while_commits_get_through() {
+        let report = |commits| PushReport { commits, ..PushReport::default() };
+        let late = |commits| {
+            let error = Unavailable::NotDone { seconds: 30, last: String::new() }.into();
+            Box::new(PartialPush { report: report(commits), unsent: Vec::new(), over: None, error })
+        };
+
+        for (second, expected) in [(3, Ok(6)), (0, Err(2))] {
+            let mut answers = [Err(late(2)), Err(late(second)), Ok(report(1))].into_iter();
+            let pushed = push_all(|| ready(answers.next().unwrap())).await;
+            let commits = pushed.map(|all| all.commits).map_err(|part| part.report.commits);
+            assert_eq!(commits, expected);
+        }
+    }
 }

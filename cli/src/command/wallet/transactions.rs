@@ -2,12 +2,12 @@
 
 use super::list::{all_names, quote_invisible, time_text};
 use crate::{failure::Failure, output::Output};
-use client::{Logged, Outcome, Wallet};
+use client::{Logged, Outcome, Snapshot};
 use serde_json::json;
 
-pub(super) fn run(wallet: &Wallet, output: &Output) -> Result<(), Failure> {
-    let (devices, mut values) = (wallet.members().list()?, Vec::new());
-    for entry in wallet.credentials().transactions()? {
+pub(super) fn run(wallet: &Snapshot, output: &Output) -> Result<(), Failure> {
+    let (devices, mut values) = (wallet.devices()?, Vec::new());
+    for entry in wallet.transactions()? {
         let device = devices.iter().find(|device| device.id == entry.device);
         let device_name = device.and_then(|device| device.name.as_ref());
         let (time, id) = (time_text(entry.time_s).unwrap_or_default(), entry.device.to_string());

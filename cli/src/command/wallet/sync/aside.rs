@@ -1,6 +1,6 @@
 //! Conflicting values that were set aside: their record, device and time.
 
-use client::{ClientError, Conflict, Device, MergeReport, Record, Wallet, credential::Moment};
+use client::{ClientError, Conflict, Device, MergeReport, Record, Snapshot, credential::Moment};
 use serde::Serialize;
 use std::{collections::BTreeMap, fmt};
 use types::MemberId;
@@ -55,16 +55,16 @@ impl Aside {
     }
 
     /// All values that were set aside in the wallet.
-    pub(in crate::command::wallet) fn all(wallet: &Wallet) -> Result<Vec<Aside>, ClientError> {
+    pub(in crate::command::wallet) fn all(wallet: &Snapshot) -> Result<Vec<Aside>, ClientError> {
         let records = wallet.list()?;
-        let devices = wallet.members().list()?;
+        let devices = wallet.devices()?;
         let records = records.iter().filter_map(|info| info.record.as_ref());
         Ok(records.flat_map(|record| Aside::of(record, &devices)).collect())
     }
 
     /// Values set aside in records that a push or pull touched.
     pub(super) fn of_changes(
-        wallet: &Wallet,
+        wallet: &Snapshot,
         changed: &[String],
         merged: &MergeReport,
     ) -> Result<Vec<Aside>, ClientError> {
@@ -76,7 +76,7 @@ impl Aside {
             });
             return Ok(aside);
         }
-        let devices = wallet.members().list()?;
+        let devices = wallet.devices()?;
         // Records changed by other devices may be deleted here.
         let records = changed.iter().filter_map(|name| wallet.get(name).ok());
         Ok(records.flat_map(|record| Aside::of(&record, &devices)).collect())
