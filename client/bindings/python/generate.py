@@ -30,18 +30,22 @@ from ._interfaces import {", ".join(INTERFACES)}
 
 _T = typing.TypeVar("_T")
 """
-TRANSACT_DOC = '''"""Commits the writes of `body` or none, and returns its result. It runs again after a conflict."""'''
-TRANSACT = f"""def transact(self, body: typing.Callable[[Transaction], _T]) -> _T:
-    {TRANSACT_DOC}
-    return _objects.transact(self, Transaction, body)
+# Methods of a wallet that return the result of their function, with their documentation.
+TRANSACTIONS = {
+    "transact": "Commits the writes of `body` or none, and returns its result. It runs again after a conflict.",
+    "update": "Like `transact`, and resolves an unknown outcome itself, until the deadline.",
+}
+TRANSACT = """def {name}(self, body: typing.Callable[[Transaction], _T]) -> _T:
+    {doc!r}
+    return _objects.transact(_objects.handle(self).{name}, Transaction, body)
 """
-TRANSACT_ASYNC = f"""@typing.overload
-async def transact(self, body: typing.Callable[[Transaction], typing.Awaitable[_T]]) -> _T: ...
+TRANSACT_ASYNC = """@typing.overload
+async def {name}(self, body: typing.Callable[[Transaction], typing.Awaitable[_T]]) -> _T: ...
 @typing.overload
-async def transact(self, body: typing.Callable[[Transaction], _T]) -> _T: ...
-async def transact(self, body: typing.Callable[[Transaction], typing.Any]) -> typing.Any:
-    {TRANSACT_DOC}
-    return await _objects.transact_async(self, Transaction, body)
+async def {name}(self, body: typing.Callable[[Transaction], _T]) -> _T: ...
+async def {name}(self, body: typing.Callable[[Transaction], typing.Any]) -> typing.Any:
+    {doc!r}
+    return await _objects.transact_async(_objects.handle(self).{name}, Transaction, body)
 """
 
 
@@ -91,8 +95,8 @@ def parameters(function: Function) -> list[str]:
 def wrapper(function: Function, owner: str, objects: set[str], is_aio: bool) -> str:
     """A function that passes its arguments to the library, and waits in the way of its module."""
     name, result = function.name, type_of(function.returns)
-    if name == "transact":
-        return TRANSACT_ASYNC if is_aio else TRANSACT
+    if owner == "SharedWallet" and name in TRANSACTIONS:
+        return (TRANSACT_ASYNC if is_aio else TRANSACT).format(name=name, doc=TRANSACTIONS[name])
     is_constructor, is_async = bool(function.decorator_list), isinstance(function, ast.AsyncFunctionDef)
     if name == "__init__":
         arguments = [f"_native.{owner}"]

@@ -22,6 +22,13 @@ def blocking(cluster: holdfast.Cluster, state: bytes) -> int:
             return wallet.resolve(error.doubt) if error.doubt else len(error.code)
 
 
+def swapping(store: holdfast.KeyValue) -> str:
+    store.put("a", "text")  # type: ignore[arg-type]
+    store.delete_if("a", store.get("a").version)  # type: ignore[union-attr]
+    entry = store.list("tickets/", limit=1).entries[0]
+    return store.put_if(entry.name, entry.value, entry.version)
+
+
 async def waiting(wallet: aio.SharedWallet) -> str:
     async def first_name(transaction: aio.Transaction) -> str:
         return transaction.list()[0].name

@@ -1,6 +1,6 @@
 // The package. facade.ts is generated from the crate `ffi`; this file adds the idioms of JavaScript to it.
 
-import { type Event, SharedWallet, type Transaction, type Update, Updates, Watch } from "./facade.js";
+import { type Event, SharedWallet, type Transaction, type TransactionBody, type Update, Updates, Watch } from "./facade.js";
 
 export { init } from "./core.js";
 export * from "./errors.js";
@@ -12,6 +12,8 @@ declare module "./facade.js" {
   interface SharedWallet {
     /** Commits the writes of `body`, or none, and returns its result. `body` runs again after a conflict. */
     transact<T>(body: (transaction: Transaction) => T | Promise<T>, signal?: AbortSignal): Promise<T>;
+    /** Like `transact`, and resolves an unknown outcome itself, until the deadline. */
+    update<T>(body: (transaction: Transaction) => T | Promise<T>, signal?: AbortSignal): Promise<T>;
   }
 
   interface Watch {
@@ -25,24 +27,26 @@ declare module "./facade.js" {
   }
 }
 
-const transact = SharedWallet.prototype.transact;
+for (const name of ["transact", "update"] as const) {
+  const transact: (body: TransactionBody, signal?: AbortSignal) => Promise<void> = SharedWallet.prototype[name];
 
-SharedWallet.prototype.transact = async function <T>(
-  this: SharedWallet,
-  body: (transaction: Transaction) => T | Promise<T>,
-  signal?: AbortSignal,
-): Promise<T> {
-  if (typeof body !== "function") throw new TypeError("SharedWallet.transact: body must be a function");
-  let last!: Promise<T>;
-  const attempt = async (transaction: Transaction) => body(transaction);
-  try {
-    await transact.call(this, async (transaction) => void (await (last = attempt(transaction))), signal);
-  } catch (error) {
-    // After a failure of `body`, the caller gets that exception.
-    if ((error as { code?: string } | undefined)?.code !== "callback_failed") throw error;
-  }
-  return last;
-};
+  SharedWallet.prototype[name] = async function <T>(
+    this: SharedWallet,
+    body: (transaction: Transaction) => T | Promise<T>,
+    signal?: AbortSignal,
+  ): Promise<T> {
+    if (typeof body !== "function") throw new TypeError(`SharedWallet.${name}: body must be a function`);
+    let last!: Promise<T>;
+    const attempt = async (transaction: Transaction) => body(transaction);
+    try {
+      await transact.call(this, async (transaction) => void (await (last = attempt(transaction))), signal);
+    } catch (error) {
+      // After a failure of `body`, the caller gets that exception.
+      if ((error as { code?: string } | undefined)?.code !== "callback_failed") throw error;
+    }
+    return last;
+  };
+}
 
 interface Source<T> {
   next(): Promise<T | undefined>;

@@ -10,7 +10,7 @@ use crate::cluster::Cluster;
 use crate::error::{Result, SdkError, invalid, parse, parse_all};
 use crate::platform::{now_s, run};
 use crate::recovery::parse_code;
-use crate::wallet::{SharedWallet, online};
+use crate::wallet::{SharedWallet, on_runtime};
 
 /// Where and how owners log in, with OpenID Connect.
 #[cfg_attr(not(target_family = "wasm"), derive(uniffi::Record))]
@@ -143,17 +143,17 @@ impl SharedWallet {
     /// Lets an account revoke the devices of this wallet and erase it.
     pub async fn bind(&self, recovery_code: String, account: &Account) -> Result<(), SdkError> {
         let (code, account) = (parse_code(&recovery_code)?, account.0.clone());
-        online!(self, |wallet| wallet.ownership().bind(&code, &account).await?)
+        on_runtime!(self, |wallet| wallet.bind(&code, &account).await?)
     }
 
     pub async fn unbind(&self, recovery_code: String) -> Result<(), SdkError> {
         let code = parse_code(&recovery_code)?;
-        online!(self, |wallet| wallet.ownership().unbind(&code).await?)
+        on_runtime!(self, |wallet| wallet.unbind(&code).await?)
     }
 
     /// Erases the wallet on the servers. This cannot be undone.
     pub async fn erase(&self, recovery_code: String) -> Result<(), SdkError> {
         let code = parse_code(&recovery_code)?;
-        online!(self, |wallet| wallet.ownership().erase(&code).await?)
+        on_runtime!(self, |wallet| wallet.erase(&code).await?)
     }
 }

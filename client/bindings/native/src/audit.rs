@@ -1,7 +1,7 @@
 //! A wallet's history, with proofs and receipts from the audit log.
 
 use crate::error::{Result, SdkError, invalid};
-use crate::wallet::{SharedWallet, online};
+use crate::wallet::{SharedWallet, on_runtime};
 
 #[cfg_attr(not(target_family = "wasm"), derive(uniffi::Record))]
 pub struct Action {
@@ -26,26 +26,26 @@ impl SharedWallet {
             action,
             is_known,
         };
-        let actions = online!(self, |wallet| wallet.audit().history().await?)?;
+        let actions = on_runtime!(self, |wallet| wallet.history().await?)?;
         Ok(actions.into_iter().map(convert).collect())
     }
 
     /// The proof that the action with this id is in the audit log.
     pub async fn prove(&self, action: String) -> Result<String, SdkError> {
-        online!(self, |wallet| {
-            let found = wallet.audit().history().await?.into_iter().find(|each| each.id == action);
+        on_runtime!(self, |wallet| {
+            let found = wallet.history().await?.into_iter().find(|each| each.id == action);
             let found = found.ok_or_else(|| invalid("the history has no action with this id"))?;
-            wallet.audit().prove(&found).await?
+            wallet.prove(&found).await?
         })
     }
 
     /// Asks for a signed receipt with every further commit.
     pub async fn request_receipts(&self) -> Result<(), SdkError> {
-        online!(self, |wallet| wallet.audit().request_receipts())
+        on_runtime!(self, |wallet| wallet.request_receipts()?)
     }
 
     /// The receipts since the last call, oldest first.
     pub async fn take_receipts(&self) -> Result<Vec<String>, SdkError> {
-        online!(self, |wallet| wallet.audit().take_receipts())
+        on_runtime!(self, |wallet| wallet.take_receipts()?)
     }
 }

@@ -8,8 +8,9 @@ use parking_lot::Mutex;
 use crate::error::{Result, SdkError, used_up};
 use crate::keys::Protection;
 use crate::platform::{client_builder, run};
+use crate::saved::parse_state;
 use crate::storage::Storage;
-use crate::wallet::{SharedWallet, online, parse_state};
+use crate::wallet::{SharedWallet, on_runtime};
 
 /// The address of a cluster.
 #[cfg_attr(not(target_family = "wasm"), derive(uniffi::Record))]
@@ -69,6 +70,11 @@ impl Cluster {
         self.0.settings().into()
     }
 
+    /// Changes the endpoints and the CA for all wallets of this cluster, also for their running calls and watches.
+    pub fn set_settings(&self, settings: Settings) -> Result<(), SdkError> {
+        Ok(self.0.set_settings(&settings.into())?)
+    }
+
     /// The same connections, with other deadlines.
     pub fn with_deadlines(&self, deadlines: Deadlines) -> Cluster {
         Self(self.0.with_deadlines(deadlines.into()))
@@ -115,6 +121,19 @@ impl Cluster {
             (self.0.clone(), parse_state(&state)?, protection.0.clone());
         run(async move { Ok(SharedWallet(client.load(&state, &protection).await?)) }).await
     }
+
+    /// Like `load`, for a state of `save_for`. Refuses one that was changed, or has another context or none.
+    pub async fn load_for(
+        &self,
+        state: Vec<u8>,
+        protection: &Protection,
+        context: Vec<u8>,
+    ) -> Result<SharedWallet, SdkError> {
+        let (state, protection) = (parse_state(&state)?, protection.0.clone());
+        on_runtime!(self, |client| SharedWallet(
+            client.load_for(&state, &protection, &context).await?
+        ))
+    }
 }
 
 /// A wallet that the cluster does not have yet. `create` is its last step.
@@ -155,6 +174,11 @@ impl NewWallet {
         self.with(|new| Ok(new.save()?.as_bytes().to_vec()))
     }
 
+    /// Like `save`, for `load_for` with the same context, such as the user's id.
+    pub fn save_for(&self, context: Vec<u8>) -> Result<Vec<u8>, SdkError> {
+        self.with(|new| Ok(new.save_for(&context)?.as_bytes().to_vec()))
+    }
+
     pub async fn create(&self) -> Result<SharedWallet, SdkError> {
         let new = self.new.lock().take().ok_or_else(used_up)?;
         run(async { Ok(SharedWallet(new.create().await?)) }).await
@@ -164,21 +188,21 @@ impl NewWallet {
 #[cfg_attr(not(target_family = "wasm"), uniffi::export)]
 impl SharedWallet {
     pub async fn settings(&self) -> Result<Settings, SdkError> {
-        online!(self, |wallet| wallet.settings().into())
+        on_runtime!(self, |wallet| Settings::from(&wallet.settings()?))
     }
 
     /// Replaces the endpoints and the CA, also in a directory.
     pub async fn reconnect(&self, settings: Settings) -> Result<(), SdkError> {
-        online!(self, |wallet| wallet.reconnect(settings.into())?)
+        on_runtime!(self, |wallet| wallet.reconnect(settings.into())?)
     }
 
     /// Like `reconnect`, but a directory stores the settings only once they have worked.
     pub async fn try_settings(&self, settings: Settings) -> Result<(), SdkError> {
-        online!(self, |wallet| wallet.try_settings(settings.into())?)
+        on_runtime!(self, |wallet| wallet.try_settings(settings.into())?)
     }
 
     pub async fn set_deadlines(&self, deadlines: Deadlines) -> Result<(), SdkError> {
-        online!(self, |wallet| wallet.set_deadlines(deadlines.into())?)
+        on_runtime!(self, |wallet| wallet.set_deadlines(deadlines.into())?)
     }
 }
 

@@ -5,7 +5,7 @@ use client::credential::{self, Binding, Item};
 use client::{Class, Refusal};
 
 use crate::error::{Result, SdkError, invalid};
-use crate::wallet::{SharedWallet, online};
+use crate::wallet::{SharedWallet, on_runtime};
 
 /// An item of a file: a credential, a holder's key, or opaque data.
 #[cfg_attr(not(target_family = "wasm"), derive(uniffi::Record))]
@@ -109,16 +109,16 @@ impl SharedWallet {
         replaces: bool,
     ) -> Result<Vec<Filed>, SdkError> {
         self.change(move |wallet| {
-            let (items, keys) = (read_all(&name, &file)?, wallet.credentials().holder_keys()?);
+            let (items, keys) = (read_all(&name, &file)?, wallet.holder_keys()?);
             let store = |item: &Item| {
                 let (filing, notes) =
                     (item.filing(|key| keys.contains(&key.to_string())), item.notes().to_vec());
                 if replaces {
                     let name = filing.record.name.clone();
-                    wallet.credentials_mut().put(filing)?;
+                    wallet.put_file(filing)?;
                     return Ok(Filed { name, was_stored_before: false, notes });
                 }
-                let filed = wallet.credentials_mut().add(filing)?;
+                let filed = wallet.add_file(filing)?;
                 Ok(Filed { name: filed.name, was_stored_before: filed.stored_before, notes })
             };
             items.iter().map(store).collect()
@@ -138,19 +138,17 @@ impl SharedWallet {
                 let value = number.checked_sub(1).and_then(|at| record.conflicts.get(at)?.record());
                 record = value.ok_or(Refusal::NoSuchConflict { name, number })?;
             }
-            Ok(wallet.credentials().content(&record)?.map(|file| file.expose().to_vec()))
+            Ok(wallet.content(&record)?.map(|file| file.expose().to_vec()))
         })
     }
 
     /// The device-bound file of a record, if this device has imported it.
     pub fn kept_here(&self, name: String) -> Result<Option<Vec<u8>>, SdkError> {
-        self.read(|wallet| {
-            Ok(wallet.credentials().kept_here(&name)?.map(|file| file.expose().to_vec()))
-        })
+        Ok(self.0.kept_here(&name)?.map(|file| file.expose().to_vec()))
     }
 
     pub fn is_only_here(&self, name: String) -> Result<bool, SdkError> {
-        self.read(|wallet| Ok(wallet.credentials().is_only_here(&name)?))
+        Ok(self.0.is_only_here(&name)?)
     }
 
     pub fn stray_files(&self) -> Result<Vec<StrayFile>, SdkError> {
@@ -158,14 +156,12 @@ impl SharedWallet {
             file: kept_here.unwrap_or_else(|| record.body.to_vec()),
             name: record.name,
         };
-        self.read(|wallet| {
-            Ok(wallet.credentials().stray_files()?.into_iter().map(convert).collect())
-        })
+        Ok(self.0.stray_files()?.into_iter().map(convert).collect())
     }
 
     /// Thumbprints of the holders' private keys in this wallet.
     pub fn holder_keys(&self) -> Result<Vec<String>, SdkError> {
-        self.read(|wallet| Ok(Vec::from_iter(wallet.credentials().holder_keys()?)))
+        Ok(Vec::from_iter(self.0.holder_keys()?))
     }
 
     /// Updates the records of device-bound files. Pushes and pulls do that too.
@@ -175,13 +171,12 @@ impl SharedWallet {
             before,
             is_portable: portable,
         };
-        let refiled = self.change(|wallet| Ok(wallet.credentials_mut().refile_kept()?)).await?;
+        let refiled = self.change(|wallet| Ok(wallet.refile_kept()?)).await?;
         Ok(refiled.into_iter().map(convert).collect())
     }
 
     pub fn prospect(&self, name: String) -> Result<Prospect, SdkError> {
-        let prospect =
-            self.read(|wallet| Ok(wallet.credentials().prospects()?(&wallet.info(&name)?)?))?;
+        let prospect = self.read(|wallet| Ok(wallet.prospect(&wallet.info(&name)?)?))?;
         Ok(match prospect {
             credential::Prospect::Restored => Prospect::Restored,
             credential::Prospect::AfterPush => Prospect::AfterPush,
@@ -194,24 +189,24 @@ impl SharedWallet {
 
     /// Parses the credential of a record, if this device has it.
     pub fn credential(&self, name: String) -> Result<Option<FileItem>, SdkError> {
-        self.read(|wallet| Ok(wallet.credentials().parse(&wallet.get(&name)?)?.map(Into::into)))
+        self.read(|wallet| Ok(wallet.credential(&wallet.get(&name)?)?.map(Into::into)))
     }
 
     /// The status of a credential by its dates and the last refresh. Nothing for other records.
     pub fn status(&self, name: String) -> Result<Option<StatusCheck>, SdkError> {
-        let check = self.read(|wallet| Ok(wallet.credentials().status(&wallet.get(&name)?)?))?;
+        let check = self.read(|wallet| Ok(wallet.status(&wallet.get(&name)?)?))?;
         Ok(check.map(Into::into))
     }
 
     /// Keeps the certificates with which status lists are verified, from a file in PEM or DER.
     pub async fn set_trust_anchors(&self, file: Vec<u8>) -> Result<(), SdkError> {
         let anchors = parse_anchors(&file)?;
-        self.change(move |wallet| Ok(wallet.credentials_mut().set_trust_anchors(&anchors)?)).await
+        self.change(move |wallet| Ok(wallet.set_trust_anchors(&anchors)?)).await
     }
 
     /// Fetches the status lists of all credentials.
     pub async fn refresh_status(&self) -> Result<(), SdkError> {
-        online!(self, |wallet| wallet.credentials_mut().refresh_status().await?)
+        on_runtime!(self, |wallet| wallet.refresh_status().await?)
     }
 }
 

@@ -3,7 +3,7 @@
 use std::fmt::Display;
 use std::str::FromStr;
 
-use client::{AccessError, Class, HolderError};
+use client::{AccessError, Class, Doubt, HolderError};
 
 pub(crate) type Result<T, E = SdkError> = std::result::Result<T, E>;
 
@@ -17,7 +17,7 @@ pub enum SdkError {
     /// The call must change first.
     #[error("{reason}")]
     Usage { code: String, reason: String },
-    /// Try again later. If a transaction may have been committed, `resolve` takes its `doubt`.
+    /// Try again later. If a write may have been committed, `resolve` takes its `doubt`.
     #[error("{reason}")]
     Unavailable { code: String, reason: String, doubt: Option<String> },
     /// The data is not what the wallet's devices signed.
@@ -53,6 +53,12 @@ pub(crate) fn of_holder(error: HolderError) -> SdkError {
         HolderError::Wallet(error) => error.into(),
         error => SdkError::new(error.class(), error.code(), &error),
     }
+}
+
+/// A commit that may have been stored.
+pub(crate) fn in_doubt(doubt: &Doubt, reason: impl Display) -> SdkError {
+    let (code, doubt) = ("unknown_outcome".into(), Some(doubt.to_string()));
+    SdkError::Unavailable { code, reason: reason.to_string(), doubt }
 }
 
 /// The failure of a callback. Any other exception in a callback becomes this one.

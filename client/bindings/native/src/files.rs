@@ -38,18 +38,16 @@ impl SharedWallet {
         password: String,
     ) -> Result<(), SdkError> {
         let password = Password::parse(&password).map_err(invalid)?;
-        self.change(move |wallet| {
-            Ok(wallet.transfer_mut().keep_migration_file(Some((Path::new(&path), &password)))?)
-        })
-        .await
+        self.change(move |wallet| Ok(wallet.keep_migration_file(Path::new(&path), &password)?))
+            .await
     }
 
     pub async fn end_migration_file(&self) -> Result<(), SdkError> {
-        self.change(|wallet| Ok(wallet.transfer_mut().keep_migration_file(None)?)).await
+        self.change(|wallet| Ok(wallet.end_migration_file()?)).await
     }
 
     /// Writes that file now, and reports a failure.
     pub async fn update_migration_file(&self) -> Result<(), SdkError> {
-        self.change(|wallet| Ok(wallet.transfer_mut().update_migration_file()?)).await
+        self.change(|wallet| Ok(wallet.update_migration_file()?)).await
     }
 }

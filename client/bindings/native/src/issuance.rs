@@ -217,7 +217,7 @@ pub struct BatchInfo {
 impl SharedWallet {
     /// The copies of a received credential. Nothing for other records.
     pub fn batch_info(&self, name: String) -> Result<Option<BatchInfo>, SdkError> {
-        let batch = self.read(|wallet| Ok(wallet.credentials().batch(&wallet.get(&name)?)?))?;
+        let batch = self.read(|wallet| Ok(wallet.batch_info(&wallet.get(&name)?)?))?;
         Ok(batch.map(|batch| BatchInfo {
             copies: batch.copies as u32,
             unused: batch.unused as u32,

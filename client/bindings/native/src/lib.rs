@@ -20,6 +20,7 @@ pub mod error;
 pub mod files;
 pub mod holder;
 pub mod issuance;
+pub mod key_value;
 pub mod keys;
 #[cfg(not(target_family = "wasm"))]
 mod legacy;
@@ -31,11 +32,13 @@ pub mod presentation;
 pub mod records;
 pub mod recovery;
 pub mod regions;
+pub mod saved;
 pub mod session;
 pub mod storage;
 pub mod synchronization;
 pub mod transaction;
 pub mod transfer;
+pub mod unreadable;
 pub mod updates;
 pub mod wallet;
 #[cfg(target_family = "wasm")]

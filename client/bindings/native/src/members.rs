@@ -1,7 +1,7 @@
 //! The devices and other members of a wallet.
 
 use crate::error::{Result, SdkError, parse};
-use crate::wallet::{SharedWallet, online};
+use crate::wallet::{SharedWallet, on_runtime};
 
 /// A current or former member.
 #[cfg_attr(not(target_family = "wasm"), derive(uniffi::Record))]
@@ -18,17 +18,17 @@ pub struct Device {
     pub revoked: Option<u32>,
 }
 
+impl From<client::Device> for Device {
+    fn from(
+        client::Device { id, kind, name, active, this, added, revoked }: client::Device,
+    ) -> Self {
+        let (id, kind) = (id.to_string(), kind.to_string());
+        Self { id, kind, name, is_active: active, is_this: this, added, revoked }
+    }
+}
+
 pub(crate) fn devices(devices: Vec<client::Device>) -> Vec<Device> {
-    let convert = |client::Device { id, kind, name, active, this, added, revoked }| Device {
-        id: id.to_string(),
-        kind: kind.to_string(),
-        name,
-        is_active: active,
-        is_this: this,
-        added,
-        revoked,
-    };
-    devices.into_iter().map(convert).collect()
+    devices.into_iter().map(Into::into).collect()
 }
 
 /// The data that a revoked device may still read.
@@ -45,32 +45,32 @@ pub struct Exposure {
 impl SharedWallet {
     /// The members that this device knows.
     pub fn devices(&self) -> Result<Vec<Device>, SdkError> {
-        self.read(|wallet| Ok(devices(wallet.members().list()?)))
+        Ok(devices(self.0.devices()?))
     }
 
     /// Pulls, and lists the members as the cluster has them now.
     pub async fn present_devices(&self) -> Result<Vec<Device>, SdkError> {
-        online!(self, |wallet| devices(wallet.members_mut().pull().await?))
+        on_runtime!(self, |wallet| devices(wallet.present_devices().await?))
     }
 
     /// The other devices that owe their access to the present recovery code or passphrase.
     pub fn admitted_by_code(&self) -> Result<Vec<Device>, SdkError> {
-        self.read(|wallet| Ok(devices(wallet.members().admitted_by_code()?)))
+        Ok(devices(self.0.admitted_by_code()?))
     }
 
     pub async fn name_this_device(&self, name: String) -> Result<(), SdkError> {
-        self.change(move |wallet| Ok(wallet.members_mut().name_this_device(&name)?)).await
+        self.change(move |wallet| Ok(wallet.name_this_device(&name)?)).await
     }
 
     /// Locks a device out, and changes the wallet key.
     pub async fn revoke(&self, device: String) -> Result<(), SdkError> {
         let device = parse(&device)?;
-        online!(self, |wallet| wallet.members_mut().revoke(device).await?)
+        on_runtime!(self, |wallet| wallet.revoke(device).await?)
     }
 
     /// Call it right after `revoke`.
     pub fn exposure(&self, device: String) -> Result<Exposure, SdkError> {
-        let exposure = self.read(|wallet| Ok(wallet.members().exposure(parse(&device)?)?))?;
+        let exposure = self.0.exposure(parse(&device)?)?;
         Ok(Exposure {
             records: exposure.records,
             deleted: exposure.deleted,
@@ -82,6 +82,6 @@ impl SharedWallet {
 
     /// Encrypts all records with the current wallet key. Returns how many needed that.
     pub async fn reencrypt(&self) -> Result<u32, SdkError> {
-        online!(self, |wallet| wallet.members_mut().reencrypt().await? as u32)
+        on_runtime!(self, |wallet| wallet.reencrypt().await? as u32)
     }
 }

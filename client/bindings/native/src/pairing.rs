@@ -10,7 +10,7 @@ use crate::keys::Protection;
 use crate::platform::run;
 use crate::records::Scope;
 use crate::storage::Storage;
-use crate::wallet::{SharedWallet, online};
+use crate::wallet::{SharedWallet, on_runtime};
 
 /// Tells the other device that this one gives up.
 type Cancellation = Mutex<Option<BoxFuture<'static, Result<(), client::AccessError>>>>;
@@ -89,7 +89,7 @@ impl Joining {
     /// Waits for the confirmation on the other device, and loads the wallet.
     pub async fn finish(&self) -> Result<SharedWallet, SdkError> {
         let joining = self.joining.lock().take().ok_or_else(used_up)?;
-        run(async move { Ok(SharedWallet(joining.finish().await?.into_shared())) }).await
+        run(async move { Ok(SharedWallet(joining.open().await?)) }).await
     }
 
     /// After `connect`: tells the other device that this one gives up.
@@ -145,8 +145,7 @@ impl PairingRequest {
 impl SharedWallet {
     /// Connects to the device that shows this invitation, which is then used up.
     pub async fn pairing_request(&self, invitation: String) -> Result<PairingRequest, SdkError> {
-        let request =
-            online!(self, |wallet| wallet.members_mut().pairing_request(&invitation).await?)?;
+        let request = on_runtime!(self, |wallet| wallet.pairing_request(&invitation).await?)?;
         Ok(PairingRequest {
             name: request.name.clone(),
             fingerprint: request.fingerprint.clone(),
@@ -159,6 +158,6 @@ impl SharedWallet {
     /// Adds the device, after the user has confirmed it. Returns its id.
     pub async fn pair(&self, request: &PairingRequest) -> Result<String, SdkError> {
         let request = request.request.lock().take().ok_or_else(used_up)?;
-        online!(self, |wallet| wallet.members_mut().pair(request).await?.to_string())
+        on_runtime!(self, |wallet| wallet.pair(request).await?.to_string())
     }
 }

@@ -169,15 +169,12 @@ impl SharedWallet {
             },
             credentials: entry.credentials.into_iter().map(logged).collect(),
         };
-        self.read(|wallet| {
-            Ok(wallet.credentials().transactions()?.into_iter().map(convert).collect())
-        })
+        Ok(self.0.transactions()?.into_iter().map(convert).collect())
     }
 
     /// Keeps the certificates that make verifiers trusted, from a file in PEM or DER.
     pub async fn set_verifier_anchors(&self, file: Vec<u8>) -> Result<(), SdkError> {
         let anchors = parse_anchors(&file)?;
-        self.change(move |wallet| Ok(wallet.credentials_mut().set_verifier_anchors(&anchors)?))
-            .await
+        self.change(move |wallet| Ok(wallet.set_verifier_anchors(&anchors)?)).await
     }
 }

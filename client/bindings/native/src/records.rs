@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::fmt;
 
 use crate::error::{Result, SdkError, parse_all};
-use crate::wallet::{SharedWallet, online};
+use crate::wallet::{SharedWallet, on_runtime};
 
 /// A credential, a document or a setting.
 #[cfg_attr(not(target_family = "wasm"), derive(uniffi::Record))]
@@ -61,7 +61,7 @@ pub struct RecordInfo {
     pub version: u64,
     /// Whether a change waits for a push.
     pub is_changed: bool,
-    /// Nothing if only a newer version can decode it.
+    /// Nothing if it is unreadable, or if only a newer version can decode it.
     pub record: Option<Record>,
     pub conflicts: Vec<Conflict>,
 }
@@ -84,7 +84,7 @@ impl SharedWallet {
 
     /// The record with its version and its conflicts.
     pub fn info(&self, name: String) -> Result<RecordInfo, SdkError> {
-        self.read(|wallet| Ok(wallet.info(&name)?.into()))
+        Ok(self.0.info(&name)?.into())
     }
 
     /// All records, sorted by name.
@@ -102,13 +102,13 @@ impl SharedWallet {
 
     /// Puts and deletes with one sync of the disk. Changes before a failed one stay.
     pub async fn batch(&self, puts: Vec<Record>, deletes: Vec<String>) -> Result<(), SdkError> {
-        let apply = move |wallet: &mut client::Wallet| -> Result<()> {
+        let apply = move |wallet: &mut client::Batch| -> Result<()> {
             for record in puts {
                 wallet.put(record.try_into()?)?;
             }
             Ok(deletes.iter().try_for_each(|name| wallet.delete(name))?)
         };
-        self.change(move |wallet| wallet.batch(apply)?).await
+        self.change(apply).await
     }
 
     /// Ends the conflicts of a record. Keeps its value, or takes the conflict with this number from 1.
@@ -118,7 +118,7 @@ impl SharedWallet {
 
     /// Drops all changes that were not pushed, except entries of the transaction log.
     pub async fn discard(&self) -> Result<(), SdkError> {
-        online!(self, |wallet| wallet.discard()?)
+        on_runtime!(self, |wallet| wallet.discard().await?)
     }
 
     pub async fn share(&self, name: String, sharing: Sharing) -> Result<(), SdkError> {
@@ -126,16 +126,16 @@ impl SharedWallet {
     }
 
     pub fn scope(&self) -> Result<Scope, SdkError> {
-        self.read(|wallet| Ok(wallet.scope()?.into()))
+        Ok(self.0.scope()?.into())
     }
 
     pub async fn set_scope(&self, scope: Scope) -> Result<(), SdkError> {
-        online!(self, |wallet| wallet.set_scope(scope.into()).await?)
+        on_runtime!(self, |wallet| wallet.set_scope(scope.into()).await?)
     }
 
     /// Ids of the records outside the scope.
     pub fn omitted(&self) -> Result<Vec<String>, SdkError> {
-        self.read(|wallet| Ok(wallet.omitted()?.iter().map(ToString::to_string).collect()))
+        Ok(self.0.omitted()?.iter().map(ToString::to_string).collect())
     }
 }
 

@@ -12,7 +12,7 @@ use crate::keys::Protection;
 use crate::members::{Device, devices};
 use crate::platform::run;
 use crate::storage::Storage;
-use crate::wallet::{SharedWallet, online};
+use crate::wallet::{SharedWallet, on_runtime};
 
 /// Six random words.
 #[cfg_attr(not(target_family = "wasm"), uniffi::export)]
@@ -81,6 +81,8 @@ pub struct RecoveryReport {
 pub struct Recovery {
     client: client::Client,
     secret: Arc<Secret>,
+    /// The comparison code of the oldest acceptable version.
+    oldest: Option<String>,
 }
 
 enum Secret {
@@ -90,11 +92,15 @@ enum Secret {
 
 impl Recovery {
     fn prepare(&self, storage: &Storage) -> Result<client::Recovery> {
-        Ok(match &*self.secret {
+        let recovery = match &*self.secret {
             Secret::Code(code) => self.client.recovery(storage.0.clone(), code),
             Secret::Passphrase(access) => {
                 client::Recovery::by_passphrase(storage.0.clone(), access)?
             }
+        };
+        Ok(match &self.oldest {
+            Some(code) => recovery.at_least(code)?,
+            None => recovery,
         })
     }
 }
@@ -103,7 +109,11 @@ impl Recovery {
 impl Cluster {
     /// Sends nothing.
     pub fn recovery(&self, code: String) -> Result<Recovery, SdkError> {
-        Ok(Recovery { client: self.0.clone(), secret: Secret::Code(parse_code(&code)?).into() })
+        Ok(Recovery {
+            client: self.0.clone(),
+            secret: Secret::Code(parse_code(&code)?).into(),
+            oldest: None,
+        })
     }
 
     /// Makes one attempt with the recovery passphrase. The cluster counts failures.
@@ -115,7 +125,7 @@ impl Cluster {
         let (client, handle) = (self.0.clone(), Handle::parse(&handle).map_err(invalid)?);
         run(async move {
             let access = client.passphrase_access(&handle, &passphrase).await?;
-            Ok(Recovery { client, secret: Secret::Passphrase(access).into() })
+            Ok(Recovery { client, secret: Secret::Passphrase(access).into(), oldest: None })
         })
         .await
     }
@@ -130,6 +140,14 @@ impl Cluster {
 
 #[cfg_attr(not(target_family = "wasm"), uniffi::export)]
 impl Recovery {
+    /// Returns a recovery that refuses a wallet without the version of this comparison code, as `rollback` or `fork`.
+    pub fn at_least(&self, comparison_code: String) -> Result<Recovery, SdkError> {
+        let recovery = Self { oldest: Some(comparison_code), ..self.clone() };
+        // Reports a mistyped code now.
+        recovery.prepare(&Storage::memory())?;
+        Ok(recovery)
+    }
+
     /// Reports the state that `run` would find, and the devices that it would revoke. Changes nothing.
     pub async fn plan(
         &self,
@@ -156,7 +174,7 @@ impl Recovery {
         options: RecoverOptions,
     ) -> Result<SharedWallet, SdkError> {
         let (recovery, options) = (self.prepare(storage)?, options.with(protection)?);
-        run(async move { Ok(SharedWallet(recovery.run(options).await?.0.into_shared())) }).await
+        run(async move { Ok(SharedWallet(recovery.open(options).await?.0)) }).await
     }
 }
 
@@ -164,7 +182,7 @@ impl Recovery {
 impl SharedWallet {
     /// Whether the recovery of this wallet found it restored from a backup.
     pub fn was_restored(&self) -> Result<bool, SdkError> {
-        self.read(|wallet| Ok(wallet.was_restored()))
+        Ok(self.0.was_restored()?)
     }
 
     /// Replaces the recovery code, and ends the access that the old one has granted. `display` gets the new code.
@@ -175,13 +193,13 @@ impl SharedWallet {
         display: Box<dyn CodeDisplay>,
     ) -> Result<(), SdkError> {
         let (secret, keep) = (authority.secret.clone(), Keep::try_from(keep)?);
-        online!(self, |wallet| {
+        on_runtime!(self, |wallet| {
             let authority = match &*secret {
                 Secret::Code(code) => Authority::Code(code),
                 Secret::Passphrase(access) => Authority::Passphrase(access),
             };
             let show = |code: &RecoveryCode| announce(&*display, &code.reveal());
-            wallet.recovery().try_renew_code(authority, &keep, show).await??
+            wallet.try_renew_code(authority, &keep, show).await??
         })
     }
 
@@ -193,9 +211,9 @@ impl SharedWallet {
         display: Box<dyn CodeDisplay>,
     ) -> Result<(), SdkError> {
         let code = parse_code(&recovery_code)?;
-        online!(self, |wallet| {
+        on_runtime!(self, |wallet| {
             let show = |handle: &Handle| announce(&*display, &handle.reveal());
-            wallet.recovery().try_set_passphrase(&code, &passphrase, show).await??
+            wallet.try_set_passphrase(&code, &passphrase, show).await??
         })
     }
 }

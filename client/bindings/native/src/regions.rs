@@ -2,7 +2,7 @@
 
 use crate::cluster::Settings;
 use crate::error::{Result, SdkError, invalid, parse};
-use crate::wallet::{SharedWallet, online};
+use crate::wallet::{SharedWallet, on_runtime};
 
 /// A region and its cluster. Its `id` is the `region` of `CreateOptions`.
 #[cfg_attr(not(target_family = "wasm"), derive(uniffi::Record))]
@@ -51,11 +51,11 @@ pub struct Residency {
 impl SharedWallet {
     /// Where the wallet is stored, as far as this device knows.
     pub fn residency(&self) -> Result<Residency, SdkError> {
-        self.read(|wallet| Ok(wallet.residency()?.into()))
+        Ok(self.0.residency()?.into())
     }
 
     pub async fn refresh_residency(&self) -> Result<Residency, SdkError> {
-        online!(self, |wallet| wallet.refresh_residency().await?.into())
+        on_runtime!(self, |wallet| wallet.refresh_residency().await?.into())
     }
 }
 

@@ -3,7 +3,7 @@
 use client::ExportedSession;
 
 use crate::error::{Result, SdkError};
-use crate::wallet::{SharedWallet, online};
+use crate::wallet::{SharedWallet, on_runtime};
 
 /// A token with its key.
 #[cfg_attr(not(target_family = "wasm"), derive(uniffi::Object))]
@@ -12,7 +12,7 @@ pub struct Session(ExportedSession);
 #[cfg_attr(not(target_family = "wasm"), uniffi::export)]
 impl SharedWallet {
     pub async fn session(&self) -> Result<Session, SdkError> {
-        online!(self, |wallet| Session(wallet.session().await?))
+        on_runtime!(self, |wallet| Session(wallet.session().await?))
     }
 }
 

@@ -1,8 +1,7 @@
 //! Pushes and pulls, and the repair of a cluster that has lost changes.
 
 use crate::error::{Result, SdkError};
-use crate::platform::run;
-use crate::wallet::{SharedWallet, online};
+use crate::wallet::{SharedWallet, on_runtime};
 
 /// Names of the records that two devices changed at once.
 #[cfg_attr(not(target_family = "wasm"), derive(uniffi::Record))]
@@ -71,14 +70,13 @@ pub struct Healed {
 impl SharedWallet {
     /// Sends the local changes, merged with those of other devices.
     pub async fn push(&self) -> Result<PushReport, SdkError> {
-        let shared = self.0.clone();
-        run(async move { Ok(shared.push().await?.into()) }).await
+        on_runtime!(self, |wallet| wallet.push().await?.into())
     }
 
     /// Like `push`, but a failure tells which changes were not sent.
     pub async fn push_or_explain(&self) -> Result<PushOutcome, SdkError> {
         let (report, unsent, over, error) =
-            match online!(self, |wallet| wallet.push_or_explain().await)? {
+            match on_runtime!(self, |wallet| wallet.push_or_explain().await)? {
                 Ok(report) => (report, Vec::new(), None, None),
                 Err(partial) => (partial.report, partial.unsent, partial.over, Some(partial.error)),
             };
@@ -94,26 +92,25 @@ impl SharedWallet {
 
     /// Like `push`, but fails with the code `conflict` if another device was first.
     pub async fn push_unmerged(&self) -> Result<PushReport, SdkError> {
-        online!(self, |wallet| wallet.push_unmerged().await?.into())
+        on_runtime!(self, |wallet| wallet.push_unmerged().await?.into())
     }
 
     /// Fetches and verifies the changes of other devices.
     pub async fn pull(&self) -> Result<PullReport, SdkError> {
-        let shared = self.0.clone();
-        run(async move { Ok(shared.pull().await?.into()) }).await
+        on_runtime!(self, |wallet| wallet.pull().await?.into())
     }
 
     /// Like `pull`, but accepts a state that is up to a second old.
     pub async fn pull_at_least(&self) -> Result<PullReport, SdkError> {
-        online!(self, |wallet| wallet.pull_at_least().await?.into())
+        on_runtime!(self, |wallet| wallet.pull_at_least().await?.into())
     }
 
     pub fn comparison_code(&self) -> Result<String, SdkError> {
-        self.read(|wallet| Ok(wallet.comparison_code()?))
+        Ok(self.0.comparison_code()?)
     }
 
     pub fn compare(&self, code: String) -> Result<Comparison, SdkError> {
-        let (is_forked, ahead, behind) = match self.read(|wallet| Ok(wallet.compare(&code)?))? {
+        let (is_forked, ahead, behind) = match self.0.compare(&code)? {
             client::Comparison::Same => (false, 0, 0),
             client::Comparison::Ahead(commits) => (false, commits, 0),
             client::Comparison::Behind(commits) => (false, 0, commits),
@@ -129,7 +126,7 @@ impl SharedWallet {
         registration_token: Option<String>,
     ) -> Result<Healed, SdkError> {
         let token = registration_token.unwrap_or_default();
-        Ok(match online!(self, |wallet| wallet.heal(&token, merges_fork).await?)? {
+        Ok(match on_runtime!(self, |wallet| wallet.heal(&token, merges_fork).await?)? {
             client::Healed::Nothing => Healed { returned: 0, has_merged: false },
             client::Healed::Returned(commits) => {
                 Healed { returned: commits as u64, has_merged: false }

@@ -5,10 +5,9 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use client::TransactionError;
 
-use crate::error::{CallbackError, Result, SdkError, parse};
-use crate::platform::run;
-use crate::records::Record;
-use crate::wallet::SharedWallet;
+use crate::error::{CallbackError, Result, SdkError, in_doubt, parse};
+use crate::records::{Record, RecordInfo};
+use crate::wallet::{SharedWallet, on_runtime};
 
 /// The code of a transaction. It runs again after a conflict, and an exception in it commits nothing.
 #[cfg_attr(not(target_family = "wasm"), uniffi::export(callback_interface))]
@@ -28,6 +27,11 @@ impl Transaction {
         Ok(self.0.get(&name)?.map(Into::into))
     }
 
+    /// The record with its conflicts, and its version at the head.
+    pub fn info(&self, name: String) -> Result<Option<RecordInfo>, SdkError> {
+        Ok(self.0.info(&name)?.map(Into::into))
+    }
+
     pub fn list(&self) -> Result<Vec<Record>, SdkError> {
         Ok(self.0.list()?.into_iter().map(Into::into).collect())
     }
@@ -41,6 +45,11 @@ impl Transaction {
         Ok(self.0.delete(&name)?)
     }
 
+    /// Ends the conflicts of a record. Keeps its value, or takes the conflict with this number from 1.
+    pub fn settle(&self, name: String, take: Option<u32>) -> Result<(), SdkError> {
+        Ok(self.0.settle(&name, take.map(|take| take as usize))?)
+    }
+
     /// The number of the head that this attempt reads.
     pub fn seq(&self) -> Result<u64, SdkError> {
         Ok(self.0.seq()?)
@@ -51,27 +60,31 @@ impl Transaction {
 impl SharedWallet {
     /// Commits the writes of `body`, or none. If the outcome is unknown, the error has a `doubt`.
     pub async fn transact(&self, body: Box<dyn TransactionBody>) -> Result<(), SdkError> {
-        let shared = self.0.clone();
-        run(async move {
+        on_runtime!(self, |wallet| {
             let attempt = |transaction| body.run(Arc::new(Transaction(transaction)));
-            shared.transact_async(attempt).await.map_err(|error| {
-                let reason = error.to_string();
-                match error {
-                    TransactionError::Aborted(error) => error.into(),
-                    TransactionError::Failed(error) => error.into(),
-                    TransactionError::Unknown(doubt) => {
-                        let (code, doubt) = ("unknown_outcome".into(), Some(doubt.to_string()));
-                        SdkError::Unavailable { code, reason, doubt }
-                    }
-                }
-            })
+            wallet.transact_async(attempt).await.map_err(of_transaction)?
         })
-        .await
     }
 
-    /// Whether the transaction with this doubt was committed. The answer is final.
+    /// Like `transact`, and resolves an unknown outcome itself, until the deadline.
+    pub async fn update(&self, body: Box<dyn TransactionBody>) -> Result<(), SdkError> {
+        on_runtime!(self, |wallet| {
+            let attempt = |transaction| body.run(Arc::new(Transaction(transaction)));
+            wallet.update_async(attempt).await.map_err(of_transaction)?
+        })
+    }
+
+    /// Whether the write with this doubt was committed. The answer is final.
     pub async fn resolve(&self, doubt: String) -> Result<bool, SdkError> {
-        let (shared, doubt) = (self.0.clone(), parse::<client::Doubt>(&doubt)?);
-        run(async move { Ok(shared.resolve(&doubt).await?) }).await
+        let doubt = parse::<client::Doubt>(&doubt)?;
+        on_runtime!(self, |wallet| wallet.resolve(&doubt).await?)
+    }
+}
+
+fn of_transaction(error: TransactionError<CallbackError>) -> SdkError {
+    match error {
+        TransactionError::Aborted(error) => error.into(),
+        TransactionError::Failed(error) => error.into(),
+        TransactionError::Unknown(ref doubt) => in_doubt(doubt, &error),
     }
 }

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use crate::error::{Result, SdkError, invalid};
-use crate::wallet::{SharedWallet, online};
+use crate::wallet::{SharedWallet, on_runtime};
 
 /// An encrypted file with its new password.
 #[cfg_attr(not(target_family = "wasm"), derive(uniffi::Record))]
@@ -46,21 +46,21 @@ impl From<client::Imported> for Imported {
 /// Checks the first bytes and the size of a file, so that a wrong one need not be read.
 #[cfg_attr(not(target_family = "wasm"), uniffi::export)]
 pub fn check_import(start: Vec<u8>, size: u32) -> Result<(), SdkError> {
-    Ok(client::Wallet::check_import(&start, size.into())?)
+    Ok(client::SharedWallet::check_import(&start, size.into())?)
 }
 
 #[cfg_attr(not(target_family = "wasm"), uniffi::export)]
 impl SharedWallet {
     /// Encrypts all records, or fails.
     pub async fn export_wallet(&self) -> Result<Export, SdkError> {
-        let (file, password) = online!(self, |wallet| wallet.transfer_mut().export().await?)?;
+        let (file, password) = on_runtime!(self, |wallet| wallet.export_wallet().await?)?;
         Ok(Export::new(file, &password, Vec::new()))
     }
 
     /// Like `export_wallet`, but also works offline, on a revoked device and after a fork.
     pub async fn export_available(&self) -> Result<Export, SdkError> {
         let (file, password, missing) =
-            online!(self, |wallet| wallet.transfer_mut().export_available().await?)?;
+            on_runtime!(self, |wallet| wallet.export_available().await?)?;
         Ok(Export::new(file, &password, missing))
     }
 
@@ -70,7 +70,7 @@ impl SharedWallet {
         file: Vec<u8>,
         password: String,
     ) -> Result<Imported, SdkError> {
-        self.change(move |wallet| Ok(wallet.transfer_mut().import(&file, &password)?.into())).await
+        self.change(move |wallet| Ok(wallet.import_wallet(&file, &password)?.into())).await
     }
 
     /// Like `import_wallet`, but imports the intact items of a damaged file.
@@ -79,36 +79,30 @@ impl SharedWallet {
         file: Vec<u8>,
         password: String,
     ) -> Result<Imported, SdkError> {
-        self.change(move |wallet| {
-            Ok(wallet.transfer_mut().import_available(&file, &password)?.into())
-        })
-        .await
+        self.change(move |wallet| Ok(wallet.import_available(&file, &password)?.into())).await
     }
 
     pub async fn migration_object(&self) -> Result<Export, SdkError> {
         self.change(|wallet| {
-            let (object, password) = wallet.transfer().migration_object()?;
-            Ok(Export::new(object.into(), &password, wallet.transfer().missing_from_migration()?))
+            let (object, password) = wallet.migration_object()?;
+            Ok(Export::new(object.into(), &password, wallet.missing_from_migration()?))
         })
         .await
     }
 
     /// A sentence about each credential that the Migration Object lacks.
     pub fn missing_from_migration(&self) -> Result<Vec<String>, SdkError> {
-        self.read(|wallet| Ok(wallet.transfer().missing_from_migration()?))
+        Ok(self.0.missing_from_migration()?)
     }
 
     /// The transactions of the Migration Object, each in JSON.
     pub fn transaction_log(&self) -> Result<Vec<String>, SdkError> {
-        self.read(|wallet| {
-            Ok(wallet.transfer().transaction_log()?.iter().map(ToString::to_string).collect())
-        })
+        Ok(self.0.transaction_log()?.iter().map(ToString::to_string).collect())
     }
 
     pub async fn set_transaction_log(&self, transactions: Vec<String>) -> Result<(), SdkError> {
         let parsed = transactions.iter().map(|json| json.parse().map_err(invalid));
         let transactions = parsed.collect::<Result<Vec<_>>>()?;
-        self.change(move |wallet| Ok(wallet.transfer_mut().set_transaction_log(&transactions)?))
-            .await
+        self.change(move |wallet| Ok(wallet.set_transaction_log(&transactions)?)).await
     }
 }

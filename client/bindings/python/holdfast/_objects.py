@@ -70,17 +70,17 @@ class AsyncClosing(Object):
         await self.close()
 
 
-def transact(wallet: Object, transaction: type[U], body: Callable[[U], T]) -> T:
+def transact(method: Callable[..., Any], transaction: type[U], body: Callable[[U], T]) -> T:
     call = Blocking()
     attempt = Body(call, body, transaction._of)
-    call.run(handle(wallet).transact, attempt)
+    call.run(method, attempt)
     return cast(T, attempt.result)
 
 
-async def transact_async(wallet: Object, transaction: type[U], body: Callable[[U], Any]) -> Any:
+async def transact_async(method: Callable[..., Any], transaction: type[U], body: Callable[[U], Any]) -> Any:
     call = Async()
     attempt = Body(call, body, transaction._of)
-    await call.run(handle(wallet).transact, attempt)
+    await call.run(method, attempt)
     return attempt.result
 
 

@@ -6,7 +6,8 @@ mod parity;
 mod platforms;
 mod system;
 
-use client::Wallet;
+use client::{RecordId, Wallet};
+use jepsen::workload::sign_unreadable_records;
 use std::{path::PathBuf, process::Stdio};
 use tests::{TestCluster, push_record};
 use tokio::io::{AsyncBufReadExt, BufReader};
@@ -62,6 +63,16 @@ impl Scene {
         assert!(output.status.success(), "{commands}: {}", String::from_utf8_lossy(&output.stderr));
         self.rust.pull().await.unwrap();
         String::from_utf8(output.stdout).unwrap()
+    }
+
+    /// Creates a wallet with an unreadable record. The file `unreadable` gets its recovery code and the signer.
+    async fn prepare_unreadable(&self) {
+        let (_, code) = self.cluster.create_wallet("owner").await;
+        let records = [RecordId::from_bytes([7; RecordId::LEN])];
+        let signer =
+            sign_unreadable_records(self.cluster.settings(), &code, &records).await.unwrap();
+        let lines = format!("{}\n{signer}", code.reveal().as_str());
+        std::fs::write(self.cluster.scratch().join("unreadable"), lines).unwrap();
     }
 
     async fn check_example(&mut self, name: &str, commands: &str) {

@@ -7,30 +7,20 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Types of the client whose methods are in another class of the facade.
-const CLASSES: &[(&str, &str)] = &[
-    ("Client", "Cluster"),
-    ("ExportedSession", "Session"),
-    ("Wallet Members RecoverySecrets Credentials AuditTrail Ownership Transfer", "SharedWallet"),
-];
+const CLASSES: &[(&str, &str)] = &[("Client", "Cluster"), ("ExportedSession", "Session")];
 
 /// Methods that have another name. Free functions have no class.
 const RENAMED: &[(&str, &str)] = &[
     ("Client.builder Client.from_settings ClientBuilder.*", "Cluster.new"),
-    ("Wallet.create Wallet.create_with", "Cluster.new_wallet"),
-    ("Wallet.open SharedWallet.open", ".open_profile"),
-    ("Wallet.records", "SharedWallet.list"),
-    ("Wallet.check_import", ".check_import"),
+    ("SharedWallet.open", ".open_profile"),
+    ("SharedWallet.check_import", ".check_import"),
     ("NewWallet.codes", "NewWallet.recovery_code"),
-    ("Members.list", "SharedWallet.devices"),
-    ("Members.pull", "SharedWallet.present_devices"),
-    ("Credentials.add Credentials.put", "SharedWallet.add_file"),
-    ("RecoverySecrets.try_renew_code", "SharedWallet.renew_code"),
-    ("RecoverySecrets.try_set_passphrase", "SharedWallet.set_passphrase"),
-    ("Credentials.batch", "SharedWallet.batch_info"),
-    ("Credentials.parse", "SharedWallet.credential"),
-    ("Credentials.prospects", "SharedWallet.prospect"),
-    ("Transfer.export", "SharedWallet.export_wallet"),
-    ("Transfer.import", "SharedWallet.import_wallet"),
+    ("SharedWallet.try_renew_code", "SharedWallet.renew_code"),
+    ("SharedWallet.try_set_passphrase", "SharedWallet.set_passphrase"),
+    ("SharedWallet.put_file", "SharedWallet.add_file"),
+    ("SharedWallet.pull_and_refile", "SharedWallet.pull"),
+    ("SharedWallet.watch_reports", "SharedWallet.watch"),
+    ("SharedWallet.try_update SharedWallet.update_async", "SharedWallet.update"),
     ("SharedWallet.transact_async", "SharedWallet.transact"),
     ("Protection.outside_async", "Protection.outside"),
     (
@@ -39,6 +29,11 @@ const RENAMED: &[(&str, &str)] = &[
     ),
     ("SavedState.with_protection", ".state_with_protection"),
     ("SavedState.without_head", ".state_without_head"),
+    ("SavedState.forget_head", ".state_forget_head"),
+    ("SavedState.bind", ".state_bind"),
+    ("SavedState.is_bound", ".state_is_bound"),
+    ("Recovery.open", "Recovery.run"),
+    ("Joining.open", "Joining.finish"),
     ("Joining.begin", "Cluster.join"),
     ("Joining.cancellation", "Joining.cancel"),
     ("PairingRequest.cancellation", "PairingRequest.decline"),
@@ -56,18 +51,13 @@ const RENAMED: &[(&str, &str)] = &[
 /// Methods without a counterpart, and why.
 const EXCEPTIONS: &[(&str, &str)] = &[
     (
-        "Wallet.members Wallet.members_mut Wallet.credentials Wallet.credentials_mut Wallet.transfer \
-         Wallet.transfer_mut Wallet.recovery Wallet.audit Wallet.ownership Wallet.into_shared \
-         SharedWallet.offline SharedWallet.online",
-        "they lend Rust's handles, whose methods the one class `SharedWallet` has",
+        "Wallet.* Members.* RecoverySecrets.* Credentials.* AuditTrail.* Ownership.* Transfer.*",
+        "hidden types of released versions, whose features `SharedWallet` has",
     ),
-    (
-        "Wallet.snapshot Wallet.read Wallet.share_during Wallet.share_while_watching",
-        "a shared wallet holds no lock while it is idle",
-    ),
+    ("Snapshot.* SharedWallet.inspect", "they lend one state, whose reads `SharedWallet` has"),
     (
         "ClientError.* AccessError.* Class.* Device.* CreateOptions.* RowChange.* Endpoint.* \
-         HolderError.* Region.*",
+         HolderError.* TransactionError.* WriteError.* Region.*",
         "constructors and accessors of data that is a record or an error",
     ),
     ("Client.load_released_js", "only the class `Wallet` of TypeScript has such saves"),
@@ -87,6 +77,8 @@ fn functions(files: impl IntoIterator<Item = PathBuf>) -> BTreeSet<String> {
                 let generic = header.strip_prefix('<').and_then(|rest| rest.split_once("> "));
                 let header = generic.map_or(header, |(_, rest)| rest);
                 owner = header.trim().split(|letter| !is_word(letter)).next().unwrap();
+            } else if ["reads!", "changes!", "calls!"].iter().any(|table| line.starts_with(table)) {
+                owner = "SharedWallet";
             } else if line == "}" {
                 owner = "";
             }
@@ -126,8 +118,9 @@ fn look_up(table: &[(&str, &'static str)], name: &str) -> Option<&'static str> {
 
 #[test]
 fn the_facade_has_every_public_method_of_the_rust_client() {
-    // `aliases` has former names, and `tls` connects the tools of operators.
-    let client = functions(files("../src".as_ref(), &["aliases", "tls", "tests", "fake"]));
+    // `aliases` has former names, `tls` connects the tools of operators, and `testing` is for unit tests in Rust.
+    let client =
+        functions(files("../src".as_ref(), &["aliases", "tls", "tests", "testing", "fake"]));
     let facade = facade(&[]);
     let is_missing = |method: &&String| {
         let (owner, name) = method.split_once('.').unwrap();

@@ -14,7 +14,8 @@ async fn python_syncs_with_a_rust_device() {
         "PYTHONPATH=site ${XDG_CACHE_HOME:-$HOME/.cache}/holdfast/tools/python/venv/bin/python";
     let types = format!("{python} -m mypy --strict typed.py example.py >&2");
     scene.check_example("Python", &format!("{install}; {types}; {python} example.py")).await;
-    for script in ["blocking_calls", "asyncio_calls", "process"] {
+    scene.prepare_unreadable().await;
+    for script in ["back_end", "blocking_calls", "asyncio_calls", "process"] {
         scene.run(&format!("{python} {script}.py")).await;
     }
     scene.check_holder(&format!("{python} holder.py")).await;

@@ -66,8 +66,8 @@ impl MemoryWallet {
             wallet: None,
         };
         Ok(promise(async move {
-            let (wallet, _) = cluster.recovery(storage, &code).run(options).await?;
-            Ok(Self { wallet: wallet.into_shared(), store }.into())
+            let (wallet, _) = cluster.recovery(storage, &code).open(options).await?;
+            Ok(Self { wallet, store }.into())
         }))
     }
 
@@ -109,7 +109,7 @@ impl MemoryWallet {
         {
             record.fields = present.fields;
         }
-        Ok(self.wallet.offline(|wallet| wallet.put(record))?)
+        at_once(self.wallet.put(record))
     }
 
     #[wasm_bindgen(js_name = setField)]
@@ -118,7 +118,7 @@ impl MemoryWallet {
         let (field, value) = (given.get("field")?, given.get("value")?);
         let mut record = self.wallet.get(&given.get::<String>("name")?)?;
         record.fields.insert(field, value);
-        Ok(self.wallet.offline(|wallet| wallet.put(record))?)
+        at_once(self.wallet.put(record))
     }
 
     pub fn get(&self, given: JsValue) -> Result<JsValue> {
@@ -133,12 +133,12 @@ impl MemoryWallet {
 
     pub fn settle(&self, given: JsValue) -> Result<()> {
         let (name, conflict) = name_and_conflict(given, "Wallet.settle")?;
-        Ok(self.wallet.offline(|wallet| wallet.settle(&name, conflict))?)
+        at_once(self.wallet.settle(&name, conflict))
     }
 
     pub fn delete(&self, given: JsValue) -> Result<()> {
         let name: String = Fields::arguments(given, "Wallet.delete").get("name")?;
-        Ok(self.wallet.offline(|wallet| wallet.delete(&name))?)
+        at_once(self.wallet.delete(&name))
     }
 
     pub fn entries(&self) -> Result<JsValue> {
@@ -189,6 +189,13 @@ fn parse_rows(cbor: &[u8]) -> Option<Vec<RowChange>> {
         })
     };
     ciborium::from_reader::<Vec<_>, _>(cbor).ok()?.into_iter().map(row).collect()
+}
+
+/// A change of a wallet in memory never waits.
+fn at_once(
+    change: impl Future<Output = std::result::Result<(), client::ClientError>>,
+) -> Result<()> {
+    Ok(change.now_or_never().ok_or(Usage::Invalid("the wallet is busy: try again"))??)
 }
 
 fn promise(work: impl Future<Output = Result<JsValue>> + 'static) -> Promise {

@@ -71,7 +71,7 @@ impl Wallet {
     fn entries(&self) -> Result<Vec<Entry>> {
         Ok(self.0.read(|wallet| {
             let entry = |record: Record| {
-                let check = wallet.credentials().status(&record)?;
+                let check = wallet.status(&record)?;
                 Ok(Entry {
                     status: check.as_ref().map(|check| check.status.to_string()),
                     checked_s: check.and_then(|check| check.time_s),

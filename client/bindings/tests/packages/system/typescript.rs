@@ -13,7 +13,8 @@ const NODE: &str = "CLIENT=$TESTS/../.. NODE_EXTRA_CA_CERTS=$CA node";
 async fn node_and_chromium_sync_with_a_rust_device() {
     let mut scene = Scene::new("typescript").await;
     scene.check_example("Node.js", &format!("{INSTALL}; {NODE} example.mjs")).await;
-    for script in ["features.mjs", "released.cjs"] {
+    scene.prepare_unreadable().await;
+    for script in ["back_end.mjs", "features.mjs", "released.cjs"] {
         scene.run(&format!("{NODE} {script} >&2")).await;
     }
     scene.check_holder(&format!("{NODE} --expose-gc holder.mjs >&2")).await;

@@ -1,0 +1,140 @@
+"""The calls of a back end: key-value, bound states, changing endpoints, and recoveries that distrust the cluster."""
+
+import asyncio
+import json
+from pathlib import Path
+
+import holdfast
+from holdfast import Cluster, EventKind, KeptDevices, RecoverOptions, Storage, aio
+from scene import KEY, OPTIONS, SETTINGS, Link, Test, create, main
+
+cluster = Cluster(SETTINGS)
+SECOND = RecoverOptions(device_name="second", keep=KeptDevices(all=True))
+
+
+class KeyValue(Test):
+    def setUp(self):
+        self.wallet, _ = create(cluster)
+        self.store, self.replica = self.wallet.key_value(), cluster.load(self.wallet.save(), KEY).key_value()
+
+    def test_another_replica_reads_each_write_at_once(self):
+        version = self.store.put("a", b"secret")
+
+        entry = self.replica.get("a")
+        self.assertEqual((entry.name, entry.value, entry.version), ("a", b"secret", version))
+        self.assertNotIn("secret", str(entry) + str(self.replica.list("")))
+        self.assertEqual([self.replica.delete("a"), self.store.get("a"), self.store.delete("a")], [True, None, False])
+
+    def test_a_swap_needs_the_present_version(self):
+        first = self.store.put_if("a", b"1", None)
+        second = self.replica.put_if("a", b"2", first)
+
+        for stale in [None, first]:
+            with self.fails("Refused", "version_mismatch"):
+                self.store.put_if("a", b"3", stale)
+        with self.fails("Refused", "version_mismatch"):
+            self.store.delete_if("a", first)
+        with self.fails("Usage", "invalid_argument"):
+            self.store.delete_if("a", "no version")
+        self.store.delete_if("a", second)
+        self.assertIsNone(self.replica.get("a"))
+
+    def test_an_empty_value_differs_from_a_missing_one_and_its_version_survives_json(self):
+        version = json.loads(json.dumps(self.store.put("empty", b"")))
+
+        self.assertEqual((self.replica.get("empty").value, self.replica.get("missing")), (b"", None))
+        for name, expected in [("empty", None), ("missing", version)]:
+            with self.fails("Refused", "version_mismatch"):
+                self.replica.put_if(name, b"1", expected)
+        self.assertNotEqual(self.replica.put_if("empty", b"1", version), version)
+
+    def test_a_listing_has_pages(self):
+        for name in ["b/3", "a", "b/1", "c", "b/2"]:
+            self.store.put(name, b"")
+
+        first = self.replica.list("b/", limit=2)
+        last = self.replica.list("b/", after=first.next)
+
+        self.assertEqual([[entry.name for entry in page.entries] for page in (first, last)], [["b/1", "b/2"], ["b/3"]])
+        self.assertIsNone(last.next)
+
+    def test_an_update_sees_the_entries_and_returns_the_result_of_its_function(self):
+        self.replica.put("a", b"1")
+
+        result = self.wallet.update(lambda transaction: (transaction.info("a").version, transaction.delete("a")))
+
+        self.assertEqual((result, self.replica.get("a")), ((1, True), None))
+
+    def test_asyncio_has_the_same_calls(self):
+        async def write():
+            store = (await aio.Cluster(SETTINGS).load(self.wallet.save(), KEY)).key_value()
+            await asyncio.gather(store.put("a", b"1"), store.put("b", b"2"))
+
+        asyncio.run(write())
+
+        self.assertEqual([entry.value for entry in self.store.list("").entries], [b"1", b"2"])
+
+
+class States(Test):
+    def test_a_bound_state_opens_only_in_its_context(self):
+        new = cluster.new_wallet(Storage.memory(), KEY, OPTIONS)
+        early, wallet = new.save_for(b"ada"), new.create()
+
+        for state in [early, wallet.save_for(b"ada"), holdfast.state_forget_head(early, KEY)]:
+            self.assertEqual(cluster.load_for(state, KEY, b"ada").id(), wallet.id())
+            self.assertRaises(holdfast.HoldfastError.Usage, cluster.load_for, state, KEY, b"eve")
+            self.assertRaises(holdfast.HoldfastError.Usage, cluster.load, state, KEY)
+        with self.fails("Usage", "invalid_argument"):
+            holdfast.state_without_head(early)
+
+    def test_an_unbound_state_migrates(self):
+        wallet, _ = create(cluster)
+        unbound = wallet.save()
+
+        bound = holdfast.state_bind(unbound, KEY, b"ada")
+
+        self.assertEqual([holdfast.state_is_bound(state) for state in (unbound, bound)], [False, True])
+        self.assertRaises(holdfast.HoldfastError.Usage, cluster.load_for, unbound, KEY, b"ada")
+        self.assertEqual(cluster.load_for(bound, KEY, b"ada").id(), wallet.id())
+
+
+class Endpoints(Test):
+    def test_a_running_watch_follows_new_settings(self):
+        link, (writer, _) = Link(), create(cluster)
+        moving = Cluster(link.settings)
+        with moving.load(writer.save(), KEY) as wallet, wallet.watch() as watch:
+            events = iter(watch)
+            self.assertEqual(next(events).kind, EventKind.ONLINE)
+            link.mute()
+
+            moving.set_settings(SETTINGS)
+            writer.key_value().put("a", b"1")
+
+            self.assertEqual(wallet.settings().endpoints, SETTINGS.endpoints)
+            self.assertEqual(next(event.changed for event in events if event.changed), ["a"])
+
+
+class Recoveries(Test):
+    def test_a_comparison_code_is_the_oldest_acceptable_version(self):
+        (wallet, code), (other, _) = create(cluster), create(cluster)
+        recovery, forked = cluster.recovery(code), other.comparison_code()
+        other.key_value().put("a", b"")
+
+        self.assertRaises(holdfast.HoldfastError.Usage, recovery.at_least, "1-0000")
+        for oldest, error in [(forked, "fork"), (other.comparison_code(), "rollback")]:
+            with self.fails("Integrity", error):
+                recovery.at_least(oldest).run(Storage.memory(), KEY, SECOND)
+        self.assertEqual(recovery.at_least(wallet.comparison_code()).run(Storage.memory(), KEY, SECOND).id(), wallet.id())
+
+    def test_an_unreadable_record_names_its_signer_and_can_be_deleted(self):
+        code, signer = Path("unreadable").read_text().splitlines()
+        wallet = cluster.recovery(code).run(Storage.memory(), KEY, SECOND)
+
+        [found] = wallet.examine_unreadable()
+        self.assertEqual((found.signer.id, found.last_value), (signer, None))
+
+        wallet.delete_unreadable(found.record)
+        self.assertEqual((wallet.push().removed, wallet.unreadable()), (1, []))
+
+
+main()
