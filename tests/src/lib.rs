@@ -13,6 +13,7 @@ pub mod collector;
 pub mod damage;
 pub mod grpc_web;
 pub mod http;
+pub mod link;
 mod operator;
 mod plan;
 pub mod postgres;
@@ -34,7 +35,11 @@ pub use writers::{Writers, Written, verify};
 /// Id of the first wallet group.
 pub const GROUP: u32 = 2;
 
-// Compiles the examples in the README of the client and the guides to the SDK.
+// Compiles the examples in the READMEs and the guides to the SDK.
+#[cfg(doctest)]
+#[doc = include_str!("../../README.md")]
+mod readme {}
+
 #[cfg(doctest)]
 #[doc = include_str!("../../client/README.md")]
 mod client_readme {}

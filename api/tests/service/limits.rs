@@ -6,6 +6,7 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use axum::body::Body;
+use futures::{FutureExt, StreamExt, stream};
 use http::{Request, Response};
 use net::listener::PeerAddress;
 use proto::admin::StatusRequest;
@@ -312,4 +313,51 @@ async fn a_wallet_cannot_exceed_its_quota_but_always_shrink() {
     cluster.push(&owner.change(Change::remove(&ids[..3]))).await.unwrap();
     let reused = owner.draft(Change::put(ids[0], b"again"));
     assert_eq!(code(cluster.push(&reused).await), "record_refused", "ids are never used again");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_revocation_passes_when_other_addresses_hold_all_requests_or_bytes() {
+    let changes: [fn(&mut RequestLimits); 2] =
+        [|limits| limits.requests = 64, |limits| limits.request_bytes = 64 << 10];
+    for change in changes {
+        let (cluster, mut owner, _) = Cluster::limited_with_wallet(change).await;
+        let tablet = cluster.add_device(&mut owner).await;
+        let mut held = Vec::new();
+        for _ in 0..200 {
+            // The start of a message of 4 KiB, whose rest never comes.
+            let start = [&[0_u8, 0, 0, 16, 0][..], &[0; 200]].concat();
+            let body = stream::iter([Ok::<_, Status>(start)]).chain(stream::pending());
+            let open =
+                grpc_endless("/holdfast.v1.Recovery/Open", "60S").map(|_| Body::from_stream(body));
+            let mut call = Box::pin(cluster.call(from(open, "192.0.2.1")));
+            if (&mut call).now_or_never().is_none() {
+                held.push(call);
+            }
+        }
+        let revocation = body_of(&owner.change(Change::revoke(&tablet)));
+        let path = format!("{}/head", path_of(&owner.wallet()));
+        let push = |address| from(with_json(request("PUT", &path), &revocation), address);
+
+        assert_eq!(cluster.send(push("192.0.2.1")).await.error(), (429, "busy"));
+        assert_eq!(cluster.send(push("192.0.2.2")).await.status.as_u16(), 200);
+        drop(held);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pull_in_progress_ends_when_its_device_is_revoked() {
+    let (cluster, mut owner, _) = Cluster::with_wallet().await;
+    let tablet = cluster.add_device(&mut owner).await;
+    let records = owner.new_records(12, 250_000);
+    cluster.push(&owner.change(records)).await.unwrap();
+    let held = cluster.open(owner.wallet(), &tablet).await.unwrap();
+    let frames = cluster.begin_pull(&held, pull_all(&held)).await.unwrap();
+
+    cluster.push(&owner.change(Change::revoke(&tablet))).await.unwrap();
+
+    within(Duration::from_secs(5), "the pull has ended", async || {
+        cluster.metrics().await.contains("\nholdfast_pulls 0\n")
+    })
+    .await;
+    assert_eq!(error_of(frames).await, "member_inactive");
 }

@@ -1,10 +1,11 @@
 //! How sessions are opened, and each rejection of a token, a proof or a challenge.
 
+use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use crypto::es256::SoftwareKey;
 use crypto::{MemberKeys, SoftwareMember};
-use net::listener::ChannelBinding;
+use net::listener::{ChannelBinding, PeerAddress};
 use proto::v1::{ChallengeRequest, OpenReply, OpenRequest};
 use tonic::{Code, Request, Status};
 use types::hash::signed_message;
@@ -159,11 +160,23 @@ async fn recover(
     keys: &SoftwareMember,
     key: &SoftwareKey,
 ) -> Result<OpenReply, Status> {
+    recover_from(cluster, 1, locator, keys, key).await
+}
+
+/// As [`recover`], from the address with this last byte.
+async fn recover_from(
+    cluster: &Cluster,
+    host: u8,
+    locator: &[u8],
+    keys: &SoftwareMember,
+    key: &SoftwareKey,
+) -> Result<OpenReply, Status> {
     let invitation = cluster.recovery().challenge(ChallengeRequest {}).await?.into_inner();
     let (usage, wallet) = (ChallengeUse::Recovery, WalletId::ZERO);
     let (challenge, signature) = sign_invitation(&invitation, usage, wallet, keys, key);
     let (locator, challenge) = (locator.to_vec().into(), challenge.into());
-    let request = OpenRequest { locator, challenge, signature: signature.into() };
+    let mut request = Request::new(OpenRequest { locator, challenge, signature: signature.into() });
+    request.extensions_mut().insert(PeerAddress(SocketAddr::from(([192, 0, 2, host], 40_000))));
     Ok(cluster.recovery().open(request).await?.into_inner())
 }
 
@@ -195,19 +208,33 @@ async fn a_recovery_code_opens_its_wallet_until_it_is_replaced() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn recovery_attempts_are_limited_per_locator_and_in_total() {
-    let cluster = Cluster::limited(|limits| {
+    let (cluster, owner, _) = Cluster::limited_with_wallet(|limits| {
         let every = Duration::from_secs(3600);
-        limits.recovery = services::Rate { burst: 4, every };
+        limits.recovery = services::Rate { burst: 12, every };
         limits.recovery_per_locator = services::Rate { burst: 2, every };
     })
     .await;
-    let keys = Owner::new(1).code.member_keys();
-    for (locator, expected) in
-        [(1, "denied"), (1, "denied"), (1, "busy"), (2, "denied"), (3, "busy")]
-    {
-        let status = recover(&cluster, &[locator; 16], &keys, &new_key()).await.unwrap_err();
+    let (right, wrong) = (owner.code.member_keys(), Owner::new(2).code.member_keys());
+    let known = locator(&right);
+    let fail = async |host: u8, locator: &[u8], expected: &str| {
+        let status = recover_from(&cluster, host, locator, &wrong, &new_key()).await.unwrap_err();
         let detail = detail(&status);
-        assert_eq!(detail.code, expected, "{locator}");
+        assert_eq!(detail.code, expected, "address {host}");
         assert_eq!(detail.retry_after_ms > 3_000_000, expected == "busy", "{detail:?}");
+    };
+
+    // Each address has two attempts for a locator, and three in all. Its refusals cost the others nothing.
+    for host in 1..=4 {
+        for expected in ["denied", "denied", "busy", "busy"] {
+            fail(host, &known, expected).await;
+        }
+        fail(host, &[1; 16], "denied").await;
+        fail(host, &[2; 16], "busy").await;
+    }
+    fail(5, &[3; 16], "busy").await;
+
+    // The right code has a rate of its own.
+    for expected in ["ok", "ok", "busy"] {
+        assert_eq!(code(recover(&cluster, &known, &right, &new_key()).await), expected);
     }
 }

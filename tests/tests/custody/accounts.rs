@@ -83,6 +83,35 @@ mod system {
         assert!(erased["certificate"].as_str().unwrap().contains("final: not yet"));
     }
 
+    #[tokio::test(flavor = "multi_thread")]
+    #[ignore = "make test-system"]
+    async fn a_distant_account_revokes_a_device_that_keeps_writing() {
+        let Some((provider, cluster)) = Provider::start(ClusterPlan::of(1)).await else { return };
+        let (stolen, code) = cluster.create_wallet("stolen").await;
+        let stolen = stolen.into_shared();
+        stolen.bind(&code, &provider.account(&cluster, "ada").await).await.unwrap();
+        let link = tests::link::SlowLink::to(&cluster).await;
+        let login =
+            provider.log_in("holdfast-wallet", crate::provider::AUDIENCE, "ada", true).await;
+        let ada = client::Client::from_settings(&link.settings).unwrap().account(login);
+        let thief = async {
+            let mut writes = 0_u32;
+            while stolen.key_value().put("count", writes.to_string()).await.is_ok() {
+                writes += 1;
+            }
+            writes
+        };
+        let revocation = async { ada.revoke(stolen.id(), &[]).await.unwrap() };
+
+        let ((time, round_trips), writes) = tokio::join!(link.measure(revocation), thief);
+
+        assert!(
+            time.as_secs() < 5 && writes > 0,
+            "{time:?}, {round_trips} round trips, {writes} writes"
+        );
+        assert_refused(stolen.pull().await, "NotActive");
+    }
+
     /// Attacks 16 and 67.
     #[tokio::test(flavor = "multi_thread")]
     #[ignore = "make test-system"]

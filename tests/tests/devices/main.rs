@@ -8,6 +8,7 @@ mod healing;
 mod links;
 mod pairing;
 mod passphrase;
+mod passphrase_records;
 mod restored;
 mod resumption;
 mod system;

@@ -151,6 +151,13 @@ impl Cluster {
         cluster
     }
 
+    /// Waits until all nodes have begun the newest format level.
+    pub async fn await_newest_level(&self) {
+        let is_newest = |member: &Member| member.node.level() == store::formats::LEVEL;
+        within(PATIENCE, "the newest level has begun", async || self.nodes.iter().all(is_newest))
+            .await;
+    }
+
     /// Sets the limits of the wallet's group.
     pub async fn limit(&self, wallet: &WalletId, policy: store::Policy) {
         let group = self.node.group_of(wallet).unwrap();

@@ -1,0 +1,100 @@
+//! A slow link between a device and a node, which counts round trips.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::SeqCst};
+use std::time::Duration;
+
+use client::Settings;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use crate::cluster::TestCluster;
+use crate::http;
+
+const ROUND_TRIP: Duration = Duration::from_millis(300);
+
+/// Leads to the first node. It is fast except during [`SlowLink::measure`].
+pub struct SlowLink {
+    pub settings: Settings,
+    state: Arc<State>,
+    _listener: JoinSet<()>,
+}
+
+#[derive(Default)]
+struct State {
+    is_slow: AtomicBool,
+    /// For the device and the node: the longest chain of crossings that has led there.
+    crossings: [AtomicU32; 2],
+}
+
+impl SlowLink {
+    pub async fn to(cluster: &TestCluster) -> Self {
+        let node = http::address(&cluster.endpoints()[0]);
+        let listener = TcpListener::bind((node.ip(), 0)).await.unwrap();
+        let settings =
+            cluster.settings_for(&[format!("https://{}", listener.local_addr().unwrap())]);
+        let (state, mut task) = (Arc::<State>::default(), JoinSet::new());
+        let shared = Arc::clone(&state);
+        task.spawn(async move {
+            let mut connections = JoinSet::new();
+            while let Ok((device, _)) = listener.accept().await {
+                connections.spawn(Arc::clone(&shared).connect(device, node));
+            }
+        });
+        Self { settings, state, _listener: task }
+    }
+
+    /// The time of some work at a round trip of 300 ms, and the number of round trips that followed one another.
+    pub async fn measure(&self, work: impl Future<Output = ()>) -> (Duration, u32) {
+        let (began, before) = (Instant::now(), self.state.crossings[0].load(SeqCst));
+        self.state.is_slow.store(true, SeqCst);
+        work.await;
+        self.state.is_slow.store(false, SeqCst);
+        (began.elapsed(), (self.state.crossings[0].load(SeqCst) - before) / 2)
+    }
+}
+
+impl State {
+    fn round_trip(&self) -> Duration {
+        if self.is_slow.load(SeqCst) { ROUND_TRIP } else { Duration::ZERO }
+    }
+
+    async fn connect(self: Arc<Self>, device: TcpStream, node: SocketAddr) {
+        // The handshake of TCP.
+        sleep(self.round_trip()).await;
+        self.crossings[0].fetch_add(2, SeqCst);
+        let Ok(node) = TcpStream::connect(node).await else { return };
+        let _ = (device.set_nodelay(true), node.set_nodelay(true));
+        let ((from_device, to_device), (from_node, to_node)) =
+            (device.into_split(), node.into_split());
+        tokio::join!(self.carry(0, from_device, to_node), self.carry(1, from_node, to_device));
+    }
+
+    /// Reads while it waits, so that the delays of messages overlap.
+    async fn carry(&self, side: usize, mut from: OwnedReadHalf, mut to: OwnedWriteHalf) {
+        let (sender, mut in_flight) = mpsc::unbounded_channel::<(Instant, u32, Vec<u8>)>();
+        let read = async move {
+            let mut buffer = vec![0; 1 << 16];
+            while let Ok(length @ 1..) = from.read(&mut buffer).await {
+                let due = Instant::now() + self.round_trip() / 2;
+                let crossings = self.crossings[side].load(SeqCst) + 1;
+                let _ = sender.send((due, crossings, buffer[..length].to_vec()));
+            }
+        };
+        let write = async move {
+            while let Some((due, crossings, bytes)) = in_flight.recv().await {
+                sleep_until(due).await;
+                self.crossings[1 - side].fetch_max(crossings, SeqCst);
+                if to.write_all(&bytes).await.is_err() {
+                    return;
+                }
+            }
+        };
+        tokio::join!(read, write);
+    }
+}
