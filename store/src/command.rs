@@ -33,6 +33,9 @@ pub enum Command {
     System(AdminRequest, Box<SystemCommand>),
     /// A push with its activity: who did what, encrypted under the wallet's data key.
     DescribedPush(Box<Push>, Ciphertext),
+    /// A described push whose links the leader has admitted by [`types::link_quota`]. It also stores the large subtrees
+    /// of the wallet's history.
+    AdmittedPush(Box<Push>, Ciphertext),
 }
 
 /// The reply to an applied entry, byte for byte the same on every replica. An entry without a command has the

@@ -144,6 +144,20 @@ pub struct ProveRequest {
     pub id: ::prost::bytes::Bytes,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct WritersRequest {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub wallet: ::prost::bytes::Bytes,
+    /// At most 512 record ids.
+    #[prost(bytes = "bytes", repeated, tag = "2")]
+    pub records: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct WritersReply {
+    /// One member id for each record; empty if it is not known.
+    #[prost(bytes = "bytes", repeated, tag = "1")]
+    pub members: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CertificateRequest {
     #[prost(bytes = "bytes", tag = "1")]
     pub wallet: ::prost::bytes::Bytes,

@@ -50,7 +50,7 @@ mod tests {
         let session = Session { token: secret.to_owned(), ..Session::default() };
         let create = CreateRequest { registration_token: secret.to_owned(), commit: None };
         let unlock = UnlockRequest { passphrase: secret.into() };
-        let read = ReadRequest { token: secret.to_owned(), request: None };
+        let read = ReadRequest { token: secret.to_owned(), ..ReadRequest::default() };
         let shown = format!("{session:?} {read:?} {create:?} {unlock:?}");
         assert!(!shown.contains(secret), "{shown}");
         assert!(!shown.contains(&format!("{:?}", secret.as_bytes())), "{shown}");

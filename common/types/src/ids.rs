@@ -121,6 +121,14 @@ impl WalletId {
     }
 }
 
+impl Locator {
+    /// The locator that a passphrase has as a member, if this one names its record. Devices read the members, and
+    /// cannot use up the attempts at the passphrase with it.
+    pub fn concealed(&self) -> Self {
+        Self(tagged_16("holdfast/1 concealed locator", &[&self.0]))
+    }
+}
+
 impl RecordId {
     /// Id that keeps an edit of version `base` when the record was deleted in the meantime.
     ///

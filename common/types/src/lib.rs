@@ -9,7 +9,7 @@
 //! | [`ids`], [`hash`], [`layout`], [`suite`] | ids, the tagged hash, reading and writing layouts |
 //! | [`member`], [`key_grant`], [`link`], [`membership`] | members of a wallet, and the links that define them |
 //! | [`head`], [`tree`], [`root`], [`commit`] | the signed state of a wallet, and the commits that change it |
-//! | [`mod@accept`], [`mod@follow`] | validation of a commit and of a pull |
+//! | [`mod@accept`], [`mod@follow`], [`outline`], [`prefer`] | validation of a commit and of a pull; shorter pulls |
 //! | [`envelope`], [`padding`], [`cost`], [`challenge`] | encrypted data without its key, challenges |
 //! | [`audit`], [`rejection`], [`node`], [`limits`], [`secret`], [`ciphertext`], [`text`] | for server and client |
 //!
@@ -32,10 +32,13 @@ pub mod key_grant;
 pub mod layout;
 pub mod limits;
 pub mod link;
+pub mod link_quota;
 pub mod member;
 pub mod membership;
 pub mod node;
+pub mod outline;
 pub mod padding;
+pub mod prefer;
 pub mod rejection;
 pub mod root;
 pub mod secret;

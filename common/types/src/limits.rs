@@ -27,8 +27,9 @@ pub const RECORD_ENVELOPE_MAX: usize = RECORD_MAX + Envelope::OVERHEAD;
 pub const PUSH_MAX: usize = 9 << 20;
 /// Maximum number of written and removed records in a push. Healing commits are exempt.
 pub const PUSH_RECORDS_MAX: usize = 1024;
-/// Maximum number of links in a push, enough to revoke and replace every member. Healing commits are exempt.
-pub const PUSH_LINKS_MAX: usize = 1024;
+/// Maximum number of links in a push, more than devices can add to a wallet: after a restore, one push brings all
+/// links of the journal. Healing commits are exempt.
+pub const PUSH_LINKS_MAX: usize = 4096;
 /// Maximum number of heads between the stored head and that of a healing commit.
 pub const BETWEEN_MAX: usize = 65_536;
 

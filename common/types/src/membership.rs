@@ -9,7 +9,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::envelope::Envelope;
-use crate::ids::{LinkHash, MemberId, WalletId};
+use crate::ids::{LinkHash, Locator, MemberId, WalletId};
 use crate::limits::GRANTEES_MAX;
 use crate::link::{Add, Genesis, Link, LinkPayload, Revoke, Rotate, SignedLink};
 use crate::member::{Member, MemberKind};
@@ -301,6 +301,15 @@ impl Membership {
     /// Active members.
     pub fn active_members(&self) -> impl Iterator<Item = &MemberState> {
         self.members.iter().filter(|state| state.is_active())
+    }
+
+    /// Locators of the passphrases that were revoked, or of all if the wallet is erased.
+    pub fn ended_passphrases(&self) -> impl Iterator<Item = Locator> {
+        self.members
+            .iter()
+            .filter(|state| state.member.kind() == MemberKind::Passphrase)
+            .filter(|state| self.erased || !state.is_active())
+            .filter_map(|state| state.member.locator().copied())
     }
 
     /// Members to which a rotation grants the wallet key: active, with an encryption key. In the order of their

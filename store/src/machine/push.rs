@@ -2,12 +2,14 @@
 //!
 //! The leader verified signatures, links, root and history against the head that the push names as its base.
 //! Here this head is compared with the stored one, so the result still holds. Checks that need the state
-//! (receipts, slots, members, limits) run here, on every replica alike.
+//! (receipts, slots, members, limits) run here, on every replica alike. The limits on links depend on their kinds, which
+//! only the leader can read, so an admitted push skips them here.
 
 use types::ids::{HeadHash, LinkHash};
 use types::member::MemberKind;
 use types::membership::Membership;
 use types::rejection::Rejection;
+use types::tree::{Frontier, leaf_hash, node_hash};
 use types::{Ciphertext, WrappedKey};
 
 use super::error::{ApplyError, Outcome, refused};
@@ -41,6 +43,7 @@ pub(super) fn apply(
     view: &mut View<'_>,
     push: &Push,
     activity: Option<&Ciphertext>,
+    is_admitted: bool,
 ) -> Outcome<Reply> {
     let wallet = WalletRef::of(push.wallet());
     if !is_writable(view, wallet)? {
@@ -61,7 +64,10 @@ pub(super) fn apply(
             }
         }
         _ => {
-            let accepted = check(view, wallet, push, stored)?;
+            let accepted = check(view, wallet, push, stored, is_admitted)?;
+            if is_admitted {
+                write_subtrees(view, push, &accepted);
+            }
             write(view, push, accepted)?;
             if let Some(activity) = activity {
                 view.put_new(&Key::Activity(wallet, seq, 0), activity);
@@ -76,6 +82,7 @@ fn check(
     wallet: WalletRef,
     push: &Push,
     stored: Option<WalletRow>,
+    is_admitted: bool,
 ) -> Outcome<Accepted> {
     let present = match &stored {
         Some(_) => Some(view.expect::<Membership>(&Key::Membership(wallet))?),
@@ -90,7 +97,10 @@ fn check(
     if let Some(min) = &min {
         min_membership::check(push, stored.as_ref(), min)?;
     }
-    let policy = bookkeeping::policy(view)?;
+    let mut policy = bookkeeping::policy(view)?;
+    if is_admitted && !push.links.is_empty() {
+        (policy.wallet_links, policy.trail_heads) = (u32::MAX, u32::MAX);
+    }
     if !push.links.is_empty() && push.head.head().links > policy.wallet_links {
         return Err(quota("links", policy.wallet_links.into()));
     }
@@ -241,6 +251,27 @@ fn write_head_hashes(view: &mut View<'_>, wallet: WalletRef, push: &Push, row: &
     for (seq, head) in (first..).zip(between.chain([own])) {
         view.put_new(&Key::HeadHash(wallet, seq), &head);
         row.history.append_heads([&head.hash]);
+    }
+}
+
+/// Stores both halves of each large subtree of the history that the push completes. The other complete subtrees are
+/// the peaks in the wallet's row.
+fn write_subtrees(view: &mut View<'_>, push: &Push, accepted: &Accepted) {
+    let mut history = accepted.stored.as_ref().map_or(Frontier::EMPTY, |row| row.history.clone());
+    for head in push.between.iter().chain([&push.request()]) {
+        let number = history.size();
+        if number.trailing_ones() > WalletRow::SUBTREE_LEVEL_MIN {
+            let mut right = leaf_hash(head.as_bytes());
+            for (level, left) in (0..number.trailing_ones()).zip(history.peaks().iter().rev()) {
+                if level >= WalletRow::SUBTREE_LEVEL_MIN {
+                    let key = |index| Key::HistoryNode(accepted.wallet, level as u8, index);
+                    view.put_new(&key((number >> level) - 1), left);
+                    view.put_new(&key(number >> level), &right);
+                }
+                right = node_hash(left, &right);
+            }
+        }
+        history.append_heads([head]);
     }
 }
 

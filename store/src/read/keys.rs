@@ -2,7 +2,7 @@
 
 use std::ops::ControlFlow;
 
-use types::{Ciphertext, Membership, RegisterId, Slot, WalletId};
+use types::{Ciphertext, Locator, Membership, RegisterId, Slot, WalletId};
 
 use super::Reader;
 use crate::engine::Direction;
@@ -19,6 +19,8 @@ pub struct SlotKeys {
     pub erasures: Vec<WalletId>,
     /// The last epoch that may have wrapped the key of an erased wallet; 0 without one.
     pub erased_epoch: u32,
+    /// The passphrases that were revoked or erased. Group 1 may still have their records.
+    pub ended_passphrases: Vec<Locator>,
 }
 
 impl Reader {
@@ -50,11 +52,14 @@ impl Reader {
         let range = |key: fn(WalletRef) -> Key| bounds.map(key).into();
         let id = |key: Key| key.wallet().map_or(WalletId::ZERO, WalletRef::id);
         let mut keys = self.collect(range(Key::DataKey), |key, wrapped| (id(key), wrapped))?;
+        let mut ended_passphrases = Vec::new();
         let mut erased = self.collect(range(Key::Membership), |key, members: Membership| {
+            ended_passphrases.extend(members.ended_passphrases());
             members.erased().then(|| id(key))
         })?;
         for min in self.collect(range(Key::MinMembership), |_, min: MinMembershipRow| min)? {
             let wallet = min.membership.wallet();
+            ended_passphrases.extend(min.membership.ended_passphrases());
             erased.push(min.membership.erased().then_some(wallet));
             keys.extend((!min.data_key.as_bytes().is_empty()).then_some((wallet, min.data_key)));
         }
@@ -66,7 +71,7 @@ impl Reader {
                 erasures.push(wallet);
             }
         }
-        Ok(SlotKeys { keys, erasures, erased_epoch })
+        Ok(SlotKeys { keys, erasures, erased_epoch, ended_passphrases })
     }
 
     /// The next `count` permanent registers after this one, or the first ones.

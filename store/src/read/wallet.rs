@@ -5,9 +5,10 @@ use std::ops::ControlFlow;
 use types::accept::Stored;
 use types::ciphertext::Ciphertext;
 use types::head::SignedHead;
-use types::ids::{HeadHash, RecordId, WalletId};
+use types::ids::{HeadHash, RecordId, TreeHash, WalletId};
 use types::membership::Membership;
 use types::root::{Entries, Entry};
+use types::tree::{Frontier, node_hash};
 
 use super::Reader;
 use crate::engine::Direction;
@@ -162,6 +163,43 @@ impl Reader {
         let wallet = WalletRef::of(wallet);
         let range = (Key::HeadHash(wallet, first), Key::HeadHash(wallet, last));
         self.collect(range, |_, row: HeadHashRow| row.hash)
+    }
+
+    /// The hash of a complete subtree of a wallet's history, by level and index as in [`types::tree`]. Small subtrees, and
+    /// those from before format level 9, are computed from their heads.
+    pub fn history_subtree(
+        &self,
+        row: &WalletRow,
+        level: u32,
+        index: u64,
+    ) -> Result<TreeHash, Fault> {
+        let wallet = row.head.head().wallet;
+        let missing = || Fault::Inconsistent { group: self.group(), what: "a head hash" };
+        let complete = row.history.size().checked_shr(level).filter(|complete| index < *complete);
+        if complete.ok_or_else(missing)? == index + 1 && index & 1 == 0 {
+            return row
+                .history
+                .peaks()
+                .get(index.count_ones() as usize)
+                .copied()
+                .ok_or_else(missing);
+        }
+        if level < WalletRow::SUBTREE_LEVEL_MIN {
+            let mut tree = Frontier::EMPTY;
+            tree.append_heads(&self.head_hashes(
+                wallet,
+                (index << level) + 1,
+                (index + 1) << level,
+            )?);
+            return if tree.size() == 1 << level { Ok(tree.root()) } else { Err(missing()) };
+        }
+        if let Some(hash) =
+            self.get(&Key::HistoryNode(WalletRef::of(wallet), level as u8, index))?
+        {
+            return Ok(hash);
+        }
+        let half = |index| self.history_subtree(row, level - 1, index);
+        Ok(node_hash(&half(2 * index)?, &half(2 * index + 1)?))
     }
 
     /// The heads below the current one, newest first, back to one that a device signed; empty if a device

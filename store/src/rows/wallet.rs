@@ -37,6 +37,11 @@ pub struct WalletRow {
     pub updated_ms: u64,
 }
 
+impl WalletRow {
+    /// The lowest level at which subtrees of the history have rows.
+    pub(crate) const SUBTREE_LEVEL_MIN: u32 = 8;
+}
+
 /// One link, encrypted under the wallet's data key, and its hash.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LinkRow {
