@@ -9,6 +9,7 @@ use tonic::{Request, Response, Status};
 
 mod accounts;
 mod admin;
+mod caller;
 mod commit_size;
 pub(crate) mod deadline;
 mod devices;

@@ -5,6 +5,8 @@
 //! membership changes, which include revocation. The kind of a push is known only after its body was read, so a
 //! few are admitted for that when the share of pushes is used up.
 //!
+//! The owner's remedies also have reserves beyond the limits, which one address or one wallet cannot use up.
+//!
 //! Limits per address use the address of the connection; headers of proxies are not trusted. A push takes a permit
 //! of its wallet only after its signature was verified, so strangers cannot use these permits up.
 //!
@@ -26,10 +28,13 @@ pub(crate) mod keyed;
 pub mod limits;
 mod pool;
 pub mod rate;
+pub(crate) mod recoveries;
+pub(crate) mod reserve;
 
 use keyed::{KeyedPermit, KeyedPool};
 use limits::RequestLimits;
 use pool::{Permit, Pool};
+use reserve::{Reserve, ReservePermit, serves_remedies};
 
 /// Memory for one batch of stream frames, in KiB: one part and one more object.
 const FRAMES_KIB: u32 = 512;
@@ -45,6 +50,8 @@ pub struct Permits {
     requests: Pool,
     request_bytes: Arc<Pool>,
     by_address: KeyedPool<IpAddr>,
+    reserved_requests: Arc<Reserve<IpAddr>>,
+    reserved_pulls: Reserve<(WalletId, MemberId)>,
     forwarded: Pool,
     forwarded_bytes: Arc<Pool>,
     admin: Pool,
@@ -68,7 +75,8 @@ pub struct StreamPools {
 
 /// Permit of a request; released on drop.
 pub struct RequestPermit {
-    _request: Permit,
+    /// `None` if `bytes` holds a permit of the reserve instead.
+    _request: Option<Permit>,
     _address: Option<KeyedPermit<IpAddr>>,
     /// For the request's body.
     pub bytes: ByteBudget,
@@ -81,24 +89,54 @@ pub struct ByteBudget {
     priority: Priority,
     /// Bytes of memory that each byte of the body needs.
     memory_factor: usize,
-    permits: Arc<Mutex<Vec<Permit>>>,
+    /// The reserve that the request may use, and its address.
+    reserve: Option<(Arc<Reserve<IpAddr>>, IpAddr)>,
+    taken: Arc<Mutex<TakenBytes>>,
+}
+
+#[derive(Default)]
+struct TakenBytes {
+    bytes: usize,
+    permits: Vec<Permit>,
+    /// Covers the request and a small body.
+    reserved: Option<ReservePermit<IpAddr>>,
 }
 
 impl ByteBudget {
     fn new(pool: &Arc<Pool>, priority: Priority, memory_factor: usize) -> Self {
-        Self { pool: Arc::clone(pool), priority, memory_factor, permits: Arc::default() }
+        Self {
+            pool: Arc::clone(pool),
+            priority,
+            memory_factor,
+            reserve: None,
+            taken: Arc::default(),
+        }
     }
 
     /// Counts bytes that have arrived. Fails with `busy` when the limit is reached.
     pub fn take(&self, bytes: usize) -> Result<()> {
-        let permit = self.pool.take(self.priority, bytes.saturating_mul(self.memory_factor))?;
-        self.permits.lock().push(permit);
+        let mut taken = self.taken.lock();
+        taken.bytes = taken.bytes.saturating_add(bytes);
+        match self.pool.take(self.priority, bytes.saturating_mul(self.memory_factor)) {
+            Ok(permit) => taken.permits.push(permit),
+            Err(busy) if taken.bytes > reserve::BODY_MAX => return Err(busy),
+            Err(busy) => self.use_reserve(&mut taken, busy)?,
+        }
+        Ok(())
+    }
+
+    fn use_reserve(&self, taken: &mut TakenBytes, busy: ServiceError) -> Result<()> {
+        if taken.reserved.is_none() {
+            let permit =
+                self.reserve.as_ref().and_then(|(reserve, address)| reserve.take(*address));
+            taken.reserved = Some(permit.ok_or(busy)?);
+        }
         Ok(())
     }
 }
 
 /// Permit of a response stream; released on drop.
-pub type StreamPermit = (KeyedPermit<(WalletId, MemberId)>, KeyedPermit<WalletId>, Permit);
+pub type StreamPermit = Box<dyn Send + Sync>;
 
 /// Permit to prepare frames; released when all clones are dropped.
 pub type FramePermit = Arc<Option<OwnedSemaphorePermit>>;
@@ -128,6 +166,8 @@ impl Permits {
             requests: Pool::new("requests", limits.requests),
             request_bytes: Arc::new(Pool::new("bytes of requests", limits.request_bytes)),
             by_address: KeyedPool::new("requests of one address", limits.requests_per_address),
+            reserved_requests: Arc::new(Reserve::new(limits.requests / 16)),
+            reserved_pulls: Reserve::new(limits.pulls.div_ceil(4)),
             forwarded: Pool::new("forwarded requests", limits.forwarded),
             forwarded_bytes: Arc::new(Pool::new(
                 "bytes of forwarded requests",
@@ -164,10 +204,22 @@ impl Permits {
             _ if method.is_probe => (&self.probes, Some(&self.probes_by_address), Priority::Urgent),
             _ => (&self.requests, Some(&self.by_address), method.priority),
         };
+        let reserve = address.filter(|_| serves_remedies(method));
+        let reserve = reserve.map(|address| (Arc::clone(&self.reserved_requests), address));
         let by_address = by_address.zip(address);
         let address = by_address.map(|(pool, address)| pool.take(address)).transpose()?;
-        let (request, priority, admission) = take_or_defer(pool, priority)?;
-        let bytes = ByteBudget::new(&self.request_bytes, priority, memory_factor);
+        let mut bytes =
+            ByteBudget { reserve, ..ByteBudget::new(&self.request_bytes, priority, memory_factor) };
+        let (request, admission) = match take_or_defer(pool, priority) {
+            Ok((permit, priority, admission)) => {
+                bytes.priority = priority;
+                (Some(permit), admission)
+            }
+            Err(busy) => {
+                bytes.use_reserve(&mut bytes.taken.lock(), busy)?;
+                (None, Admission::IfUrgent)
+            }
+        };
         Ok((RequestPermit { _request: request, _address: address, bytes }, admission))
     }
 
@@ -186,7 +238,13 @@ impl Permits {
     pub fn stream(&self, pools: &StreamPools, session: &Session) -> Result<StreamPermit> {
         let member = self.by_member.take((session.wallet, session.member))?;
         let wallet = pools.by_wallet.take(session.wallet)?;
-        Ok((member, wallet, pools.total.take(Priority::Urgent, 1)?))
+        Ok(Box::new((member, wallet, pools.total.take(Priority::Urgent, 1)?)))
+    }
+
+    /// Admits a pull of a senior member beyond the limits of its wallet and of the node.
+    pub fn reserved_pull(&self, session: &Session) -> Option<StreamPermit> {
+        let member = (session.wallet, session.member);
+        Some(Box::new((self.by_member.take(member).ok()?, self.reserved_pulls.take(member)?)))
     }
 
     /// Waits for memory to prepare a batch of frames.

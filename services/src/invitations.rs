@@ -123,7 +123,8 @@ impl Invitations {
 /// Whether a register is an invitation that was used, or that expired before this time.
 fn is_over(register: &Register, expired_s: u64) -> bool {
     let value = register.value.as_bytes().strip_prefix(&IN_CLEAR);
-    match value.filter(|_| register.id != Register::EPOCHS).and_then(<[u8]>::split_first_chunk) {
+    let is_other = [Register::EPOCHS, Register::BARS].contains(&register.id);
+    match value.filter(|_| !is_other).and_then(<[u8]>::split_first_chunk) {
         Some((expires, [])) => u64::from_be_bytes(*expires) < expired_s,
         Some((_, claim)) => claim.len() == 32,
         None => false,

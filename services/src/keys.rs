@@ -24,11 +24,13 @@ use crate::error::{Result, ServiceError};
 pub(crate) mod cipher;
 mod commitment;
 mod erasure;
+mod passphrases;
+pub(crate) mod register_ids;
 mod registers;
 mod rewrap;
 mod rotation;
 mod schedule;
-mod unfinished;
+pub(crate) mod unfinished;
 mod wipes;
 
 use cipher::WalletCipher;

@@ -102,6 +102,7 @@ pub const METHODS: &[Method] = &[
     method("/holdfast.v1.Accounts/Erase", Access::Account, true, Priority::Read),
     method("/holdfast.v1.Audit/History", Access::Session, false, Priority::Read),
     method("/holdfast.v1.Audit/Prove", Access::Session, false, Priority::Read),
+    method("/holdfast.v1.Audit/Writers", Access::Session, false, Priority::Read),
     method("/holdfast.v1.Audit/ErasureCertificate", Access::Anyone, false, Priority::Read),
     staff("/holdfast.admin.v1.Admin/Bootstrap", true, Operate, Later, Never),
     staff("/holdfast.admin.v1.Admin/Join", true, Operate, Before, Never),

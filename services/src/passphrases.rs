@@ -5,6 +5,7 @@
 //!
 //! Between two steps, the client carries the server's state as an encrypted ticket, and may go to any node.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,10 +18,11 @@ use types::layout::{Reader, Writer};
 use types::{Locator, Rejection, Secret, tagged};
 
 use crate::admission::limits::RequestLimits;
-use crate::admission::rate::KeyedRate;
+use crate::admission::recoveries::RecoveryRate;
 use crate::clock::sleep_to_multiple;
 use crate::context::Context;
 use crate::error::{Result, ServiceError};
+use crate::keys::register_ids::{passphrase_owner, passphrase_record};
 use crate::registers::{Loaded, Registers, register_id};
 use crate::wallets::history::History;
 
@@ -41,7 +43,7 @@ pub struct Passphrases {
     cx: Arc<Context>,
     registers: Arc<Registers>,
     history: Arc<History>,
-    attempts: KeyedRate<Locator>,
+    attempts: RecoveryRate,
 }
 
 impl Passphrases {
@@ -51,12 +53,7 @@ impl Passphrases {
         history: Arc<History>,
         limits: &RequestLimits,
     ) -> Self {
-        Self {
-            cx,
-            registers,
-            history,
-            attempts: KeyedRate::new(limits.recovery, limits.recovery_per_locator),
-        }
+        Self { cx, registers, history, attempts: RecoveryRate::new(limits) }
     }
 
     /// Answers the first message of a registration.
@@ -74,36 +71,42 @@ impl Passphrases {
         self.reply(REGISTRATION, locator, &verifier.0, message)
     }
 
-    /// Stores the verifier of a new recovery passphrase.
+    /// Stores the verifier of a new recovery passphrase, with the session's wallet as its owner.
     pub async fn finish_registration(
         &self,
+        session: &Session,
         request: &PassphraseRequest,
     ) -> Result<PassphraseReply> {
         let (locator, ticket) = self.open_ticket(REGISTRATION, request)?;
         let value =
             Attempts::new(Verifier(ticket).complete(&request.message).map_err(invalid)?).encode();
-        loop {
-            let old = self.load_attempts(locator).await?;
-            let is_stored =
-                bool::from(subtle::ConstantTimeEq::ct_eq(old.value.expose(), value.expose()));
-            if !is_stored && !old.value.is_empty() {
-                return Err(Rejection::RequestReused.into());
-            }
-            if is_stored || self.registers.swap(&old, value.expose(), Retention::Journaled).await? {
-                return Ok(PassphraseReply::default());
+        let record = (passphrase_record(locator), value.expose());
+        let owner = [&locator.as_bytes()[..], &session.wallet.as_bytes()[..]].concat();
+        // First, so that no wallet becomes the owner of another one's record.
+        has_value(&self.registers.load(record.0).await?, record.1)?;
+        for (id, value) in [(passphrase_owner(locator.concealed()), &owner[..]), record] {
+            let mut is_stored = false;
+            while !is_stored {
+                let old = self.registers.load(id).await?;
+                is_stored = has_value(&old, value)?
+                    || self.registers.swap(&old, value, Retention::Journaled).await?;
             }
         }
+        Ok(PassphraseReply::default())
     }
 
     /// Counts an attempt as a failure, and then evaluates it.
-    pub async fn begin_attempt(&self, request: &PassphraseRequest) -> Result<PassphraseReply> {
+    pub async fn begin_attempt(
+        &self,
+        request: &PassphraseRequest,
+        address: Option<IpAddr>,
+    ) -> Result<PassphraseReply> {
         let began = Instant::now();
         let locator = Locator::parse(&request.locator)?;
         if !Verifier::is_attempt(&request.message) {
             return Err(invalid(CryptoError::DoesNotOpen));
         }
-        let limited = self.attempts.take(locator, began.into_std());
-        limited.map_err(|wait| ServiceError::too_fast("recoveries", wait))?;
+        self.attempts.take(address, locator)?;
         let hash = tagged("holdfast/1 attempt", &[&request.message]);
         let (number, verifier) = loop {
             let old = self.load_attempts(locator).await?;
@@ -117,7 +120,7 @@ impl Passphrases {
                 true if attempts.count == before => Retention::Permanent,
                 true => Retention::Journaled,
             };
-            if self.registers.swap(&old, attempts.encode().expose(), retention).await? {
+            if self.registers.swap_urgently(&old, attempts.encode().expose(), retention).await? {
                 if retention == Retention::Journaled {
                     self.history.note_attempt(locator);
                 }
@@ -144,11 +147,14 @@ impl Passphrases {
         let mut is_settled = !Verifier::has_succeeded(ticket.rest(), &request.message);
         while !is_settled {
             let old = self.load_attempts(locator).await?;
+            if !old.is_permanent {
+                break;
+            }
             let mut attempts = parse(&old)?;
-            is_settled = !(old.is_permanent && attempts.succeed(number, verifier))
+            is_settled = !attempts.succeed(number, verifier)
                 || self
                     .registers
-                    .swap(&old, attempts.encode().expose(), Retention::Journaled)
+                    .swap_urgently(&old, attempts.encode().expose(), Retention::Journaled)
                     .await?;
         }
         sleep_to_multiple(began, RESPONSE_STEP).await;
@@ -156,7 +162,7 @@ impl Passphrases {
     }
 
     async fn load_attempts(&self, locator: Locator) -> Result<Loaded> {
-        self.registers.load(register_id("passphrase", locator.as_bytes())).await
+        self.registers.load(passphrase_record(locator)).await
     }
 
     /// A ticket is its expiry, and the state, encrypted like a register with the expiry as its version.
@@ -194,6 +200,16 @@ impl Passphrases {
             Ok(state) if self.cx.clock.now_s() < expires_s => Ok((locator, state)),
             _ => Err(ServiceError::Challenge),
         }
+    }
+}
+
+/// Whether a register that is written once has this value already. Fails if it has or had another one.
+fn has_value(register: &Loaded, value: &[u8]) -> Result<bool> {
+    let is_equal = bool::from(subtle::ConstantTimeEq::ct_eq(register.value.expose(), value));
+    if is_equal || register.version == 0 {
+        Ok(is_equal)
+    } else {
+        Err(Rejection::RequestReused.into())
     }
 }
 

@@ -8,21 +8,15 @@ use crypto::{KeyringError, Session};
 use store::command::SystemCommand;
 use store::formats::REGISTER_LEVEL;
 use store::rows::{Register, Retention};
-use types::{GroupId, RegisterId, Secret, tagged};
+use types::{GroupId, RegisterId, Secret};
 
 use crate::context::Context;
 use crate::context::members::check_reader;
 use crate::error::{Code, Result, ServiceError};
 use crate::keys::Keys;
+pub(crate) use crate::keys::register_ids::{IN_CLEAR, register_id};
 
 const HOUR_S: u64 = 3600;
-/// Stands where an encrypted value has its epoch.
-pub(crate) const IN_CLEAR: [u8; 4] = [0; 4];
-
-/// The id of the register for a purpose and a subject.
-pub(crate) fn register_id(purpose: &str, subject: &[u8]) -> RegisterId {
-    RegisterId::from_bytes(tagged("holdfast/1 register", &[purpose.as_bytes(), &[0], subject]))
-}
 
 /// A register as it was read.
 pub(crate) struct Loaded {
@@ -78,6 +72,17 @@ impl Registers {
         value: &[u8],
         retention: Retention,
     ) -> Result<bool> {
+        self.check_disk()?;
+        self.swap_urgently(old, value, retention).await
+    }
+
+    /// As [`Registers::swap`], for a step of a recovery. It passes even if the disk is nearly full.
+    pub(crate) async fn swap_urgently(
+        &self,
+        old: &Loaded,
+        value: &[u8],
+        retention: Retention,
+    ) -> Result<bool> {
         self.keys.ensure_epochs().await?;
         let encrypted = self.cx.keyring.service.encrypt_register(
             &mut kms::rng(),
@@ -95,7 +100,12 @@ impl Registers {
         value: &[u8],
         retention: Retention,
     ) -> Result<bool> {
+        self.check_disk()?;
         self.swap_stored(old, [&IN_CLEAR, value].concat(), retention).await
+    }
+
+    fn check_disk(&self) -> Result<()> {
+        if self.cx.node.disk_is_low() { Err(ServiceError::DiskFull) } else { Ok(()) }
     }
 
     async fn swap_stored(
@@ -104,9 +114,6 @@ impl Registers {
         value: Vec<u8>,
         retention: Retention,
     ) -> Result<bool> {
-        if self.cx.node.disk_is_low() {
-            return Err(ServiceError::DiskFull);
-        }
         let new =
             Register { id: old.id, version: old.version.saturating_add(1), value: value.into() };
         match self.cx.submit_repeatable(GroupId::PUBLIC, SystemCommand::Swap(new, retention)).await

@@ -194,6 +194,7 @@ impl Services {
                 Box::pin(accounts.revoke_here(wallet()?, revoke)).await?.encode_to_vec()
             }
             Task::History(task) => history.history_here(wallet()?, task).await?.encode_to_vec(),
+            Task::Writers(task) => history.writers_here(wallet()?, task).await?.encode_to_vec(),
             Task::Erasure(_) => history.erasure_here(wallet()?).await?.encode_to_vec(),
             Task::Inspect(_) => history.inspect_here(wallet()?).await?.encode_to_vec(),
             Task::Prove(place) => log.prove_here(place).await?.encode_to_vec(),

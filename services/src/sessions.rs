@@ -11,10 +11,12 @@ use crypto::es256::{self, SoftwareKey};
 use crypto::{Session, verify_challenge};
 use proto::v1::{self, OpenSessionRequest};
 use tokio::time::Instant;
-use types::{Challenge, ChallengeUse, Locator, Member, MemberSignature, Membership, Rejection};
+use types::{Challenge, ChallengeUse, Member, MemberId, MemberSignature, Membership, Rejection};
 
 use crate::admission::limits::RequestLimits;
 use crate::admission::rate::KeyedRate;
+use crate::admission::recoveries::RecoveryRate;
+use crate::admission::reserve::Headroom;
 use crate::clock::sleep_to_multiple;
 use crate::context::Context;
 use crate::error::{Result, ServiceError};
@@ -46,7 +48,10 @@ pub struct Sessions {
     keys: Arc<Keys>,
     history: Arc<History>,
     nonces: Nonces,
-    recoveries: KeyedRate<Locator>,
+    headroom: Headroom,
+    attempts: RecoveryRate,
+    /// Sessions that codes have opened.
+    recoveries: KeyedRate<MemberId>,
 }
 
 impl Sessions {
@@ -61,7 +66,9 @@ impl Sessions {
             keys,
             history,
             nonces: Nonces::new(limits.challenges),
-            recoveries: KeyedRate::new(limits.recovery, limits.recovery_per_locator),
+            headroom: Headroom::new(limits.challenges),
+            attempts: RecoveryRate::new(limits),
+            recoveries: KeyedRate::per_key(limits.recovery_per_locator),
         }
     }
 
@@ -125,6 +132,7 @@ impl Sessions {
 
     /// Marks the nonce of a challenge as used, after its signature was verified.
     fn spend(&self, signed: &SignedChallenge) -> Result<()> {
+        self.headroom.admit(self.nonces.count(), signed.challenge.member)?;
         self.nonces.spend(&signed.nonce, self.cx.clock.now_s())
     }
 

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use types::WalletId;
+use types::{MemberId, WalletId};
 
 use crate::admission::keyed::KeyedPool;
 use crate::admission::limits::RequestLimits;
@@ -13,16 +13,23 @@ use crate::context::Context;
 use crate::invitations::Invitations;
 use crate::keys::Keys;
 
+mod contender;
 mod head_cache;
 mod heal;
 pub(crate) mod history;
 pub(crate) mod pull;
 mod push;
+mod race;
+mod turns;
 mod validate;
 pub(crate) mod watch;
 
 use head_cache::HeadCache;
 use history::History;
+use turns::Turns;
+
+/// Pushes of one wallet that wait at the leader for the end of a turn. Further ones get `busy` at once.
+const WAITING_MAX: usize = 16;
 
 /// Writes and reads the wallets of the groups that this node holds.
 pub struct Wallets {
@@ -33,6 +40,10 @@ pub struct Wallets {
     heads: HeadCache,
     /// Pushes being replicated.
     pushes: KeyedPool<WalletId>,
+    turns: Turns,
+    waiting: KeyedPool<WalletId>,
+    /// Commits with many links that are being validated: one for each senior member, and one for all others.
+    long_chains: KeyedPool<(WalletId, Option<MemberId>)>,
 }
 
 impl Wallets {
@@ -50,6 +61,9 @@ impl Wallets {
             history,
             heads: HeadCache::default(),
             pushes: KeyedPool::new("pushes of this wallet", limits.pushes_per_wallet),
+            turns: Turns::default(),
+            waiting: KeyedPool::new("waiting pushes of this wallet", WAITING_MAX),
+            long_chains: KeyedPool::new("pushes with many links to this wallet", 1),
         }
     }
 }

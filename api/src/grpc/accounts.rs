@@ -46,6 +46,10 @@ impl Audit for Handlers {
         Ok(Response::new(v1::SignedText { text }))
     }
 
+    async fn writers(&self, request: Request<v1::WritersRequest>) -> Reply<v1::WritersReply> {
+        reply(self.history.writers(&from_gate(&request)?, request.into_inner()).await)
+    }
+
     async fn erasure_certificate(
         &self,
         request: Request<v1::CertificateRequest>,

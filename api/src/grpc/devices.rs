@@ -6,7 +6,7 @@ use proto::v1::{
 };
 use tonic::Request;
 
-use super::{Handlers, Reply, from_gate, reply};
+use super::{Handlers, Reply, caller, from_gate, reply};
 
 #[tonic::async_trait]
 impl Approvals for Handlers {
@@ -36,14 +36,14 @@ impl Passphrases for Handlers {
         &self,
         request: Request<v1::PassphraseRequest>,
     ) -> Reply<v1::PassphraseReply> {
-        reply(self.passphrases.finish_registration(request.get_ref()).await)
+        reply(self.passphrases.finish_registration(&from_gate(&request)?, request.get_ref()).await)
     }
 
     async fn begin_attempt(
         &self,
         request: Request<v1::PassphraseRequest>,
     ) -> Reply<v1::PassphraseReply> {
-        reply(self.passphrases.begin_attempt(request.get_ref()).await)
+        reply(self.passphrases.begin_attempt(request.get_ref(), caller::address(&request)).await)
     }
 
     async fn finish_attempt(

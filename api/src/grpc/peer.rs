@@ -25,6 +25,7 @@ use store::rows::encode_membership;
 use tokio::time::{Instant, timeout};
 use tonic::{Extensions, Request, Response, Status};
 use tracing::{Instrument, Span};
+use types::prefer::Prefer;
 use types::{GroupId, NodeInfo, Role};
 
 use super::deadline::Deadline;
@@ -59,7 +60,7 @@ impl Handlers {
             PUSH => self.push_here(&decode(body)?, admission).await?.encode_to_vec(),
             HEAL => self.heal_here(&decode(body)?, admission).await?.encode_to_vec(),
             OPEN_SESSION => self.sessions.open_session(&decode(body)?).await?.encode_to_vec(),
-            OPEN => self.sessions.open_by_locator(&decode(body)?).await?.encode_to_vec(),
+            OPEN => self.sessions.open_by_locator(&decode(body)?, None).await?.encode_to_vec(),
             JOURNAL => self.admin.journal(decode(body)?).await?.encode_to_vec(),
             _ => return Err(ServiceError::Unimplemented),
         };
@@ -92,7 +93,7 @@ impl Forward for Handlers {
     }
 
     async fn read(&self, request: Request<ReadRequest>) -> Reply<ReadFrames> {
-        let (_, extensions, ReadRequest { request, token }) = request.into_parts();
+        let (_, extensions, ReadRequest { request, token, prefer }) = request.into_parts();
         let ForwardRequest { hello, method, body, timeout_ms } = request.unwrap_or_default();
         let from = self.check_peer(&extensions, hello.as_ref())?;
         let _permit = self.permits.forwarded(Priority::Read)?;
@@ -104,9 +105,14 @@ impl Forward for Handlers {
             Role::Data => self.auth.check_token(&token).await,
             Role::Witness => Err(ServiceError::Denied),
         };
+        let prefer = Prefer::parse(&prefer);
         match method.as_str() {
-            PULL => self.pull_here(session?, &decode(body)?, deadline).await.map(encode_frames),
-            WATCH => self.watch_here(session?, &decode(body)?, deadline).await.map(encode_frames),
+            PULL => {
+                self.pull_here(session?, &decode(body)?, prefer, deadline).await.map(encode_frames)
+            }
+            WATCH => {
+                self.watch_here(session?, &decode(body)?, prefer, deadline).await.map(encode_frames)
+            }
             LINKS => self.links_here(session?, &decode(body)?, deadline).await.map(encode_frames),
             EXPORT => {
                 let ExportRequest { group } = decode(body)?;

@@ -15,7 +15,7 @@ use types::NodeInfo;
 use super::deadline::Deadline;
 use super::forward::WATCH;
 use super::stream::{self, Ended, Frames};
-use super::{Handlers, Reply, from_gate};
+use super::{Handlers, Reply, caller, from_gate};
 
 impl Handlers {
     /// Sends a request to another node, and returns its stream. `amend` gets each frame with that node's endpoint.
@@ -28,8 +28,14 @@ impl Handlers {
     ) -> Reply<Frames<T>> {
         let deadline: Deadline = from_gate(request)?;
         let session: Option<&Session> = request.extensions().get();
-        let pools = if path == WATCH { &self.permits.watches } else { &self.permits.pulls };
-        let permit = session.map(|session| self.permits.stream(pools, session)).transpose()?;
+        let permit = match session {
+            Some(session) if path == WATCH => {
+                Some(self.permits.stream(&self.permits.watches, session)?)
+            }
+            Some(session) => Some(self.admit_pull(session).await?),
+            None => None,
+        };
+        let prefer = caller::preferences(request).to_owned();
         let token =
             session.map(|session| self.auth.issue_token(session)).transpose()?.unwrap_or_default();
         let body = request.get_ref().encode_to_vec().into();
@@ -39,7 +45,7 @@ impl Handlers {
         let opened =
             self.cx.call_peer(to.id, Connection::Streams, None, |mut peer, hello| async move {
                 let request = ForwardRequest { hello, method: path.to_owned(), body, timeout_ms };
-                peer.read(ReadRequest { request: Some(request), token }).await
+                peer.read(ReadRequest { request: Some(request), token, prefer }).await
             });
         let opened = match opened.await {
             Ok(frames) => Ok(frames),

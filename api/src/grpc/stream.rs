@@ -181,6 +181,9 @@ impl<T> Sender<T> {
     /// Waits until the client has taken all frames, at most until `until`. Then drops the rest, so that a client
     /// that does not read holds no memory.
     async fn wait_until_taken(&self, until: Option<Instant>) {
+        if self.last.lock().unwrap_or_else(PoisonError::into_inner).is_empty() {
+            return;
+        }
         let stalled = Instant::now() + self.stall_max;
         let until = until.map_or(stalled, |until| until.min(stalled));
         if timeout_at(until, self.slots.reserve_many(BUFFER)).await.is_ok() {
@@ -188,6 +191,11 @@ impl<T> Sender<T> {
         }
         // Before frames are dropped, so that the stream cannot end as if it were complete.
         let _ = self.end.error.set(ServiceError::Stalled.into());
+        self.discard();
+    }
+
+    /// Drops the frames that the client has not taken, the newest first. The stream must then end with an error.
+    pub(super) fn discard(&self) {
         for slot in self.last.lock().unwrap_or_else(PoisonError::into_inner).drain(..) {
             slot.lock().unwrap_or_else(PoisonError::into_inner).take();
         }

@@ -15,12 +15,13 @@ use services::{Pull, StreamCount, Watch};
 use tokio::time::{Instant, sleep_until};
 use tonic::{Request, Response};
 use types::Commit;
+use types::prefer::Prefer;
 
 use super::deadline::Deadline;
 use super::forward::{CREATE, HEAL, LINKS, OPEN, OPEN_SESSION, PULL, PUSH, WATCH};
 use super::grant::Grant;
 use super::stream::{self, Ended, Frames, Sender};
-use super::{Handlers, Reply, from_gate};
+use super::{Handlers, Reply, caller, from_gate};
 
 /// Interval of idle frames in a watch.
 const IDLE: Duration = Duration::from_secs(10);
@@ -50,17 +51,19 @@ impl Wallets for Handlers {
         {
             Box::pin(self.sessions.confirm(&session)).await?;
         }
+        let prefer = Prefer::parse(caller::preferences(&request));
         match self.cx.route(self.cx.group_of(&session.wallet)?).await? {
             Some(to) => self.relay(to, PULL, &request, name_leader).await,
-            None => self.pull_here(session, request.get_ref(), from_gate(&request)?).await,
+            None => self.pull_here(session, request.get_ref(), prefer, from_gate(&request)?).await,
         }
     }
 
     async fn watch(&self, request: Request<PullRequest>) -> Reply<Self::WatchStream> {
         let session: Session = from_gate(&request)?;
+        let prefer = Prefer::parse(caller::preferences(&request));
         match self.cx.route(self.cx.group_of(&session.wallet)?).await? {
             Some(to) => self.relay(to, WATCH, &request, name_leader).await,
-            None => self.watch_here(session, request.get_ref(), from_gate(&request)?).await,
+            None => self.watch_here(session, request.get_ref(), prefer, from_gate(&request)?).await,
         }
     }
 }
@@ -95,7 +98,8 @@ impl Recovery for Handlers {
     }
 
     async fn open(&self, request: Request<v1::OpenRequest>) -> Reply<v1::OpenReply> {
-        let local = self.sessions.open_by_locator(request.get_ref()).await;
+        let local =
+            self.sessions.open_by_locator(request.get_ref(), caller::address(&request)).await;
         let (reply, _) = self.or_forward(OPEN, &request, local).await?;
         Ok(Response::new(reply))
     }
@@ -142,28 +146,36 @@ impl Handlers {
         &self,
         session: Session,
         request: &PullRequest,
+        prefer: Prefer,
         deadline: Deadline,
     ) -> Reply<Frames<PullReply>> {
-        let permit = self.permits.stream(&self.permits.pulls, &session)?;
+        let permit = self.admit_pull(&session).await?;
         let pull = self.wallets.pull(&session, request).await?;
-        Ok(self.stream_pull(deadline, permit, pull, to_frame))
+        let pull = self.wallets.shorten(pull, prefer).await?;
+        Ok(self.stream_pull(session, deadline, permit, pull, to_frame))
     }
 
     pub(super) async fn watch_here(
         &self,
         session: Session,
         request: &PullRequest,
+        mut prefer: Prefer,
         deadline: Deadline,
     ) -> Reply<Frames<PullReply>> {
         let permit = self.permits.stream(&self.permits.watches, &session)?;
+        // Each pull of a watch builds on the records of the last one.
+        prefer.is_brief = false;
         let (watch, first) = self.wallets.watch(session, request).await?;
         let held = (permit, StreamCount::new(&self.cx.metrics.watches));
         let until = deadline.of_endless_stream();
         let this = self.clone();
         Ok(stream::spawn(self.limits.stall_max, until, held, |sender| async move {
             tokio::select! {
-                error = this.wallets.guard(&session) => Err(error.into()),
-                ended = this.follow(&sender, watch, first) => ended,
+                error = this.wallets.guard(&session) => {
+                    sender.discard();
+                    Err(error.into())
+                }
+                ended = this.follow(&sender, watch, first, prefer) => ended,
             }
         }))
     }
@@ -174,14 +186,27 @@ impl Handlers {
         request: &v1::LinksRequest,
         deadline: Deadline,
     ) -> Reply<Frames<SignedLink>> {
-        let permit = self.permits.stream(&self.permits.pulls, &session)?;
+        let permit = self.admit_pull(&session).await?;
         let links = self.wallets.links(&session, request).await?;
         let to_link = |part| if let Part::Link(link) = part { Some(link) } else { None };
-        Ok(self.stream_pull(deadline, permit, links, to_link))
+        Ok(self.stream_pull(session, deadline, permit, links, to_link))
+    }
+
+    /// Admits a pull or a listing of links. If others have used up the limits, a senior member has a reserve.
+    pub(super) async fn admit_pull(&self, session: &Session) -> Result<StreamPermit> {
+        let busy = match self.permits.stream(&self.permits.pulls, session) {
+            Ok(permit) => return Ok(permit),
+            Err(busy) => busy,
+        };
+        if !Box::pin(self.wallets.is_senior(session)).await {
+            return Err(busy);
+        }
+        self.permits.reserved_pull(session).ok_or(busy)
     }
 
     fn stream_pull<T: Send + 'static>(
         &self,
+        session: Session,
         deadline: Deadline,
         permit: StreamPermit,
         pull: Pull,
@@ -191,7 +216,15 @@ impl Handlers {
         let until = deadline.of_stream(self.limits.pull_max);
         let this = self.clone();
         stream::spawn(self.limits.stall_max, until, held, |sender| async move {
-            this.send(&sender, pull, to_frame).await
+            tokio::select! {
+                // A small pull is complete before its guard begins.
+                biased;
+                sent = this.send(&sender, pull, to_frame) => sent,
+                error = this.wallets.guard_pull(&session) => {
+                    sender.discard();
+                    Err(error.into())
+                }
+            }
         })
     }
 
@@ -220,12 +253,17 @@ impl Handlers {
         sender: &Sender<PullReply>,
         mut watch: Watch,
         first: Pull,
+        prefer: Prefer,
     ) -> Result<(), Ended> {
+        let first = self.wallets.shorten(first, prefer).await?;
         self.send(sender, first, to_frame).await?;
         loop {
             let idle_at = Instant::now() + IDLE;
             tokio::select! {
-                pull = watch.next() => self.send(sender, pull?, to_frame).await?,
+                pull = watch.next() => {
+                    let pull = self.wallets.shorten(pull?, prefer).await?;
+                    self.send(sender, pull, to_frame).await?;
+                }
                 () = sleep_until(idle_at) => {
                     let idle = Part::Idle(Idle { seq: watch.seq() });
                     sender.send(PullReply { part: Some(idle) }, None).await?;

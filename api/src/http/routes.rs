@@ -63,6 +63,7 @@ pub(crate) const ROUTES: &[Route] = &[
     route(Method::POST, "/v1/accounts/wallets/{wallet}/erasure", "/holdfast.v1.Accounts/Erase", Form::Object),
     route(Method::GET, "/v1/wallets/{wallet}/history", "/holdfast.v1.Audit/History", Form::Object),
     route(Method::GET, "/v1/wallets/{wallet}/history/{seq}/{id}", "/holdfast.v1.Audit/Prove", Form::Object),
+    route(Method::POST, "/v1/wallets/{wallet}/writers", "/holdfast.v1.Audit/Writers", Form::Object),
     route(Method::GET, "/v1/erasures/{wallet}", "/holdfast.v1.Audit/ErasureCertificate", Form::Object),
     route(Method::GET, "/v1/admin/status", "/holdfast.admin.v1.Admin/Status", Form::Object),
     route(Method::GET, "/v1/admin/nodes", "/holdfast.admin.v1.Admin/Nodes", Form::Object),

@@ -39,6 +39,9 @@ async fn read(cluster: &Cluster, held: &Held, path: &str, wallet: &[u8]) -> Stri
         "/holdfast.v1.Audit/Prove" => {
             proto::v1::ProveRequest { wallet, ..Default::default() }.encode_to_vec()
         }
+        "/holdfast.v1.Audit/Writers" => {
+            proto::v1::WritersRequest { wallet, records: Vec::new() }.encode_to_vec()
+        }
         other => panic!("{other} takes a session: add how it names a wallet"),
     };
     let mut request = grpc(path).body(Body::from(frame(&message))).unwrap();
@@ -61,7 +64,7 @@ async fn a_session_reads_only_its_own_wallet_by_every_method() {
         .iter()
         .filter(|method| method.access == Access::Session && is_read(method.path))
         .collect();
-    assert_eq!(methods.len(), 5);
+    assert_eq!(methods.len(), 6);
     for method in methods {
         for (wallet, expected) in [
             (&own[..], if method.path.ends_with("/Prove") { "not_found" } else { "ok" }),

@@ -61,9 +61,9 @@ pub struct RequestLimits {
     pub pull_max: Duration,
     /// Longest time that a client may leave a frame of a stream untaken.
     pub stall_max: Duration,
-    /// Recovery attempts in total.
+    /// Recovery attempts in total. One address gets a quarter. A right code passes beyond this rate.
     pub recovery: Rate,
-    /// Recovery attempts per locator.
+    /// Recovery attempts per locator and address, and sessions per code.
     pub recovery_per_locator: Rate,
     /// Answered challenges that the node remembers until they expire.
     pub challenges: usize,

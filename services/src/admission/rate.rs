@@ -56,17 +56,21 @@ impl<K: Eq + Hash> KeyedRate<K> {
         Self { total, each, state: Mutex::new(state) }
     }
 
-    /// Counts one request under `key`, or returns how long to wait. A request that exceeds the rate of its key still
-    /// counts towards the total.
+    /// Without a total rate.
+    pub(crate) fn per_key(each: Rate) -> Self {
+        Self::new(Rate { burst: u32::MAX, every: Duration::from_nanos(1) }, each)
+    }
+
+    /// Counts one request under `key`, or returns how long to wait. A refused request counts nowhere, so that one key
+    /// cannot use up the total.
     pub fn take(&self, key: K, now: Instant) -> Result<(), Duration> {
         let mut state = self.state.lock();
+        let next = self.each.take(state.keys.get(&key).copied().unwrap_or(now), now)?;
         state.total = Some(self.total.take(state.total.unwrap_or(now), now)?);
         if state.keys.len() >= state.sweep_at {
             state.keys.retain(|_, refilled_at| *refilled_at > now);
             state.sweep_at = SWEEP_MIN.max(2 * state.keys.len());
         }
-        let refilled_at = state.keys.get(&key).copied().unwrap_or(now);
-        let next = self.each.take(refilled_at, now)?;
         state.keys.insert(key, next);
         Ok(())
     }

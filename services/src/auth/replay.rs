@@ -12,8 +12,10 @@ use std::collections::HashSet;
 
 use crypto::dpop::{AGE_MAX_S, AHEAD_MAX_S};
 use parking_lot::Mutex;
+use types::MemberId;
 use types::hash::tagged_16;
 
+use crate::admission::reserve::Headroom;
 use crate::error::{RETRY_AFTER_FULL_MS, Result, ServiceError};
 
 /// How long a proof could be replayed, in seconds.
@@ -22,6 +24,7 @@ const WINDOW_S: u64 = AGE_MAX_S + AHEAD_MAX_S;
 pub(crate) struct SeenProofs {
     /// Most proofs per window.
     limit: usize,
+    headroom: Headroom,
     state: Mutex<State>,
 }
 
@@ -35,7 +38,12 @@ struct State {
 
 impl SeenProofs {
     pub(crate) fn new(limit: usize) -> Self {
-        Self { limit, state: Mutex::default() }
+        Self { limit, headroom: Headroom::new(limit), state: Mutex::default() }
+    }
+
+    /// Fails if this member must leave the rest of the cache to others.
+    pub(super) fn admit(&self, member: MemberId) -> Result<()> {
+        self.headroom.admit(self.state.lock().newer.len(), member)
     }
 
     /// Records the proof `jti` of the key with this thumbprint, at Unix time `now_s`.

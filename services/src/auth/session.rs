@@ -57,6 +57,7 @@ impl Authenticator {
             let problem = "the DPoP proof is by another key than the session's".to_owned();
             return Err(ServiceError::Proof(problem));
         }
+        self.proofs.admit(session.member)?;
         self.proofs.add(&proof.thumbprint, &proof.jti, now_s)?;
         let binding = binding
             .filter(|binding| proof.nonce.is_some_and(|nonce| nonce == hex::encode(binding.value)));

@@ -8,9 +8,10 @@ use proto::peer::task_request::Task;
 use rand::RngExt;
 use store::AuditLeaf;
 use store::command::{SystemCommand, SystemReply, WalletStep};
-use types::{HeadHash, Rejection, WalletId};
+use types::{HeadHash, MemberKind, Rejection, WalletId};
 
 use super::Keys;
+use super::unfinished::Unfinished;
 use crate::context::check_owner;
 use crate::error::Result;
 
@@ -31,7 +32,10 @@ impl Keys {
         let group = self.cx.group_of(&wallet)?;
         let reader = self.cx.read(group).await?;
         check_owner(&reader, &wallet)?;
-        reader.membership(wallet)?.ok_or(Rejection::NotFound)?;
+        let members = reader.membership(wallet)?.ok_or(Rejection::NotFound)?;
+        let has_passphrase =
+            members.active_members().any(|state| state.member.kind() == MemberKind::Passphrase);
+        let _record = has_passphrase.then(|| Unfinished(self, wallet));
         if reader.erasure(wallet)?.is_none() && reader.data_key(wallet)?.is_none() {
             // A journal has erased it, and may have its key under any epoch up to the current one.
             self.read_epochs().await?;

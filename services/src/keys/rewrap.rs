@@ -37,10 +37,10 @@ pub(super) struct Sweep {
 
 /// The outcome of the work on some wallets.
 pub(super) struct Settled {
-    /// Keys and erasures that needed work.
+    /// Keys, erasures and passphrases that needed work.
     pub(super) found: u64,
     rewrapped: u64,
-    /// The error of a key that does not open.
+    /// The error of a key that does not open, or of a passphrase whose record stays for now.
     pub(super) failure: Option<ServiceError>,
 }
 
@@ -52,6 +52,7 @@ struct Basis {
     slots: SlotsRow,
     restored: bool,
     searches: u64,
+    can_delete_passphrases: bool,
 }
 
 impl Keys {
@@ -70,6 +71,7 @@ impl Keys {
             slots: reader.slots()?,
             restored,
             searches: self.searches.load(Ordering::Relaxed),
+            can_delete_passphrases: self.can_delete_passphrases(),
         }))
     }
 
@@ -205,9 +207,9 @@ impl Keys {
         failure.map_or(Ok(found), Err)
     }
 
-    /// Completes these erasures, and rewraps those of the keys that need it.
+    /// Completes these erasures, deletes the records of these passphrases, and rewraps those of the keys that need it.
     pub(super) async fn settle(&self, group: GroupId, read: SlotKeys) -> Result<Settled> {
-        let SlotKeys { mut keys, erasures, erased_epoch } = read;
+        let SlotKeys { mut keys, erasures, erased_epoch, ended_passphrases } = read;
         self.note_erasure(erased_epoch);
         keys.retain(|(wallet, wrapped)| {
             !self.cx.keyring.is_settled(wrapped) && !erasures.contains(wallet)
@@ -219,6 +221,10 @@ impl Keys {
             let is_moving = transfer.is_some_and(|row| row.is(Slot::of(&wallet), &Stage::Sending));
             while !self.erase_here(wallet, "cluster", "complete the erasure").await? && !is_moving {
             }
+        }
+        match Box::pin(self.delete_passphrases(ended_passphrases)).await {
+            Ok(found) => settled.found += found,
+            Err(error) => settled.failure = Some(error),
         }
         for batch in keys.chunks(BATCH) {
             self.cx.node.check_background(group)?;
@@ -250,9 +256,11 @@ impl Keys {
             let mut all = SlotKeys::default();
             let mut read = 0;
             while read < slots.len() && all.keys.len() < count {
-                let SlotKeys { keys, erasures, erased_epoch } = reader.slot_keys(slots[read])?;
+                let SlotKeys { keys, erasures, erased_epoch, ended_passphrases } =
+                    reader.slot_keys(slots[read])?;
                 all.keys.extend(keys);
                 all.erasures.extend(erasures);
+                all.ended_passphrases.extend(ended_passphrases);
                 all.erased_epoch = all.erased_epoch.max(erased_epoch);
                 read += 1;
             }

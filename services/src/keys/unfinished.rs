@@ -1,4 +1,5 @@
-//! Finishes what requests have left behind: erasures with rows to delete, and new keys that lack the part of a seal.
+//! Finishes what requests have left behind: erasures with rows to delete, records of ended passphrases, and new keys that
+//! lack the part of a seal.
 //!
 //! The queue is in the memory of the leader. A new leader searches its whole group, and so needs none.
 
@@ -12,6 +13,15 @@ use crate::error::Result;
 
 /// Beyond so many wallets, a search of the groups replaces the queue.
 const QUEUE_MAX: usize = 10_000;
+
+/// Leaves a wallet to the background when it is dropped, so also if the caller of a request gives up.
+pub(crate) struct Unfinished<'a>(pub(crate) &'a Keys, pub(crate) WalletId);
+
+impl Drop for Unfinished<'_> {
+    fn drop(&mut self) {
+        self.0.leave_wallet_unfinished(self.1);
+    }
+}
 
 impl Keys {
     /// Makes the leader on this node look at a wallet again.

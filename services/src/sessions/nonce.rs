@@ -86,6 +86,11 @@ impl Nonces {
         Ok(())
     }
 
+    /// Number of nonces in the table.
+    pub(super) fn count(&self) -> usize {
+        self.used.lock().len()
+    }
+
     fn build(&self, node: NodeId, salt: &[u8], expires_s: u64) -> [u8; 32] {
         let node = node.0.to_be_bytes();
         let expires = expires_s.to_be_bytes();

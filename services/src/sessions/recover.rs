@@ -2,14 +2,17 @@
 //! groups.
 //!
 //! Only members know their locator, and a stranger who guesses one learns nothing without the key. Attempts are
-//! still limited, per locator and in total.
+//! still limited, because each asks all groups. A caller that a replica on this node shows to have the key passes that
+//! limit, so that the failures of others block no recovery.
 
+use std::net::IpAddr;
 use std::time::Instant;
 
 use proto::v1::{OpenReply, OpenRequest};
 use types::{ChallengeUse, Locator, Membership};
 
-use super::{Sessions, SignedChallenge, pad_denial_latency};
+use super::{DENIAL_STEP, Sessions, SignedChallenge, pad_denial_latency};
+use crate::clock::sleep_to_multiple;
 use crate::error::{Result, ServiceError};
 
 impl Sessions {
@@ -17,14 +20,24 @@ impl Sessions {
     ///
     /// Fails with [`ServiceError::Denied`] if the locator leads to no wallet, or to no member that signed this,
     /// without saying which.
-    pub async fn open_by_locator(&self, request: &OpenRequest) -> Result<OpenReply> {
+    pub async fn open_by_locator(
+        &self,
+        request: &OpenRequest,
+        address: Option<IpAddr>,
+    ) -> Result<OpenReply> {
         let OpenRequest { locator, challenge, signature } = request;
         let locator = Locator::parse(locator)?;
         let signed = self.read_challenge(ChallengeUse::Recovery, challenge, signature)?;
         self.cx.check_serving()?;
         self.keys.ensure_session_keys().await?;
-        let limited = self.recoveries.take(locator, Instant::now());
-        limited.map_err(|wait| ServiceError::too_fast("recoveries", wait))?;
+        let (member, began) = (signed.challenge.member, Instant::now());
+        if let Err(busy) = self.attempts.take(address, locator)
+            && (self.recoveries.wait(&member, began).is_some()
+                || !self.opens_here(locator, &signed))
+        {
+            sleep_to_multiple(began.into(), DENIAL_STEP).await;
+            return Err(busy);
+        }
         pad_denial_latency(async {
             let wallets = self.cx.locate(locator).await?;
             let opened: Vec<_> =
@@ -33,13 +46,26 @@ impl Sessions {
                 signed.spend_verification_time();
                 return Err(ServiceError::Denied);
             }
+            let limited = self.recoveries.take(member, Instant::now());
+            limited.map_err(|wait| ServiceError::too_fast("recoveries", wait))?;
             self.spend(&signed)?;
             let ids = opened.iter().map(|members| members.wallet()).collect();
-            self.history.note_recovery(ids, signed.challenge.member).await;
+            self.history.note_recovery(ids, member).await;
             let sessions = opened.into_iter().map(|members| self.issue(members, &signed));
             Ok(OpenReply { sessions: sessions.collect::<Result<_, _>>()? })
         })
         .await
+    }
+
+    /// Whether the challenge opens a wallet in this node's replicas, which may be stale. Asks no other node.
+    fn opens_here(&self, locator: Locator, signed: &SignedChallenge) -> bool {
+        let node = &self.cx.node;
+        node.groups().into_iter().filter_map(|group| node.replica(group).ok()).any(|reader| {
+            let wallets = reader.locator(locator).unwrap_or_default().into_iter();
+            wallets
+                .filter_map(|wallet| reader.membership(wallet).ok().flatten())
+                .any(|members| opens(&members, locator, signed))
+        })
     }
 }
 

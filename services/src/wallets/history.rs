@@ -28,6 +28,7 @@ use crate::keys::Keys;
 use crate::logs::AuditLog;
 
 mod erasure;
+mod writers;
 
 /// Actions in one answer, unless one head has more.
 const PAGE: usize = 256;
@@ -142,9 +143,11 @@ impl History {
         if self.cx.node.level() >= AUDIT_LEVEL {
             let this = Arc::clone(self);
             tokio::spawn(async move {
-                match this.cx.locate(locator).await {
-                    Ok(found) => {
-                        let wallets = Vec::from_iter(found.iter().map(|members| members.wallet()));
+                match tokio::try_join!(this.cx.locate(locator), this.cx.locate(locator.concealed()))
+                {
+                    Ok((plain, concealed)) => {
+                        let found = plain.iter().chain(&concealed);
+                        let wallets = Vec::from_iter(found.map(|members| members.wallet()));
                         this.note_patiently(&wallets, "stranger", "try a passphrase").await
                     }
                     Err(error) => {

@@ -18,8 +18,11 @@ use types::{Entry, HeadHash, MemberId, RecordId, Rejection, SignedHead, WalletId
 
 use super::Wallets;
 use super::push::LIGHT_RECORDS;
+use crate::admission::reserve::is_senior;
 use crate::error::{Result, ServiceError};
 use crate::keys::cipher::WalletCipher;
+
+mod shorten;
 
 /// Largest age of the state behind a read that asks for at least a known head.
 pub(super) const RECENT: Duration = Duration::from_secs(1);
@@ -144,6 +147,12 @@ impl Wallets {
         if records <= LIGHT_RECORDS { begin() } else { self.cx.run_blocking(begin).await }
     }
 
+    /// Whether the member of a session may use the reserve of pulls.
+    pub async fn is_senior(&self, session: &Session) -> bool {
+        let members = self.cx.members_of(session.wallet).await.ok().flatten();
+        members.is_some_and(|members| is_senior(&members, session.member))
+    }
+
     /// The public endpoint of the leader of a wallet's group; empty if that is this node or is not known.
     fn leader_hint(&self, wallet: &WalletId) -> String {
         let leader = self.cx.node.group_of(wallet).and_then(|group| self.cx.node.leader(group));
@@ -193,6 +202,8 @@ impl Pull {
         let mut changed = VecDeque::new();
         match changes {
             Changes::Since { changed: entries, removed } => {
+                // A client without a head has nothing to remove.
+                let removed = if held_seq == 0 { Vec::new() } else { removed };
                 for ids in removed.chunks(BATCH_BYTES / RecordId::LEN) {
                     self.add(Part::Removed(concat(ids.iter().map(RecordId::as_bytes))));
                 }

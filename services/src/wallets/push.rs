@@ -21,17 +21,21 @@ use types::{
 };
 
 use super::Wallets;
+use super::contender::Contender;
 use super::head_cache::Covered;
 use super::history::describe;
+use super::race::NOT_ITS_TURN;
 use super::validate::{Valid, validate};
 use crate::context::check_owner;
 use crate::error::{Result, ServiceError};
-use crate::keys::Keys;
 use crate::keys::cipher::WalletCipher;
+use crate::keys::unfinished::Unfinished;
 
 /// Smaller commits to smaller wallets need no blocking pool: validation takes well under a millisecond.
 const LIGHT_BYTES: usize = 64 << 10;
 const LIGHT_LINKS: usize = 2;
+/// See [`LIGHT_BYTES`]. New links need the size of the stored ones.
+const LIGHT_CHAIN: u32 = 64;
 /// See [`LIGHT_BYTES`]. The root covers every record, but that of a cached wallet is computed from the changed buckets.
 pub(super) const LIGHT_RECORDS: u32 = 512;
 
@@ -51,6 +55,9 @@ struct Encrypted {
     is_partial: bool,
     /// The actor, if the commit erases the wallet.
     erased_by: Option<String>,
+    contender: Contender,
+    /// Whether the record of a passphrase may have to go after the commit.
+    ends_passphrase: bool,
 }
 
 impl Wallets {
@@ -92,9 +99,34 @@ impl Wallets {
         let wallet = commit.head.head().wallet;
         let group = self.cx.led_group(&wallet).await?;
         let began = Instant::now();
-
         let commit = self.admit(commit).await?;
-        let Some(validated) = self.validate(group, &commit, may_create).await? else {
+        let result = self.compete(group, Arc::clone(&commit), may_create, began).await;
+        if let Err(error) = &result {
+            Box::pin(self.note_failure(group, &commit, error)).await;
+        }
+        result
+    }
+
+    /// Validates a commit, and proposes it unless another member has its turn.
+    async fn compete(
+        &self,
+        group: GroupId,
+        commit: Arc<CheckedCommit>,
+        may_create: bool,
+        began: Instant,
+    ) -> Result<PushReply> {
+        let wallet = commit.head.head().wallet;
+        let mut validated = self.validate(group, &commit, may_create).await?;
+        if let Some(contender) = validated.as_ref().map(|validated| validated.valid.contender)
+            && !self.turns.admit(wallet, contender)
+        {
+            if body_bytes(&commit) > LIGHT_BYTES || commit.is_healing() {
+                return Err(NOT_ITS_TURN);
+            }
+            Box::pin(self.await_turn(wallet, contender)).await?;
+            validated = Box::pin(self.validate(group, &commit, may_create)).await?;
+        }
+        let Some(validated) = validated else {
             self.cx.metrics.repeated.inc();
             return Ok(reply(commit.head.head().seq, commit.head.hash()));
         };
@@ -113,7 +145,7 @@ impl Wallets {
         let is_light = body_bytes(&commit) <= LIGHT_BYTES;
         let check = move || Ok(CheckedCommit::new(commit).map_err(CommitRefused::from)?);
         let commit = if is_light { check() } else { self.cx.run_blocking(check).await }?;
-        if self.cx.node.disk_is_low() && !revokes(&commit) {
+        if self.cx.node.disk_is_low() && !is_remedy(&commit) {
             return Err(ServiceError::DiskFull);
         }
         Ok(Arc::new(commit))
@@ -127,6 +159,7 @@ impl Wallets {
         commit: &Arc<CheckedCommit>,
         may_create: bool,
     ) -> Result<Option<Validated>> {
+        let _permit = self.admit_chain(group, commit).await?;
         match self.validate_in(self.cx.node.replica(group)?, Arc::clone(commit), may_create).await {
             Err(error) if depends_on_state(&error) => {
                 self.validate_in(self.cx.read(group).await?, Arc::clone(commit), may_create).await
@@ -144,6 +177,7 @@ impl Wallets {
         let wallet = commit.head.head().wallet;
         check_owner(&reader, &wallet)?;
         let row = reader.wallet(wallet)?;
+        let chain = row.as_ref().map_or(0, |row| row.head.head().links);
         let records = row.as_ref().map_or(0, |row| row.records as usize);
         // An erasure deletes the key, and need not change the head.
         let wrapped = if row.is_some() { reader.data_key(wallet)? } else { None };
@@ -157,6 +191,7 @@ impl Wallets {
         };
         let is_light = body_bytes(&commit) <= LIGHT_BYTES
             && commit.links.len() <= LIGHT_LINKS
+            && (commit.links.is_empty() || chain <= LIGHT_CHAIN)
             && hashed_entries <= LIGHT_RECORDS as usize
             && !commit.is_healing();
         let validate = move || {
@@ -180,7 +215,8 @@ impl Wallets {
                 .await
                 .map(|(cipher, wrapped)| (cipher, Some(wrapped)))?,
         };
-        let is_described = self.cx.node.level() >= AUDIT_LEVEL;
+        let level = self.cx.node.level();
+        let is_described = level >= AUDIT_LEVEL;
         let time_ms = self.cx.clock.now_ms();
         let actor = format!("member {}", hex::encode(commit.head.head().signer));
         let erased_by = (is_described && valid.erases()).then(|| actor.clone());
@@ -195,10 +231,13 @@ impl Wallets {
             data_key.as_ref().is_some_and(|wrapped| !self.cx.keyring.is_settled(wrapped));
         let is_light = body_bytes(&commit) <= LIGHT_BYTES;
         let activity = is_described.then_some(activity);
-        let encrypt = move || Ok(valid.encrypt(&commit, &cipher, data_key, activity, time_ms));
+        let (contender, has_links) = (valid.contender, !commit.links.is_empty());
+        let encrypt =
+            move || Ok(valid.encrypt(&commit, &cipher, data_key, activity, time_ms, level));
         let (command, covered) =
             if is_light { encrypt() } else { self.cx.run_blocking(encrypt).await }?;
-        Ok(Encrypted { command, covered, is_partial, erased_by })
+        let ends_passphrase = has_links && covered.membership.ended_passphrases().next().is_some();
+        Ok(Encrypted { command, covered, is_partial, erased_by, contender, ends_passphrase })
     }
 
     /// The data key for the first head of a wallet, and its wrapped form. A wallet from the journal keeps its key,
@@ -227,7 +266,9 @@ impl Wallets {
         encrypted: Encrypted,
         began: Instant,
     ) -> Result<PushReply> {
-        let Encrypted { command, covered, is_partial, erased_by } = encrypted;
+        let Encrypted { command, covered, is_partial, erased_by, contender, ends_passphrase } =
+            encrypted;
+        let _record = ends_passphrase.then(|| Unfinished(&self.keys, wallet));
         // Also if the caller gives up while the push is replicated.
         let _unfinished =
             (is_partial || erased_by.is_some()).then(|| Unfinished(&self.keys, wallet));
@@ -241,6 +282,7 @@ impl Wallets {
                 return Err(ServiceError::Broken);
             }
         };
+        self.turns.note_win(contender, &covered.membership);
         self.heads.add(wallet, covered);
         self.cx.metrics.pushes.inc();
         self.cx.metrics.activity.count_push(began.elapsed());
@@ -254,15 +296,6 @@ impl Wallets {
     }
 }
 
-/// Leaves work to the background when it is dropped.
-struct Unfinished<'a>(&'a Keys, WalletId);
-
-impl Drop for Unfinished<'_> {
-    fn drop(&mut self) {
-        self.0.leave_wallet_unfinished(self.1);
-    }
-}
-
 pub(super) fn reply(seq: u64, head: HeadHash) -> PushReply {
     PushReply { seq, head: head.as_bytes().to_vec().into(), ..PushReply::default() }
 }
@@ -271,9 +304,15 @@ fn body_bytes(commit: &Commit) -> usize {
     commit.envelopes.iter().map(Bytes::len).sum()
 }
 
-/// Whether a commit revokes a member. Revocations are accepted even if the disk is nearly full.
-fn revokes(commit: &Commit) -> bool {
-    commit.links.iter().any(|link| matches!(link.link().payload, LinkPayload::Revoke(_)))
+/// Whether a commit revokes, erases or recovers. It is then accepted even if the disk is nearly full.
+fn is_remedy(commit: &Commit) -> bool {
+    commit.links.iter().any(|link| match &link.link().payload {
+        LinkPayload::Revoke(_) | LinkPayload::Erase => true,
+        LinkPayload::Add(add) => {
+            add.member.id() == commit.head.head().signer && body_bytes(commit) <= LIGHT_BYTES
+        }
+        _ => false,
+    })
 }
 
 /// Whether the error could be another one in another state.

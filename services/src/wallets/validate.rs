@@ -11,14 +11,17 @@ use std::sync::Arc;
 use audit::activity::Activity;
 use crypto::{SignatureRefused, verify_head, verify_link};
 use store::command::{Base, Push};
+use store::formats::CONTROL_LEVEL;
 use store::read::StoredWallet;
 use store::{AuditLeaf, Command, Reader};
+use types::link_quota::{self, DEVICE_BYTES_MAX, Used};
 use types::membership::LinkRefused;
 use types::{
     Accepted, CheckedCommit, Ciphertext, Commit, CommitRefused, Membership, Rejection,
     accept_checked, accept_restored,
 };
 
+use super::contender::Contender;
 use super::head_cache::Covered;
 use crate::error::{Result, ServiceError};
 use crate::keys::cipher::WalletCipher;
@@ -28,6 +31,7 @@ pub(super) struct Valid {
     content: [u8; 32],
     base: Option<Base>,
     accepted: Accepted,
+    pub(super) contender: Contender,
 }
 
 /// Validates a commit against the state in `reader`, in which `stored` is the wallet.
@@ -55,7 +59,12 @@ pub(super) fn validate(
     if stored.is_none() && !may_create {
         return Err(Rejection::NotFound.into());
     }
-    let members = authenticate(stored.as_ref().map(|stored| &stored.membership), commit)?;
+    if let Some(stored) = stored.as_ref().filter(|_| is_past) {
+        check_links_are_new(stored, commit)?;
+    }
+    let present = stored.as_ref().map(|stored| &stored.membership);
+    let members = authenticate(present, commit)?;
+    let contender = Contender::of(present, commit);
     let before = stored.as_ref().map(StoredWallet::as_stored);
     let accepted = match stored.is_none() && reader.min_membership(head.wallet)?.is_some() {
         true => accept_restored(commit, members)?,
@@ -73,7 +82,7 @@ pub(super) fn validate(
         let below = &stored.row.head;
         Base { head: below.hash(), link: below.head().link }
     });
-    Ok(Some(Box::new(Valid { content, base, accepted })))
+    Ok(Some(Box::new(Valid { content, base, accepted, contender })))
 }
 
 impl Valid {
@@ -89,8 +98,9 @@ impl Valid {
         data_key: Option<Ciphertext>,
         activity: Option<Activity>,
         time_ms: u64,
+        level: u8,
     ) -> (Command, Arc<Covered>) {
-        let Valid { content, base, accepted } = self;
+        let Valid { content, base, accepted, .. } = self;
         let head = commit.head;
         let Accepted { membership, entries, records, .. } = accepted;
         let envelopes = records.iter().zip(&commit.envelopes);
@@ -114,11 +124,28 @@ impl Valid {
                 .unwrap_or_else(|| AuditLeaf { token: cipher.push_token(&commit.request_id()) }),
         });
         let command = match activity {
+            Some(activity) if level >= CONTROL_LEVEL => Command::AdmittedPush(push, activity),
             Some(activity) => Command::DescribedPush(push, activity),
             None => Command::Push(push),
         };
         (command, Arc::new(Covered { head: head.hash(), membership, entries }))
     }
+}
+
+/// Reports a conflict if other links have taken the places of those in an outdated commit. Its member then pulls and
+/// tries again, which it would not do after a refused link.
+fn check_links_are_new(stored: &StoredWallet, commit: &Commit) -> Result<()> {
+    let StoredWallet { row, membership, .. } = stored;
+    let taken = 1..membership.links();
+    if membership.erased()
+        || !commit.links.first().is_some_and(|link| taken.contains(&link.link().n))
+    {
+        return Ok(());
+    }
+    Contender::authenticate(membership, commit).map_err(of_signature)?;
+    let named = commit.head.head().prev;
+    Err(Rejection::Conflict { named, found: row.head.hash(), found_seq: row.head.head().seq }
+        .into())
 }
 
 /// Verifies each signature against the membership at its place in the chain. Returns the membership after the links.
@@ -156,7 +183,7 @@ fn of_signature(refused: SignatureRefused) -> ServiceError {
 
 /// Rejects a commit that exceeds a limit of the wallet, unless the wallet does not grow.
 ///
-/// The state machine checks the same limits when it applies a push, and its result counts. The check here keeps
+/// The state machine checks records and bytes again when it applies a push, and its result counts. The check here keeps
 /// pushes that must fail out of the log.
 fn check_quota(
     reader: &Reader,
@@ -169,8 +196,8 @@ fn check_quota(
     };
     let policy = reader.policy()?;
     let head = commit.head.head();
-    if head.links > policy.wallet_links {
-        return exceeded("links", policy.wallet_links.into());
+    if !commit.links.is_empty() {
+        check_link_quota(reader, commit, &accepted.membership, policy.wallet_links)?;
     }
     let (records_before, bytes_before) =
         stored.map_or((0, 0), |stored| (stored.row.records, stored.row.bytes));
@@ -191,4 +218,28 @@ fn check_quota(
         }
     }
     Ok(())
+}
+
+/// Applies [`link_quota`] to the new links. Those of a lost cluster's journal have passed it there.
+fn check_link_quota(
+    reader: &Reader,
+    commit: &Commit,
+    after: &Membership,
+    limit: u32,
+) -> Result<()> {
+    let wallet = after.wallet();
+    let Some(before) = reader.membership(wallet)? else {
+        return Ok(link_quota::check(&commit.links, after, Used::default(), limit)?);
+    };
+    let known = commit.links.partition_point(|link| link.link().n < before.links());
+    let (journal, new) = commit.links.split_at(known);
+    let mut bytes: usize = journal.iter().map(link_quota::size).sum();
+    let mut number = 0;
+    while bytes <= DEVICE_BYTES_MAX
+        && let Some(row) = reader.link(wallet, number)?
+    {
+        bytes += row.sealed.as_bytes().len();
+        number += 1;
+    }
+    Ok(link_quota::check(new, after, Used::new(bytes, &before), limit)?)
 }

@@ -12,7 +12,7 @@ use crypto::Session;
 use proto::v1::PullRequest;
 use tokio::sync::watch::Receiver;
 use tokio::time::{Instant, sleep, timeout_at};
-use types::GroupId;
+use types::{GroupId, Rejection};
 
 use super::Wallets;
 use super::pull::{Held, Pull, RECENT};
@@ -23,6 +23,8 @@ use crate::error::{Result, ServiceError};
 
 /// How often the guard checks the member, and the largest age of the state in which it does.
 const GUARD: Duration = Duration::from_millis(250);
+/// Time for which a pull continues while its member cannot be checked. It outlasts an election.
+const PULL_UNCHECKED: Duration = Duration::from_secs(5);
 /// Shortest time between two checks for a new head.
 const REST: Duration = Duration::from_millis(20);
 
@@ -65,6 +67,23 @@ impl Wallets {
                 }
             }
         }
+    }
+
+    /// As [`Wallets::guard`], for a pull in progress. It shows nothing new, so it may outlast its session and an election.
+    pub async fn guard_pull(&self, session: &Session) -> ServiceError {
+        let session = Session { expires_s: u64::MAX, ..*session };
+        let (mut due, mut since_check) = (Instant::now() + PULL_UNCHECKED, None);
+        while Instant::now() < due {
+            sleep(GUARD).await;
+            match timeout_at(due, self.check_session(&session, &mut since_check)).await {
+                Ok(Ok(())) => due = Instant::now() + PULL_UNCHECKED,
+                Ok(Err(
+                    ended @ ServiceError::Rejected(Rejection::MemberInactive | Rejection::Erased),
+                )) => return ended,
+                _ => since_check = None,
+            }
+        }
+        ServiceError::Unavailable("no majority confirmed in time that the member may still read")
     }
 
     /// `since_check` tells whether the wallet has changed since the last call read its members.

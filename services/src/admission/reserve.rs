@@ -1,0 +1,91 @@
+//! Reserves for the owner's remedies, for when others have used up a limit.
+//!
+//! A node cannot tell the owner from the thief. So each reserve gives every caller so little that a thief cannot empty it.
+
+use std::hash::Hash;
+use std::time::{Duration, Instant};
+
+use types::{MemberId, MemberKind, Membership};
+
+use super::keyed::{KeyedPermit, KeyedPool};
+use super::pool::{Permit, Pool};
+use super::rate::{KeyedRate, Rate};
+use crate::error::{Result, ServiceError};
+use crate::methods::{Method, Priority};
+
+/// Largest body of a request from the reserve, in bytes: a recovery that revokes every device.
+pub(super) const BODY_MAX: usize = 128 << 10;
+const PERMITS_PER_KEY: usize = 2;
+const SENIORS: usize = 8;
+/// The entries that one member may add to a table that is nearly full.
+const CROWDED: Rate = Rate { burst: 16, every: Duration::from_secs(2) };
+
+/// Whether a member is among the oldest active devices of its wallet, or among the oldest other members. The devices
+/// that a thief adds displace none of them.
+pub(crate) fn is_senior(members: &Membership, member: MemberId) -> bool {
+    [true, false].into_iter().any(|is_device| {
+        members
+            .active_members()
+            .filter(|state| (state.member.kind() == MemberKind::Device) == is_device)
+            .take(SENIORS)
+            .any(|state| state.id == member)
+    })
+}
+
+/// Whether a revocation, recovery or erasure may need this method.
+pub(super) fn serves_remedies(method: &Method) -> bool {
+    const NEEDED: [&str; 8] = [
+        "Wallets/Pull",
+        "Wallets/Push",
+        "Devices/",
+        "Recovery/",
+        "Healing/",
+        "Accounts/",
+        "Passphrases/BeginAttempt",
+        "Passphrases/FinishAttempt",
+    ];
+    let name = method.path.strip_prefix("/holdfast.v1.");
+    name.is_some_and(|name| NEEDED.iter().any(|needed| name.starts_with(needed)))
+}
+
+/// Permits of which each address or member gets two.
+pub(super) struct Reserve<K: Eq + Hash> {
+    total: Pool,
+    by_key: KeyedPool<K>,
+}
+
+pub(super) type ReservePermit<K> = (KeyedPermit<K>, Permit);
+
+impl<K: Eq + Hash + Clone> Reserve<K> {
+    pub(super) fn new(permits: usize) -> Self {
+        Self {
+            total: Pool::new("reserve", permits),
+            by_key: KeyedPool::new("reserve", PERMITS_PER_KEY),
+        }
+    }
+
+    pub(super) fn take(&self, key: K) -> Option<ReservePermit<K>> {
+        Some((self.by_key.take(key).ok()?, self.total.take(Priority::Urgent, 1).ok()?))
+    }
+}
+
+/// Keeps the last quarter of a table of challenges or proofs for the members that add few.
+pub(crate) struct Headroom {
+    crowded_from: usize,
+    by_member: KeyedRate<MemberId>,
+}
+
+impl Headroom {
+    pub(crate) fn new(entries_max: usize) -> Self {
+        Self { crowded_from: entries_max - entries_max / 4, by_member: KeyedRate::per_key(CROWDED) }
+    }
+
+    /// Admits an authenticated member to a table with so many entries.
+    pub(crate) fn admit(&self, entries: usize, member: MemberId) -> Result<()> {
+        if entries < self.crowded_from {
+            return Ok(());
+        }
+        let taken = self.by_member.take(member, Instant::now());
+        taken.map_err(|wait| ServiceError::too_fast("requests of this member", wait))
+    }
+}

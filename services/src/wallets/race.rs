@@ -1,0 +1,93 @@
+//! The race for a wallet's next head: notes the losers, and makes others wait for their [turns](super::turns).
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use tokio::time::sleep;
+use types::{CheckedCommit, GroupId, MemberId, WalletId};
+
+use super::Wallets;
+use super::contender::Contender;
+use crate::admission::keyed::KeyedPermit;
+use crate::admission::reserve::is_senior;
+use crate::error::{Code, RETRY_AFTER_MIN_MS, Result, ServiceError};
+
+/// Longest wait at the leader. Clients take a much longer silence for a frozen node.
+const WAIT_MAX: Duration = Duration::from_secs(1);
+const POLL: Duration = Duration::from_millis(5);
+/// More links keep a processor busy for milliseconds.
+const SHORT_CHAIN: usize = 16;
+
+/// The error of a push that is held back.
+pub(super) const NOT_ITS_TURN: ServiceError = ServiceError::TooFast {
+    what: "a slower member has its turn: the pushes to this wallet",
+    wait_ms: RETRY_AFTER_MIN_MS,
+};
+
+impl Wallets {
+    /// Waits until a valid commit may be proposed.
+    pub(super) async fn await_turn(&self, wallet: WalletId, contender: Contender) -> Result<()> {
+        let _permit = self.waiting.take(wallet).map_err(|_| NOT_ITS_TURN)?;
+        let began = Instant::now();
+        while !self.turns.admit(wallet, contender) {
+            if began.elapsed() > WAIT_MAX {
+                return Err(NOT_ITS_TURN);
+            }
+            sleep(POLL).await;
+        }
+        Ok(())
+    }
+
+    /// Counts a failure as a loss if other commits have taken the head or the permits.
+    pub(super) async fn note_failure(
+        &self,
+        group: GroupId,
+        commit: &Arc<CheckedCommit>,
+        error: &ServiceError,
+    ) {
+        let is_crowded_out = matches!(error, ServiceError::Busy { .. } | ServiceError::Overloaded);
+        if (is_crowded_out || error.code() == Code::Conflict)
+            && let Ok(Some((loser, _))) = self.contender(group, commit).await
+        {
+            self.turns.note_loss(commit.head.head().wallet, loser);
+        }
+    }
+
+    /// Admits a commit to validation. Long chains of a thief would otherwise fill the queue of the processors.
+    pub(super) async fn admit_chain(
+        &self,
+        group: GroupId,
+        commit: &Arc<CheckedCommit>,
+    ) -> Result<Option<KeyedPermit<(WalletId, Option<MemberId>)>>> {
+        if commit.links.len() <= SHORT_CHAIN {
+            return Ok(None);
+        }
+        let senior = self.contender(group, commit).await?.filter(|(_, is_senior)| *is_senior);
+        let senior = senior.map(|(contender, _)| contender.member);
+        self.long_chains.take((commit.head.head().wallet, senior)).map(Some)
+    }
+
+    /// The active member that has signed a commit, and whether it is senior.
+    async fn contender(
+        &self,
+        group: GroupId,
+        commit: &Arc<CheckedCommit>,
+    ) -> Result<Option<(Contender, bool)>> {
+        let is_light = commit.links.len() <= SHORT_CHAIN;
+        let (reader, commit) = (self.cx.node.replica(group)?, Arc::clone(commit));
+        let find = move || {
+            let head = commit.head.head();
+            let Some(members) = reader.membership(head.wallet)? else { return Ok(None) };
+            // Every member can repeat a stored head.
+            if reader
+                .head_hash(head.wallet, head.seq)?
+                .is_some_and(|stored| stored.hash == commit.head.hash())
+            {
+                return Ok(None);
+            }
+            let contender = Contender::authenticate(&members, &commit).ok();
+            Ok(contender.map(|contender| (contender, is_senior(&members, contender.member))))
+        };
+        if is_light { find() } else { self.cx.run_blocking(find).await }
+    }
+}
