@@ -1,0 +1,216 @@
+//! The owner revokes, recovers and erases, whatever a device has written.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use crypto::{MemberKeys, RecoveryCode, SoftwareMember};
+use proptest::prelude::*;
+use proptest::test_runner::RngSeed;
+use sync::draft::{Chain, RecordChanges};
+use sync::{known::Known, random::rng};
+use types::link_quota::DEVICE_GRANTEES_MAX;
+
+use super::rogue::{Deed, Rogue, id, keeping, patient, scene};
+use super::{body, push, record};
+use crate::fake::Fake;
+use crate::{Keep, Protection, RecoveryReport, Storage, Unreadable, Wallet};
+
+/// More than a brief pull carries.
+const LARGE: usize = 200_000;
+
+async fn recover(fake: &Fake, code: &RecoveryCode) -> (Wallet, RecoveryReport) {
+    patient(fake).recovery(Storage::Memory, code).run(keeping(Keep::None)).await.unwrap()
+}
+
+fn valid(name: &str) -> Vec<u8> {
+    record(name, "of the tablet").encode().to_vec()
+}
+
+fn signer(item: &Unreadable) -> Option<&str> {
+    item.signer.as_ref()?.name.as_deref()
+}
+
+fn any_deed() -> impl Strategy<Value = Deed> {
+    let ids = || (0..3_u8).prop_map(id);
+    prop_oneof![
+        2 => ids().prop_map(|id| Deed::Write(id, valid("note"))),
+        2 => (ids(), any::<Vec<u8>>()).prop_map(|(id, data)| Deed::Write(id, data)),
+        2 => ids().prop_map(|id| Deed::Garble(id, 1)),
+        1 => ids().prop_map(|id| Deed::Garble(id, LARGE)),
+        2 => ids().prop_map(Deed::Remove),
+        4 => any::<(u8, bool)>()
+            .prop_map(|(bad_grants, has_history)| Deed::Rotate { bad_grants, has_history }),
+        1 => (1..4_usize).prop_map(Deed::AddDevices),
+        1 => (0..6_usize).prop_map(Deed::Revoke),
+        1 => (1..2000_usize).prop_map(Deed::Skip),
+    ]
+}
+
+/// After each deed, the phone may pull.
+async fn assert_control(deeds: &[(Deed, bool)]) {
+    let (fake, mut phone, rogue, code) = scene().await;
+    for (deed, pulls) in deeds {
+        if rogue.does(deed) && *pulls {
+            // The phone may be revoked, or see a record whose id was used again.
+            let _ = phone.pull().await;
+        }
+    }
+    let (wallet, copy) = (phone.id(), fake.copy());
+
+    let (mut new, report) = recover(&copy, &code).await;
+    assert!(report.revoked.contains(&rogue.device()));
+    assert_eq!(copy.wallet(&wallet).membership.active_members().count(), 2);
+    push(&mut new, "later", "two").await;
+    let loaded = patient(&copy).load(&new.save().unwrap(), &Protection::FileMode).await.unwrap();
+    assert_eq!(loaded.get("licence").unwrap(), record("licence", "one"));
+    new.ownership().erase(&code).await.unwrap();
+    assert!(copy.wallet(&wallet).membership.erased());
+
+    if fake.wallet(&wallet).membership.active(&phone.device()).is_some() {
+        if deeds.len() < 10 {
+            phone.members_mut().revoke(rogue.device()).await.unwrap();
+            assert!(fake.wallet(&wallet).membership.active(&rogue.device()).is_none());
+        }
+        phone.ownership().erase(&code).await.unwrap();
+        assert!(fake.wallet(&wallet).membership.erased());
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig {
+        rng_seed: RngSeed::Fixed(1),
+        ..ProptestConfig::with_cases(48)
+    })]
+
+    #[test]
+    fn the_owner_revokes_recovers_and_erases_after_any_accepted_commits(
+        deeds in prop::collection::vec((any_deed(), any::<bool>()), 1..14),
+    ) {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        runtime.unwrap().block_on(Box::pin(assert_control(&deeds)));
+    }
+}
+
+#[tokio::test]
+async fn a_record_id_that_is_used_again_blocks_no_remedy() {
+    let write = || Deed::Write(id(1), valid("note"));
+    Box::pin(assert_control(&[(write(), true), (Deed::Remove(id(1)), false), (write(), false)]))
+        .await;
+}
+
+#[tokio::test]
+async fn a_recovery_revokes_before_it_adds_to_255_members() {
+    let (fake, mut phone, rogue, code) = scene().await;
+    assert!(rogue.does(&Deed::AddDevices(DEVICE_GRANTEES_MAX - 3)));
+    phone.pull().await.unwrap();
+    let (key, keys) = (phone.wallet_key().unwrap(), code.member_keys());
+    let fill = |known: &Known| {
+        let mut chain = Chain::of(known);
+        for _ in DEVICE_GRANTEES_MAX..255 {
+            let new = SoftwareMember::generate_device(&mut rng());
+            chain.add(&[&keys, &new], new.member(), &key)?;
+        }
+        Ok((chain, RecordChanges::default()))
+    };
+    phone.commit_directly(fill).await.unwrap();
+
+    assert_eq!(recover(&fake, &code).await.1.revoked.len(), 254);
+}
+
+#[tokio::test]
+async fn an_unreadable_record_is_set_aside_with_its_signer_and_its_last_value() {
+    let (_, mut phone, rogue, _) = scene().await;
+    let licence = phone.info("licence").unwrap().id;
+    // The second one imitates a placeholder that blames the phone.
+    let imitation = [&[0xff, 0, 0, 0, 2, 1][..], phone.device().as_bytes()].concat();
+    for deed in [Deed::Garble(licence, 1), Deed::Write(licence, imitation)] {
+        assert!(rogue.does(&deed));
+        push(&mut phone, "other", "works").await;
+        let found = phone.unreadable().unwrap();
+        assert_eq!(
+            (found.len(), found[0].record, signer(&found[0])),
+            (1, Some(licence), Some("tablet"))
+        );
+        assert_eq!(found[0].last_value, Some(record("licence", "one")));
+    }
+
+    phone.members_mut().revoke(rogue.device()).await.unwrap();
+    phone.members_mut().reencrypt().await.unwrap();
+    assert_eq!(signer(&phone.examine_unreadable().await.unwrap()[0]), Some("tablet"));
+    assert!(phone.delete_unreadable(phone.info("other").unwrap().id).is_err());
+    phone.delete_unreadable(licence).unwrap();
+    assert_eq!(phone.push().await.unwrap().removed, 1);
+    assert!(phone.unreadable().unwrap().is_empty());
+}
+
+#[tokio::test]
+async fn an_invalid_grant_names_its_signer_and_the_next_push_replaces_the_key() {
+    let (_, mut phone, rogue, _) = scene().await;
+    assert!(rogue.does(&Deed::Rotate { bad_grants: u8::MAX, has_history: true }));
+
+    push(&mut phone, "licence", "two").await;
+
+    let found = phone.unreadable().unwrap();
+    assert_eq!(
+        (found[0].record, found[0].generation, signer(&found[0])),
+        (None, 3, Some("tablet"))
+    );
+    assert_eq!(phone.summary().unwrap().generation, 4);
+}
+
+#[tokio::test]
+async fn a_record_behind_an_invalid_grant_opens_after_a_valid_rotation() {
+    let (_, mut phone, rogue, _) = scene().await;
+    assert!(rogue.does(&Deed::Rotate { bad_grants: 1, has_history: true }));
+    assert!(rogue.does(&Deed::Write(id(1), valid("note"))));
+    phone.pull().await.unwrap();
+    assert!(phone.get("note").is_err());
+
+    assert!(rogue.does(&Deed::Rotate { bad_grants: 0, has_history: true }));
+    phone.pull().await.unwrap();
+
+    assert_eq!(body(&phone, "note"), "of the tablet");
+}
+
+/// Lets the rogue write much, and win the first race. From then on, no pull may carry records while it is active.
+fn flood(fake: &Fake, rogue: &Rogue) {
+    assert!(rogue.does(&Deed::Skip(5000)) && rogue.does(&Deed::Garble(id(1), LARGE)));
+    let (racer, is_first) = (rogue.clone(), AtomicBool::new(true));
+    fake.hook(move |_| {
+        if is_first.swap(false, Ordering::Relaxed) {
+            assert!(racer.does(&Deed::Garble(id(2), LARGE)));
+        }
+    });
+    let device = rogue.device();
+    fake.tamper(move |pull| {
+        assert!(pull.head_hashes.len() < 1100);
+        assert!(pull.head.head().signer != device || pull.envelopes.is_empty());
+    });
+}
+
+#[tokio::test]
+async fn remedies_take_effect_before_large_records_are_downloaded() {
+    let calls = |fake: &Fake| {
+        let methods = [
+            "Wallets/Pull",
+            "Wallets/Push",
+            "Devices/Links",
+            "Recovery/Challenge",
+            "Recovery/Open",
+        ];
+        methods.iter().map(|method| fake.calls(method)).sum::<usize>()
+    };
+    for (remedy, round_trips) in [("revoke", 5), ("erase", 4), ("recover", 9)] {
+        let (fake, mut phone, rogue, code) = scene().await;
+        flood(&fake, &rogue);
+        let before = calls(&fake);
+        match remedy {
+            "revoke" => phone.members_mut().revoke(rogue.device()).await.unwrap(),
+            "erase" => phone.ownership().erase(&code).await.unwrap(),
+            _ => {
+                assert_eq!(recover(&fake, &code).await.1.revoked, [phone.device(), rogue.device()])
+            }
+        }
+        assert_eq!(calls(&fake) - before, round_trips, "{remedy}");
+        assert!(!rogue.does(&Deed::Skip(1)), "{remedy}");
+    }
+}

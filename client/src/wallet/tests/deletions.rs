@@ -1,0 +1,77 @@
+//! A stale edit never undoes the deletion of a transaction.
+
+use sync::deletions::LISTED_MAX;
+
+use super::rogue::{Deed, patient, scene};
+use super::{body, push, record, two_devices};
+use crate::{Protection, Record, SharedWallet};
+
+async fn redeem(wallet: &SharedWallet) -> bool {
+    wallet.transact(|tx| tx.delete("licence")).await.unwrap()
+}
+
+/// Deletes more records than a list holds.
+async fn overflow(wallet: &SharedWallet) {
+    let names = || (0..=LISTED_MAX).map(|number| number.to_string());
+    wallet.transact(|tx| names().try_for_each(|name| tx.put(record(&name, "")))).await.unwrap();
+    wallet.transact(|tx| names().try_for_each(|name| tx.delete(&name).map(drop))).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_stale_edit_of_a_redeemed_ticket_is_kept_aside() {
+    for is_forgotten in [false, true] {
+        let (fake, mut phone, mut back_end) = two_devices().await;
+        back_end.set_deadlines(patient(&fake).deadlines).unwrap();
+        let back_end = back_end.into_shared();
+        assert!(redeem(&back_end).await);
+        if is_forgotten {
+            overflow(&back_end).await;
+        }
+        back_end.name_this_device("renamed").await.unwrap();
+        back_end.push().await.unwrap();
+
+        let merged = push(&mut phone, "licence", "labelled").await.merged;
+
+        assert!(merged.set_aside.contains("licence") && merged.survived.is_empty());
+        assert!(!redeem(&back_end).await);
+        assert_eq!(body(&phone, "licence (conflict 1)"), "labelled");
+        push(&mut phone, "licence", "a new one").await;
+        assert!(redeem(&back_end).await);
+    }
+}
+
+#[tokio::test]
+async fn the_stale_edit_of_an_earlier_version_is_kept_aside_by_every_replica() {
+    let (fake, back_end, earlier, _) = scene().await;
+    let revived = back_end.info("licence").unwrap().id.again(1);
+    let back_end = back_end.into_shared();
+    assert!(redeem(&back_end).await);
+
+    assert!(earlier.does(&Deed::Write(revived, record("licence", "labelled").encode().to_vec())));
+
+    for _ in 0..2 {
+        let saved = back_end.save().unwrap();
+        let replica = patient(&fake).load(&saved, &Protection::FileMode).await.unwrap();
+        assert!(!redeem(&back_end).await && !redeem(&replica).await);
+        let aside = replica.list().unwrap().remove(0).record.unwrap();
+        assert_eq!(aside.fields[Record::FIELD_ASIDE_FROM], "licence");
+        assert_eq!(aside.body.as_slice(), b"labelled");
+        overflow(&back_end).await;
+    }
+    assert_eq!(fake.wallet(&back_end.id()).entries.version(&revived), 2, "renamed for all, once");
+}
+
+#[tokio::test]
+async fn the_merge_of_a_fork_brings_no_redeemed_ticket_back() {
+    let (fake, mut phone, back_end) = two_devices().await;
+    let (backup, back_end) = (fake.wallets(), back_end.into_shared());
+    push(&mut phone, "licence", "labelled").await;
+    fake.replace(backup);
+    assert!(redeem(&back_end).await);
+
+    phone.heal("", true).await.unwrap();
+    phone.push().await.unwrap();
+
+    assert!(!redeem(&back_end).await);
+    assert_eq!(body(&phone, "licence (conflict 1)"), "labelled");
+}
