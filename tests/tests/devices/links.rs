@@ -123,7 +123,7 @@ async fn client_server_and_model_agree_on_random_links() {
 }
 
 /// Reads a wallet with its recovery code, and changes nothing.
-async fn pull(code: &SoftwareMember, cluster: &TestCluster) -> Verified {
+pub(crate) async fn pull(code: &SoftwareMember, cluster: &TestCluster) -> Verified {
     let mut recovery = v1::recovery_client::RecoveryClient::new(channel(cluster));
     let key = crypto::es256::SoftwareKey::generate(&mut rand::rng());
     let issued = recovery.challenge(v1::ChallengeRequest {}).await.unwrap().into_inner();

@@ -12,6 +12,7 @@ mod passphrase_records;
 mod restored;
 mod resumption;
 mod system;
+mod verification;
 
 use client::{Endpoint, Wallet, tls::Trust};
 use jepsen::inject::clock::Clock;

@@ -12,7 +12,7 @@ use types::link_quota::DEVICE_GRANTEES_MAX;
 use super::rogue::{Deed, Rogue, id, keeping, patient, scene};
 use super::{body, push, record};
 use crate::fake::Fake;
-use crate::{Keep, Protection, RecoveryReport, Storage, Unreadable, Wallet};
+use crate::{Authority, Keep, Protection, RecoveryReport, Storage, Unreadable, Wallet};
 
 /// More than a brief pull carries.
 const LARGE: usize = 200_000;
@@ -171,15 +171,58 @@ async fn a_record_behind_an_invalid_grant_opens_after_a_valid_rotation() {
     assert_eq!(body(&phone, "note"), "of the tablet");
 }
 
+#[tokio::test]
+async fn a_new_code_reads_the_records_behind_a_broken_key_history() {
+    let (fake, mut phone, rogue, old) = scene().await;
+    assert!(rogue.does(&Deed::Rotate { bad_grants: 0, has_history: false }));
+    let mut new = None;
+    let announce = |code: &RecoveryCode| new = RecoveryCode::parse(code.reveal().as_str()).ok();
+
+    phone.recovery().renew_code(Authority::Code(&old), &Keep::None, announce).await.unwrap();
+
+    assert_eq!(body(&recover(&fake, &new.unwrap()).await.0, "licence"), "one");
+}
+
+#[tokio::test]
+async fn an_outside_key_reads_the_records_behind_a_broken_key_history() {
+    let (fake, _phone, rogue, code) = scene().await;
+    let keys = std::sync::Arc::new(SoftwareMember::generate_device(&mut rng()));
+    let (client, outside) = (patient(&fake), Protection::outside(keys).await.unwrap());
+    let options = crate::RecoverOptions { protection: outside.clone(), ..keeping(Keep::All) };
+    let (back_end, _) = client.recovery(Storage::Memory, &code).open(options).await.unwrap();
+    assert!(rogue.does(&Deed::Rotate { bad_grants: u8::MAX, has_history: false }));
+
+    let saved = back_end.save_for(b"user").unwrap();
+    let loaded = client.load_for(&saved, &outside, b"user").await.unwrap();
+
+    assert_eq!(loaded.get("licence").unwrap(), record("licence", "one"));
+    loaded.revoke(rogue.device()).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_device_that_is_added_during_a_revocation_gets_no_key() {
+    let (fake, mut phone, rogue, _) = scene().await;
+    assert!(rogue.does(&Deed::AddDevices(1)));
+    race(&fake, &rogue, Deed::AddDevices(1));
+
+    phone.members_mut().revoke(rogue.device()).await.unwrap();
+
+    let active = phone.members().list().unwrap().into_iter().map(|member| member.active);
+    // Phone, code, rogue, its earlier device, its later one.
+    assert_eq!(active.collect::<Vec<_>>(), [true, true, false, true, false]);
+    assert_eq!(phone.members().exposure(rogue.device()).unwrap().approved.len(), 1);
+}
+
+/// Lets the rogue commit just before the next push.
+fn race(fake: &Fake, rogue: &Rogue, deed: Deed) {
+    let (rogue, is_first) = (rogue.clone(), AtomicBool::new(true));
+    fake.hook(move |_| assert!(!is_first.swap(false, Ordering::Relaxed) || rogue.does(&deed)));
+}
+
 /// Lets the rogue write much, and win the first race. From then on, no pull may carry records while it is active.
 fn flood(fake: &Fake, rogue: &Rogue) {
     assert!(rogue.does(&Deed::Skip(5000)) && rogue.does(&Deed::Garble(id(1), LARGE)));
-    let (racer, is_first) = (rogue.clone(), AtomicBool::new(true));
-    fake.hook(move |_| {
-        if is_first.swap(false, Ordering::Relaxed) {
-            assert!(racer.does(&Deed::Garble(id(2), LARGE)));
-        }
-    });
+    race(fake, rogue, Deed::Garble(id(2), LARGE));
     let device = rogue.device();
     fake.tamper(move |pull| {
         assert!(pull.head_hashes.len() < 1100);

@@ -75,3 +75,15 @@ async fn the_merge_of_a_fork_brings_no_redeemed_ticket_back() {
     assert!(!redeem(&back_end).await);
     assert_eq!(body(&phone, "licence (conflict 1)"), "labelled");
 }
+
+#[tokio::test]
+async fn a_deletion_is_final_in_a_wallet_without_room_for_its_list() {
+    let (fake, mut phone, back_end) = two_devices().await;
+    let back_end = back_end.into_shared();
+    fake.set_faults([crate::fake::Fault::Refuse("quota_full")]);
+    assert!(redeem(&back_end).await);
+
+    push(&mut phone, "licence", "labelled").await;
+
+    assert!(!redeem(&back_end).await);
+}
