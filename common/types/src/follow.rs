@@ -17,6 +17,7 @@ use crate::layout::FormatError;
 use crate::link::{LinkPayload, SignedLink};
 use crate::member::MemberKind;
 use crate::membership::{LinkRefused, Membership};
+use crate::outline;
 use crate::root::{Entries, Entry};
 use crate::tree::Frontier;
 
@@ -25,7 +26,8 @@ use crate::tree::Frontier;
 pub struct Pulled {
     /// Current head.
     pub head: SignedHead,
-    /// Hashes of the heads between the held head and the current one, oldest first.
+    /// Hashes of the heads between the held head and the current one, oldest first. They may begin with an
+    /// [`outline`].
     pub between: Vec<HeadHash>,
     /// Links after the held ones.
     pub links: Vec<SignedLink>,
@@ -127,22 +129,34 @@ pub enum FollowRefused {
 /// # Errors
 /// The first rule that the pull breaks.
 pub fn follow(held: Option<&Stored<'_>>, pulled: &Pulled) -> Result<Followed, FollowRefused> {
-    let mut history = check_position(held, pulled)?;
-    let membership = Membership::after(held.map(|held| held.membership), &pulled.links)
-        .map_err(|(n, why)| FollowRefused::Link { n, why })?;
-    check_head(pulled, &membership)?;
+    let (membership, history) = follow_head(held, pulled)?;
     let is_held = held.is_some_and(|held| held.head_hash == pulled.head.hash());
     let adjacent = !is_held && pulled.between.is_empty();
     let before = held.map_or(Entries::EMPTY, |held| held.entries.clone());
     let entries = check_entries(&before, pulled, adjacent)?;
-    if adjacent {
-        check_step(held, pulled, &membership)?;
-    }
-    if !is_held {
+    Ok(Followed { membership, entries, history, adjacent, before })
+}
+
+/// As [`follow`], but ignores the entries. Returns the membership, and the tree over all head hashes.
+///
+/// # Errors
+/// The first rule for heads and links that the pull breaks.
+pub fn follow_head(
+    held: Option<&Stored<'_>>,
+    pulled: &Pulled,
+) -> Result<(Membership, Frontier), FollowRefused> {
+    let mut history = check_position(held, pulled)?;
+    let membership = Membership::after(held.map(|held| held.membership), &pulled.links)
+        .map_err(|(n, why)| FollowRefused::Link { n, why })?;
+    check_head(pulled, &membership)?;
+    if held.is_none_or(|held| held.head_hash != pulled.head.hash()) {
+        if pulled.between.is_empty() {
+            check_step(held, pulled, &membership)?;
+        }
         check_trail(held, pulled, &membership)?;
         history.append_heads([&pulled.head.hash()]);
     }
-    Ok(Followed { membership, entries, history, adjacent, before })
+    Ok((membership, history))
 }
 
 /// Checks that the head descends from the held one. Returns the tree over all previous heads, or the held
@@ -161,8 +175,8 @@ fn check_position(held: Option<&Stored<'_>>, pulled: &Pulled) -> Result<Frontier
         return Err(FollowRefused::Rollback { found: head.seq, held: seq });
     }
     let before = pulled.between.last().unwrap_or(&hash);
-    let expected = seq.checked_add(1 + pulled.between.len() as u64);
-    history.append_heads(&pulled.between);
+    outline::append(&mut history, &pulled.between, &pulled.head).ok_or(FollowRefused::Fork)?;
+    let expected = history.size().checked_add(1);
     if expected != Some(head.seq) || *before != head.prev || history.root() != head.history {
         return Err(FollowRefused::Fork);
     }

@@ -83,13 +83,19 @@ impl Frontier {
 
     /// Appends a leaf with this hash.
     pub fn append_hash(&mut self, leaf: TreeHash) {
+        self.append_subtree(0, leaf);
+    }
+
+    /// Appends a complete subtree of `2^level` leaves. The size must be a multiple of that.
+    pub(crate) fn append_subtree(&mut self, level: u32, hash: TreeHash) {
         // Each carry of the increment joins two subtrees of equal size.
-        let joined = (0..self.size.trailing_ones()).fold(leaf, |right, _| match self.peaks.pop() {
+        let carries = (self.size >> level).trailing_ones();
+        let joined = (0..carries).fold(hash, |right, _| match self.peaks.pop() {
             Some(left) => node_hash(&left, &right),
             None => right,
         });
         self.peaks.push(joined);
-        self.size += 1;
+        self.size += 1 << level;
     }
 
     /// Appends head hashes as leaves of a wallet's history.
