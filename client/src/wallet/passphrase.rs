@@ -70,7 +70,8 @@ impl RecoverySecrets<'_> {
     /// Sets the recovery passphrase, and revokes an earlier one. That needs the recovery code, so a thief with a
     /// device cannot.
     ///
-    /// `announce` gets the handle, which the user must keep, before the wallet accepts the passphrase.
+    /// `announce` gets the handle, which the user must keep, before the wallet accepts the passphrase. The provider must
+    /// not store it: without the handle, not even an operator with all keys can test a guess.
     pub async fn set_passphrase(
         &mut self,
         code: &RecoveryCode,
@@ -103,8 +104,8 @@ impl RecoverySecrets<'_> {
             }
             error => error,
         })?;
-        let passphrase = Secret::new(passphrase.as_bytes().into());
         let handle = Handle::generate(&mut rng());
+        let passphrase = handle.password(&Secret::new(passphrase.as_bytes().into()));
         let session = self.wallet.take_session().await?;
         let (registration, first) = Registration::begin(&mut rng(), &passphrase)?;
         let (client, session) = (&self.wallet.client, Some(&session));
@@ -154,7 +155,7 @@ impl PassphraseAccess {
     }
 
     async fn attempt(client: Client, handle: &Handle, passphrase: &str) -> Result<Self> {
-        let passphrase = Secret::new(passphrase.into());
+        let passphrase = handle.password(&Secret::new(passphrase.into()));
         let (attempt, first) = Attempt::begin(&mut rng(), &passphrase)?;
         let reply: PassphraseReply =
             client.ask(BEGIN_ATTEMPT, request(handle, first, &[]), None).await?;

@@ -12,7 +12,7 @@
 //!           exports, Migration Objects, signatures of issuers                         export, jwe, issuer
 //!           proofs, presentations and their encrypted responses                       jws, jwk, ecdh_es
 //!           secrets and names as people type and save them                            typed
-//!           DeviceKeys, LocalKey: at rest                                             device_keys, local
+//!           DeviceKeys, LocalKey, StateKey: at rest                                   device_keys, local, state_key
 //! server    EpochKey ─► DataKey of a wallet ─► outer envelopes, audit tokens          server
 //!               └─► session tokens, whose requests carry DPoP proofs                  session, dpop
 //!           RootKey ─► the key of the audit log, blinded subjects                     note
@@ -63,6 +63,7 @@ mod server;
 mod session;
 pub mod shamir;
 mod signing;
+mod state_key;
 pub mod typed;
 #[cfg(test)]
 mod vectors;
@@ -84,4 +85,5 @@ pub use signing::{
     SignatureRefused, sign_challenge, sign_head, sign_link, verify_challenge, verify_head,
     verify_link,
 };
+pub use state_key::StateKey;
 pub use wallet_key::WalletKey;

@@ -14,30 +14,78 @@ use opaque_ke::{
 use rand::CryptoRng;
 use types::{Argon2Cost, Locator, Member, PassphraseFront, Secret};
 
-use crate::code::code;
-use crate::kdf::extract;
+use crate::kdf::{derive, extract};
 use crate::passphrase::argon2id;
 use crate::recovery::{derive_key, locator};
-use crate::{CryptoError, SoftwareMember};
+use crate::{CodeError, CodeText, CryptoError, Secret32, SecretArray, SoftwareMember, code};
 
 const HANDLE_TAG: &str = "holdfast/1 handle";
 
-code! {
-    /// 80 random bits that the user keeps beside the passphrase. They find the wallet, and do not open it.
-    Handle, 10, HANDLE_TAG, "handle"
+/// Random bits that the user keeps beside the passphrase. They find the wallet, and do not open it.
+///
+/// Servers see only their hash, and cannot test a guess at the passphrase without them. So the provider must not store
+/// handles.
+pub struct Handle(Seed);
+
+enum Seed {
+    /// 80 bits of an earlier version, which enter no key.
+    Short(SecretArray<10>),
+    Long(SecretArray<16>),
 }
 
 impl Handle {
-    /// The locator of the passphrase member.
+    /// Generates a handle of 128 bits.
+    pub fn generate(rng: &mut dyn CryptoRng) -> Self {
+        Self(Seed::Long(SecretArray::random(rng)))
+    }
+
+    /// Parses user input like [`crate::RecoveryCode::parse`]. Also accepts the 20 characters of earlier versions.
+    pub fn parse(text: &str) -> Result<Self, CodeError> {
+        let long = code::parse(HANDLE_TAG, "handle", text).map(Seed::Long);
+        long.or_else(|_| code::parse(HANDLE_TAG, "handle", text).map(Seed::Short)).map(Self)
+    }
+
+    /// The handle in printable form.
+    pub fn reveal(&self) -> CodeText {
+        code::reveal(HANDLE_TAG, self.bytes())
+    }
+
+    /// The locator for registrations and attempts.
     pub fn locator(&self) -> Locator {
-        locator(&extract(HANDLE_TAG.as_bytes(), &[self.0.expose()]))
+        locator(&self.key())
+    }
+
+    /// The password of OPAQUE. Give it to [`Registration`] and [`Attempt`] in place of the passphrase.
+    pub fn password(&self, passphrase: &Secret) -> Secret {
+        Secret::new(match self.0 {
+            Seed::Short(_) => passphrase.expose().to_vec(),
+            Seed::Long(_) => {
+                let key: Secret32 = derive(&self.key(), &[b"password"]);
+                extract(key.expose(), &[passphrase.expose()]).expose().to_vec()
+            }
+        })
+    }
+
+    fn bytes(&self) -> &[u8] {
+        match &self.0 {
+            Seed::Short(seed) => seed.expose(),
+            Seed::Long(seed) => seed.expose(),
+        }
+    }
+
+    fn key(&self) -> Secret32 {
+        extract(HANDLE_TAG.as_bytes(), &[self.bytes()])
     }
 
     fn member(&self, export_key: &[u8]) -> Result<SoftwareMember, CryptoError> {
         let prk = extract(b"holdfast/1 pass", &[export_key]);
-        let describe = |sign, encryption| {
-            Member::passphrase(sign, encryption, self.locator(), Argon2Cost::FLOOR)
+        // Every device reads the member's locator, and must not be able to use up the attempts with it.
+        let locator = match self.0 {
+            Seed::Short(_) => self.locator(),
+            Seed::Long(_) => self.locator().concealed(),
         };
+        let describe =
+            |sign, encryption| Member::passphrase(sign, encryption, locator, Argon2Cost::FLOOR);
         SoftwareMember::with_keys(derive_key(&prk, b"sign"), derive_key(&prk, b"seal"), describe)
     }
 }
@@ -212,5 +260,27 @@ impl Verifier {
         let (setup, record) =
             self.0.expose().split_at_checked(SETUP_LEN).ok_or(CryptoError::DoesNotOpen)?;
         Ok((ServerSetup::deserialize(setup)?, record))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn typed(seed: &[u8]) -> Handle {
+        Handle::parse(code::reveal(HANDLE_TAG, seed).as_str()).unwrap()
+    }
+
+    #[test]
+    fn only_a_long_handle_enters_the_password() {
+        let words = Secret::new(b"words".to_vec());
+        let frozen = "0364e75de468601af7ac71292c83938638a9ea857f1e3d9b7340a1c7c60e4856";
+        assert_eq!(hex::encode(typed(&[1; 16]).password(&words).expose()), frozen);
+        assert_ne!(hex::encode(typed(&[2; 16]).password(&words).expose()), frozen);
+        assert_eq!(typed(&[1; 10]).password(&words).expose(), b"words");
+        assert_eq!(
+            hex::encode(typed(&[1; 10]).locator().as_bytes()),
+            "745ddadaabe99a4108396b405416dfc1"
+        );
     }
 }

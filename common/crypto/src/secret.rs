@@ -69,6 +69,6 @@ mod tests {
             ($($type:ty)*) => { $(<$type as HasNone<_>>::check();)* };
         }
         check!(Secret32 SoftwareKey SoftwareMember WalletKey RecoveryCode RevokerCode CodeText);
-        check!(DeviceKeys LocalKey DataKey EpochKey ServerKeyring);
+        check!(DeviceKeys LocalKey StateKey DataKey EpochKey ServerKeyring);
     }
 }

@@ -39,6 +39,11 @@ impl WalletKey {
         Self::new(self.wallet, self.generation + 1, Secret32::random(rng))
     }
 
+    /// Generates a key in place of one that does not open, so that a member can still rotate. It opens nothing.
+    pub fn stand_in(rng: &mut dyn CryptoRng, wallet: WalletId, generation: u32) -> Self {
+        Self::new(wallet, generation, Secret32::random(rng))
+    }
+
     pub(crate) fn new(wallet: WalletId, generation: u32, key: Secret32) -> Self {
         let record = derive(&key, &[b"record"]);
         Self { wallet, generation, key, record }
