@@ -12,6 +12,7 @@ use types::{
 use crate::error::{Refusal, Result, Violation};
 use crate::known::{Fresh, Known};
 use crate::random::rng;
+use crate::verify::Tip;
 
 /// Bytes of records in a commit, unless it has only one. With its links, it fits the 4 MiB of format level 1.
 const RECORDS_ROOM: usize = 3840 << 10;
@@ -28,10 +29,27 @@ impl Chain {
         Self { membership: known.membership.clone(), fresh: Vec::new() }
     }
 
+    /// Continues the chain of a head whose records are unknown.
+    pub fn of_tip(tip: &Tip) -> Self {
+        Self { membership: tip.membership.clone(), fresh: Vec::new() }
+    }
+
+    /// Whether no link was appended.
+    pub fn is_unchanged(&self) -> bool {
+        self.fresh.is_empty()
+    }
+
     /// Continues the known chain, or begins one, with links that others have signed. Verifies them.
     pub fn with_links(known: Option<&Known>, links: Vec<SignedLink>) -> Result<Self, Violation> {
-        let membership = Membership::after(known.map(|known| &known.membership), &links)
-            .map_err(|(n, why)| FollowRefused::Link { n, why })?;
+        Self::verified(known.map(|known| &known.membership), links)
+    }
+
+    pub(crate) fn verified(
+        before: Option<&Membership>,
+        links: Vec<SignedLink>,
+    ) -> Result<Self, Violation> {
+        let membership =
+            Membership::after(before, &links).map_err(|(n, why)| FollowRefused::Link { n, why })?;
         for link in &links {
             let n = link.link().n;
             crypto::verify_link(&membership, link)
@@ -79,15 +97,19 @@ impl Chain {
     }
 
     /// Appends a new generation of the wallet key, encrypted for the current members. `before` is `None` for the
-    /// first key.
+    /// first key, and if the signer cannot open the current one.
     pub fn rotate(
         &mut self,
         signer: &dyn MemberKeys,
         before: Option<&WalletKey>,
     ) -> Result<WalletKey> {
+        let (wallet, generation) = (self.membership.wallet(), self.membership.generation());
+        let is_lost = before.is_none() && generation > 0;
+        let stand_in = is_lost.then(|| WalletKey::stand_in(&mut rng(), wallet, generation));
+        let before = before.or(stand_in.as_ref());
         let key = match before {
             Some(before) => before.successor(&mut rng()),
-            None => WalletKey::generate(&mut rng(), self.membership.wallet()),
+            None => WalletKey::generate(&mut rng(), wallet),
         };
         let members = self.membership.grantees().map(|state| &state.member);
         let rotate = key.rotate(&mut rng(), before, members)?;
@@ -212,5 +234,34 @@ pub fn commit(
         commit: Commit { head, between: Vec::new(), links: chain.fresh, envelopes, removed },
         after: Known { head, frontier, membership: chain.membership, entries },
         fresh,
+    })
+}
+
+/// Builds and signs a commit that follows `tip`, and keeps its records.
+pub fn commit_links(
+    tip: &Tip,
+    chain: Chain,
+    signer: &dyn MemberKeys,
+    time_s: u64,
+) -> Result<Commit> {
+    let before = tip.head.head();
+    let head = Head {
+        suite: chain.membership.min_suite(),
+        seq: before.seq + 1,
+        prev: tip.head.hash(),
+        history: tip.frontier.root(),
+        links: chain.membership.links(),
+        link: chain.membership.last_link(),
+        signer: signer.id(),
+        time_s,
+        ..*before
+    };
+    let head = sign_head(&mut rng(), signer, &head)?;
+    Ok(Commit {
+        head,
+        between: Vec::new(),
+        links: chain.fresh,
+        envelopes: Vec::new(),
+        removed: Vec::new(),
     })
 }

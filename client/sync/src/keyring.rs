@@ -1,49 +1,90 @@
 //! Wallet keys, derived from the membership links. The newest key is granted to each member, and each
 //! key decrypts its predecessor. Every key is checked against the commitment in its Rotate link.
+//!
+//! Servers cannot check a grant or the encrypted predecessor. Where a device has signed an invalid one, a member
+//! continues with its own grant of the generation before.
 
 use std::collections::BTreeMap;
 
-use crypto::{MemberKeys, WalletKey};
-use types::{KeyGrant, LinkPayload, Rotate, SignedLink, ids::WalletId};
+use crypto::{CryptoError, MemberKeys, WalletKey};
+use types::{KeyGrant, LinkPayload, MemberId, Rotate, SignedLink, WalletId};
 
 use crate::error::Violation;
 
 /// Wallet keys by generation.
 pub struct Keyring {
     keys: BTreeMap<u32, WalletKey>,
+    /// The signers of the member's grants that did not open.
+    bad_grants: BTreeMap<u32, MemberId>,
+    /// The newest generation to which the current key does not lead.
+    cut_off: Option<u32>,
 }
 
 impl Keyring {
     /// Decrypts the newest wallet key for this member, and the older ones down to generation `oldest`. `links` must
-    /// be the complete, verified chain.
+    /// be the complete, verified chain. Fails unless all these keys open.
     pub fn open(
         member: &dyn MemberKeys,
         wallet: WalletId,
         links: &[SignedLink],
         oldest: u32,
     ) -> Result<Self, Violation> {
-        let rotations: BTreeMap<u32, &Rotate> = links.iter().filter_map(rotation).collect();
-        let (generation, newest) =
-            rotations.last_key_value().ok_or(Violation::Key { generation: 1 })?;
-        let refused = |generation| move |_| Violation::Key { generation };
-        let grant = find_grant(member, *generation, newest, links)
-            .ok_or(Violation::Key { generation: *generation })?;
-        let key = WalletKey::open_grant(member, wallet, *generation, &newest.wk_commit, grant);
-        let mut keyring = Self { keys: BTreeMap::new() };
-        keyring.insert(key.map_err(refused(*generation))?);
-        for generation in (oldest.max(1)..*generation).rev() {
-            let missing = Violation::Key { generation };
-            let (after, rotate) =
-                (generation + 1, rotations.get(&generation).ok_or(missing.clone())?);
-            let history = &rotations.get(&after).ok_or(missing.clone())?.history;
-            let key = keyring.get(after).ok_or(missing)?.open_history(history, &rotate.wk_commit);
-            keyring.insert(key.map_err(refused(generation))?);
+        let mut generations =
+            links.iter().rev().filter_map(rotation).map(|rotate| rotate.generation);
+        let newest = generations.next().unwrap_or(1);
+        let keyring = Self::readable(member, wallet, links, oldest)
+            .map_err(|_| Violation::Key { generation: newest })?;
+        match (oldest.clamp(1, newest)..=newest).rfind(|at| keyring.get(*at).is_none()) {
+            Some(generation) => Err(Violation::Key { generation }),
+            None => Ok(keyring),
+        }
+    }
+
+    /// Like [`Keyring::open`], but leaves out the keys that do not open. Fails if the member's key is unavailable
+    /// for the newest grant.
+    pub fn readable(
+        member: &dyn MemberKeys,
+        wallet: WalletId,
+        links: &[SignedLink],
+        oldest: u32,
+    ) -> Result<Self, CryptoError> {
+        let grants = grants(member.id(), links);
+        let mut keyring =
+            Self { keys: BTreeMap::new(), bad_grants: BTreeMap::new(), cut_off: None };
+        let mut later: Option<&Rotate> = None;
+        for rotate in links.iter().rev().filter_map(rotation) {
+            let (generation, commit) = (rotate.generation, &rotate.wk_commit);
+            let mut key = later.and_then(|later| {
+                keyring.get(later.generation)?.open_history(&later.history, commit).ok()
+            });
+            if key.is_none() && later.is_some() {
+                keyring.cut_off.get_or_insert(generation);
+            }
+            if let (None, Some((grant, signer))) = (&key, grants.get(&generation)) {
+                match WalletKey::open_grant(member, wallet, generation, commit, grant) {
+                    Ok(opened) => key = Some(opened),
+                    Err(CryptoError::KeyUnavailable(_)) if later.is_some() => {}
+                    Err(error @ CryptoError::KeyUnavailable(_)) => return Err(error),
+                    Err(_) => _ = keyring.bad_grants.insert(generation, *signer),
+                }
+            }
+            keyring.keys.extend(key.map(|key| (generation, key)));
+            if generation <= oldest {
+                break;
+            }
+            later = Some(rotate);
         }
         Ok(keyring)
     }
 
-    fn insert(&mut self, key: WalletKey) {
-        self.keys.insert(key.generation(), key);
+    /// The member that signed the grant of a generation, if that grant was needed and did not open.
+    pub fn bad_grant(&self, generation: u32) -> Option<MemberId> {
+        self.bad_grants.get(&generation).copied()
+    }
+
+    /// The newest generation to which the current key does not lead. A new member can open none up to it.
+    pub fn cut_off(&self) -> Option<u32> {
+        self.cut_off
     }
 
     pub fn get(&self, generation: u32) -> Option<&WalletKey> {
@@ -55,24 +96,22 @@ impl Keyring {
     }
 }
 
-fn rotation(link: &SignedLink) -> Option<(u32, &Rotate)> {
+fn rotation(link: &SignedLink) -> Option<&Rotate> {
     match &link.link().payload {
-        LinkPayload::Rotate(rotate) => Some((rotate.generation, rotate)),
+        LinkPayload::Rotate(rotate) => Some(rotate),
         _ => None,
     }
 }
 
-/// Finds the member's key grant: in the rotation, or in the later link that added the member.
-fn find_grant<'a>(
-    member: &dyn MemberKeys,
-    generation: u32,
-    newest: &'a Rotate,
-    links: &'a [SignedLink],
-) -> Option<&'a KeyGrant> {
-    let id = member.id();
-    let added = links.iter().filter_map(|link| match &link.link().payload {
-        LinkPayload::Add(add) if add.generation == generation => add.seal.as_ref(),
-        _ => None,
+/// A member's key grants by generation, each with its signer: from rotations, and from the link that added it.
+pub fn grants(member: MemberId, links: &[SignedLink]) -> BTreeMap<u32, (&KeyGrant, MemberId)> {
+    let own = links.iter().map(SignedLink::link).filter_map(|link| {
+        let (generation, grants) = match &link.payload {
+            LinkPayload::Rotate(rotate) => (rotate.generation, rotate.seals.as_slice()),
+            LinkPayload::Add(add) => (add.generation, add.seal.as_slice()),
+            _ => return None,
+        };
+        Some((generation, (grants.iter().find(|grant| grant.member == member)?, link.signer)))
     });
-    newest.seals.iter().chain(added).find(|grant| grant.member == id)
+    own.collect()
 }

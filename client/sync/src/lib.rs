@@ -6,11 +6,13 @@
 
 mod cbor;
 pub mod change;
+pub mod deletions;
 pub mod draft;
 pub mod error;
 pub mod keyring;
 pub mod known;
 pub mod merge;
+pub mod placeholder;
 pub mod random;
 pub mod record;
 pub mod restored;

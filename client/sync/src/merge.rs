@@ -3,7 +3,8 @@
 //! No value is lost. Changes of different fields merge.
 //! If both sides changed the same part, the value at the head wins, and the local one moves to
 //! `conflicts`, or to a separate record if it does not fit. An edit wins over a deletion that was made without
-//! knowledge of it. Every device computes the same result from the same input.
+//! knowledge of it, unless a transaction made that deletion: then the edit moves to a separate record. Every device
+//! computes the same result from the same input.
 
 use crypto::typed;
 use types::{RecordId, padding::PADDED_STEP};
@@ -22,6 +23,10 @@ pub trait Heads<E> {
     fn holds(&self, id: &RecordId) -> bool;
     /// Returns the records with this name at the new head, ordered by id.
     fn named(&self, name: &str) -> Result<Vec<RecordId>, E>;
+    /// Whether a transaction may have deleted the record with this name.
+    fn is_deletion_final(&self, _name: &str) -> bool {
+        false
+    }
 }
 
 /// Merges local changes into the new head. Conflicting values are stored with the device and time in `origin`.
@@ -72,6 +77,9 @@ impl<E> Merge<'_, E> {
             (Change::Delete, Some(now)) => {
                 let name = now.record.map_or_else(|| id.to_string(), |record| record.name);
                 self.report.kept.insert(name);
+            }
+            (Change::Put(mine), None) if self.heads.is_deletion_final(&mine.name) => {
+                self.put_separately(&id, base, mine)?;
             }
             (Change::Put(mine), None) => {
                 self.report.survived.insert(mine.name.clone());

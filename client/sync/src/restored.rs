@@ -12,7 +12,7 @@ use types::{Commit, SignedLink};
 use crate::draft::{self, Chain, RecordChanges};
 use crate::error::Result;
 use crate::known::Known;
-use crate::verify::Received;
+use crate::verify::{Received, Tip};
 
 /// Verifies links that follow `known`, and returns the commit that covers them. `known` is `None` without a head.
 pub fn continuation(
@@ -25,6 +25,16 @@ pub fn continuation(
     Ok(draft::commit(known, chain, RecordChanges::default(), signer, time_s)?.commit)
 }
 
+/// Like [`continuation`], for a head whose records are unknown.
+pub fn continuation_of_tip(
+    tip: &Tip,
+    links: Vec<SignedLink>,
+    signer: &dyn MemberKeys,
+    time_s: u64,
+) -> Result<Commit> {
+    draft::commit_links(tip, Chain::verified(Some(&tip.membership), links)?, signer, time_s)
+}
+
 /// The whole pull that the cluster serves once it has added a continuation to `stored`.
 pub fn preview(stored: Option<Received>, Commit { head, links, .. }: &Commit) -> Received {
     let mut received = match stored {
@@ -35,6 +45,6 @@ pub fn preview(stored: Option<Received>, Commit { head, links, .. }: &Commit) ->
         }
     };
     received.links.extend_from_slice(links);
-    received.head_hashes.push(head.hash());
+    types::outline::push(&mut received.head_hashes, head.hash());
     received
 }

@@ -1,18 +1,23 @@
 //! Verifies a pull before it is stored: it must be signed by members of this wallet, extend the state that this
-//! device has seen, be complete, and open with the wallet key. The rules are in `types::follow`, which the server
-//! uses too.
+//! device has seen, and be complete. The rules are in `types::follow`, which the server uses too.
+//!
+//! A record that passes these checks and does not open is the fault of a member. It becomes a [`Placeholder`], and
+//! blocks no other record.
 
 use std::collections::BTreeMap;
 
 use crypto::MemberKeys;
 use types::commit::RecordHeader;
-use types::follow::{Pulled, PulledEntries};
+use types::follow::{Pulled, PulledEntries, follow_head};
 use types::ids::{HeadHash, RecordId, WalletId};
-use types::{Entries, Entry, FollowRefused, Followed, Membership, SignedHead, SignedLink, follow};
+use types::{
+    Entries, Entry, FollowRefused, Followed, Frontier, Membership, SignedHead, SignedLink, follow,
+};
 
 use crate::error::{Refusal, Result, Violation};
 use crate::keyring::Keyring;
 use crate::known::{Fresh, Known};
+use crate::placeholder::{Placeholder, may_be_record};
 
 /// Parsed data of one pull, not verified yet.
 #[derive(Clone, Debug)]
@@ -20,7 +25,7 @@ pub struct Received {
     pub head: SignedHead,
     pub trail: Vec<SignedHead>,
     pub links: Vec<SignedLink>,
-    /// Hashes of the heads after the caller's, ending with the current one.
+    /// Hashes of the heads after the caller's, ending with the current one. Read them with [`types::outline`].
     pub head_hashes: Vec<HeadHash>,
     pub removed: Vec<RecordId>,
     /// The complete list of records, sent if the caller's state was too old.
@@ -43,6 +48,19 @@ impl Received {
             leader: String::new(),
         }
     }
+
+    /// Whether the node has left out all records, as it may in a brief pull.
+    pub fn lacks_records(&self) -> bool {
+        self.entries.as_ref().is_some_and(Vec::is_empty)
+            && self.head.head().root != Entries::EMPTY.root()
+    }
+
+    /// The hash that the pull gives for head `seq`. It is proven once the pull is verified.
+    pub fn head_at(&self, seq: u64) -> Option<HeadHash> {
+        let is_complete = self.head_hashes.last() == Some(&self.head.hash());
+        types::outline::head_at(&self.head_hashes, self.head.head().seq, seq)
+            .filter(|_| is_complete)
+    }
 }
 
 /// A verified pull, ready to be stored.
@@ -50,7 +68,7 @@ pub struct Verified {
     pub known: Known,
     /// Links that are new to this device.
     pub links: Vec<SignedLink>,
-    /// Hashes of heads that are new to this device, ending with the current one.
+    /// Hashes of heads that are new to this device, ending with the current one. Read them with [`types::outline`].
     pub head_hashes: Vec<HeadHash>,
     pub fresh: Vec<Fresh>,
     pub removed: Vec<RecordId>,
@@ -72,7 +90,7 @@ pub fn verify(
         return Err(Refusal::NotActive(member.id()).into());
     }
     let fresh = match member.member().encryption_key() {
-        Some(_) => open_bodies(member, held_links, &pulled.links, &followed, &bodies)?,
+        Some(_) => open_bodies(member, held_links, &pulled, &followed, &bodies)?,
         None => Vec::new(),
     };
     let Pulled { head, between: mut head_hashes, links, .. } = pulled;
@@ -91,6 +109,31 @@ pub fn verify(
 pub fn authenticate(wallet: WalletId, received: &Received) -> Result<Known> {
     let (_, Followed { membership, entries, history, .. }, _) = check(wallet, None, received)?;
     Ok(Known { head: received.head, frontier: history, membership, entries })
+}
+
+/// A verified head with its members, without its records. It suffices to sign a change of the members.
+#[derive(Clone)]
+#[non_exhaustive]
+pub struct Tip {
+    pub head: SignedHead,
+    /// Covers the head hashes from 1 to this head.
+    pub frontier: Frontier,
+    pub membership: Membership,
+}
+
+/// Checks the heads and links of a pull against the local state, and ignores its records.
+pub fn verify_tip(
+    wallet: WalletId,
+    held: Option<&Known>,
+    received: &Received,
+) -> Result<Tip, Violation> {
+    if received.head.head().wallet != wallet {
+        return Err(FollowRefused::OtherWallet.into());
+    }
+    let pulled = pulled(received, &Bodies::new())?;
+    let (membership, frontier) = follow_head(held.map(Known::stored).as_ref(), &pulled)?;
+    check_signatures(held, &pulled, &membership)?;
+    Ok(Tip { head: received.head, frontier, membership })
 }
 
 /// Checks the rules and signatures of a pull.
@@ -173,36 +216,36 @@ fn membership_after(held: Option<&Known>, links: &[SignedLink], count: u32) -> O
     (membership.links() == count).then_some(membership)
 }
 
-/// Decrypts the record bodies that are new to this device, and fails if one is missing. Also decrypts new wallet keys
-/// that no record uses yet, so that an invalid key is detected early.
+/// Decrypts the record bodies that are new to this device, and fails if one is missing.
 fn open_bodies(
     member: &dyn MemberKeys,
     held_links: &[SignedLink],
-    fresh_links: &[SignedLink],
+    pulled: &Pulled,
     followed: &Followed,
     bodies: &Bodies<'_>,
-) -> Result<Vec<Fresh>, Violation> {
+) -> Result<Vec<Fresh>> {
     let mut encrypted = Vec::new();
     for entry in followed.new_bodies() {
         let (record, envelope) = bodies.get(&entry.id).ok_or(Violation::Withheld(entry.id))?;
-        followed.check_record(record)?;
+        followed.check_record(record).map_err(Violation::from)?;
         encrypted.push((*entry, record.header.generation, *envelope));
     }
-    if encrypted.is_empty() && fresh_links.is_empty() {
+    let Some(oldest) = encrypted.iter().map(|(_, generation, _)| *generation).min() else {
         return Ok(Vec::new());
-    }
-    // A device that loads the wallet for the first time verifies the complete key history.
-    let oldest = match held_links {
-        [] => Some(1),
-        _ => encrypted.iter().map(|(_, generation, _)| *generation).min(),
     };
-    let links = [held_links, fresh_links].concat();
-    let wallet = followed.membership.wallet();
-    let keyring = Keyring::open(member, wallet, &links, oldest.unwrap_or(u32::MAX))?;
+    let links = [held_links, pulled.links.as_slice()].concat();
+    let keyring = Keyring::readable(member, followed.membership.wallet(), &links, oldest)?;
+    // Among several commits, the last head does not show which one wrote a record.
+    let writer = pulled.between.is_empty().then_some(pulled.head.head().signer);
     let open = |(entry, generation, envelope): (Entry, u32, &[u8])| {
-        let key = keyring.get(generation).ok_or(Violation::Key { generation })?;
-        let data = key.open_record(&entry.id, entry.version, envelope);
-        Ok(Fresh { entry, data: data.map_err(|_| Violation::Body(entry.id))? })
+        let key = keyring.get(generation);
+        let data = key.and_then(|key| key.open_record(&entry.id, entry.version, envelope).ok());
+        let data = data.filter(|data| may_be_record(data.expose())).unwrap_or_else(|| {
+            let has_key = key.is_some();
+            let signer = if has_key { writer } else { keyring.bad_grant(generation) };
+            Placeholder { generation, has_key, signer, last_value: &[] }.encode()
+        });
+        Fresh { entry, data }
     };
-    encrypted.into_iter().map(open).collect()
+    Ok(encrypted.into_iter().map(open).collect())
 }
