@@ -4,7 +4,7 @@ use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
 
-use crypto::{CryptoError, DeviceKeys, LocalKey, MemberKeys, Secret32};
+use crypto::{CryptoError, DeviceKeys, LocalKey, MemberKeys, Secret32, StateKey};
 use parking_lot::Mutex;
 use rand::RngExt;
 use sync::random::rng;
@@ -90,6 +90,8 @@ pub(crate) struct KeyFile {
     bytes: Mutex<Option<Secret>>,
     /// The keys in clear, for another protection. `None` if they are outside.
     plain: Option<Secret>,
+    /// `None` for a member that is no device.
+    pub(crate) state_key: Option<StateKey>,
 }
 
 impl Keys {
@@ -145,14 +147,20 @@ impl Keys {
     }
 
     fn software(keys: DeviceKeys, bytes: Secret) -> Self {
-        let file = KeyFile { bytes: Some(bytes).into(), plain: Some(keys.to_plain()) };
+        let state_key = Some(StateKey::of(&keys.local));
+        let file = KeyFile { bytes: Some(bytes).into(), plain: Some(keys.to_plain()), state_key };
         Self { signer: keys.member.into(), local: keys.local, file }
     }
 
     fn outside(keys: &OutsideKeys, salt: &[u8; 32]) -> Self {
         let bytes = Secret::new([OUTSIDE, keys.id().as_bytes(), salt].concat());
-        let file = KeyFile { bytes: Some(bytes).into(), plain: None };
-        Self { signer: Signer::outside(keys.clone()), local: keys.local_key(salt), file }
+        let local = keys.local_key(salt);
+        let file = KeyFile {
+            bytes: Some(bytes).into(),
+            plain: None,
+            state_key: Some(StateKey::of(&local)),
+        };
+        Self { signer: Signer::outside(keys.clone()), local, file }
     }
 }
 
