@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use futures::{StreamExt, TryStreamExt};
 use proto::v1;
-use tonic::Status;
+use tonic::{Request, Status};
 use types::{HeadHash, SignedLink, WalletId};
+use types::{limits::BETWEEN_MAX, prefer::Prefer};
 
 use crate::client::{Client, Deadlines, Reply};
 use crate::endpoint::NodeIndex;
@@ -24,6 +25,15 @@ use assembler::{Assembler, LINKS_MAX, limit};
 
 /// Maximum silence on a watch stream. A longer silence means that the connection is broken.
 const WATCH_SILENCE: Duration = Duration::from_secs(120);
+
+/// A device gets as many head hashes as a healing commit can return.
+pub(crate) const FOR_DEVICE: Prefer = Prefer::recent(BETWEEN_MAX as u64);
+/// A revocation, recovery or erasure spends at most 32 KiB on head hashes.
+pub(crate) const FOR_REMEDY: Prefer = Prefer::recent(1024);
+/// The size of a load hardly depends on the length of the history.
+pub(crate) const FOR_LOAD: Prefer = Prefer::recent(16);
+/// For calls that compare two histories head by head.
+pub(crate) const FOR_HISTORY: Prefer = Prefer::recent(1 << 20);
 
 /// The state after which a pull begins. By default none.
 #[derive(Clone, Copy, Default)]
@@ -54,9 +64,10 @@ impl Held {
     }
 }
 
-/// Builds a pull request from the state that this device already has.
-pub(crate) fn request(session: &Session, known: Option<&Known>) -> v1::PullRequest {
-    known.map(Held::of).unwrap_or_default().request(session)
+fn preferring<T>(mut request: Request<T>, prefer: Prefer) -> Request<T> {
+    let value = prefer.to_string().parse().expect("preferences are ASCII");
+    request.metadata_mut().insert(Prefer::HEADER, value);
+    request
 }
 
 /// Makes one pull from any node.
@@ -64,12 +75,13 @@ pub(crate) async fn pull(
     client: &Client,
     session: &Session,
     request: &v1::PullRequest,
+    prefer: Prefer,
 ) -> Result<Received> {
     let Deadlines { attempt, overall, .. } = client.deadlines;
     // Each frame has its own deadline, so a large wallet can take as long as the call.
     let deadlines = Deadlines { attempt: overall, ..client.deadlines };
     let pull = client.call(deadlines, Some(&session.wallet), |node| {
-        let frames = begin_pull(client.clone(), node, session.clone(), request.clone());
+        let frames = begin_pull(client.clone(), node, session.clone(), request.clone(), prefer);
         Box::pin(async move {
             let mut frames = within(attempt, frames).await??;
             receive(&mut frames, attempt).await
@@ -83,15 +95,16 @@ async fn begin_pull(
     node: NodeIndex,
     session: Session,
     request: v1::PullRequest,
+    prefer: Prefer,
 ) -> Result<Frames, Status> {
     let (path, offset_s) = (Read::Pull.path(), client.clock_offset_s(node));
     let bound = client.methods.channel(node).and_then(|it| Some((it.binding(Duration::MAX)?, it)));
     let Some((binding, channel)) = bound else {
-        let request = session.authorize(path, request, offset_s)?;
+        let request = preferring(session.authorize(path, request, offset_s)?, prefer);
         return client.methods.read(node, Read::Pull, request).await;
     };
     let binding = binding.await?;
-    let request = session.authorize_on(Some(binding), path, request, offset_s)?;
+    let request = preferring(session.authorize_on(Some(binding), path, request, offset_s)?, prefer);
     let reply =
         grpc::stream(channel, path, request).await.inspect_err(|_| session.forget_pass())?;
     session.keep_pass(binding, reply.metadata());
@@ -131,7 +144,7 @@ fn add_link(links: &mut Vec<SignedLink>, link: &v1::SignedLink) -> Result<()> {
     Ok(())
 }
 
-/// Opens a watch stream at the preferred node for the wallet.
+/// Opens a watch stream at the preferred node for the wallet. It fails when the client leaves that node.
 pub(crate) async fn watch(
     client: &Client,
     session: &Session,
@@ -148,11 +161,13 @@ pub(crate) async fn watch(
     loop {
         let offset_s = client.clock_offset_s(node);
         let request = session.authorize(Read::Watch.path(), request.clone(), offset_s)?;
-        let frames = client.methods.read(node, Read::Watch, request);
+        let frames = client.methods.read(node, Read::Watch, preferring(request, FOR_DEVICE));
+        let frames = client.nodes().monitor_read(node, frames);
         match within(client.deadlines.attempt, frames).await.inspect_err(&reconnect)? {
             Err(status) if client.correct_date(node, &status, &mut corrected_dates) => {}
             opened => {
-                let frames = opened.inspect_err(&reconnect)?;
+                let frames =
+                    client.nodes().monitor_stream(node, opened.inspect_err(&reconnect)?)?;
                 return Ok(frames.inspect_err(reconnect).boxed());
             }
         }

@@ -10,7 +10,7 @@ use types::{Entry, SignedHead, SignedLink, limits};
 use crate::error::{ClientError, Result, Usage, Violation};
 use crate::local::entry_of;
 
-/// Maximum number of head hashes in one pull: four million changes, 128 MiB.
+/// Maximum number of head hashes in one pull, 128 MiB. Only a node that sends no outline can reach it.
 const HEADS_MAX: usize = 4 << 20;
 /// Factor over the default wallet limits, because clusters can configure higher ones. More data is rejected.
 const HEADROOM: usize = 4;

@@ -10,9 +10,10 @@ use crypto::{MemberKeys, es256::SoftwareKey};
 use proto::{convert::detail_of, v1};
 use sync::{random::rng, verify::Received};
 use tonic::{Request, Status};
+use types::prefer::Prefer;
 use types::{Challenge, ChallengeUse, ClusterId, Suite, WalletId};
 
-use super::{receive, within};
+use super::{preferring, receive, within};
 use crate::client::{Client, Reply};
 use crate::endpoint::NodeIndex;
 use crate::error::{ClientError, Result};
@@ -41,6 +42,7 @@ pub(crate) async fn open_and_pull(
     device: &Signer,
     wallet: WalletId,
     request: v1::PullRequest,
+    prefer: Prefer,
 ) -> Result<(Session, Option<Received>)> {
     let (attempt, deadline) = (client.deadlines.attempt, client.deadline());
     let Connected { node, channel, binding } = connect(client, &wallet).await?;
@@ -60,7 +62,7 @@ pub(crate) async fn open_and_pull(
     signed.extend(device.signature(TAG, &signed, deadline.left()).await?.signature);
 
     let pull = async {
-        let mut request = Request::new(request);
+        let mut request = preferring(Request::new(request), prefer);
         request.metadata_mut().insert("holdfast-open", sensitive(&hex::encode(signed))?);
         let reply =
             within(attempt, grpc::stream(channel.clone(), Read::Pull.path(), request)).await??;

@@ -28,8 +28,8 @@ type Result<T> = std::result::Result<T, CryptoError>;
 
 /// No valid signature has these bytes.
 const EMPTY: Signature = [0; 64];
-/// One operation needs at most three agreements.
-const AGREEMENTS_MAX: NonZeroUsize = NonZeroUsize::new(8).unwrap();
+/// One operation needs three agreements, and one for each gap in the history of the wallet key.
+const AGREEMENTS_MAX: NonZeroUsize = NonZeroUsize::new(64).unwrap();
 
 #[derive(Clone)]
 pub(crate) enum Signer {
@@ -137,11 +137,14 @@ impl MemberKeys for Signer {
     fn agree(&self, peer: &PublicKey) -> Result<Secret32> {
         match self {
             Self::Software(member) => member.agree(peer),
-            Self::Outside(_, agreed) => agreed
-                .lock()
-                .peek(peer)
-                .map(|secret| Secret32::new(secret.expose()))
-                .ok_or(CryptoError::DoesNotOpen),
+            Self::Outside(_, agreed) => match agreed.lock().peek(peer) {
+                Some(secret) => Ok(Secret32::new(secret.expose())),
+                // A valid grant must not count as an invalid one.
+                None if es256::is_on_curve(peer) => {
+                    Err(CryptoError::KeyUnavailable("the wallet key has changed; try again".into()))
+                }
+                None => Err(CryptoError::DoesNotOpen),
+            },
         }
     }
 

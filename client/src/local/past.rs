@@ -35,6 +35,11 @@ impl Values {
         self.0[first..].iter().map(|(_, digest)| digest)
     }
 
+    /// Whether this device had the record at head `seq`, or cannot tell.
+    pub(crate) fn may_predate(&self, seq: u64) -> bool {
+        self.0.len() == VALUES_MAX || self.0.first().is_none_or(|(since, _)| *since <= seq)
+    }
+
     /// Whether the record has had this value, and no other, since head `seq`.
     pub(crate) fn is_unchanged(&self, digest: &[u8; 16], seq: u64) -> bool {
         self.0.last().is_some_and(|(since, last)| *since <= seq && last == digest)

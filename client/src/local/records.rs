@@ -239,7 +239,9 @@ impl Local {
         let row = match change {
             Change::Delete => [&[DELETE][..], &version].concat(),
             Change::Put(record) => {
-                batch.insert(NAMES, &self.name_row(&record.name, id), &[]);
+                for row in self.name_rows(&record.name, id) {
+                    batch.insert(NAMES, &row, &[]);
+                }
                 let data = record.encode();
                 let encrypted = self.cipher.encrypt(id, base | UNVERIFIED, &data)?;
                 [&[PUT][..], &version, &encrypted].concat()

@@ -1,7 +1,7 @@
 //! Atomic update of the local copy: applies a verified pull or an accepted commit in one transaction.
 
-use types::SignedLink;
 use types::ids::{HeadHash, RecordId};
+use types::{SignedLink, outline};
 
 use super::{
     BASE, ChangeUpdates, ENTRIES, Fresh, HEADS, Known, LINKS, Local, META, NAMES, PENDING,
@@ -14,7 +14,7 @@ pub(crate) struct Update<'a> {
     pub(crate) known: &'a Known,
     /// New membership links, in order.
     pub(crate) links: &'a [SignedLink],
-    /// Hashes of the new heads, ending with the current one.
+    /// Hashes of the new heads, ending with the current one. They may begin with an outline.
     pub(crate) head_hashes: &'a [HeadHash],
     pub(crate) fresh: &'a [Fresh],
     /// Rows of the name index for `fresh`. Records that this device wrote have them already.
@@ -49,7 +49,9 @@ impl Local {
         }
         let removals = (!removed.is_empty()).then(|| self.removals()).transpose()?;
         // A whole history replaces the one in which this device saw earlier values.
-        let is_whole = update.head_hashes.len() as u64 == last;
+        let is_whole = !update.head_hashes.is_empty() && update.links.len() == links as usize;
+        let heads = || outline::heads(update.head_hashes, last);
+        let stale = self.stale_heads(is_whole, heads().count() < update.head_hashes.len())?;
         let values = update.fresh.iter().map(|fresh| self.values_row(fresh, last, is_whole));
         let values = values.collect::<Result<Vec<_>>>()?;
         let state = State { head: update.known.head, frontier: update.known.frontier.clone() };
@@ -68,7 +70,8 @@ impl Local {
             }
             // The history ends here, also if this device has left a longer one.
             batch.remove(HEADS, last.saturating_add(1));
-            for (hash, seq) in update.head_hashes.iter().rev().zip((1..=last).rev()) {
+            stale.iter().for_each(|seq| batch.remove(HEADS, *seq));
+            for (seq, hash) in heads() {
                 batch.insert(HEADS, seq, hash.as_bytes());
             }
             for (Fresh { entry, data }, values) in update.fresh.iter().zip(&values) {

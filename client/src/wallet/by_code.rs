@@ -3,85 +3,142 @@
 use crypto::{MemberKeys, es256::SoftwareKey};
 use sync::random::rng;
 use sync::restored::preview;
-use sync::verify::{Received, Verified, verify};
+use sync::verify::{Received, Tip, Verified, verify, verify_tip};
+use types::prefer::Prefer;
 use types::{Commit, LinkPayload, Member, SignedLink, WalletId};
 
+use super::compare::HeadCode;
 use super::restored::{continue_pull, send_continuation};
+use super::{Env, Wallet, ancestry::head_in};
 use crate::client::Client;
 use crate::error::{Refusal, Result, Usage, Violation};
-use crate::fetch;
+use crate::fetch::{self, FOR_REMEDY, Held};
 use crate::keys::Signer;
+use crate::local::Local;
 use crate::session::Session;
 
-/// The wallet of a code, with its present members.
+/// Reads wallets as a code.
+#[derive(Clone)]
+pub(super) struct CodeReader {
+    pub(super) client: Client,
+    pub(super) code: Signer,
+    /// Every pull must contain this head.
+    pub(super) oldest: Option<HeadCode>,
+}
+
+/// The wallet of a code, with its present members. Its head and links are verified, and its records not yet.
 pub(super) struct Opened {
-    session: Session,
-    pub(super) verified: Verified,
-    /// After a restore: the commit that leads to `verified`. It is not sent yet.
+    pub(super) session: Session,
+    pub(super) received: Received,
+    pub(super) tip: Tip,
+    /// After a restore: the commit that leads to `tip`. It is not sent yet.
     continuation: Option<Commit>,
 }
 
 impl Opened {
-    async fn read(client: &Client, session: Session, code: &Signer) -> Result<Self> {
-        let stored = match fetch::pull(client, &session, &fetch::request(&session, None)).await {
+    /// Whether the cluster has links that its head does not cover.
+    pub(super) fn is_restored(&self) -> bool {
+        self.continuation.is_some()
+    }
+}
+
+impl CodeReader {
+    /// Finds and verifies the only wallet of the code, or the `chosen` one. Changes nothing.
+    pub(super) async fn open(&self, chosen: Option<WalletId>, prefer: Prefer) -> Result<Opened> {
+        let key = SoftwareKey::generate(&mut rng());
+        let mut found = Vec::new();
+        for session in self.client.open_sessions(&self.code, None, key).await? {
+            if chosen.is_none_or(|chosen| session.wallet == chosen) {
+                found.push(Box::pin(self.read(session, prefer)).await?);
+            }
+        }
+        let ids: Vec<_> = found.iter().map(|found| found.session.wallet).collect();
+        match (found.pop(), found.len()) {
+            (Some(wallet), 0) => self.check_age(wallet),
+            (None, _) => Err(Refusal::NoWalletForCode.into()),
+            _ => Err(Usage::SeveralWallets(ids).into()),
+        }
+    }
+
+    /// Returns a state that the cluster has. After a restore, commits the journal's links first.
+    pub(super) async fn commit(&self, opened: Opened, prefer: Prefer) -> Result<Opened> {
+        let Some(continuation) = &opened.continuation else { return Ok(opened) };
+        send_continuation(&self.client, continuation, "").await?;
+        self.read_again(opened.session, prefer).await
+    }
+
+    /// Fetches the records if a brief pull has left them out.
+    pub(super) async fn with_records(&self, opened: Opened) -> Result<Opened> {
+        match opened.received.lacks_records() {
+            true => self.read_again(opened.session, FOR_REMEDY).await,
+            false => Ok(opened),
+        }
+    }
+
+    pub(super) fn decrypt(&self, opened: &Opened) -> Result<Verified> {
+        Ok(verify(opened.session.wallet, None, &[], &self.code, &opened.received)?)
+    }
+
+    /// An empty wallet in memory, in which the code signs remedies.
+    pub(super) fn as_member(&self, opened: &Opened) -> Wallet {
+        let (env, local) = (Env::of(&self.client), Local::in_memory(opened.session.wallet));
+        let wallet = Wallet::new(env, self.code.clone(), Default::default(), local);
+        wallet.connection.set_session(Some(opened.session.clone()));
+        wallet
+    }
+
+    async fn read(&self, session: Session, prefer: Prefer) -> Result<Opened> {
+        // Together they take one round trip, in which a busy device can hardly add links that look like a journal.
+        let links = fetch::links(&self.client, &session, 0);
+        let (stored, links) = futures::future::join(self.pull(&session, prefer), links).await;
+        let stored = match stored {
             // Only the journal of a lost cluster knows the wallet.
             Err(error) if error.is_not_found() => None,
             stored => Some(stored?),
         };
         let covered = stored.as_ref().map_or(0, |stored| stored.head.head().links);
-        let links = fetch::links(client, &session, covered).await?;
-        let (received, continuation) = match stored {
-            Some(stored) if links.is_empty() => (stored, None),
+        let links = Vec::from_iter(links?.into_iter().skip(covered as usize));
+        match stored {
+            Some(stored) if links.is_empty() => self.verify(session, stored, None),
             stored => {
-                let next = continue_pull(session.wallet, stored.as_ref(), links, code)?;
-                (preview(stored, &next), Some(next))
+                let next = continue_pull(session.wallet, stored.as_ref(), links, &self.code)?;
+                self.verify(session, preview(stored, &next), Some(next))
             }
-        };
-        Ok(Self { verified: verify_as(code, session.wallet, &received)?, session, continuation })
-    }
-
-    /// Whether the cluster has links that its head does not cover.
-    pub(super) fn is_restored(&self) -> bool {
-        self.continuation.is_some()
-    }
-
-    /// Returns a state that the cluster has. After a restore, commits the journal's links first.
-    pub(super) async fn commit(self, client: &Client, code: &Signer) -> Result<Verified> {
-        let Self { session, verified, continuation } = self;
-        let Some(continuation) = continuation else { return Ok(verified) };
-        send_continuation(client, &continuation, "").await?;
-        let received = fetch::pull(client, &session, &fetch::request(&session, None)).await?;
-        verify_as(code, session.wallet, &received)
-    }
-}
-
-/// Finds and verifies the only wallet of a code, or the `chosen` one. Changes nothing.
-pub(super) async fn open_by_code(
-    client: &Client,
-    code: &Signer,
-    chosen: Option<WalletId>,
-) -> Result<Opened> {
-    let key = SoftwareKey::generate(&mut rng());
-    let mut found = Vec::new();
-    for session in client.open_sessions(code, None, key).await? {
-        if chosen.is_none_or(|chosen| session.wallet == chosen) {
-            found.push(Box::pin(Opened::read(client, session, code)).await?);
         }
     }
-    let ids: Vec<_> = found.iter().map(|found| found.session.wallet).collect();
-    match (found.pop(), found.len()) {
-        (Some(wallet), 0) => Ok(wallet),
-        (None, _) => Err(Refusal::NoWalletForCode.into()),
-        _ => Err(Usage::SeveralWallets(ids).into()),
-    }
-}
 
-fn verify_as(code: &Signer, wallet: WalletId, received: &Received) -> Result<Verified> {
-    let verified = verify(wallet, None, &[], code, received)?;
-    if !signed_itself_in(code.member(), &verified.links) {
-        return Err(Violation::ForgedCode.into());
+    async fn read_again(&self, session: Session, prefer: Prefer) -> Result<Opened> {
+        let received = self.pull(&session, prefer).await?;
+        self.check_age(self.verify(session, received, None)?)
     }
-    Ok(verified)
+
+    async fn pull(&self, session: &Session, prefer: Prefer) -> Result<Received> {
+        let prefer = prefer.with_head(self.oldest.map_or(0, |oldest| oldest.seq));
+        fetch::pull(&self.client, session, &Held::default().request(session), prefer).await
+    }
+
+    fn verify(
+        &self,
+        session: Session,
+        received: Received,
+        continuation: Option<Commit>,
+    ) -> Result<Opened> {
+        let tip = verify_tip(session.wallet, None, &received)?;
+        if tip.membership.active(&self.code.id()).is_none() {
+            return Err(Refusal::NotActive(self.code.id()).into());
+        }
+        if !signed_itself_in(self.code.member(), &received.links) {
+            return Err(Violation::ForgedCode.into());
+        }
+        Ok(Opened { session, received, tip, continuation })
+    }
+
+    fn check_age(&self, opened: Opened) -> Result<Opened> {
+        if let Some(oldest) = self.oldest {
+            oldest.check(head_in(&opened.received, oldest.seq)?)?;
+        }
+        Ok(opened)
+    }
 }
 
 /// Whether a link adds exactly this member and carries its signature. The caller has already verified the signatures

@@ -108,7 +108,7 @@ impl RecoverySecrets<'_> {
             // A new code, a member by then, signs the revocations, because a code cannot revoke itself.
             let revoker = if kind == MemberKind::RecoveryCode { new } else { signer };
             let next = |wallet: &mut Wallet| {
-                let key = wallet.wallet_key()?;
+                let key = wallet.newest_key(&wallet.links()?)?;
                 let known = wallet.known()?;
                 let replaced = known.membership.active_members().filter(|old| replaces(kind, old));
                 let mut leaving: Vec<MemberId> = replaced.map(|state| state.id).collect();
@@ -116,12 +116,15 @@ impl RecoverySecrets<'_> {
                     wallet.members().admitted_by_code()?.into_iter().map(|device| device.id);
                 leaving.extend(devices.filter(|id| !keep.keeps(id)));
                 let mut chain = Chain::of(known);
+                let key = key.map_or_else(|| chain.rotate(signer, None), Ok)?;
                 chain.add(&[signer, new], new.member(), &key)?;
                 leaving.into_iter().try_for_each(|id| chain.revoke(revoker, id))?;
                 chain.rotate(&wallet.member, Some(&key))?;
                 wallet.draft(chain, RecordChanges::default()).map(Some)
             };
-            self.wallet.commit(true, next).await.map(drop)
+            self.wallet.commit(true, next).await?;
+            self.wallet.mend_keys().await;
+            Ok(())
         })
     }
 }

@@ -1,12 +1,15 @@
 //! Compares the heads of two devices by a code. A cluster that shows them different histories cannot hide that.
 
-use types::HeadHash;
+use types::{FollowRefused, HeadHash};
 
 use super::Wallet;
-use crate::error::{Result, Usage};
+use crate::error::{Result, Usage, Violation};
 
 /// Bytes of the head hash in a code.
 const HASH_BYTES: usize = 10;
+const TOO_OLD: Usage = Usage::Invalid(
+    "the code is older than the history on this device: pull on the other device, and compare its new code",
+);
 
 /// How this device's state relates to that of another one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,6 +24,28 @@ pub enum Comparison {
     Forked,
 }
 
+/// A parsed comparison code.
+#[derive(Clone, Copy)]
+pub(super) struct HeadCode {
+    pub(super) seq: u64,
+    hash: [u8; HASH_BYTES],
+}
+
+impl HeadCode {
+    pub(super) fn parse(text: &str) -> Result<Self, Usage> {
+        parse(text).ok_or(Usage::Code("compare it with the screen of the other device"))
+    }
+
+    /// Fails with a fork unless the code names this head.
+    pub(super) fn check(&self, head: HeadHash) -> Result<(), Violation> {
+        if head.as_bytes().starts_with(&self.hash) {
+            Ok(())
+        } else {
+            Err(FollowRefused::Fork.into())
+        }
+    }
+}
+
 impl Wallet {
     /// A code for the head of this device: its number, the beginning of its hash, and check digits.
     pub fn comparison_code(&self) -> Result<String> {
@@ -30,13 +55,12 @@ impl Wallet {
 
     /// Compares the code of another device with this one's history. Works offline.
     pub fn compare(&self, other: &str) -> Result<Comparison> {
-        let (seq, hash) =
-            parse(other).ok_or(Usage::Code("compare it with the screen of the other device"))?;
-        let matches = |own: HeadHash| own.as_bytes().starts_with(&hash);
-        let own = self.known()?.head.head().seq;
-        Ok(match own.checked_sub(seq) {
-            None => Comparison::Behind(seq - own),
-            Some(_) if !matches(self.local.head_hash(seq)?) => Comparison::Forked,
+        let (other, own) = (HeadCode::parse(other)?, self.known()?.head.head().seq);
+        Ok(match own.checked_sub(other.seq) {
+            None => Comparison::Behind(other.seq - own),
+            Some(_) if other.check(self.local.find_head(other.seq)?.ok_or(TOO_OLD)?).is_err() => {
+                Comparison::Forked
+            }
             Some(0) => Comparison::Same,
             Some(more) => Comparison::Ahead(more),
         })
@@ -48,12 +72,12 @@ fn code(seq: u64, hash: &[u8]) -> String {
     format!("{seq}-{}", grouped(&[hash, &check[..2]].concat()))
 }
 
-fn parse(text: &str) -> Option<(u64, Vec<u8>)> {
+fn parse(text: &str) -> Option<HeadCode> {
     let text = text.to_lowercase().split_whitespace().collect::<Vec<_>>().join("-");
     let (seq, hash) = text.split_once('-')?;
     let (seq, hash) =
-        (seq.parse().ok()?, hex::decode(hash.replace('-', "")).ok()?.get(..HASH_BYTES)?.to_vec());
-    (seq > 0 && code(seq, &hash) == text).then_some((seq, hash))
+        (seq.parse().ok()?, *hex::decode(hash.replace('-', "")).ok()?.first_chunk::<HASH_BYTES>()?);
+    (seq > 0 && code(seq, &hash) == text).then_some(HeadCode { seq, hash })
 }
 
 /// Hex in groups of four digits.

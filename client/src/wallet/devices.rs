@@ -3,13 +3,15 @@
 //! The cluster knows the keys of the members only. Device names are encrypted records, one per device, so that two
 //! devices never write the same record.
 
+use std::collections::BTreeSet;
 use std::ops::Deref;
+use std::sync::OnceLock;
 
 use crypto::MemberKeys;
 use futures::future::BoxFuture;
-use sync::draft::{Chain, RecordChanges};
+use sync::draft::Chain;
 use sync::record::Record;
-use types::{LinkPayload, MemberKind, MemberState, ids::MemberId};
+use types::{LinkPayload, MemberKind, MemberState, Membership, SignedLink, ids::MemberId};
 use unicode_normalization::UnicodeNormalization;
 
 use super::Wallet;
@@ -51,32 +53,23 @@ impl Device {
 impl<W: Deref<Target = Wallet>> Members<W> {
     /// Lists all current and former members known to this device, in the order in which they were added.
     pub fn list(&self) -> Result<Vec<Device>> {
-        let mut devices = Vec::new();
-        for state in self.wallet.known()?.membership.members() {
-            let record = self.wallet.find_record(&Record::of_device(&state.id, "").name)?;
-            let name = record.and_then(|mut record| record.fields.remove("name"));
-            let this = state.id == self.wallet.member.id();
-            let mut device = Device::new(state, name, this);
-            device.active &= !(this && self.wallet.local.is_refused()?);
-            devices.push(device);
-        }
-        Ok(devices)
+        self.wallet.known()?.membership.members().iter().map(|state| self.describe(state)).collect()
+    }
+
+    pub(super) fn describe(&self, state: &MemberState) -> Result<Device> {
+        let record = self.wallet.find_record(&Record::of_device(&state.id, "").name)?;
+        let name = record.and_then(|mut record| record.fields.remove("name"));
+        let this = state.id == self.wallet.member.id();
+        let mut device = Device::new(state, name, this);
+        device.active &= !(this && self.wallet.local.is_refused()?);
+        Ok(device)
     }
 
     /// The active devices that these members have added, directly or through other devices than this one.
-    pub(super) fn added_by(&self, mut members: Vec<MemberId>) -> Result<Vec<Device>> {
-        let given = members.len();
-        for link in self.wallet.local.links()? {
-            if let LinkPayload::Add(add) = &link.link().payload
-                && add.member.kind() == MemberKind::Device
-                && add.member.id() != self.wallet.device()
-                && members.contains(&link.link().signer)
-            {
-                members.push(add.member.id());
-            }
-        }
+    pub(super) fn added_by(&self, members: Vec<MemberId>) -> Result<Vec<Device>> {
+        let added = descendants(&members, &self.wallet.links()?, self.wallet.device());
         let mut devices = self.list()?;
-        devices.retain(|device| device.active && members[given..].contains(&device.id));
+        devices.retain(|device| device.active && added.contains(&device.id));
         Ok(devices)
     }
 }
@@ -96,43 +89,72 @@ impl Members<&mut Wallet> {
     /// Names this device. The name is encrypted, and the next push sends it to the other devices. Fails with
     /// [`Usage::Record`] if the name is too long.
     pub fn name_this_device(&mut self, name: &str) -> Result<()> {
-        self.wallet.put_any(Record::of_device(&self.wallet.device(), name))
+        let mut record = self.wallet.device_record()?;
+        record.fields.insert("name".to_owned(), name.to_owned());
+        self.wallet.put_any(record)
     }
 
     /// Revokes a device and changes the wallet key in a single commit. Once this returns, every node refuses the
-    /// device, and its keys cannot decrypt anything written from now on.
+    /// device, and its keys cannot decrypt anything written from now on. Devices that it pairs during the call go with it.
     ///
     /// Pending record changes are not part of that commit and do not delay it. [`Wallet::push`] sends them.
     ///
     /// Fails with [`Usage::RevokesItself`]; [`Refusal::NotActive`] if the member was already known to be inactive;
     /// [`Refusal::Link`] if only the recovery code may revoke the member; otherwise like [`Wallet::push`].
     pub fn revoke(&mut self, device: MemberId) -> BoxFuture<'_, Result<()>> {
-        Box::pin(async move {
-            match device == self.wallet.member.id() {
-                true => Err(Usage::RevokesItself.into()),
-                false => self.revoke_member(device).await,
+        Box::pin(self.wallet.client.deadline().scope(async move {
+            if device == self.wallet.member.id() {
+                return Err(Usage::RevokesItself.into());
             }
-        })
+            let was_active = self.wallet.known()?.membership.active(&device).is_some();
+            if self.revoke_member(device, was_active).await?.is_some()
+                && let Err(error) = self.wallet.catch_up().await
+            {
+                tracing::warn!(%error, "the local copy lacks a revocation until the next pull");
+            }
+            Ok(())
+        }))
     }
 
-    /// Revokes a device. Also changes the wallet key, unless this member is a revoker and has none.
-    pub(super) async fn revoke_member(&mut self, device: MemberId) -> Result<()> {
-        let was_active = self.wallet.known()?.membership.active(&device).is_some();
-        self.wallet.refresh_members().await?;
-        let next = |wallet: &mut Wallet| {
-            let known = wallet.known()?;
-            if known.membership.active(&device).is_none() {
+    /// Revokes a device, with the result of [`Wallet::remedy`]. Also changes the wallet key, unless this member is a revoker
+    /// and has none.
+    pub(super) async fn revoke_member(
+        &mut self,
+        device: MemberId,
+        was_active: bool,
+    ) -> Result<Option<Membership>> {
+        let first_seen = OnceLock::new();
+        let build = |wallet: &Wallet, chain: &mut Chain, links: &[SignedLink]| -> Result<_> {
+            // The device must not pass the new key to one that it adds while this call loses a race.
+            let since = links.get(*first_seen.get_or_init(|| links.len())..).unwrap_or_default();
+            let mut leaving = descendants(&[device], since, wallet.device());
+            leaving.insert(device);
+            leaving.retain(|id| chain.membership.active(id).is_some());
+            if leaving.is_empty() {
                 // Another device, or an earlier attempt whose response was lost, has already revoked it.
                 return if was_active { Ok(None) } else { Err(Refusal::NotActive(device).into()) };
             }
-            let mut chain = Chain::of(known);
-            chain.revoke(&wallet.member, device)?;
+            leaving.into_iter().try_for_each(|id| chain.revoke(&wallet.member, id))?;
             if wallet.member.member().encryption_key().is_some() {
-                let before = wallet.wallet_key()?;
-                chain.rotate(&wallet.member, Some(&before))?;
+                chain.rotate(&wallet.member, wallet.newest_key(links)?.as_ref())?;
             }
-            wallet.draft(chain, RecordChanges::default()).map(Some)
+            Ok(None)
         };
-        self.wallet.commit(true, next).await.map(drop)
+        self.wallet.remedy(&build).await
     }
+}
+
+/// The devices that these members add in `links`, directly or through other devices than `own`.
+fn descendants(members: &[MemberId], links: &[SignedLink], own: MemberId) -> BTreeSet<MemberId> {
+    let mut added = BTreeSet::new();
+    for link in links.iter().map(SignedLink::link) {
+        if let LinkPayload::Add(add) = &link.payload
+            && add.member.kind() == MemberKind::Device
+            && add.member.id() != own
+            && (members.contains(&link.signer) || added.contains(&link.signer))
+        {
+            added.insert(add.member.id());
+        }
+    }
+    added
 }

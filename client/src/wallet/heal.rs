@@ -10,15 +10,15 @@ use std::time::Duration;
 
 use proto::v1::{HealRequest, PushReply};
 use sync::draft::{Chain, RecordChanges};
-use sync::keyring::Keyring;
+use sync::placeholder::may_be_record;
 use sync::verify::Received;
 use types::limits::BETWEEN_MAX;
-use types::{Commit, FollowRefused, HeadHash, LinkPayload, RecordHeader, SignedHead, SignedLink};
+use types::{Commit, FollowRefused, HeadHash, LinkPayload, RecordHeader, SignedLink};
 
 use super::Wallet;
 use super::restored::{continue_pull, send_continuation};
 use crate::error::{ClientError, Refusal, Result, Unavailable, Usage, Violation};
-use crate::local::LocalError;
+use crate::fetch::FOR_HISTORY;
 
 mod merge;
 
@@ -26,6 +26,9 @@ mod merge;
 const SENDING: Duration = Duration::from_secs(60);
 /// Attempts while other members change the wallet.
 const ATTEMPTS: u32 = 5;
+const HEADS_MISSING: Usage = Usage::Invalid(
+    "this device cannot return all lost heads: heal from the device that wrote them, or heal the wallet with a merge",
+);
 
 /// Result of [`Wallet::heal`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,21 +58,25 @@ impl Wallet {
 
     /// Returns `None` if the cluster's head has moved, so that the caller starts again.
     async fn try_heal(&mut self, token: &str, merges_fork: bool) -> Result<Option<Healed>> {
-        let (stored, is_member) = match self.fetch_whole().await {
-            // Backup and journal are older than this device.
-            Err(ClientError::Refused(Refusal::NotActive(_))) => (None, false),
-            // The backup is older than the wallet.
-            Err(error) if error.is_not_found() => (None, true),
-            stored => (Some(stored?), true),
-        };
+        self.reload()?;
         let own = self.known()?.head;
+        let (stored, is_member) =
+            match self.fetch_whole(FOR_HISTORY.with_head(own.head().seq)).await {
+                // Backup and journal are older than this device.
+                Err(ClientError::Refused(Refusal::NotActive(_))) => (None, false),
+                // The backup is older than the wallet.
+                Err(error) if error.is_not_found() => (None, true),
+                stored => (Some(stored?), true),
+            };
         let (mut links, mut is_forked) = (Vec::new(), false);
         if let Some(stored) = &stored {
-            if continues(&stored.head_hashes, &own) {
+            if stored.head_at(own.head().seq) == Some(own.hash()) {
                 return self.refresh().await.map(|()| Some(Healed::Nothing));
             }
             let seq = stored.head.head().seq;
-            is_forked = seq > own.head().seq || self.local.head_hash(seq)? != stored.head.hash();
+            // A head whose hash this device lacks may be of another history.
+            is_forked =
+                seq > own.head().seq || self.local.find_head(seq)? != Some(stored.head.hash());
             links.clone_from(&stored.links);
         }
         let covered = links.len();
@@ -80,17 +87,18 @@ impl Wallet {
                 journal => links.extend(journal?),
             }
         }
-        let own_links = self.local.links()?;
+        let own_links = self.links()?;
         let lost_links = own_links.get(links.len()..).unwrap_or_default();
         let differ = own_links.iter().zip(&links).any(|(own, theirs)| own.hash() != theirs.hash());
-        // A revoked device may have written the other history.
-        if differ || is_forked && (!merges_fork || lost_links.iter().any(locks_out)) {
+        // A revoked device may have written the other history. Only links that its head covers rule that out.
+        let lacks_revocation = own_links.iter().skip(covered).any(locks_out);
+        if differ || is_forked && (!merges_fork || lacks_revocation) {
             return Err(Violation::from(FollowRefused::Fork).into());
         }
         links.extend_from_slice(lost_links);
         self.prepare_keys(&links).await?;
         if !is_forked {
-            match self.draft_healing(stored.as_ref(), &links) {
+            match self.draft_healing(stored.as_ref(), &links, is_member) {
                 // No device need store all lost records. Then each returns its own.
                 Err(ClientError::Usage(_)) if merges_fork => {}
                 commit => {
@@ -135,16 +143,20 @@ impl Wallet {
     }
 
     /// `links` is the whole chain. With the journal's links, it may be longer than that of this device.
-    fn draft_healing(&self, stored: Option<&Received>, links: &[SignedLink]) -> Result<Commit> {
+    fn draft_healing(
+        &self,
+        stored: Option<&Received>,
+        links: &[SignedLink],
+        is_member: bool,
+    ) -> Result<Commit> {
         let known = self.known()?;
         let (own_links, later) = links.split_at(known.membership.links() as usize);
         let mut chain = Chain::with_links(Some(known), later.to_vec())?;
-        let keyring = Keyring::open(&self.member, self.id(), links, u32::MAX)?;
-        let mut key = keyring.newest().ok_or(LocalError::Damaged("the links"))?;
+        let key = match self.newest_key(links)? {
+            Some(key) if !chain.membership.rotation_due() => key,
+            before => chain.rotate(&self.member, before.as_ref())?,
+        };
         let mut changes = RecordChanges::default();
-        if chain.membership.rotation_due() {
-            key = chain.rotate(&self.member, Some(&key))?;
-        }
         let mut entries = BTreeMap::new();
         for envelope in stored.iter().flat_map(|stored| &stored.envelopes) {
             let entry = RecordHeader::parse(envelope).map_err(Violation::from)?.entry();
@@ -152,8 +164,10 @@ impl Wallet {
         }
         for entry in known.entries.iter().filter(|entry| entries.remove(&entry.id) != Some(**entry))
         {
-            let Some((_, data)) =
-                self.local.data_at_head(&entry.id)?.filter(|(_, data)| !data.is_empty())
+            let Some((_, data)) = self
+                .local
+                .data_at_head(&entry.id)?
+                .filter(|(_, data)| may_be_record(data.expose()))
             else {
                 let problem = "is missing on this device too; heal from a device that stores it, or heal the wallet with a merge";
                 return Err(Usage::Record { name: entry.id.to_string(), problem }.into());
@@ -161,27 +175,31 @@ impl Wallet {
             changes.add(&entry.id, Some(data), Some(known), &key)?;
         }
         let commit = self.sign_commit(chain, changes)?.commit;
-        let last = known.head.head().seq;
-        let (seq, covered) = stored
-            .map_or((last.saturating_sub(BETWEEN_MAX as u64), 0), |stored| {
-                (stored.head.head().seq, stored.head.head().links)
-            });
+        let (seq, covered) =
+            stored.map_or((0, 0), |stored| (stored.head.head().seq, stored.head.head().links));
+        let between = self.heads_after(seq)?;
+        // A device that the cluster does not know cannot tell how many heads are lost.
+        if is_member && seq + between.len() as u64 != known.head.head().seq {
+            return Err(HEADS_MISSING.into());
+        }
         Ok(Commit {
-            between: (seq + 1..=last)
-                .map(|seq| self.local.head_hash(seq))
-                .collect::<Result<_, _>>()?,
+            between,
             links: own_links.iter().skip(covered as usize).cloned().chain(commit.links).collect(),
             removed: entries.into_keys().collect(),
             ..commit
         })
     }
+
+    /// The hashes of the heads after `seq`, as far back as this device has them and a commit can carry them.
+    fn heads_after(&self, seq: u64) -> Result<Vec<HeadHash>> {
+        let newest_first = (seq + 1..=self.known()?.head.head().seq).rev().take(BETWEEN_MAX);
+        let hashes = newest_first.map_while(|seq| self.local.find_head(seq).transpose());
+        let mut hashes = hashes.collect::<Result<Vec<_>, _>>()?;
+        hashes.reverse();
+        Ok(hashes)
+    }
 }
 
 fn locks_out(link: &SignedLink) -> bool {
     matches!(link.link().payload, LinkPayload::Revoke(_) | LinkPayload::Erase)
-}
-
-/// Whether a whole history contains a head.
-pub(super) fn continues(history: &[HeadHash], head: &SignedHead) -> bool {
-    history.get(head.head().seq.saturating_sub(1) as usize) == Some(&head.hash())
 }

@@ -5,10 +5,10 @@
 use prost::Message;
 use proto::v1;
 
-use super::Wallet;
 use super::handles::AuditTrail;
-use crate::client::{Client, Reply};
+use crate::client::Reply;
 use crate::error::Result;
+use crate::fetch::FOR_HISTORY;
 
 /// One action on a wallet, as the cluster has recorded it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,7 +35,7 @@ impl AuditTrail<'_> {
         self.wallet.refresh().await?;
         let last = self.wallet.known()?.head.head().seq;
         let mut actions = Vec::new();
-        let mut from = 0;
+        let (mut from, mut may_learn) = (0, true);
         let line = |text: String| text.replace(char::is_control, " ");
         while from <= last {
             let request =
@@ -49,8 +49,12 @@ impl AuditTrail<'_> {
             for v1::Action { id, seq, head, time_ms, actor, action } in
                 page.actions.into_iter().filter(|action| action.seq <= last)
             {
-                let known = self.wallet.local.head_hash(seq);
-                let is_known = known.is_ok_and(|known| known.as_bytes() == &head[..]);
+                if may_learn && seq > 0 && self.wallet.local.find_head(seq)?.is_none() {
+                    Box::pin(self.wallet.learn_heads(FOR_HISTORY)).await?;
+                    may_learn = false;
+                }
+                let known = self.wallet.local.find_head(seq)?;
+                let is_known = known.is_some_and(|known| known.as_bytes() == &head[..]);
                 let (id, actor, action) = (hex::encode(id), line(actor), line(action));
                 actions.push(Action { id, seq, time_ms, actor, action, is_known });
             }
@@ -71,43 +75,21 @@ impl AuditTrail<'_> {
 
     /// Asks for a signed receipt with every further commit.
     pub fn request_receipts(&mut self) {
-        self.wallet.receipts.get_or_insert_default();
+        self.wallet.connection.receipts.lock().get_or_insert_default();
     }
 
     /// Returns the receipts since the last call, oldest first.
     pub fn take_receipts(&mut self) -> Vec<String> {
-        self.wallet.receipts.as_mut().map(std::mem::take).unwrap_or_default()
+        self.wallet.connection.receipts.lock().as_mut().map(std::mem::take).unwrap_or_default()
     }
 
-    async fn ask_in_session<R: Reply + Message + Default + 'static>(
+    pub(super) async fn ask_in_session<R: Reply + Message + Default + 'static>(
         &mut self,
         path: &'static str,
         request: impl Message + Clone + 'static,
     ) -> Result<R> {
         let session = self.wallet.take_session().await?;
         let reply = self.wallet.client.ask(path, request, Some(&session)).await;
-        let reply = reply.map_err(|error| self.wallet.explain_refusal(error))?;
-        self.wallet.session = Some(session);
-        Ok(reply)
-    }
-}
-
-impl Wallet {
-    /// Sends a commit, and keeps its receipt if one was requested.
-    pub(super) async fn push_commit(
-        &mut self,
-        client: &Client,
-        commit: &v1::Commit,
-        registration_token: Option<&str>,
-    ) -> Result<()> {
-        self.load_route();
-        let sent = match self.receipts.as_mut().filter(|_| registration_token.is_none()) {
-            Some(receipts) => client.push_for_receipt(commit).await.map(|new| receipts.extend(new)),
-            None => client.push(&self.local.wallet(), commit, registration_token).await,
-        };
-        self.exceeded_quota = sent.as_ref().err().and_then(|failed| failed.quota.clone());
-        sent.map_err(|failed| failed.error)?;
-        self.store_route();
-        Ok(())
+        reply.map_err(|error| self.wallet.explain_refusal(error))
     }
 }

@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 use std::ops::Deref;
 
 use sync::draft::{Chain, RecordChanges};
+use sync::keyring::Keyring;
+use sync::placeholder::may_be_record;
 use sync::record::RESERVED_PREFIX;
 use types::{Envelope, MemberId, Secret};
 
@@ -69,28 +71,50 @@ impl<W: Deref<Target = Wallet>> Members<W> {
 }
 
 impl Members<&mut Wallet> {
-    /// Encrypts all records with the current wallet key, so that the keys of revoked devices open none of them.
+    /// Encrypts all readable records with the current wallet key, so that the keys of revoked devices open none of them.
     /// Returns the number of records that had an older key. After an interruption, call it again.
     pub async fn reencrypt(&mut self) -> Result<usize> {
         self.wallet.refresh_members().await?;
-        let (whole, received) = self.wallet.read_whole().await?;
+        Box::pin(self.wallet.reencrypt_up_to(u32::MAX)).await
+    }
+}
+
+impl Wallet {
+    /// Encrypts those records again that a new member could not open, because the history of the wallet key has a gap.
+    /// Only logs a failure, because the device that caused the gap must not block a change of the members.
+    pub(super) async fn mend_keys(&mut self) {
+        let mended: Result<usize> = Box::pin(async {
+            self.prepare_keys(&[]).await?;
+            let cut_off = Keyring::readable(self.reader(), self.id(), &self.links()?, 1)?.cut_off();
+            match cut_off {
+                Some(generation) => self.reencrypt_up_to(generation).await,
+                None => Ok(0),
+            }
+        })
+        .await;
+        if let Err(error) = mended {
+            tracing::warn!(%error, "new members cannot read old records until they are encrypted again");
+        }
+    }
+
+    /// Encrypts the records again whose key is outdated, and at most of generation `last`. Returns their number.
+    async fn reencrypt_up_to(&mut self, last: u32) -> Result<usize> {
+        let (whole, received) = self.read_whole().await?;
         let members = &whole.known.membership;
-        let headers = received
+        let last = last.min(members.generation() - u32::from(!members.rotation_due()));
+        let old: BTreeSet<_> = received
             .envelopes
             .iter()
-            .filter_map(|envelope| Some(Envelope::parse(envelope).ok()?.header));
-        let old: BTreeSet<_> = headers
-            .filter(|header| members.rotation_due() || header.generation < members.generation())
+            .filter_map(|envelope| Some(Envelope::parse(envelope).ok()?.header))
+            .filter(|header| header.generation <= last)
             .map(|header| header.id)
             .collect();
-        let mut left: Vec<_> =
-            whole.fresh.iter().filter(|record| old.contains(&record.entry.id)).collect();
+        let mut left = whole.fresh;
+        left.retain(|record| old.contains(&record.entry.id) && may_be_record(record.data.expose()));
+        let count = left.len();
         while !left.is_empty() {
-            if self.wallet.known()?.membership.rotation_due() {
-                self.wallet.push().await?;
-            }
-            let key = self.wallet.wallet_key()?;
-            let sent = self.wallet.commit_directly(|known| {
+            let key = self.committed_key().await?;
+            let sent = self.commit_directly(|known| {
                 let mut changes = RecordChanges::default();
                 // A record that has changed meanwhile has the new key already.
                 for Fresh { entry, data } in &left {
@@ -102,9 +126,9 @@ impl Members<&mut Wallet> {
                 Ok((Chain::of(known), changes))
             });
             sent.await?;
-            let entries = &self.wallet.known()?.entries;
+            let entries = &self.known()?.entries;
             left.retain(|record| entries.get(&record.entry.id) == Some(&record.entry));
         }
-        Ok(old.len())
+        Ok(count)
     }
 }

@@ -1,17 +1,16 @@
 //! Changes that need the recovery code: binding the wallet to an account, and erasing it.
 
-use std::sync::Arc;
-
-use crypto::{MemberKeys, RecoveryCode, RevokerCode, SoftwareMember, WalletKey};
+use crypto::{MemberKeys, RecoveryCode, RevokerCode, SoftwareMember};
 use proto::v1;
 use sync::draft::{Chain, RecordChanges};
 use sync::random::rng;
-use types::{MemberId, MemberKind};
+use types::{MemberId, MemberKind, SignedLink};
 
 use super::Wallet;
+use super::connection::ERASED_NOTE;
 use super::handles::Ownership;
 use crate::Account;
-use crate::error::Result;
+use crate::error::{Refusal, Result};
 
 impl Ownership<'_> {
     /// Lets an account revoke the devices of this wallet and erase it, in place of an earlier account.
@@ -47,12 +46,15 @@ impl Ownership<'_> {
     /// Erases the wallet on the servers. This cannot be undone. See [`crate::erasure_certificate`].
     pub async fn erase(&mut self, code: &RecoveryCode) -> Result<()> {
         let code = code.member_keys();
-        self.wallet.check_code(&code).await?;
-        self.change_members(|chain, wallet| {
-            wallet.current_key(chain)?;
-            Ok(chain.erase(&code)?)
-        })
-        .await
+        let build = |_: &Wallet, chain: &mut Chain, _: &[SignedLink]| -> Result<_> {
+            chain.membership.active(&code.id()).ok_or(Refusal::NotActive(code.id()))?;
+            chain.erase(&code)?;
+            Ok(None)
+        };
+        if self.wallet.remedy(&build).await?.is_some() {
+            self.wallet.local.set_note(ERASED_NOTE, &true)?;
+        }
+        Ok(())
     }
 
     /// The revoker on paper is from the genesis. All later ones belong to accounts.
@@ -83,17 +85,5 @@ impl Ownership<'_> {
             wallet.draft(chain, RecordChanges::default()).map(Some)
         };
         self.wallet.commit(true, next).await.map(drop)
-    }
-}
-
-impl Wallet {
-    /// The wallet key. Changes it first if that is due.
-    pub(super) fn current_key(&mut self, chain: &mut Chain) -> Result<Arc<WalletKey>> {
-        let key = self.wallet_key()?;
-        Ok(if chain.membership.rotation_due() {
-            chain.rotate(&self.member, Some(&key))?.into()
-        } else {
-            key
-        })
     }
 }

@@ -5,18 +5,20 @@ use std::collections::BTreeMap;
 use crypto::MemberKeys;
 use futures::future::BoxFuture;
 use proto::v1;
+use sync::deletions::Deletions;
 use sync::merge::{Heads, merge};
 use sync::record::{ConflictOrigin, RESERVED_PREFIX};
 use sync::verify::Received;
 use sync::verify::{Verified, verify};
 use types::ids::{HeadHash, RecordId};
-use types::{Commit, Entries, SignedLink};
+use types::prefer::Prefer;
+use types::{Commit, Entries, SignedLink, outline};
 
 use super::{Wallet, sent::SentRecords};
 use crate::client::Client;
 use crate::clock;
 use crate::error::Result;
-use crate::fetch::{self, Held};
+use crate::fetch::{self, FOR_DEVICE, FOR_LOAD, Held};
 use crate::local::{AtHead, Change, Local, MergeReport, Update};
 use crate::session::Session;
 
@@ -43,10 +45,13 @@ impl Wallet {
     /// Fails with [`crate::ClientError::Integrity`] if the data is invalid, [`crate::Unavailable`] if no node answers
     /// in time, or [`crate::Refusal::NotActive`] if this device was revoked.
     pub fn pull(&mut self) -> BoxFuture<'_, Result<PullReport>> {
-        Box::pin(async move {
+        Box::pin(self.client.deadline().scope(async move {
             let received = self.fetch(false).await?;
-            self.store_pull(received)
-        })
+            let before = self.known.clone();
+            let report = self.store_pull(received).await?;
+            self.retry_after_rotation(before.as_deref()).await;
+            Ok(report)
+        }))
     }
 
     /// Fetches the current state of one node: at least the state that this device knows, but perhaps up to a second
@@ -55,53 +60,71 @@ impl Wallet {
     pub fn pull_at_least(&mut self) -> BoxFuture<'_, Result<PullReport>> {
         Box::pin(async move {
             let received = self.fetch(true).await?;
-            self.store_pull(received)
+            self.store_pull(received).await
         })
     }
 
     /// Pulls as part of another operation. The caller's next push or pull reports the merge results.
     pub(super) async fn refresh(&mut self) -> Result<()> {
         let received = self.fetch(false).await?;
-        self.verify_and_store(&received).map(drop)
+        self.store(received).await.map(drop)
     }
 
     pub(super) async fn fetch(&mut self, at_least: bool) -> Result<Received> {
-        let held = self.known.as_ref().map(Held::of).unwrap_or_default();
+        let held = self.held()?;
         self.fetch_since(held, at_least).await
     }
 
+    /// Takes over the head of the local copy, as the start of a pull.
+    pub(super) fn held(&mut self) -> Result<Held> {
+        self.reload()?;
+        Ok(self.known.as_deref().map(Held::of).unwrap_or_default())
+    }
+
     /// Fetches the whole wallet, unverified.
-    pub(super) async fn fetch_whole(&mut self) -> Result<Received> {
-        self.fetch_since(Held::default(), false).await
+    pub(super) async fn fetch_whole(&mut self, prefer: Prefer) -> Result<Received> {
+        self.fetch_with(Held::default(), false, prefer).await
     }
 
     /// Pulls, and returns the whole wallet at that head, with the records that this device does not store.
     pub(super) async fn read_whole(&mut self) -> Result<(Verified, Received)> {
         const ATTEMPTS: u32 = 5;
         for _ in 0..ATTEMPTS {
-            let received = self.fetch_whole().await?;
+            let received = self.fetch_whole(FOR_LOAD).await?;
             self.refresh().await?;
             if received.head.hash() == self.known()?.head.hash() {
-                return Ok((verify(self.id(), None, &[], &self.member, &received)?, received));
+                let mut whole = verify(self.id(), None, &[], self.reader(), &received)?;
+                self.keep_last_values(&mut whole.fresh)?;
+                return Ok((whole, received));
             }
         }
         Err(crate::Unavailable::Contended { attempts: ATTEMPTS }.into())
     }
 
     pub(super) async fn fetch_since(&mut self, held: Held, at_least: bool) -> Result<Received> {
+        self.fetch_with(held, at_least, FOR_DEVICE).await
+    }
+
+    pub(super) async fn fetch_with(
+        &mut self,
+        held: Held,
+        at_least: bool,
+        prefer: Prefer,
+    ) -> Result<Received> {
         let request = v1::PullRequest { at_least, ..held.request_of(self.id()) };
-        let received = match self.open_in_pull(&request).await? {
+        let received = match self.open_in_pull(&request, prefer).await? {
             Some(received) => received,
             None => {
                 let received = self.read_in_session(move |client, session| {
                     let request = request.clone();
-                    Box::pin(async move { fetch::pull(client, session, &request).await })
+                    Box::pin(async move { fetch::pull(client, session, &request, prefer).await })
                 });
                 received.await?
             }
         };
-        self.store_route();
+        self.note_answer().await;
         self.prepare_keys(&received.links).await?;
+        self.prepare_old_keys(&received).await?;
         Ok(received)
     }
 
@@ -120,21 +143,14 @@ impl Wallet {
         loop {
             let session = self.take_session().await?;
             match read(&self.client, &session).await {
-                Ok(answer) => {
-                    self.session = Some(session);
-                    return Ok(answer);
+                Ok(answer) => return Ok(answer),
+                Err(error) if may_retry && error.is_unauthenticated() => {
+                    self.connection.set_session(None);
+                    may_retry = false;
                 }
-                Err(error) if may_retry && error.is_unauthenticated() => may_retry = false,
                 Err(error) => return Err(self.explain_refusal(error)),
             }
         }
-    }
-
-    /// Verifies and stores a pull. Reports all merges since the last report.
-    pub(super) fn store_pull(&mut self, received: Received) -> Result<PullReport> {
-        let report = self.verify_and_store(&received)?;
-        self.update_kept_file();
-        Ok(PullReport { merged: self.local.take_merged()?, ..report })
     }
 
     pub(super) fn verify_and_store(&mut self, received: &Received) -> Result<PullReport> {
@@ -145,10 +161,10 @@ impl Wallet {
             return Ok(PullReport { seq, unchanged: true, ..PullReport::default() });
         }
         let wallet = self.local.wallet();
-        let links = self.local.links()?;
-        let verified = verify(wallet, self.known.as_ref(), &links, self.reader(), received);
+        let links = self.links()?;
+        let verified = verify(wallet, self.known.as_deref(), &links, self.reader(), received);
         let verified = verified.map_err(|error| self.explain_refusal(error.into()))?;
-        self.advance(verified)
+        self.advance_or_skip(verified)
     }
 
     /// Stores a verified pull, merges local changes, and settles the commit in progress. The merge results stay
@@ -156,7 +172,8 @@ impl Wallet {
     pub(super) fn advance(&mut self, verified: Verified) -> Result<PullReport> {
         let Verified { known, links, head_hashes, mut fresh, removed } = verified;
         let pending = self.pending_records()?.map(|pending| pending.commit);
-        let accepted = pending.as_ref().and_then(|commit| self.was_accepted(commit, &head_hashes));
+        let seq = known.head.head().seq;
+        let accepted = pending.as_ref().and_then(|commit| was_accepted(commit, &head_hashes, seq));
         let mut changes = self.local.changes()?;
         let changed_ids: Vec<_> = changes.keys().copied().collect();
         let sent = match &pending {
@@ -168,11 +185,26 @@ impl Wallet {
             }
             _ => None,
         };
-        let pulled = fresh.iter().map(|fresh| (fresh.entry.id, fresh.at_head())).collect();
-        let heads =
-            PulledHeads { local: &self.local, sent, fresh: pulled, entries: &known.entries };
+        self.keep_last_values(&mut fresh)?;
+        self.note_unreadable(&known, &links, &fresh)?;
+        let mut pulled = fresh.iter().map(|fresh| (fresh.entry.id, fresh.at_head())).collect();
+        let mut deletions = self.deletions(&pulled)?;
+        let revived =
+            self.set_revived_aside(&mut deletions, &known.entries, &mut fresh, &mut pulled)?;
+        // A whole history may have parted from the known one at any head.
+        let before =
+            self.known.as_ref().filter(|_| links.len() < known.membership.links() as usize);
+        let heads = PulledHeads {
+            local: &self.local,
+            sent,
+            fresh: pulled,
+            entries: &known.entries,
+            deletions,
+            seq_before: before.map_or(0, |before| before.head.head().seq),
+        };
         let origin = ConflictOrigin { device: self.member.id(), time_s: clock::now_s() };
         let (changes, mut merged) = merge(changes, &heads, origin)?;
+        merged.set_aside.extend(revived);
         merged.kept.extend(self.revived_records(&heads.fresh)?);
         let scope = self.scope()?;
         let mut changed = Vec::new();
@@ -194,9 +226,9 @@ impl Wallet {
             }
         }
         let name_row = |(id, at_head): (&RecordId, &AtHead)| {
-            Some(self.local.name_row(&at_head.record.as_ref()?.name, id))
+            Some(self.local.name_rows(&at_head.record.as_ref()?.name, id))
         };
-        let name_rows: Vec<_> = heads.fresh.iter().filter_map(name_row).collect();
+        let name_rows: Vec<_> = heads.fresh.iter().filter_map(name_row).flatten().collect();
         changed.retain(|name| !name.starts_with(RESERVED_PREFIX));
         changed.sort_unstable();
         self.rename_private(&changed)?;
@@ -212,8 +244,7 @@ impl Wallet {
             changes: &self.local.replace_changes(changed_ids, changes)?,
             settles_pending: accepted.is_some(),
         })?;
-        let seq = known.head.head().seq;
-        self.known = Some(known);
+        self.set_known(known);
         Ok(PullReport { seq, changed, removed: removed.len(), ..PullReport::default() })
     }
 
@@ -231,14 +262,11 @@ impl Wallet {
         }
         Ok(names)
     }
+}
 
-    /// Whether the commit in progress was accepted. `None` while no other commit has its sequence number.
-    fn was_accepted(&self, commit: &Commit, head_hashes: &[HeadHash]) -> Option<bool> {
-        let held = self.known.as_ref().map_or(0, |known| known.head.head().seq);
-        let at = commit.head.head().seq.checked_sub(held + 1)?;
-        let hash = head_hashes.get(usize::try_from(at).ok()?)?;
-        Some(*hash == commit.head.hash())
-    }
+/// Whether the commit in progress was accepted. `None` while no other commit has its sequence number.
+fn was_accepted(commit: &Commit, head_hashes: &[HeadHash], last: u64) -> Option<bool> {
+    Some(outline::head_at(head_hashes, last, commit.head.head().seq)? == commit.head.hash())
 }
 
 /// The wallet before and after a pull, as input for the merge.
@@ -247,6 +275,8 @@ struct PulledHeads<'a> {
     sent: Option<SentRecords>,
     fresh: BTreeMap<RecordId, AtHead>,
     entries: &'a Entries,
+    deletions: Deletions,
+    seq_before: u64,
 }
 
 impl Heads<crate::ClientError> for PulledHeads<'_> {
@@ -267,6 +297,10 @@ impl Heads<crate::ClientError> for PulledHeads<'_> {
 
     fn holds(&self, id: &RecordId) -> bool {
         self.entries.get(id).is_some()
+    }
+
+    fn is_deletion_final(&self, name: &str) -> bool {
+        self.deletions.is_final(name, self.seq_before)
     }
 
     fn named(&self, name: &str) -> Result<Vec<RecordId>> {

@@ -1,22 +1,27 @@
 //! Recovery: gets a wallet back on a new device, with only the recovery code or the recovery passphrase.
 //!
 //! The recovered wallet is one that the code itself signed into, verified from its genesis on. A malicious cluster
-//! can present an old state, and a client with only the code cannot detect that ([`Freshness`]).
+//! can present an old state. Only a comparison code lets the client detect that ([`Recovery::at_least`]).
 //!
-//! A single commit adds the new device, revokes the devices that are not kept, and changes the wallet key. If the
-//! wallet has no room for the device's name, the name follows later, so that a stolen device is revoked without
-//! delay.
+//! A single commit revokes the devices that are not kept, changes the wallet key, and adds the new device. Nothing may
+//! delay the revocation of a stolen device: the new device's name follows later if the wallet is full, and a code
+//! revokes in a commit of its own before it downloads large records.
 
-use crypto::{MemberKeys, RecoveryCode};
+use crypto::{MemberKeys, RecoveryCode, WalletKey};
+use parking_lot::Mutex;
 use sync::draft::Chain;
-use sync::verify::Verified;
+use sync::record::Record;
+use sync::verify::{Tip, Verified};
 use types::ids::{MemberId, WalletId};
-use types::{LinkPayload, MemberKind};
+use types::{Head, LinkPayload, MemberKind, Membership, SignedLink};
 
-use super::by_code::open_by_code;
-use super::{Device, Env, Keep, Loaded, Protection, Storage, Wallet, commit::Pending};
+use super::by_code::{CodeReader, Opened};
+use super::compare::HeadCode;
+use super::remedy::Ahead;
+use super::{Device, Env, Keep, Loaded, Protection, Storage, Wallet};
 use crate::client::Client;
 use crate::error::{AccessError, ClientError, Refusal, Result, Usage};
+use crate::fetch::FOR_REMEDY;
 use crate::keys::{Keys, Signer};
 use crate::local::PENDING;
 use crate::place::Place;
@@ -63,9 +68,10 @@ pub struct RecoveryReport {
 pub struct Recovery {
     storage: Storage,
     settings: Settings,
-    client: Client,
-    /// The keys of the recovery code or the recovery passphrase.
-    secret: Signer,
+    /// With the keys of the recovery code or the recovery passphrase.
+    reader: CodeReader,
+    /// The state that the plan has shown, so that it is downloaded once.
+    planned: Mutex<Option<Box<Opened>>>,
 }
 
 impl Client {
@@ -88,13 +94,29 @@ impl Recovery {
     }
 
     pub(super) fn new(storage: Storage, env: Env, secret: Signer) -> Self {
-        Self { storage, settings: env.settings, client: env.client, secret }
+        let reader = CodeReader { client: env.client, code: secret, oldest: None };
+        Self { storage, settings: env.settings, reader, planned: Mutex::default() }
+    }
+
+    /// Accepts only a wallet whose history contains the head of this [comparison
+    /// code](crate::SharedWallet::comparison_code). Otherwise the recovery changes nothing, and fails with the code
+    /// `rollback` or `fork`. So the cluster cannot undo a revocation from before that head.
+    ///
+    /// Fails with [`Usage::Code`] if the code is mistyped.
+    pub fn at_least(mut self, comparison_code: &str) -> Result<Self> {
+        self.reader.oldest = Some(HeadCode::parse(comparison_code)?);
+        Ok(Self { planned: Mutex::default(), ..self })
     }
 
     /// Reports the state that [`Recovery::run`] would find and the devices that it would revoke, so that the user can
     /// confirm first. Only reads from the cluster and creates no wallet in the storage. Fails like [`Recovery::run`].
     pub async fn plan(&self, options: &RecoverOptions) -> Result<RecoveryReport, AccessError> {
-        Box::pin(self.preview(options)).await.map_err(|error| self.explain(error))
+        self.reader
+            .client
+            .deadline()
+            .scope(self.preview(options))
+            .await
+            .map_err(|error| self.explain(error))
     }
 
     /// Recovers the wallet, or continues an interrupted recovery in the same profile. Afterwards, offer the user a new
@@ -107,12 +129,17 @@ impl Recovery {
         self,
         options: RecoverOptions,
     ) -> Result<(Wallet, RecoveryReport), AccessError> {
-        Box::pin(self.add_device(options)).await.map_err(|error| self.explain(error))
+        self.reader
+            .client
+            .deadline()
+            .scope(self.add_device(options))
+            .await
+            .map_err(|error| self.explain(error))
     }
 
     /// A recovery passphrase that was replaced finds no wallet.
     fn explain(&self, error: ClientError) -> AccessError {
-        let is_passphrase = self.secret.member().kind() == MemberKind::Passphrase;
+        let is_passphrase = self.reader.code.member().kind() == MemberKind::Passphrase;
         match error {
             ClientError::Refused(Refusal::NoWalletForCode) if is_passphrase => {
                 AccessError::WrongPassphrase
@@ -122,7 +149,7 @@ impl Recovery {
     }
 
     fn env(&self) -> Env {
-        Env { settings: self.settings.clone(), ..Env::of(&self.client) }
+        Env { settings: self.settings.clone(), ..Env::of(&self.reader.client) }
     }
 
     fn load(&self, options: &RecoverOptions) -> Result<Loaded> {
@@ -137,12 +164,14 @@ impl Recovery {
         };
         // Use memory. The profile stays locked meanwhile.
         let _place = std::mem::replace(&mut env.place, Place::Memory);
-        let found = open_by_code(&env.client, &self.secret, chosen).await?.verified;
-        options.keep.check(&found.known.membership)?;
+        let opened = self.reader.open(chosen, FOR_REMEDY).await?;
+        let Tip { head, membership, .. } = &opened.tip;
+        options.keep.check(membership)?;
         let keys = Keys::generate(&Protection::FileMode)?;
-        let mut report =
-            Wallet::prepare_recovery(env, keys, found, options)?.recovery_report(&options.keep)?;
-        report.revoked.retain(|id| Some(*id) != own);
+        let wallet = Wallet::prepare_recovery(env, keys, self.reader.decrypt(&opened)?, options)?;
+        let mut report = wallet.recovery_report(head.head())?;
+        report.revoked = leaving(membership, &options.keep, own);
+        *self.planned.lock() = Some(Box::new(opened));
         Ok(report)
     }
 
@@ -150,36 +179,98 @@ impl Recovery {
         &self,
         options: RecoverOptions,
     ) -> Result<(Wallet, RecoveryReport)> {
-        let mut wallet = match self.load(&options)? {
-            Loaded::Wallet(wallet) => *wallet,
-            Loaded::Nothing(env) => {
-                let opened = open_by_code(&env.client, &self.secret, options.wallet).await?;
-                options.keep.check(&opened.verified.known.membership)?;
-                let was_restored = opened.is_restored();
-                let found = opened.commit(&env.client, &self.secret).await?;
-                let keys = Keys::generate(&options.protection)?;
-                let mut wallet = Wallet::prepare_recovery(env, keys, found, &options)?;
-                wallet.was_restored = was_restored;
-                wallet
-            }
+        let (mut wallet, found) = match self.load(&options)? {
+            Loaded::Wallet(wallet) => Box::pin(self.resume(*wallet, &options.keep)).await?,
+            Loaded::Nothing(env) => Box::pin(self.begin(env, &options)).await?,
         };
-        wallet.code = Some(self.secret.clone());
-        if options.keep.check(&wallet.known()?.membership).is_err() {
-            // The device to keep may have joined since the interruption.
-            wallet.refresh().await?;
-            options.keep.check(&wallet.known()?.membership)?;
-        }
-        let mut report = wallet.recovery_report(&options.keep)?;
-        wallet.forget_other_choice(&report.revoked)?;
-        wallet.join(&options.keep).await?;
+        let mut report = wallet.recovery_report(&found)?;
+        wallet.code = Some(self.reader.code.clone());
+        Box::pin(wallet.join(&options.keep)).await?;
+        // The code may have keys that the new device cannot derive.
+        wallet.mend_keys().await;
+        wallet.code = None;
+        wallet.connection.set_session(None);
+        wallet.forget_key();
         wallet.local.flush().await?;
-        let now = &wallet.known()?.membership;
-        let were_active = report.devices.iter().filter(|device| device.active);
-        let devices = were_active.filter(|device| device.kind == MemberKind::Device);
-        let devices = devices.map(|device| device.id);
-        report.revoked = devices.filter(|id| now.active(id).is_none()).collect();
+        let members = wallet.known()?.membership.members().iter();
+        let devices = members.filter(|state| state.member.kind() == MemberKind::Device);
+        let revoked = devices.filter(|state| state.revoked.is_some_and(|n| n >= found.links));
+        report.revoked = revoked.map(|state| state.id).collect();
         Ok((wallet, report))
     }
+
+    /// Stores the wallet on this device. Also returns the head before the recovery.
+    async fn begin(&self, env: Env, options: &RecoverOptions) -> Result<(Wallet, Head)> {
+        let is_code = self.reader.code.member().kind() == MemberKind::RecoveryCode;
+        let may_revoke = is_code && options.keep != Keep::All;
+        let prefer = if may_revoke { FOR_REMEDY.brief() } else { FOR_REMEDY };
+        let opened = match self.take_plan(options) {
+            Some(planned) => *planned,
+            None => self.reader.open(options.wallet, prefer).await?,
+        };
+        let keys = Keys::generate(&options.protection)?;
+        options.keep.check(&opened.tip.membership)?;
+        Record::of_device(&keys.signer.id(), &options.device_name).check()?;
+        if opened.tip.membership.member(&keys.signer.id()).is_some() {
+            let problem = "these keys are or were a device of the wallet: generate new ones";
+            return Err(Usage::Invalid(problem).into());
+        }
+        let was_restored = opened.is_restored();
+        let opened = self.reader.commit(opened, prefer).await?;
+        let found = *opened.tip.head.head();
+        if may_revoke && opened.received.lacks_records() {
+            Box::pin(self.revoke_first(&opened, &options.keep)).await?;
+        }
+        let opened = self.reader.with_records(opened).await?;
+        let mut wallet =
+            Wallet::prepare_recovery(env, keys, self.reader.decrypt(&opened)?, options)?;
+        wallet.connection.set_session(Some(opened.session));
+        wallet.was_restored = was_restored;
+        Ok((wallet, found))
+    }
+
+    fn take_plan(&self, options: &RecoverOptions) -> Option<Box<Opened>> {
+        self.planned.lock().take().filter(|planned| {
+            planned.session.is_fresh()
+                && options.wallet.is_none_or(|chosen| chosen == planned.session.wallet)
+                && options.keep.check(&planned.tip.membership).is_ok()
+        })
+    }
+
+    async fn revoke_first(&self, opened: &Opened, keep: &Keep) -> Result<()> {
+        let build = |code: &Wallet, chain: &mut Chain, _: &[SignedLink]| -> Result<_> {
+            for device in leaving(&chain.membership, keep, None) {
+                chain.revoke(&code.member, device)?;
+            }
+            Ok(None)
+        };
+        let ahead = Ahead { tip: opened.tip.clone(), links: opened.received.links.clone() };
+        self.reader.as_member(opened).remedy_from(Some(ahead), &build).await.map(drop)
+    }
+
+    /// Like [`Recovery::begin`], after an interruption.
+    async fn resume(&self, mut wallet: Wallet, keep: &Keep) -> Result<(Wallet, Head)> {
+        wallet.code = Some(self.reader.code.clone());
+        if keep.check(&wallet.known()?.membership).is_err() {
+            // The device to keep may have joined since the interruption.
+            wallet.refresh().await?;
+            keep.check(&wallet.known()?.membership)?;
+        }
+        if let Some(oldest) = self.reader.oldest {
+            oldest.check(wallet.past_head(oldest.seq).await?)?;
+        }
+        let revoked = leaving(&wallet.known()?.membership, keep, Some(wallet.device()));
+        wallet.forget_other_choice(&revoked)?;
+        let found = *wallet.known()?.head.head();
+        Ok((wallet, found))
+    }
+}
+
+/// The active devices that are neither kept nor the `new` one.
+fn leaving(members: &Membership, keep: &Keep, new: Option<MemberId>) -> Vec<MemberId> {
+    let devices =
+        members.active_members().filter(|state| state.member.kind() == MemberKind::Device);
+    devices.map(|state| state.id).filter(|id| !keep.keeps(id) && Some(*id) != new).collect()
 }
 
 impl Wallet {
@@ -219,12 +310,6 @@ impl Wallet {
         found: Verified,
         options: &RecoverOptions,
     ) -> Result<Self> {
-        if found.known.membership.member(&keys.signer.id()).is_some() {
-            return Err(Usage::Invalid(
-                "these keys are or were a device of the wallet: generate new ones",
-            )
-            .into());
-        }
         let id = found.known.membership.wallet();
         let mut wallet = Self::prepare(env, keys, id)?;
         if options.keep != Keep::All {
@@ -235,62 +320,67 @@ impl Wallet {
         Ok(wallet)
     }
 
-    /// Reports the state before the recovery changes anything.
-    fn recovery_report(&self, keep: &Keep) -> Result<RecoveryReport> {
-        let head = self.known()?.head.head();
+    /// Reports the state at a head up to the known one, without revocations.
+    fn recovery_report(&self, head: &Head) -> Result<RecoveryReport> {
+        let mut devices = self.members().list()?;
+        for device in &mut devices {
+            device.active |= device.revoked.take_if(|n| *n >= head.links).is_some();
+        }
         Ok(RecoveryReport {
             wallet: head.wallet,
             head_time_s: head.time_s,
             changes: head.seq,
-            devices: self.members().list()?,
-            revoked: self.leaving(keep)?,
+            devices,
+            revoked: Vec::new(),
             freshness: Freshness::Unproven,
         })
     }
 
-    fn leaving(&self, keep: &Keep) -> Result<Vec<MemberId>> {
-        let active = self.known()?.membership.active_members();
-        let devices = active.filter(|state| state.member.kind() == MemberKind::Device);
-        let leaving = devices.filter(|state| !keep.keeps(&state.id) && state.id != self.device());
-        Ok(leaving.map(|state| state.id).collect())
-    }
-
-    /// Makes this device a member, authorized by the code. Keeps the code's key until the commit is accepted, because
-    /// the code must sign again after a conflict.
+    /// Makes this device a member, authorized by the code.
     async fn join(&mut self, keep: &Keep) -> Result<()> {
-        let mut joined = self.commit(true, |wallet| wallet.draft_join(keep, true)).await;
+        self.send_stored(Self::pending).await?;
+        let with_name = |wallet: &Self, chain: &mut Chain, links: &[SignedLink]| {
+            wallet.link_join(chain, links, keep)
+        };
+        let without_name = |wallet: &Self, chain: &mut Chain, links: &[SignedLink]| {
+            wallet.link_join(chain, links, keep).map(|_| None)
+        };
+        let mut joined = self.remedy_from(None, &with_name).await;
         if joined.as_ref().is_err_and(|error| error.refusal_code() == Some("quota_full")) {
             // Membership links have their own quota. The next push sends the records.
-            joined = self.commit(true, |wallet| wallet.draft_join(keep, false)).await;
+            joined = self.remedy_from(None, &without_name).await;
         }
-        (self.code, self.session, self.key) = (None, None, None);
-        joined.map(drop)
+        if joined?.is_some() {
+            self.catch_up().await?;
+        }
+        Ok(())
     }
 
-    /// Returns the commit that adds this device, revokes those not kept, and changes the wallet key. The code signs
-    /// the links, and this device signs the head. `None` if a commit whose response was lost has added the device.
-    fn draft_join(&mut self, keep: &Keep, with_records: bool) -> Result<Option<Pending>> {
-        if !self.is_unfinished() {
+    /// Appends the links of the recovery, and returns the new wallet key. `None` if a commit whose response was lost has
+    /// added this device.
+    fn link_join(
+        &self,
+        chain: &mut Chain,
+        links: &[SignedLink],
+        keep: &Keep,
+    ) -> Result<Option<WalletKey>> {
+        if chain.membership.member(&self.device()).is_some() {
             return Ok(None);
         }
-        if let Some(pending) = self.pending()? {
-            return Ok(Some(pending));
+        let before = self.newest_key(links)?;
+        let (code, leaving) = (self.reader(), leaving(&chain.membership, keep, None));
+        if code.member().kind() != MemberKind::Passphrase {
+            // The revocations make room in a wallet with the maximum number of members.
+            leaving.into_iter().try_for_each(|device| chain.revoke(code, device))?;
+            let key = chain.rotate(code, before.as_ref())?;
+            chain.add(&[code, &self.member], self.member.member(), &key)?;
+            return Ok(Some(key));
         }
-        let before = self.wallet_key()?;
-        let leaving = self.leaving(keep)?;
-        let changes = if with_records { self.push_order()? } else { Vec::new() };
-        let mut chain = Chain::of(self.known()?);
-        let code = self.code.as_ref().ok_or(Refusal::NoWalletForCode)?;
+        // A passphrase may not revoke, and the device that it has added may. Nodes keep a place for that device.
+        let before = before.map_or_else(|| chain.rotate(code, None), Ok)?;
         chain.add(&[code, &self.member], self.member.member(), &before)?;
-        // A passphrase may not revoke, and the device that it has added may.
-        let revoker =
-            if code.member().kind() == MemberKind::Passphrase { &self.member } else { code };
-        for member in leaving {
-            chain.revoke(revoker, member)?;
-        }
-        let key = chain.rotate(code, Some(&before))?;
-        let changes = self.local.encrypt_changes(&changes, self.known.as_ref(), &key)?;
-        self.draft(chain, changes).map(Some)
+        leaving.into_iter().try_for_each(|device| chain.revoke(&self.member, device))?;
+        Ok(Some(chain.rotate(code, Some(&before))?))
     }
 }
 

@@ -2,8 +2,8 @@
 
 use crypto::MemberKeys;
 use proto::v1::{HealRequest, PushReply};
-use sync::restored::continuation;
-use sync::verify::{Received, authenticate};
+use sync::restored::{continuation, continuation_of_tip};
+use sync::verify::{Received, authenticate, verify_tip};
 use types::{Commit, SignedLink, WalletId};
 
 use super::Wallet;
@@ -18,6 +18,10 @@ pub(super) fn continue_pull(
     links: Vec<SignedLink>,
     signer: &dyn MemberKeys,
 ) -> Result<Commit> {
+    if let Some(brief) = stored.filter(|stored| stored.lacks_records()) {
+        let tip = verify_tip(wallet, None, brief)?;
+        return Ok(continuation_of_tip(&tip, links, signer, clock::now_s())?);
+    }
     let known = stored.map(|stored| authenticate(wallet, stored)).transpose()?;
     Ok(continuation(known.as_ref(), links, signer, clock::now_s())?)
 }
@@ -62,7 +66,7 @@ impl Wallet {
         if links.is_empty() {
             return Ok(false);
         }
-        let mut commit = continuation(self.known.as_ref(), links, self.reader(), clock::now_s())?;
+        let mut commit = continuation(self.known.as_deref(), links, self.reader(), clock::now_s())?;
         self.sign(&mut commit).await?;
         let sent = send_continuation(&self.client, &commit, "").await;
         sent.map(|()| true).map_err(|error| self.explain_refusal(error))

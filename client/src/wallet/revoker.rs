@@ -3,18 +3,19 @@
 
 use crypto::RevokerCode;
 use futures::future::BoxFuture;
-use types::ids::{MemberId, WalletId};
+use types::{MemberId, Membership, WalletId};
 
-use super::{Device, Env, Wallet, by_code::open_by_code};
+use super::{Device, Env, Wallet, by_code::CodeReader};
 use crate::client::Client;
 use crate::error::Result;
-use crate::local::{Known, Local};
+use crate::fetch::FOR_REMEDY;
 use crate::settings::Settings;
 
 /// A wallet opened with its revoker code.
 pub struct Revoker {
     /// In memory, with the code as its member and without records.
     wallet: Wallet,
+    members: Membership,
 }
 
 impl Client {
@@ -32,13 +33,16 @@ impl Revoker {
     }
 
     pub(crate) async fn open_in(env: Env, code: &RevokerCode) -> Result<Self> {
-        let code = code.member_keys().into();
-        let found = open_by_code(&env.client, &code, None).await?;
-        let found = found.commit(&env.client, &code).await?;
-        let local = Local::in_memory(found.known.membership.wallet());
-        let mut wallet = Wallet::new(env, code, Default::default(), local);
-        wallet.advance(found)?;
-        Ok(Self { wallet })
+        let reader =
+            CodeReader { client: env.client, code: code.member_keys().into(), oldest: None };
+        let brief = FOR_REMEDY.brief();
+        let opening = async { reader.commit(reader.open(None, brief).await?, brief).await };
+        let opened = reader.client.deadline().scope(opening).await?;
+        let mut wallet = reader.as_member(&opened);
+        if !opened.received.lacks_records() {
+            wallet.advance(reader.decrypt(&opened)?)?;
+        }
+        Ok(Self { wallet, members: opened.tip.membership })
     }
 
     /// The wallet's id.
@@ -49,16 +53,23 @@ impl Revoker {
     /// Lists all current and former members in the order in which they were added. Names are encrypted and therefore
     /// `None`.
     pub fn devices(&self) -> Vec<Device> {
-        let members = self.wallet.known.iter().flat_map(|known: &Known| known.membership.members());
-        members.map(|state| Device::new(state, None, false)).collect()
+        self.members.members().iter().map(|state| Device::new(state, None, false)).collect()
     }
 
-    /// Revokes a device. Once this returns, every node refuses it. After an unknown outcome, a repeated call sends
-    /// the same revocation again, with one effect.
+    /// Revokes a device. Once this returns, every node refuses it. After an unknown outcome, call it again: it has
+    /// one effect.
     ///
     /// Fails with [`crate::Refusal::NotActive`] if the member is not active, or [`crate::Refusal::Link`] if it is no
     /// device.
     pub fn revoke(&mut self, device: MemberId) -> BoxFuture<'_, Result<()>> {
-        Box::pin(async move { self.wallet.members_mut().revoke_member(device).await })
+        Box::pin(async move {
+            let was_active = self.members.active(&device).is_some();
+            let ahead = self.wallet.members_mut().revoke_member(device, was_active).await?;
+            self.members = match ahead {
+                Some(members) => members,
+                None => self.wallet.known()?.membership.clone(),
+            };
+            Ok(())
+        })
     }
 }

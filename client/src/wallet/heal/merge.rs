@@ -14,10 +14,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
+use sync::deletions::Deletions;
 use sync::record::{RESERVED_PREFIX, Record};
 use sync::verify::{Received, Verified, verify};
 use types::hash::tagged_16;
-use types::{Envelope, MemberKind, RecordId};
+use types::{Envelope, MemberKind, RecordId, outline};
 
 use super::Healed;
 use crate::RecordInfo;
@@ -40,7 +41,7 @@ struct Progress {
 
 /// The cluster's side of a fork.
 struct Fork<'a> {
-    /// The last common head.
+    /// The last head that is known to be common.
     seq: u64,
     theirs: &'a Verified,
     by_name: BTreeMap<String, (&'a Fresh, Record)>,
@@ -49,30 +50,41 @@ struct Fork<'a> {
     /// Records that this device had, and that have left its wallet.
     removed: BTreeSet<RecordId>,
     progress: Progress,
+    deletions: Deletions,
 }
 
 impl Wallet {
     /// The cluster's head must cover all links of this device. Returns `None` if that head has moved meanwhile.
     pub(super) async fn merge_fork(&mut self, stored: &Received) -> Result<Option<Healed>> {
         let theirs = verify(self.id(), None, &[], &self.member, stored)?;
+        let own = self.known()?.head;
         let mut seq = 0;
-        for hash in theirs.head_hashes.iter().take(self.known()?.head.head().seq as usize) {
-            if self.local.head_hash(seq + 1)? != *hash {
+        for (at, hash) in outline::heads(&theirs.head_hashes, stored.head.head().seq) {
+            if at <= own.head().seq && self.local.find_head(at)? == Some(hash) {
+                seq = at;
                 break;
             }
-            seq += 1;
         }
         let Some(written) = self.written_since(seq, stored).await? else { return Ok(None) };
+        if self.reload()? {
+            return Ok(None);
+        }
         let named = |fresh| {
             let record = Fresh::at_head(fresh).record?;
             Some((record.name.clone(), (fresh, record)))
         };
         let by_name: BTreeMap<_, _> = theirs.fresh.iter().filter_map(named).collect();
-        let name = format!("{RESERVED_PREFIX}merged/{}", self.local.head_hash(seq + 1)?);
+        let first_lost = self.local.find_head(seq + 1)?.unwrap_or(own.hash());
+        let name = format!("{RESERVED_PREFIX}merged/{first_lost}");
         let progress = by_name.get(&name).map(|(_, record)| serde_json::from_slice(&record.body));
         let progress = progress.and_then(Result::ok).unwrap_or_default();
         let removed = self.local.removed()?.iter().map(|removed| removed.id).collect();
-        let mut fork = Fork { seq, theirs: &theirs, by_name, written, removed, progress };
+        let mut deletions = Deletions::default();
+        for (_, record) in by_name.values().filter(|(_, record)| record.is_reserved()) {
+            deletions.add(record);
+        }
+        let mut fork =
+            Fork { seq, theirs: &theirs, by_name, written, removed, progress, deletions };
 
         let mut changes = self.own_deletions(&fork)?;
         let returned = self.own_values(&fork, &mut changes)?;
@@ -95,8 +107,8 @@ impl Wallet {
         stored: &Received,
     ) -> Result<Option<BTreeSet<RecordId>>> {
         let held = |seq: u64| {
-            let hash = seq.checked_sub(1).and_then(|at| stored.head_hashes.get(at as usize));
-            Held { head: hash.map(|hash| (seq, *hash)), links: stored.head.head().links }
+            let hash = stored.head_at(seq);
+            Held { head: hash.map(|hash| (seq, hash)), links: stored.head.head().links }
         };
         let mut since = self.fetch_since(held(seq), false).await?;
         if since.entries.is_some() && seq > 0 {
@@ -115,7 +127,8 @@ impl Wallet {
     fn own_values(&self, fork: &Fork<'_>, changes: &mut Changes) -> Result<Vec<String>> {
         let mut returned = Vec::new();
         for id in self.local.record_ids()? {
-            let Some(RecordInfo { record: Some(record), changed, .. }) = self.local.record(&id)?
+            let Some(RecordInfo { record: Some(record), changed, version, .. }) =
+                self.local.record(&id)?
             else {
                 continue;
             };
@@ -130,6 +143,14 @@ impl Wallet {
             let (id, base) = match theirs {
                 Some((fresh, theirs)) if self.is_superseded(fork, fresh, theirs)? => {
                     (fresh.entry.id, fresh.entry.version)
+                }
+                // The merge sets the edit aside.
+                None if version > 0
+                    && fork.theirs.known.entries.get(&id).is_none()
+                    && fork.deletions.is_final(&record.name, fork.seq)
+                    && self.local.values(&id)?.may_predate(fork.seq) =>
+                {
+                    (id, version)
                 }
                 // The merge joins a new record with one of the same name.
                 _ => (new_id(), 0),

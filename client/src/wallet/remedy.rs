@@ -1,0 +1,153 @@
+//! Remedies: the commits that revoke, recover and erase, whatever another device has written or keeps writing.
+//!
+//! A remedy needs a head and its links, and no records. Its pulls are brief: if the new records are large, or break a
+//! rule, it signs on top of the verified head and keeps that head's root. After a lost race it pulls once and sends
+//! again at once, while the leader holds the other members back.
+
+use crypto::{MemberKeys, WalletKey};
+use sync::draft::{Chain, RecordChanges, commit_links};
+use sync::verify::{Received, Tip, verify_tip};
+use types::{HeadHash, Membership, SignedLink};
+
+use super::{Wallet, commit::Pending};
+use crate::clock;
+use crate::error::{ClientError, Refusal, Result, Unavailable};
+use crate::fetch::FOR_REMEDY;
+
+/// Appends the links of a remedy, or none if it has taken effect. Gets all links before them. Returns a key if
+/// the commit may also carry local changes.
+pub(super) type Build<'a> =
+    &'a (dyn Fn(&Wallet, &mut Chain, &[SignedLink]) -> Result<Option<WalletKey>> + Sync);
+
+/// A verified head that the local copy does not have, with all its links.
+pub(super) struct Ahead {
+    pub(super) tip: Tip,
+    pub(super) links: Vec<SignedLink>,
+}
+
+impl Wallet {
+    /// Commits a remedy. If the local copy lacks that commit, returns the members after it.
+    pub(super) async fn remedy(&mut self, build: Build<'_>) -> Result<Option<Membership>> {
+        self.client
+            .deadline()
+            .scope(async {
+                self.send_stored(Self::pending_revocation).await?;
+                let ahead = self.pull_briefly().await?;
+                self.remedy_from(ahead, build).await
+            })
+            .await
+    }
+
+    /// Like [`Wallet::remedy`], without the first pull.
+    pub(super) async fn remedy_from(
+        &mut self,
+        mut ahead: Option<Ahead>,
+        build: Build<'_>,
+    ) -> Result<Option<Membership>> {
+        let _precedence = self.connection.member_changes.subscribe();
+        let (deadline, mut attempts, mut has_journal) = (self.client.deadline(), 0, false);
+        loop {
+            let base = self.base(ahead.as_ref())?;
+            let sent = match &ahead {
+                Some(ahead) => Box::pin(self.send_ahead(ahead, build)).await.map(Some),
+                None => {
+                    Box::pin(self.commit(false, |it| it.draft_remedy(build))).await.map(|_| None)
+                }
+            };
+            let Err(error) = sent else { return sent };
+            if self.may_have_lost(&error) {
+                ahead = Box::pin(self.pull_briefly()).await?;
+            } else if !has_journal && matches!(error.code(), "behind_journal" | "member_inactive") {
+                // After a restore, only the journal may know the member.
+                Box::pin(self.refresh_members()).await?;
+                (ahead, has_journal) = (None, true);
+            } else {
+                return Err(error.after_conflicts(attempts));
+            }
+            attempts += 1;
+            if self.base(ahead.as_ref())? == base && !error.is_conflict() {
+                return Err(error);
+            } else if deadline.has_passed() {
+                return Err(Unavailable::Contended { attempts }.into());
+            }
+        }
+    }
+
+    /// Sends a commit of an earlier call once more. A refusal ends it, and the caller builds a new one.
+    pub(super) async fn send_stored(
+        &mut self,
+        stored: fn(&Self) -> Result<Option<Pending>>,
+    ) -> Result<()> {
+        match self.commit(false, |wallet| stored(wallet)).await {
+            Ok(_) | Err(ClientError::Refused(_)) => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Pulls the records that a remedy has left out.
+    pub(super) async fn catch_up(&mut self) -> Result<()> {
+        let held = self.held()?;
+        let received = self.fetch_with(held, false, FOR_REMEDY).await?;
+        self.store(received).await.map(drop)
+    }
+
+    /// Whether another commit may have come first. Older nodes then refuse the links, or the device that they add.
+    fn may_have_lost(&self, error: &ClientError) -> bool {
+        matches!(error.refusal_code(), Some("conflict" | "link_refused"))
+            || matches!(error, ClientError::Refused(Refusal::NotActive(id)) if *id == self.reader().id())
+    }
+
+    fn base(&self, ahead: Option<&Ahead>) -> Result<HeadHash> {
+        Ok(match ahead {
+            Some(ahead) => ahead.tip.head.hash(),
+            None => self.known()?.head.hash(),
+        })
+    }
+
+    /// Returns `None` if the local copy has the cluster's head afterwards.
+    async fn pull_briefly(&mut self) -> Result<Option<Ahead>> {
+        let (held, known, mut links) = (self.held()?, self.known.clone(), self.links()?);
+        let mut received = self.fetch_with(held, false, FOR_REMEDY.brief()).await?;
+        let envelopes = std::mem::take(&mut received.envelopes);
+        if !received.lacks_records() {
+            match self.store(Received { envelopes, ..received.clone() }).await {
+                // If the fault is in a head or a link, the next check finds it again.
+                Err(ClientError::Integrity(_) | ClientError::Unavailable(_)) => {}
+                stored => return stored.map(|_| None),
+            }
+        }
+        let tip = verify_tip(self.id(), known.as_deref(), &received)?;
+        links.append(&mut received.links);
+        Ok(Some(Ahead { tip, links }))
+    }
+
+    fn draft_remedy(&mut self, build: Build<'_>) -> Result<Option<Pending>> {
+        let mut chain = Chain::of(self.known()?);
+        let links = self.links()?;
+        let changes = match build(self, &mut chain, &links)? {
+            _ if chain.is_unchanged() => return Ok(None),
+            Some(key) => {
+                self.local.encrypt_changes(&self.push_order()?, self.known.as_deref(), &key)?
+            }
+            None => RecordChanges::default(),
+        };
+        self.draft(chain, changes).map(Some)
+    }
+
+    /// The commit is not stored. If its response is lost, the next call finds its effect, or builds another one.
+    async fn send_ahead(&mut self, ahead: &Ahead, build: Build<'_>) -> Result<Membership> {
+        let mut chain = Chain::of_tip(&ahead.tip);
+        build(self, &mut chain, &ahead.links)?;
+        let members = chain.membership.clone();
+        if chain.is_unchanged() {
+            return Ok(members);
+        }
+        let mut commit = commit_links(&ahead.tip, chain, &self.member, clock::now_s())?;
+        self.sign(&mut commit).await?;
+        self.local.flush().await?;
+        match self.push_commit(&self.client.clone(), &(&commit).into(), None).await {
+            Err(error) if !error.is_conflict() => Err(self.explain_refusal(error)),
+            sent => sent.map(|()| members),
+        }
+    }
+}
