@@ -31,6 +31,10 @@ pub struct Backend {
     pub cluster: Settings,
     /// Their time limit for each call to the cluster.
     pub deadline_s: u64,
+    /// Whether they open states that are bound to no user.
+    pub allows_unbound: bool,
+    /// The file with their escrow's public key.
+    pub escrow: Option<PathBuf>,
     replicas: Vec<(ReservedPort, Option<Child>)>,
     pub database: Postgres,
     scratch: Scratch,
@@ -42,7 +46,15 @@ impl Backend {
         let scratch = Scratch::new("holdfast-backend").unwrap();
         let database = Postgres::start(scratch.path()).await?;
         let replicas = Vec::from_iter((0..replicas).map(|_| (free_port(), None)));
-        let mut backend = Backend { cluster, deadline_s, replicas, database, scratch };
+        let mut backend = Backend {
+            cluster,
+            deadline_s,
+            allows_unbound: false,
+            escrow: None,
+            replicas,
+            database,
+            scratch,
+        };
         fs::write(backend.file("token"), TOKEN).unwrap();
         backend.set_data_keys(&[DATA_KEY]);
         backend.restart_all().await;
@@ -83,6 +95,9 @@ impl Backend {
         self.kill(replica).await;
         let (mut command, address) = (self.command("serve"), self.replicas[replica].0.address());
         command.arg(format!("--listen={address}")).arg("--token").arg(self.file("token"));
+        if let Some(escrow) = &self.escrow {
+            command.arg("--escrow").arg(escrow);
+        }
         let mut process = tools::serve(command, &self.file(&format!("{replica}.log")));
         until("the replica listens", async || {
             assert!(process.try_wait().unwrap().is_none(), "{}", self.log(replica));
@@ -103,12 +118,12 @@ impl Backend {
         fs::read_to_string(self.file(&format!("{replica}.log"))).unwrap()
     }
 
-    /// Runs a command of the program, such as `rotate-key`.
-    pub async fn run(&self, name: &str) -> Finished {
-        run(self.command(name)).await
+    /// Runs a command of the program, such as `rotate-key`. The arguments are separated by blanks.
+    pub async fn run(&self, arguments: &str) -> Finished {
+        run(self.command(arguments)).await
     }
 
-    fn command(&self, name: &str) -> Command {
+    fn command(&self, arguments: &str) -> Command {
         fs::write(self.file("ca.pem"), &self.cluster.ca_pem).unwrap();
         let mut command = Command::new(binary().with_file_name("holdfast-backend"));
         command.env("DATABASE_URL", self.database.url());
@@ -116,7 +131,8 @@ impl Backend {
         command.arg("--ca").arg(self.file("ca.pem")).arg("--data-keys").arg(self.file("keys"));
         command.arg(format!("--deadline-s={}", self.deadline_s));
         // Few, so that tests also reopen wallets.
-        command.arg("--open-wallets=4").arg(name);
+        command.arg("--open-wallets=4");
+        command.args(self.allows_unbound.then_some("--allow-unbound")).args(arguments.split(' '));
         command
     }
 
@@ -135,8 +151,7 @@ pub struct Caller {
 #[derive(Debug)]
 pub struct Answer {
     pub status: u16,
-    /// The wallet's sequence number, from `ETag`.
-    pub seq: Option<u64>,
+    pub etag: Option<String>,
     pub body: String,
 }
 
@@ -169,10 +184,10 @@ impl Caller {
 
 pub async fn send(request: RequestBuilder) -> Result<Answer, String> {
     let answer = net::outbound::send(request).await?;
-    let etag = answer.headers.get("etag").map(|etag| etag.to_str().unwrap().trim_matches('"'));
+    let etag = answer.headers.get("etag").map(|etag| etag.to_str().unwrap().to_owned());
     Ok(Answer {
         status: answer.status.as_u16(),
-        seq: etag.map(|etag| etag.parse().unwrap()),
+        etag,
         body: String::from_utf8_lossy(&answer.body).into_owned(),
     })
 }

@@ -1,5 +1,7 @@
 //! The example back end: two replicas, PostgreSQL and a cluster.
 
+mod users;
+
 use crate::connect;
 use client::{Protection, RecoveryCode, SavedState};
 use futures::future::join_all;
@@ -48,6 +50,12 @@ async fn stored(backend: &Backend, user: &str) -> SavedState {
     SavedState::parse(&hex::decode(until("the row exists", row).await).unwrap()).unwrap()
 }
 
+async fn store(backend: &Backend, user: &str, state: &SavedState) {
+    let state = hex::encode(state.as_bytes());
+    let sql = format!("UPDATE users SET state = '\\x{state}' WHERE name = '{user}'");
+    backend.database.sql(&sql).await;
+}
+
 /// The next event of a stream, on one line. `None` at its end.
 async fn next_event(stream: &mut Response) -> Option<String> {
     loop {
@@ -72,19 +80,18 @@ async fn replicas_serve_one_history_of_each_wallet() {
     expect(a.put("ada", "holdfast%2Fk", "v0").await, 400);
 
     // The later write wins on every replica, and its state is stored.
-    assert_eq!(expect(a.put("ada", "k", "v1").await, 204).seq, Some(2));
-    assert_eq!(expect(b.put("ada", "k", "v2").await, 204).seq, Some(3));
-    assert_eq!(expect(a.put("ada", "k", "v2").await, 204).seq, Some(3));
+    let first = expect(a.put("ada", "k", "v1").await, 204).etag.unwrap();
+    let second = expect(b.put("ada", "k", "v2").await, 204).etag.unwrap();
     for replica in [&a, &b] {
         let read = expect(replica.get("ada", "k").await, 200);
-        assert_eq!((read.seq, &*read.body), (Some(3), "v2"));
+        assert_eq!((read.etag.as_ref(), &*read.body), (Some(&second), "v2"));
     }
     assert_eq!(stored(&backend, "ada").await.seq(), 3);
 
     // Of concurrent writes with one condition, one commits.
     let conditional = |(n, replica): (usize, &Caller)| {
         send(
-            replica.record(Method::PUT, "ada", "k").header("if-match", "\"3\"").body(n.to_string()),
+            replica.record(Method::PUT, "ada", "k").header("if-match", &second).body(n.to_string()),
         )
     };
     let answers = join_all([&a, &b, &a, &b].into_iter().enumerate().map(conditional)).await;
@@ -94,14 +101,18 @@ async fn replicas_serve_one_history_of_each_wallet() {
     let if_exists = |name| send(a.record(Method::PUT, "ada", name).header("if-match", "*"));
     expect(if_exists("missing").await, 412);
     expect(if_exists("k").await, 204);
+    expect(send(a.record(Method::PUT, "ada", "k").header("if-none-match", "*")).await, 412);
+    for stale in [first.as_str(), "\"3\""] {
+        expect(send(a.record(Method::DELETE, "ada", "k").header("if-match", stale)).await, 412);
+    }
 
     // A stream reports the other replica and the owner's phone, and does not delay a stop.
     let mut stream = a.request(Method::GET, "ada/events").send().await.unwrap();
     assert_eq!(next_event(&mut stream).await.unwrap(), "online {}");
-    assert_eq!(expect(b.delete("ada", "k").await, 204).seq, Some(6));
+    expect(b.delete("ada", "k").await, 204);
     let deleted = json!({ "seq": 6, "changed": [], "deleted": ["k"] });
     assert_eq!(next_event(&mut stream).await.unwrap(), format!("changed {deleted}"));
-    assert_eq!(expect(a.get("ada", "k").await, 404).seq, Some(6));
+    expect(a.get("ada", "k").await, 404);
     expect(a.delete("ada", "k").await, 404);
     let mut phone = cluster.add_device(&code_of(&created), "phone").await;
     let seq = push_record(&mut phone, "visa", "by the phone").await;
@@ -122,6 +133,17 @@ async fn replicas_serve_one_history_of_each_wallet() {
     let members = phone.members_mut().pull().await.unwrap();
     assert_eq!(members.len(), 3, "back end, recovery code and phone: {members:?}");
 
+    // Another replica continues a listing.
+    for name in ["p2", "q", "p1"] {
+        expect(send(a.record(Method::PUT, "u2", name).header("if-none-match", "*")).await, 204);
+    }
+    let page = send(a.request(Method::GET, "u2/records?prefix=p&limit=1")).await;
+    assert_eq!(expect(page, 200).json(), json!({ "names": ["p1"], "next": "p1" }));
+    let page = send(b.request(Method::GET, "u2/records?prefix=p&after=p1")).await;
+    assert_eq!(expect(page, 200).json(), json!({ "names": ["p2"], "next": null }));
+    expect(send(a.request(Method::GET, "u2/records?limit=0")).await, 400);
+    expect(send(a.http.get(format!("{}/users/u2/records", a.origin))).await, 401);
+
     // A user has four streams on a replica.
     let listen =
         async |user| a.request(Method::GET, &format!("{user}/events")).send().await.unwrap();
@@ -132,14 +154,14 @@ async fn replicas_serve_one_history_of_each_wallet() {
     streams.pop();
     eventually("a stream is free", async || listen("ada").await.status() == 200).await;
 
-    // The cache follows a row that gets another wallet or device in the same revision.
+    // The cache follows a row that gets another wallet, or another device in the same revision.
     backend.database.sql("DELETE FROM users WHERE name = 'u4'").await;
     let again = expect(b.create("u4").await, 201).json();
     expect(b.put("u4", "k", "new wallet").await, 204);
     let mut next = cluster.add_device(&code_of(&again), "next").await;
     next.set_protection(&protection(DATA_KEY)).unwrap();
-    let (old, state) = (stored(&backend, "u4").await, hex::encode(next.save().unwrap().as_bytes()));
-    backend.database.sql(&format!("UPDATE users SET state = '\\x{state}' WHERE name = 'u4'")).await;
+    let old = stored(&backend, "u4").await;
+    store(&backend, "u4", &next.save().unwrap().bind(&protection(DATA_KEY), b"u4").unwrap()).await;
     next.revoke(old.device()).await.unwrap();
     assert_eq!(expect(b.get("u4", "k").await, 200).body, "new wallet");
 
@@ -211,7 +233,8 @@ async fn a_user_gets_one_wallet_despite_races_and_crashes() {
     }
 
     // The database alone opens nothing, and forgets a code that the owner has.
-    assert!(client.load(&stored(&backend, "ada").await, &Protection::FileMode).await.is_err());
+    let state = stored(&backend, "ada").await;
+    assert!(client.load_for(&state, &Protection::FileMode, b"ada").await.is_err());
     let code = hex::encode(ada["recovery_code"].as_str().unwrap());
     assert!(!backend.database.sql("SELECT * FROM users").await.contains(&code));
     expect(send(a.request(Method::DELETE, "ada/recovery-code")).await, 204);
@@ -356,7 +379,8 @@ async fn a_write_is_unknown_only_while_the_cluster_cannot_resolve_it() {
     // The deadline is short for a busy machine, so the test repeats requests until they get the expected answer.
     let read = async || {
         let answer = async || replica.get("ada", "k").await.ok().filter(|it| it.status != 503);
-        expect(Ok(until("a read", answer).await), 404).seq.unwrap()
+        expect(Ok(until("a read", answer).await), 404);
+        stored(&backend, "ada").await.seq()
     };
     eventually("a wallet", async || replica.create("ada").await.unwrap().status < 300).await;
 

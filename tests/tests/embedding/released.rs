@@ -1,0 +1,141 @@
+//! A device of the release 510913a and a new one share a wallet. The test builds the old client from the git history.
+
+mod calls;
+
+use crate::{connect, create, data_key};
+use calls::{Device, READS, WRITES, only};
+use client::{RecoveryCode, Storage};
+use serde_json::json;
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    process::{Command, Stdio},
+};
+use tests::{PATIENCE, TestCluster, run, tools::repository};
+use tokio::{
+    io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines},
+    process::{Child, ChildStdout},
+    time::timeout,
+};
+
+const RELEASE: &str = "510913a";
+/// In neither normal form of Unicode, which the two versions index differently.
+const NAME: &str = "fü/a\u{308}";
+
+/// Builds `released/program.rs` as an example of the released client.
+async fn build_released() -> PathBuf {
+    let sources = Path::new(env!("CARGO_TARGET_TMPDIR")).join(RELEASE);
+    let example = sources.join("client/examples/device");
+    fs::create_dir_all(&example).unwrap();
+    fs::write(example.join("main.rs"), include_str!("released/program.rs")).unwrap();
+    fs::write(example.join("calls.rs"), include_str!("released/calls.rs")).unwrap();
+    let [mut git, mut tar, mut cargo] = ["git", "tar", env!("CARGO")].map(Command::new);
+    git.current_dir(repository("")).args(["archive", RELEASE, "-o"]).arg(sources.join("all.tar"));
+    tar.current_dir(&sources).args(["-xf", "all.tar"]);
+    cargo.current_dir(&sources).args(["build", "--locked", "--target-dir=target"]);
+    cargo.args(["--package=holdfast-client", "--example=device"]);
+    for command in [git, tar, cargo] {
+        run(command).await.succeeded();
+    }
+    sources.join("target/debug/examples/device")
+}
+
+struct OldDevice {
+    process: Child,
+    answers: Lines<BufReader<ChildStdout>>,
+}
+
+impl OldDevice {
+    fn add(program: &Path, cluster: &TestCluster, code: &RecoveryCode) -> OldDevice {
+        let mut command = tokio::process::Command::new(program);
+        command.arg(&cluster.endpoints()[0]).arg(cluster.ca()).arg(code.reveal().as_str());
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true);
+        let mut process = command.spawn().unwrap();
+        OldDevice { answers: BufReader::new(process.stdout.take().unwrap()).lines(), process }
+    }
+
+    async fn call(&mut self, call: &str, value: Option<&str>) -> Option<String> {
+        let line = format!("{}\n", json!([call, NAME, value]));
+        self.process.stdin.as_mut().unwrap().write_all(line.as_bytes()).await.unwrap();
+        let answer = timeout(PATIENCE, self.answers.next_line()).await.unwrap().unwrap();
+        serde_json::from_str(&answer.expect("the old device runs")).unwrap()
+    }
+}
+
+async fn write_new(device: &Device, call: &str, value: Option<&str>) {
+    let records = device.wallet.key_value();
+    let version = async || records.get(NAME).await.unwrap().map(|entry| entry.version);
+    let written = match (call, value) {
+        ("kv", Some(value)) => records.put(NAME, value).await.map(drop),
+        ("kv", None) => records.delete(NAME).await.map(|existed| assert!(existed)),
+        ("kv.if", Some(value)) => records.put_if(NAME, value, version().await).await.map(drop),
+        ("kv.if", None) => records.delete_if(NAME, version().await.unwrap()).await,
+        _ => return device.write(call, NAME, value).await,
+    };
+    written.unwrap();
+}
+
+async fn read_new(device: &Device, call: &str) -> Option<String> {
+    let records = device.wallet.key_value();
+    let entry = match call {
+        "kv.get" => records.get(NAME).await.unwrap(),
+        "kv.list" => only(records.list("", None, 2).await.unwrap().entries),
+        _ => return timeout(PATIENCE, device.read(call, NAME)).await.unwrap(),
+    };
+    entry.map(|entry| String::from_utf8(entry.value.to_vec()).unwrap())
+}
+
+mod platforms {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    #[ignore = "make test-platforms"]
+    async fn a_released_device_and_a_new_one_see_each_others_records_through_every_call() {
+        let program = build_released().await;
+        let cluster = TestCluster::start(1).await;
+        cluster.await_newest_level().await;
+        let (creator, code) = create(&connect(&cluster), Storage::Memory, data_key()).await;
+        let profile = Storage::Directory(cluster.scratch().join("new"));
+        let new = Device::add(connect(&cluster), profile, &code).await;
+        let mut old = OldDevice::add(&program, &cluster, &code);
+
+        // Each read is the first call that meets the change. Each writer also takes over a record of the other device.
+        let values = [Some("changed"), None, Some("created")];
+        old.call("push", Some("first")).await;
+        for read in READS {
+            for write in WRITES.into_iter().chain(["kv", "kv.if"]) {
+                for value in values {
+                    write_new(&new, write, value).await;
+                    assert_eq!(old.call(read, None).await.as_deref(), value, "{write}, {read}");
+                }
+                old.call("transact", Some("by the old device")).await;
+            }
+        }
+        for read in READS.into_iter().chain(["kv.get", "kv.list"]) {
+            for write in WRITES {
+                let stale = new.wallet.key_value().put(NAME, "by the new device").await.unwrap();
+                for value in values {
+                    old.call(write, value).await;
+                    assert_eq!(read_new(&new, read).await.as_deref(), value, "{write}, {read}");
+                    let refused = new.wallet.key_value().delete_if(NAME, stale).await;
+                    assert_eq!(refused.unwrap_err().code(), "version_mismatch");
+                }
+            }
+        }
+
+        // Both versions follow a revocation, and recover the wallet with its mixed history.
+        new.wallet.revoke(creator.device()).await.unwrap();
+        new.wallet.reencrypt().await.unwrap();
+        let recovered = Device::add(connect(&cluster), Storage::Memory, &code).await;
+        for old in [&mut OldDevice::add(&program, &cluster, &code), &mut old] {
+            assert_eq!(old.call("list", None).await.unwrap(), "created");
+        }
+        assert_eq!(read_new(&recovered, "kv.list").await.unwrap(), "created");
+
+        // A stale edit of the old device is kept under another name.
+        write_new(&new, "kv", None).await;
+        old.call("stale", Some("stale")).await;
+        assert_eq!(read_new(&new, "kv.get").await, None);
+        assert_eq!(read_new(&new, "kv.list").await.unwrap(), "stale");
+    }
+}
