@@ -25,9 +25,6 @@ use crate::wallet::steps::Steps;
 use crate::{Record, RecordInfo};
 
 const ENDED: Usage = Usage::Invalid("the transaction has ended: use it only inside its function");
-const TOO_LARGE: Usage = Usage::Invalid(
-    "a transaction writes at most 1,023 records with 3.75 MiB in all, or one larger record: split it",
-);
 
 /// The records at the latest head, with the changes of this transaction. It does not see changes that wait for a push,
 /// nor records that are for this device only.
@@ -244,7 +241,7 @@ impl Wallet {
             self.refresh().await?;
             let (found, held) = (self.known()?.head.head().seq, doubt.seq - 1);
             if found > held {
-                return Ok(self.local.head_hash(doubt.seq)? == doubt.head);
+                return Ok(self.past_head(doubt.seq).await? == doubt.head);
             } else if found < held {
                 return Err(Violation::from(FollowRefused::Rollback { found, held }).into());
             }
@@ -280,6 +277,10 @@ impl Wallet {
         let Sent::Unknown(doubt) = sent else { return Ok(sent) };
         Ok(match Box::pin(self.resolve(&doubt)).await {
             Ok(true) => Sent::Committed,
+            // One more attempt would probably end in a doubt that no time is left to resolve.
+            Ok(false) if self.client.deadline().left() < self.client.deadlines.overall / 4 => {
+                return Err(self.client.deadline().not_done("the commit did not arrive"));
+            }
             Ok(false) => Sent::Overtaken,
             Err(_) => Sent::Unknown(doubt),
         })
@@ -287,11 +288,23 @@ impl Wallet {
 
     /// Sends the changes of an overlay. An error means that the commit has no effect, now or later.
     async fn commit_overlay(&mut self, changed: Wallet) -> Result<Sent> {
+        match Box::pin(self.send_overlay(changed.view(), true)).await {
+            // The list of deletions must not keep a full wallet from deleting.
+            Err(error)
+                if error.refusal_code() == Some("quota_full") && changed.may_write_less()? =>
+            {
+                Box::pin(self.send_overlay(changed, false)).await
+            }
+            sent => sent,
+        }
+    }
+
+    async fn send_overlay(&mut self, changed: Wallet, may_grow: bool) -> Result<Sent> {
         self.resume().await?;
         if self.known()?.head.hash() != changed.known()?.head.hash() {
             return Ok(Sent::Overtaken);
         }
-        let Draft { mut commit, mut after, fresh } = self.draft_overlay(changed)?;
+        let Draft { mut commit, mut after, fresh } = self.draft_overlay(changed, may_grow)?;
         self.begin_deleting(&commit)?;
         self.sign(&mut commit).await?;
         let (seq, head) = (commit.head.head().seq, commit.head.hash());
@@ -341,23 +354,13 @@ impl Wallet {
         Ok(Sent::Committed)
     }
 
-    fn draft_overlay(&mut self, mut changed: Wallet) -> Result<Draft> {
-        if changed.local.change_infos()?.iter().all(|change| change.is_deletion) {
-            // Two replicas would build the same commit within one second, and both would see it succeed. A record that
-            // is encrypted again makes each commit unique.
-            let unnamed = Record::of_device(&self.device(), "");
-            changed.put_any(changed.find_record(&unnamed.name)?.unwrap_or(unnamed))?;
-        }
+    fn draft_overlay(&mut self, mut changed: Wallet, may_grow: bool) -> Result<Draft> {
         if self.known()?.membership.erased() {
             return Err(Refusal::Erased.into());
         }
         let mut chain = Chain::of(self.known()?);
         let key = self.current_key(&mut chain)?;
-        let ids = changed.push_order()?;
-        let changes = changed.local.encrypt_changes(&ids, self.known.as_deref(), &key)?;
-        if changes.count() < ids.len() {
-            return Err(TOO_LARGE.into());
-        }
+        let changes = changed.encrypt_transaction(&key, may_grow)?;
         self.sign_commit(chain, changes)
     }
 
