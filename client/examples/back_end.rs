@@ -9,8 +9,8 @@ use std::io::{Write, stdout};
 use std::time::Duration;
 
 use holdfast_client::{
-    AccessError, Class, ClientError, CreateOptions, JoinOptions, Joining, Protection, Record,
-    Scope, Settings, Storage, Wallet,
+    AccessError, Class, Client, ClientError, CreateOptions, JoinOptions, Protection, Record, Scope,
+    SharedWallet, Storage,
 };
 
 #[tokio::main]
@@ -18,19 +18,19 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let arguments: Vec<_> = std::env::args().skip(1).collect();
     let [endpoint, ca, token] =
         arguments.try_into().map_err(|_| "give ENDPOINT, CA.pem and TOKEN")?;
-    let settings = Settings { endpoints: vec![endpoint], ca_pem: std::fs::read_to_string(ca)? };
+    let cluster = Client::builder().endpoint(endpoint).ca_file(ca)?.build()?;
 
     let mut options = CreateOptions::new("phone", Protection::FileMode);
     options.registration_token = token;
-    // A real app shows the recovery code in the last argument.
-    let mut phone = Wallet::create(Storage::Memory, settings.clone(), options, |_| {}).await?;
-    phone.put(Record::new("opaque", "licence", *b"class B"))?;
-    push_with_retries(&mut phone).await?;
+    // A real app shows the recovery code between these two calls.
+    let phone = cluster.new_wallet(Storage::Memory, options).await?.create().await?;
+    phone.put(Record::new("opaque", "licence", *b"class B")).await?;
+    push_with_retries(&phone).await?;
 
-    let mut tablet = pair(&mut phone, settings).await?;
+    let tablet = pair(&phone, &cluster).await?;
     writeln!(stdout(), "the tablet has {} record", tablet.list()?.len())?;
 
-    phone.members_mut().revoke(tablet.device()).await?;
+    phone.revoke(tablet.device()).await?;
     if let Err(error) = tablet.pull().await {
         let reaction = match error.class() {
             Class::Refused => "tell the user; a retry is refused again",
@@ -44,7 +44,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
 }
 
 /// Repeating a push is safe: if only the response was lost, the change is not applied twice.
-async fn push_with_retries(wallet: &mut Wallet) -> Result<(), ClientError> {
+async fn push_with_retries(wallet: &SharedWallet) -> Result<(), ClientError> {
     for pause_s in [1, 5] {
         match wallet.push().await {
             Err(error) if error.class() == Class::Unavailable => {
@@ -57,24 +57,23 @@ async fn push_with_retries(wallet: &mut Wallet) -> Result<(), ClientError> {
 }
 
 /// Runs both sides of a pairing. In an app, the new device shows the invitation as a QR code.
-async fn pair(existing: &mut Wallet, settings: Settings) -> Result<Wallet, AccessError> {
+async fn pair(existing: &SharedWallet, cluster: &Client) -> Result<SharedWallet, AccessError> {
     let options = JoinOptions {
         device_name: "tablet".to_owned(),
         protection: Protection::FileMode,
         scope: Scope::Synced,
         by_digits: false,
     };
-    let mut joining = Joining::begin(Storage::Memory, settings, options)?;
+    let mut joining = cluster.join(Storage::Memory, options)?;
     let invitation = joining.invitation().to_owned();
     let on_new = async {
         joining.connect().await?;
-        joining.finish().await
+        joining.open().await
     };
     let on_existing = async {
-        let mut members = existing.members_mut();
-        let request = members.pairing_request(&invitation).await?;
+        let request = existing.pairing_request(&invitation).await?;
         // Here the user compares `request.name` and `request.fingerprint` with the screen of the new device.
-        members.pair(request).await
+        existing.pair(request).await
     };
     Ok(tokio::try_join!(on_new, on_existing)?.0)
 }

@@ -1,4 +1,4 @@
-//! Creates a wallet in memory, stores a record and pushes it. Run it against `holdfast dev --json`:
+//! Creates a wallet in memory, stores a value in the cluster and reads it. Run it against `holdfast dev --json`:
 //!
 //! ```text
 //! cargo run --release -p holdfast-client --example put_and_get -- https://127.0.0.1:PORT CA.pem
@@ -6,7 +6,7 @@
 
 use std::io::Write;
 
-use holdfast_client::{Codes, CreateOptions, Protection, Record, Settings, Storage, Wallet};
+use holdfast_client::{Client, CreateOptions, Protection, Storage};
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -15,23 +15,16 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         .collect::<Vec<_>>()
         .try_into()
         .map_err(|_| "give ENDPOINT and CA.pem")?;
-    let settings = Settings { endpoints: vec![endpoint], ca_pem: std::fs::read_to_string(ca)? };
+    let cluster = Client::builder().endpoint(endpoint).ca_file(ca)?.build()?;
     let options = CreateOptions::new("laptop", Protection::FileMode);
-    let mut code = None;
-    let announce = |codes: &Codes| code = codes.recovery.as_ref().map(|code| code.reveal());
-    let mut wallet = Wallet::create(Storage::Memory, settings, options, announce).await?;
+    let new = cluster.new_wallet(Storage::Memory, options).await?;
+    let code = new.codes().and_then(|codes| codes.recovery.as_ref());
+    let code = code.ok_or("a wallet without a recovery code")?.reveal();
+    writeln!(std::io::stdout(), "wallet {}\nrecovery code {}", new.id(), code.as_str())?;
 
-    wallet.put(Record::new("opaque", "licence", *b"encrypted on this device"))?;
-    let pushed = wallet.push().await?;
-    assert_eq!(wallet.get("licence")?.body.as_slice(), b"encrypted on this device");
-
-    let code = code.ok_or("a wallet without a recovery code")?;
-    writeln!(
-        std::io::stdout(),
-        "wallet {} at head {}\nrecovery code {}",
-        wallet.id(),
-        pushed.seq,
-        code.as_str()
-    )?;
+    let records = new.create().await?.key_value();
+    records.put("licence", "encrypted on this device").await?;
+    let entry = records.get("licence").await?.ok_or("the licence is missing")?;
+    assert_eq!(*entry.value, b"encrypted on this device");
     Ok(())
 }

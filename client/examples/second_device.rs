@@ -7,16 +7,14 @@
 
 use std::io::Write;
 
-use holdfast_client::{
-    Keep, Protection, RecoverOptions, Recovery, RecoveryCode, Settings, Storage,
-};
+use holdfast_client::{Client, Keep, Protection, RecoverOptions, RecoveryCode, Storage};
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let arguments: Vec<_> = std::env::args().skip(1).collect();
     let [endpoint, ca, code] =
         arguments.try_into().map_err(|_| "give ENDPOINT, CA.pem and CODE")?;
-    let settings = Settings { endpoints: vec![endpoint], ca_pem: std::fs::read_to_string(ca)? };
+    let cluster = Client::builder().endpoint(endpoint).ca_file(ca)?.build()?;
     let options = RecoverOptions {
         device_name: "second".to_owned(),
         protection: Protection::FileMode,
@@ -24,8 +22,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         wallet: None,
     };
     let code = RecoveryCode::parse(&code)?;
-    let (wallet, report) =
-        Recovery::by_code(Storage::Memory, settings, &code)?.run(options).await?;
+    let (wallet, report) = cluster.recovery(Storage::Memory, &code).open(options).await?;
 
     writeln!(
         std::io::stdout(),

@@ -26,7 +26,7 @@ pub(crate) async fn create(
                 continue;
             }
             Some(draft) => draft.revision + 1,
-            None => 1,
+            None => first_revision()?,
         };
         if let Some(user) = try_create(wallets, name, revision, registration_token).await? {
             return Ok((user, true));
@@ -36,16 +36,23 @@ pub(crate) async fn create(
     Err(Failure::new(StatusCode::SERVICE_UNAVAILABLE, "contended", message))
 }
 
+/// Random, so that a late update for an erased wallet does not fit the user's next one.
+fn first_revision() -> anyhow::Result<i64> {
+    let mut bytes = [0; 4];
+    aws_lc_rs::rand::fill(&mut bytes).ok().context("draw a random number")?;
+    Ok(u32::from_be_bytes(bytes).into())
+}
+
 async fn has_arrived(wallets: &Wallets, draft: &User) -> Result<bool, Failure> {
-    // A rotation skips drafts, so one that is confirmed later must have the first key.
+    // Maintenance skips drafts, so one that is confirmed later must be bound and have the first key.
     let key = wallets.keys.first();
-    if draft.key_id != key.id {
+    if draft.key_id != key.id || !draft.state.is_bound() {
         return Ok(false);
     }
-    match wallets.cluster.load(&draft.state, &key.protection()).await {
+    match wallets.load(&draft.name, &draft.state, &key.protection()).await {
         Ok(_) => Ok(true),
         Err(ClientError::Refused(Refusal::NotActive(_))) => Ok(false),
-        Err(error) => Err(error.into()),
+        Err(error) => Err(Failure::of_state(error)),
     }
 }
 
@@ -67,7 +74,7 @@ async fn try_create(
         revision,
         is_created: false,
         key_id: key.id.clone(),
-        state: new.save()?,
+        state: new.save_for(name.as_bytes())?,
         code: Some(key.encrypt_code(name, code.as_str())?),
     };
     if !wallets.database.put(&draft).await? {
@@ -85,7 +92,7 @@ async fn try_create(
     // The row may also have changed after another request confirmed this very wallet.
     if wallets.database.get(name).await?.is_some_and(|user| user.state.wallet() != wallet.id()) {
         let code = RecoveryCode::parse(code.as_str()).context("read the recovery code")?;
-        if let Err(error) = wallet.online(async |own| own.ownership().erase(&code).await).await {
+        if let Err(error) = wallet.erase(&code).await {
             eprintln!("unused wallet {} not erased: {error}", wallet.id());
         }
     }

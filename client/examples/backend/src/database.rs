@@ -1,4 +1,4 @@
-//! The table of users in PostgreSQL. It holds no record, and no secret in clear.
+//! The users and the escrow in PostgreSQL. They hold no record, and no secret in clear.
 //!
 //! Every change is one statement, so one pipelined connection serves all requests. The connection has no TLS.
 
@@ -25,7 +25,8 @@ const SCHEMA: &str = "
         key_id     text NOT NULL,
         state      bytea NOT NULL,
         code       bytea
-    )";
+    );
+    CREATE TABLE IF NOT EXISTS escrow (wallet text PRIMARY KEY, code bytea NOT NULL)";
 
 pub(crate) struct User {
     pub(crate) name: String,
@@ -87,6 +88,27 @@ impl Database {
         let sql = "UPDATE users SET code = NULL, revision = revision + 1
             WHERE name = $1 AND is_created RETURNING name";
         Ok(self.query(sql, &[&name]).await?.is_some())
+    }
+
+    pub(crate) async fn escrow_code(&self, user: &User, code: &[u8]) -> Result<()> {
+        let sql = "INSERT INTO escrow VALUES ($1, $2) ON CONFLICT (wallet) DO UPDATE SET code = $2";
+        self.query(sql, &[&user.state.wallet().to_string(), &code]).await.map(drop)
+    }
+
+    pub(crate) async fn escrowed_code(&self, user: &User) -> Result<Option<Vec<u8>>> {
+        let sql = "SELECT code FROM escrow WHERE wallet = $1";
+        Ok(self.query(sql, &[&user.state.wallet().to_string()]).await?.map(|row| row.get(0)))
+    }
+
+    /// Deletes a user and the escrowed code. Returns `false` if the row was replaced or confirmed.
+    pub(crate) async fn delete(&self, user: &User) -> Result<bool> {
+        let sql = "WITH
+            gone AS (DELETE FROM users WHERE name = $1 AND revision = $2 AND is_created = $3 RETURNING name),
+            code AS (DELETE FROM escrow WHERE wallet = $4 AND EXISTS (SELECT FROM gone))
+            SELECT name FROM gone";
+        let User { name, revision, is_created, state, .. } = user;
+        let wallet = state.wallet().to_string();
+        Ok(self.query(sql, &[name, revision, is_created, &wallet]).await?.is_some())
     }
 
     async fn query(&self, sql: &str, values: &[&(dyn ToSql + Sync)]) -> Result<Option<Row>> {

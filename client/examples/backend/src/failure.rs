@@ -3,7 +3,7 @@
 use axum::Json;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use client::{Class, ClientError};
+use client::{Class, ClientError, WriteError};
 use serde_json::json;
 
 pub(crate) struct Failure {
@@ -15,6 +15,25 @@ pub(crate) struct Failure {
 impl Failure {
     pub(crate) fn new(status: StatusCode, code: &str, message: impl Into<String>) -> Self {
         Self { status, code: code.to_owned(), message: message.into() }
+    }
+
+    pub(crate) fn usage(message: impl Into<String>) -> Self {
+        Self::new(StatusCode::BAD_REQUEST, "usage", message)
+    }
+
+    pub(crate) fn precondition() -> Self {
+        let message = "the record does not have the expected ETag; read it again";
+        Self::new(StatusCode::PRECONDITION_FAILED, "precondition", message)
+    }
+
+    /// A stored state that does not open, such as a copy of another user's, is no mistake of the caller.
+    pub(crate) fn of_state(error: ClientError) -> Self {
+        match error.class() {
+            Class::Usage => {
+                Self::new(StatusCode::INTERNAL_SERVER_ERROR, "state", error.to_string())
+            }
+            _ => error.into(),
+        }
     }
 
     pub(crate) fn no_user() -> Self {
@@ -40,6 +59,16 @@ impl From<ClientError> for Failure {
             Class::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
         };
         Self::new(status, error.code(), error.to_string())
+    }
+}
+
+impl From<WriteError> for Failure {
+    fn from(error: WriteError) -> Self {
+        match error {
+            WriteError::Mismatch { .. } => Self::precondition(),
+            WriteError::Failed(error) => error.into(),
+            error => Self::unknown(error),
+        }
     }
 }
 

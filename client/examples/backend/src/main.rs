@@ -6,9 +6,12 @@
 
 mod creation;
 mod database;
+mod erasure;
+mod escrow;
 mod failure;
 mod keys;
 mod maintenance;
+mod records;
 mod routes;
 mod wallets;
 
@@ -21,7 +24,7 @@ use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
-use crate::{database::Database, keys::DataKeys, wallets::Wallets};
+use crate::{database::Database, escrow::Escrow, keys::DataKeys, wallets::Wallets};
 
 /// Time for running requests after a signal to stop.
 const DRAIN: Duration = Duration::from_secs(25);
@@ -47,6 +50,9 @@ struct Args {
     /// Most wallets that stay open.
     #[arg(long, value_name = "N", default_value = "10000")]
     open_wallets: NonZeroUsize,
+    /// Also opens states that are bound to no user. Give it only until `bind-states` has succeeded.
+    #[arg(long)]
+    allow_unbound: bool,
     #[command(subcommand)]
     command: Command,
 }
@@ -64,7 +70,20 @@ enum Command {
         /// The cluster's registration token, unless its registration is open.
         #[arg(long, value_name = "FILE")]
         registration_token: Option<PathBuf>,
+        /// The escrow's public RSA key, in DER. Without it, `erase` cannot use a recovery code that was deleted.
+        #[arg(long, value_name = "FILE")]
+        escrow: Option<PathBuf>,
     },
+    /// Erases a user's wallet and row for good, and prints the certificate.
+    Erase {
+        /// The user's name.
+        user: String,
+        /// The escrow's private key, as PKCS #8 in DER.
+        #[arg(long, value_name = "FILE")]
+        escrow_key: Option<PathBuf>,
+    },
+    /// Binds the states that an earlier version has saved to their users.
+    BindStates,
     /// Protects all wallets with the first data key.
     RotateKey,
     /// Accepts the older wallets of a cluster that was restored from a backup.
@@ -83,31 +102,36 @@ async fn main() -> Result<()> {
         cluster = cluster.ca_file(ca)?;
     }
     let database = Database::open(&args.database).await?;
-    let wallets = Wallets::new(cluster.build()?, database, keys, args.open_wallets);
+    let wallets =
+        Wallets::new(cluster.build()?, database, keys, args.open_wallets, args.allow_unbound);
     match args.command {
-        Command::Serve { listen, token, registration_token } => {
+        Command::Serve { listen, token, registration_token, escrow } => {
             let registration_token = registration_token.map(read_token).transpose()?;
-            serve(wallets, listen, read_token(token)?, registration_token.unwrap_or_default()).await
+            let service = routes::Service {
+                wallets: wallets.into(),
+                escrow: escrow.as_deref().map(Escrow::read).transpose()?,
+                token: read_token(token)?,
+                registration_token: registration_token.unwrap_or_default(),
+                streams: Default::default(),
+                stopping: CancellationToken::new(),
+            };
+            serve(service, listen).await
         }
+        Command::Erase { user, escrow_key } => {
+            erasure::erase(&wallets, &user, escrow_key.as_deref()).await
+        }
+        Command::BindStates => maintenance::bind_states(&wallets).await,
         Command::RotateKey => maintenance::for_all(&wallets, maintenance::rotate_key).await,
         Command::AcceptRestore => maintenance::for_all(&wallets, maintenance::accept_restore).await,
     }
 }
 
-async fn serve(
-    wallets: Wallets,
-    address: SocketAddr,
-    token: String,
-    registration_token: String,
-) -> Result<()> {
+async fn serve(service: routes::Service, address: SocketAddr) -> Result<()> {
     let mut terminate = signal(SignalKind::terminate())?;
     let listener = TcpListener::bind(address).await.context(format!("listen at {address}"))?;
     println!("listening at http://{}", listener.local_addr()?);
 
-    let stopping = CancellationToken::new();
-    let streams = Default::default();
-    let service =
-        routes::Service { wallets, token, registration_token, streams, stopping: stopping.clone() };
+    let stopping = service.stopping.clone();
     let server = axum::serve(listener, routes::router(service))
         .with_graceful_shutdown(stopping.clone().cancelled_owned());
     let server = tokio::spawn(server.into_future());

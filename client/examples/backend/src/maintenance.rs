@@ -1,6 +1,8 @@
-//! Commands that replace the rows of all users, while the replicas keep running. Both can be repeated.
+//! Commands that replace the rows of all users, while the replicas keep running. All can be repeated.
 
-use anyhow::{Context, Result, ensure};
+use std::{cell::RefCell, collections::HashMap};
+
+use anyhow::{Context, Result, bail, ensure};
 use client::{ClientError, Refusal};
 
 use crate::{database::User, wallets::Wallets};
@@ -30,6 +32,25 @@ pub(crate) async fn for_all(
     Ok(())
 }
 
+/// Binds each state to the user in whose row it stands, unless two rows have the same wallet. Needs no cluster.
+pub(crate) async fn bind_states(wallets: &Wallets) -> Result<()> {
+    let owners = RefCell::new(HashMap::new());
+    for_all(wallets, async |_, user| {
+        if let Some(other) = owners.borrow_mut().insert(user.state.wallet(), user.name) {
+            bail!("{other:?} has the same wallet; delete the row that is a copy");
+        }
+        Ok(None)
+    })
+    .await?;
+    for_all(wallets, bind_state).await
+}
+
+async fn bind_state(wallets: &Wallets, user: User) -> Result<Option<User>> {
+    let protection = wallets.keys.find(&user.key_id)?.protection();
+    let state = user.state.bind(&protection, user.name.as_bytes())?;
+    Ok(if user.state.is_bound() { None } else { Some(User { state, ..user }) })
+}
+
 /// Needs no cluster, so it also covers wallets that refuse the back end.
 pub(crate) async fn rotate_key(wallets: &Wallets, user: User) -> Result<Option<User>> {
     let (old, new) = (wallets.keys.find(&user.key_id)?, wallets.keys.first());
@@ -45,10 +66,10 @@ pub(crate) async fn rotate_key(wallets: &Wallets, user: User) -> Result<Option<U
 /// Also replaces the rows that the cluster agrees with, because a replica may have seen a head that it did not store.
 pub(crate) async fn accept_restore(wallets: &Wallets, user: User) -> Result<Option<User>> {
     let protection = wallets.keys.find(&user.key_id)?.protection();
-    let mut loaded = wallets.cluster.load(&user.state, &protection).await;
+    let mut loaded = wallets.load(&user.name, &user.state, &protection).await;
     let is_lost = loaded.as_ref().is_err_and(|error| matches!(error.code(), "rollback" | "fork"));
     if is_lost {
-        loaded = wallets.cluster.load(&user.state.without_head(), &protection).await;
+        loaded = wallets.load(&user.name, &user.state.forget_head(&protection)?, &protection).await;
     }
     let state = match loaded {
         Err(error @ ClientError::Refused(Refusal::NotActive(_) | Refusal::Erased)) => {

@@ -3,29 +3,29 @@
 use std::{collections::HashMap, convert::Infallible, sync::Arc};
 
 use aws_lc_rs::constant_time::verify_slices_are_equal;
-use axum::body::Bytes;
 use axum::extract::{DefaultBodyLimit, Path, RawPathParams, Request, State};
-use axum::http::header::{AUTHORIZATION, CACHE_CONTROL, ETAG, IF_MATCH, WWW_AUTHENTICATE};
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::StatusCode;
+use axum::http::header::{AUTHORIZATION, CACHE_CONTROL, WWW_AUTHENTICATE};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::sse::{self, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
 use axum::{Json, Router, routing};
-use client::{ClientError, Event, Record, Transaction};
+use client::{ClientError, Event};
 use futures::StreamExt;
 use serde_json::json;
 use tokio::sync::{Mutex, Semaphore};
 use tokio_util::sync::CancellationToken;
 
-use crate::{creation, failure::Failure, wallets::Wallets};
+use crate::{creation, escrow::Escrow, failure::Failure, records, wallets::Wallets};
 
 const BODY_MAX: usize = 1 << 20;
 const USER_MAX: usize = 200;
-/// Streams of one user on this replica. A node allows all replicas together 16 watches and pulls of a wallet.
+/// Streams of one user on this replica.
 const STREAMS_MAX: usize = 4;
 
 pub(crate) struct Service {
-    pub(crate) wallets: Wallets,
+    pub(crate) wallets: Arc<Wallets>,
+    pub(crate) escrow: Option<Escrow>,
     pub(crate) token: String,
     pub(crate) registration_token: String,
     /// By user. Each stream of events holds a permit.
@@ -42,8 +42,8 @@ pub(crate) fn router(service: Service) -> Router {
     Router::new()
         .route("/users/{user}", routing::post(create))
         .route("/users/{user}/recovery-code", routing::delete(delete_code))
-        .route("/users/{user}/records/{name}", routing::get(get).put(put).delete(delete))
         .route("/users/{user}/events", routing::get(events))
+        .merge(records::router().with_state::<Arc<Service>>(service.wallets.clone()))
         .route_layer(from_fn_with_state(service.clone(), admit))
         .layer(DefaultBodyLimit::max(BODY_MAX))
         .with_state(service)
@@ -64,7 +64,7 @@ async fn admit(
     let is_valid = |user: &str| user.len() <= USER_MAX && !user.contains(char::is_control);
     if !path.iter().any(|(part, user)| part == "user" && !user.is_empty() && is_valid(user)) {
         let message = format!("a user's name has 1 to {USER_MAX} bytes, and no control character");
-        return Err(Failure::new(StatusCode::BAD_REQUEST, "usage", message));
+        return Err(Failure::usage(message));
     }
     Ok(([(CACHE_CONTROL, "no-store")], next.run(request).await).into_response())
 }
@@ -80,45 +80,17 @@ async fn create(State(service): Shared, Path(name): Path<String>) -> Answer {
     Ok((if is_new { StatusCode::CREATED } else { StatusCode::OK }, Json(body)).into_response())
 }
 
-async fn delete_code(State(service): Shared, Path(user): Path<String>) -> Answer {
-    let exists = service.wallets.database.delete_code(&user).await.map_err(Failure::unknown)?;
+/// Afterwards only the owner and the escrow have the code.
+async fn delete_code(State(service): Shared, Path(name): Path<String>) -> Answer {
+    let Wallets { database, keys, .. } = &*service.wallets;
+    let user = database.get(&name).await?.filter(|user| user.is_created);
+    let user = user.ok_or_else(Failure::no_user)?;
+    if let (Some(escrow), Some(code)) = (&service.escrow, &user.code) {
+        let code = keys.find(&user.key_id)?.decrypt_code(&name, code)?;
+        database.escrow_code(&user, &escrow.encrypt(&name, &code)?).await?;
+    }
+    let exists = database.delete_code(&name).await.map_err(Failure::unknown)?;
     exists.then(|| StatusCode::NO_CONTENT.into_response()).ok_or_else(Failure::no_user)
-}
-
-async fn get(State(service): Shared, Path((user, name)): Path<(String, String)>) -> Answer {
-    let read = |tx: &Transaction| Ok((tx.seq()?, tx.get(&name)?));
-    let (seq, record) = service.wallets.transact(&user, read).await?;
-    let body = record.map(|record| record.body.to_vec()).ok_or_else(Failure::no_record);
-    Ok(with_etag(seq, body))
-}
-
-async fn put(
-    State(service): Shared,
-    Path((user, name)): Path<(String, String)>,
-    headers: HeaderMap,
-    body: Bytes,
-) -> Answer {
-    let write = |tx: &Transaction| {
-        let seq = check_if_match(tx, &name, &headers)?;
-        if tx.get(&name)?.is_some_and(|record| *record.body == *body) {
-            return Ok(seq);
-        }
-        tx.put(Record::new("opaque", &name, body.to_vec()))?;
-        Ok(seq + 1)
-    };
-    Ok(with_etag(service.wallets.transact(&user, write).await?, StatusCode::NO_CONTENT))
-}
-
-async fn delete(
-    State(service): Shared,
-    Path((user, name)): Path<(String, String)>,
-    headers: HeaderMap,
-) -> Answer {
-    let write = |tx: &Transaction| Ok((check_if_match(tx, &name, &headers)?, tx.delete(&name)?));
-    Ok(match service.wallets.transact(&user, write).await? {
-        (seq, true) => with_etag(seq + 1, StatusCode::NO_CONTENT),
-        (seq, false) => with_etag(seq, Failure::no_record()),
-    })
 }
 
 async fn events(State(service): Shared, Path(user): Path<String>) -> Answer {
@@ -152,27 +124,4 @@ fn describe(event: Result<Event, ClientError>) -> sse::Event {
         Err(error) => ("error", json!({ "code": error.code(), "message": error.to_string() })),
     };
     sse::Event::default().event(name).data(data.to_string())
-}
-
-/// Returns the sequence number that the transaction reads, unless the caller expects another one. `*` expects
-/// only that the record exists.
-fn check_if_match(tx: &Transaction, name: &str, headers: &HeaderMap) -> Result<u64, Failure> {
-    let seq = tx.seq()?;
-    let is_met = match headers.get(IF_MATCH) {
-        Some(expected) if expected == "*" => tx.get(name)?.is_some(),
-        expected => expected.is_none_or(|expected| *expected == etag(seq)),
-    };
-    if !is_met {
-        let message = format!("the wallet's ETag is {}; read the record again", etag(seq));
-        return Err(Failure::new(StatusCode::PRECONDITION_FAILED, "precondition", message));
-    }
-    Ok(seq)
-}
-
-fn etag(seq: u64) -> String {
-    format!("\"{seq}\"")
-}
-
-fn with_etag(seq: u64, response: impl IntoResponse) -> Response {
-    ([(ETAG, etag(seq))], response).into_response()
 }

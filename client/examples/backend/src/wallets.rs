@@ -1,12 +1,13 @@
-//! The open wallets of this replica, and transactions on them.
+//! The open wallets of this replica.
 //!
 //! The cache only saves time. Every request starts from the stored state, so it sees all earlier requests of all
 //! replicas, and fails if the cluster has lost one.
 
 use std::{num::NonZeroUsize, sync::Arc};
 
-use axum::http::StatusCode;
-use client::{Client, MemberId, SharedWallet, Transaction, TransactionError, WalletId};
+use client::{
+    Client, ClientError, KeyValue, MemberId, Protection, SavedState, SharedWallet, WalletId,
+};
 use lru::LruCache;
 use tokio::sync::{Mutex, OnceCell};
 
@@ -15,15 +16,17 @@ use crate::{failure::Failure, keys::DataKeys};
 
 /// Concurrent requests of one user share one `load`.
 type Slot = Arc<OnceCell<SharedWallet>>;
-/// Wallet, device, data key and revision. Revisions repeat after a row was deleted, or the database lost an update.
-type CacheKey = (WalletId, MemberId, String, i64);
+/// Wallet, device, binding, data key and revision of a row. Revisions repeat after the database has lost an update.
+type Origin = (WalletId, MemberId, bool, String, i64);
 
 pub(crate) struct Wallets {
     pub(crate) cluster: Client,
     pub(crate) database: Database,
     pub(crate) keys: DataKeys,
-    /// An evicted wallet closes when its last request ends.
-    open: Mutex<LruCache<CacheKey, Slot>>,
+    allows_unbound: bool,
+    /// By user, so that a copied row does not find the open wallet of its owner. An evicted wallet closes when its last
+    /// request ends.
+    open: Mutex<LruCache<String, (Origin, Slot)>>,
 }
 
 impl Wallets {
@@ -32,46 +35,58 @@ impl Wallets {
         database: Database,
         keys: DataKeys,
         capacity: NonZeroUsize,
+        allows_unbound: bool,
     ) -> Self {
-        Self { cluster, database, keys, open: Mutex::new(LruCache::new(capacity)) }
+        Self { cluster, database, keys, allows_unbound, open: Mutex::new(LruCache::new(capacity)) }
+    }
+
+    /// Refuses a state that was saved for another user.
+    pub(crate) async fn load(
+        &self,
+        name: &str,
+        state: &SavedState,
+        protection: &Protection,
+    ) -> Result<SharedWallet, ClientError> {
+        if self.allows_unbound && !state.is_bound() {
+            return self.cluster.load(state, protection).await;
+        }
+        self.cluster.load_for(state, protection, name.as_bytes()).await
     }
 
     /// Returns the row of a user, and a wallet that has reached its state.
     pub(crate) async fn open(&self, name: &str) -> Result<(User, SharedWallet), Failure> {
-        let user = self.database.get(name).await?.filter(|user| user.is_created);
-        let user = user.ok_or_else(Failure::no_user)?;
+        let Some(user) = self.database.get(name).await?.filter(|user| user.is_created) else {
+            self.open.lock().await.pop(name);
+            return Err(Failure::no_user());
+        };
         let protection = self.keys.find(&user.key_id)?.protection();
-        let id = (user.state.wallet(), user.state.device(), user.key_id.clone(), user.revision);
-        let slot = self.open.lock().await.get_or_insert(id, Slot::default).clone();
-        let wallet = slot.get_or_try_init(|| self.cluster.load(&user.state, &protection)).await?;
-        wallet.require(&user.state).await?;
+        let slot = self.slot(&user).await;
+        let wallet = slot.get_or_try_init(|| self.load(name, &user.state, &protection)).await;
+        let wallet = wallet.map_err(Failure::of_state)?;
+        wallet.require(&user.state).await.map_err(Failure::of_state)?;
         Ok((user, wallet.clone()))
     }
 
-    /// Runs `function` on the latest head, and commits all its changes or none.
-    pub(crate) async fn transact<T>(
+    async fn slot(&self, user: &User) -> Slot {
+        let User { name, state, key_id, revision, .. } = user;
+        let origin = (state.wallet(), state.device(), state.is_bound(), key_id.clone(), *revision);
+        let mut open = self.open.lock().await;
+        let cached = open.pop(name).filter(|(cached, _)| *cached == origin);
+        let slot = cached.map(|(_, slot)| slot).unwrap_or_default();
+        open.put(name.clone(), (origin, slot.clone()));
+        slot
+    }
+
+    /// Serves one request with the records of a user, and stores the head that it has seen.
+    pub(crate) async fn with_records<T, F: Future<Output = Result<T, Failure>>>(
         &self,
         name: &str,
-        function: impl Fn(&Transaction) -> Result<T, Failure>,
+        request: impl FnOnce(KeyValue) -> F,
     ) -> Result<T, Failure> {
         let (user, wallet) = self.open(name).await?;
-        // Outside the transaction, so that it is also there after an unknown outcome.
-        let mut value = None;
-        let outcome = wallet.transact(|tx| function(tx).map(|last| value = Some(last))).await;
-        let is_committed = match outcome {
-            Ok(()) => Ok(true),
-            Err(TransactionError::Aborted(failure)) => Err(failure),
-            Err(TransactionError::Failed(error)) => Err(error.into()),
-            Err(TransactionError::Unknown(doubt)) => {
-                wallet.resolve(&doubt).await.map_err(Failure::unknown)
-            }
-        };
+        let outcome = request(wallet.key_value()).await;
         self.store(&user, &wallet).await;
-        let is_committed = is_committed?;
-        value.filter(|_| is_committed).ok_or_else(|| {
-            let message = "the cluster did not take the write in time; nothing was changed";
-            Failure::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", message)
-        })
+        outcome
     }
 
     /// Stores the wallet's state if it is newer. A failure does not undo a commit, so it must not fail the request.
