@@ -5,6 +5,7 @@ use crate::{
     embedding::Embedding,
     hardening::Hardening,
     holdfast::Alone,
+    key_value::KeyValueFigures,
     plan::Plan,
     presentations::Presentations,
     text::{commit, machine, number},
@@ -25,6 +26,8 @@ pub(crate) struct Results {
     pub(crate) hardening: Option<Hardening>,
     /// The costs of a back end, unless they were left out.
     pub(crate) embedding: Option<Embedding>,
+    /// The key-value calls, unless they were left out.
+    pub(crate) key_value: Option<KeyValueFigures>,
     /// The speed of verification, unless it was left out.
     pub(crate) credentials: Option<Presentations>,
 }
@@ -46,6 +49,7 @@ impl Results {
             "alone": self.alone,
             "hardening": self.hardening.as_ref().map(|hardening| hardening.json(&self.plan)),
             "embedding": self.embedding.as_ref().map(|embedding| embedding.json(&self.plan)),
+            "key_value": self.key_value.as_ref().map(|figures| figures.json(&self.plan)),
             "credentials": self.credentials.as_ref().map(|figures| figures.json(&self.plan)),
         })
     }
@@ -89,6 +93,9 @@ impl Results {
         }
         if let Some(embedding) = &self.embedding {
             text = text + "\n" + &embedding.markdown();
+        }
+        if let Some(key_value) = &self.key_value {
+            text = text + "\n" + &key_value.markdown();
         }
         if let Some(credentials) = &self.credentials {
             text = text + "\n" + &credentials.markdown();
@@ -142,6 +149,7 @@ mod tests {
             alone: None,
             hardening: None,
             embedding: None,
+            key_value: None,
             credentials: None,
         }
     }
