@@ -426,6 +426,7 @@ impl Reply for v1::PushReply {
 impl Reply for v1::BoundWallet {}
 impl Reply for v1::BoundWallets {}
 impl Reply for v1::HistoryReply {}
+impl Reply for v1::WritersReply {}
 impl Reply for v1::Invitation {}
 impl Reply for v1::ProviderReply {}
 impl Reply for v1::SignedText {}

@@ -10,7 +10,6 @@ use types::LinkPayload;
 
 use super::{kill::Recording, *};
 use crate::local::PENDING;
-use crate::methods::Methods;
 
 /// Outcome of the push before the revocation.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -82,7 +81,7 @@ async fn a_push_that_arrives_late_has_one_effect() {
             let late = if when == "before" { arriving.lock().unwrap().take() } else { None };
             if let Some(late) = late {
                 cluster.fill_disks(false);
-                cluster.push(0, late, None).now_or_never().unwrap().unwrap();
+                cluster.client().methods.push(0, late, None).now_or_never().unwrap().unwrap();
                 cluster.fill_disks(true);
             }
         });
@@ -90,7 +89,7 @@ async fn a_push_that_arrives_late_has_one_effect() {
         assert!(tablet.pull().await.is_err());
         if !before_revocation {
             fake.fill_disks(false);
-            fake.push(0, late, None).await.unwrap_err();
+            fake.client().methods.push(0, late, None).await.unwrap_err();
         }
         let why = format!("arrives before the revocation: {before_revocation}");
         assert_one_effect(&fake, &mut phone, &why).await;
