@@ -65,6 +65,12 @@ impl<W: Deref<Target = Wallet>> Members<W> {
         Ok(device)
     }
 
+    pub(super) fn revoked_by(&self, device: MemberId) -> Result<Option<MemberId>> {
+        let revoked = self.wallet.known()?.membership.member(&device).and_then(|it| it.revoked);
+        let links = self.wallet.links()?;
+        Ok(revoked.and_then(|n| links.get(n as usize)).map(|link| link.link().signer))
+    }
+
     /// The active devices that these members have added, directly or through other devices than this one.
     pub(super) fn added_by(&self, members: Vec<MemberId>) -> Result<Vec<Device>> {
         let added = descendants(&members, &self.wallet.links()?, self.wallet.device());

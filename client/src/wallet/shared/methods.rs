@@ -19,7 +19,7 @@ use crate::Handle;
 use crate::error::{AccessError, ClientError, Result};
 use crate::wallet::{
     Action, Authority, Comparison, Device, Exposure, Healed, Keep, PairingRequest, PullReport,
-    Residency, SavedState, Snapshot, Summary,
+    Residency, SavedState, Snapshot, Summary, Unreadable,
 };
 use crate::{
     Account, Deadlines, ExportedSession, MemberId, Protection, Record, RecordId, RecordInfo,
@@ -108,6 +108,8 @@ reads! { wallet:
     pub fn scope() -> Result<Scope> => wallet.scope();
     /// Ids of the records outside the scope. This device knows neither their names nor their content.
     pub fn omitted() -> Result<BTreeSet<RecordId>> => wallet.omitted();
+    /// The records and the key grant that are set aside, because a member has signed them and they do not open here.
+    pub fn unreadable() -> Result<Vec<Unreadable>> => wallet.unreadable();
     /// Where the wallet is stored.
     pub fn residency() -> Result<Residency> => wallet.residency();
     /// A code for the head of this device: its number, the beginning of its hash, and check digits.
@@ -118,6 +120,8 @@ reads! { wallet:
     pub fn devices() -> Result<Vec<Device>> => wallet.members().list();
     /// The other active devices that the present recovery code or passphrase has added, and those that they have paired.
     pub fn admitted_by_code() -> Result<Vec<Device>> => wallet.members().admitted_by_code();
+    /// The member that has revoked a device, if this device knows of that.
+    pub fn revoked_by(device: MemberId) -> Result<Option<MemberId>> => wallet.members().revoked_by(device);
     /// Reports the data that a device can read. Call it right after [`SharedWallet::revoke`].
     pub fn exposure(device: MemberId) -> Result<Exposure> => wallet.members().exposure(device);
 }
@@ -158,6 +162,8 @@ changes! { wallet:
     pub fn put(record: Record) -> Result<()> => wallet.put(record);
     /// Deletes a record with its conflicts and its device-bound file. Fails with [`crate::Refusal::NoSuchRecord`].
     pub fn delete(name: &str) -> Result<()> => wallet.delete(name);
+    /// Deletes a record that this device cannot read. Fails with [`crate::Refusal::NoSuchRecord`] for any other.
+    pub fn delete_unreadable(id: RecordId) -> Result<()> => wallet.delete_unreadable(id);
     /// Drops the conflicts of a record. `None` keeps its value; `Some(n)` takes the `n`th conflicting one, from 1.
     pub fn settle(name: &str, take: Option<usize>) -> Result<()> => wallet.settle(name, take);
     /// Sets where a record is stored. This device keeps it in any case.
@@ -214,6 +220,8 @@ calls! {
     pub fn pull_at_least() -> Result<PullReport> => wallet.pull_at_least();
     /// Fetches the records within a scope, and drops the others unless they have local changes.
     pub fn set_scope(scope: Scope) -> Result<()> => wallet.set_scope(scope);
+    /// Tries the [`unreadable`](Self::unreadable) records again, and adds missing signers by the word of the cluster.
+    pub fn examine_unreadable() -> Result<Vec<Unreadable>> => wallet.examine_unreadable();
     /// Asks where the wallet is stored. An older cluster names no data centres.
     pub fn refresh_residency() -> Result<Residency> => wallet.refresh_residency();
     /// Opens a session for other tools, such as curl. It contains the token and its key.
