@@ -220,7 +220,7 @@ async fn prove(command: ProveCommand) -> Result<String, Failure> {
             Ok(log.prove(leaf).await?.to_string())
         }
         ProveCommand::Action { id, profile } => {
-            let mut wallet = profile.open()?;
+            let wallet = profile.open()?;
             let mut actions = wallet.history().await?;
             actions.retain(|action| action.id.starts_with(&id));
             let [action] = &actions[..] else {

@@ -75,7 +75,8 @@ pub(super) async fn revoke(
         return Ok(());
     }
     let wallet = profile.open()?;
-    let (id, changed) = find_and_revoke(&wallet, &args.device).await?;
+    let id = find_and_revoke(&wallet, &args.device).await?;
+    let changed = wallet.revoked_by(id)?.is_none_or(|member| member == wallet.device());
     let exposure = wallet.exposure(id)?;
     let name = |device: &Device| device.name.clone().unwrap_or(device.id.to_string());
     let paired = Vec::from_iter(exposure.approved.iter().map(name));
@@ -101,24 +102,24 @@ pub(super) async fn revoke(
     Ok(())
 }
 
-/// Returns the device that the user means, and whether this call has revoked it.
-async fn find_and_revoke(wallet: &SharedWallet, text: &str) -> Result<(MemberId, bool), Failure> {
+/// Returns the device that the user means. Another member may have revoked it first.
+async fn find_and_revoke(wallet: &SharedWallet, text: &str) -> Result<MemberId, Failure> {
     let before = wallet.devices()?;
     // A whole id needs no names, so its revocation does not wait for the download of records.
     if let Ok(id) = text.parse::<MemberId>() {
         match wallet.revoke(id).await {
-            Ok(()) => return Ok((id, true)),
+            Ok(()) => return Ok(id),
             Err(ClientError::Refused(Refusal::NotActive(_))) => {}
             Err(error) => return Err(error.into()),
         }
     }
     let present = wallet.present_devices().await?;
     if let Some(id) = revoked_meanwhile(&before, &present, text) {
-        return Ok((id, false));
+        return Ok(id);
     }
     let id = find(&present, text)?;
     wallet.revoke(id).await?;
-    Ok((id, true))
+    Ok(id)
 }
 
 /// The device that the user means, if another member or an earlier call has revoked it since the last pull. A name

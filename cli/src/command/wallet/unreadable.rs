@@ -36,11 +36,12 @@ pub(super) async fn run(
 }
 
 async fn list(wallet: &SharedWallet, output: &Output) -> Result<(), Failure> {
-    if let Err(error) = output.waiting("the cluster", wallet.examine_unreadable()).await {
-        let reason = Failure::from(error).message();
-        output.warning(&format!("this is what the device knows: {reason}"));
-    }
-    let found = wallet.unreadable()?;
+    let found =
+        output.waiting("the cluster", wallet.examine_unreadable()).await.or_else(|error| {
+            let reason = Failure::from(error).message();
+            output.warning(&format!("this is what the device knows: {reason}"));
+            wallet.unreadable()
+        })?;
     let mut lines = Vec::from_iter(found.iter().map(as_text));
     lines.push(match found.is_empty() {
         true => "nothing is unreadable".to_owned(),
@@ -68,11 +69,7 @@ async fn revert(wallet: &SharedWallet, id: RecordId, output: &Output) -> Result<
 
 /// Warns if records are set aside. It must not fail a command that has done its work.
 pub(super) fn warn(wallet: &SharedWallet, output: &Output) {
-    let mut found = wallet.unreadable().unwrap_or_default();
-    // A key grant stays for good, and needs no action once its signer is revoked.
-    found.retain(|one| {
-        one.record.is_some() || one.signer.as_ref().is_some_and(|signer| signer.active)
-    });
+    let found = wallet.unreadable().unwrap_or_default();
     if !found.is_empty() {
         output.warning(&format!(
             "unreadable records or key grants are set aside: {}; `unreadable` names their signers",
