@@ -6,7 +6,7 @@ from pathlib import Path
 
 import holdfast
 from holdfast import Cluster, EventKind, KeptDevices, RecoverOptions, Storage, aio
-from scene import KEY, OPTIONS, SETTINGS, Link, Test, create, main
+from scene import KEY, OPTIONS, SETTINGS, Link, Test, create, main, record
 
 cluster = Cluster(SETTINGS)
 SECOND = RecoverOptions(device_name="second", keep=KeptDevices(all=True))
@@ -75,6 +75,22 @@ class KeyValue(Test):
         self.assertEqual([entry.value for entry in self.store.list("").entries], [b"1", b"2"])
 
 
+class Transactions(Test):
+    def test_a_put_keeps_conflicts_until_they_are_settled(self):
+        wallet, code = create(cluster)
+        wallet.key_value().put("a", b"1")
+        phone = cluster.recovery(code).run(Storage.memory(), KEY, SECOND)
+        wallet.key_value().put("a", b"2")
+        phone.put(record("a", b"from the phone"))
+        self.assertEqual(phone.push().merged.set_aside, ["a"])
+
+        wallet.update(lambda transaction: transaction.put(record("a", b"3")))
+        self.assertEqual(len(wallet.info("a").conflicts), 1)
+
+        wallet.update(lambda transaction: transaction.settle("a", 1))
+        self.assertEqual((wallet.get("a").body, wallet.info("a").conflicts), (b"from the phone", []))
+
+
 class States(Test):
     def test_a_bound_state_opens_only_in_its_context(self):
         new = cluster.new_wallet(Storage.memory(), KEY, OPTIONS)
@@ -135,6 +151,8 @@ class Recoveries(Test):
 
         wallet.delete_unreadable(found.record)
         self.assertEqual((wallet.push().removed, wallet.unreadable()), (1, []))
+        wallet.revoke(signer)
+        self.assertEqual(wallet.revoked_by(signer), wallet.device())
 
 
 main()

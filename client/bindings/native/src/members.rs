@@ -68,6 +68,11 @@ impl SharedWallet {
         on_runtime!(self, |wallet| wallet.revoke(device).await?)
     }
 
+    /// The id of the member that has revoked a device, if this device knows of that.
+    pub fn revoked_by(&self, device: String) -> Result<Option<String>, SdkError> {
+        Ok(self.0.revoked_by(parse(&device)?)?.map(|member| member.to_string()))
+    }
+
     /// Call it right after `revoke`.
     pub fn exposure(&self, device: String) -> Result<Exposure, SdkError> {
         let exposure = self.0.exposure(parse(&device)?)?;

@@ -36,8 +36,14 @@ impl Transaction {
         Ok(self.0.list()?.into_iter().map(Into::into).collect())
     }
 
+    /// Keeps the conflicts of the record that it replaces. `settle` ends them.
     pub fn put(&self, record: Record) -> Result<(), SdkError> {
-        Ok(self.0.put(record.try_into()?)?)
+        let mut record = client::Record::try_from(record)?;
+        // The records of other languages carry no conflicts, so a read and a write would drop them unseen.
+        if let Ok(Some(present)) = self.0.get(&record.name) {
+            record.conflicts = present.conflicts;
+        }
+        Ok(self.0.put(record)?)
     }
 
     /// Returns whether there was such a record.

@@ -158,4 +158,6 @@ test("an unreadable record names its signer, and can be deleted", async () => {
 
   await wallet.deleteUnreadable(found[0].record);
   assert.deepEqual([(await wallet.push()).removed, wallet.unreadable()], [1, []]);
+  await wallet.revoke(signer);
+  assert.equal(wallet.revokedBy(signer), wallet.device());
 });
