@@ -2,7 +2,7 @@
 //!
 //! The first device of each wallet, `owner.phone`, is the stolen one.
 
-use crypto::{MemberKeys, SoftwareMember};
+use crypto::SoftwareMember;
 use store::Policy;
 use types::Commit;
 

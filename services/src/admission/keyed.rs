@@ -16,7 +16,7 @@ pub(crate) struct KeyedPool<K: Eq + Hash> {
 }
 
 /// Released on drop.
-pub struct KeyedPermit<K: Eq + Hash> {
+pub(crate) struct KeyedPermit<K: Eq + Hash> {
     taken: Arc<Mutex<HashMap<K, usize>>>,
     key: K,
 }

@@ -1,6 +1,6 @@
 //! Reserves for the owner's remedies, for when others have used up a limit.
 //!
-//! A node cannot tell the owner from the thief. So each reserve gives every caller so little that a thief cannot empty it.
+//! A node cannot tell the owner from the thief. So each reserve gives every caller only a small part.
 
 use std::hash::Hash;
 use std::time::{Duration, Instant};

@@ -1,5 +1,5 @@
-//! Finishes what requests have left behind: erasures with rows to delete, records of ended passphrases, and new keys that
-//! lack the part of a seal.
+//! Finishes what requests have left behind: erasures with rows to delete, records of ended passphrases, and new keys
+//! that lack the part of a seal.
 //!
 //! The queue is in the memory of the leader. A new leader searches its whole group, and so needs none.
 

@@ -69,7 +69,7 @@ impl Wallets {
         }
     }
 
-    /// As [`Wallets::guard`], for a pull in progress. It shows nothing new, so it may outlast its session and an election.
+    /// As [`Wallets::guard`], for a pull. It shows nothing new, so it may outlast its session and an election.
     pub async fn guard_pull(&self, session: &Session) -> ServiceError {
         let session = Session { expires_s: u64::MAX, ..*session };
         let (mut due, mut since_check) = (Instant::now() + PULL_UNCHECKED, None);

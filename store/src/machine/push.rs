@@ -2,8 +2,8 @@
 //!
 //! The leader verified signatures, links, root and history against the head that the push names as its base.
 //! Here this head is compared with the stored one, so the result still holds. Checks that need the state
-//! (receipts, slots, members, limits) run here, on every replica alike. The limits on links depend on their kinds, which
-//! only the leader can read, so an admitted push skips them here.
+//! (receipts, slots, members, limits) run here, on every replica alike. The limits on links depend on their kinds,
+//! which only the leader can read, so an admitted push skips them here.
 
 use types::ids::{HeadHash, LinkHash};
 use types::member::MemberKind;

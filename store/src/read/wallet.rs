@@ -165,8 +165,8 @@ impl Reader {
         self.collect(range, |_, row: HeadHashRow| row.hash)
     }
 
-    /// The hash of a complete subtree of a wallet's history, by level and index as in [`types::tree`]. Small subtrees, and
-    /// those from before format level 9, are computed from their heads.
+    /// The hash of a complete subtree of a wallet's history, by level and index as in [`types::tree`]. Small subtrees,
+    /// and those from before format level 9, are computed from their heads.
     pub fn history_subtree(
         &self,
         row: &WalletRow,
