@@ -160,7 +160,7 @@ pub use wallet::{
     Exposure, Freshness, Healed, JoinOptions, Joining, Keep, Members, NewWallet, OverQuota,
     Ownership, PairingRequest, PartialPush, PullReport, PushReport, RecoverOptions, Recovery,
     RecoveryReport, RecoverySecrets, Revoker, SavedState, SharedWallet, Summary, Transaction,
-    TransactionError, Wallet, Watch,
+    TransactionError, Unreadable, Wallet, Watch,
 };
 pub use wallet::{Batch, Snapshot};
 #[cfg(feature = "credentials")]

@@ -22,6 +22,7 @@ use crate::store::{FILE, MemoryStore, RowChange, Store};
 
 mod cipher;
 mod device_files;
+mod heads;
 mod meta;
 mod overlay;
 mod past;

@@ -20,6 +20,7 @@ use crate::local::{Known, Local};
 use crate::place::{Place, Storage};
 
 mod aliases;
+mod ancestry;
 #[cfg(feature = "credentials")]
 mod batches;
 mod bound;
@@ -29,6 +30,7 @@ mod commit;
 mod compare;
 mod connection;
 mod create;
+mod deletions;
 mod devices;
 #[cfg(feature = "credentials")]
 mod export;
@@ -58,10 +60,12 @@ mod records;
 mod recover;
 #[cfg(any(target_family = "wasm", test))]
 mod released_js;
+mod remedy;
 mod replica;
 mod residency;
 mod restored;
 mod revoker;
+mod rotation;
 mod saved;
 mod sent;
 mod shared;
@@ -72,6 +76,7 @@ mod status;
 mod steps;
 #[cfg(feature = "credentials")]
 mod survey;
+mod unreadable;
 mod watch;
 
 #[cfg(feature = "credentials")]
@@ -105,6 +110,7 @@ pub use shared::{Batch, Doubt, Event, SharedWallet, Transaction, TransactionErro
 pub use snapshot::Snapshot;
 #[cfg(feature = "credentials")]
 pub(crate) use survey::{Due, Held, Survey};
+pub use unreadable::Unreadable;
 
 use connection::Connection;
 use open::{Env, Loaded};

@@ -287,6 +287,11 @@ impl Wallet {
     }
 }
 
+/// Released programs may name this trait in a bound.
+impl Drop for Wallet {
+    fn drop(&mut self) {}
+}
+
 #[doc(hidden)]
 impl SharedWallet {
     /// Calls any method of the core that works offline. `call` must not use another shared wallet.

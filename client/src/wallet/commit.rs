@@ -98,8 +98,8 @@ impl Wallet {
         Ok(self.member.complete(commit, self.client.deadline().left()).await?)
     }
 
-    /// Asks an outside key for the agreements that open the wallet key: at the known head, after the commit in progress,
-    /// and after the `further` links.
+    /// Asks an outside key for the agreements that open the wallet key: at the known head, after the commit in
+    /// progress, and after the `further` links.
     pub(super) async fn prepare_keys(&self, further: &[SignedLink]) -> Result<()> {
         if self.member.is_outside() {
             let pending = self.pending_records()?.map(|pending| pending.commit.links);

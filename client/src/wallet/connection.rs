@@ -6,6 +6,7 @@ use parking_lot::Mutex;
 use proto::v1;
 use sync::{random::rng, verify::Received};
 use tokio::sync::watch;
+use types::prefer::Prefer;
 
 use super::Wallet;
 use crate::client::{Client, Deadlines, route::Route};
@@ -136,6 +137,7 @@ impl Wallet {
     pub(super) async fn open_in_pull(
         &mut self,
         request: &v1::PullRequest,
+        prefer: Prefer,
     ) -> Result<Option<Received>> {
         self.load_route();
         let has_session = self.connection.session().is_some();
@@ -143,8 +145,14 @@ impl Wallet {
         if has_session || is_code || !self.client.opens_in_pull() {
             return Ok(None);
         }
-        let opened =
-            Box::pin(open_and_pull(&self.client, self.reader(), self.id(), request.clone())).await;
+        let opened = Box::pin(open_and_pull(
+            &self.client,
+            self.reader(),
+            self.id(),
+            request.clone(),
+            prefer,
+        ))
+        .await;
         let (session, received) = opened.map_err(|error| self.explain_refusal(error))?;
         self.note_session(&session).await?;
         self.connection.set_session(Some(session));
@@ -177,8 +185,8 @@ impl Wallet {
         self.client.start_on(|| self.stored_route().unwrap_or_default());
     }
 
-    /// Takes the directory back after the cluster has answered, and stores new settings and a new route. Both only spare
-    /// the next process some work, so a failure is no error.
+    /// Takes the directory back after the cluster has answered, and stores new settings and a new route. Both only
+    /// spare the next process some work, so a failure is no error.
     pub(super) async fn note_answer(&self) {
         if when_free(|| self.place.take_back()).await.is_err() {
             return;

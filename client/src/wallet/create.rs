@@ -93,6 +93,12 @@ impl NewWallet {
         self.wallet.save_at(1, first.commit.head.hash())
     }
 
+    /// Like [`NewWallet::save`], bound to a context as by [`SharedWallet::save_for`].
+    pub fn save_for(&self, context: &[u8]) -> Result<SavedState> {
+        self.wallet.bind_states(context)?;
+        self.save()
+    }
+
     /// Sends the wallet to the cluster. Fails with the code `registration` if the cluster requires a token; otherwise
     /// like [`SharedWallet::push`].
     pub async fn create(self) -> Result<SharedWallet> {

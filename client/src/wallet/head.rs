@@ -7,11 +7,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use sync::verify::{Received, Verified};
-use types::{Commit, Entries, FollowRefused, RecordId, SignedHead, SignedLink};
+use types::{Commit, Entries, FollowRefused, RecordId, SignedHead, SignedLink, outline};
 
 use super::{PullReport, Wallet};
 use crate::deadline::Deadline;
-use crate::error::{Result, Violation};
+use crate::error::{Result, Unavailable, Violation};
 use crate::local::Known;
 use crate::place::waiting::when_free;
 
@@ -20,6 +20,8 @@ const INLINE_ITEMS_MAX: usize = 64;
 const INLINE_BYTES_MAX: usize = 256 << 10;
 /// Row with the head hash and the removed ids of the last transaction that deletes records.
 const DELETING: &str = "deleting";
+/// Another call has moved the head so far that an outline hides the relation of the two.
+const UNRELATED: Unavailable = Unavailable::Contended { attempts: 1 };
 
 impl Wallet {
     /// Takes over the head of the local copy. Returns whether it has moved.
@@ -47,6 +49,10 @@ impl Wallet {
 
     /// Takes over a state that this call has just stored.
     pub(super) fn set_known(&mut self, known: Known) {
+        if self.known.as_ref().is_some_and(|before| before.head.hash() == known.head.hash()) {
+            // Other records of the same head are readable now.
+            *self.index.lock() = None;
+        }
         let known = Arc::new(known);
         self.local.set_current(known.clone());
         self.known = Some(known);
@@ -118,7 +124,9 @@ impl Wallet {
         if ahead == 0 {
             return self.check_stored(&pull.known.head).map(|()| false);
         }
-        if pull.head_hashes.iter().rev().nth(ahead) != Some(&stored.head.hash()) {
+        let held = stored.head.head().seq;
+        let found = outline::heads(&pull.head_hashes, seq).nth(ahead).filter(|(at, _)| *at == held);
+        if found.ok_or(UNRELATED)?.1 != stored.head.hash() {
             return Err(Violation::from(FollowRefused::Fork).into());
         }
         pull.head_hashes = pull.head_hashes.split_off(pull.head_hashes.len() - ahead);
@@ -129,7 +137,7 @@ impl Wallet {
 
     /// Checks that the history of the local copy contains a head of the cluster.
     pub(super) fn check_stored(&self, head: &SignedHead) -> Result<()> {
-        match self.local.head_hash(head.head().seq)? == head.hash() {
+        match self.local.find_head(head.head().seq)?.ok_or(UNRELATED)? == head.hash() {
             true => Ok(()),
             false => Err(Violation::from(FollowRefused::Fork).into()),
         }
@@ -145,7 +153,8 @@ impl Wallet {
         Ok(self.local.set_row(DELETING, Some(&row))?)
     }
 
-    /// If a pull has that transaction, removes the device-bound files of its deletions. Those of other devices keep them.
+    /// If a pull has that transaction, removes the device-bound files of its deletions. Those of other devices keep
+    /// them.
     fn finish_deleting(&self, pull: &Verified) -> Result<()> {
         let row = self.local.row(DELETING)?.unwrap_or_default();
         let Some((head, ids)) = row.split_first_chunk::<32>() else { return Ok(()) };

@@ -10,9 +10,9 @@ use sync::verify::verify;
 use types::layout::{Reader, Writer};
 use types::{FollowRefused, Membership, PublicKey, SignedHead, SignedLink, link::LINK_TAG};
 
-use super::heal::continues;
 use super::pairing::fingerprint;
 use super::{Env, Loaded, Protection, Storage, Wallet};
+use crate::fetch::FOR_DEVICE;
 use crate::keys::Keys;
 use crate::mailbox::{Channel, DEVICE_STEP, INVITATION, Mailbox, USER_STEP, tampered};
 use crate::{AccessError, Client, Scope, Settings, Usage, Violation};
@@ -163,10 +163,10 @@ impl Joining {
         let added = added.await;
         let (mut wallet, head) = channel.cancel_on_error(added).await?;
 
-        let received = wallet.fetch_whole().await?;
+        let received = wallet.fetch_whole(FOR_DEVICE.with_head(head.head().seq)).await?;
         let store = move |wallet: &mut Wallet| {
             let verified = verify(wallet.id(), None, &[], &wallet.member, &received)?;
-            if !continues(&verified.head_hashes, &head) {
+            if received.head_at(head.head().seq) != Some(head.hash()) {
                 return Err(Violation::from(FollowRefused::Fork).into());
             }
             wallet.advance(verified)

@@ -111,9 +111,8 @@ impl Members<&mut Wallet> {
     async fn grant(&mut self, request: &mut PairingRequest) -> Result<()> {
         let PairingRequest { name, member, channel, digits, .. } = request;
         self.wallet.refresh_members().await?;
-        if self.wallet.known()?.membership.rotation_due() {
-            self.wallet.push().await?;
-        }
+        self.wallet.committed_key().await?;
+        self.wallet.mend_keys().await;
         let key = self.wallet.wallet_key()?;
         let known = self.wallet.known()?;
         let link = Chain::of(known)

@@ -159,10 +159,7 @@ impl Wallet {
             return Ok(None);
         }
         let mut chain = Chain::of(known);
-        let mut key = self.wallet_key()?;
-        if rotates {
-            key = chain.rotate(&self.member, Some(&key))?.into();
-        }
+        let key = self.current_key(&mut chain)?;
         let known = self.known.as_deref();
         let changes = self.local.encrypt_changes(&unsent.ids, known, &key)?;
         unsent.ids.drain(..changes.count());

@@ -15,7 +15,8 @@ use crate::local::{Change, LocalChange, RecordInfo};
 
 impl Wallet {
     /// Stores a record and replaces any record with the same name. Keeps the conflicts of the old record;
-    /// [`Wallet::settle`] resolves them. Keeps its sharing, unless the new record has its own. Fails with [`Usage`] if the record is invalid.
+    /// [`Wallet::settle`] resolves them. Keeps its sharing, unless the new record has its own. Fails with [`Usage`] if
+    /// the record is invalid.
     pub fn put(&mut self, record: Record) -> Result<()> {
         check_unreserved(&record.name)?;
         self.put_any(record)

@@ -121,9 +121,9 @@ impl SharedWallet {
     /// Sends all local changes, in several commits if necessary, and merges them with those of other devices.
     ///
     /// # Errors
-    /// [`crate::Unavailable`] at the deadline: accepted commits stay, and the next push sends the rest, with one effect.
-    /// [`crate::Refusal::Cluster`] with `quota_full` and the amount to delete if the wallet would exceed a limit.
-    /// Otherwise like [`pull`](Self::pull).
+    /// [`crate::Unavailable`] at the deadline: accepted commits stay, and the next push sends the rest, with one
+    /// effect. [`crate::Refusal::Cluster`] with `quota_full` and the amount to delete if the wallet would exceed a
+    /// limit. Otherwise like [`pull`](Self::pull).
     pub async fn push(&self) -> Result<PushReport> {
         self.call_in_turn(async |wallet| {
             wallet.refile()?;
@@ -181,6 +181,7 @@ impl SharedWallet {
                 Some(report) => report,
                 None => wallet.changes_since(&before)?,
             };
+            wallet.retry_after_rotation(Some(&before)).await;
             wallet.update_kept_file();
             Ok((PullReport { merged: wallet.local.take_merged()?, ..report }, then(&mut wallet)?))
         });
@@ -190,17 +191,10 @@ impl SharedWallet {
     /// Makes sure that this handle has the head of a state that another replica has saved, and pulls if it is behind.
     /// Also takes over a newer protection, so that [`SharedWallet::save`] does not return to the old one.
     ///
-    /// Fails with [`ClientError::Integrity`] if the cluster's history lacks that head, and with [`Usage::Invalid`] for the
-    /// state of another device; otherwise like [`pull`](Self::pull).
+    /// Fails with [`ClientError::Integrity`] if the cluster's history lacks that head, and with [`Usage::Invalid`] for
+    /// the state of another device; otherwise like [`pull`](Self::pull).
     pub async fn require(&self, saved: &SavedState) -> Result<()> {
-        self.call(async |wallet| {
-            if wallet.has_reached(saved)? {
-                return Ok(());
-            }
-            self.catch_up(wallet).await?;
-            wallet.check_saved(saved)
-        })
-        .await
+        self.call(async |wallet| wallet.require(saved).await).await
     }
 
     /// Waits until a [`Store`](crate::store::Store) that writes asynchronously has all changes.

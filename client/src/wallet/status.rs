@@ -84,8 +84,8 @@ impl Credentials<&mut Wallet> {
         Ok(self.wallet.local.set_note(ANCHORS_NOTE, anchors)?)
     }
 
-    /// Fetches the status lists of all credentials. If a list does not arrive, the last result stays, with a note. If it
-    /// cannot be verified, the status is unknown. Only a revocation is final.
+    /// Fetches the status lists of all credentials. If a list does not arrive, the last result stays, with a note. If
+    /// it cannot be verified, the status is unknown. Only a revocation is final.
     pub async fn refresh_status(&mut self) -> Result<()> {
         let anchors: TrustAnchors = self.wallet.local.note(ANCHORS_NOTE)?.unwrap_or_default();
         let mut by_list: BTreeMap<String, Vec<Item>> = BTreeMap::new();
@@ -163,8 +163,8 @@ impl Credentials<&mut Wallet> {
 }
 
 impl Wallet {
-    /// Looks the received credentials up in a list that the issuer gave out `age_s` ago. Returns the seconds after which
-    /// to fetch it again, or why the token is no status list.
+    /// Looks the received credentials up in a list that the issuer gave out `age_s` ago. Returns the seconds after
+    /// which to fetch it again, or why the token is no status list.
     pub(crate) fn read_batch_list(
         &mut self,
         uri: &str,

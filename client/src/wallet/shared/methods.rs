@@ -1,4 +1,5 @@
-//! The flat methods of a wallet, with the names that they have in every language. The file of each feature has its code.
+//! The flat methods of a wallet, with the names that they have in every language. The file of each feature has its
+//! code.
 
 use std::collections::BTreeSet;
 use std::ops::Deref;
@@ -102,7 +103,8 @@ reads! { wallet:
     pub fn list() -> Result<Vec<RecordInfo>> => wallet.list();
     /// Summarizes the latest head.
     pub fn summary() -> Result<Summary> => wallet.summary();
-    /// Returns the state from which [`crate::Client::load`] opens this wallet. It has no records, so push changes first.
+    /// Returns the state from which [`crate::Client::load`] opens this wallet. It has no records, so push changes
+    /// first.
     pub fn save() -> Result<SavedState> => wallet.save();
     /// The records that this device stores.
     pub fn scope() -> Result<Scope> => wallet.scope();
@@ -118,7 +120,8 @@ reads! { wallet:
     pub fn compare(code: &str) -> Result<Comparison> => wallet.compare(code);
     /// Lists all current and former members, in the order in which they were added.
     pub fn devices() -> Result<Vec<Device>> => wallet.members().list();
-    /// The other active devices that the present recovery code or passphrase has added, and those that they have paired.
+    /// The other active devices that the present recovery code or passphrase has added, and those that they have
+    /// paired.
     pub fn admitted_by_code() -> Result<Vec<Device>> => wallet.members().admitted_by_code();
     /// The member that has revoked a device, if this device knows of that.
     pub fn revoked_by(device: MemberId) -> Result<Option<MemberId>> => wallet.members().revoked_by(device);
@@ -157,8 +160,8 @@ reads! { wallet:
 }
 
 changes! { wallet:
-    /// Stores a record in place of any with the same name. Keeps the old one's conflicts, and its sharing unless the new
-    /// one has its own. Fails with [`crate::Usage`] if the record is invalid.
+    /// Stores a record in place of any with the same name. Keeps the old one's conflicts, and its sharing unless the
+    /// new one has its own. Fails with [`crate::Usage`] if the record is invalid.
     pub fn put(record: Record) -> Result<()> => wallet.put(record);
     /// Deletes a record with its conflicts and its device-bound file. Fails with [`crate::Refusal::NoSuchRecord`].
     pub fn delete(name: &str) -> Result<()> => wallet.delete(name);
@@ -172,8 +175,8 @@ changes! { wallet:
     pub fn discard() -> Result<()> => wallet.discard();
     /// Names this device. The name is encrypted like a record.
     pub fn name_this_device(name: &str) -> Result<()> => wallet.members_mut().name_this_device(name);
-    /// Encrypts the device's keys with another passphrase or key, or stores them in clear. Earlier copies of the profile
-    /// and earlier saved states still open with the old protection. Fails for outside keys.
+    /// Encrypts the device's keys with another passphrase or key, or stores them in clear. Earlier copies of the
+    /// profile and earlier saved states still open with the old protection. Fails for outside keys.
     pub fn set_protection(protection: &Protection) -> Result<()> => wallet.set_protection(protection);
 }
 
@@ -228,8 +231,8 @@ calls! {
     pub fn session() -> Result<ExportedSession> => wallet.session();
     /// Lists the members as the cluster has them now. Resolve names on this list before a revocation.
     pub fn present_devices() -> Result<Vec<Device>> => wallet.members_mut().pull();
-    /// Revokes another device and changes the wallet key in one commit. Once this returns, every node refuses the device.
-    /// Fails with [`crate::Refusal::NotActive`] if it was already known to be inactive.
+    /// Revokes another device and changes the wallet key in one commit. Once this returns, every node refuses the
+    /// device. Fails with [`crate::Refusal::NotActive`] if it was already known to be inactive.
     pub fn revoke(device: MemberId) -> Result<()> => wallet.members_mut().revoke(device);
     /// Lets an account revoke the devices of this wallet and erase it, in place of an earlier account.
     pub fn bind(code: &RecoveryCode, account: &Account) -> Result<()> => wallet.ownership().bind(code, account);
@@ -257,8 +260,9 @@ calls! {
         => wallet.members_mut().pairing_request(invitation);
     /// Adds the device after the user has confirmed it, and returns its id.
     pub fn pair(request: PairingRequest) -> Result<MemberId, AccessError> => wallet.members_mut().pair(request);
-    /// Calls `announce` with a new recovery code. One commit then adds it, and revokes the old code, the passphrase, the
-    /// binding to an account, and the devices of [`admitted_by_code`](Self::admitted_by_code) that `keep` does not name.
+    /// Calls `announce` with a new recovery code. One commit then adds it, and revokes the old code, the passphrase,
+    /// the binding to an account, and the devices of [`admitted_by_code`](Self::admitted_by_code) that `keep` does not
+    /// name.
     pub fn renew_code(authority: Authority<'_>, keep: &Keep, announce: impl FnOnce(&RecoveryCode)) -> Result<()>
         => wallet.recovery().renew_code(authority, keep, announce);
     /// Like [`renew_code`](Self::renew_code), but changes nothing if `announce` fails, whose result is the inner one.

@@ -25,10 +25,37 @@ impl Client {
     /// number of processes can do that at once.
     ///
     /// Fails with [`crate::ClientError::Integrity`] if the cluster's history lacks the saved head, and with
-    /// [`crate::Usage::Invalid`] if the keys have another protection; otherwise like [`SharedWallet::pull`].
+    /// [`crate::Usage::Invalid`] if the keys have another protection or the state is bound; otherwise like
+    /// [`SharedWallet::pull`].
     pub async fn load(&self, saved: &SavedState, protection: &Protection) -> Result<SharedWallet> {
-        let load = Wallet::from_saved(Env::of(self), saved, protection);
+        let load = Wallet::from_saved(Env::of(self), saved, protection, None);
         Ok(self.deadline().scope(load).await?.into_shared())
+    }
+
+    /// Like [`Client::load`], for a state of [`SharedWallet::save_for`]. Take the context from the authenticated
+    /// request, never from the state's own row.
+    ///
+    /// Fails with [`crate::Usage::Invalid`], before any request, if the state was altered, or has another context or
+    /// none.
+    pub async fn load_for(
+        &self,
+        saved: &SavedState,
+        protection: &Protection,
+        context: &[u8],
+    ) -> Result<SharedWallet> {
+        let load = Wallet::from_saved(Env::of(self), saved, protection, Some(context));
+        Ok(self.deadline().scope(load).await?.into_shared())
+    }
+}
+
+impl SharedWallet {
+    /// Returns a state that is authenticated and bound to a context, such as the user's id. [`Client::load_for`] opens
+    /// it.
+    ///
+    /// After either call the wallet keeps that context: [`save`](Self::save) binds to it, and
+    /// [`require`](Self::require) refuses all other states. Fails with [`crate::Usage::Invalid`] if it has another one.
+    pub fn save_for(&self, context: &[u8]) -> Result<SavedState> {
+        self.inspect_core(|wallet| wallet.bind_states(context).and_then(|()| wallet.save()))
     }
 }
 

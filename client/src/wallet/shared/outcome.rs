@@ -15,7 +15,8 @@ pub enum TransactionError<E = ClientError> {
     Aborted(E),
     /// Nothing was written, and nothing will be.
     Failed(ClientError),
-    /// The commit was sent, and no node confirmed it. [`crate::SharedWallet::resolve`] finds out whether it took effect.
+    /// The commit was sent, and no node confirmed it. [`crate::SharedWallet::resolve`] finds out whether it took
+    /// effect.
     Unknown(Doubt),
 }
 

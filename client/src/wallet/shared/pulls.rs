@@ -30,7 +30,8 @@ pub(super) struct Pull<'a> {
 }
 
 impl Pulls {
-    /// Returns `None` once another read has pulled for this one. Others wait for the returned pull with this `patience`.
+    /// Returns `None` once another read has pulled for this one. Others wait for the returned pull with this
+    /// `patience`.
     pub(super) async fn join(
         &self,
         deadline: Deadline,

@@ -134,7 +134,8 @@ impl SharedWallet {
     }
 
     /// Like [`SharedWallet::transact`], and resolves an unknown outcome itself: it returns the function's value if the
-    /// commit took effect, and runs it again if not. The outcome stays unknown only if no node tells it by the deadline.
+    /// commit took effect, and runs it again if not. The outcome stays unknown only if no node tells it by the
+    /// deadline.
     pub async fn update<T>(
         &self,
         function: impl FnMut(&Transaction) -> Result<T>,
@@ -261,8 +262,10 @@ impl Wallet {
 
     fn overlay(&self) -> Self {
         // A transaction that outlives its wallet must not keep the directory.
-        let (place, steps) = (Place::Memory, Steps::new(Place::Memory));
-        Self { local: self.local.overlay(), place, steps, ..self.view() }
+        let mut view = self.view();
+        (view.place, view.steps) = (Place::Memory, Steps::new(Place::Memory));
+        view.local = self.local.overlay();
+        view
     }
 
     /// Like [`Wallet::commit_overlay`], and keeps half of the time for resolving an unknown outcome.
