@@ -12,6 +12,7 @@ use store::formats::{AUDIT_LEVEL, CONTROL_LEVEL, MOVE_LEVEL, REGISTER_LEVEL, SCH
 use tests::{ClusterPlan, admin, push_record, recover_options, set_passphrase};
 
 #[tokio::main]
+#[allow(deprecated, reason = "covers the calls of released programs")]
 async fn main() {
     let [program, archive] = [1, 2].map(|at| env::args().nth(at).expect("a program and a file"));
     let mut plan = ClusterPlan::in_dcs(&["a", "b", "c", "a", "b", "c"]).wallet_groups(2);
@@ -49,7 +50,7 @@ async fn main() {
         let words = client::propose_passphrase();
         let handle = set_passphrase(&mut first, &code, &words).await;
         expected["passphrase"] = json!([handle.reveal().as_str(), *words]);
-        let (export, password) = first.export().await.unwrap();
+        let (export, password) = first.transfer_mut().export().await.unwrap();
         expected["export"] = json!([hex::encode(export), password.reveal().as_str()]);
     }
     for name in ["phone", "tablet"] {
@@ -62,12 +63,12 @@ async fn main() {
         let role = ["roles", "grant", "ada", "auditor", "--issuer", "https://id.example"];
         let role = cluster.run_admin(&role).await.succeeded();
         let (mut erased, code) = cluster.create_wallet("erased").await;
-        erased.erase(&code).await.unwrap();
+        erased.ownership().erase(&code).await.unwrap();
         let certificate =
             client::erasure_certificate(&cluster.settings(), erased.id()).await.unwrap();
         cluster.run_admin(&["keys", "rotate"]).await.succeeded();
         cluster.await_rewrap().await;
-        let action = first.history().await.unwrap()[0].id.clone();
+        let action = first.audit().history().await.unwrap()[0].id.clone();
         expected["custody"] = json!({ "role": role, "erased": erased.id().to_string(), "certificate": certificate, "action": action });
     }
     if cluster.status(0).await.unwrap().format_level >= CONTROL_LEVEL.into() {

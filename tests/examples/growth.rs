@@ -52,7 +52,7 @@ async fn main() {
     let written = writers.stop().await;
     tests::verify(&cluster, &written).await;
     phone.pull().await.unwrap();
-    phone.revoke(stolen.device()).await.unwrap();
+    phone.members_mut().revoke(stolen.device()).await.unwrap();
     let after = cluster.back_up().await;
     admin(&cluster, "status --wait recoverable,zero_loss").await.succeeded();
     assert_eq!(cluster.await_equal_state().await.len(), 66);

@@ -300,6 +300,7 @@ impl TestCluster {
     }
 
     /// Adds a device that knows only these endpoints. Fails if the cluster refuses, or no node answers.
+    #[allow(deprecated, reason = "covers the calls of released programs")]
     pub async fn try_add_device(
         &self,
         code: &RecoveryCode,
@@ -320,6 +321,7 @@ pub fn recover_options(device: &str, keep: Keep) -> RecoverOptions {
     }
 }
 
+#[allow(deprecated, reason = "covers the calls of released programs")]
 pub async fn create_wallet(settings: Settings, device: &str) -> (Wallet, RecoveryCode) {
     let mut code = None;
     let options = CreateOptions::new(device, Protection::FileMode);
@@ -340,11 +342,12 @@ pub async fn push_record(wallet: &mut Wallet, name: &str, body: impl Into<Vec<u8
 pub async fn set_passphrase(wallet: &mut Wallet, code: &RecoveryCode, words: &str) -> Handle {
     let mut handle = None;
     let note = |new: &Handle| handle = Handle::parse(new.reveal().as_str()).ok();
-    expect(wallet.set_passphrase(code, words, note).await);
+    expect(wallet.recovery().set_passphrase(code, words, note).await);
     handle.expect("the handle is announced")
 }
 
 /// Watches a wallet. Returns the task, which ends with the watch, and the numbers of the reported heads.
+#[allow(deprecated, reason = "covers the calls of released programs")]
 pub fn spawn_watch(
     mut wallet: Wallet,
 ) -> (JoinHandle<Result<(), ClientError>>, UnboundedReceiver<u64>) {

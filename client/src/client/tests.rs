@@ -40,6 +40,7 @@ async fn a_call_ends_at_its_deadline_and_reports_an_unknown_outcome() {
 }
 
 #[tokio::test]
+#[allow(deprecated, reason = "covers the calls of released programs")]
 async fn calls_can_be_spawned() {
     fn is_send<T: Send>(value: T) -> T {
         value

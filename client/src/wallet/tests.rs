@@ -269,9 +269,10 @@ async fn changes_that_exceed_one_push_are_sent_in_several_commits() {
 }
 
 #[tokio::test]
+#[allow(deprecated, reason = "covers the calls of released programs")]
 async fn a_revoked_device_reads_nothing_more() {
     let (_, mut phone, mut tablet) = two_devices().await;
-    tablet.revoke(phone.device()).await.unwrap();
+    tablet.members_mut().revoke(phone.device()).await.unwrap();
     push(&mut tablet, "secret", "of the tablet").await;
     let generation = tablet.summary().unwrap().generation;
     assert_eq!(generation, 3, "a new wallet key for each revocation and recovery");
@@ -282,18 +283,22 @@ async fn a_revoked_device_reads_nothing_more() {
         let id = phone.device();
         assert!(matches!(refused, ClientError::Refused(Refusal::NotActive(of)) if of == id));
     }
-    let devices = tablet.devices().unwrap();
+    let devices = tablet.members().list().unwrap();
     let seen = devices.iter().map(|device| (device.name.as_deref(), device.active, device.this));
     let expected =
         [(Some("phone"), false, false), (None, true, false), (Some("tablet"), true, true)];
     assert_eq!(seen.collect::<Vec<_>>(), expected);
     let itself = tablet.device();
-    assert_error!(tablet.revoke(itself).await, ClientError::Usage(Usage::RevokesItself));
+    assert_error!(
+        tablet.members_mut().revoke(itself).await,
+        ClientError::Usage(Usage::RevokesItself)
+    );
     let code = devices[1].id;
-    assert_error!(tablet.revoke(code).await, ClientError::Refused(Refusal::Link(_)));
+    assert_error!(tablet.members_mut().revoke(code).await, ClientError::Refused(Refusal::Link(_)));
 }
 
 #[tokio::test]
+#[allow(deprecated, reason = "covers the calls of released programs")]
 async fn a_watch_reports_every_change_and_survives_broken_streams() {
     let (fake, mut phone, mut tablet) = two_devices().await;
     fake.end_streams();

@@ -134,7 +134,7 @@ async fn measure(program: &Path, plan: &Plan, variant: Variant) -> anyhow::Resul
     for _ in 0..CLIENTS {
         let mut wallet = create_wallet(&cluster).await?;
         if variant == Variant::Receipts {
-            wallet.request_receipts();
+            wallet.audit().request_receipts();
         }
         wallets.push(Arc::new(Mutex::new(wallet)));
     }
@@ -144,7 +144,7 @@ async fn measure(program: &Path, plan: &Plan, variant: Variant) -> anyhow::Resul
         rand::rng().fill_bytes(&mut body);
         wallet.put(Record::new(Format::Opaque.kind(), "changing", body))?;
         wallet.push().await?;
-        let has_receipt = !wallet.take_receipts().is_empty();
+        let has_receipt = !wallet.audit().take_receipts().is_empty();
         ensure!(has_receipt || variant != Variant::Receipts, "a push returned no receipt");
         Ok(shared.clone())
     };
@@ -205,6 +205,7 @@ async fn harden(options: &mut Options, dir: &Path, export: &Path) -> anyhow::Res
 }
 
 /// Creates a wallet in memory. Retries, because a new cluster is locked until it has its first epoch.
+#[allow(deprecated, reason = "covers the calls of released programs")]
 async fn create_wallet(cluster: &Cluster) -> anyhow::Result<Wallet> {
     let (since, ca_pem) = (Instant::now(), fs::read_to_string(cluster.ca())?);
     loop {

@@ -217,7 +217,7 @@ async fn a_journal_continues_although_answers_are_lost() {
         let lost = cluster.add_device(&code, "tablet").await.device();
         phone.pull().await.unwrap();
         bucket.fail(".facts", fault);
-        phone.revoke(lost).await.unwrap();
+        phone.members_mut().revoke(lost).await.unwrap();
         until("the segment is there", async || {
             assert_eq!(journaling.try_wait().unwrap(), None, "the journal ended: {fault:?}");
             bucket.has_survived().then_some(())

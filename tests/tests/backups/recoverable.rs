@@ -58,7 +58,7 @@ async fn status_names_each_reason_why_a_restore_would_lose_something() {
     let tablet = cluster.add_device(&code, "tablet").await;
     cluster.write_journal().await;
     phone.pull().await.unwrap();
-    phone.revoke(tablet.device()).await.unwrap();
+    phone.members_mut().revoke(tablet.device()).await.unwrap();
     assert_not_recoverable(&cluster, "the journal lacks").await;
     cluster.write_journal().await;
     assert!(recoverable(&cluster).await.held);
@@ -90,7 +90,7 @@ async fn every_schedule_writes_the_journal_and_a_node_without_the_archive_is_not
     cluster.kill(2);
     cluster.await_leaders().await;
     phone.pull().await.unwrap();
-    phone.revoke(stolen.device()).await.unwrap();
+    phone.members_mut().revoke(stolen.device()).await.unwrap();
     await_recoverable(&cluster).await;
 
     let (target, restored) = restore(cluster, &archive).await;
@@ -126,7 +126,7 @@ async fn journals_are_trimmed_and_a_new_archive_continues_the_newest_backup() {
     fs::rename(archive.join("journal"), archive.join("lost")).unwrap();
     let mut stolen = cluster.add_device(&code, "stolen").await;
     phone.pull().await.unwrap();
-    phone.revoke(stolen.device()).await.unwrap();
+    phone.members_mut().revoke(stolen.device()).await.unwrap();
     await_recoverable(&cluster).await;
     let (target, _) = restore(cluster, &archive).await;
     stolen.reconnect(target.settings()).unwrap();

@@ -56,6 +56,7 @@ impl Released {
     }
 
     /// A device whose profile is in the archive, connected to the cluster's new ports.
+    #[allow(deprecated, reason = "covers the calls of released programs")]
     fn device(&self, name: &str) -> Wallet {
         let dir = self.dir.join(name);
         // The first command after an update may only read, like `wallet list`.
@@ -133,6 +134,7 @@ async fn data_and_backups_of_every_format_level_are_read() {
     }
 }
 
+#[allow(deprecated, reason = "covers the calls of released programs")]
 async fn read(archive: &str) {
     let released = Released::start(archive).await;
     let cluster = &released.cluster;
@@ -150,7 +152,7 @@ async fn read(archive: &str) {
     }
     if let Some((file, password)) = pair("export") {
         let (mut empty, _) = cluster.create_wallet("empty").await;
-        empty.import(&hex::decode(file).unwrap(), password).unwrap();
+        empty.transfer_mut().import(&hex::decode(file).unwrap(), password).unwrap();
         released.check(&empty, &[]);
     }
     if let Some(schedule) = released.expected.get("schedule") {
@@ -195,7 +197,7 @@ async fn read(archive: &str) {
 /// Roles, the history of a wallet, the key of the log, and an erasure.
 async fn check_custody(cluster: &TestCluster, phone: &mut Wallet, expected: &Value) {
     assert_eq!(cluster.run_admin(&["roles"]).await.succeeded()["subjects"][0], expected["role"]);
-    assert_eq!(phone.history().await.unwrap()[0].id, expected["action"]);
+    assert_eq!(phone.audit().history().await.unwrap()[0].id, expected["action"]);
     let nodes = Nodes::new(cluster.endpoints(), operator_tls(&cluster.operator()).unwrap());
     let key = ops::audit::Source::Node(nodes).index(None).await.unwrap().key;
     let erased = expected["erased"].as_str().unwrap().parse().unwrap();

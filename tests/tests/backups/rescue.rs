@@ -92,7 +92,7 @@ async fn the_disk_of_a_killed_witness_restores_its_last_writes_and_revocations()
     lost.write_journal().await;
     rotate(&lost).await;
     phone.pull().await.unwrap();
-    phone.revoke(tablet.device()).await.unwrap();
+    phone.members_mut().revoke(tablet.device()).await.unwrap();
     phone.delete("deleted").unwrap();
     push_record(&mut phone, "last", "only in the log").await;
     lost.await_equal_state().await;
@@ -265,7 +265,7 @@ async fn an_unreadable_wallet_costs_no_other_its_revocation() {
         }
     };
     phone.pull().await.unwrap();
-    phone.revoke(tablet.device()).await.unwrap();
+    phone.members_mut().revoke(tablet.device()).await.unwrap();
     lost.stop().await;
     let engine = RocksEngine::open(&lost.database(0), Default::default()).unwrap();
     let prefix = store::Reader::open(&engine, GroupId(GROUP)).unwrap().prefix();

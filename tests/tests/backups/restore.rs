@@ -77,7 +77,7 @@ async fn devices_revoked_after_the_backup_stay_revoked_by_the_journal() {
     target.restore_with_journal(&cluster, "").await.failed(1, "no stream of this cluster");
 
     phone.pull().await.unwrap();
-    phone.revoke(tablet.device()).await.unwrap();
+    phone.members_mut().revoke(tablet.device()).await.unwrap();
     let written = cluster.run_admin(&write_journal).await.succeeded();
     assert!(written["facts"].as_u64().unwrap() >= 1, "{written}");
 

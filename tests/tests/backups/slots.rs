@@ -30,7 +30,7 @@ async fn a_revocation_stays_in_force_although_the_wallet_moved_after_the_backup(
     cluster.move_wallet(phone.id()).await;
     cluster.back_up().await;
     phone.pull().await.unwrap();
-    phone.revoke(tablet.device()).await.unwrap();
+    phone.members_mut().revoke(tablet.device()).await.unwrap();
     cluster.move_wallet(phone.id()).await;
     cluster.write_journal().await;
 
@@ -70,7 +70,7 @@ async fn a_running_journal_follows_a_wallet_into_a_group_that_is_newer_than_the_
     cluster.add_empty_groups(1, 2).await;
     cluster.move_wallet(phone.id()).await;
     phone.pull().await.unwrap();
-    phone.revoke(tablet.device()).await.unwrap();
+    phone.members_mut().revoke(tablet.device()).await.unwrap();
     assert!(!cluster.status(0).await.unwrap().recoverable.unwrap().held);
     // An older program knows only the groups of the bootstrap.
     let note = proto::admin::NoteJournalRequest { ends: vec![0, 0], time_ms: 0 };

@@ -23,12 +23,12 @@ async fn every_node_refuses_a_revoked_device() {
     let seq = push_record(&mut phone, "news", "something").await;
     while changes.recv().await.unwrap() < seq {}
 
-    phone.revoke(also_revoked).await.unwrap();
+    phone.members_mut().revoke(also_revoked).await.unwrap();
     let ended = tokio::time::timeout(Duration::from_secs(10), watch).await;
     let error = ended.expect("the watch ends").unwrap().unwrap_err();
     assert!(is_refusal(&error), "{error}");
 
-    phone.revoke(revoked).await.unwrap();
+    phone.members_mut().revoke(revoked).await.unwrap();
     tablet.put(Record::new("opaque", "late", "never sent")).unwrap();
     for endpoint in cluster.endpoints() {
         tablet.reconnect(cluster.settings_for(std::slice::from_ref(&endpoint))).unwrap();
@@ -59,7 +59,7 @@ async fn a_paused_follower_refuses_a_revoked_device() {
         phone.pull().await.unwrap();
 
         cluster.signal(follower, Signal::STOP);
-        phone.revoke(revoked).await.unwrap();
+        phone.members_mut().revoke(revoked).await.unwrap();
         for number in 0..10 {
             push_record(&mut phone, "changing", format!("{round} {number}")).await;
         }

@@ -162,7 +162,7 @@ async fn a_node_without_a_replica_serves_devices_and_operators() {
     let (watch, mut heads) = spawn_watch(tablet);
     let seq = push_record(&mut phone, "pass", "watched").await;
     while heads.recv().await.unwrap() < seq {}
-    phone.revoke(device).await.unwrap();
+    phone.members_mut().revoke(device).await.unwrap();
     let ended = watch.await.unwrap().unwrap_err();
     assert_eq!(ended.class(), client::Class::Refused, "{ended}");
 

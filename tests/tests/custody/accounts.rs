@@ -6,6 +6,7 @@ use client::{CreateOptions, Protection, Storage, Wallet};
 use tests::{ClusterPlan, TestCluster, push_record};
 
 #[tokio::test(flavor = "multi_thread")]
+#[allow(deprecated, reason = "covers the calls of released programs")]
 async fn an_invitation_creates_one_wallet() {
     let cluster: TestCluster = ClusterPlan::of(3)
         .wallet_groups(2)
@@ -72,7 +73,9 @@ mod system {
         let mut tablet =
             cluster.add_device(&client::RecoveryCode::parse(code).unwrap(), "tablet").await;
         push_record(&mut tablet, "after", "the loss").await;
-        assert!(tablet.history().await.unwrap().iter().any(|action| action.actor == "account"));
+        assert!(
+            tablet.audit().history().await.unwrap().iter().any(|action| action.actor == "account")
+        );
 
         wallet(&cluster, &format!("certificate {id}"))
             .await
@@ -121,18 +124,18 @@ mod system {
         let bob = provider.account(&cluster, "bob").await;
         let ((mut phone, code), (_, other_code)) =
             (cluster.create_wallet("phone").await, cluster.create_wallet("other").await);
-        assert_refused(phone.bind(&other_code, &bob).await, "NotActive");
-        phone.bind(&code, &ada).await.unwrap();
+        assert_refused(phone.ownership().bind(&other_code, &bob).await, "NotActive");
+        phone.ownership().bind(&code, &ada).await.unwrap();
         assert_refused(bob.revoke(phone.id(), &[]).await, "other_wallet");
         assert_refused(bob.erase(phone.id()).await, "other_wallet");
 
         let mut tablet = cluster.add_device(&code, "tablet").await;
         ada.revoke(phone.id(), &[tablet.device()]).await.unwrap();
         assert_refused(tablet.pull().await, "NotActive");
-        phone.bind(&code, &bob).await.unwrap();
+        phone.ownership().bind(&code, &bob).await.unwrap();
         assert!(ada.wallets().await.unwrap().is_empty());
         assert_eq!(bob.wallets().await.unwrap()[0].devices, [phone.device()]);
-        phone.unbind(&code).await.unwrap();
+        phone.ownership().unbind(&code).await.unwrap();
         assert_refused(bob.erase(phone.id()).await, "other_wallet");
         push_record(&mut phone, "still", "there").await;
     }
@@ -145,7 +148,7 @@ mod system {
         lost.back_up().await;
         let mut wallets = [old, lost.create_wallet("phone").await];
         for (phone, code) in &mut wallets {
-            phone.bind(code, &provider.account(&lost, "ada").await).await.unwrap();
+            phone.ownership().bind(code, &provider.account(&lost, "ada").await).await.unwrap();
         }
         lost.write_journal().await;
         let target = provider.configure(ClusterPlan::of(1)).start_with_key_of(&lost).await;

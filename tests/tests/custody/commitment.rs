@@ -43,7 +43,7 @@ async fn a_node_with_another_key_is_excluded_from_the_bootstrap_on() {
     let refused = phone.pull().await.unwrap_err().to_string();
     assert_eq!(refused.matches("Last answer").count(), 1, "{refused}");
     let (mut leaver, code) = create_wallet(cluster.settings(), "leaver").await;
-    leaver.erase(&code).await.unwrap();
+    leaver.ownership().erase(&code).await.unwrap();
 
     fs::copy(cluster.key_file(1), cluster.key_file(0)).unwrap();
     restart(&mut cluster).await;

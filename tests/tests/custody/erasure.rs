@@ -54,7 +54,7 @@ async fn an_erasure_survives_the_restore_of_an_older_backup() {
         (admin(&target, &command).await, target)
     };
     admin(&cluster, &format!("backup --to {dir}/old")).await.succeeded();
-    erased.erase(&code).await.unwrap();
+    erased.ownership().erase(&code).await.unwrap();
     assert_eq!(certified(&cluster, id).await["final"], "not yet");
     admin(&cluster, &format!("journal --to {dir}/journal")).await.succeeded();
 

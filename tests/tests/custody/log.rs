@@ -171,13 +171,19 @@ mod system {
         let (mut phone, code) = cluster.create_wallet("phone").await;
         push_record(&mut phone, "licence", "B").await;
         let tablet = cluster.add_device(&code, "tablet").await;
-        phone.revoke(tablet.device()).await.unwrap();
+        phone.members_mut().revoke(tablet.device()).await.unwrap();
         let handle = set_passphrase(&mut phone, &code, &client::propose_passphrase()).await;
         let guess =
             client::PassphraseAccess::open(cluster.settings(), &handle, "a wrong guess").await;
         assert!(guess.is_err());
         until("the guess is recorded", async || {
-            phone.history().await.unwrap().into_iter().find(|action| action.actor == "stranger")
+            phone
+                .audit()
+                .history()
+                .await
+                .unwrap()
+                .into_iter()
+                .find(|action| action.actor == "stranger")
         })
         .await;
         admin(&cluster, "roles grant sam support").await.succeeded();
@@ -188,7 +194,7 @@ mod system {
                 .succeeded();
         assert_eq!(facts["members"].as_array().unwrap().len(), 4, "{facts}");
 
-        let (history, key) = (phone.history().await.unwrap(), log_key(&cluster).await);
+        let (history, key) = (phone.audit().history().await.unwrap(), log_key(&cluster).await);
         let told = Vec::from_iter(
             history.iter().map(|action| format!("{}: {}", action.actor, action.action)),
         );
@@ -217,8 +223,9 @@ mod system {
             history.len()
         );
         for action in &history {
-            let verified =
-                verify_text(&cluster, &phone.prove(action).await.unwrap(), &key).await.succeeded();
+            let verified = verify_text(&cluster, &phone.audit().prove(action).await.unwrap(), &key)
+                .await
+                .succeeded();
             assert_eq!(verified["facts"]["actor"], action.actor);
             assert_eq!(verified["facts"]["action"], action.action);
         }

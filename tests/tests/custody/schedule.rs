@@ -26,7 +26,7 @@ async fn the_operator_chooses_the_schedule_and_the_slowest_node_decides() {
     let (mut leaver, code) = cluster.create_wallet("leaver").await;
     assert_eq!(cluster.status(0).await.unwrap().warnings, [""; 0]);
 
-    leaver.erase(&code).await.unwrap();
+    leaver.ownership().erase(&code).await.unwrap();
     cluster.await_status(0, "a warning", |status| warns(status, "erasures wait")).await;
     let status = admin(&cluster, "status").await.succeeded();
     assert_eq!(status["keys"]["every_s"], 0);
@@ -74,7 +74,7 @@ async fn a_removed_machine_keeps_an_erasure_from_being_final_until_two_people_at
     let (mut leaver, code) = cluster.create_wallet("leaver").await;
     cluster.remove("n2").await;
     cluster.kill(1);
-    leaver.erase(&code).await.unwrap();
+    leaver.ownership().erase(&code).await.unwrap();
     admin(&cluster, "keys rotate").await.succeeded();
     await_epochs(&cluster, &["unused", "current"]).await;
 

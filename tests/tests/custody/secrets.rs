@@ -128,6 +128,7 @@ mod system {
     /// Attack 60. Plants the secrets of staff, owners and the HSM, and provokes errors with them.
     #[tokio::test(flavor = "multi_thread")]
     #[ignore = "make test-system"]
+    #[allow(deprecated, reason = "covers the calls of released programs")]
     async fn no_pin_token_or_subject_is_in_logs_metrics_traces_errors_or_on_disk() {
         let collector = Collector::start().await;
         let Some((token, plan)) = Token::create(ClusterPlan::of(3).with_metrics()).await else {
@@ -160,7 +161,11 @@ mod system {
                 code = codes.recovery.as_ref().unwrap().reveal().as_str().into()
             });
         let mut phone = created.await.unwrap();
-        phone.bind(&client::RecoveryCode::parse(&code).unwrap(), &account).await.unwrap();
+        phone
+            .ownership()
+            .bind(&client::RecoveryCode::parse(&code).unwrap(), &account)
+            .await
+            .unwrap();
         admin(&cluster, "roles grant ada operator").await.succeeded();
         complete(&cluster, "admin login --browser --mfa", "ada").await.succeeded();
         let staff =

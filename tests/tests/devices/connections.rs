@@ -98,6 +98,7 @@ struct Phone {
 }
 
 impl Phone {
+    #[allow(deprecated, reason = "covers the calls of released programs")]
     async fn new(cluster: &TestCluster) -> Self {
         let (store, mut code) = (MemoryStore::default(), None);
         let options = CreateOptions::new("phone", Protection::FileMode);
@@ -231,7 +232,7 @@ async fn a_revoked_device_is_refused_on_a_verified_connection() {
     let other = cluster.create_wallet("other").await.0.id();
     assert_eq!(pull(recorder.first().channel(), other, recorder.headers(0)).await, "other_wallet");
 
-    tablet.revoke(device).await.unwrap();
+    tablet.members_mut().revoke(device).await.unwrap();
 
     for _ in 0..2 {
         let error = wallet.pull().await.unwrap_err();

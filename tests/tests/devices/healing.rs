@@ -17,7 +17,7 @@ async fn devices_of_every_age_accept_the_healed_wallet() {
         cluster.back_up().await;
         push_record(&mut middle, "passing", "never in a backup").await;
         let mut new = cluster.add_device(&code, "new").await;
-        new.revoke(stolen.device()).await.unwrap();
+        new.members_mut().revoke(stolen.device()).await.unwrap();
         ["deleted", "passing"].iter().for_each(|name| new.delete(name).unwrap());
         push_record(&mut new, "changed", "after").await;
         new.put(Record::new("opaque", "unsent", "waits")).unwrap();
@@ -55,7 +55,7 @@ async fn a_fork_is_detected_and_merged_unless_it_undoes_a_revocation() {
     for name in ["both", "of the phone", "of the phone"] {
         push_record(&mut phone, name, "phone").await;
     }
-    laptop.revoke(tablet.device()).await.unwrap();
+    laptop.members_mut().revoke(tablet.device()).await.unwrap();
     let target = restore(&cluster, ClusterPlan::of(1), false).await;
     [&mut phone, &mut tablet, &mut laptop]
         .into_iter()
@@ -68,10 +68,10 @@ async fn a_fork_is_detected_and_merged_unless_it_undoes_a_revocation() {
     assert_eq!(refused.class(), Class::Integrity);
     let text = refused.to_string();
     assert!(text.contains("an export of") && !text.contains("forged"), "{text}");
-    let (file, password, missing) = laptop.export_available().await.unwrap();
+    let (file, password, missing) = laptop.transfer_mut().export_available().await.unwrap();
     assert!(missing.is_empty(), "{missing:?}");
     let (mut moved, _) = target.create_wallet("laptop").await;
-    moved.import(&file, str::from_utf8(password.text().expose()).unwrap()).unwrap();
+    moved.transfer_mut().import(&file, str::from_utf8(password.text().expose()).unwrap()).unwrap();
     assert_eq!(names(&moved), ["both", "of the phone"]);
     assert_eq!(phone.heal("", true).await.unwrap(), Healed::Merged);
 

@@ -43,19 +43,24 @@ async fn pairing_works_once_across_nodes_and_a_failover() {
         phone.reconnect(at(leader + 1)).unwrap();
         let (mut joining, invitation) = begin(at(leader + 2), by_digits);
 
-        let (request, digits) =
-            tokio::try_join!(phone.approval_request(&invitation), joining.connect()).unwrap();
+        let (request, digits) = tokio::try_join!(
+            async { phone.members_mut().pairing_request(&invitation).await },
+            joining.connect()
+        )
+        .unwrap();
         assert_eq!(
             (&*request.name, &request.fingerprint, &request.digits),
             ("tablet", &joining.fingerprint(), &digits)
         );
         assert_eq!(digits.is_some(), by_digits);
         cluster.kill(leader);
-        let (id, tablet) = tokio::try_join!(phone.approve(request), joining.finish()).unwrap();
+        let (id, tablet) =
+            tokio::try_join!(async { phone.members_mut().pair(request).await }, joining.finish())
+                .unwrap();
 
         assert_eq!((tablet.device(), names(&tablet)), (id, vec!["licence".into()]));
         assert_eq!(phone.compare(&tablet.comparison_code().unwrap()).unwrap(), Comparison::Same);
-        assert_eq!(code(phone.approval_request(&invitation).await), "mailbox");
+        assert_eq!(code(phone.members_mut().pairing_request(&invitation).await), "mailbox");
         cluster.start_node(leader).await;
     }
 }
@@ -68,25 +73,31 @@ async fn pairings_expire_and_those_by_digits_are_limited() {
     let (mut phone, recovery) = cluster.create_wallet("phone").await;
     for _ in 0..3 {
         let (mut joining, invitation) = begin(cluster.settings(), true);
-        let (request, _) =
-            tokio::try_join!(phone.approval_request(&invitation), joining.connect()).unwrap();
+        let (request, _) = tokio::try_join!(
+            async { phone.members_mut().pairing_request(&invitation).await },
+            joining.connect()
+        )
+        .unwrap();
         request.decline().await.unwrap();
         assert!(matches!(joining.finish().await, Err(AccessError::Declined)));
     }
     let (mut joining, invitation) = begin(cluster.settings(), true);
     let mut laptop = cluster.add_device(&recovery, "laptop").await;
     assert!(matches!(
-        phone.approval_request(&invitation).await,
+        phone.members_mut().pairing_request(&invitation).await,
         Err(AccessError::TooManyApprovals)
     ));
-    assert_eq!(code(laptop.approval_request(&invitation).await), "too_often");
+    assert_eq!(code(laptop.members_mut().pairing_request(&invitation).await), "too_often");
 
     clock.turn(3_601_000).unwrap();
-    let (request, _) =
-        tokio::try_join!(laptop.approval_request(&invitation), joining.connect()).unwrap();
+    let (request, _) = tokio::try_join!(
+        async { laptop.members_mut().pairing_request(&invitation).await },
+        joining.connect()
+    )
+    .unwrap();
     clock.turn(3_601_000 + 601_000).unwrap();
-    assert_eq!(code(laptop.approve(request).await), "mailbox");
-    assert_eq!(laptop.devices().unwrap().len(), 3, "phone, code and laptop");
+    assert_eq!(code(laptop.members_mut().pair(request).await), "mailbox");
+    assert_eq!(laptop.members().list().unwrap().len(), 3, "phone, code and laptop");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -96,7 +107,7 @@ async fn substituted_keys_are_detected() {
     let [real, guessed] = [(); 2].map(|()| PairingSecret::generate(&mut rand::rng()));
     let (invitation, forged) = (real.reveal(), guessed.pairing().encrypt(1, b"other keys"));
     let (request, ()) = tokio::join!(
-        phone.approval_request(invitation.as_str()),
+        async { phone.members_mut().pairing_request(invitation.as_str()).await },
         inject(&cluster, real.pairing().mailbox, 1, forged)
     );
     assert!(matches!(request, Err(AccessError::Tampered)));
@@ -105,7 +116,7 @@ async fn substituted_keys_are_detected() {
     let (mut joining, invitation) = begin(cluster.settings(), true);
     let mailbox = PairingNumber::parse(&invitation).unwrap().mailbox();
     tokio::select! {
-        _ = phone.approval_request(&invitation) => panic!("no device has answered"),
+        _ = async { phone.members_mut().pairing_request(&invitation).await } => panic!("no device has answered"),
         _ = read(&cluster, mailbox, 0) => {}
     }
     let other = Exchange::new(&mut rand::rng(), mailbox).public();
@@ -135,7 +146,11 @@ async fn a_new_device_refuses_a_state_before_that_of_the_device_that_pairs_it() 
     push_record(&mut phone, "last", "change").await;
     let (mut joining, invitation) = begin(copy.settings(), false);
     let pairing = PairingSecret::parse(&invitation).unwrap().pairing();
-    tokio::try_join!(accomplice.approval_request(&invitation), joining.connect()).unwrap();
+    tokio::try_join!(
+        async { accomplice.members_mut().pairing_request(&invitation).await },
+        joining.connect()
+    )
+    .unwrap();
 
     let relay = async {
         for (number, from, to) in [(1, &copy, &cluster), (2, &cluster, &copy), (3, &copy, &cluster)]
@@ -147,8 +162,8 @@ async fn a_new_device_refuses_a_state_before_that_of_the_device_that_pairs_it() 
         inject(&copy, pairing.mailbox, 4, added).await;
     };
     let approve = async {
-        let request = phone.approval_request(&invitation).await.unwrap();
-        phone.approve(request).await.unwrap();
+        let request = phone.members_mut().pairing_request(&invitation).await.unwrap();
+        phone.members_mut().pair(request).await.unwrap();
     };
     let (joined, (), ()) = tokio::join!(joining.finish(), relay, approve);
 

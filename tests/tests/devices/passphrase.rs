@@ -42,13 +42,14 @@ async fn response(cluster: &TestCluster, request: PassphraseRequest) -> [usize; 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[allow(deprecated, reason = "covers the calls of released programs")]
 async fn the_newest_passphrase_recovers_the_wallet_and_revokes_its_devices() {
     let cluster =
         tests::ClusterPlan::of(1).setting("limits.recoveries_per_code", 1000).start().await;
     let (mut phone, code) = cluster.create_wallet("phone").await;
     push_record(&mut phone, "licence", "B").await;
     assert!(matches!(
-        phone.set_passphrase(&code, "summer2026", |_| {}).await,
+        phone.recovery().set_passphrase(&code, "summer2026", |_| {}).await,
         Err(AccessError::WeakPassphrase { .. })
     ));
     let old = set_passphrase(&mut phone, &code, RIGHT).await;

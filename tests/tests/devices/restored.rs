@@ -13,6 +13,7 @@ fn plan() -> ClusterPlan {
     ClusterPlan::of(1).setting("limits.recoveries_per_code", 1000)
 }
 
+#[allow(deprecated, reason = "covers the calls of released programs")]
 async fn create_with_revoker(cluster: &TestCluster) -> (Wallet, RecoveryCode, RevokerCode) {
     let options =
         CreateOptions { revoker: true, ..CreateOptions::new("phone", Protection::FileMode) };
@@ -49,6 +50,7 @@ fn contents(wallet: &Wallet) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[allow(deprecated, reason = "covers the calls of released programs")]
 async fn codes_and_passphrases_from_after_the_backup_recover_the_wallet() {
     let cluster = plan().start().await;
     let (mut ada, old_code) = cluster.create_wallet("phone").await;
@@ -112,8 +114,8 @@ async fn devices_and_revokers_that_lack_the_links_of_the_journal_continue() {
     later.iter_mut().for_each(|device| reconnect(&target, [device]));
 
     push_record(&mut pusher, "new", "value").await;
-    locker.revoke(later[1].device()).await.unwrap();
-    eraser.erase(&eraser_code).await.unwrap();
+    locker.members_mut().revoke(later[1].device()).await.unwrap();
+    eraser.ownership().erase(&eraser_code).await.unwrap();
     assert_eq!(healer.heal("", false).await.unwrap(), Healed::Returned(1));
     for (revoker, device) in [(&revoker, later[4].device()), (&young_revoker, young.device())] {
         Revoker::open(target.settings(), revoker).await.unwrap().revoke(device).await.unwrap();
@@ -131,6 +133,7 @@ async fn devices_and_revokers_that_lack_the_links_of_the_journal_continue() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[allow(deprecated, reason = "covers the calls of released programs")]
 async fn each_device_returns_the_records_that_only_it_stores() {
     for has_journal in [true, false] {
         let cluster = plan().start().await;

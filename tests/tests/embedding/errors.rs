@@ -15,7 +15,7 @@ async fn errors_with_advice_name_no_command_or_flag() {
     let messages = [
         connect(&cluster).open(missing, &data_key()).await.err().unwrap().to_string(),
         wallet.get("missing").err().unwrap().to_string(),
-        wallet.revoke(own).await.err().unwrap().to_string(),
+        wallet.members_mut().revoke(own).await.err().unwrap().to_string(),
         Violation::Follow(FollowRefused::Fork).to_string(),
     ];
 

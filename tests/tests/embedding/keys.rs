@@ -116,7 +116,7 @@ async fn outside_keys_recover_pair_revoke_and_heal() {
     };
     let (_, mut tablet) = tokio::try_join!(on_phone, on_tablet).unwrap();
     lost.back_up().await;
-    tablet.revoke(phone.device()).await.unwrap();
+    tablet.members_mut().revoke(phone.device()).await.unwrap();
     assert_eq!(tablet.members_mut().reencrypt().await.unwrap(), 4);
     push_record(&mut tablet, "licence", "two").await;
 

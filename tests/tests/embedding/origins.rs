@@ -34,7 +34,7 @@ async fn grpc_web_serves_wallets_behind_the_gate_over_both_versions_of_http() {
         push_record(&mut phone, "news", "something").await;
         watching.change().await.unwrap();
         assert_eq!(Reply::to(watch(client, endpoint, &session)).await.code().await, "busy");
-        phone.revoke(tablet.device()).await.unwrap();
+        phone.members_mut().revoke(tablet.device()).await.unwrap();
         assert_eq!(watching.code().await, "member_inactive");
         assert!(!watching.response.headers().contains_key("grpc-status"));
 

@@ -94,17 +94,18 @@ async fn a_revoked_replica_is_refused_and_others_follow_the_new_key() {
     let (service, code) = create(&connect(&cluster), Storage::Memory, data_key()).await;
     let (mut phone, lost) =
         (cluster.add_device(&code, "phone").await, cluster.add_device(&code, "lost").await);
-    phone.revoke(lost.device()).await.unwrap();
+    phone.members_mut().revoke(lost.device()).await.unwrap();
     write(&service, "licence", "new key").await;
     phone.pull().await.unwrap();
     assert_eq!(*phone.get("licence").unwrap().body, b"new key");
 
-    phone.revoke(service.device()).await.unwrap();
+    phone.members_mut().revoke(service.device()).await.unwrap();
     let refused = service.transact(|tx| tx.delete("licence")).await;
     assert!(matches!(refused, Err(TransactionError::Failed(ClientError::Refused(_)))));
 }
 
 #[test]
+#[allow(deprecated, reason = "covers the calls of released programs")]
 fn clients_and_wallets_open_without_a_runtime_and_outlive_one() {
     let runtime = || tokio::runtime::Runtime::new().unwrap();
     let servers = runtime();

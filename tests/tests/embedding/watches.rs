@@ -38,7 +38,7 @@ async fn a_watch_names_changes_reports_an_outage_and_ends_at_a_revocation() {
     cluster.start_node(0).await;
     assert_eq!(next(&mut watch).await, Event::Online);
 
-    cluster.add_device(&code, "phone").await.revoke(wallet.device()).await.unwrap();
+    cluster.add_device(&code, "phone").await.members_mut().revoke(wallet.device()).await.unwrap();
     assert_eq!(watch.next().await.unwrap().unwrap_err().code(), "member_inactive");
     assert!(watch.next().await.is_none());
 }
@@ -53,8 +53,11 @@ async fn hundreds_of_unread_and_dropped_watches_block_no_request() {
     let mut watches = Vec::new();
     for _ in 0..30 {
         let (other, _) = create(&client, Storage::Memory, data_key()).await;
-        other.pull().await.unwrap();
-        watches.extend((0..10).map(|_| (other.clone(), other.watch())));
+        // The watches of one handle share a stream, so 150 streams need as many handles.
+        for _ in 0..5 {
+            let replica = client.load(&other.save().unwrap(), &data_key()).await.unwrap();
+            watches.extend((0..2).map(|_| (replica.clone(), replica.watch())));
+        }
     }
     let online = join_all(watches.iter_mut().map(|(_, watch)| next(watch))).await;
     assert!(online.iter().all(|event| *event == Event::Online));

@@ -58,7 +58,7 @@ async fn the_schedule_outlives_its_leader_and_its_backups_restore_with_the_journ
     // The journal goes on without further backups.
     admin(&cluster, "backup schedule --every 1000d").await.succeeded();
     cluster.back_up_now(other).await;
-    phone.revoke(stolen.device()).await.unwrap();
+    phone.members_mut().revoke(stolen.device()).await.unwrap();
     until("the journal has the revocation", async || {
         let status: serde_json::Value =
             serde_json::from_str(&cluster.run_admin(&["status"]).await.out).ok()?;

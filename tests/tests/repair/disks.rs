@@ -129,7 +129,7 @@ async fn disks_below_their_reserve_refuse_pushes_but_not_revocations() {
         }
     }
     phone.pull().await.unwrap();
-    phone.revoke(tablet.device()).await.unwrap();
+    phone.members_mut().revoke(tablet.device()).await.unwrap();
     assert!(tablet.pull().await.is_err(), "the tablet is revoked");
 
     disks.iter().for_each(|disk| disk.ballast().free().unwrap());

@@ -113,7 +113,7 @@ async fn other_options_apply_unless_the_first_attempt_has_arrived() {
         assert_eq!(shown == first, arrived);
         assert_eq!(shown.revoker.is_some(), !arrived);
         assert_eq!(created.id().region(), if arrived { 0 } else { 3 });
-        let this = created.devices().unwrap().into_iter().find(|device| device.this);
+        let this = created.members().list().unwrap().into_iter().find(|device| device.this);
         assert_eq!(this.unwrap().name.as_deref(), Some("new name"));
         assert_eq!(fake.wallets().len(), 1, "no wallet is left behind");
     }

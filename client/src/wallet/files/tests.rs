@@ -8,7 +8,7 @@ use crate::wallet::tests::{create, push, second};
 /// Imports a file as if the wallet did not contain its key.
 fn import(wallet: &mut Wallet, name: &str, file: &[u8]) -> String {
     let credential = Credential::read(file).unwrap();
-    wallet.add_file(Filing::new(name, file, &credential, |_| false)).unwrap().name
+    wallet.credentials_mut().add(Filing::new(name, file, &credential, |_| false)).unwrap().name
 }
 
 /// A credential of this type, bound to [`HOLDER_JWK`]. Every call returns a different signature.
@@ -17,7 +17,7 @@ fn bound(credential_type: &str) -> Vec<u8> {
 }
 
 fn content(wallet: &Wallet, name: &str) -> Option<Vec<u8>> {
-    let content = wallet.content(&wallet.get(name).unwrap()).unwrap();
+    let content = wallet.credentials().content(&wallet.get(name).unwrap()).unwrap();
     content.map(|file| file.expose().to_vec())
 }
 
@@ -35,12 +35,12 @@ async fn a_key_from_another_device_makes_a_credential_portable() {
     assert_eq!(content(&tablet, "card"), None);
     import(&mut tablet, "key", HOLDER_JWK.as_bytes());
     tablet.push().await.unwrap();
-    assert_eq!(phone.refile_kept().unwrap(), []);
+    assert_eq!(phone.credentials_mut().refile_kept().unwrap(), []);
 
     phone.pull().await.unwrap();
-    assert_eq!(phone.refile_kept().unwrap(), refiled("card", "card", true));
-    assert_eq!(phone.refile_kept().unwrap(), []);
-    assert!(phone.kept_here("card").unwrap().is_none(), "it is in the record now");
+    assert_eq!(phone.credentials_mut().refile_kept().unwrap(), refiled("card", "card", true));
+    assert_eq!(phone.credentials_mut().refile_kept().unwrap(), []);
+    assert!(phone.credentials().kept_here("card").unwrap().is_none(), "it is in the record now");
     phone.push().await.unwrap();
     tablet.pull().await.unwrap();
     assert_eq!(content(&tablet, "card").unwrap(), card);
@@ -61,8 +61,8 @@ async fn a_device_bound_file_survives_changes_of_its_record_by_other_devices() {
     phone.pull().await.unwrap();
     let mut expected = refiled("deleted", "deleted", false);
     expected.extend(refiled("replaced (2)", "replaced", false));
-    assert_eq!(phone.refile_kept().unwrap(), expected);
-    assert_eq!(phone.refile_kept().unwrap(), []);
+    assert_eq!(phone.credentials_mut().refile_kept().unwrap(), expected);
+    assert_eq!(phone.credentials_mut().refile_kept().unwrap(), []);
     assert_eq!(content(&phone, "replaced").unwrap(), b"of the tablet");
     for ((_, file), name) in files.iter().zip(["deleted", "replaced (2)", "left alone"]) {
         assert_eq!(content(&phone, name).as_ref(), Some(file), "{name}");
@@ -70,7 +70,7 @@ async fn a_device_bound_file_survives_changes_of_its_record_by_other_devices() {
 
     phone.delete("deleted").unwrap();
     phone.push().await.unwrap();
-    assert_eq!(phone.refile_kept().unwrap(), [], "its own device can delete it");
+    assert_eq!(phone.credentials_mut().refile_kept().unwrap(), [], "its own device can delete it");
     assert!(phone.get("deleted").is_err());
 }
 
@@ -83,14 +83,14 @@ async fn conflicting_values_have_their_own_files_and_resolving_loses_none() {
     let file = bound("b");
     import(&mut tablet, "card", &file);
     tablet.push().await.unwrap();
-    assert_eq!(tablet.refile_kept().unwrap(), []);
+    assert_eq!(tablet.credentials_mut().refile_kept().unwrap(), []);
 
     let card = tablet.get("card").unwrap();
-    assert!(tablet.content(&card).unwrap().is_none(), "the phone has that one");
+    assert!(tablet.credentials().content(&card).unwrap().is_none(), "the phone has that one");
     let conflict = card.conflicts[0].record().unwrap();
-    assert_eq!(tablet.content(&conflict).unwrap().unwrap().expose(), file);
+    assert_eq!(tablet.credentials().content(&conflict).unwrap().unwrap().expose(), file);
     tablet.settle("card", None).unwrap();
-    assert_eq!(tablet.refile_kept().unwrap(), refiled("card (2)", "card", false));
+    assert_eq!(tablet.credentials_mut().refile_kept().unwrap(), refiled("card (2)", "card", false));
     assert_eq!(content(&tablet, "card (2)").unwrap(), file);
 }
 
@@ -114,12 +114,12 @@ async fn a_file_stored_by_the_first_versions_is_found_too() {
     import(&mut phone, "card", &bound("a"));
     phone.local.forget_device_file_names().unwrap();
     phone.push().await.unwrap();
-    assert_eq!(phone.refile_kept().unwrap(), []);
+    assert_eq!(phone.credentials_mut().refile_kept().unwrap(), []);
     let mut tablet = second(&fake, &code).await;
     tablet.delete("card").unwrap();
     tablet.push().await.unwrap();
     phone.pull().await.unwrap();
-    assert_eq!(phone.refile_kept().unwrap(), refiled("card", "card", false));
+    assert_eq!(phone.credentials_mut().refile_kept().unwrap(), refiled("card", "card", false));
 }
 
 #[tokio::test]
@@ -147,7 +147,7 @@ async fn a_policy_that_one_device_sets_renames_no_record() {
 
     phone.set_scope(crate::Scope::Marked).await.unwrap();
 
-    assert_eq!(phone.refile_kept().unwrap(), []);
+    assert_eq!(phone.credentials_mut().refile_kept().unwrap(), []);
     assert_eq!(content(&phone, "card").unwrap(), card);
     assert_eq!(content(&phone, "note").unwrap(), b"text");
 }

@@ -47,6 +47,7 @@ fn accept_pending(fake: &Fake, wallet: &Wallet) {
 }
 
 #[tokio::test]
+#[allow(deprecated, reason = "covers the calls of released programs")]
 async fn a_released_save_loads_with_all_records_and_opens_again_from_its_store() {
     let (cluster, store) = (Fake::default().client(), Arc::new(MemoryStore::default()));
 

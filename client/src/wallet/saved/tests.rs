@@ -65,6 +65,7 @@ async fn a_rollback_or_fork_behind_a_saved_state_is_detected() {
 }
 
 #[tokio::test]
+#[allow(deprecated, reason = "covers the calls of released programs")]
 async fn a_stale_replica_never_saves_a_greater_state_with_the_old_key() {
     let client = Fake::default().client();
     let new =

@@ -94,7 +94,7 @@ async fn run(steps: Vec<(usize, Step)>) {
                 *wallet = open(&fake, &left).unwrap();
             }
             Step::RevokeNext { reencrypts } if at != next => {
-                wallet.revoke(victim).await.unwrap();
+                wallet.members_mut().revoke(victim).await.unwrap();
                 if reencrypts {
                     wallet.members_mut().reencrypt().await.unwrap();
                 }

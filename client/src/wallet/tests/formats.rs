@@ -58,7 +58,10 @@ fn check(dir: &Path) {
     assert_eq!(body(&wallet, "badge"), "at the head");
     assert_eq!(body(&wallet, "licence"), "changed here");
     assert!(wallet.get("ticket").is_err());
-    assert_eq!(wallet.kept_here("badge").unwrap().unwrap().expose(), b"of this device");
+    assert_eq!(
+        wallet.credentials().kept_here("badge").unwrap().unwrap().expose(),
+        b"of this device"
+    );
     assert_eq!(wallet.local.row(PENDING).unwrap().unwrap(), b"a commit");
     let head = wallet.known().unwrap().head.head();
     assert_eq!((head.seq, head.links), (2, 2));

@@ -61,7 +61,8 @@ async fn a_rollback_is_refused() {
 async fn two_histories_are_never_merged_again() {
     let (fake, mut phone, mut tablet) = two_devices().await;
     let fork = fake.copy();
-    (tablet.client, tablet.session) = (fork.client(), None);
+    tablet.client = fork.client();
+    tablet.connection.set_session(None);
     push(&mut phone, "mine", "of the phone").await;
     for value in ["one", "two", "three"] {
         push(&mut tablet, "mine", value).await;

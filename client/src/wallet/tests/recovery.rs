@@ -35,6 +35,7 @@ async fn a_code_recovers_the_wallet_and_revokes_the_lost_device() {
 }
 
 #[tokio::test]
+#[allow(deprecated, reason = "covers the calls of released programs")]
 async fn a_new_recovery_code_replaces_the_old_one() {
     let (fake, mut phone, old) = create().await;
     push(&mut phone, "licence", "one").await;
@@ -64,9 +65,10 @@ async fn a_new_recovery_code_revokes_the_members_that_the_old_one_added() {
     stranger.commit_directly(bind).await.unwrap();
 
     let keep = Keep::Devices(vec![kept.device()]);
-    phone.renew_recovery_code(Authority::Code(&old), &keep, |_| {}).await.unwrap();
+    phone.recovery().renew_code(Authority::Code(&old), &keep, |_| {}).await.unwrap();
 
-    let active: Vec<_> = phone.devices().unwrap().iter().map(|member| member.active).collect();
+    let active: Vec<_> =
+        phone.members().list().unwrap().iter().map(|member| member.active).collect();
     // Phone, old code, kept device, stranger, revoker, new code.
     assert_eq!(active, [true, false, true, false, false, true]);
 }

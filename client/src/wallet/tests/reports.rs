@@ -45,7 +45,7 @@ async fn a_merge_inside_a_failed_push_is_reported_once_by_the_next_call() {
 #[tokio::test]
 async fn a_merge_inside_a_revocation_is_reported_by_the_next_push() {
     let (_, mut phone, tablet) = lost_deletion().await;
-    phone.revoke(tablet.device()).await.unwrap();
+    phone.members_mut().revoke(tablet.device()).await.unwrap();
     let pushed = phone.push().await.unwrap();
     assert_eq!(pushed.commits, 0);
     assert!(pushed.merged.kept.contains("licence"), "{pushed:?}");
@@ -75,10 +75,10 @@ async fn a_refused_device_is_shown_as_revoked_until_a_session_opens() {
     let (storage, keep) = (Storage::Directory(profile.clone()), ("phone", Keep::All));
     let (mut phone, _) = recover_at(&fake, storage, &code, keep).await.unwrap();
     let is_active = |phone: &Wallet| {
-        phone.devices().unwrap().into_iter().any(|device| device.this && device.active)
+        phone.members().list().unwrap().into_iter().any(|device| device.this && device.active)
     };
     let before = fake.wallets();
-    tablet.revoke(phone.device()).await.unwrap();
+    tablet.members_mut().revoke(phone.device()).await.unwrap();
     assert!(is_active(&phone), "it cannot know yet");
 
     phone.put(record("late", "too late")).unwrap();

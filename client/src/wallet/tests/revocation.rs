@@ -46,6 +46,7 @@ async fn assert_one_effect(fake: &Fake, phone: &mut Wallet, why: &str) {
 }
 
 #[tokio::test]
+#[allow(deprecated, reason = "covers the calls of released programs")]
 async fn devices_and_codes_are_revoked_on_full_disks_before_a_push_in_doubt() {
     for (earlier, revokes_code) in [
         (Earlier::Refused, false),
@@ -60,7 +61,7 @@ async fn devices_and_codes_are_revoked_on_full_disks_before_a_push_in_doubt() {
             phone.replace_recovery_code(&code, |_| {}).await.unwrap();
             assert!(recover(&fake, &code).await.is_err(), "{earlier:?}");
         } else {
-            phone.revoke(tablet.device()).await.unwrap();
+            phone.members_mut().revoke(tablet.device()).await.unwrap();
             assert!(tablet.pull().await.is_err(), "{earlier:?}");
         }
         assert_one_effect(&fake, &mut phone, &format!("{earlier:?}, {revokes_code}")).await;
@@ -85,7 +86,7 @@ async fn a_push_that_arrives_late_has_one_effect() {
                 cluster.fill_disks(true);
             }
         });
-        phone.revoke(tablet.device()).await.unwrap();
+        phone.members_mut().revoke(tablet.device()).await.unwrap();
         assert!(tablet.pull().await.is_err());
         if !before_revocation {
             fake.fill_disks(false);
@@ -105,7 +106,7 @@ async fn a_revocation_killed_at_any_call_has_one_effect() {
         push_in_doubt(&fake, &mut phone, earlier).await;
         let recording = Recording::start(&fake, &profile);
         fake.set_faults([Fault::LoseRequest, Fault::LoseResponse]);
-        phone.revoke(tablet).await.unwrap();
+        phone.members_mut().revoke(tablet).await.unwrap();
         let moments = recording.moments();
         assert!(moments.len() >= 5, "a lost request, a lost response and a complete call");
 
@@ -114,7 +115,7 @@ async fn a_revocation_killed_at_any_call_has_one_effect() {
             let moment = moment.copy();
             let mut revived = open(&moment.fake, &moment.profile()).unwrap();
             if revokes_first {
-                revived.revoke(tablet).await.unwrap();
+                revived.members_mut().revoke(tablet).await.unwrap();
             }
             assert_one_effect(&moment.fake, &mut revived, &why).await;
             let wallet = moment.fake.wallet(&revived.id());

@@ -65,11 +65,17 @@ async fn one_commit_locks_a_lost_device_out_and_reencryption_covers_all_records(
     let old = tablet.summary().unwrap().generation;
     tablet.delete("synced").unwrap();
 
-    smartwatch.revoke(phone.device()).await.unwrap();
+    smartwatch.members_mut().revoke(phone.device()).await.unwrap();
     assert_eq!(fake.pushed().len(), pushes + 1);
-    let exposure = smartwatch.exposure(phone.device()).unwrap();
+    let exposure = smartwatch.members().exposure(phone.device()).unwrap();
     assert_eq!((exposure.records, exposure.further_records), (vec!["ticket".into()], 2));
-    assert_eq!([smartwatch.reseal().await.unwrap(), smartwatch.reseal().await.unwrap()], [6, 0]);
+    assert_eq!(
+        [
+            smartwatch.members_mut().reencrypt().await.unwrap(),
+            smartwatch.members_mut().reencrypt().await.unwrap()
+        ],
+        [6, 0]
+    );
 
     let bodies = fake.wallet(&smartwatch.id()).bodies;
     assert!(
@@ -86,15 +92,15 @@ async fn an_export_has_the_whole_wallet_and_opens_only_intact() {
     let (_, mut phone, mut smartwatch, _) = phone_and_smartwatch().await;
     for (device, count) in [(&mut phone, 4), (&mut smartwatch, 3)] {
         let ((file, password), (_, mut empty, _)) =
-            (device.export().await.unwrap(), create().await);
+            (device.transfer_mut().export().await.unwrap(), create().await);
         let password = password.reveal().as_str().to_lowercase();
         let part = (file.len() - 5) / (2 * count + 1);
         for (file, password) in [(&file[..], "wrong"), (&file[..file.len() - 2 * part], &password)]
         {
-            assert_error!(empty.import(file, password), AccessError::Import(_));
+            assert_error!(empty.transfer_mut().import(file, password), AccessError::Import(_));
         }
 
-        assert_eq!(empty.import(&file, &password).unwrap().restored.len(), count);
+        assert_eq!(empty.transfer_mut().import(&file, &password).unwrap().restored.len(), count);
 
         assert_eq!(
             (body(&empty, "backup"), empty.push().await.unwrap().written),
@@ -109,12 +115,12 @@ async fn a_device_without_a_cluster_exports_what_it_has_and_names_the_rest() {
     smartwatch.put(record("note", "only here")).unwrap();
     fake.go_down();
 
-    let (file, password, missing) = smartwatch.export_available().await.unwrap();
+    let (file, password, missing) = smartwatch.transfer_mut().export_available().await.unwrap();
 
     assert_eq!(missing.len(), 2, "{missing:?}");
     assert!(missing.iter().all(|text| text.contains("is not on this device")), "{missing:?}");
     let (_, mut copy, _) = create().await;
-    copy.import(&file, password.reveal().as_str()).unwrap();
+    copy.transfer_mut().import(&file, password.reveal().as_str()).unwrap();
     assert_eq!(names(&copy), ["note", "ticket"]);
 }
 
@@ -129,8 +135,11 @@ async fn a_bad_entry_of_a_migration_object_is_named_and_blocks_no_other() {
     let password = Secret::new("scho\u{308}n".into());
     let file = crypto::jwe::encrypt(&mut rng(), &password, data.to_string().as_bytes());
 
-    assert_error!(wallet.import(file.as_bytes(), "scho\u{308}n"), AccessError::Import(_));
-    let imported = wallet.import_available(file.as_bytes(), "schön").unwrap();
+    assert_error!(
+        wallet.transfer_mut().import(file.as_bytes(), "scho\u{308}n"),
+        AccessError::Import(_)
+    );
+    let imported = wallet.transfer_mut().import_available(file.as_bytes(), "schön").unwrap();
 
     assert_eq!([imported.reissue, imported.restored], [["credential 2"], ["credential 4"]]);
     assert_eq!(

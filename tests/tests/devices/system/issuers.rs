@@ -30,7 +30,7 @@ fn import(wallet: &mut Wallet, file: &Path) {
     }
     let item = items.unwrap().remove(0);
     assert_ne!(item.details().unwrap().checked, Checked::NoKey, "{name}");
-    wallet.add_file(item.filing(|_| false)).unwrap();
+    wallet.credentials_mut().add(item.filing(|_| false)).unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -45,12 +45,13 @@ async fn the_status_comes_through_the_cache_and_is_verified() {
     for file in testkit::files_below(directory.path()).unwrap() {
         import(&mut wallet, &file);
     }
-    let check =
-        |wallet: &Wallet, name: &str| wallet.status(&wallet.get(name).unwrap()).unwrap().unwrap();
+    let check = |wallet: &Wallet, name: &str| {
+        wallet.credentials().status(&wallet.get(name).unwrap()).unwrap().unwrap()
+    };
     assert_eq!(check(&wallet, "valid ES256 0").status, Status::Unknown);
 
     for _ in 0..2 {
-        wallet.refresh_status().await.unwrap();
+        wallet.credentials_mut().refresh_status().await.unwrap();
     }
 
     for name in crate::names(&wallet) {
@@ -68,15 +69,15 @@ async fn the_status_comes_through_the_cache_and_is_verified() {
     assert!(note(&wallet, "unknown web page").contains("no status list, but a web page"));
     assert!(note(&wallet, "unknown until revoked").contains("an unverified list says revoked"));
 
-    wallet.set_trust_anchors(&anchors).unwrap();
-    wallet.refresh_status().await.unwrap();
+    wallet.credentials_mut().set_trust_anchors(&anchors).unwrap();
+    wallet.credentials_mut().refresh_status().await.unwrap();
     for name in crate::names(&wallet) {
         let status = check(&wallet, &name).status.to_string();
         assert!(name.trim_start_matches("unknown until ").starts_with(&status), "{name}: {status}");
     }
     // A list that cannot be verified any more does not leave its last value.
-    wallet.set_trust_anchors(&TrustAnchors::default()).unwrap();
-    wallet.refresh_status().await.unwrap();
+    wallet.credentials_mut().set_trust_anchors(&TrustAnchors::default()).unwrap();
+    wallet.credentials_mut().refresh_status().await.unwrap();
     assert_eq!(check(&wallet, "unknown until valid").status, Status::Unknown);
 
     // The issuer revokes, and then the cluster serves the older list again.
@@ -84,7 +85,7 @@ async fn the_status_comes_through_the_cache_and_is_verified() {
     for change in [|file| fs::write(file, ""), fs::remove_file] {
         change(&revoke).unwrap();
         cluster.restart_node(0).await;
-        wallet.refresh_status().await.unwrap();
+        wallet.credentials_mut().refresh_status().await.unwrap();
         assert_eq!(check(&wallet, "valid ES256 0").status, Status::Revoked);
     }
 }
@@ -96,8 +97,8 @@ async fn a_migration_object_stays_current_and_moves_between_wallet_apps() {
     let Some(_issuer) = start_issuer(directory.path()).await else { return };
     let (cluster, file) = (TestCluster::start(1).await, directory.path().join("object.jwe"));
     let (mut phone, code) = cluster.create_wallet("phone").await;
-    let (_, password) = phone.migration_object().unwrap();
-    phone.keep_migration_file(Some((&file, &password))).unwrap();
+    let (_, password) = phone.transfer().migration_object().unwrap();
+    phone.transfer_mut().keep_migration_file(Some((&file, &password))).unwrap();
     let mut tablet = cluster.add_device(&code, "tablet").await;
     ["valid ES256 0", "valid ES256 0 mdoc"]
         .iter()
@@ -124,12 +125,15 @@ async fn a_migration_object_stays_current_and_moves_between_wallet_apps() {
     assert_eq!(info["issuerName"], json!({ "lang": "und", "content": "Issuer" }));
     assert_eq!(info["issuerIdentifier"][0]["identifier"], "Issuer");
     let ((mut empty, _), theirs) = (cluster.create_wallet("new").await, fs::read(file).unwrap());
-    assert!(matches!(phone.import(&theirs, "their own"), Err(AccessError::NotEmpty)));
-    assert!(matches!(empty.import(&theirs, "wrong"), Err(AccessError::Import(_))));
-    let imported = empty.import(&theirs, "their own").unwrap();
+    assert!(matches!(
+        phone.transfer_mut().import(&theirs, "their own"),
+        Err(AccessError::NotEmpty)
+    ));
+    assert!(matches!(empty.transfer_mut().import(&theirs, "wrong"), Err(AccessError::Import(_))));
+    let imported = empty.transfer_mut().import(&theirs, "their own").unwrap();
     assert_eq!(empty.get(&imported.restored[0]).unwrap().body, token);
     assert_eq!(empty.get(&imported.reissue[0]).unwrap().fields["type"], "test");
-    assert_eq!(empty.transaction_log().unwrap().len(), 1);
+    assert_eq!(empty.transfer().transaction_log().unwrap().len(), 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -162,7 +162,7 @@ async fn replicas_serve_one_history_of_each_wallet() {
     next.set_protection(&protection(DATA_KEY)).unwrap();
     let old = stored(&backend, "u4").await;
     store(&backend, "u4", &next.save().unwrap().bind(&protection(DATA_KEY), b"u4").unwrap()).await;
-    next.revoke(old.device()).await.unwrap();
+    next.members_mut().revoke(old.device()).await.unwrap();
     assert_eq!(expect(b.get("u4", "k").await, 200).body, "new wallet");
 
     // A locked row leaves no statement waiting on the connection of all users.
@@ -254,7 +254,7 @@ async fn wallets_outlast_a_new_data_key_and_a_restore_of_the_cluster() {
     lost.add_device(&code, "phone").await.ownership().erase(&code).await.unwrap();
     let code = code_of(&expect(a.create("revoked").await, 201).json());
     let device = stored(&backend, "revoked").await.device();
-    lost.add_device(&code, "phone").await.revoke(device).await.unwrap();
+    lost.add_device(&code, "phone").await.members_mut().revoke(device).await.unwrap();
 
     backend.set_data_keys(&[NEW_KEY, DATA_KEY]);
     backend.restart_all().await;

@@ -11,6 +11,7 @@ use tokio::{
 };
 
 /// A device opens a session, pulls, watches, and sees the next push.
+#[allow(deprecated, reason = "covers the calls of released programs")]
 async fn check_client(cluster: &TestCluster, name: &str, mut command: Command) {
     let profile = cluster.scratch().join(name);
     let options = CreateOptions::new(name, Protection::FileMode);
