@@ -2,8 +2,8 @@
 
 use crate::{create, data_key};
 use client::{
-    Client, ClientError, Event, JoinOptions, Keep, KeyValue, Page, Record, RecoveryCode, Scope,
-    SharedWallet, Storage, WriteError, testing::Cluster,
+    AccessError, Client, ClientError, Event, JoinOptions, Keep, KeyValue, Page, Record,
+    RecoveryCode, Scope, SharedWallet, Storage, WriteError, testing::Cluster,
 };
 use futures::{StreamExt, future::try_join_all};
 use tests::{TestCluster, recover_options};
@@ -56,7 +56,7 @@ impl User {
         User { a: wallet.key_value(), b, client, wallet, code }
     }
 
-    async fn add_phone(&self) -> Result<SharedWallet, ClientError> {
+    async fn add_phone(&self) -> Result<SharedWallet, AccessError> {
         let recovery = self.client.recovery(Storage::Memory, &self.code);
         Ok(recovery.open(recover_options("phone", Keep::All)).await?.0)
     }
