@@ -102,7 +102,8 @@ fn readers_never_wait_and_writers_name_the_process_that_they_wait_for() {
     let (device, _) = Device::create(&dev, "one");
     device.put("a", "text").done();
     device.run(&["session"]).done();
-    let pushing = Silent::new().asked_by(&device, &["push"]);
+    #[allow(deprecated, reason = "a released program holds its profile while it is open")]
+    let holding = client::Wallet::open(Path::new(&device.profile), None).unwrap();
 
     let out = dev.path("out");
     let readers: [&[&str]; 5] = [
@@ -116,15 +117,29 @@ fn readers_never_wait_and_writers_name_the_process_that_they_wait_for() {
         device.run(command).done();
     }
     assert_eq!(fs::read(Path::new(&out).join("a")).unwrap(), b"text");
-    device.put("b", "text").fails(3, &[&format!("process {} uses", pushing.pid())]);
+    device.put("b", "text").fails(3, &[&format!("process {} uses", std::process::id())]);
 
-    // A waiting process continues as soon as the other has ended.
+    // A waiting process continues as soon as the other has released the profile.
     thread::scope(|scope| {
         let waiting = scope.spawn(|| device.put("b", "text").done());
-        drop(pushing);
+        drop(holding);
         waiting.join().unwrap();
     });
     assert_eq!(device.run(&["push"]).done().json()["written"], 2);
+}
+
+#[test]
+fn a_command_that_waits_for_the_cluster_lets_others_change_the_profile() {
+    let dev = Dev::start();
+    let (device, _) = Device::create(&dev, "one");
+    device.put("first", "text").done();
+
+    for command in [&["push"][..], &["pull"], &["watch"], &["history"], &["revoke", "other"]] {
+        let _waiting = Silent::new().asked_by(&device, command);
+        device.put(command[0], "text").done();
+    }
+
+    assert_eq!(device.run(&["push"]).done().json()["written"], 6);
 }
 
 /// Data left by a killed writer is readable without write permission and on a read-only mount.

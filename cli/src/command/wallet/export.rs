@@ -87,7 +87,9 @@ fn write(
 ) -> Result<(), anyhow::Error> {
     let Export { name, file_name, value } = export;
     let Some(value) = value else {
-        return Err(anyhow!("{name:?} was written by a newer version; update this program"));
+        return Err(anyhow!(
+            "{name:?} was written by a newer version; update this program, or see `unreadable`"
+        ));
     };
     let Some(bytes) = wallet.content(value)? else {
         let note = to_reissue(value);
