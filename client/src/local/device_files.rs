@@ -20,7 +20,6 @@ impl Local {
         file.map(|file| file.ok_or(LocalError::Damaged("a device-bound file"))).transpose()
     }
 
-    #[cfg(feature = "credentials")]
     pub(crate) fn has_device_files(&self) -> Result<bool> {
         Ok(self.tables.count(HERE)? > 0)
     }

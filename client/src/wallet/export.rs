@@ -10,6 +10,7 @@ use std::ops::Deref;
 
 use crypto::export::{self, Password};
 use crypto::typed;
+use sync::placeholder::may_be_record;
 use sync::random::rng;
 use types::Secret;
 
@@ -91,7 +92,7 @@ impl Transfer<&mut Wallet> {
         let whole = self.wallet.read_whole().await?.0.fresh;
         let omitted = self.wallet.omitted()?;
         let wanted = whole.into_iter().filter(|fresh| omitted.contains(&fresh.entry.id));
-        Ok(wanted.map(|fresh| fresh.data).collect())
+        Ok(wanted.map(|fresh| fresh.data).filter(|data| may_be_record(data.expose())).collect())
     }
 
     /// Imports an export or a Migration Object into this wallet, which must be empty. A file with a bad item changes
@@ -116,6 +117,11 @@ impl Transfer<&mut Wallet> {
     }
 
     fn store_import(&mut self, items: Items) -> Result<Imported> {
+        for Filing { record, kept_here } in items.iter().flatten() {
+            if kept_here.is_some() || super::records::is_private(record) {
+                self.wallet.check_can_keep(&record.name)?;
+            }
+        }
         self.wallet.batch(|wallet| {
             let mut imported = Imported::default();
             for item in items {
@@ -165,9 +171,10 @@ impl<W: Deref<Target = Wallet>> Transfer<W> {
                     self.wallet.credentials().bound_file(&record)?.unwrap_or_else(nothing),
                 ]),
                 // A newer version wrote it, and can import it.
-                Some(None) => {
-                    self.wallet.local.data_at_head(id)?.map(|(_, data)| [data, nothing()])
-                }
+                Some(None) => match self.wallet.local.data_at_head(id)? {
+                    Some((_, data)) if may_be_record(data.expose()) => Some([data, nothing()]),
+                    _ => return Err(crate::Violation::Body(*id).into()),
+                },
                 _ => None,
             })
         };

@@ -27,6 +27,9 @@ impl Credentials<&mut Wallet> {
     /// if it is bound to this device. Fails like [`Wallet::put`].
     pub fn put(&mut self, filing: Filing) -> Result<()> {
         let Filing { record, kept_here } = filing;
+        if kept_here.is_some() {
+            self.wallet.check_can_keep(&record.name)?;
+        }
         let name = self.wallet.stored_name(&record.name)?;
         self.wallet.batch(|wallet| {
             wallet.put(record)?;
@@ -38,6 +41,9 @@ impl Credentials<&mut Wallet> {
     /// `card (2).txt`. The same content under the same name is stored only once. Fails like [`Wallet::put`].
     pub fn add(&mut self, mut filing: Filing) -> Result<Filed> {
         let wanted = filing.record.name.clone();
+        if filing.kept_here.is_some() {
+            self.wallet.check_can_keep(&wanted)?;
+        }
         for number in 2_u64.. {
             let name = filing.record.name.clone();
             if self.wallet.is_elsewhere(&name)? {
