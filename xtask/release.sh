@@ -34,8 +34,10 @@ export SOURCE_DATE_EPOCH LIBCLANG_PATH CARGO_HOME=$work/cargo CARGO_TARGET_DIR=$
 export CFLAGS="-ffile-prefix-map=$work=/build" CXXFLAGS="-ffile-prefix-map=$work=/build"
 export RUSTFLAGS="--remap-path-prefix=$work=/build"
 cd "$work/holdfast"
-cargo build --profile lto --locked --package holdfast-cli
+# The list of components comes first, because the build is long. Its tool would update a stale Cargo.lock.
+cargo fetch --locked --target "$(rustc --print host-tuple)"
 "$tool/bin/cargo-cyclonedx" cyclonedx --quiet --format json --spec-version 1.5 --describe binaries --manifest-path cli/Cargo.toml
+cargo build --profile lto --locked --package holdfast-cli
 "$work/target/lto/holdfast" demo
 
 install "$work/target/lto/holdfast" "$out/"
