@@ -20,15 +20,16 @@ usage() { fail 2 "usage: $0 [--program FILE] [--copy NAME]... [--force] HOST=DIR
 # Prints the node that a certificate names. A renewal does not change it.
 identity() { openssl x509 -noout -ext subjectAltName | grep -o 'spiffe://[^,]*'; }
 
+# is_of_cluster CERTIFICATE: names do not tell, because a restored cluster may have the same.
+is_of_cluster() { openssl verify -no_check_time -CAfile "$HOLDFAST_CA" -untrusted "$1" "$1" > /dev/null; }
+
 # check_node HOST DIR
 check_node() {
     for file in $files node.pem; do
         [ -f "$2/$file" ] || fail 2 "$2/$file is missing; no node was restarted"
     done
     wanted=$(identity < "$2/node.pem") || fail 2 "$2/node.pem names no node; no node was restarted"
-    # A restored cluster may have the same names.
-    openssl verify -no_check_time -CAfile "$HOLDFAST_CA" -untrusted "$2/node.pem" "$2/node.pem" > /dev/null ||
-        fail 2 "$2 is not of the cluster in $HOLDFAST_CA; no node was restarted"
+    is_of_cluster "$2/node.pem" || fail 2 "$2 is not of the cluster in $HOLDFAST_CA; no node was restarted"
     for file in $files; do
         [ "${file##*/}" != epoch.key ] || ssh "root@$1" test ! -e /etc/holdfast/epoch.key ||
             fail 2 "the epoch.key of $1 may be newer than that in $2, so move it aside first; no node was restarted"
@@ -37,6 +38,9 @@ check_node() {
     # `--copy node.pem` must be able to replace a damaged or missing certificate.
     found=$(echo "$certificate" | identity) || return 0
     [ "$found" = "$wanted" ] || fail 2 "$1 runs $found, but $2 is for $wanted; no node was restarted"
+    echo "$certificate" > "$installed"
+    is_of_cluster "$installed" ||
+        fail 2 "/etc/holdfast/node.pem on $1 is not of the cluster in $HOLDFAST_CA; no node was restarted"
 }
 
 # install_program HOST
@@ -49,6 +53,8 @@ install_program() {
 }
 
 : "${HOLDFAST_CA:?must name the CA certificate of the cluster}"
+installed=$(mktemp)
+trap 'rm -f "$installed"' EXIT
 program='' files=config.toml force=''
 while [ $# -ge 2 ]; do
     case $1 in

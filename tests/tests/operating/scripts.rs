@@ -21,6 +21,8 @@ fn mistakes_leave_the_other_nodes_running() {
     site.run(&refused(2, &RESTART.replace(".sh", ".sh --copy epoch.key"), "may be newer"));
     site.run(&Block::new("holdfast cluster new --name example --dir other --node a,north,10.0.0.1 --allow-single-dc").expecting("bootstrap --allow-single-dc"));
     site.run(&refused(2, "deploy/systemd/restart.sh 10.0.0.1=other/a", "is not of the cluster"));
+    let other = "HOLDFAST_CA=other/ca.pem deploy/systemd/restart.sh --force 10.0.0.1=other/a";
+    site.run(&refused(2, other, "on 10.0.0.1 is not of the cluster"));
 
     site.run(&Block::new("echo 'export SECRET=1' > new-cluster/holdfast.env"));
     site.run(&refused(2, RESTART, "without `export`"));
