@@ -9,6 +9,23 @@ pub(crate) fn escape_hidden(text: &str) -> String {
     unescape_marks(&text.chars().map(escape).collect::<String>())
 }
 
+/// Escapes the control characters that a terminal would obey, and keeps lines and columns.
+pub(crate) fn escape_controls(text: &str) -> String {
+    let escape = |letter: char| match letter.is_control() && !matches!(letter, '\n' | '\t') {
+        true => letter.escape_debug().to_string(),
+        false => letter.to_string(),
+    };
+    text.chars().map(escape).collect()
+}
+
+/// Quotes a word for a command that the user copies into a shell.
+pub(crate) fn shell_word(word: &str) -> String {
+    match word.chars().all(|letter| letter.is_alphanumeric() || "/._-:,".contains(letter)) {
+        true => word.to_owned(),
+        false => format!("'{}'", word.replace('\'', r"'\''")),
+    }
+}
+
 /// Unescapes the vowel signs, accents and joiners that `{:?}` has escaped. Many scripts are unreadable without them.
 /// Characters that hide or reorder text stay escaped.
 pub(crate) fn unescape_marks(text: &str) -> String {

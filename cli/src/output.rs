@@ -1,6 +1,9 @@
 //! Writes results and notes: text for people, or one JSON object per line for programs.
 
-use crate::{escape::unescape_marks, failure::Failure};
+use crate::{
+    escape::{escape_controls, unescape_marks},
+    failure::Failure,
+};
 use serde::Serialize;
 use serde_json::json;
 use std::{
@@ -38,7 +41,7 @@ impl Output {
     /// Writes a line of text, unless the output is JSON.
     pub(crate) fn text(&self, text: impl Display) {
         if !self.json {
-            self.line(unescape_marks(&text.to_string()));
+            self.line(escape_controls(&unescape_marks(&text.to_string())));
         }
     }
 
@@ -73,7 +76,7 @@ impl Output {
         let text = unescape_marks(text);
         match self.json {
             true => self.note(json!({ "warning": text })),
-            false => self.note(format!("warning: {text}")),
+            false => self.note(format!("warning: {}", escape_controls(&text))),
         }
     }
 
@@ -96,7 +99,7 @@ impl Output {
         match (failure.is_reported, self.json) {
             (true, _) => {}
             (false, true) => self.note(json!({ "error": message, "exit": exit })),
-            (false, false) => self.note(format!("error: {message}")),
+            (false, false) => self.note(format!("error: {}", escape_controls(&message))),
         }
         exit
     }

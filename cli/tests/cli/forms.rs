@@ -71,3 +71,15 @@ fn names_are_shown_in_their_script_and_found_in_every_spelling() {
     phone.run(&["push"]).done();
     assert_eq!(phone.names().len(), 2, "the device-bound file does not bring it back");
 }
+
+#[test]
+fn a_file_name_cannot_control_the_terminal() {
+    let dev = Dev::start();
+    let (phone, _) = Device::create(&dev, "phone");
+    let file = dev.path("a\x1b[2Jb");
+    let error = phone.text(&["import-wallet", &file]).err;
+    let result = phone.text(&["export-wallet", &file]).done().out;
+    for printed in [error, result] {
+        assert!(printed.contains(r"a\u{1b}[2Jb") && !printed.contains('\x1b'), "{printed:?}");
+    }
+}

@@ -58,7 +58,7 @@ pub(super) async fn join(
     let mut joining = Joining::begin(profile.location()?, settings, options)?;
     let code = joining.invitation();
     let fingerprint = joining.fingerprint();
-    if !args.no_camera {
+    if !args.no_camera && !output.is_json() {
         let picture = QrCode::new(code)
             .map_err(|error| Failure::usage(error.to_string()))?
             .render::<Dense1x2>()
@@ -66,7 +66,7 @@ pub(super) async fn join(
         // Black on white in every colour scheme.
         let (colours, reset) =
             if output.is_terminal() { ("\x1b[30;107m", "\x1b[0m") } else { ("", "") };
-        picture.lines().for_each(|line| output.text(format!("{colours}{line}{reset}")));
+        picture.lines().for_each(|line| output.line(format!("{colours}{line}{reset}")));
     }
     output.result(
         format!("code:        {code}\nfingerprint: {fingerprint}\nRun `holdfast wallet pair` on one of your devices, and give it this code. It works once, for ten minutes."),
