@@ -3,15 +3,15 @@
 
 mod key;
 
-use crate::{failure::Failure, output::Output, passphrase::new_passphrase};
+use crate::{escape::shell_word, failure::Failure, output::Output, passphrase::new_passphrase};
 use clap::Subcommand;
 use ops::cluster::{
-    NodePlan, RealHosts, add, operator,
+    NodePlan, PreparedNode, RealHosts, add, operator,
     plan::{PEER_PORT, PUBLIC_PORT},
     prepare, renew,
 };
 use serde_json::json;
-use std::path::{PathBuf, absolute};
+use std::path::{Path, PathBuf, absolute};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ClusterCommand {
@@ -102,7 +102,7 @@ pub(crate) fn run(command: ClusterCommand, output: &Output) -> Result<(), Failur
         ClusterCommand::Add { nodes, dir } => {
             let dir = absolute(dir)?;
             let written = add(&dir, &nodes)?;
-            let line = |node: &ops::cluster::PreparedNode| {
+            let line = |node: &PreparedNode| {
                 let (name, dir, peer) = (&node.name, node.dir.display(), &node.peer);
                 format!(
                     "{name}: copy {dir} to its machine, start it, then: holdfast admin join {peer}"
@@ -148,37 +148,55 @@ fn new(args: NewArgs, output: &Output) -> Result<(), Failure> {
         peer_port: args.peer_port,
         open_registration: args.open_registration,
         passphrase,
-        data_dir: args.data_dir,
+        data_dir: args.data_dir.clone(),
         backup_to: args.backup_to.as_deref(),
         journal_to: args.journal_to.as_deref(),
     };
     let dir = absolute(&args.dir)?;
     let written = prepare(&dir, &hosts)?;
     let peers: Vec<&str> = written.iter().map(|node| node.peer.as_str()).collect();
-    let endpoints: Vec<&str> = written.iter().map(|node| node.endpoint.as_str()).collect();
     let nodes = written.iter().map(|node| format!("  {:<16} {}\n", node.name, node.dir.display()));
-    let single_dc = if args.allow_single_dc { " --allow-single-dc" } else { "" };
-    let mut text = format!(
-        "Wrote the cluster {} into {dir}.\n\n{}\n\
-         1. Copy each directory to its machine, and start there:\n\
-         \x20    holdfast node --config {}/config.toml\n\
-         2. Form the cluster, once, from here:\n\
-         \x20    holdfast admin bootstrap{single_dc} --endpoints {} \\\n\
-         \x20        --ca {dir}/ca.pem --cert {dir}/operator.pem --key {dir}/operator.key \\\n\
-         \x20        {}\n\
-         3. Move {dir}/ca.key to where no network reaches it: it can add nodes and operators.",
+    let steps = (1..).zip(next_steps(&args, &dir, &written));
+    let text = format!(
+        "Wrote the cluster {} into {}.\n\n{}{}",
         args.name,
+        dir.display(),
         nodes.collect::<String>(),
-        written[0].name,
-        endpoints.join(","),
-        peers.join(" "),
-        dir = dir.display(),
+        steps.map(|(number, step)| format!("\n{number}. {step}")).collect::<String>(),
     );
-    if args.backup_to.is_some() {
-        text += "\n4. Start the backups with `holdfast admin backup schedule`, and keep a copy of epoch.key: \
-                 backups do not contain it. A directory for backups must be writable on every node; with \
-                 systemd, name it in ReadWritePaths=.";
-    }
     output.result(text, &json!({ "dir": dir, "nodes": written, "peers": peers }));
     Ok(())
+}
+
+fn next_steps(args: &NewArgs, dir: &Path, nodes: &[PreparedNode]) -> Vec<String> {
+    let step = |text: &str, commands: &[&str]| [&[text], commands].concat().join("\n     ");
+    let dir = shell_word(&dir.to_string_lossy());
+    let peers: Vec<String> = nodes.iter().map(|node| shell_word(&node.peer)).collect();
+    let endpoints: Vec<&str> = nodes.iter().map(|node| node.endpoint.as_str()).collect();
+    let single_dc = if args.allow_single_dc { " --allow-single-dc" } else { "" };
+
+    let start = format!("holdfast node --config {}/config.toml", nodes[0].name);
+    let cluster = format!(
+        "export HOLDFAST_ENDPOINTS={} HOLDFAST_CA={dir}/ca.pem",
+        shell_word(&endpoints.join(","))
+    );
+    let operator =
+        format!("export HOLDFAST_CERT={dir}/operator.pem HOLDFAST_KEY={dir}/operator.key");
+    let bootstrap = format!("holdfast admin bootstrap{single_dc} {}", peers.join(" "));
+    let mut steps = vec![
+        step("Copy each directory to its machine, and start there:", &[&start]),
+        step("Form the cluster, once, from here:", &[&cluster, &operator, &bootstrap]),
+    ];
+    if args.sealed_epoch_key {
+        steps.push(step("Unlock the nodes, now and after each start:", &["holdfast admin unlock"]));
+    }
+    if args.backup_to.is_some() {
+        let text = "Keep a copy of epoch.key: backups do not contain it. A directory for backups must be \
+                    writable on every node; with systemd, name it in ReadWritePaths=. Then start the backups:";
+        steps.push(step(text, &["holdfast admin backup schedule"]));
+    }
+    steps.push(format!(
+        "Move {dir}/ca.key to where no network reaches it: it can add nodes and operators."
+    ));
+    steps
 }

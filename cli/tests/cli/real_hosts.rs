@@ -161,3 +161,21 @@ fn a_further_node_gets_the_files_of_its_cluster() {
     holdfast(["cluster", "add", "--node", "c,west,10.0.0.3", "--dir", path]).fails(2, &["ca.key"]);
     assert!(!dir.join("c").exists());
 }
+
+#[test]
+fn a_shell_finds_the_files_that_the_printed_steps_name() {
+    let scratch = Scratch::new("holdfast-hosts").unwrap();
+    let dir = scratch.path().join("the team's $cluster");
+    let path = dir.to_str().unwrap();
+    let new = |archive: &str| {
+        let new = ["cluster", "new", "--allow-single-dc", "--node", "a,north,10.0.0.1"];
+        holdfast([&new[..], &["--dir", path, "--backup-to", archive]].concat())
+    };
+    new("s3://key:se/cret@bucket").fails(2, &["no credentials"]);
+    let printed = new("s3://bucket/team@example").done().out;
+
+    let mut script: Vec<&str> = printed.lines().filter(|line| line.contains("export ")).collect();
+    script.push(r#"test -f "$HOLDFAST_CA" -a -f "$HOLDFAST_CERT" -a -f "$HOLDFAST_KEY""#);
+    let shell = std::process::Command::new("sh").args(["-c", &script.join("\n")]).status();
+    assert!(shell.unwrap().success(), "{printed}");
+}

@@ -68,7 +68,9 @@ pub fn prepare(dir: &Path, hosts: &RealHosts<'_>) -> Result<Vec<PreparedNode>, C
 
 /// A relative path would start at each node's configuration, and so put the backups on the nodes' own disks.
 fn check_archive(archive: &str) -> Result<(), PlanError> {
-    if archive.contains("://") && archive.contains('@') {
+    // A secret may contain a slash, and a prefix may contain an `@`.
+    let authority = archive.split_once("://").and_then(|(_, rest)| rest.split('/').next());
+    if archive.contains('@') && authority.is_some_and(|text| text.contains([':', '@'])) {
         let problem =
             "the address of an archive takes no credentials; write them into holdfast.env";
         return Err(PlanError(problem.into()));
