@@ -69,8 +69,10 @@ fn a_wallet_survives_pairing_loss_recovery_and_migration() {
     let before = fs::read(dev.path("object")).unwrap();
     // An export at the same path is not this device's to replace.
     fs::copy(dev.path("whole"), dev.path("object")).unwrap();
-    let deleted = new.run(&["delete", "degree"]).done();
-    assert!(deleted.err.contains("another file has taken its place"), "{}", deleted.err);
+    for command in [&["delete", "degree"][..], &["push"]] {
+        let warning = new.run(command).done().err;
+        assert!(warning.contains("another file has taken its place"), "{warning}");
+    }
     assert_eq!(fs::read(dev.path("object")).unwrap(), fs::read(dev.path("whole")).unwrap());
 
     fs::write(dev.path("object"), &before).unwrap();

@@ -21,7 +21,8 @@ pub(super) struct ExportArgs {
     /// Write a Migration Object of the European wallet framework. It has credentials and the transaction log.
     #[arg(long)]
     migration_object: bool,
-    /// Replace the Migration Object whenever the credentials change, with the same password.
+    /// Replace the Migration Object whenever the credentials change, with the same password. Ends an earlier
+    /// --keep-current.
     #[arg(long, requires = "migration_object")]
     keep_current: bool,
     /// End an earlier --keep-current.
@@ -73,6 +74,9 @@ pub(super) async fn export(
         }),
     );
     kept?;
+    if args.keep_current {
+        output.text("This device now keeps this file current, and no earlier one.");
+    }
     incomplete("the file has everything that this device could read, but lacks", &missing)
 }
 

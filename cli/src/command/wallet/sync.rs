@@ -28,7 +28,9 @@ pub(super) struct WatchArgs {
 
 pub(super) async fn push(wallet: &mut Wallet, output: &Output) -> Result<(), Failure> {
     refile(wallet, output)?;
-    let partial = match wallet.push_or_explain().await {
+    let pushed = wallet.push_or_explain().await;
+    super::migration::update(wallet, output);
+    let partial = match pushed {
         Ok(report) => return show_pushed(wallet, &report, &[], &Value::Null, output),
         Err(partial) => partial,
     };

@@ -74,5 +74,6 @@ fn check_is_own(path: &Path, password: &Secret) -> io::Result<()> {
     if str::from_utf8(&bytes).is_ok_and(|text| jwe::open(password, text.trim()).is_ok()) {
         return Ok(());
     }
-    Err(io::Error::new(ErrorKind::AlreadyExists, "another file has taken its place; move it away"))
+    let problem = "it is damaged, or another file has taken its place; move it away";
+    Err(io::Error::new(ErrorKind::AlreadyExists, problem))
 }
