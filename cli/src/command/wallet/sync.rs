@@ -35,7 +35,9 @@ pub(super) struct WatchArgs {
 
 pub(super) async fn push(wallet: &SharedWallet, output: &Output) -> Result<(), Failure> {
     refile(wallet, output).await?;
-    let partial = match push_all(|| wallet.push_or_explain()).await {
+    let pushed = push_all(|| wallet.push_or_explain()).await;
+    super::migration::update(wallet, output).await;
+    let partial = match pushed {
         Ok(report) => return show_pushed(wallet, &report, &[], &Value::Null, output),
         Err(partial) => partial,
     };
