@@ -80,15 +80,50 @@ fn writers_that_keep_losing_get_their_turns_in_order() {
     lose(&mut contest, 1, 0);
     lose(&mut contest, 2, 0);
     assert_eq!(passing(&mut contest, 0), [true; 3], "one loss is ordinary");
-    lose(&mut contest, 1, 1);
-    lose(&mut contest, 2, 1);
-    assert_eq!(passing(&mut contest, 1), [false, true, false]);
-    contest.end_writes(|member| member == writer(1).member, start + 2 * STEP);
-    assert_eq!(passing(&mut contest, 2), [true; 3]);
-    for place in [1, 1, 2] {
-        lose(&mut contest, place, 3);
+    lose(&mut contest, 1, 10);
+    lose(&mut contest, 2, 10);
+    assert_eq!(passing(&mut contest, 10), [false, true, false]);
+    contest.end_writes(|member| member == writer(1).member, start + 11 * STEP);
+    assert_eq!(passing(&mut contest, 11), [true; 3]);
+    for (place, step) in [(1, 12), (1, 22), (2, 22)] {
+        lose(&mut contest, place, step);
     }
-    assert_eq!(passing(&mut contest, 3), [false, false, true]);
+    assert_eq!(passing(&mut contest, 22), [false, false, true]);
+}
+
+/// The milliseconds for which another writer waits, after a member has lost at these times and then falls silent.
+fn stall_ms(precedence: Precedence, losses_ms: &[u64]) -> u128 {
+    let (mut contest, start) = (Contest::default(), Instant::now());
+    let mut lost_at = start;
+    for ms in losses_ms {
+        lost_at = start + Duration::from_millis(*ms);
+        contest.note_loss(contender(1, precedence), lost_at);
+    }
+    let mut stall = Duration::ZERO;
+    while !contest.admit(writer(0), lost_at + stall) {
+        stall += STEP;
+    }
+    stall.as_millis()
+}
+
+#[test]
+fn only_a_writer_that_keeps_trying_holds_back_others() {
+    let stall = |losses_ms: &[u64]| stall_ms(Precedence::Write, losses_ms);
+
+    assert_eq!(stall(&[0, 20, 60, 140]), 0, "near writers settle it among themselves");
+    assert_eq!(stall(&[0, 2_000, 4_000]), 0, "separate calls, each of which gives up");
+    assert_eq!(stall(&[0, 100, 200, 300, 400, 500]), 1_000);
+    assert_eq!(stall(&[0, 700]), 1_400, "a link of 300 ms");
+    assert_eq!(stall(&[0, 2_000, 4_000, 6_000]), 4_000, "a very slow link");
+}
+
+#[test]
+fn a_remedy_gets_a_long_turn_only_after_a_short_one() {
+    for remedy in [Precedence::Recovery, Precedence::Revoker, Precedence::Revocation(0)] {
+        assert_eq!(stall_ms(remedy, &[0]), 2_000, "{remedy:?}");
+        assert_eq!(stall_ms(remedy, &[0, 3_000]), 5_000, "{remedy:?}");
+    }
+    assert_eq!(stall_ms(Precedence::Revocation(0), &[0, 3_000, 9_000]), 0, "a device rests");
 }
 
 #[test]
