@@ -12,9 +12,10 @@ use crate::admission::keyed::KeyedPermit;
 use crate::admission::reserve::is_senior;
 use crate::error::{Code, RETRY_AFTER_MIN_MS, Result, ServiceError};
 
-/// Longest wait at the leader. Clients take a much longer silence for a frozen node.
-const WAIT_MAX: Duration = Duration::from_secs(1);
-const POLL: Duration = Duration::from_millis(5);
+/// Longest wait at the leader. A client with short deadlines takes half a second of silence for a frozen node, and then
+/// avoids it for all its wallets.
+const WAIT_MAX: Duration = Duration::from_millis(250);
+const POLL: Duration = Duration::from_millis(10);
 /// More links keep a processor busy for milliseconds.
 const SHORT_CHAIN: usize = 16;
 
@@ -45,11 +46,16 @@ impl Wallets {
         commit: &Arc<CheckedCommit>,
         error: &ServiceError,
     ) {
+        let wallet = commit.head.head().wallet;
+        let is_overtaken = error.code() == Code::Conflict;
         let is_crowded_out = matches!(error, ServiceError::Busy { .. } | ServiceError::Overloaded);
-        if (is_crowded_out || error.code() == Code::Conflict)
+        if is_overtaken && commit.links.is_empty() {
+            // Validation verifies the head's signature before it reports a conflict.
+            self.turns.note_loss(wallet, Contender::of(None, commit));
+        } else if (is_overtaken || is_crowded_out)
             && let Ok(Some((loser, _))) = self.contender(group, commit).await
         {
-            self.turns.note_loss(commit.head.head().wallet, loser);
+            self.turns.note_loss(wallet, loser);
         }
     }
 
