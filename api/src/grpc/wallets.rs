@@ -198,7 +198,9 @@ impl Handlers {
             Ok(permit) => return Ok(permit),
             Err(busy) => busy,
         };
-        if !Box::pin(self.wallets.is_senior(session)).await {
+        // An overloaded node refuses without a read. The permit is not kept during that read, or others could hold all.
+        let has_room = self.permits.reserved_pull(session).is_some();
+        if !has_room || !Box::pin(self.wallets.is_senior(session)).await {
             return Err(busy);
         }
         self.permits.reserved_pull(session).ok_or(busy)
