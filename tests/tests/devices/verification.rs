@@ -2,12 +2,14 @@
 
 use std::sync::Arc;
 
-use client::{Client, Comparison, Doubt, Keep, Protection, RecoverOptions, Secret, Storage};
+use client::{
+    Client, Comparison, Doubt, Keep, Protection, RecoverOptions, Recovery, Secret, Storage,
+};
 use crypto::{SoftwareMember, WalletKey};
 use proto::v1::{self, wallets_client::WalletsClient};
 use rand::{SeedableRng, rngs::StdRng};
 use sync::draft::{self, Chain, RecordChanges};
-use tests::{ClusterPlan, push_record, recover_options};
+use tests::{ClusterPlan, push_record, recover_options, set_passphrase};
 use types::RecordId;
 
 use crate::{channel, links::pull};
@@ -64,4 +66,25 @@ async fn a_recovery_names_the_writer_of_a_large_unreadable_record_and_not_the_la
     let found = new.examine_unreadable().await.unwrap().remove(0);
     assert_eq!(found.record, Some(id));
     assert!(found.signer.unwrap().has_name("faulty"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_recovery_by_passphrase_revokes_before_it_downloads_large_records() {
+    const WORDS: &str = "orbit velvet canyon pepper ladder mimic";
+    let cluster = ClusterPlan::of(1).start().await;
+    cluster.await_newest_level().await;
+    let (mut phone, code) = cluster.create_wallet("phone").await;
+    let handle = set_passphrase(&mut phone, &code, WORDS).await;
+    let seq = push_record(&mut phone, "scan", "x".repeat(200_000)).await;
+    let client = Client::from_settings(&cluster.settings()).unwrap();
+    let access = client.passphrase_access(&handle, WORDS).await.unwrap();
+
+    let recovery = Recovery::by_passphrase(Storage::Memory, &access).unwrap();
+    let (new, report) = recovery.open(recover_options("new", Keep::None)).await.unwrap();
+
+    assert_eq!(report.revoked, [phone.device()]);
+    assert!(report.devices.iter().all(|device| !device.this));
+    let summary = new.summary().unwrap();
+    assert_eq!((summary.seq, summary.changes), (seq + 2, 0), "its name follows the download");
+    assert_eq!(new.get("scan").unwrap().body.len(), 200_000);
 }

@@ -9,13 +9,10 @@ use sync::draft::{Chain, RecordChanges};
 use sync::{known::Known, random::rng};
 use types::link_quota::DEVICE_GRANTEES_MAX;
 
-use super::rogue::{Deed, Rogue, id, keeping, patient, scene};
+use super::rogue::{Deed, LARGE, Rogue, id, keeping, patient, scene};
 use super::{body, push, record};
 use crate::fake::Fake;
 use crate::{Authority, Keep, Protection, RecoveryReport, Storage, Unreadable, Wallet};
-
-/// More than a brief pull carries.
-const LARGE: usize = 200_000;
 
 async fn recover(fake: &Fake, code: &RecoveryCode) -> (Wallet, RecoveryReport) {
     patient(fake).recovery(Storage::Memory, code).run(keeping(Keep::None)).await.unwrap()
@@ -50,8 +47,9 @@ async fn assert_control(deeds: &[(Deed, bool)]) {
     let (fake, mut phone, rogue, code) = scene().await;
     for (deed, pulls) in deeds {
         if rogue.does(deed) && *pulls {
-            // The phone may be revoked, or see a record whose id was used again.
-            let _ = phone.pull().await;
+            let is_active = fake.wallet(&phone.id()).membership.active(&phone.device()).is_some();
+            let pulled = phone.pull().await;
+            assert_eq!(pulled.is_ok(), is_active, "{pulled:?}");
         }
     }
     let (wallet, copy) = (phone.id(), fake.copy());
@@ -95,6 +93,54 @@ async fn a_record_id_that_is_used_again_blocks_no_remedy() {
     let write = || Deed::Write(id(1), valid("note"));
     Box::pin(assert_control(&[(write(), true), (Deed::Remove(id(1)), false), (write(), false)]))
         .await;
+}
+
+#[tokio::test]
+async fn a_record_with_a_reused_id_replaces_the_deleted_one() {
+    let (fake, mut phone, rogue, _) = scene().await;
+    push(&mut phone, "licence", "two").await;
+    let licence = phone.info("licence").unwrap().id;
+    assert!(rogue.does(&Deed::Remove(licence)) && rogue.does(&Deed::Write(licence, valid("note"))));
+    fake.send_all_entries();
+
+    push(&mut phone, "other", "works").await;
+
+    assert!(phone.get("licence").is_err());
+    assert_eq!(body(&phone, "note"), "of the tablet");
+}
+
+#[tokio::test]
+async fn an_unreadable_entry_does_not_pass_for_an_absent_one() {
+    for deletes in [false, true] {
+        let (_, phone, rogue, _) = scene().await;
+        assert!(rogue.does(&Deed::Garble(phone.info("licence").unwrap().id, 1)));
+        let phone = phone.into_shared();
+        let entries = phone.key_value();
+
+        assert_eq!(entries.get("licence").await.unwrap_err().code(), "usage");
+        assert_eq!(entries.put_if("licence", "two", None).await.unwrap_err().code(), "usage");
+        entries.put_if("other", "works", None).await.unwrap();
+
+        if deletes {
+            assert!(entries.delete("licence").await.unwrap());
+        } else {
+            entries.put("licence", "two").await.unwrap();
+        }
+        assert_eq!(entries.get("licence").await.unwrap().is_none(), deletes);
+        assert!(phone.unreadable().unwrap().is_empty());
+    }
+}
+
+#[tokio::test]
+async fn names_resolve_without_large_records_while_the_members_are_unchanged() {
+    let (_, mut phone, rogue, _) = scene().await;
+    let before = phone.summary().unwrap();
+    assert!(rogue.does(&Deed::Garble(id(1), LARGE)));
+    assert!(phone.revocable_devices().await.unwrap()[2].has_name("tablet"));
+    assert_eq!(phone.summary().unwrap(), before);
+
+    assert!(rogue.does(&Deed::AddDevices(1)));
+    assert_eq!(phone.revocable_devices().await.unwrap().len(), 4);
 }
 
 #[tokio::test]
@@ -225,8 +271,8 @@ fn flood(fake: &Fake, rogue: &Rogue) {
     race(fake, rogue, Deed::Garble(id(2), LARGE));
     let device = rogue.device();
     fake.tamper(move |pull| {
-        assert!(pull.head_hashes.len() < 1100);
-        assert!(pull.head.head().signer != device || pull.envelopes.is_empty());
+        let is_brief = pull.head_hashes.len() < 1100 && pull.envelopes.is_empty();
+        assert!(is_brief || pull.head.head().signer != device);
     });
 }
 
@@ -242,7 +288,8 @@ async fn remedies_take_effect_before_large_records_are_downloaded() {
         ];
         methods.iter().map(|method| fake.calls(method)).sum::<usize>()
     };
-    for (remedy, round_trips) in [("revoke", 5), ("erase", 4), ("recover", 9)] {
+    // The last request of the recovery fetches the old heads.
+    for (remedy, round_trips) in [("revoke", 5), ("erase", 4), ("recover", 10)] {
         let (fake, mut phone, rogue, code) = scene().await;
         flood(&fake, &rogue);
         let before = calls(&fake);

@@ -1,11 +1,11 @@
 //! Loads, merges and recoveries with long histories, and against a cluster that lies.
 
-use types::HeadHash;
+use types::{Envelope, HeadHash};
 
-use super::rogue::{Deed, id, keeping, patient, scene};
+use super::rogue::{Deed, LARGE, id, keeping, patient, scene};
 use super::{body, push, record};
-use crate::fake::PullContents;
-use crate::{Class, Healed, Keep, Protection, Storage};
+use crate::fake::{Fake, PullContents};
+use crate::{Class, Comparison, Healed, Keep, Protection, Storage};
 
 #[tokio::test]
 async fn no_altered_pull_is_loaded_recovered_or_merged() {
@@ -110,4 +110,92 @@ async fn a_replica_without_the_lost_heads_returns_its_records_by_a_merge() {
     assert_eq!(replica.heal("", true).await.unwrap(), Healed::Merged);
     replica.push().await.unwrap();
     assert_eq!(replica.get("licence").unwrap(), record("licence", "two"));
+}
+
+#[tokio::test]
+async fn a_recovered_device_and_a_replica_that_has_pulled_compare_and_heal_far_back() {
+    for is_replica in [false, true] {
+        let (fake, mut phone, rogue, code) = scene().await;
+        let (backup, old) = (fake.wallets(), phone.comparison_code().unwrap());
+        assert!(rogue.does(&Deed::Skip(1100)));
+        push(&mut phone, "licence", "two").await;
+        let client = patient(&fake);
+        let healer = if is_replica {
+            let replica = client.load(&phone.save().unwrap(), &Protection::FileMode).await.unwrap();
+            replica.pull().await.unwrap();
+            replica
+        } else {
+            client.recovery(Storage::Memory, &code).open(keeping(Keep::All)).await.unwrap().0
+        };
+        assert!(matches!(healer.compare(&old).unwrap(), Comparison::Ahead(1102..)));
+        let pulls = fake.calls("Wallets/Pull");
+        healer.pull().await.unwrap();
+        assert_eq!(fake.calls("Wallets/Pull"), pulls + 1, "the heads are fetched once");
+
+        // This backup does not know the recovered device.
+        if is_replica {
+            fake.replace(backup);
+            assert_eq!(healer.heal("", false).await.unwrap(), Healed::Returned(1));
+            phone.pull().await.unwrap();
+        }
+    }
+}
+
+/// From now on the cluster confirms each push, and then returns to the state that `past` has now.
+fn forget_pushes(fake: &Fake, past: &Fake) {
+    let (cluster, past) = (fake.clone(), past.wallets());
+    fake.hook(move |moment| {
+        if moment == "after" {
+            cluster.replace(past.clone());
+        }
+    });
+}
+
+#[tokio::test]
+async fn a_cluster_cannot_take_back_a_revocation_that_followed_a_brief_pull() {
+    for rogue_writes in [false, true] {
+        let (fake, mut phone, rogue, _) = scene().await;
+        assert!(rogue.does(&Deed::Garble(id(1), LARGE)));
+        forget_pushes(&fake, &fake);
+        let revoked = phone.members_mut().revoke(rogue.device()).await;
+        assert_eq!(revoked.unwrap_err().class(), Class::Integrity);
+        fake.hook(|_| {});
+
+        if rogue_writes {
+            assert!(rogue.does(&Deed::Write(id(2), record("planted", "").encode().to_vec())));
+            assert_eq!(phone.pull().await.unwrap_err().class(), Class::Integrity);
+            assert!(phone.get("planted").is_err());
+            phone.members_mut().revoke(rogue.device()).await.unwrap();
+        }
+        push(&mut phone, "secret", "not for the tablet").await;
+
+        let (stored, secret) = (fake.wallet(&phone.id()), phone.info("secret").unwrap().id);
+        assert!(stored.membership.active(&rogue.device()).is_none());
+        assert_eq!(Envelope::parse(&stored.bodies[&secret].1).unwrap().header.generation, 3);
+    }
+}
+
+#[tokio::test]
+async fn a_recovery_refuses_records_from_before_its_brief_pull() {
+    let (fake, _phone, rogue, code) = scene().await;
+    let past = fake.copy();
+    assert!(rogue.does(&Deed::Garble(id(1), LARGE)));
+    forget_pushes(&fake, &past);
+
+    let recovered = patient(&fake).recovery(Storage::Memory, &code).run(keeping(Keep::None)).await;
+
+    assert_eq!(recovered.unwrap_err().code(), "rollback");
+}
+
+#[tokio::test]
+async fn an_old_body_does_not_pass_for_a_record_with_a_reused_id() {
+    let (fake, mut phone, rogue, _) = scene().await;
+    let licence = phone.info("licence").unwrap().id;
+    let old = fake.wallet(&phone.id()).bodies[&licence].1.clone();
+    push(&mut phone, "licence", "two").await;
+    assert!(rogue.does(&Deed::Skip(3)));
+    fake.tamper(move |pull| pull.envelopes.push(old.clone()));
+
+    assert!(phone.pull().await.unwrap_err().to_string().contains("record rollback"));
+    assert_eq!(body(&phone, "licence"), "two");
 }

@@ -12,6 +12,9 @@ use crate::fake::Fake;
 use crate::keys::Signer;
 use crate::{Client, Deadlines, Keep, Protection, RecoverOptions, Wallet};
 
+/// With its padding, more than a brief pull carries.
+pub(super) const LARGE: usize = 200_000;
+
 /// One commit. Members are counted in the order of their addition.
 #[derive(Clone, Debug)]
 pub(super) enum Deed {
