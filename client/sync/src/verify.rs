@@ -11,7 +11,8 @@ use types::commit::RecordHeader;
 use types::follow::{Pulled, PulledEntries, follow_head};
 use types::ids::{HeadHash, RecordId, WalletId};
 use types::{
-    Entries, Entry, FollowRefused, Followed, Frontier, Membership, SignedHead, SignedLink, follow,
+    Entries, Entry, FollowRefused, Followed, Frontier, Membership, SignedHead, SignedLink, Stored,
+    follow,
 };
 
 use crate::error::{Refusal, Result, Violation};
@@ -153,9 +154,26 @@ fn check<'a>(
         }
     }
     let pulled = pulled(received, &bodies)?;
-    let followed = follow(held.map(Known::stored).as_ref(), &pulled)?;
+    let followed = follow(held.map(Known::stored).as_ref(), &pulled)
+        .or_else(|refused| follow_reused_ids(held, &pulled).ok_or(refused))?;
     check_signatures(held, &pulled, &followed.membership)?;
     Ok((pulled, followed, bodies))
+}
+
+/// Follows a pull in which a device has deleted records, and created others with their ids. Nodes accept that once they
+/// have forgotten the deletion. It takes two commits, and the signed root shows that it is not the work of the cluster.
+fn follow_reused_ids(held: Option<&Known>, pulled: &Pulled) -> Option<Followed> {
+    let held = held.filter(|_| !pulled.between.is_empty())?;
+    let (PulledEntries::All(given) | PulledEntries::Changes { changed: given, .. }) =
+        &pulled.entries;
+    let mut deleted = Vec::new();
+    for new in given.iter() {
+        if held.entries.get(&new.id).is_some_and(|old| old != new && old.version >= new.version) {
+            deleted.push(new.id);
+        }
+    }
+    let entries = held.entries.with([], &deleted);
+    follow(Some(&Stored { entries: &entries, ..held.stored() }), pulled).ok()
 }
 
 /// Converts the pull for the rules in `types`.
