@@ -64,6 +64,7 @@ mod remedy;
 mod replica;
 mod residency;
 mod restored;
+mod revoked_ahead;
 mod revoker;
 mod rotation;
 mod saved;

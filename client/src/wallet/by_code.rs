@@ -67,12 +67,13 @@ impl CodeReader {
         self.read_again(opened.session, prefer).await
     }
 
-    /// Fetches the records if a brief pull has left them out.
+    /// Fetches the records if a brief pull has left them out. Their head must descend from that pull.
     pub(super) async fn with_records(&self, opened: Opened) -> Result<Opened> {
-        match opened.received.lacks_records() {
-            true => self.read_again(opened.session, FOR_REMEDY).await,
-            false => Ok(opened),
+        if !opened.received.lacks_records() {
+            return Ok(opened);
         }
+        let reader = Self { oldest: Some(HeadCode::of(&opened.tip.head)), ..self.clone() };
+        reader.read_again(opened.session, FOR_REMEDY).await
     }
 
     pub(super) fn decrypt(&self, opened: &Opened) -> Result<Verified> {

@@ -1,6 +1,6 @@
 //! Compares the heads of two devices by a code. A cluster that shows them different histories cannot hide that.
 
-use types::{FollowRefused, HeadHash};
+use types::{FollowRefused, HeadHash, SignedHead};
 
 use super::Wallet;
 use crate::error::{Result, Usage, Violation};
@@ -34,6 +34,11 @@ pub(super) struct HeadCode {
 impl HeadCode {
     pub(super) fn parse(text: &str) -> Result<Self, Usage> {
         parse(text).ok_or(Usage::Code("compare it with the screen of the other device"))
+    }
+
+    pub(super) fn of(head: &SignedHead) -> Self {
+        let hash = *head.hash().as_bytes().first_chunk().expect("10 is less than 32");
+        Self { seq: head.head().seq, hash }
     }
 
     /// Fails with a fork unless the code names this head.

@@ -16,7 +16,7 @@ use unicode_normalization::UnicodeNormalization;
 
 use super::Wallet;
 use super::handles::Members;
-use crate::error::{Refusal, Result, Usage};
+use crate::error::{ClientError, Refusal, Result, Usage};
 
 /// A member of the wallet.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -113,9 +113,12 @@ impl Members<&mut Wallet> {
                 return Err(Usage::RevokesItself.into());
             }
             let was_active = self.wallet.known()?.membership.active(&device).is_some();
-            if self.revoke_member(device, was_active).await?.is_some()
-                && let Err(error) = self.wallet.catch_up().await
+            if let Some(members) = self.revoke_member(device, was_active).await?
+                && let Err(error) = self.wallet.catch_up(&members).await
             {
+                if matches!(error, ClientError::Integrity(_)) {
+                    return Err(error);
+                }
                 tracing::warn!(%error, "the local copy lacks a revocation until the next pull");
             }
             Ok(())

@@ -91,7 +91,8 @@ impl Wallet {
         let lost_links = own_links.get(links.len()..).unwrap_or_default();
         let differ = own_links.iter().zip(&links).any(|(own, theirs)| own.hash() != theirs.hash());
         // A revoked device may have written the other history. Only links that its head covers rule that out.
-        let lacks_revocation = own_links.iter().skip(covered).any(locks_out);
+        let lacks_revocation = own_links.iter().skip(covered).any(locks_out)
+            || !self.has_revocations(&links[..covered])?;
         if differ || is_forked && (!merges_fork || lacks_revocation) {
             return Err(Violation::from(FollowRefused::Fork).into());
         }
@@ -152,6 +153,7 @@ impl Wallet {
         let known = self.known()?;
         let (own_links, later) = links.split_at(known.membership.links() as usize);
         let mut chain = Chain::with_links(Some(known), later.to_vec())?;
+        self.repeat_revocations(&mut chain)?;
         let key = match self.newest_key(links)? {
             Some(key) if !chain.membership.rotation_due() => key,
             before => chain.rotate(&self.member, before.as_ref())?,

@@ -164,6 +164,7 @@ impl Wallet {
         let links = self.links()?;
         let verified = verify(wallet, self.known.as_deref(), &links, self.reader(), received);
         let verified = verified.map_err(|error| self.explain_refusal(error.into()))?;
+        self.check_revocations(&verified.known)?;
         self.advance_or_skip(verified)
     }
 

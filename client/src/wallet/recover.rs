@@ -350,8 +350,8 @@ impl Wallet {
             // Membership links have their own quota. The next push sends the records.
             joined = self.remedy_from(None, &without_name).await;
         }
-        if joined?.is_some() {
-            self.catch_up().await?;
+        if let Some(members) = joined? {
+            self.catch_up(&members).await?;
         }
         Ok(())
     }

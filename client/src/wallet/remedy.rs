@@ -9,7 +9,7 @@ use sync::draft::{Chain, RecordChanges, commit_links};
 use sync::verify::{Received, Tip, verify_tip};
 use types::{HeadHash, Membership, SignedLink};
 
-use super::{Wallet, commit::Pending};
+use super::{Wallet, commit::Pending, revoked_ahead::check_extends};
 use crate::clock;
 use crate::error::{ClientError, Refusal, Result, Unavailable};
 use crate::fetch::FOR_REMEDY;
@@ -56,7 +56,13 @@ impl Wallet {
             };
             let Err(error) = sent else { return sent };
             if self.may_have_lost(&error) {
-                ahead = Box::pin(self.pull_briefly()).await?;
+                let next = Box::pin(self.pull_briefly()).await?;
+                match (&ahead, &next) {
+                    (Some(last), Some(next)) => check_extends(&next.links, &last.tip.membership)?,
+                    (Some(last), None) => check_extends(&self.links()?, &last.tip.membership)?,
+                    (None, _) => {}
+                }
+                ahead = next;
             } else if !has_journal && matches!(error.code(), "behind_journal" | "member_inactive") {
                 // After a restore, only the journal may know the member.
                 Box::pin(self.refresh_members()).await?;
@@ -84,11 +90,12 @@ impl Wallet {
         }
     }
 
-    /// Pulls the records that a remedy has left out.
-    pub(super) async fn catch_up(&mut self) -> Result<()> {
+    /// Pulls the records that a remedy has left out. `members` is its result.
+    pub(super) async fn catch_up(&mut self, members: &Membership) -> Result<()> {
         let held = self.held()?;
         let received = self.fetch_with(held, false, FOR_REMEDY).await?;
-        self.store(received).await.map(drop)
+        self.store(received).await?;
+        Ok(check_extends(&self.links()?, members)?)
     }
 
     /// Whether another commit may have come first. Older nodes then refuse the links, or the device that they add.
@@ -105,7 +112,7 @@ impl Wallet {
     }
 
     /// Returns `None` if the local copy has the cluster's head afterwards.
-    async fn pull_briefly(&mut self) -> Result<Option<Ahead>> {
+    pub(super) async fn pull_briefly(&mut self) -> Result<Option<Ahead>> {
         let (held, known, mut links) = (self.held()?, self.known.clone(), self.links()?);
         let mut received = self.fetch_with(held, false, FOR_REMEDY.brief()).await?;
         let envelopes = std::mem::take(&mut received.envelopes);
@@ -140,14 +147,18 @@ impl Wallet {
         build(self, &mut chain, &ahead.links)?;
         let members = chain.membership.clone();
         if chain.is_unchanged() {
+            self.note_revocations(ahead.tip.head.head().seq, &members)?;
             return Ok(members);
         }
         let mut commit = commit_links(&ahead.tip, chain, &self.member, clock::now_s())?;
         self.sign(&mut commit).await?;
         self.local.flush().await?;
         match self.push_commit(&self.client.clone(), &(&commit).into(), None).await {
-            Err(error) if !error.is_conflict() => Err(self.explain_refusal(error)),
-            sent => sent.map(|()| members),
+            Err(error) if !error.is_conflict() => return Err(self.explain_refusal(error)),
+            sent => sent?,
         }
+        self.note_revocations(commit.head.head().seq, &members)?;
+        self.local.flush().await?;
+        Ok(members)
     }
 }

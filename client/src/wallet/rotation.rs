@@ -23,6 +23,7 @@ impl Wallet {
 
     /// The wallet key. Changes it first if that is due, or if it does not open.
     pub(super) fn current_key(&mut self, chain: &mut Chain) -> Result<Arc<WalletKey>> {
+        self.repeat_revocations(chain)?;
         let key = match self.wallet_key() {
             Err(ClientError::Integrity(_)) => self.newest_key(&self.links()?)?.map(Arc::new),
             key => Some(key?),

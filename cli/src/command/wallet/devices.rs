@@ -91,6 +91,11 @@ pub(super) async fn revoke(
         "further_records": exposure.further_records, "bound_elsewhere": exposure.bound_elsewhere,
         "approved": paired, "changed": changed,
     }));
+    if wallet.revoked_by(id)?.is_none() {
+        output.warning(
+            "the latest changes did not arrive, so it may have more records and paired devices; run `pull`",
+        );
+    }
     unreadable::warn(&wallet, output);
     renew::after_revocation(&wallet, output).await;
     receive::advise(&wallet, output);
