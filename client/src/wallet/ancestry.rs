@@ -1,13 +1,16 @@
 //! Proves that an old head precedes the known one, if the outline of a pull has left its hash out.
 
 use sync::verify::{Received, verify_tip};
+use types::limits::BETWEEN_MAX;
 use types::prefer::Prefer;
 use types::{FollowRefused, HeadHash, outline};
 
 use super::Wallet;
 use crate::error::{Result, Violation};
-use crate::fetch::FOR_LOAD;
+use crate::fetch::{FOR_DEVICE, FOR_LOAD};
 
+/// Note that this device lacks hashes which a healing commit could return.
+const HAS_GAPS: &str = "gaps among heads";
 const WITHHELD: Violation = Violation::Malformed("it lacks the hash of a head that was requested");
 
 /// The hash of head `seq` in a pull that has asked for it. Fails with a rollback if the pull ends earlier.
@@ -36,12 +39,41 @@ impl Wallet {
     /// Fetches the hashes of earlier heads, and stores them if they lead to a head of this device's history.
     pub(super) async fn learn_heads(&mut self, prefer: Prefer) -> Result<()> {
         let received = self.fetch_whole(prefer.brief()).await?;
-        let seq = verify_tip(self.id(), None, &received)?.head.head().seq;
-        self.refresh().await?;
-        check_reached(self.known()?.head.head().seq, seq)?;
-        if self.local.find_head(seq)? != Some(head_in(&received, seq)?) {
+        let last = verify_tip(self.id(), None, &received)?.head.head().seq;
+        self.resume().await?;
+        if received.head_at(last.min(self.known()?.head.head().seq)).is_none() {
+            self.refresh().await?;
+        }
+        let common = last.min(self.known()?.head.head().seq);
+        if self.local.find_head(common)? != Some(head_in(&received, common)?) {
             return Err(Violation::from(FollowRefused::Fork).into());
         }
-        Ok(self.local.add_heads(outline::heads(&received.head_hashes, seq))?)
+        let heads = outline::heads(&received.head_hashes, last);
+        Ok(self.local.add_heads(heads.filter(|(seq, _)| *seq <= common))?)
+    }
+
+    /// Notes whether the head hashes of a pull leave work for [`Wallet::complete_heads`].
+    pub(super) fn note_gaps(&self, words: &[HeadHash], last: u64) -> Result<()> {
+        if outline::heads(words, last).count() < words.len().min(BETWEEN_MAX) {
+            self.local.set_note(HAS_GAPS, &true)?;
+        }
+        Ok(())
+    }
+
+    /// Fetches the hashes that a load or a remedy has left out. `heal` needs them when the cluster has lost them, and
+    /// `compare` works offline. Only logs a failure, because the next pull tries again.
+    pub(super) async fn complete_heads(&mut self) {
+        if let Err(error) = Box::pin(self.fill_gaps()).await {
+            tracing::warn!(%error, "this device lacks earlier heads until the next pull");
+        }
+    }
+
+    async fn fill_gaps(&mut self) -> Result<()> {
+        if self.local.note::<bool>(HAS_GAPS)? == Some(true) {
+            let prefer = FOR_DEVICE.with_head(self.known()?.head.head().seq);
+            self.learn_heads(prefer).await?;
+            self.local.set_note(HAS_GAPS, &false)?;
+        }
+        Ok(())
     }
 }

@@ -8,7 +8,7 @@ use crate::error::{Result, Usage, Violation};
 /// Bytes of the head hash in a code.
 const HASH_BYTES: usize = 10;
 const TOO_OLD: Usage = Usage::Invalid(
-    "the code is older than the history on this device: pull on the other device, and compare its new code",
+    "the code is older than the history on this device: pull on both devices, and compare a new code",
 );
 
 /// How this device's state relates to that of another one.

@@ -50,6 +50,7 @@ impl Wallet {
             let before = self.known.clone();
             let report = self.store_pull(received).await?;
             self.retry_after_rotation(before.as_deref()).await;
+            self.complete_heads().await;
             Ok(report)
         }))
     }
@@ -187,6 +188,7 @@ impl Wallet {
             _ => None,
         };
         self.keep_last_values(&mut fresh)?;
+        self.note_gaps(&head_hashes, seq)?;
         self.note_unreadable(&known, &links, &fresh)?;
         let mut pulled = fresh.iter().map(|fresh| (fresh.entry.id, fresh.at_head())).collect();
         let mut deletions = self.deletions(&pulled)?;

@@ -188,6 +188,7 @@ impl Recovery {
         Box::pin(wallet.join(&options.keep)).await?;
         // The code may have keys that the new device cannot derive.
         wallet.mend_keys().await;
+        wallet.complete_heads().await;
         wallet.code = None;
         wallet.connection.set_session(None);
         wallet.forget_key();
