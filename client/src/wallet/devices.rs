@@ -153,6 +153,21 @@ impl Members<&mut Wallet> {
     }
 }
 
+impl Wallet {
+    /// See [`crate::SharedWallet::revocable_devices`].
+    pub(super) async fn revocable_devices(&mut self) -> Result<Vec<Device>> {
+        self.finish_revocation().await?;
+        let is_current = match Box::pin(self.pull_briefly()).await? {
+            Some(ahead) => ahead.tip.membership.members() == self.known()?.membership.members(),
+            None => !self.commit_journal().await?,
+        };
+        if !is_current {
+            Box::pin(self.refresh_members()).await?;
+        }
+        self.members().list()
+    }
+}
+
 /// The devices that these members add in `links`, directly or through other devices than `own`.
 fn descendants(members: &[MemberId], links: &[SignedLink], own: MemberId) -> BTreeSet<MemberId> {
     let mut added = BTreeSet::new();

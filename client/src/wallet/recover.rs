@@ -4,8 +4,8 @@
 //! can present an old state. Only a comparison code lets the client detect that ([`Recovery::at_least`]).
 //!
 //! A single commit revokes the devices that are not kept, changes the wallet key, and adds the new device. Nothing may
-//! delay the revocation of a stolen device: the new device's name follows later if the wallet is full, and a code
-//! revokes in a commit of its own before it downloads large records.
+//! delay the revocation of a stolen device: the new device's name follows later if the wallet is full, and large
+//! records are downloaded after a first commit with the revocations.
 
 use crypto::{MemberKeys, RecoveryCode, WalletKey};
 use parking_lot::Mutex;
@@ -185,6 +185,7 @@ impl Recovery {
         };
         let mut report = wallet.recovery_report(&found)?;
         wallet.code = Some(self.reader.code.clone());
+        let has_joined = !wallet.is_unfinished();
         Box::pin(wallet.join(&options.keep)).await?;
         // The code may have keys that the new device cannot derive.
         wallet.mend_keys().await;
@@ -192,6 +193,9 @@ impl Recovery {
         wallet.code = None;
         wallet.connection.set_session(None);
         wallet.forget_key();
+        if has_joined && let Err(error) = wallet.push().await {
+            tracing::warn!(%error, "the name of this device waits for the next push");
+        }
         wallet.local.flush().await?;
         let members = wallet.known()?.membership.members().iter();
         let devices = members.filter(|state| state.member.kind() == MemberKind::Device);
@@ -203,7 +207,9 @@ impl Recovery {
     /// Stores the wallet on this device. Also returns the head before the recovery.
     async fn begin(&self, env: Env, options: &RecoverOptions) -> Result<(Wallet, Head)> {
         let is_code = self.reader.code.member().kind() == MemberKind::RecoveryCode;
-        let may_revoke = is_code && options.keep != Keep::All;
+        // A passphrase must add the device to revoke. After an interruption, outside keys could not be added again.
+        let is_outside = matches!(options.protection, Protection::Outside(_));
+        let may_revoke = (is_code || !is_outside) && options.keep != Keep::All;
         let prefer = if may_revoke { FOR_REMEDY.brief() } else { FOR_REMEDY };
         let opened = match self.take_plan(options) {
             Some(planned) => *planned,
@@ -220,7 +226,8 @@ impl Recovery {
         let opened = self.reader.commit(opened, prefer).await?;
         let found = *opened.tip.head.head();
         if may_revoke && opened.received.lacks_records() {
-            Box::pin(self.revoke_first(&opened, &options.keep)).await?;
+            let device = (!is_code).then(|| keys.signer.clone());
+            Box::pin(self.revoke_first(&opened, &options.keep, device)).await?;
         }
         let opened = self.reader.with_records(opened).await?;
         let mut wallet =
@@ -238,15 +245,28 @@ impl Recovery {
         })
     }
 
-    async fn revoke_first(&self, opened: &Opened, keep: &Keep) -> Result<()> {
-        let build = |code: &Wallet, chain: &mut Chain, _: &[SignedLink]| -> Result<_> {
+    /// Revokes without the records. With a `device`, also adds it; if it is never stored, the next recovery revokes it.
+    async fn revoke_first(
+        &self,
+        opened: &Opened,
+        keep: &Keep,
+        device: Option<Signer>,
+    ) -> Result<()> {
+        let mut wallet = self.reader.as_member(opened);
+        if let Some(device) = device {
+            wallet.code = Some(std::mem::replace(&mut wallet.member, device));
+        }
+        let build = |wallet: &Wallet, chain: &mut Chain, links: &[SignedLink]| -> Result<_> {
+            if wallet.code.is_some() {
+                return wallet.link_join(chain, links, keep);
+            }
             for device in leaving(&chain.membership, keep, None) {
-                chain.revoke(&code.member, device)?;
+                chain.revoke(&wallet.member, device)?;
             }
             Ok(None)
         };
         let ahead = Ahead { tip: opened.tip.clone(), links: opened.received.links.clone() };
-        self.reader.as_member(opened).remedy_from(Some(ahead), &build).await.map(drop)
+        wallet.remedy_from(Some(ahead), &build).await.map(drop)
     }
 
     /// Like [`Recovery::begin`], after an interruption.
@@ -324,6 +344,7 @@ impl Wallet {
     /// Reports the state at a head up to the known one, without revocations.
     fn recovery_report(&self, head: &Head) -> Result<RecoveryReport> {
         let mut devices = self.members().list()?;
+        devices.retain(|device| device.added < head.links);
         for device in &mut devices {
             device.active |= device.revoked.take_if(|n| *n >= head.links).is_some();
         }

@@ -118,7 +118,7 @@ async fn find_and_revoke(wallet: &SharedWallet, text: &str) -> Result<MemberId, 
             Err(error) => return Err(error.into()),
         }
     }
-    let present = wallet.present_devices().await?;
+    let present = wallet.revocable_devices().await?;
     if let Some(id) = revoked_meanwhile(&before, &present, text) {
         return Ok(id);
     }
