@@ -1,10 +1,11 @@
 //! Records and key grants that a member has signed, and that do not open on this device.
 //!
-//! Servers cannot check ciphertext, so a stolen or faulty device can write such data. It is set aside: the record counts
-//! as absent, and the next commit replaces the key.
+//! Servers cannot check ciphertext, so a stolen or faulty device can write such data. It is set aside: the record has
+//! no name, and the next commit replaces the key. A transaction cannot read the name that it last had on this device.
 
 use std::collections::BTreeMap;
 
+use crypto::typed;
 use proto::v1;
 use sync::keyring::Keyring;
 use sync::placeholder::Placeholder;
@@ -12,7 +13,7 @@ use sync::record::Record;
 use types::{MemberId, RecordId, SignedLink};
 
 use super::{Device, Wallet};
-use crate::error::{Refusal, Result};
+use crate::error::{Refusal, Result, Usage};
 use crate::local::{Change, Fresh, Known, LocalChange};
 
 /// Note with the ids of the placeholders, and perhaps of records that have replaced one.
@@ -79,6 +80,38 @@ impl Wallet {
             }
             _ => Err(Refusal::NoSuchRecord(id.to_string()).into()),
         }
+    }
+
+    /// Fails if the record that had this name is unreadable, so that no caller takes the name for a free one.
+    pub(super) fn check_readable(&self, name: &str) -> Result<()> {
+        if self.unreadable_named(name)?.is_empty() {
+            return Ok(());
+        }
+        let problem =
+            "does not decrypt; see `unreadable` for its signer, and overwrite or delete it";
+        Err(Usage::Record { name: name.to_owned(), problem }.into())
+    }
+
+    /// Deletes the unreadable records that had this name. Returns whether there were any.
+    pub(super) fn drop_unreadable(&mut self, name: &str) -> Result<bool> {
+        let ids = self.unreadable_named(name)?;
+        ids.iter().try_for_each(|id| self.delete_unreadable(*id))?;
+        Ok(!ids.is_empty())
+    }
+
+    fn unreadable_named(&self, name: &str) -> Result<Vec<RecordId>> {
+        let mut ids = Vec::new();
+        for name in typed::spellings(name) {
+            for id in self.local.named(&name)? {
+                if let Some((_, data)) = self.local.data_at_head(&id)?
+                    && Placeholder::parse(data.expose()).is_some()
+                    && self.local.change(&id)?.is_none()
+                {
+                    ids.push(id);
+                }
+            }
+        }
+        Ok(ids)
     }
 
     /// A new key may lead to one that this device lacked. Only logs a failure, because the pull itself is stored.
