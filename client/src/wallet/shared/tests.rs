@@ -1,4 +1,4 @@
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
 use futures::{FutureExt, StreamExt};
@@ -195,9 +195,9 @@ async fn handles_of_one_directory_save_the_same_protection() {
     fake.client().load(&second.save().unwrap(), &key).await.unwrap();
 }
 
-/// Fails so many flushes, and counts the records that are read.
+/// Fails so many flushes, counts the records that are read, and may fail all writes.
 #[derive(Default)]
-struct Flaky(MemoryStore, AtomicU32, AtomicU32);
+struct Flaky(MemoryStore, AtomicU32, AtomicU32, AtomicBool);
 
 impl Store for Flaky {
     fn get(&self, table: &str, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
@@ -215,6 +215,9 @@ impl Store for Flaky {
     }
 
     fn write(&self, changes: Vec<RowChange>, is_durable: bool) -> Result<(), StoreError> {
+        if self.3.load(Ordering::Relaxed) {
+            return Err("the disk is full".into());
+        }
         self.0.write(changes, is_durable)
     }
 

@@ -172,3 +172,20 @@ proptest! {
         });
     }
 }
+
+#[test]
+fn the_copy_of_an_error_for_each_watch_keeps_its_class_and_code() {
+    use crate::{CryptoError, LocalError, ProfileError};
+
+    let errors: [ClientError; 5] = [
+        ProfileError::Open { path: "phone".into(), mode: 0o644, wanted: 0o600 }.into(),
+        ProfileError::Damaged { path: "phone".into(), problem: "is empty" }.into(),
+        ProfileError::Busy("phone".into()).into(),
+        LocalError::Busy.into(),
+        CryptoError::KeyUnavailable("down".to_owned()).into(),
+    ];
+    for error in errors {
+        let copy = error.duplicate();
+        assert_eq!((copy.class(), copy.code()), (error.class(), error.code()));
+    }
+}

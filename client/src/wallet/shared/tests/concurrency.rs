@@ -202,21 +202,63 @@ fn a_large_load_leaves_the_thread_of_the_runtime() {
 }
 
 #[tokio::test]
-async fn a_transaction_that_clears_the_conflicts_of_a_record_removes_them() {
-    let (_, wallet, phone) = patient_replicas().await;
-    phone.put(record("licence", "of the phone")).await.unwrap();
-    write(&wallet, "two").await.unwrap();
-    phone.push().await.unwrap();
+async fn a_conflict_outlasts_the_put_of_a_transaction_and_ends_by_settle_or_a_key_value_put() {
+    for settles in [true, false] {
+        let (_, wallet, phone) = patient_replicas().await;
+        phone.put(record("licence", "of the phone")).await.unwrap();
+        write(&wallet, "two").await.unwrap();
+        phone.push().await.unwrap();
 
-    let cleared = wallet.transact(|tx| {
-        let mut licence = tx.get("licence")?.unwrap();
-        assert_eq!(std::mem::take(&mut licence.conflicts).len(), 1);
-        tx.put(licence)
-    });
-    cleared.await.unwrap();
+        write(&wallet, "three").await.unwrap();
+        assert_eq!(wallet.get("licence").unwrap().conflicts.len(), 1);
+        if settles {
+            wallet.update(|tx| tx.settle("licence", None)).await.unwrap();
+        } else {
+            wallet.key_value().put("licence", "four").await.unwrap();
+        }
 
-    phone.pull().await.unwrap();
-    assert!(phone.get("licence").unwrap().conflicts.is_empty());
+        phone.pull().await.unwrap();
+        assert!(phone.get("licence").unwrap().conflicts.is_empty());
+    }
+}
+
+#[tokio::test]
+async fn a_push_of_several_commits_lets_a_revocation_of_its_handle_go_first() {
+    let (fake, wallet, _) = patient_replicas().await;
+    wallet.set_deadlines(Deadlines { overall: MINUTE, ..fake.client().deadlines }).unwrap();
+    wallet.put(record("licence", "two")).await.unwrap();
+    fake.set_faults([Fault::Hang]);
+    let mut push = Box::pin(wallet.push());
+    until_sent(&fake, "Wallets/Push", &mut push).await;
+    wallet.put(record("licence", "three")).await.unwrap();
+
+    let revocation = wallet.0.connection.member_changes.subscribe();
+    until_sent(&fake, "Wallets/Push", &mut push).await;
+
+    assert_eq!(read(&wallet).await, "two");
+    assert!(push.as_mut().now_or_never().is_none());
+    drop(revocation);
+    assert_eq!(push.await.unwrap().commits, 2);
+}
+
+#[tokio::test]
+#[allow(deprecated, reason = "also tests the adapter")]
+async fn watches_with_reports_tell_that_the_storage_keeps_failing() {
+    let (fake, store) = (Fake::default(), Arc::new(Flaky::default()));
+    let (mut wallet, _) = create_at(&fake, Storage::Custom(store.clone())).await;
+    let other = patient(&fake).load(&wallet.save().unwrap(), &Protection::FileMode).await.unwrap();
+    write(&other, "one").await.unwrap();
+    store.3.store(true, Ordering::Relaxed);
+
+    let watch = Box::pin(wallet.watch(|_| std::ops::ControlFlow::Break(())));
+    let released = runtime::timeout(MINUTE, watch).await.unwrap().unwrap_err();
+    let mut reports = wallet.into_shared().watch_reports();
+    let shared = runtime::timeout(MINUTE, reports.next()).await.unwrap().unwrap().unwrap_err();
+
+    for error in [released, shared] {
+        assert_eq!(error.code(), "storage_failed");
+        assert_eq!(std::error::Error::source(&error).unwrap().to_string(), "the disk is full");
+    }
 }
 
 #[tokio::test]
