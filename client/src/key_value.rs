@@ -152,7 +152,8 @@ fn compare(tx: &Transaction, name: &str, expected: Option<Version>) -> Result<()
 
 /// Returns the version that the entry has once the transaction commits.
 fn store(tx: &Transaction, record: &Record) -> Result<Version, WriteError> {
-    tx.put(record.clone())?;
+    // An entry shows no conflicts, so its caller could never remove them.
+    tx.put_with(record.clone(), false)?;
     let stored = tx.info(&record.name)?.expect("a transaction sees its own changes");
     Ok(Version::new(&stored.id, stored.version.saturating_add(1), &record.body))
 }

@@ -38,12 +38,7 @@ impl Transaction {
 
     /// Keeps the conflicts of the record that it replaces. `settle` ends them.
     pub fn put(&self, record: Record) -> Result<(), SdkError> {
-        let mut record = client::Record::try_from(record)?;
-        // The records of other languages carry no conflicts, so a read and a write would drop them unseen.
-        if let Ok(Some(present)) = self.0.get(&record.name) {
-            record.conflicts = present.conflicts;
-        }
-        Ok(self.0.put(record)?)
+        Ok(self.0.put(record.try_into()?)?)
     }
 
     /// Returns whether there was such a record.

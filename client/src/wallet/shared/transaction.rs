@@ -63,14 +63,18 @@ impl Transaction {
         self.with(|wallet| wallet.page(prefix, after, limit))
     }
 
-    /// Like [`SharedWallet::put`], but the record keeps only the conflicts that it is given with.
+    /// See [`SharedWallet::put`]. The old record's conflicts stay until [`Transaction::settle`].
     pub fn put(&self, record: Record) -> Result<()> {
+        self.put_with(record, true)
+    }
+
+    pub(crate) fn put_with(&self, record: Record, keeps_conflicts: bool) -> Result<()> {
         if is_private(&record) {
             let problem = "is for this device only, so it cannot be part of a transaction";
             return Err(Usage::Record { name: record.name, problem }.into());
         }
         check_unreserved(&record.name)?;
-        self.with(|wallet| wallet.put_with(record, false))
+        self.with(|wallet| wallet.put_with(record, keeps_conflicts))
     }
 
     /// See [`SharedWallet::settle`].
