@@ -126,6 +126,14 @@ impl Wallet {
             report.commits += 1;
             report.written += commit.envelopes.len();
             report.removed += commit.removed.len();
+            if self.local.change_count()? > 0 {
+                // The cluster gives turns to members, so it cannot put one call of a device before another.
+                let ended = self.connection.member_changes.closed();
+                self.client
+                    .deadline()
+                    .wait("a change of the members is in progress", ended)
+                    .await?;
+            }
         }
         report.seq = self.known()?.head.head().seq;
         self.update_kept_file();
