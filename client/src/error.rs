@@ -128,16 +128,20 @@ impl ClientError {
         }
     }
 
-    /// A copy for another caller. Errors of disks and keys keep only their text.
+    /// A copy for another caller. Errors of disks keep only their text.
     pub(crate) fn duplicate(&self) -> Self {
         match self {
             Self::Refused(error) => error.clone().into(),
             Self::Usage(error) => error.clone().into(),
             Self::Unavailable(error) => error.clone().into(),
             Self::Integrity(error) => error.clone().into(),
-            Self::Profile(ProfileError::Empty(dir)) => ProfileError::Empty(dir.clone()).into(),
+            Self::Keys(error) => error.clone().into(),
+            Self::Profile(error) => error.duplicate().into(),
+            Self::Local(LocalError::Busy) => LocalError::Busy.into(),
             Self::Local(LocalError::Damaged(part)) => LocalError::Damaged(part).into(),
-            other => LocalError::Disk(other.to_string().into()).into(),
+            Self::Local(LocalError::Disk(cause)) => {
+                LocalError::Disk(cause.to_string().into()).into()
+            }
         }
     }
 

@@ -49,6 +49,25 @@ pub enum ProfileError {
     },
 }
 
+impl ProfileError {
+    pub(super) fn duplicate(&self) -> Self {
+        match self {
+            Self::Open { path, mode, wanted } => {
+                Self::Open { path: path.clone(), mode: *mode, wanted: *wanted }
+            }
+            Self::PassphraseNeeded => Self::PassphraseNeeded,
+            Self::Empty(dir) => Self::Empty(dir.clone()),
+            Self::Taken(dir) => Self::Taken(dir.clone()),
+            Self::Busy(dir) => Self::Busy(dir.clone()),
+            Self::Damaged { path, problem } => Self::Damaged { path: path.clone(), problem },
+            Self::Disk { action, path, source } => {
+                let source = io::Error::new(source.kind(), source.to_string());
+                Self::Disk { action, path: path.clone(), source }
+            }
+        }
+    }
+}
+
 /// Names the process that holds the profile's lock.
 fn holder(dir: &Path) -> String {
     match lock_holder(&dir.join("lock")) {

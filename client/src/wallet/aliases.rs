@@ -257,7 +257,11 @@ impl Wallet {
             let seen = self.shared_known()?;
             let progress = self.share_while_pending(Box::pin(follower.next())).await;
             self.resume_patiently().await?;
-            let is_live = matches!(progress?, Progress::Stored { is_live: true });
+            let progress = progress?;
+            if let Some(error) = progress.local_failure() {
+                return Err(error);
+            }
+            let is_live = matches!(progress, Progress::Stored { is_live: true });
             if self
                 .report_since(&seen, is_live)?
                 .is_some_and(|report| on_change(&report).is_break())

@@ -4,6 +4,7 @@
 
 use std::mem;
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{Either, select};
@@ -28,8 +29,17 @@ const OFFLINE_AFTER: Duration = Duration::from_secs(1);
 pub(super) enum Progress {
     /// The local copy has caught up. The first frame of a stream answers the request, and all later ones are live.
     Stored { is_live: bool },
-    /// No node answers, for this reason.
-    Offline(String),
+    /// The network, the storage or the keys keep failing.
+    Offline(Arc<ClientError>),
+}
+
+impl Progress {
+    /// A failure of the storage or the keys, which needs the user.
+    pub(super) fn local_failure(&self) -> Option<ClientError> {
+        let Self::Offline(error) = self else { return None };
+        let is_remote = matches!(**error, ClientError::Unavailable(_) | ClientError::Refused(_));
+        (!is_remote && !error.is_busy()).then(|| error.duplicate())
+    }
 }
 
 /// Where the next change comes from.
@@ -81,7 +91,7 @@ impl Follower {
                 Some(Err(error)) => {
                     let since = self.failing_since.get_or_insert_with(Instant::now);
                     if since.elapsed() >= OFFLINE_AFTER {
-                        return Ok(Progress::Offline(reason(error)));
+                        return Ok(Progress::Offline(Arc::new(error)));
                     }
                 }
             }
@@ -176,9 +186,9 @@ pub(super) fn is_passing(error: &ClientError) -> bool {
 }
 
 /// The message of a call also names its deadline, which a watch does not have.
-fn reason(error: ClientError) -> String {
+pub(super) fn reason(error: &ClientError) -> String {
     match error {
-        ClientError::Unavailable(Unavailable::NotDone { last, .. }) => last,
+        ClientError::Unavailable(Unavailable::NotDone { last, .. }) => last.clone(),
         error => error.to_string(),
     }
 }

@@ -21,7 +21,7 @@ use crate::error::Result;
 use crate::local::Known;
 use crate::runtime;
 use crate::wallet::head::gone;
-use crate::wallet::watch::{Follower, Progress, Source, is_passing};
+use crate::wallet::watch::{Follower, Progress, Source, is_passing, reason};
 use crate::wallet::{PullReport, Wallet};
 
 /// The pause of a watch after its storage or its task has failed.
@@ -75,10 +75,17 @@ impl SharedWallet {
     }
 
     /// Like [`SharedWallet::watch`], with the report of a pull for each new head, also one that only changes members.
+    /// It is silent while no node answers. While the storage or the keys fail, it yields their errors and keeps trying.
     pub fn watch_reports(&self) -> BoxStream<'static, Result<PullReport>> {
-        self.watch_with(Source::Pull, |wallet, seen, progress, _| {
-            wallet.report_since(seen, matches!(progress, Some(Progress::Stored { is_live: true })))
-        })
+        let reports = self.watch_with::<Result<PullReport>>(
+            Source::Pull,
+            |wallet, seen, progress, is_new| {
+                let is_live = matches!(progress, Some(Progress::Stored { is_live: true }));
+                let failure = progress.filter(|_| is_new).and_then(|news| news.local_failure());
+                Ok(wallet.report_since(seen, is_live)?.map(Ok).or(failure.map(Err)))
+            },
+        );
+        reports.map(|report| report?).boxed()
     }
 
     fn watch_events(&self, repeats: bool) -> Watch {
@@ -89,7 +96,7 @@ impl SharedWallet {
             }
             let event = match (wallet.event_since(seen)?, progress) {
                 (None, Some(Progress::Stored { .. })) => Event::Online,
-                (None, Some(Progress::Offline(reason))) => Event::Offline(reason),
+                (None, Some(Progress::Offline(error))) => Event::Offline(reason(&error)),
                 (changed, _) => return Ok(changed),
             };
             let is_online = event == Event::Online;
