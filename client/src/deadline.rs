@@ -58,12 +58,22 @@ impl Deadline {
     }
 
     /// Makes this the deadline of all steps of `work`, which moves to the heap.
-    pub(crate) fn scope<F: Future>(self, work: F) -> impl Future<Output = F::Output> {
+    pub(crate) fn scope<F: Future>(mut self, work: F) -> impl Future<Output = F::Output> {
         let mut work = Box::pin(work);
         poll_fn(move |context| {
             let _outer = Outer(CURRENT.replace(Some(self)));
-            work.as_mut().poll(context)
+            let polled = work.as_mut().poll(context);
+            self = CURRENT.get().unwrap_or(self);
+            polled
         })
+    }
+
+    /// Stops the clock of the innermost scope during a callback that may wait for a person.
+    pub(crate) fn pause<T>(callback: impl FnOnce() -> T) -> T {
+        let (paused, since) = (CURRENT.take(), Instant::now());
+        let value = callback();
+        CURRENT.set(paused.map(|it| Self { started: it.started + since.elapsed(), ..it }));
+        value
     }
 }
 
@@ -93,6 +103,18 @@ mod tests {
         };
         let deadlines = Deadline::after(MINUTE).scope(steps).await;
         assert_eq!(deadlines.map(Deadline::seconds), [60, 10, 120]);
+    }
+
+    #[tokio::test]
+    async fn a_pause_postpones_the_deadline_of_all_later_steps() {
+        let (deadline, pause) = (Deadline::after(MINUTE), Duration::from_millis(5));
+        let steps = async {
+            Deadline::pause(|| std::thread::sleep(pause));
+            tokio::task::yield_now().await;
+            Deadline::after(Duration::MAX)
+        };
+        let later = deadline.scope(steps).await;
+        assert!(later.limit == MINUTE && later.started >= deadline.started + pause);
     }
 
     #[test]

@@ -17,6 +17,7 @@ use {
 use super::SharedWallet;
 #[cfg(feature = "passphrase")]
 use crate::Handle;
+use crate::deadline::Deadline;
 use crate::error::{AccessError, ClientError, Result};
 use crate::wallet::{
     Action, Authority, Comparison, Device, Exposure, Healed, Keep, PairingRequest, PullReport,
@@ -36,6 +37,11 @@ impl Deref for Batch {
     fn deref(&self) -> &Snapshot {
         &self.0
     }
+}
+
+/// The time in which the user writes a code down does not count towards the deadline.
+fn paused<C, T>(announce: impl FnOnce(&C) -> T) -> impl FnOnce(&C) -> T {
+    move |code: &C| Deadline::pause(|| announce(code))
 }
 
 /// Defines methods that read the local copy.
@@ -234,6 +240,23 @@ calls! {
     /// Revokes another device and changes the wallet key in one commit. Once this returns, every node refuses the
     /// device. Fails with [`crate::Refusal::NotActive`] if it was already known to be inactive.
     pub fn revoke(device: MemberId) -> Result<()> => wallet.members_mut().revoke(device);
+    /// Calls `announce` with a new recovery code. One commit then adds it, and revokes the old code, the passphrase,
+    /// the binding to an account, and the devices of [`admitted_by_code`](Self::admitted_by_code) that `keep` does not
+    /// name.
+    pub fn renew_code(authority: Authority<'_>, keep: &Keep, announce: impl FnOnce(&RecoveryCode)) -> Result<()>
+        => wallet.recovery().renew_code(authority, keep, paused(announce));
+    /// Like [`renew_code`](Self::renew_code), but changes nothing if `announce` fails, whose result is the inner one.
+    pub fn try_renew_code<E>(
+        authority: Authority<'_>, keep: &Keep, announce: impl FnOnce(&RecoveryCode) -> Result<(), E>
+    ) -> Result<Result<(), E>> => wallet.recovery().try_renew_code(authority, keep, paused(announce));
+    /// Replaces the recovery passphrase. `announce` first gets the handle, which the user must keep.
+    #[cfg(feature = "passphrase")]
+    pub fn set_passphrase(code: &RecoveryCode, passphrase: &str, announce: impl FnOnce(&Handle))
+        -> Result<(), AccessError> => wallet.recovery().set_passphrase(code, passphrase, paused(announce));
+    /// Like [`set_passphrase`](Self::set_passphrase), but sets none if `announce` fails, whose result is the inner one.
+    #[cfg(feature = "passphrase")]
+    pub fn try_set_passphrase<E>(code: &RecoveryCode, passphrase: &str, announce: impl FnOnce(&Handle) -> Result<(), E>)
+        -> Result<Result<(), E>, AccessError> => wallet.recovery().try_set_passphrase(code, passphrase, paused(announce));
     /// Lets an account revoke the devices of this wallet and erase it, in place of an earlier account.
     pub fn bind(code: &RecoveryCode, account: &Account) -> Result<()> => wallet.ownership().bind(code, account);
     /// Ends the binding to an account, if there is one.
@@ -260,23 +283,6 @@ calls! {
         => wallet.members_mut().pairing_request(invitation);
     /// Adds the device after the user has confirmed it, and returns its id.
     pub fn pair(request: PairingRequest) -> Result<MemberId, AccessError> => wallet.members_mut().pair(request);
-    /// Calls `announce` with a new recovery code. One commit then adds it, and revokes the old code, the passphrase,
-    /// the binding to an account, and the devices of [`admitted_by_code`](Self::admitted_by_code) that `keep` does not
-    /// name.
-    pub fn renew_code(authority: Authority<'_>, keep: &Keep, announce: impl FnOnce(&RecoveryCode)) -> Result<()>
-        => wallet.recovery().renew_code(authority, keep, announce);
-    /// Like [`renew_code`](Self::renew_code), but changes nothing if `announce` fails, whose result is the inner one.
-    pub fn try_renew_code<E>(
-        authority: Authority<'_>, keep: &Keep, announce: impl FnOnce(&RecoveryCode) -> Result<(), E>
-    ) -> Result<Result<(), E>> => wallet.recovery().try_renew_code(authority, keep, announce);
-    /// Replaces the recovery passphrase. `announce` first gets the handle, which the user must keep.
-    #[cfg(feature = "passphrase")]
-    pub fn set_passphrase(code: &RecoveryCode, passphrase: &str, announce: impl FnOnce(&Handle))
-        -> Result<(), AccessError> => wallet.recovery().set_passphrase(code, passphrase, announce);
-    /// Like [`set_passphrase`](Self::set_passphrase), but sets none if `announce` fails, whose result is the inner one.
-    #[cfg(feature = "passphrase")]
-    pub fn try_set_passphrase<E>(code: &RecoveryCode, passphrase: &str, announce: impl FnOnce(&Handle) -> Result<(), E>)
-        -> Result<Result<(), E>, AccessError> => wallet.recovery().try_set_passphrase(code, passphrase, announce);
     /// Fetches the status lists of all credentials. If a list does not arrive, the last result stays, with a note.
     #[cfg(feature = "credentials")]
     pub fn refresh_status() -> Result<()> => wallet.credentials_mut().refresh_status();
