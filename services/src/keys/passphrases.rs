@@ -64,10 +64,15 @@ impl Keys {
                 let wallets = Vec::from_iter(self.cx.members_of(wallet).await?);
                 (reader.register(passphrase_record(locator))?, wallets)
             }
-            None => match reader.register(passphrase_record(member))? {
-                Some(record) => (Some(record), self.cx.locate(member).await?),
-                None => return Ok(Vec::new()),
-            },
+            None => {
+                let record = reader.register(passphrase_record(member))?;
+                // An older node also registers long handles without an owner. Their members have concealed locators.
+                let concealed = member.concealed();
+                if record.is_none() || is_used(&self.cx.locate(concealed).await?, concealed) {
+                    return Ok(Vec::new());
+                }
+                (record, self.cx.locate(member).await?)
+            }
         };
         Ok(if has_ended(&wallets, member) {
             record.into_iter().chain(owner).collect()
@@ -86,13 +91,13 @@ impl Keys {
 
 /// Whether one of these wallets had a passphrase with this locator, and none still has.
 fn has_ended(wallets: &[Membership], locator: Locator) -> bool {
-    let is_used = wallets
-        .iter()
-        .filter(|members| !members.erased())
-        .flat_map(Membership::active_members)
-        .any(|state| {
-            state.member.kind() == MemberKind::Passphrase
-                && state.member.locator() == Some(&locator)
-        });
-    !is_used && wallets.iter().flat_map(Membership::ended_passphrases).any(|ended| ended == locator)
+    let mut ended = wallets.iter().flat_map(Membership::ended_passphrases);
+    !is_used(wallets, locator) && ended.any(|ended| ended == locator)
+}
+
+fn is_used(wallets: &[Membership], locator: Locator) -> bool {
+    let live = wallets.iter().filter(|members| !members.erased());
+    live.flat_map(Membership::active_members).any(|state| {
+        state.member.kind() == MemberKind::Passphrase && state.member.locator() == Some(&locator)
+    })
 }
