@@ -113,7 +113,7 @@ async fn a_replica_without_the_lost_heads_returns_its_records_by_a_merge() {
 }
 
 #[tokio::test]
-async fn a_recovered_device_and_a_replica_that_has_pulled_compare_and_heal_far_back() {
+async fn a_recovery_and_the_first_pull_of_a_replica_fetch_the_old_heads() {
     for is_replica in [false, true] {
         let (fake, mut phone, rogue, code) = scene().await;
         let (backup, old) = (fake.wallets(), phone.comparison_code().unwrap());
