@@ -309,3 +309,21 @@ async fn a_running_watch_opens_a_stream_at_new_endpoints() {
     assert!(matches!(next(&mut watch).await.unwrap(), Event::Changed { seq: 3, .. }));
     assert_eq!(fake.calls("Wallets/Watch"), 2);
 }
+
+#[tokio::test]
+async fn a_deletion_during_a_push_counts_although_another_call_sends_links() {
+    let (fake, wallet, code) = create().await;
+    let wallet = wallet.into_shared();
+    wallet.set_deadlines(Deadlines { overall: MINUTE, ..fake.client().deadlines }).unwrap();
+    wallet.put(record("mistake", "")).await.unwrap();
+    fake.set_faults([Fault::Hang, Fault::Hang]);
+    let (mut push, mut links) = (Box::pin(wallet.push()), Box::pin(wallet.erase(&code)));
+    until_sent(&fake, "Wallets/Push", &mut push).await;
+    until_sent(&fake, "Wallets/Push", &mut links).await;
+    drop(links);
+
+    wallet.delete("mistake").await.unwrap();
+
+    assert_eq!(push.await.unwrap().removed, 1);
+    assert!(wallet.list().unwrap().is_empty());
+}
