@@ -56,8 +56,11 @@ impl Pending {
     /// Whether the commit revokes a member and changes no record. Such a commit is sent before record commits.
     fn is_revocation(&self) -> bool {
         let revokes = |link: &SignedLink| matches!(link.link().payload, LinkPayload::Revoke(_));
-        let Commit { envelopes, removed, links, .. } = &self.commit;
-        envelopes.is_empty() && removed.is_empty() && links.iter().any(revokes)
+        !self.has_records() && self.commit.links.iter().any(revokes)
+    }
+
+    fn has_records(&self) -> bool {
+        !self.commit.envelopes.is_empty() || !self.commit.removed.is_empty()
     }
 }
 
@@ -117,6 +120,13 @@ impl Wallet {
         let pending =
             Pending { commit, message, after: Some((after, fresh)), edits: Some(self.edits()) };
         let row = if pending.is_revocation() { REVOCATION } else { PENDING };
+        // Later edits depend on the records that a push may have sent. Links need no row: a pull shows their fate.
+        if row == PENDING
+            && !pending.has_records()
+            && self.pending_records()?.is_some_and(|sent| sent.has_records())
+        {
+            return Ok(pending);
+        }
         self.local.set_row(row, Some(&pending.message.encode_to_vec()))?;
         // Also within a batch: it is on disk before it is sent.
         self.local.sync()?;
