@@ -2,10 +2,9 @@
 
 use super::{
     ProfileArgs,
-    list::{all_names, names_text, quote_invisible},
+    list::{all_names, names_text, quote_invisible, warn_of_unreadable},
     receive, renew,
     sync::aside::Aside,
-    unreadable,
 };
 use crate::{failure::Failure, output::Output, passphrase};
 use client::{
@@ -96,7 +95,7 @@ pub(super) async fn revoke(
             "the latest changes did not arrive, so it may have more records and paired devices; run `pull`",
         );
     }
-    unreadable::warn(&wallet, output);
+    warn_of_unreadable(&wallet, output);
     renew::after_revocation(&wallet, output).await;
     receive::advise(&wallet, output);
     if args.reencrypt {

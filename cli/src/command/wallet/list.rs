@@ -42,6 +42,17 @@ pub(super) async fn refresh(
     wallet.inspect(|state| run(state, output))
 }
 
+/// Warns if records are set aside. It must not fail a command that has done its work.
+pub(super) fn warn_of_unreadable(wallet: &SharedWallet, output: &Output) {
+    let found = wallet.unreadable().unwrap_or_default();
+    if !found.is_empty() {
+        output.warning(&format!(
+            "unreadable records or key grants are set aside: {}; `unreadable` names their signers",
+            found.len()
+        ));
+    }
+}
+
 pub(super) fn run(wallet: &Snapshot, output: &Output) -> Result<(), Failure> {
     let records = wallet.list()?;
     let devices = wallet.devices()?;

@@ -238,7 +238,7 @@ fn show(
     let mut members = wallet.devices()?;
     members.retain(|now| is_shown(now) && report.devices.iter().any(|found| found.id == now.id));
     let records = wallet.list()?.len();
-    super::unreadable::warn(wallet, output);
+    super::list::warn_of_unreadable(wallet, output);
     super::receive::advise(wallet, output);
     if output.is_json() {
         output.value(&json!({

@@ -4,9 +4,9 @@ pub(super) mod aside;
 
 use super::{
     ProfileArgs, batches,
-    list::NewPhone,
+    list::{NewPhone, warn_of_unreadable},
     records::{refile, show_refiled},
-    renew, unreadable,
+    renew,
 };
 use crate::{failure::Failure, output::Output};
 use aside::Aside;
@@ -146,7 +146,7 @@ pub(super) async fn pull(wallet: &SharedWallet, output: &Output) -> Result<(), F
     let (report, refiled) = wallet.pull_and_refile().await?;
     super::migration::update(wallet, output).await;
     show_pulled(wallet, &report, output)?;
-    unreadable::warn(wallet, output);
+    warn_of_unreadable(wallet, output);
     show_refiled(refiled, output);
     Ok(())
 }

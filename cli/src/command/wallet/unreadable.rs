@@ -67,17 +67,6 @@ async fn revert(wallet: &SharedWallet, id: RecordId, output: &Output) -> Result<
     stored(wallet, &name, "reverted", output)
 }
 
-/// Warns if records are set aside. It must not fail a command that has done its work.
-pub(super) fn warn(wallet: &SharedWallet, output: &Output) {
-    let found = wallet.unreadable().unwrap_or_default();
-    if !found.is_empty() {
-        output.warning(&format!(
-            "unreadable records or key grants are set aside: {}; `unreadable` names their signers",
-            found.len()
-        ));
-    }
-}
-
 fn as_text(found: &Unreadable) -> String {
     let what = match (found.record, &found.last_value) {
         (Some(id), Some(last)) => format!("record {id}, formerly {}", quote_invisible(&last.name)),
