@@ -26,8 +26,10 @@ fn a_revoked_device_exports_what_it_has_and_a_damaged_file_gives_what_is_intact(
     phone.run(&["policy", "scan", "backup-only"]).done();
     phone.run(&["push"]).done();
     tablet.put("note", "only here").done();
-    // The pull of `history` leaves the device-bound file without a record.
-    tablet.run(&["history"]).done();
+    // A watch leaves the device-bound file without a record.
+    let mut watch = tablet.start(&["watch"]);
+    assert_eq!(watch.next()["removed"], 1);
+    drop(watch);
     assert_eq!(tablet.names(), ["note"]);
     phone.run(&["revoke", "tablet"]).done();
     let file = dev.path("wallet.hf");

@@ -6,6 +6,7 @@
 
 use std::collections::HashMap;
 use std::fmt;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
@@ -58,6 +59,8 @@ struct Shared {
     commits: Queue<()>,
     /// News of the task that serves all watches. Each runtime has its own, because another one may be idle.
     feeds: Mutex<HashMap<crate::runtime::Id, Weak<watch::Feed>>>,
+    /// Whether that task gives stray files new records. A watch with reports leaves that to a call that can tell the user.
+    refiles: Arc<AtomicBool>,
 }
 
 /// A call in progress.
@@ -96,6 +99,7 @@ impl Wallet {
             pulls: pulls::Pulls::default(),
             commits: Queue::new(()),
             feeds: Mutex::default(),
+            refiles: Arc::default(),
         }))
     }
 

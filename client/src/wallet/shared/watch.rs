@@ -7,6 +7,7 @@
 use std::collections::BTreeSet;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -89,6 +90,7 @@ impl SharedWallet {
     }
 
     fn watch_events(&self, repeats: bool) -> Watch {
+        self.0.refiles.store(true, Ordering::Relaxed);
         let mut was_online = None;
         Watch(self.watch_with(Source::NewStream, move |wallet, seen, progress, is_new| {
             if repeats && is_new && was_online == Some(true) {
@@ -142,12 +144,13 @@ impl SharedWallet {
             return feed;
         }
         let ((news, feed), begun) = (watch::channel(None), self.begin());
+        let refiles = self.0.refiles.clone();
         runtime::spawn(async move {
             let Ok((mut call, wallet)) = begun else { return };
             let is_closed =
                 pin!(async { call.is_closed.wait_for(|is_closed| *is_closed).await.is_ok() });
             let is_dropped = pin!(news.closed());
-            let following = pin!(call.steps.drive(follow(wallet, first, &news)));
+            let following = pin!(call.steps.drive(follow(wallet, first, &refiles, &news)));
             if let Either::Right((Err(error), _)) =
                 select(select(is_closed, is_dropped), following).await
             {
@@ -164,13 +167,17 @@ impl SharedWallet {
 async fn follow(
     mut wallet: Wallet,
     first: Source,
+    refiles: &AtomicBool,
     news: &watch::Sender<Option<Result<Progress>>>,
 ) -> Result<()> {
     let mut follower = Follower::new(&wallet, first);
     loop {
         let progress = follower.next().await?;
         if let Progress::Stored { .. } = progress {
-            let refiled = wallet.reload().and_then(|_| wallet.refile());
+            let refiled = match refiles.load(Ordering::Relaxed) {
+                true => wallet.reload().and_then(|_| wallet.refile()),
+                false => Ok(()),
+            };
             match refiled.and(wallet.local.flush().await.map_err(Into::into)) {
                 Err(error) if is_passing(&error) => {
                     tracing::warn!(%error, "the storage lacks a change until the next write")
