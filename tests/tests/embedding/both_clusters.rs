@@ -183,6 +183,9 @@ async fn a_stale_edit_does_not_replace_an_entry_that_was_created_again(user: Use
 }
 
 async fn a_full_wallet_refuses_only_growth(User { wallet, a, .. }: User) {
+    // One deadline covers all commits of the push.
+    let overall = std::time::Duration::from_secs(300);
+    wallet.set_deadlines(client::Deadlines { overall, ..Default::default() }).unwrap();
     // The name of the device is a record too.
     for number in 1..types::limits::WALLET_RECORDS {
         wallet.put(Record::new("opaque", number.to_string(), "")).await.unwrap();
