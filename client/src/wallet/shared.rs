@@ -186,6 +186,8 @@ impl SharedWallet {
                 None => wallet.changes_since(&before)?,
             };
             wallet.retry_after_rotation(Some(&before)).await;
+            wallet.complete_heads().await;
+            wallet.resume().await?;
             wallet.update_kept_file();
             Ok((PullReport { merged: wallet.local.take_merged()?, ..report }, then(&mut wallet)?))
         });

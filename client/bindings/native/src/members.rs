@@ -53,6 +53,11 @@ impl SharedWallet {
         on_runtime!(self, |wallet| devices(wallet.present_devices().await?))
     }
 
+    /// Like `present_devices`, but downloads no large records while the members are unchanged.
+    pub async fn revocable_devices(&self) -> Result<Vec<Device>, SdkError> {
+        on_runtime!(self, |wallet| devices(wallet.revocable_devices().await?))
+    }
+
     /// The other devices that owe their access to the present recovery code or passphrase.
     pub fn admitted_by_code(&self) -> Result<Vec<Device>, SdkError> {
         Ok(devices(self.0.admitted_by_code()?))

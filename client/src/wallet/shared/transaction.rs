@@ -32,7 +32,8 @@ const ENDED: Usage = Usage::Invalid("the transaction has ended: use it only insi
 pub struct Transaction(Arc<Mutex<Option<Wallet>>>);
 
 impl Transaction {
-    /// Returns the record with this name. Fails with [`Usage::Record`] if it is outside the scope of this device.
+    /// Returns the record with this name. Fails with [`Usage::Record`] if it is outside the scope of this device, or
+    /// has become unreadable.
     pub fn get(&self, name: &str) -> Result<Option<Record>> {
         Ok(self.info(name)?.and_then(|found| found.record))
     }
@@ -44,6 +45,7 @@ impl Transaction {
                 let problem = "exists on other devices only; widen the scope of this one";
                 Err(Usage::Record { name: name.to_owned(), problem }.into())
             }
+            None => wallet.check_readable(name).map(|()| None),
             found => Ok(found),
         })
     }
@@ -74,7 +76,11 @@ impl Transaction {
             return Err(Usage::Record { name: record.name, problem }.into());
         }
         check_unreserved(&record.name)?;
-        self.with(|wallet| wallet.put_with(record, keeps_conflicts))
+        self.with(|wallet| {
+            let name = record.name.clone();
+            wallet.put_with(record, keeps_conflicts)?;
+            wallet.drop_unreadable(&name).map(drop)
+        })
     }
 
     /// See [`SharedWallet::settle`].
@@ -85,8 +91,10 @@ impl Transaction {
     /// Deletes a record. Returns whether there was one.
     pub fn delete(&self, name: &str) -> Result<bool> {
         check_unreserved(name)?;
+        let was_unreadable = self.with(|wallet| wallet.drop_unreadable(name))?;
         let exists = self.get(name)?.is_some();
-        self.with(|wallet| if exists { wallet.delete(name) } else { Ok(()) }).map(|()| exists)
+        self.with(|wallet| if exists { wallet.delete(name) } else { Ok(()) })?;
+        Ok(exists || was_unreadable)
     }
 
     /// Sequence number of the head that this transaction reads. If it writes, its commit gets the next number.
