@@ -181,13 +181,15 @@ impl SharedWallet {
         let pull = call.run(async {
             wallet.resume().await?;
             let before = wallet.shared_known()?;
-            let report = match self.catch_up(&mut wallet).await? {
-                Some(report) => report,
-                None => wallet.changes_since(&before)?,
-            };
+            let own = self.catch_up(&mut wallet).await?;
             wallet.retry_after_rotation(Some(&before)).await;
             wallet.complete_heads().await;
             wallet.resume().await?;
+            let report = match own {
+                Some(report) if report.seq == wallet.known()?.head.head().seq => report,
+                // Another call has pulled for this one, or a later step has stored more.
+                _ => wallet.changes_since(&before)?,
+            };
             wallet.update_kept_file();
             Ok((PullReport { merged: wallet.local.take_merged()?, ..report }, then(&mut wallet)?))
         });
