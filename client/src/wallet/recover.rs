@@ -162,8 +162,8 @@ impl Recovery {
             Loaded::Nothing(env) => (env, options.wallet, None),
             Loaded::Wallet(wallet) => (self.env(), Some(wallet.id()), Some(wallet.device())),
         };
-        // Use memory. The profile stays locked meanwhile.
-        let _place = std::mem::replace(&mut env.place, Place::Memory);
+        // A plan stores nothing, so it releases the profile before it waits for the network.
+        env.place = Place::Memory;
         let opened = self.reader.open(chosen, FOR_REMEDY).await?;
         let Tip { head, membership, .. } = &opened.tip;
         options.keep.check(membership)?;
