@@ -305,9 +305,10 @@ async fn a_node_with_an_older_directory_is_fenced() {
         copies.push(Some(machine.copy_when_stopped().await));
     }
     cluster.start().await;
+    // The first leader after the restart may not last until the write.
+    cluster.set(WALLETS, 200).await;
     let leader = cluster.leader(WALLETS).await;
     let back = (leader + 1) % 3;
-    cluster.set(WALLETS, 200).await;
     let id = cluster.id(back);
     within(PATIENCE, "the leader has heard that the node has it", async || {
         let status = cluster.node(leader).status().await;
@@ -319,8 +320,12 @@ async fn a_node_with_an_older_directory_is_fenced() {
     cluster.machines[back].stop(std::time::Duration::ZERO).await;
     cluster.machines[back].put_back(copies[back].take().unwrap());
     cluster.machines[back].start().await.unwrap();
-    within(PATIENCE, "the leader notices", async || {
-        cluster.machines[leader].metric("holdfast_peers_went_back_total") >= 1.0
+    // The leader of another group may notice first, and have the node fenced before this one reaches it.
+    within(PATIENCE, "a leader notices", async || {
+        cluster
+            .machines
+            .iter()
+            .any(|machine| machine.metric("holdfast_peers_went_back_total") >= 1.0)
     })
     .await;
     cluster.set(WALLETS, 300).await;

@@ -153,6 +153,8 @@ async fn a_leader_without_voters_can_be_stopped() {
 
     others.iter().for_each(|node| cluster.signal(*node, Signal::CONT));
     cluster.start_node(leader).await;
+    // The others still name the restarted node, which no longer leads.
+    cluster.await_leaders().await;
     let leader = cluster.leader().await;
     (0..3).filter(|node| *node != leader).for_each(|node| cluster.kill(node));
     cluster.stop_node(leader).await;
