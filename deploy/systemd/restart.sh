@@ -20,8 +20,8 @@ usage() { fail 2 "usage: $0 [--program FILE] [--copy NAME]... [--force] HOST=DIR
 # Prints the node that a certificate names. A renewal does not change it.
 identity() { openssl x509 -noout -ext subjectAltName | grep -o 'spiffe://[^,]*'; }
 
-# is_of_cluster CERTIFICATE: names do not tell, because a restored cluster may have the same.
-is_of_cluster() { openssl verify -no_check_time -CAfile "$HOLDFAST_CA" -untrusted "$1" "$1" > /dev/null; }
+# trusts CA CERTIFICATE: names do not tell clusters apart, because a restored cluster may have the same.
+trusts() { openssl verify -no_check_time -CAfile "$1" -untrusted "$2" "$2" > /dev/null; }
 
 # check_node HOST DIR
 check_node() {
@@ -29,17 +29,21 @@ check_node() {
         [ -f "$2/$file" ] || fail 2 "$2/$file is missing; no node was restarted"
     done
     wanted=$(identity < "$2/node.pem") || fail 2 "$2/node.pem names no node; no node was restarted"
-    is_of_cluster "$2/node.pem" || fail 2 "$2 is not of the cluster in $HOLDFAST_CA; no node was restarted"
+    trusts "$HOLDFAST_CA" "$2/node.pem" || fail 2 "$2 is not of the cluster in $HOLDFAST_CA; no node was restarted"
     for file in $files; do
         [ "${file##*/}" != epoch.key ] || ssh "root@$1" test ! -e /etc/holdfast/epoch.key ||
             fail 2 "the epoch.key of $1 may be newer than that in $2, so move it aside first; no node was restarted"
     done
     certificate=$(ssh "root@$1" 'cat /etc/holdfast/node.pem || test -f /etc/holdfast/config.toml')
-    # `--copy node.pem` must be able to replace a damaged or missing certificate.
+    # `--copy` must be able to replace a damaged or missing certificate, so each is checked only if it is readable.
+    if ssh "root@$1" cat /etc/holdfast/ca.pem > "$installed" && openssl x509 -noout -in "$installed"; then
+        trusts "$installed" "$2/node.pem" ||
+            fail 2 "/etc/holdfast/ca.pem on $1 is not of the cluster of $2; no node was restarted"
+    fi
     found=$(echo "$certificate" | identity) || return 0
     [ "$found" = "$wanted" ] || fail 2 "$1 runs $found, but $2 is for $wanted; no node was restarted"
     echo "$certificate" > "$installed"
-    is_of_cluster "$installed" ||
+    trusts "$HOLDFAST_CA" "$installed" ||
         fail 2 "/etc/holdfast/node.pem on $1 is not of the cluster in $HOLDFAST_CA; no node was restarted"
 }
 

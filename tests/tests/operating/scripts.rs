@@ -39,6 +39,7 @@ fn mistakes_leave_the_other_nodes_running() {
     site.run(&Block::new("sed -i /^typo/d new-cluster/a/config.toml"));
     site.run(&refused(2, &format!("{force} 10.0.1.1=new-cluster/b"), "takes one node"));
     site.run(&Block::new("ssh root@10.0.0.1 rm /etc/holdfast/node.pem"));
+    site.run(&refused(2, other, "on 10.0.0.1 is not of the cluster"));
     site.run(&Block::new(force.replace("--force", "--force --copy node.pem")));
     site.run(&Block::new("holdfast admin status --wait self_healing"));
     assert_eq!(site.run(&process_of_b), before);
