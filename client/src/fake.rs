@@ -47,6 +47,7 @@ struct Script {
     disks_full: bool,
     is_down: bool,
     hook: Option<Hook>,
+    before_pull: Option<Box<dyn Fn() + Send>>,
     pushed: Vec<(NodeIndex, HeadHash)>,
     calls: HashMap<String, usize>,
 }
@@ -125,6 +126,11 @@ impl Fake {
         self.script.lock().hook = Some(Arc::new(hook));
     }
 
+    /// Sets a hook that runs before every pull. It must not change the faults.
+    pub(crate) fn before_pulls(&self, hook: impl Fn() + Send + 'static) {
+        self.script.lock().before_pull = Some(Box::new(hook));
+    }
+
     fn run_hook(&self, moment: &'static str) {
         let hook = self.script.lock().hook.clone();
         if let Some(hook) = hook {
@@ -195,6 +201,9 @@ impl Fake {
                 Err(Status::unavailable("the connection broke"))
             }
             "Wallets/Pull" => {
+                if let Some(hook) = &self.script.lock().before_pull {
+                    hook();
+                }
                 let answer = self.cluster.serve(&call);
                 drop(self.pull_gate.lock().await);
                 answer

@@ -10,9 +10,9 @@ use sync::{known::Known, random::rng};
 use types::link_quota::DEVICE_GRANTEES_MAX;
 
 use super::rogue::{Deed, LARGE, Rogue, id, keeping, patient, scene};
-use super::{body, push, record};
+use super::{body, push, record, second};
 use crate::fake::Fake;
-use crate::{Authority, Keep, Protection, RecoveryReport, Storage, Unreadable, Wallet};
+use crate::{Authority, Keep, Protection, RecoveryReport, Scope, Storage, Unreadable, Wallet};
 
 async fn recover(fake: &Fake, code: &RecoveryCode) -> (Wallet, RecoveryReport) {
     patient(fake).recovery(Storage::Memory, code).run(keeping(Keep::None)).await.unwrap()
@@ -303,4 +303,19 @@ async fn remedies_take_effect_before_large_records_are_downloaded() {
         assert_eq!(calls(&fake) - before, round_trips, "{remedy}");
         assert!(!rogue.does(&Deed::Skip(1)), "{remedy}");
     }
+}
+
+#[tokio::test]
+async fn a_device_that_writes_between_any_two_pulls_stops_no_read_of_the_whole_wallet() {
+    let (fake, mut phone, rogue, code) = scene().await;
+    let lost = second(&fake, &code).await.device();
+    phone.pull().await.unwrap();
+    phone.members_mut().revoke(lost).await.unwrap();
+    fake.before_pulls(move || assert!(rogue.does(&Deed::Write(id(1), valid("note")))));
+
+    phone.set_scope(Scope::All).await.unwrap();
+
+    assert_eq!([body(&phone, "licence"), body(&phone, "note")], ["one", "of the tablet"]);
+    assert!(phone.members_mut().reencrypt().await.unwrap() > 0);
+    assert_eq!(phone.members_mut().reencrypt().await.unwrap(), 0);
 }

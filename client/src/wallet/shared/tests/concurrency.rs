@@ -327,3 +327,21 @@ async fn a_deletion_during_a_push_counts_although_another_call_sends_links() {
     assert_eq!(push.await.unwrap().removed, 1);
     assert!(wallet.list().unwrap().is_empty());
 }
+
+#[tokio::test]
+async fn a_name_that_is_discarded_and_put_again_during_its_push_has_one_record() {
+    let (fake, wallet, _) = create().await;
+    let wallet = wallet.into_shared();
+    wallet.set_deadlines(Deadlines { overall: MINUTE, ..fake.client().deadlines }).unwrap();
+    wallet.put(record("note", "sent")).await.unwrap();
+    fake.set_faults([Fault::Hang]);
+    let mut push = Box::pin(wallet.push());
+    until_sent(&fake, "Wallets/Push", &mut push).await;
+
+    wallet.discard().await.unwrap();
+    wallet.put(record("note", "later")).await.unwrap();
+    push.await.unwrap();
+
+    assert_eq!(wallet.list().unwrap().len(), 1);
+    assert_eq!(wallet.get("note").unwrap().conflicts.len(), 1);
+}
