@@ -14,6 +14,7 @@ use prost::Message;
 use proto::v1;
 use sync::draft::{self, Chain, Draft, RecordChanges};
 use sync::keyring::Keyring;
+use sync::verify::Verified;
 use types::commit::RecordHeader;
 use types::ids::RecordId;
 use types::{Commit, LinkPayload, SignedLink, accept};
@@ -237,6 +238,8 @@ impl Wallet {
         // If the head has moved, another call has stored the commit.
         if self.reload()? {
             self.check_stored(&pending.commit.head)?;
+        } else if self.was_discarded(pending)? {
+            self.merge_discarded(&pending.commit)?;
         } else {
             self.apply(pending)?;
         }
@@ -247,6 +250,27 @@ impl Wallet {
             let _ = self.take_session().await;
         }
         Ok(())
+    }
+
+    /// Whether the user has dropped the changes of a commit since it was built.
+    fn was_discarded(&self, pending: &Pending) -> Result<bool> {
+        if !pending.has_records() || pending.edits == Some(self.edits()) {
+            return Ok(false);
+        }
+        let stored = self.pending_records()?.map(|stored| stored.commit.head.hash());
+        Ok(stored != Some(pending.commit.head.hash()))
+    }
+
+    /// Stores an accepted commit like one of another device, because later changes are not based on it.
+    fn merge_discarded(&mut self, commit: &Commit) -> Result<()> {
+        let verified = Verified {
+            known: self.known_after(commit)?,
+            links: commit.links.clone(),
+            head_hashes: vec![commit.head.hash()],
+            fresh: self.decrypt(commit)?,
+            removed: commit.removed.clone(),
+        };
+        self.advance(verified).map(drop)
     }
 
     /// Applies an accepted commit to the local copy. Any other commit in progress is obsolete, because it follows the
