@@ -79,6 +79,7 @@ mod steps;
 mod survey;
 mod unreadable;
 mod watch;
+mod whole;
 
 #[cfg(feature = "credentials")]
 pub use batches::BatchInfo;

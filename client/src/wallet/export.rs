@@ -89,7 +89,7 @@ impl Transfer<&mut Wallet> {
         if self.wallet.omitted()?.is_empty() {
             return Ok(Vec::new());
         }
-        let whole = self.wallet.read_whole().await?.0.fresh;
+        let whole = self.wallet.read_whole().await?.verified.fresh;
         let omitted = self.wallet.omitted()?;
         let wanted = whole.into_iter().filter(|fresh| omitted.contains(&fresh.entry.id));
         Ok(wanted.map(|fresh| fresh.data).filter(|data| may_be_record(data.expose())).collect())

@@ -10,6 +10,7 @@ use sync::record::RESERVED_PREFIX;
 use types::{Envelope, MemberId, Secret};
 
 use super::handles::Members;
+use super::whole::Whole;
 use super::{Device, Wallet};
 use crate::error::Result;
 use crate::local::Fresh;
@@ -99,18 +100,19 @@ impl Wallet {
 
     /// Encrypts the records again whose key is outdated, and at most of generation `last`. Returns their number.
     async fn reencrypt_up_to(&mut self, last: u32) -> Result<usize> {
-        let (whole, received) = self.read_whole().await?;
+        let Whole { verified: whole, envelopes } = self.read_whole().await?;
         let members = &whole.known.membership;
         let last = last.min(members.generation() - u32::from(!members.rotation_due()));
-        let old: BTreeSet<_> = received
-            .envelopes
+        let old: BTreeSet<_> = envelopes
             .iter()
             .filter_map(|envelope| Some(Envelope::parse(envelope).ok()?.header))
             .filter(|header| header.generation <= last)
-            .map(|header| header.id)
+            .map(|header| (header.id, header.version))
             .collect();
         let mut left = whole.fresh;
-        left.retain(|record| old.contains(&record.entry.id) && may_be_record(record.data.expose()));
+        left.retain(|Fresh { entry, data }| {
+            old.contains(&(entry.id, entry.version)) && may_be_record(data.expose())
+        });
         let count = left.len();
         while !left.is_empty() {
             let key = self.committed_key().await?;

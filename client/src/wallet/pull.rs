@@ -18,7 +18,7 @@ use super::{Wallet, sent::SentRecords};
 use crate::client::Client;
 use crate::clock;
 use crate::error::Result;
-use crate::fetch::{self, FOR_DEVICE, FOR_LOAD, Held};
+use crate::fetch::{self, FOR_DEVICE, Held};
 use crate::local::{AtHead, Change, Local, MergeReport, Update};
 use crate::session::Session;
 
@@ -85,21 +85,6 @@ impl Wallet {
     /// Fetches the whole wallet, unverified.
     pub(super) async fn fetch_whole(&mut self, prefer: Prefer) -> Result<Received> {
         self.fetch_with(Held::default(), false, prefer).await
-    }
-
-    /// Pulls, and returns the whole wallet at that head, with the records that this device does not store.
-    pub(super) async fn read_whole(&mut self) -> Result<(Verified, Received)> {
-        const ATTEMPTS: u32 = 5;
-        for _ in 0..ATTEMPTS {
-            let received = self.fetch_whole(FOR_LOAD).await?;
-            self.refresh().await?;
-            if received.head.hash() == self.known()?.head.hash() {
-                let mut whole = verify(self.id(), None, &[], self.reader(), &received)?;
-                self.keep_last_values(&mut whole.fresh)?;
-                return Ok((whole, received));
-            }
-        }
-        Err(crate::Unavailable::Contended { attempts: ATTEMPTS }.into())
     }
 
     pub(super) async fn fetch_since(&mut self, held: Held, at_least: bool) -> Result<Received> {

@@ -42,8 +42,7 @@ impl Wallet {
     /// Changes the scope: fetches the records within it, and drops the others unless they have local changes.
     pub async fn set_scope(&mut self, scope: Scope) -> Result<()> {
         self.finish_revocation().await?;
-        let (mut whole, _) = self.read_whole().await?;
-        whole.head_hashes.clear();
+        let whole = self.read_whole().await?.verified;
         self.batch(|wallet| {
             wallet.note_scope(scope)?;
             wallet.advance(whole).map(drop)
