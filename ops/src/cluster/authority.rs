@@ -8,6 +8,7 @@ use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
     Issuer, KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, SanType,
 };
+use rustls_pki_types::{CertificateDer, pem::PemObject};
 use std::time::{Duration, SystemTime};
 use types::Secret;
 use zeroize::Zeroizing;
@@ -18,6 +19,8 @@ const CLOCK_SLACK: Duration = Duration::from_secs(3_600);
 const AUTHORITY_VALIDITY: Duration = Duration::from_secs(3_650 * 86_400);
 /// Validity of node and operator certificates.
 const LEAF_VALIDITY: Duration = Duration::from_secs(730 * 86_400);
+const WRONG_KEY: &str =
+    "ca.key belongs to no certificate in ca.pem; copy back the key of this cluster's authority";
 
 /// Signs certificates for one cluster.
 pub struct Authority {
@@ -55,16 +58,20 @@ impl Authority {
         Ok(Authority { cluster: cluster.to_owned(), certificate, issuer: Issuer::new(params, key) })
     }
 
-    /// Loads an existing CA from its certificate and key (PEM).
+    /// Loads an existing CA from its certificate and key (PEM). While a cluster changes its CA, `certificate` has
+    /// several, and the key tells which one signs.
     ///
     /// # Errors
     /// The certificate or the key is invalid, or they do not match.
     pub fn load(cluster: &str, certificate: String, key: &Secret) -> Result<Authority, PlanError> {
+        let failed = failed(format!("cluster {cluster}"));
         let key = std::str::from_utf8(key.expose()).map_err(|_| rcgen::Error::CouldNotParseKeyPair);
-        let issuer = key
-            .and_then(KeyPair::from_pem)
-            .and_then(|key| Issuer::from_ca_cert_pem(&certificate, key))
-            .map_err(failed(format!("cluster {cluster}")))?;
+        let key = key.and_then(KeyPair::from_pem).map_err(&failed)?;
+        let own = CertificateDer::pem_slice_iter(certificate.as_bytes())
+            .map_while(Result::ok)
+            .find(|candidate| certifies(candidate, &key))
+            .ok_or_else(|| PlanError(WRONG_KEY.to_owned()))?;
+        let issuer = Issuer::from_ca_cert_der(&own, key).map_err(failed)?;
         Ok(Authority { cluster: cluster.to_owned(), certificate, issuer })
     }
 
@@ -124,6 +131,12 @@ impl Authority {
     }
 }
 
+fn certifies(certificate: &[u8], key: &KeyPair) -> bool {
+    x509_parser::parse_x509_certificate(certificate).is_ok_and(|(_, parsed)| {
+        *parsed.public_key().subject_public_key.data == *key.public_key_raw()
+    })
+}
+
 /// Certificate parameters with a distinct common name: verifiers treat a leaf that is named like its issuer as
 /// self-signed.
 fn params(cluster: &str, common_name: &str, validity: Duration) -> CertificateParams {
@@ -135,4 +148,33 @@ fn params(cluster: &str, common_name: &str, validity: Duration) -> CertificatePa
     params.not_before = (now - CLOCK_SLACK).into();
     params.not_after = (now + validity).into();
     params
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn key_of(authority: &Authority) -> Secret {
+        Secret::new(authority.key().as_bytes().to_vec())
+    }
+
+    #[test]
+    fn the_key_chooses_the_issuer_among_several_certificates() {
+        let [old, new] = ["old", "new"].map(|name| Authority::new(name).unwrap());
+        let both = [old.certificate(), new.certificate()].concat();
+
+        let loaded = Authority::load("example", both.clone(), &key_of(&new)).unwrap();
+
+        let signed = loaded.operator("admin").unwrap().certificate;
+        let signed = CertificateDer::from_pem_slice(signed.as_bytes()).unwrap();
+        let (_, signed) = x509_parser::parse_x509_certificate(&signed).unwrap();
+        assert_eq!(signed.issuer().to_string(), "O=new, CN=new authority");
+        assert_eq!(loaded.certificate(), both);
+    }
+
+    #[test]
+    fn the_key_of_another_cluster_signs_nothing() {
+        let [own, other] = ["example"; 2].map(|name| Authority::new(name).unwrap());
+        assert!(Authority::load("example", own.certificate().to_owned(), &key_of(&other)).is_err());
+    }
 }
