@@ -15,36 +15,52 @@ set -eu
 
 # fail CODE MESSAGE
 fail() { echo "$2" >&2 && exit "$1"; }
+refuse() { fail 2 "$1; no node was restarted"; }
 usage() { fail 2 "usage: $0 [--program FILE] [--copy NAME]... [--force] HOST=DIR..."; }
 
 # Prints the node that a certificate names. A renewal does not change it.
 identity() { openssl x509 -noout -ext subjectAltName | grep -o 'spiffe://[^,]*'; }
 
-# trusts CA CERTIFICATE: names do not tell clusters apart, because a restored cluster may have the same.
-trusts() { openssl verify -no_check_time -CAfile "$1" -untrusted "$2" "$2" > /dev/null; }
+# trusts CA CERTIFICATE: names do not tell clusters apart, because a restored cluster may have the same. The CA may be
+# an intermediate one, and the system's authorities do not count.
+trusts() { openssl verify -no_check_time -partial_chain -trusted "$1" -untrusted "$2" "$2" > /dev/null; }
 
-# check_node HOST DIR
-check_node() {
+# is_readable FILE: it has a certificate, and none that is damaged.
+is_readable() { openssl x509 -noout -in "$1" && openssl crl2pkcs7 -nocrl -certfile "$1" > /dev/null; }
+
+# check_files DIR
+check_files() {
     for file in $files node.pem; do
-        [ -f "$2/$file" ] || fail 2 "$2/$file is missing; no node was restarted"
+        [ -f "$1/$file" ] || refuse "$1/$file is missing"
     done
-    wanted=$(identity < "$2/node.pem") || fail 2 "$2/node.pem names no node; no node was restarted"
-    trusts "$HOLDFAST_CA" "$2/node.pem" || fail 2 "$2 is not of the cluster in $HOLDFAST_CA; no node was restarted"
+    identity < "$1/node.pem" > /dev/null || refuse "$1/node.pem names no node"
+    trusts "$HOLDFAST_CA" "$1/node.pem" || refuse "$1 is not of the cluster in $HOLDFAST_CA"
+    for file in $files; do
+        [ "${file##*/}" != ca.pem ] || trusts "$1/$file" "$1/node.pem" || refuse "$1/$file has not signed $1/node.pem"
+    done
+}
+
+# check_machine HOST DIR
+check_machine() {
+    repair='if that file is the wrong one, move it aside and use --copy'
     for file in $files; do
         [ "${file##*/}" != epoch.key ] || ssh "root@$1" test ! -e /etc/holdfast/epoch.key ||
-            fail 2 "the epoch.key of $1 may be newer than that in $2, so move it aside first; no node was restarted"
+            refuse "the epoch.key of $1 may be newer than that in $2, so move it aside first"
     done
-    certificate=$(ssh "root@$1" 'cat /etc/holdfast/node.pem || test -f /etc/holdfast/config.toml')
     # `--copy` must be able to replace a damaged or missing certificate, so each is checked only if it is readable.
-    if ssh "root@$1" cat /etc/holdfast/ca.pem > "$installed" && openssl x509 -noout -in "$installed"; then
-        trusts "$installed" "$2/node.pem" ||
-            fail 2 "/etc/holdfast/ca.pem on $1 is not of the cluster of $2; no node was restarted"
+    ssh "root@$1" 'cat /etc/holdfast/ca.pem || true' > "$installed"
+    if is_readable "$installed"; then
+        trusts "$installed" "$2/node.pem" || refuse "/etc/holdfast/ca.pem on $1 is not of the cluster of $2; $repair"
     fi
-    found=$(echo "$certificate" | identity) || return 0
-    [ "$found" = "$wanted" ] || fail 2 "$1 runs $found, but $2 is for $wanted; no node was restarted"
-    echo "$certificate" > "$installed"
-    trusts "$HOLDFAST_CA" "$installed" ||
-        fail 2 "/etc/holdfast/node.pem on $1 is not of the cluster in $HOLDFAST_CA; no node was restarted"
+    ssh "root@$1" 'cat /etc/holdfast/node.pem || test -f /etc/holdfast/config.toml' > "$installed"
+    if is_readable "$installed" && found=$(identity < "$installed"); then
+        wanted=$(identity < "$2/node.pem")
+        [ "$found" = "$wanted" ] || refuse "$1 runs $found, but $2 is for $wanted"
+        trusts "$HOLDFAST_CA" "$installed" ||
+            refuse "/etc/holdfast/node.pem on $1 is not of the cluster in $HOLDFAST_CA; $repair"
+    fi
+    case $1 in *:*) kind=ip ;; *[!0-9.]*) kind=host ;; *) kind=ip ;; esac
+    openssl x509 -noout -in "$2/node.pem" "-check$kind" "$1" | grep -q 'does match' || refuse "$2/node.pem is not for $1"
 }
 
 # install_program HOST
@@ -57,6 +73,8 @@ install_program() {
 }
 
 : "${HOLDFAST_CA:?must name the CA certificate of the cluster}"
+[ -r "$HOLDFAST_CA" ] || refuse "$HOLDFAST_CA cannot be read"
+command -v openssl > /dev/null || refuse "openssl is missing"
 installed=$(mktemp)
 trap 'rm -f "$installed"' EXIT
 program='' files=config.toml force=''
@@ -72,7 +90,8 @@ done
 [ -z "$force" ] || [ $# -eq 1 ] || fail 2 "--force takes one node, because it does not wait for its return"
 for node; do
     case $node in ?*=?*) ;; *) usage ;; esac
-    check_node "${node%%=*}" "${node#*=}"
+    check_files "${node#*=}"
+    check_machine "${node%%=*}" "${node#*=}"
     check_environment "${node#*=}"
 done
 

@@ -40,7 +40,11 @@ fn mistakes_leave_the_other_nodes_running() {
     site.run(&refused(2, &format!("{force} 10.0.1.1=new-cluster/b"), "takes one node"));
     site.run(&Block::new("ssh root@10.0.0.1 rm /etc/holdfast/node.pem"));
     site.run(&refused(2, other, "on 10.0.0.1 is not of the cluster"));
-    site.run(&Block::new(force.replace("--force", "--force --copy node.pem")));
+    site.run(&refused(2, &force.replace("/a", "/b"), "is not for 10.0.0.1"));
+    let foreign_ca = force.replace("--force", "--force --copy ../../other/ca.pem");
+    site.run(&refused(2, &foreign_ca, "has not signed"));
+    site.run(&Block::new("head -n 3 other/ca.pem >> ../machines/10.0.0.1/etc/holdfast/ca.pem"));
+    site.run(&Block::new(force.replace("--force", "--force --copy node.pem --copy ca.pem")));
     site.run(&Block::new("holdfast admin status --wait self_healing"));
     assert_eq!(site.run(&process_of_b), before);
 }
