@@ -3,7 +3,6 @@
 //! Another device may write during the download. A pull follows it, and the two together have every record of the
 //! newer head.
 
-use bytes::Bytes;
 use sync::verify::{Verified, verify};
 
 use super::Wallet;
@@ -17,7 +16,7 @@ pub(super) struct Whole {
     /// Has all records and links, and no head hashes.
     pub(super) verified: Verified,
     /// Those of all records, and perhaps of earlier versions.
-    pub(super) envelopes: Vec<Bytes>,
+    pub(super) envelopes: Vec<Vec<u8>>,
 }
 
 impl Wallet {
