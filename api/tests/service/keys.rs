@@ -71,7 +71,8 @@ async fn a_running_schedule_continues_and_no_clock_makes_it_destroy_early() {
 async fn registers_are_reencrypted_in_batches_and_a_damaged_one_holds_up_no_other() {
     let (cluster, keyring) = (Cluster::single().await, ServerKeyring::locked());
     keyring.unlock(EpochKey::generate(&mut StdRng::seed_from_u64(1), 1).into());
-    let ids = Vec::from_iter((0..200).map(|byte| RegisterId::from_bytes([byte; 32])));
+    let ids = (0..=200).map(|byte| RegisterId::from_bytes([byte; 32]));
+    let ids = Vec::from_iter(ids.filter(|id| *id != Register::BARS));
     for id in &ids {
         // The first one is encrypted for another version.
         let version = if *id == ids[0] { 9 } else { 1 };
