@@ -222,3 +222,14 @@ proptest! {
         tokio::runtime::Runtime::new().unwrap().block_on(compare_with_map(steps));
     }
 }
+
+#[tokio::test]
+async fn the_deadline_ends_a_transaction_whose_function_stalls() {
+    let (_fake, records, _) = replicas().await;
+    let stalled = records.wallet.update_async(|_| std::future::pending::<Result<()>>());
+
+    let ended = tokio::time::timeout(Duration::from_secs(60), stalled).await.unwrap();
+
+    assert_error!(ended, crate::TransactionError::Failed(ClientError::Unavailable(_)));
+    records.put("k", "one").await.unwrap();
+}

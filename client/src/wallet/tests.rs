@@ -25,6 +25,7 @@ macro_rules! assert_error {
 }
 pub(crate) use assert_error;
 
+mod abandoned;
 mod control;
 mod convergence;
 mod deletions;

@@ -1,6 +1,8 @@
 use super::*;
-use crate::fake::Fault;
-use crate::wallet::tests::{body, create, create_at, env, home, options, push, recover, second};
+use crate::fake::{Fake, Fault};
+use crate::wallet::tests::{
+    assert_error, body, create, create_at, env, home, options, push, recover, recover_at, second,
+};
 
 #[tokio::test]
 async fn a_plan_names_the_devices_to_revoke_and_changes_nothing() {
@@ -32,4 +34,55 @@ async fn a_stolen_device_is_revoked_in_a_wallet_without_room_for_records() {
     assert!(phone.pull().await.is_err());
     assert_eq!(body(&new, "licence"), "one");
     assert_eq!(new.push().await.unwrap().written, 1, "its name follows once there is room");
+}
+
+/// Leaves an interrupted recovery in `storage`.
+async fn interrupt(fake: &Fake, storage: &Storage, code: &RecoveryCode, keep: Keep, fault: Fault) {
+    fake.fail_always(&fault);
+    assert_error!(
+        recover_at(fake, storage.clone(), code, ("new", keep)).await,
+        ClientError::Unavailable(_)
+    );
+    fake.set_faults([]);
+}
+
+#[tokio::test]
+async fn a_resumed_recovery_fails_if_its_device_was_revoked_meanwhile() {
+    let (fake, _home, profile) = home();
+    let (_, code) = create_at(&fake, Storage::Memory).await;
+    let storage = Storage::Directory(profile);
+    interrupt(&fake, &storage, &code, Keep::None, Fault::LoseResponse).await;
+    let (mut other, _) = recover(&fake, &code).await.unwrap();
+
+    let resumed = recover_at(&fake, storage, &code, ("new", Keep::None)).await;
+
+    assert_error!(resumed, ClientError::Refused(Refusal::NotActive(_)));
+    other.pull().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_resumed_recovery_revokes_the_devices_that_its_first_attempt_has_kept() {
+    let (fake, _home, profile) = home();
+    let (mut phone, code) = create_at(&fake, Storage::Memory).await;
+    let storage = Storage::Directory(profile);
+    interrupt(&fake, &storage, &code, Keep::All, Fault::LoseResponse).await;
+
+    let (_, report) = recover_at(&fake, storage, &code, ("new", Keep::None)).await.unwrap();
+
+    assert_eq!(report.revoked, [phone.device()]);
+    assert_error!(phone.pull().await, ClientError::Refused(Refusal::NotActive(_)));
+}
+
+#[tokio::test]
+async fn the_code_of_another_wallet_resumes_no_recovery() {
+    let (fake, _home, profile) = home();
+    let (mut phone, code) = create_at(&fake, Storage::Memory).await;
+    let (_, other) = create_at(&fake, Storage::Memory).await;
+    let storage = Storage::Directory(profile);
+    interrupt(&fake, &storage, &code, Keep::None, Fault::LoseRequest).await;
+
+    let resumed = recover_at(&fake, storage, &other, ("new", Keep::None)).await;
+
+    assert_error!(resumed, ClientError::Usage(Usage::Invalid(_)));
+    phone.pull().await.unwrap();
 }

@@ -87,3 +87,34 @@ async fn a_deletion_is_final_in_a_wallet_without_room_for_its_list() {
 
     assert!(!redeem(&back_end).await);
 }
+
+#[tokio::test]
+async fn a_ticket_stays_redeemed_when_the_edits_of_an_earlier_version_are_deleted_too() {
+    let (_fake, back_end, earlier, _) = scene().await;
+    let mut id = back_end.info("licence").unwrap().id;
+    let back_end = back_end.into_shared();
+    assert!(redeem(&back_end).await);
+
+    for _ in 0..4 {
+        id = id.again(1);
+        assert!(earlier.does(&Deed::Write(id, record("licence", "labelled").encode().to_vec())));
+
+        assert!(!redeem(&back_end).await);
+        assert!(back_end.update(|tx| tx.delete(&tx.list()?[0].name)).await.unwrap());
+    }
+}
+
+#[tokio::test]
+async fn a_stale_edit_is_kept_aside_although_a_device_has_deleted_the_one_before_it() {
+    // The edit of a second device, and a further edit of the first.
+    for base in [0, 1] {
+        let (_fake, back_end, earlier, _) = scene().await;
+        let id = back_end.info("licence").unwrap().id.again(1).again(base);
+        let back_end = back_end.into_shared();
+        assert!(redeem(&back_end).await);
+
+        assert!(earlier.does(&Deed::Write(id, record("licence", "labelled").encode().to_vec())));
+
+        assert!(!redeem(&back_end).await);
+    }
+}
