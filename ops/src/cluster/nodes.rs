@@ -226,7 +226,12 @@ impl Nodes {
         let mut last = no_endpoint();
         for endpoint in &self.endpoints {
             match ask(endpoint).await {
-                Err(error) if tries_next(&error) => last = error,
+                Err(error) if tries_next(&error) => {
+                    // The reason of a node that has answered says more than a node that is down.
+                    if error.code().is_some() || last.code().is_none() {
+                        last = error;
+                    }
+                }
                 answer => return answer,
             }
         }

@@ -71,11 +71,18 @@ async fn a_node_that_has_missed_a_bar_gives_no_data_and_still_shows_its_status()
     cluster.kill_all();
 
     cluster.start_node(2).await;
-    let mut open = connect(&cluster.endpoints()[2], leaver).await.unwrap();
+    let mut open = connect(&cluster.endpoints()[2], leaver.clone()).await.unwrap();
     let journal = JournalRequest { group: 2, ..JournalRequest::default() };
     let refusal = open.journal(journal).await.unwrap_err();
     assert!(refusal.message().contains("cannot confirm the caller's access"), "{refusal}");
     assert!(cluster.status(2).await.unwrap().stale);
+    let endpoints = Vec::from_iter(cluster.endpoints().into_iter().rev());
+    let nodes = ops::cluster::Nodes::new(endpoints, leaver);
+    let refusal = nodes.ask(journal, async |mut node, request| node.journal(request).await).await;
+    assert!(
+        refusal.unwrap_err().to_string().contains("no majority"),
+        "a dead node hides the reason"
+    );
 
     cluster.start_node(0).await;
     let answer = until("the node has a majority", async || {
