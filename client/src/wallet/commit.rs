@@ -17,7 +17,7 @@ use sync::keyring::Keyring;
 use sync::verify::Verified;
 use types::commit::RecordHeader;
 use types::ids::RecordId;
-use types::{Commit, LinkPayload, SignedLink, accept};
+use types::{Commit, LinkPayload, MemberKind, SignedLink, accept};
 
 use super::{Wallet, sent::SentRecords};
 use crate::clock;
@@ -60,6 +60,15 @@ impl Pending {
         !self.has_records() && self.commit.links.iter().any(revokes)
     }
 
+    /// Whether the commit erases the wallet, or gives it a new code or passphrase. Only its own call sends such a commit:
+    /// an owner who has given up may have thrown the new code away, or may use the wallet again.
+    fn ends_with_its_call(&self) -> bool {
+        self.commit.links.iter().any(|link| match &link.link().payload {
+            LinkPayload::Add(add) => add.member.kind() != MemberKind::Device,
+            payload => matches!(payload, LinkPayload::Erase { .. }),
+        })
+    }
+
     fn has_records(&self) -> bool {
         !self.commit.envelopes.is_empty() || !self.commit.removed.is_empty()
     }
@@ -76,7 +85,9 @@ impl Wallet {
 
     /// Returns the commit in progress that is not a revocation.
     pub(super) fn pending_records(&self) -> Result<Option<Pending>> {
-        Ok(self.local.row(PENDING)?.map(|bytes| Pending::parse(&bytes)).transpose()?)
+        let stored = self.local.row(PENDING)?.map(|bytes| Pending::parse(&bytes)).transpose()?;
+        // Earlier versions stored every commit.
+        Ok(stored.filter(|pending| !pending.ends_with_its_call()))
     }
 
     /// Returns the revocation in progress. One that does not follow the known head is settled and ignored.
@@ -89,7 +100,7 @@ impl Wallet {
         let (Some(bytes), Some(known)) = (stored, &self.known) else { return Ok(None) };
         let pending = Pending::parse(&bytes)?;
         let follows = pending.commit.head.head().prev == known.head.hash();
-        Ok((follows && pending.is_revocation()).then_some(pending))
+        Ok((follows && pending.is_revocation() && !pending.ends_with_its_call()).then_some(pending))
     }
 
     /// Builds and signs a commit on top of the known head.
@@ -120,6 +131,9 @@ impl Wallet {
         let message = v1::Commit::from(&commit);
         let pending =
             Pending { commit, message, after: Some((after, fresh)), edits: Some(self.edits()) };
+        if pending.ends_with_its_call() {
+            return Ok(pending);
+        }
         let row = if pending.is_revocation() { REVOCATION } else { PENDING };
         // Later edits depend on the records that a push may have sent. Links need no row: a pull shows their fate.
         if row == PENDING
