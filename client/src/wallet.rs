@@ -120,7 +120,7 @@ use steps::Steps;
 
 /// The records of the transaction log are named `PAGES/DEVICE/NUMBER`.
 const PAGES: &str = "holdfast/presentations";
-const UNFINISHED: Usage = Usage::Unfinished("the creation of a wallet");
+const UNFINISHED: Usage = Usage::Unfinished("the creation or recovery of a wallet");
 
 /// One view of an open wallet. Programs of released versions use it directly, and then hold its directory throughout.
 #[doc(hidden)]

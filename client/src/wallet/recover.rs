@@ -27,6 +27,10 @@ use crate::local::PENDING;
 use crate::place::Place;
 use crate::settings::Settings;
 
+const OTHER_WALLET: Usage = Usage::Invalid(
+    "this profile has the incomplete recovery of a wallet that this code does not open: use another profile",
+);
+
 /// Options for a recovery.
 #[derive(Debug)]
 pub struct RecoverOptions {
@@ -272,6 +276,14 @@ impl Recovery {
     /// Like [`Recovery::begin`], after an interruption.
     async fn resume(&self, mut wallet: Wallet, keep: &Keep) -> Result<(Wallet, Head)> {
         wallet.code = Some(self.reader.code.clone());
+        if wallet.known()?.membership.member(&self.reader.code.id()).is_none() {
+            // The code may be newer than the interruption.
+            match wallet.refresh().await {
+                Err(ClientError::Refused(Refusal::NotActive(_) | Refusal::NoWalletForCode)) => {}
+                pulled => pulled?,
+            }
+            wallet.known()?.membership.member(&self.reader.code.id()).ok_or(OTHER_WALLET)?;
+        }
         if keep.check(&wallet.known()?.membership).is_err() {
             // The device to keep may have joined since the interruption.
             wallet.refresh().await?;
@@ -360,14 +372,20 @@ impl Wallet {
 
     /// Makes this device a member, authorized by the code.
     async fn join(&mut self, keep: &Keep) -> Result<()> {
+        let was_unfinished = self.is_unfinished();
         self.send_stored(Self::pending).await?;
+        let mut ahead = None;
+        if was_unfinished && !self.is_unfinished() {
+            // The cluster may have accepted that commit long ago.
+            ahead = Box::pin(self.pull_briefly()).await?;
+        }
         let with_name = |wallet: &Self, chain: &mut Chain, links: &[SignedLink]| {
             wallet.link_join(chain, links, keep)
         };
         let without_name = |wallet: &Self, chain: &mut Chain, links: &[SignedLink]| {
             wallet.link_join(chain, links, keep).map(|_| None)
         };
-        let mut joined = self.remedy_from(None, &with_name).await;
+        let mut joined = self.remedy_from(ahead, &with_name).await;
         if joined.as_ref().is_err_and(|error| error.refusal_code() == Some("quota_full")) {
             // Membership links have their own quota. The next push sends the records.
             joined = self.remedy_from(None, &without_name).await;
@@ -378,29 +396,36 @@ impl Wallet {
         Ok(())
     }
 
-    /// Appends the links of the recovery, and returns the new wallet key. `None` if a commit whose response was lost has
-    /// added this device.
+    /// Appends the links of the recovery, and returns the new wallet key. `None` if an earlier commit has left nothing
+    /// to do.
     fn link_join(
         &self,
         chain: &mut Chain,
         links: &[SignedLink],
         keep: &Keep,
     ) -> Result<Option<WalletKey>> {
-        if chain.membership.member(&self.device()).is_some() {
-            return Ok(None);
-        }
+        let (code, leaving) =
+            (self.reader(), leaving(&chain.membership, keep, Some(self.device())));
+        let is_new = match chain.membership.member(&self.device()) {
+            Some(own) if !own.is_active() => return Err(Refusal::NotActive(own.id).into()),
+            Some(_) if leaving.is_empty() => return Ok(None),
+            own => own.is_none(),
+        };
         let before = self.newest_key(links)?;
-        let (code, leaving) = (self.reader(), leaving(&chain.membership, keep, None));
         if code.member().kind() != MemberKind::Passphrase {
             // The revocations make room in a wallet with the maximum number of members.
             leaving.into_iter().try_for_each(|device| chain.revoke(code, device))?;
             let key = chain.rotate(code, before.as_ref())?;
-            chain.add(&[code, &self.member], self.member.member(), &key)?;
+            if is_new {
+                chain.add(&[code, &self.member], self.member.member(), &key)?;
+            }
             return Ok(Some(key));
         }
         // A passphrase may not revoke, and the device that it has added may. Nodes keep a place for that device.
         let before = before.map_or_else(|| chain.rotate(code, None), Ok)?;
-        chain.add(&[code, &self.member], self.member.member(), &before)?;
+        if is_new {
+            chain.add(&[code, &self.member], self.member.member(), &before)?;
+        }
         leaving.into_iter().try_for_each(|device| chain.revoke(&self.member, device))?;
         Ok(Some(chain.rotate(code, Some(&before))?))
     }
