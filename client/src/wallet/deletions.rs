@@ -65,7 +65,11 @@ impl Wallet {
             if let Some(AtHead { version, record: Some(record) }) =
                 self.local.at_head(&change.id)?
             {
-                deleted.push(Deletion::new(&record.name, change.id, version));
+                // An earlier version may still have a record that is set aside under its former name.
+                let names = [Some(&record.name), record.fields.get(Record::FIELD_ASIDE_FROM)];
+                deleted.extend(
+                    names.into_iter().flatten().map(|name| Deletion::new(name, change.id, version)),
+                );
             }
         }
         if deleted.is_empty() && changes.iter().any(|change| !change.is_deletion) {

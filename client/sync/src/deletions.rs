@@ -8,6 +8,7 @@
 //! the deletion is listed, and give the record another name.
 
 use std::collections::BTreeMap;
+use std::iter::successors;
 
 use crypto::typed;
 use types::hash::tagged_16;
@@ -25,6 +26,8 @@ pub const LISTED_MAX: usize = 240;
 pub const LISTED_MIN: usize = 8;
 /// Maximum number of versions by which a recognised edit is older than the deletion.
 const VERSIONS_BACK: usize = 1000;
+/// Number of versions and of devices for which an edit is recognised although the one before it is gone.
+const STEPS: usize = 4;
 /// Maximum number of ids that one pull derives, whatever the lists say.
 const DERIVED_MAX: usize = 1 << 18;
 
@@ -56,8 +59,16 @@ impl Deletion {
     fn revivals(self, entries: &Entries) -> impl Iterator<Item = RecordId> {
         let next = move |id: &RecordId| entries.get(id).map(|_| id.again(0));
         let bases = (1..=self.version).rev().take(VERSIONS_BACK);
-        bases.flat_map(move |base| std::iter::successors(Some(self.id.again(base)), next))
+        let first = bases.map(move |base| self.id.again(base));
+        let direct = first.clone().flat_map(move |id| successors(Some(id), next));
+        direct.chain(first.take(STEPS).flat_map(after_deleted_edit))
     }
+}
+
+/// The ids of stale edits that follow one which was deleted in turn: those of further devices, and their next edits.
+fn after_deleted_edit(first: RecordId) -> impl Iterator<Item = RecordId> {
+    let devices = successors(Some(first), |id| Some(id.again(0))).take(STEPS);
+    devices.flat_map(|id| (0..).take(STEPS).map(move |base| id.again(base)))
 }
 
 fn digest(name: &str) -> [u8; 8] {
