@@ -24,6 +24,7 @@ use crate::wallet::records::{check_unreserved, is_private};
 use crate::wallet::steps::Steps;
 use crate::{Record, RecordInfo};
 
+const STALLED: &str = "the function of the transaction has not returned";
 const ENDED: Usage = Usage::Invalid("the transaction has ended: use it only inside its function");
 
 /// The records at the latest head, with the changes of this transaction. It does not see changes that wait for a push,
@@ -136,7 +137,7 @@ impl SharedWallet {
         self.transact_async(move |transaction| std::future::ready(function(&transaction))).await
     }
 
-    /// Like [`SharedWallet::transact`], with a function that waits. Its time counts towards the deadline, and other
+    /// Like [`SharedWallet::transact`], with a function that waits. It is dropped at the deadline, and other
     /// processes cannot use the directory meanwhile.
     pub async fn transact_async<T, E, F: Future<Output = Result<T, E>>>(
         &self,
@@ -208,9 +209,9 @@ impl SharedWallet {
         loop {
             let result = {
                 let (transaction, _hold) = steps.drive(wallet.begin_transaction()).await?;
-                let result = function(transaction.clone()).await;
+                let result = deadline.wait(STALLED, function(transaction.clone())).await;
                 let changed = transaction.0.lock().take().ok_or(ENDED)?;
-                result.map(|value| (value, changed))
+                result?.map(|value| (value, changed))
             };
             let (value, changed) = match result {
                 Ok((value, changed)) if changed.local.change_count()? == 0 => return Ok(Ok(value)),
