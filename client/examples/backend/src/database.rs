@@ -74,6 +74,15 @@ impl Database {
         Ok(self.query(sql, &[name, revision, is_created, key_id, &state, code]).await?.is_some())
     }
 
+    /// Like [`Database::put`], but never brings back the row of an erased user.
+    pub(crate) async fn replace(&self, user: &User) -> Result<bool> {
+        let sql = "UPDATE users SET revision = $2, key_id = $4, state = $5, code = $6
+            WHERE name = $1 AND revision + 1 = $2 AND is_created = $3 RETURNING name";
+        let User { name, revision, is_created, key_id, state, code } = user;
+        let state = state.as_bytes();
+        Ok(self.query(sql, &[name, revision, is_created, key_id, &state, code]).await?.is_some())
+    }
+
     /// Stores a state of a created wallet, unless the stored one is newer. Returns `false` if the row was replaced.
     /// Revisions repeat after the database has lost an update, so the key must match too.
     pub(crate) async fn advance(&self, user: &User, state: &SavedState) -> Result<bool> {

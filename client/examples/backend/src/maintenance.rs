@@ -19,7 +19,7 @@ pub(crate) async fn for_all(
             let user = wallets.database.get(&name).await?.context("the row was deleted")?;
             if let Some(mut user) = change(wallets, user).await? {
                 user.revision += 1;
-                ensure!(wallets.database.put(&user).await?, "the row has changed meanwhile");
+                ensure!(wallets.database.replace(&user).await?, "the row has changed meanwhile");
             }
             Ok(())
         };
