@@ -29,8 +29,8 @@ fn a_new_device_refuses_a_wallet_without_the_version_of_a_comparison_code() {
         };
 
         at_least("1-0000").fails(2, &["--at-least"]);
-        at_least(&newer).fails(4, &["rollback"]);
-        at_least(&forked).fails(4, &["fork"]);
+        at_least(&newer).fails(4, &["rollback", "version of --at-least"]);
+        at_least(&forked).fails(4, &["fork", "version of --at-least"]);
         assert_eq!(phone.run(&["pull"]).done().json()["unchanged"], true);
 
         assert_eq!(at_least(&older).done().json()["at_least"], older);

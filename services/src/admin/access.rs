@@ -48,7 +48,10 @@ impl AdminService {
             ));
         }
         if issuer.is_empty() {
-            issuer = self.auth.describe_provider(true)?.issuer;
+            let provider = self.auth.describe_provider(true).map_err(|error| {
+                ServiceError::Refused(format!("{error}. A certificate has no stored role; `holdfast admin bar` ends its access"))
+            });
+            issuer = provider?.issuer;
         }
         self.cx.check_group(GroupId::SYSTEM)?;
         let caller = Operator::subject(&issuer, &subject).caller;

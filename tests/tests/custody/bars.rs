@@ -77,7 +77,7 @@ async fn a_node_that_has_missed_a_bar_gives_no_data_and_still_shows_its_status()
     assert!(refusal.message().contains("cannot confirm the caller's access"), "{refusal}");
     assert!(cluster.status(2).await.unwrap().stale);
     let endpoints = Vec::from_iter(cluster.endpoints().into_iter().rev());
-    let nodes = ops::cluster::Nodes::new(endpoints, leaver);
+    let nodes = ops::cluster::nodes::Nodes::new(endpoints, leaver);
     let refusal = nodes.ask(journal, async |mut node, request| node.journal(request).await).await;
     assert!(
         refusal.unwrap_err().to_string().contains("no majority"),

@@ -41,10 +41,17 @@ pub(super) async fn bar(args: BarArgs, nodes: &Nodes, output: &Output) -> Result
 }
 
 pub(super) async fn unbar(args: BarArgs, nodes: &Nodes, output: &Output) -> Result<(), Failure> {
+    let call = async |mut node: Client, request| node.bars(request).await;
+    let before = nodes.ask_patiently(BarsRequest {}, call).await?.bars;
     let call = async |mut node: Client, request| node.unbar(request).await;
     let reply = nodes.ask_patiently(args.request(), call).await?;
     let outcome = if reply.changed { "no longer barred" } else { "nothing changed: not barred" };
     show(outcome, &args, &reply, output);
+    for name in &args.names {
+        if reply.changed && before.iter().all(|bar| bar.name != *name) {
+            output.warning(&format!("{name} had no bar; check the spelling with `admin bars`"));
+        }
+    }
     Ok(())
 }
 

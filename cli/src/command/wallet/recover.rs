@@ -5,7 +5,7 @@ use super::devices::{self, KeepArg, described};
 use super::new_code::{self, OwnerSecret};
 use super::{ProfileArgs, access::ProtectionArgs};
 use crate::{failure::Failure, output::Output, passphrase};
-use client::{Device, Keep, RecoverOptions, Recovery, RecoveryReport, SharedWallet};
+use client::{AccessError, Device, Keep, RecoverOptions, Recovery, RecoveryReport, SharedWallet};
 use serde_json::json;
 use std::{
     io::{self, IsTerminal},
@@ -80,6 +80,22 @@ impl OldestArgs {
         recovery.at_least(code).map_err(|error| Failure::from(error).context("--at-least"))
     }
 
+    /// The usual advice is for a device that has seen the missing version.
+    fn explain(&self, error: AccessError) -> Failure {
+        let advice = match error.code() {
+            _ if self.at_least.is_none() => return error.into(),
+            "rollback" => "If a backup was restored, run `heal` on a device that has that version",
+            "fork" => {
+                "The code may be of another wallet, or from before a `heal --merge`; `compare` on a device shows a new one"
+            }
+            _ => return error.into(),
+        };
+        Failure::integrity(format!(
+            "{}: the servers lack the version of --at-least. {advice}",
+            error.code()
+        ))
+    }
+
     fn freshness_text(&self) -> String {
         match &self.at_least {
             Some(code) => format!("freshness: at least version {code}; later changes are unproven"),
@@ -108,7 +124,8 @@ pub(super) async fn add_device(
     let settings = profile.settings(None)?;
     let recovery = Recovery::by_code(profile.location()?, settings, &code)?;
     let recovery = args.oldest.apply_to(recovery)?;
-    let (wallet, report) = recovery.open(options).await.map_err(|error| hint(error.into()))?;
+    let (wallet, report) =
+        recovery.open(options).await.map_err(|error| hint(args.oldest.explain(error)))?;
     warn_if_restored(&wallet, output);
     show(&wallet, &report, &args.oldest, |_| true, output)
 }
@@ -140,7 +157,8 @@ pub(super) async fn run(
     let keep = args.keep.as_ref().unwrap_or(&KeepArg::None);
     let asks = at_terminal && !args.yes && !matches!(keep, KeepArg::All);
     if asks || matches!(keep, KeepArg::Devices(_)) {
-        let mut plan = recovery.plan(&options).await.map_err(|error| hint(error.into()))?;
+        let mut plan =
+            recovery.plan(&options).await.map_err(|error| hint(args.oldest.explain(error)))?;
         options.keep = keep.resolve(&plan.devices)?;
         if let Keep::Devices(kept) = &options.keep {
             plan.revoked.retain(|id| !kept.contains(id));
@@ -151,7 +169,8 @@ pub(super) async fn run(
     } else {
         options.keep = keep.resolve(&[])?;
     }
-    let (wallet, report) = recovery.open(options).await.map_err(|error| hint(error.into()))?;
+    let (wallet, report) =
+        recovery.open(options).await.map_err(|error| hint(args.oldest.explain(error)))?;
     if args.keep.is_none() && !at_terminal && !args.yes && !report.revoked.is_empty() {
         warn(&report, output);
     }
