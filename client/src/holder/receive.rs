@@ -302,9 +302,10 @@ fn file(wallet: &mut Wallet, name: &str, batch: &mut Batch, replaceable: usize) 
         record.fields.get(field).is_some_and(|found| *found == one_line(value))
     };
     let series = (2..).map(|number: u32| with_remark(name, &number.to_string()));
-    let series = [name.to_owned()].into_iter().chain(series).take(replaceable);
+    let mut series = [name.to_owned()].into_iter().chain(series);
     let is_replica = wallet.is_replica()?;
-    let replaced = series.filter_map(|name| wallet.get(&name).ok()).find(|record| {
+    let mut candidates = series.clone().take(replaceable).filter_map(|name| wallet.get(&name).ok());
+    let replaced = candidates.find(|record| {
         record.kind == batch::KIND
             // The successor of a device-bound credential would be device-bound too.
             && !(is_replica && record.policy == REISSUE)
@@ -314,7 +315,12 @@ fn file(wallet: &mut Wallet, name: &str, batch: &mut Batch, replaceable: usize) 
             && Batch::source_of(record).is_none_or(|source| replaceable == 1 || source == batch.source)
     });
     let Some(replaced) = replaced else {
-        return Ok(wallet.credentials_mut().add(batch.filing(name))?.name);
+        // Under its own name, the batch would pass for the reissue of another device's credential.
+        let free = series.find(|name| !is_replica || wallet.get(name).is_err());
+        return Ok(wallet
+            .credentials_mut()
+            .add(batch.filing(free.as_deref().unwrap_or(name)))?
+            .name);
     };
     // The user's choice of device keys stays, and so do the old copies until new ones arrive.
     batch.is_device_bound |= replaced.policy == REISSUE;
