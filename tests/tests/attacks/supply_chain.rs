@@ -31,6 +31,7 @@ fn only_listed_parts_of_the_sdk_are_features() {
         "holdfast-client/credentials",
         "holdfast-client/directory",
         "holdfast-client/passphrase",
+        "holdfast-client/testing",
         "holdfast-client/tracing",
         "holdfast-crypto/opaque",
         "holdfast-proto/services",

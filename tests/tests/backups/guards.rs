@@ -9,7 +9,7 @@ use services::methods::METHODS;
 use tests::{ClusterPlan, TestCluster};
 
 /// The methods for staff that write, and the data that each can destroy for good. A new method must be added here.
-const DESTROYS: [(&str, &str); 26] = [
+const DESTROYS: [(&str, &str); 28] = [
     ("Bootstrap", ""), // Nodes of a cluster refuse it.
     ("Join", ""),
     ("Remove", ""), // The other nodes have its replicas first.
@@ -32,6 +32,8 @@ const DESTROYS: [(&str, &str); 26] = [
     ("DestroyEpoch", "every backup of that epoch"),
     ("GrantRole", ""),
     ("RevokeRole", ""),
+    ("Bar", ""), // One operator always remains.
+    ("Unbar", ""),
     ("Invite", ""),
     ("CheckWallet", ""),
     ("InspectWallet", ""),
