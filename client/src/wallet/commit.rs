@@ -65,7 +65,7 @@ impl Pending {
     fn ends_with_its_call(&self) -> bool {
         self.commit.links.iter().any(|link| match &link.link().payload {
             LinkPayload::Add(add) => add.member.kind() != MemberKind::Device,
-            payload => matches!(payload, LinkPayload::Erase { .. }),
+            payload => matches!(payload, LinkPayload::Erase),
         })
     }
 

@@ -1,6 +1,6 @@
 //! A later call never completes a change that the owner has given up.
 
-use super::{assert_error, body, create, push, recover};
+use super::{body, create, push, recover};
 use crate::fake::Fault;
 use crate::{Authority, ClientError, Keep};
 
