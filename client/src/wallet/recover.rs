@@ -60,7 +60,7 @@ pub struct RecoveryReport {
     pub head_time_s: u64,
     /// Sequence number of that head, which equals the number of commits.
     pub changes: u64,
-    /// Members of the wallet at that head.
+    /// Members of the wallet at that head, and those in `revoked` that joined later.
     pub devices: Vec<Device>,
     /// The devices that the recovery revoked.
     pub revoked: Vec<MemberId>,
@@ -205,6 +205,9 @@ impl Recovery {
         let devices = members.filter(|state| state.member.kind() == MemberKind::Device);
         let revoked = devices.filter(|state| state.revoked.is_some_and(|n| n >= found.links));
         report.revoked = revoked.map(|state| state.id).collect();
+        let mut later = wallet.members().list()?;
+        later.retain(|device| device.added >= found.links && report.revoked.contains(&device.id));
+        report.devices.append(&mut later);
         Ok((wallet, report))
     }
 

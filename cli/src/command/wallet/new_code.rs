@@ -127,6 +127,8 @@ pub(super) async fn replace(
     let replaced = wallet.renew_code(authority, keep, announce).await;
     replaced.map_err(|error| match shown {
         Some(hint) => Failure::from(error).context(hint),
+        None if error.code() == "member_inactive" => Failure::from(error)
+            .advise("if an earlier `new-code` was interrupted, the code that it showed may be the valid one"),
         None => error.into(),
     })?;
 

@@ -66,10 +66,12 @@ async fn a_resumed_recovery_revokes_the_devices_that_its_first_attempt_has_kept(
     let (mut phone, code) = create_at(&fake, Storage::Memory).await;
     let storage = Storage::Directory(profile);
     interrupt(&fake, &storage, &code, Keep::All, Fault::LoseResponse).await;
+    let tablet = second(&fake, &code).await;
 
     let (_, report) = recover_at(&fake, storage, &code, ("new", Keep::None)).await.unwrap();
 
-    assert_eq!(report.revoked, [phone.device()]);
+    assert_eq!(report.revoked, [phone.device(), tablet.device()]);
+    assert_eq!(report.devices.last().unwrap().id, tablet.device());
     assert_error!(phone.pull().await, ClientError::Refused(Refusal::NotActive(_)));
 }
 
