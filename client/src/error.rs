@@ -310,8 +310,8 @@ impl Unavailable {
             return last.to_owned();
         }
         format!(
-            "no node confirmed within {seconds} s; it may have taken effect. Repeat it: the same request is sent \
-             again, with one effect. Last answer: {last}"
+            "no node confirmed within {seconds} s; it may have taken effect. It is safe to repeat. \
+             Last answer: {last}"
         )
     }
 }
