@@ -189,3 +189,14 @@ fn the_copy_of_an_error_for_each_watch_keeps_its_class_and_code() {
         assert_eq!((copy.class(), copy.code()), (error.class(), error.code()));
     }
 }
+
+#[tokio::test]
+async fn the_requests_of_a_reencryption_and_of_a_healing_share_one_deadline() {
+    let overall = Duration::from_millis(300);
+    let (fake, wallet, _) = patient_replicas().await;
+    wallet.set_deadlines(crate::Deadlines { overall, ..Default::default() }).unwrap();
+    fake.before_pulls(move || std::thread::sleep(overall));
+
+    assert_error!(wallet.reencrypt().await, ClientError::Unavailable(_));
+    assert_error!(wallet.heal("", false).await, ClientError::Unavailable(_));
+}

@@ -345,3 +345,25 @@ async fn a_name_that_is_discarded_and_put_again_during_its_push_has_one_record()
     assert_eq!(wallet.list().unwrap().len(), 1);
     assert_eq!(wallet.get("note").unwrap().conflicts.len(), 1);
 }
+
+#[tokio::test]
+async fn another_process_uses_the_directory_while_a_transaction_waits_and_reads_one_head() {
+    let (fake, _home, dir, created) = create_on_disk().await;
+    drop(created);
+    let storage = Storage::Directory(dir.clone());
+    let wallet = patient(&fake).open(storage, &Protection::FileMode).await.unwrap();
+    write(&wallet, "one").await.unwrap();
+    let (fake, dir, wallet) = (&fake, &dir, &wallet);
+
+    let seen = wallet.transact_async(|tx| async move {
+        let mut other = when_free(|| open(fake, dir)).await?;
+        crate::wallet::tests::push(&mut other, "licence", "two").await;
+        crate::wallet::tests::push(&mut other, "new", "").await;
+        drop(other);
+        wallet.update(|tx| tx.delete("new")).await?;
+        tx.list()
+    });
+
+    assert_eq!(seen.await.unwrap(), [record("licence", "one")]);
+    assert_eq!(read(wallet).await, "two");
+}
