@@ -54,6 +54,19 @@ const HERE_NAMES: Table<Bytes16, &[u8]> = Table::new("here names");
 const NAMES: Table<&[u8; 32], &[u8; 0]> = Table::new("names");
 const VALUES: Table<Bytes16, &[u8]> = Table::new("values");
 const REMOVED: Table<u32, &[u8]> = Table::new("removed");
+/// The tables that a transaction reads: all but those of local changes.
+const AT_HEAD: [&str; 10] = [
+    META.name,
+    LINKS.name,
+    HEADS.name,
+    ENTRIES.name,
+    BASE.name,
+    HERE.name,
+    HERE_NAMES.name,
+    NAMES.name,
+    VALUES.name,
+    REMOVED.name,
+];
 
 const WALLET_ROW: &str = "wallet";
 const STATE_ROW: &str = "state";

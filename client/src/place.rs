@@ -46,7 +46,17 @@ pub(crate) enum Place {
 /// Keeps a directory open once it is taken.
 pub(crate) struct Hold {
     #[cfg(feature = "directory")]
-    _directory: Option<directory::Hold>,
+    directory: Option<directory::Hold>,
+}
+
+impl Hold {
+    pub(crate) fn has_directory(&self) -> bool {
+        #[cfg(feature = "directory")]
+        if self.directory.is_some() {
+            return true;
+        }
+        false
+    }
 }
 
 impl Place {
@@ -162,7 +172,7 @@ impl Place {
     pub(crate) fn hold(&self) -> Hold {
         Hold {
             #[cfg(feature = "directory")]
-            _directory: self.directory().map(Directory::hold),
+            directory: self.directory().map(Directory::hold),
         }
     }
 

@@ -1,16 +1,18 @@
 //! The local copy as a transaction sees it: the records at one head, and only the transaction's own changes.
 //!
-//! Before the local copy changes a row, each overlay gets the old value. So a transaction holds no lock.
+//! Before the local copy changes a row, each overlay gets the old value. So a transaction holds no lock. Other
+//! processes cannot do that, so an overlay is [detached](Local::detach_overlays) before they get the directory.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 use zeroize::Zeroizing;
 
 use super::table::Tables;
-use super::{Local, PRIVATE, WORK};
+use super::{AT_HEAD, Local};
 use crate::store::{RowChange, Store, StoreError};
 
 /// Values by key. `None` hides a row.
@@ -20,12 +22,18 @@ type Rows = BTreeMap<Vec<u8>, Option<Zeroizing<Vec<u8>>>>;
 pub(super) struct Overlay {
     below: Arc<dyn Store>,
     above: Mutex<BTreeMap<String, Rows>>,
+    /// Whether `above` has all rows. Used under the lock of `above`.
+    is_detached: AtomicBool,
 }
 
 impl Local {
     /// Returns a copy of the present state without local changes. Its own changes stay in memory.
     pub(crate) fn overlay(&self) -> Self {
-        let overlay = Arc::new(Overlay { below: self.tables.0.clone(), above: Mutex::default() });
+        let overlay = Arc::new(Overlay {
+            below: self.tables.0.clone(),
+            above: Mutex::default(),
+            is_detached: false.into(),
+        });
         let mut overlays = self.shared.overlays.lock();
         overlays.retain(|overlay| overlay.strong_count() > 0);
         overlays.push(Arc::downgrade(&overlay));
@@ -36,7 +44,8 @@ impl Local {
     pub(super) fn preserve(&self, changes: &[RowChange]) -> Result<(), StoreError> {
         for overlay in self.shared.overlays.lock().iter().filter_map(Weak::upgrade) {
             let mut above = overlay.above.lock();
-            for RowChange { table, key, .. } in changes.iter().filter(|row| !is_hidden(&row.table))
+            for RowChange { table, key, .. } in
+                changes.iter().filter(|row| overlay.reads_below(&row.table))
             {
                 if let Entry::Vacant(row) =
                     above.entry(table.clone()).or_default().entry(key.clone())
@@ -47,10 +56,27 @@ impl Local {
         }
         Ok(())
     }
+
+    /// Gives all overlays their own copy of every row.
+    pub(crate) fn detach_overlays(&self) -> super::Result<()> {
+        for overlay in self.shared.overlays.lock().iter().filter_map(Weak::upgrade) {
+            let mut above = overlay.above.lock();
+            for table in AT_HEAD.into_iter().filter(|table| overlay.reads_below(table)) {
+                let rows = above.entry(table.to_owned()).or_default();
+                overlay.below.scan(table, &[], &mut |key, value| {
+                    rows.entry(key.to_vec()).or_insert_with(|| Some(value.to_vec().into()));
+                })?;
+            }
+            overlay.is_detached.store(true, Ordering::Relaxed);
+        }
+        Ok(())
+    }
 }
 
-fn is_hidden(table: &str) -> bool {
-    [WORK.name, PRIVATE.name].contains(&table)
+impl Overlay {
+    fn reads_below(&self, table: &str) -> bool {
+        AT_HEAD.contains(&table) && !self.is_detached.load(Ordering::Relaxed)
+    }
 }
 
 impl Store for Overlay {
@@ -58,8 +84,8 @@ impl Store for Overlay {
         let above = self.above.lock();
         match above.get(table).and_then(|rows| rows.get(key)) {
             Some(value) => Ok(value.as_deref().cloned()),
-            None if is_hidden(table) => Ok(None),
-            None => self.below.get(table, key),
+            None if self.reads_below(table) => self.below.get(table, key),
+            None => Ok(None),
         }
     }
 
@@ -71,7 +97,7 @@ impl Store for Overlay {
     ) -> Result<(), StoreError> {
         let mut above = self.above.lock();
         let rows = above.entry(table.to_owned()).or_default();
-        if !is_hidden(table) {
+        if self.reads_below(table) {
             self.below.scan(table, prefix, &mut |key, value| {
                 if !rows.contains_key(key) {
                     visit(key, value);

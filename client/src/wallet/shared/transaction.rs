@@ -4,7 +4,9 @@
 //! cluster accepts one commit for each head, so transactions are linearizable across replicas and devices. After a
 //! conflict the transaction runs again. Its commit is never stored, so no later call sends it.
 
+use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use sync::draft::{Chain, Draft};
@@ -18,12 +20,14 @@ use crate::deadline::Deadline;
 use crate::error::{ClientError, Refusal, Result, Unavailable, Usage, Violation};
 use crate::place::{Hold, Place};
 use crate::retry::backoff;
-use crate::runtime::sleep;
+use crate::runtime::{sleep, timeout};
 use crate::wallet::Wallet;
 use crate::wallet::records::{check_unreserved, is_private};
 use crate::wallet::steps::Steps;
 use crate::{Record, RecordInfo};
 
+/// A function that takes longer probably waits for the network.
+const SLOW: Duration = Duration::from_millis(100);
 const STALLED: &str = "the function of the transaction has not returned";
 const ENDED: Usage = Usage::Invalid("the transaction has ended: use it only inside its function");
 
@@ -137,8 +141,7 @@ impl SharedWallet {
         self.transact_async(move |transaction| std::future::ready(function(&transaction))).await
     }
 
-    /// Like [`SharedWallet::transact`], with a function that waits. It is dropped at the deadline, and other
-    /// processes cannot use the directory meanwhile.
+    /// Like [`SharedWallet::transact`], with a function that waits. It is dropped at the deadline.
     pub async fn transact_async<T, E, F: Future<Output = Result<T, E>>>(
         &self,
         function: impl FnMut(Transaction) -> F,
@@ -199,17 +202,19 @@ impl SharedWallet {
 
     async fn run_attempts<T, E, F: Future<Output = Result<T, E>>>(
         &self,
-        Call { steps, .. }: &Call,
+        call: &Call,
         mut wallet: Wallet,
         resolves: bool,
         mut function: impl FnMut(Transaction) -> F,
     ) -> Result<Result<T, TransactionError<E>>> {
+        let steps = &call.steps;
         let (deadline, mut turn, mut attempts) = (self.deadline(), None, 0);
         steps.drive(self.catch_up(&mut wallet)).await?;
         loop {
             let result = {
-                let (transaction, _hold) = steps.drive(wallet.begin_transaction()).await?;
-                let result = deadline.wait(STALLED, function(transaction.clone())).await;
+                let (transaction, hold) = steps.drive(wallet.begin_transaction()).await?;
+                let running = call.release_if_slow(hold, function(transaction.clone()));
+                let result = deadline.wait(STALLED, running).await.flatten();
                 let changed = transaction.0.lock().take().ok_or(ENDED)?;
                 result?.map(|value| (value, changed))
             };
@@ -242,6 +247,22 @@ impl SharedWallet {
     /// Fails like [`SharedWallet::push`]. Call it again then.
     pub async fn resolve(&self, doubt: &Doubt) -> Result<bool> {
         self.call(async |wallet| Box::pin(wallet.resolve(doubt)).await).await
+    }
+}
+
+impl Call {
+    /// Awaits the function of a transaction. A slow one gets its records in memory, which frees the directory.
+    async fn release_if_slow<T>(&self, hold: Hold, function: impl Future<Output = T>) -> Result<T> {
+        let mut function = pin!(function);
+        if hold.has_directory() {
+            if let Some(value) = timeout(SLOW, &mut function).await {
+                return Ok(value);
+            }
+            let local = self.local.clone();
+            self.steps.clone().run_long(move || Ok(local.detach_overlays()?)).await?;
+        }
+        drop(hold);
+        Ok(function.await)
     }
 }
 
