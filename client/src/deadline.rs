@@ -72,8 +72,14 @@ impl Deadline {
     pub(crate) fn pause<T>(callback: impl FnOnce() -> T) -> T {
         let (paused, since) = (CURRENT.take(), Instant::now());
         let value = callback();
-        CURRENT.set(paused.map(|it| Self { started: it.started + since.elapsed(), ..it }));
+        CURRENT.set(paused);
+        Self::postpone(since.elapsed());
         value
+    }
+
+    /// Gives the innermost scope back the time that it has waited for a person or for another device.
+    pub(crate) fn postpone(waited: Duration) {
+        CURRENT.set(CURRENT.get().map(|it| Self { started: it.started + waited, ..it }));
     }
 }
 

@@ -13,6 +13,7 @@ use types::Secret;
 use types::limits::INVITATION_S;
 
 use crate::client::Client;
+use crate::deadline::Deadline;
 use crate::error::{AccessError, ClientError};
 use crate::runtime::{Instant, sleep};
 use crate::session::Session;
@@ -72,6 +73,7 @@ impl Mailbox {
         Ok(())
     }
 
+    /// The wait for the other device counts towards `patience`, and not towards the deadline of the call.
     pub(crate) async fn receive(&mut self, mut patience: Duration) -> Result<Bytes> {
         loop {
             let began = Instant::now();
@@ -86,6 +88,7 @@ impl Mailbox {
                 return Err(AccessError::NoAnswer);
             }
             sleep(POLL).await;
+            Deadline::postpone(began.elapsed());
             patience = patience.saturating_sub(began.elapsed().min(POLL_MAX));
         }
     }

@@ -37,7 +37,7 @@ impl Wallet {
         self.reload()
     }
 
-    /// Like [`Wallet::resume`], and waits as long as the other process needs. Not for calls with a deadline.
+    /// Like [`Wallet::resume`], and waits as long as the other process needs, also beyond a deadline.
     pub(super) async fn resume_patiently(&mut self) -> Result<()> {
         loop {
             match Deadline::detached(Duration::MAX).scope(self.resume()).await {

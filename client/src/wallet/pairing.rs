@@ -1,5 +1,7 @@
 //! Pairing with a new device, on the existing one. docs/internals/formats/devices.md lists the messages.
 
+use std::time::Duration;
+
 use crypto::pairing::{Exchange, PairingNumber, PairingSecret};
 use rand::RngExt;
 use sync::draft::{Chain, RecordChanges, addition};
@@ -10,6 +12,7 @@ use types::{Member, MemberId, MemberKind, Secret, SignedLink, link::LINK_TAG};
 
 use super::handles::Members;
 use super::{Wallet, records::new_id};
+use crate::deadline::Deadline;
 use crate::mailbox::{Channel, DEVICE_STEP, Mailbox, USER_STEP, tampered};
 use crate::{AccessError, Record, Usage, clock};
 
@@ -119,7 +122,7 @@ impl Members<&mut Wallet> {
             .next_link(self.wallet.device(), addition(member, &key)?)
             .encode()
             .map_err(tampered)?;
-        let limit = self.wallet.client.deadlines.overall;
+        let limit = self.wallet.client.deadline().left();
         let signature = self.wallet.member.signature(LINK_TAG, &link, limit).await?.encode();
         let grant = Writer::default().sized(&link).sized(&signature).sized(known.head.to_stored());
         let grant = self
@@ -165,7 +168,8 @@ impl Wallet {
             self.place.release();
         }
         let result = wait.await;
-        self.resume_patiently().await?;
+        let deadline = Deadline::after(Duration::MAX);
+        deadline.wait("another process holds the profile", self.resume_patiently()).await??;
         Ok(result)
     }
 }

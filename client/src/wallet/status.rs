@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::ops::Deref;
 
+use futures::{StreamExt, stream};
 use proto::v1::{StatusListReply, StatusListRequest};
 
 use super::Wallet;
@@ -22,6 +23,8 @@ const ANCHORS_NOTE: &str = "trust anchors";
 /// For a list that names no `ttl`.
 const TTL_DEFAULT_S: u64 = 3600;
 const TTL_MAX_S: u64 = 86_400;
+/// Keeps a few silent issuers from using up the deadline.
+const LISTS_AT_ONCE: usize = 4;
 
 impl<W: Deref<Target = Wallet>> Credentials<W> {
     /// The status of a credential by its dates and the last refresh. `None` for other records. Works offline.
@@ -108,11 +111,14 @@ impl Credentials<&mut Wallet> {
         }
         // These connections carry no session, and so name no wallet.
         let client = self.wallet.client.rebuild(self.wallet.settings()).build()?;
-        for (uri, items) in by_list {
-            let list: Result<StatusListReply, _> = match client
-                .ask("/holdfast.v1.StatusLists/Fetch", StatusListRequest { uri: uri.clone() }, None)
-                .await
-            {
+        let fetches = Vec::from_iter(by_list.into_iter().map(|(uri, items)| {
+            let request = StatusListRequest { uri: uri.clone() };
+            let list = client.ask("/holdfast.v1.StatusLists/Fetch", request, None);
+            async move { (uri, items, list.await) }
+        }));
+        let mut fetched = stream::iter(fetches).buffer_unordered(LISTS_AT_ONCE);
+        while let Some((uri, items, list)) = fetched.next().await {
+            let list: Result<StatusListReply, _> = match list {
                 Err(ClientError::Refused(Refusal::Cluster { message, .. })) => Err(message),
                 list => Ok(list?),
             };

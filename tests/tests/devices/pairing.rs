@@ -170,3 +170,22 @@ async fn a_new_device_refuses_a_state_before_that_of_the_device_that_pairs_it() 
     let error = joined.err().unwrap();
     assert!(error.class() == Class::Integrity && error.to_string().starts_with("fork"), "{error}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_user_may_take_longer_than_the_deadline_to_compare_the_digits() {
+    let cluster = TestCluster::start(1).await;
+    let phone = cluster.create_wallet("phone").await.0.into_shared();
+    let overall = std::time::Duration::from_secs(5);
+    phone.set_deadlines(client::Deadlines { overall, ..Default::default() }).unwrap();
+    let (mut joining, invitation) = begin(cluster.settings_at(0), true);
+    let (request, _) =
+        tokio::try_join!(phone.pairing_request(&invitation), joining.connect()).unwrap();
+
+    let slow_user = async {
+        tokio::time::sleep(overall).await;
+        joining.open().await
+    };
+    let (id, tablet) = tokio::try_join!(phone.pair(request), slow_user).unwrap();
+
+    assert_eq!(tablet.device(), id);
+}

@@ -170,6 +170,7 @@ fn exposure_text(exposure: &Exposure, paired: &[String]) -> String {
 const REVOKED: &str = "is revoked: the servers refuse it from now on";
 
 pub(super) async fn reencrypt(wallet: &SharedWallet, output: &Output) -> Result<(), Failure> {
+    super::sync::allow_whole_wallet(wallet).await?;
     let records = wallet.reencrypt().await?;
     output.result(format!("{records} records are encrypted again; the keys of revoked devices open none on the servers"), &json!({ "resealed": records }));
     Ok(())

@@ -11,7 +11,7 @@ use super::{
 use crate::{failure::Failure, output::Output};
 use aside::Aside;
 use client::{
-    ClientError, MergeReport, PartialPush, PullReport, PushReport, SharedWallet,
+    ClientError, Deadlines, MergeReport, PartialPush, PullReport, PushReport, SharedWallet,
     credential::BATCH_KIND,
 };
 use futures::TryStreamExt;
@@ -31,6 +31,14 @@ pub(super) struct WatchArgs {
     /// Longest random wait before work that is not urgent. It hides the time of presentations. Default: 5m.
     #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
     delay: Option<Duration>,
+}
+
+/// Gives further calls the time to fetch and send all records over a slow link, if a node answers at all.
+pub(super) async fn allow_whole_wallet(wallet: &SharedWallet) -> Result<(), ClientError> {
+    if let Err(offline @ ClientError::Unavailable(_)) = wallet.session().await {
+        return Err(offline);
+    }
+    wallet.set_deadlines(Deadlines { overall: Duration::from_secs(300), ..Deadlines::default() })
 }
 
 pub(super) async fn push(wallet: &SharedWallet, output: &Output) -> Result<(), Failure> {

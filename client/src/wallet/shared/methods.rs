@@ -84,9 +84,9 @@ macro_rules! changes {
 
 /// Defines methods that call the cluster.
 macro_rules! calls {
-    ($(#[$group:meta])* has_one_deadline = $is_bounded:literal, $wallet:ident:
+    ($wallet:ident:
      $($(#[$meta:meta])* pub fn $name:ident $(<$error:ident>)? ($($arg:ident: $type:ty),*) -> $result:ty => $body:expr;)*) => {
-        $(#[$group])*
+        /// Calls of the cluster. Each ends within the overall deadline, and can fail like [`SharedWallet::push`].
         impl SharedWallet {
             $($(#[$meta])* pub async fn $name $(<$error>)? (&self $(, $arg: $type)*) -> $result {
                 let (call, mut $wallet) = self.begin()?;
@@ -94,7 +94,7 @@ macro_rules! calls {
                     $wallet.resume().await?;
                     $body.await
                 });
-                if $is_bounded { self.deadline().scope(work).await } else { work.await }
+                self.deadline().scope(work).await
             })*
         }
     };
@@ -222,9 +222,7 @@ changes! { wallet:
     pub fn update_migration_file() -> Result<()> => wallet.transfer_mut().update_migration_file();
 }
 
-calls! {
-    /// Calls of the cluster. Each ends within the overall deadline, and can fail like [`SharedWallet::push`].
-    has_one_deadline = true, wallet:
+calls! { wallet:
     /// Pulls from one node, which may be up to a second behind the cluster. Suitable for display.
     pub fn pull_at_least() -> Result<PullReport> => wallet.pull_at_least();
     /// Fetches the records within a scope, and drops the others unless they have local changes.
@@ -276,11 +274,6 @@ calls! {
     /// Also exports offline, on a revoked device and after a fork. Returns a sentence about each missing record.
     #[cfg(feature = "credentials")]
     pub fn export_available() -> Result<(Vec<u8>, Password, Vec<String>)> => wallet.transfer_mut().export_available();
-}
-
-calls! {
-    /// Calls that wait for a person or for issuers, or send the whole wallet. Each request has its own deadline.
-    has_one_deadline = false, wallet:
     /// Connects to the device that shows this [invitation](crate::Joining::invitation), which is then used up.
     pub fn pairing_request(invitation: &str) -> Result<PairingRequest, AccessError>
         => wallet.members_mut().pairing_request(invitation);
