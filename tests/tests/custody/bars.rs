@@ -47,6 +47,21 @@ async fn a_barred_certificate_loses_commands_pages_and_approvals() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_bar_says_that_only_a_subject_stops_a_login() {
+    let cluster = TestCluster::start(1).await;
+    cluster.await_newest_level().await;
+    cluster.run_as(&operator(cluster.dir(), "ben").unwrap(), "roles").await.succeeded();
+
+    let unknown = admin(&cluster, "bar ben@example.org").await;
+    let certified = admin(&cluster, "bar ben").await;
+    let narrowed = admin(&cluster, "bar ben --only certificate").await;
+
+    assert!(unknown.err.contains("may still have access"), "{unknown:?}");
+    assert!(unknown.err.contains("`sub`") && certified.err.contains("`sub`"), "{certified:?}");
+    assert!(!narrowed.err.contains("`sub`"), "{narrowed:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_revocation_of_a_role_says_whether_it_has_changed_anything() {
     let cluster = TestCluster::start(1).await;
     cluster.await_newest_level().await;

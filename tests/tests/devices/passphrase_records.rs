@@ -1,8 +1,8 @@
 //! The record of a recovery passphrase goes with its member or wallet.
 
 use crate::restore;
-use client::{AccessError, Client, Handle};
-use tests::{ClusterPlan, TestCluster, eventually, set_passphrase};
+use client::{AccessError, Client, Handle, Wallet};
+use tests::{ClusterPlan, TestCluster, eventually, push_record, set_passphrase};
 
 const WORDS: &str = "orbit velvet canyon pepper ladder mimic";
 
@@ -37,4 +37,27 @@ async fn a_record_goes_with_its_member_or_wallet_despite_a_kill_and_a_restore() 
 
     eventually("the erased record is gone", async || !has_record(&cluster, &new).await).await;
     assert!(!has_record(&restore(&cluster, plan(), true).await, &new).await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_healed_wallet_shows_a_passphrase_as_active_only_if_it_works() {
+    let cluster = plan().start().await;
+    let (mut early, early_code) = cluster.create_wallet("phone").await;
+    let (mut late, late_code) = cluster.create_wallet("phone").await;
+    let kept = set_passphrase(&mut early, &early_code, WORDS).await;
+    cluster.back_up().await;
+    push_record(&mut early, "licence", "B").await;
+    let lost = set_passphrase(&mut late, &late_code, WORDS).await;
+    let target = restore(&cluster, plan(), false).await;
+    let is_active = |wallet: &Wallet| wallet.members().list().unwrap().pop().unwrap().active;
+
+    for wallet in [&mut early, &mut late] {
+        wallet.reconnect(target.settings()).unwrap();
+        wallet.heal("", false).await.unwrap();
+    }
+
+    assert!(has_record(&target, &kept).await && is_active(&early));
+    assert!(!has_record(&target, &lost).await && !is_active(&late));
+    let again = set_passphrase(&mut late, &late_code, WORDS).await;
+    assert!(has_record(&target, &again).await && is_active(&late));
 }

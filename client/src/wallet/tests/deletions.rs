@@ -3,8 +3,9 @@
 use sync::deletions::LISTED_MAX;
 
 use super::rogue::{Deed, patient, scene};
-use super::{body, push, record, two_devices};
-use crate::{Protection, Record, SharedWallet};
+use super::{body, create, push, record, second, two_devices};
+use crate::fake::Fake;
+use crate::{Healed, Protection, Record, SharedWallet};
 
 async fn redeem(wallet: &SharedWallet) -> bool {
     wallet.transact(|tx| tx.delete("licence")).await.unwrap()
@@ -117,4 +118,128 @@ async fn a_stale_edit_is_kept_aside_although_a_device_has_deleted_the_one_before
 
         assert!(!redeem(&back_end).await);
     }
+}
+
+async fn merge(wallet: &SharedWallet) {
+    assert_eq!(wallet.heal("", true).await.unwrap(), Healed::Merged);
+    wallet.push().await.unwrap();
+}
+
+/// All records as `name=value`.
+async fn contents(wallet: &SharedWallet) -> Vec<String> {
+    let line = |it: &Record| format!("{}={}", it.name, String::from_utf8_lossy(&it.body));
+    wallet.update(|tx| tx.list()).await.unwrap().iter().map(line).collect()
+}
+
+#[tokio::test]
+async fn an_edit_on_a_restored_cluster_does_not_undo_a_lost_deletion() {
+    for case in ["listed", "forgotten", "loaded later", "issued again"] {
+        let (fake, mut phone, mut back_end) = two_devices().await;
+        back_end.set_deadlines(patient(&fake).deadlines).unwrap();
+        let (backup, mut back_end) = (fake.wallets(), back_end.into_shared());
+        let mut expected = vec!["licence (conflict 1)=labelled"];
+        assert!(redeem(&back_end).await);
+        match case {
+            "forgotten" => overflow(&back_end).await,
+            "loaded later" => back_end = replica(&fake, &back_end).await,
+            "issued again" => {
+                back_end.update(|tx| tx.put(record("licence", "two"))).await.unwrap();
+                expected.insert(0, "licence=two");
+            }
+            _ => {}
+        }
+        fake.replace(backup);
+        push(&mut phone, "licence", "labelled").await;
+
+        merge(&back_end).await;
+
+        assert_eq!(contents(&phone.into_shared()).await, expected, "{case}");
+    }
+}
+
+async fn replica(fake: &Fake, wallet: &SharedWallet) -> SharedWallet {
+    patient(fake).load(&wallet.save().unwrap(), &Protection::FileMode).await.unwrap()
+}
+
+#[tokio::test]
+async fn an_edit_between_a_merge_and_its_push_is_kept_aside() {
+    let (fake, mut phone, back_end) = two_devices().await;
+    let (backup, back_end) = (fake.wallets(), back_end.into_shared());
+    assert!(redeem(&back_end).await);
+    fake.replace(backup);
+    push(&mut phone, "other", "").await;
+    back_end.heal("", true).await.unwrap();
+
+    push(&mut phone, "licence", "labelled").await;
+    back_end.push().await.unwrap();
+
+    assert_eq!(contents(&back_end).await, ["licence (conflict 1)=labelled", "other="]);
+}
+
+#[tokio::test]
+async fn a_lost_deletion_stays_final_when_both_histories_have_changed_its_list() {
+    let (fake, mut phone, back_end) = two_devices().await;
+    let back_end = back_end.into_shared();
+    back_end.update(|tx| tx.put(record("other", ""))).await.unwrap();
+    let (backup, behind) = (fake.wallets(), replica(&fake, &back_end).await);
+    assert!(redeem(&back_end).await);
+    fake.replace(backup);
+    behind.update(|tx| tx.delete("other")).await.unwrap();
+    merge(&back_end).await;
+
+    push(&mut phone, "licence", "labelled").await;
+
+    assert_eq!(contents(&behind).await, ["licence (conflict 1)=labelled"]);
+}
+
+#[tokio::test]
+async fn a_ticket_from_after_the_backup_stays_redeemed_in_any_order_of_merges() {
+    for order in [[0, 1], [1, 0]] {
+        let (fake, mut phone, code) = create().await;
+        let back_end = second(&fake, &code).await.into_shared();
+        let (backup, behind) = (fake.wallets(), replica(&fake, &back_end).await);
+        push(&mut phone, "licence", "one").await;
+        phone.put(record("licence", "labelled")).unwrap();
+        assert!(redeem(&back_end).await);
+        fake.replace(backup);
+        behind.update(|tx| tx.put(record("other", ""))).await.unwrap();
+
+        let devices = [phone.into_shared(), back_end];
+        for at in order {
+            merge(&devices[at]).await;
+        }
+
+        let expected = ["licence (conflict 1)=labelled", "other="];
+        assert_eq!(contents(&behind).await, expected, "{order:?}");
+    }
+}
+
+#[tokio::test]
+async fn the_merge_of_an_older_replica_brings_no_redeemed_ticket_back() {
+    let (fake, first, _) = create().await;
+    let (backup, first) = (fake.wallets(), first.into_shared());
+    let (older, newer) = (replica(&fake, &first).await, replica(&fake, &first).await);
+    older.update(|tx| tx.put(record("licence", "one"))).await.unwrap();
+    assert!(redeem(&newer).await);
+    fake.replace(backup);
+    first.update(|tx| tx.put(record("other", ""))).await.unwrap();
+
+    merge(&older).await;
+    merge(&newer).await;
+
+    assert_eq!(contents(&first).await, ["other="]);
+}
+
+#[tokio::test]
+async fn a_merge_keeps_a_new_record_with_the_name_of_a_lost_deletion() {
+    let (fake, phone, back_end) = two_devices().await;
+    let (backup, phone, back_end) = (fake.wallets(), phone.into_shared(), back_end.into_shared());
+    assert!(redeem(&back_end).await);
+    fake.replace(backup);
+    assert!(redeem(&phone).await);
+    phone.update(|tx| tx.put(record("licence", "two"))).await.unwrap();
+
+    merge(&back_end).await;
+
+    assert_eq!(contents(&phone).await, ["licence=two"]);
 }
