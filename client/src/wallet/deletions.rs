@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crypto::WalletKey;
-use sync::deletions::{Deletion, Deletions, LISTED_MAX, LISTED_MIN, list, listed};
+use sync::deletions::{Deletion, Deletions, LISTED_MAX, LISTED_MIN, forget, list, listed};
 use sync::draft::RecordChanges;
 use sync::record::{DATA_MAX, NAME_MAX, Record};
 use types::{Entries, MemberKind, RecordId, Secret};
@@ -14,6 +14,8 @@ use crate::local::{AtHead, Fresh};
 
 /// Note with id and version of the records that are set aside here, and have their old name in the cluster.
 const REVIVED: &str = "revived";
+/// Note with the ids of the records that the last merge of a fork has deleted again for transactions.
+const REPEATED: &str = "repeated deletions";
 const TOO_LARGE: Usage = Usage::Invalid(
     "a transaction writes at most 1,023 records with 3.75 MiB in all, or one larger record: split it",
 );
@@ -88,6 +90,40 @@ impl Wallet {
         };
         list(&mut device, &deleted, known.head.head().seq + 1, room, &known.entries);
         self.put_any(device)
+    }
+
+    /// Lists the deletions of a `lost` history from after head `seq`, and the `repeated` ones, with the next push. The
+    /// merge alone drops a list that both histories have changed.
+    pub(super) fn list_lost_deletions(
+        &mut self,
+        lost: &Deletions,
+        seq: u64,
+        repeated: &[Deletion],
+    ) -> Result<()> {
+        let (known, mut merged) = (self.known()?, Deletions::default());
+        for state in known.membership.members() {
+            if let Some(device) = self.find_record(&Record::of_device(&state.id, "").name)? {
+                merged.add(&device);
+            }
+        }
+        let missing = [&lost.without(&merged), repeated].concat();
+        let (mut device, next) = (self.device_record()?, known.head.head().seq + 1);
+        if lost.has_forgotten_since(seq) {
+            forget(&mut device, next);
+        } else if missing.is_empty() {
+            return Ok(());
+        }
+        list(&mut device, &missing, next, LISTED_MAX, &known.entries);
+        self.put_any(device)
+    }
+
+    /// Makes these local deletions win over edits.
+    pub(super) fn set_repeated_deletions(&self, ids: &[[u8; 16]]) -> Result<()> {
+        Ok(self.local.set_note(REPEATED, &ids)?)
+    }
+
+    pub(super) fn repeated_deletions(&self) -> Result<Vec<[u8; 16]>> {
+        Ok(self.local.note(REPEATED)?.unwrap_or_default())
     }
 
     /// The record with the name of this device.

@@ -188,6 +188,7 @@ impl Wallet {
             fresh: pulled,
             entries: &known.entries,
             deletions,
+            repeated: if changes.is_empty() { Vec::new() } else { self.repeated_deletions()? },
             seq_before: before.map_or(0, |before| before.head.head().seq),
         };
         let origin = ConflictOrigin { device: self.member.id(), time_s: clock::now_s() };
@@ -264,6 +265,7 @@ struct PulledHeads<'a> {
     fresh: BTreeMap<RecordId, AtHead>,
     entries: &'a Entries,
     deletions: Deletions,
+    repeated: Vec<[u8; 16]>,
     seq_before: u64,
 }
 
@@ -289,6 +291,10 @@ impl Heads<crate::ClientError> for PulledHeads<'_> {
 
     fn is_deletion_final(&self, name: &str) -> bool {
         self.deletions.is_final(name, self.seq_before)
+    }
+
+    fn is_deletion_repeated(&self, id: &RecordId) -> bool {
+        self.repeated.contains(id.as_bytes())
     }
 
     fn named(&self, name: &str) -> Result<Vec<RecordId>> {

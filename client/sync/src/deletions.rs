@@ -89,7 +89,7 @@ pub fn list(device: &mut Record, new: &[Deletion], seq: u64, room: usize, entrie
     all.extend_from_slice(new);
     let mut excess = all.len().saturating_sub(room.min(LISTED_MAX));
     if excess > 0 {
-        device.fields.insert(FORGOTTEN.to_owned(), seq.to_string());
+        forget(device, seq);
     }
     all.retain(|deletion| {
         let stays = excess == 0 || deletion.revivals(entries).any(|id| entries.get(&id).is_some());
@@ -97,6 +97,11 @@ pub fn list(device: &mut Record, new: &[Deletion], seq: u64, room: usize, entrie
         stays
     });
     device.fields.insert(LIST.to_owned(), all[excess..].iter().map(Deletion::encode).collect());
+}
+
+/// Notes in the record of a device that deletions up to head `seq` may be unlisted.
+pub fn forget(device: &mut Record, seq: u64) {
+    device.fields.insert(FORGOTTEN.to_owned(), seq.to_string());
 }
 
 /// The deletions of all devices.
@@ -120,7 +125,23 @@ impl Deletions {
 
     /// Whether a transaction may have deleted a record that had this name at head `seq`.
     pub fn is_final(&self, name: &str, seq: u64) -> bool {
-        self.forgotten > seq || self.by_name.contains_key(&digest(name))
+        self.has_forgotten_since(seq) || self.by_name.contains_key(&digest(name))
+    }
+
+    /// Whether a deletion after head `seq` may be unlisted.
+    pub fn has_forgotten_since(&self, seq: u64) -> bool {
+        self.forgotten > seq
+    }
+
+    /// Whether the deletion of this very record is listed, not only that of a namesake.
+    pub fn lists(&self, name: &str, id: &RecordId) -> bool {
+        self.by_name.get(&digest(name)).is_some_and(|all| all.iter().any(|it| it.id == *id))
+    }
+
+    /// The deletions that `other` does not list.
+    pub fn without(&self, other: &Self) -> Vec<Deletion> {
+        let lacks = |it: &Deletion| other.by_name.get(&it.name).is_none_or(|all| !all.contains(it));
+        self.by_name.values().flatten().copied().filter(lacks).collect()
     }
 
     /// If an earlier version has brought this record back, gives it the name under which all devices keep it aside.

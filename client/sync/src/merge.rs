@@ -27,6 +27,10 @@ pub trait Heads<E> {
     fn is_deletion_final(&self, _name: &str) -> bool {
         false
     }
+    /// Whether the local deletion of this record repeats that of a transaction, which a restore has lost.
+    fn is_deletion_repeated(&self, _id: &RecordId) -> bool {
+        false
+    }
 }
 
 /// Merges local changes into the new head. Conflicting values are stored with the device and time in `origin`.
@@ -73,6 +77,12 @@ impl<E> Merge<'_, E> {
                         .is_some_and(|before| before.record == now.record) =>
             {
                 self.changes.insert(id, LocalChange { base: now.version, change: Change::Delete });
+            }
+            (Change::Delete, Some(AtHead { version, record: Some(theirs) }))
+                if self.heads.is_deletion_repeated(&id) =>
+            {
+                self.changes.insert(id, LocalChange { base: version, change: Change::Delete });
+                self.put_separately(&id, version, theirs)?;
             }
             (Change::Delete, Some(now)) => {
                 let name = now.record.map_or_else(|| id.to_string(), |record| record.name);

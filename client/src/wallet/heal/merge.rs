@@ -2,7 +2,7 @@
 //!
 //! The device takes over the cluster's history, and its own changes since the two parted become local changes. A
 //! record that only one side has changed gets that side's value, or is deleted. Otherwise the usual merge keeps both
-//! values.
+//! values. The deletion of a transaction wins on either side, and the other side's edit is set aside.
 //!
 //! No party has the state at which the histories parted. The device knows its own past values, and the cluster tells
 //! which records it has written since. Where the two do not show that a side is unchanged, it counts as changed. The
@@ -14,7 +14,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
-use sync::deletions::Deletions;
+use sync::deletions::{Deletion, Deletions};
 use sync::record::{RESERVED_PREFIX, Record};
 use sync::verify::{Received, Verified, verify};
 use types::hash::tagged_16;
@@ -37,6 +37,9 @@ struct Progress {
     returned: BTreeSet<String>,
     /// Ids of changed records that the merging devices did not store, in hex.
     missing: BTreeSet<String>,
+    /// For each record that has returned under a new id, its id in the lost history. Both are in hex.
+    #[serde(default)]
+    former_ids: BTreeMap<String, String>,
 }
 
 /// The cluster's side of a fork.
@@ -51,6 +54,16 @@ struct Fork<'a> {
     removed: BTreeSet<RecordId>,
     progress: Progress,
     deletions: Deletions,
+    /// The former ids of all merges, because replicas that lack old heads disagree about the first lost one.
+    former_ids: BTreeMap<RecordId, RecordId>,
+}
+
+impl Fork<'_> {
+    /// The last head of the lost history whose value of this record the cluster's side has had.
+    fn merged_seq(&self, id: &RecordId) -> u64 {
+        let is_missing = self.progress.missing.contains(&id.to_string());
+        if is_missing { self.seq } else { self.progress.seq.max(self.seq) }
+    }
 }
 
 impl Wallet {
@@ -79,15 +92,27 @@ impl Wallet {
         let progress = by_name.get(&name).map(|(_, record)| serde_json::from_slice(&record.body));
         let progress = progress.and_then(Result::ok).unwrap_or_default();
         let removed = self.local.removed()?.iter().map(|removed| removed.id).collect();
-        let mut deletions = Deletions::default();
+        let (mut deletions, mut former_ids) = (Deletions::default(), BTreeMap::new());
         for (_, record) in by_name.values().filter(|(_, record)| record.is_reserved()) {
             deletions.add(record);
+            former_ids.extend(parse_former_ids(record));
         }
-        let mut fork =
-            Fork { seq, theirs: &theirs, by_name, written, removed, progress, deletions };
+        let mut fork = Fork {
+            seq,
+            theirs: &theirs,
+            by_name,
+            written,
+            removed,
+            progress,
+            deletions,
+            former_ids,
+        };
 
-        let mut changes = self.own_deletions(&fork)?;
-        let returned = self.own_values(&fork, &mut changes)?;
+        let (lost, mut changes) = (self.deletions(&BTreeMap::new())?, Changes::new());
+        let repeated = self.repeat_deletions(&mut fork, &lost, &mut changes)?;
+        let repeated_ids = Vec::from_iter(changes.keys().map(|id| *id.as_bytes()));
+        changes.extend(self.own_deletions(&fork)?);
+        let returned = self.own_values(&mut fork, &mut changes)?;
         changes.extend(self.note_progress(&mut fork, name, returned)?);
         let own = self.known()?.entries.iter().map(|entry| entry.id);
         let removed = own.filter(|id| theirs.known.entries.get(id).is_none()).collect();
@@ -96,7 +121,9 @@ impl Wallet {
             changes
                 .iter()
                 .try_for_each(|(id, change)| wallet.local.set_change(id, Some(change)))?;
-            wallet.advance(Verified { removed, ..theirs }).map(|_| Some(Healed::Merged))
+            wallet.set_repeated_deletions(&repeated_ids)?;
+            wallet.advance(Verified { removed, ..theirs })?;
+            wallet.list_lost_deletions(&lost, seq, &repeated).map(|()| Some(Healed::Merged))
         })?
     }
 
@@ -124,7 +151,7 @@ impl Wallet {
     }
 
     /// Adds the values that this side has changed. Returns the digests of those that a head of it had.
-    fn own_values(&self, fork: &Fork<'_>, changes: &mut Changes) -> Result<Vec<String>> {
+    fn own_values(&self, fork: &mut Fork<'_>, changes: &mut Changes) -> Result<Vec<String>> {
         let mut returned = Vec::new();
         for id in self.local.record_ids()? {
             let Some(RecordInfo { record: Some(record), changed, version, .. }) =
@@ -140,7 +167,7 @@ impl Wallet {
                 continue;
             }
             returned.extend((!changed).then(|| digest(&record)));
-            let (id, base) = match theirs {
+            let (target, base) = match theirs {
                 Some((fresh, theirs)) if self.is_superseded(fork, fresh, theirs)? => {
                     (fresh.entry.id, fresh.entry.version)
                 }
@@ -148,16 +175,53 @@ impl Wallet {
                 None if version > 0
                     && fork.theirs.known.entries.get(&id).is_none()
                     && fork.deletions.is_final(&record.name, fork.seq)
-                    && self.local.values(&id)?.may_predate(fork.seq) =>
+                    && (self.local.values(&id)?.may_predate(fork.merged_seq(&id))
+                        || fork.deletions.lists(&record.name, &id)
+                        || fork.former_ids.values().any(|former| *former == id)) =>
                 {
                     (id, version)
                 }
                 // The merge joins a new record with one of the same name.
                 _ => (new_id(), 0),
             };
-            changes.insert(id, LocalChange { base, change: Change::Put(record) });
+            if theirs.is_none() && version > 0 && target != id {
+                fork.progress.former_ids.insert(target.to_string(), id.to_string());
+            }
+            changes.insert(target, LocalChange { base, change: Change::Put(record) });
         }
         Ok(returned)
+    }
+
+    /// Deletes the records that transactions of the `lost` history have deleted, and takes them out of `fork`.
+    fn repeat_deletions(
+        &self,
+        fork: &mut Fork<'_>,
+        lost: &Deletions,
+        changes: &mut Changes,
+    ) -> Result<Vec<Deletion>> {
+        let (known, mut repeated) = (self.known()?, Vec::new());
+        let is_newest = known.head.head().seq > fork.progress.seq;
+        for (name, (fresh, record)) in &fork.by_name {
+            let (id, version) = (fresh.entry.id, fresh.entry.version);
+            let ids = [&id, fork.former_ids.get(&id).unwrap_or(&id)];
+            let is_final = |id| {
+                lost.lists(name, id)
+                    || lost.has_forgotten_since(fork.seq) && fork.removed.contains(id)
+            };
+            if ids.iter().any(|id| known.entries.get(id).is_some())
+                || !ids.into_iter().any(is_final)
+                // An earlier merge may have stored a later record of that name under this id.
+                || !is_newest && (fork.progress.returned.contains(&digest(record)) || self.find_record(name)?.is_some())
+            {
+                continue;
+            }
+            // No version is 0, so the merge sees an edit, and sets it aside.
+            let base = if self.is_superseded(fork, fresh, record)? { version } else { 0 };
+            changes.insert(id, LocalChange { base, change: Change::Delete });
+            repeated.push(Deletion::new(name, id, version));
+        }
+        fork.by_name.retain(|_, (fresh, _)| !changes.contains_key(&fresh.entry.id));
+        Ok(repeated)
     }
 
     /// The deletions of this side, of records that the other side has left as they were.
@@ -181,9 +245,7 @@ impl Wallet {
 
     /// Whether the lost history may have changed a record, in a head that no device has merged yet.
     fn has_changed(&self, fork: &Fork<'_>, id: &RecordId) -> Result<bool> {
-        let Fork { seq, progress, theirs, .. } = fork;
-        let is_missing = progress.missing.contains(&id.to_string());
-        let merged = if is_missing { *seq } else { progress.seq.max(*seq) };
+        let (theirs, merged) = (fork.theirs, fork.merged_seq(id));
         let Some((version, data)) = self.local.data_at_head(id)? else { return Ok(false) };
         let is_unchanged = self.known()?.head.head().seq <= merged
             // Both sides have the record, so it had its first version before they parted.
@@ -205,7 +267,7 @@ impl Wallet {
                 && fork.progress.returned.contains(&digest(record)))
     }
 
-    /// The change that tells other devices how far this one has merged. `None` if it has nothing to tell.
+    /// The change that tells other devices and replicas how far this one has merged. `None` if it has nothing to tell.
     fn note_progress(
         &self,
         fork: &mut Fork<'_>,
@@ -215,7 +277,7 @@ impl Wallet {
         let (known, progress) = (self.known()?, &mut fork.progress);
         let members = fork.theirs.known.membership.active_members();
         let devices = members.filter(|state| state.member.kind() == MemberKind::Device).count();
-        if known.head.head().seq <= progress.seq || devices == 1 {
+        if known.head.head().seq <= progress.seq || devices == 1 && !self.is_replica()? {
             return Ok(None);
         }
         progress.seq = known.head.head().seq;
@@ -233,6 +295,13 @@ impl Wallet {
         let change = Change::Put(Record::new("holdfast/merged", name, body));
         Ok(Some((id, LocalChange { base, change })))
     }
+}
+
+/// The pairs of [`Progress::former_ids`]. Other records have none.
+fn parse_former_ids(record: &Record) -> Vec<(RecordId, RecordId)> {
+    let progress: Progress = serde_json::from_slice(&record.body).unwrap_or_default();
+    let parse = |(new, former): (&String, &String)| new.parse().ok().zip(former.parse().ok());
+    progress.former_ids.iter().filter_map(parse).collect()
 }
 
 /// Digest of a record with its name, the same on all devices.
