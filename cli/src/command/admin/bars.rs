@@ -34,8 +34,18 @@ pub(super) async fn bar(args: BarArgs, nodes: &Nodes, output: &Output) -> Result
     }
     for name in &reply.unknown_names {
         output.warning(&format!(
-            "{name} has no stored role, and no recent request in the audit log; check the spelling"
+            "the person may still have access: {name} has no stored role, and no recent request in the audit log; \
+             check the spelling"
         ));
+    }
+    // A known name may be that of a certificate, while the person's login has another one.
+    let are_known_logins = reply.kinds == ["login"] && reply.unknown_names.is_empty();
+    if args.only.as_deref() != Some("certificate") && !are_known_logins {
+        output.warning(
+            "a login is barred only by the claim `sub` of its token, which is rarely the e-mail address or user name. \
+             If the person has a login, find its subject at the provider, in `admin roles` or in the audit log; \
+             `admin bar SUBJECT --only login` warns if the cluster does not know it",
+        );
     }
     Ok(())
 }
