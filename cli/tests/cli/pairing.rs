@@ -76,3 +76,17 @@ fn a_pairing_says_that_it_waits_and_gives_up_on_a_killed_device() {
     pair.ends(3, &["\"waiting\"", "did not answer in time"]);
     assert_eq!(phone.members(), ["phone"]);
 }
+
+#[test]
+fn a_waiting_join_neither_holds_its_profile_nor_replaces_a_wallet_in_it() {
+    let dev = Dev::start();
+    let (phone, _) = Device::create(&dev, "phone");
+    let (join, mut pair) = connect(&phone, false);
+
+    let (other, _) = Device::create(&dev, "tablet");
+    pair.answer("y");
+
+    join.ends(2, &["has taken this profile"]);
+    pair.ends(1, CANCELLED);
+    assert_eq!([phone.members(), other.members()], [["phone"], ["tablet"]]);
+}

@@ -63,3 +63,47 @@ fn a_whole_id_names_its_device_although_another_has_it_as_its_name() {
 
     assert_eq!(phone.members(), ["phone", stolen.as_str()]);
 }
+
+#[test]
+fn large_records_delay_no_revocation_by_a_known_name_or_a_whole_id() {
+    let dev = Dev::start();
+    let (phone, code) = Device::create(&dev, "phone");
+    let stolen = Device::add(&dev, "tablet", &code);
+    phone.run(&["pull"]).done();
+    let namesake = Device::new(&dev, "namesake");
+    namesake
+        .first(&["add-device", "--no-passphrase", "--name", "tablet", "--code-file", &code])
+        .done();
+    stolen.push("scan", &"x".repeat(300_000));
+
+    let lost = phone.run(&["lost", "tablet"]).done();
+    assert_eq!(lost.json()["revoked"], id(&stolen));
+    assert!(lost.err.contains(&id(&namesake)), "{}", lost.err);
+
+    // Only the records have the name of a later device.
+    let later = Device::add(&dev, "later", &code);
+    later.push("scan", &"y".repeat(300_000));
+    assert_eq!(phone.run(&["lost", "later"]).done().json()["revoked"], id(&later));
+
+    for (name, kept) in [("by id", id(&phone)), ("by name", "phone".to_owned())] {
+        let recover =
+            ["recover", "--no-passphrase", "--code-file", &code, "--name", name, "--keep", &kept];
+        Device::new(&dev, name).first(&recover).done();
+        assert_eq!(phone.members(), ["phone", name]);
+    }
+}
+
+#[test]
+fn a_repeated_erasure_succeeds() {
+    let dev = Dev::start();
+    let (phone, code) = Device::create(&dev, "phone");
+    let tablet = Device::add(&dev, "tablet", &code);
+    let erase = ["erase", "--yes", "--code-file", &code];
+    let first = phone.run(&erase).done().json();
+
+    for device in [phone, tablet] {
+        let again = device.run(&erase).done();
+        assert_eq!(again.json(), first);
+        assert!(again.err.contains("erased already"), "{}", again.err);
+    }
+}

@@ -37,6 +37,7 @@ mod recovery;
 mod reports;
 mod revocation;
 mod rogue;
+mod setup;
 mod sharing;
 
 /// Dependencies of a wallet on the fake cluster.

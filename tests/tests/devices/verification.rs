@@ -79,12 +79,21 @@ async fn a_recovery_by_passphrase_revokes_before_it_downloads_large_records() {
     let client = Client::from_settings(&cluster.settings()).unwrap();
     let access = client.passphrase_access(&handle, WORDS).await.unwrap();
 
-    let recovery = Recovery::by_passphrase(Storage::Memory, &access).unwrap();
-    let (new, report) = recovery.open(recover_options("new", Keep::None)).await.unwrap();
+    let keys = Arc::new(SoftwareMember::generate_device(&mut StdRng::seed_from_u64(7)));
+    let (mut lost, mut seq) = (phone.device(), seq);
 
-    assert_eq!(report.revoked, [phone.device()]);
-    assert!(report.devices.iter().all(|device| !device.this));
-    let summary = new.summary().unwrap();
-    assert_eq!((summary.seq, summary.changes), (seq + 2, 0), "its name follows the download");
-    assert_eq!(new.get("scan").unwrap().body.len(), 200_000);
+    for protection in [Protection::FileMode, Protection::outside(keys).await.unwrap()] {
+        let recovery = Recovery::by_passphrase(Storage::Memory, &access).unwrap();
+        let options = RecoverOptions { protection, ..recover_options("new", Keep::None) };
+        let (new, report) = recovery.open(options).await.unwrap();
+
+        assert_eq!(report.revoked, [lost]);
+        assert!(report.devices.iter().all(|device| !device.this));
+        let summary = new.summary().unwrap();
+        assert_eq!((summary.seq, summary.changes), (seq + 2, 0), "its name follows the download");
+        assert_eq!(new.get("scan").unwrap().body.len(), 200_000);
+        let active = new.devices().unwrap().into_iter().filter(|member| member.active);
+        assert_eq!(active.count(), 3, "code, passphrase and this device");
+        (lost, seq) = (new.device(), summary.seq);
+    }
 }

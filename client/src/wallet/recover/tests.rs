@@ -88,3 +88,27 @@ async fn the_code_of_another_wallet_resumes_no_recovery() {
     assert_error!(resumed, ClientError::Usage(Usage::Invalid(_)));
     phone.pull().await.unwrap();
 }
+
+#[tokio::test]
+async fn a_replaced_code_resumes_only_a_recovery_that_took_effect() {
+    for (fault, took_effect) in [(Fault::LoseResponse, true), (Fault::LoseRequest, false)] {
+        let (fake, _home, profile) = home();
+        let (mut phone, code) = create_at(&fake, Storage::Memory).await;
+        let storage = Storage::Directory(profile);
+        interrupt(&fake, &storage, &code, Keep::All, fault).await;
+        phone
+            .recovery()
+            .renew_code(crate::Authority::Code(&code), &Keep::All, |_| {})
+            .await
+            .unwrap();
+
+        let resumed = recover_at(&fake, storage, &code, ("new", Keep::All)).await;
+
+        if took_effect {
+            push(&mut resumed.unwrap().0, "licence", "one").await;
+        } else {
+            assert_error!(resumed, ClientError::Refused(_));
+        }
+        assert_eq!(phone.pull().await.unwrap().unchanged, !took_effect);
+    }
+}

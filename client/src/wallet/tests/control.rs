@@ -10,8 +10,8 @@ use sync::{known::Known, random::rng};
 use types::link_quota::DEVICE_GRANTEES_MAX;
 
 use super::rogue::{Deed, LARGE, Rogue, id, keeping, patient, scene};
-use super::{body, push, record, second};
-use crate::fake::Fake;
+use super::{body, home, push, record, second};
+use crate::fake::{Fake, Fault};
 use crate::{Authority, Keep, Protection, RecoveryReport, Scope, Storage, Unreadable, Wallet};
 
 async fn recover(fake: &Fake, code: &RecoveryCode) -> (Wallet, RecoveryReport) {
@@ -132,7 +132,7 @@ async fn an_unreadable_entry_does_not_pass_for_an_absent_one() {
 }
 
 #[tokio::test]
-async fn names_resolve_without_large_records_while_the_members_are_unchanged() {
+async fn names_resolve_without_large_records() {
     let (_, mut phone, rogue, _) = scene().await;
     let before = phone.summary().unwrap();
     assert!(rogue.does(&Deed::Garble(id(1), LARGE)));
@@ -140,7 +140,9 @@ async fn names_resolve_without_large_records_while_the_members_are_unchanged() {
     assert_eq!(phone.summary().unwrap(), before);
 
     assert!(rogue.does(&Deed::AddDevices(1)));
-    assert_eq!(phone.revocable_devices().await.unwrap().len(), 4);
+    let devices = phone.revocable_devices().await.unwrap();
+    assert!(devices.len() == 4 && devices[2].has_name("tablet"));
+    assert_eq!(phone.summary().unwrap(), before);
 }
 
 #[tokio::test]
@@ -318,4 +320,67 @@ async fn a_device_that_writes_between_any_two_pulls_stops_no_read_of_the_whole_w
     assert_eq!([body(&phone, "licence"), body(&phone, "note")], ["one", "of the tablet"]);
     assert!(phone.members_mut().reencrypt().await.unwrap() > 0);
     assert_eq!(phone.members_mut().reencrypt().await.unwrap(), 0);
+}
+
+#[tokio::test]
+async fn a_brief_plan_and_its_recovery_revoke_before_large_records_are_downloaded() {
+    let (fake, phone, rogue, code) = scene().await;
+    let recovery = patient(&fake).recovery(Storage::Memory, &code);
+    let options = keeping(Keep::Devices(vec![phone.device()]));
+    assert!(recovery.plan_briefly(&options).await.unwrap().devices[2].has_name("tablet"));
+    flood(&fake, &rogue);
+
+    let plan = recovery.plan_briefly(&options).await.unwrap();
+    let (_, report) = recovery.run(options).await.unwrap();
+
+    assert_eq!([plan.revoked, report.revoked], [[rogue.device()]; 2]);
+    assert!(plan.devices[2].name.is_none() && report.devices[2].has_name("tablet"));
+}
+
+#[tokio::test]
+async fn a_resumed_recovery_that_keeps_a_later_device_revokes_before_the_download() {
+    let ((fake, _phone, rogue, code), (_, _home, profile)) = (scene().await, home());
+    let recovery = || patient(&fake).recovery(Storage::Directory(profile.clone()), &code);
+    fake.set_faults([Fault::Refuse("refused")]);
+    recovery().run(keeping(Keep::None)).await.unwrap_err();
+    let mut kept = second(&fake, &code).await;
+    flood(&fake, &rogue);
+
+    let (_, report) = recovery().run(keeping(Keep::Devices(vec![kept.device()]))).await.unwrap();
+
+    assert!(report.revoked.contains(&rogue.device()));
+    kept.pull().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_revocation_behind_a_journal_takes_effect_before_large_records_are_downloaded() {
+    let (fake, mut phone, rogue, code) = scene().await;
+    assert!(rogue.does(&Deed::Garble(id(1), LARGE)));
+    let (backup, covered) = (fake.wallets(), fake.wallet(&phone.id()).links.len());
+    let lost = second(&fake, &code).await.device();
+    let links = fake.wallet(&phone.id()).links;
+    fake.replace(backup);
+    fake.set_journal(&links[covered..]);
+    fake.tamper(move |pull| {
+        assert!(pull.envelopes.is_empty() || pull.head.head().links as usize > links.len());
+    });
+
+    phone.members_mut().revoke(lost).await.unwrap();
+
+    assert!(!fake.wallet(&phone.id()).membership.member(&lost).unwrap().is_active());
+}
+
+#[tokio::test]
+async fn one_of_two_simultaneous_revocations_reports_a_change() {
+    for bytes in [1, LARGE] {
+        let (fake, phone, rogue, _) = scene().await;
+        assert!(rogue.does(&Deed::Garble(id(1), bytes)));
+        let phone = phone.into_shared();
+        fake.set_faults([Fault::LoseRequest]);
+        let revoke = || phone.revoke_and_report(rogue.device());
+
+        let (one, other) = tokio::join!(revoke(), revoke());
+
+        assert_ne!(one.unwrap(), other.unwrap());
+    }
 }
