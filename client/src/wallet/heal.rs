@@ -16,7 +16,7 @@ use types::limits::BETWEEN_MAX;
 use types::{Commit, FollowRefused, HeadHash, LinkPayload, RecordHeader, SignedLink};
 
 use super::Wallet;
-use super::restored::{continue_pull, send_continuation};
+use super::restored::{continue_pull, last_passphrase, send_continuation};
 use crate::error::{ClientError, Refusal, Result, Unavailable, Usage, Violation};
 use crate::fetch::FOR_HISTORY;
 
@@ -49,7 +49,13 @@ impl Wallet {
     /// one lacks a revocation.
     pub async fn heal(&mut self, registration_token: &str, merges_fork: bool) -> Result<Healed> {
         for _ in 0..ATTEMPTS {
-            if let Some(healed) = Box::pin(self.try_heal(registration_token, merges_fork)).await? {
+            let lost = self.lost_passphrase()?;
+            let healed = Box::pin(self.try_heal(registration_token, merges_fork)).await;
+            // Such an attempt has returned no link.
+            if let Err(ClientError::Refused(_) | ClientError::Usage(_)) = healed {
+                self.set_lost_passphrase(lost)?;
+            }
+            if let Some(healed) = healed? {
                 return Ok(healed);
             }
         }
@@ -95,6 +101,10 @@ impl Wallet {
             || !self.has_revocations(&links[..covered])?;
         if differ || is_forked && (!merges_fork || lacks_revocation) {
             return Err(Violation::from(FollowRefused::Fork).into());
+        }
+        // Before the links are sent: afterwards, nothing shows that they were lost.
+        if let Some(link) = last_passphrase(lost_links) {
+            self.set_lost_passphrase(Some(link))?;
         }
         links.extend_from_slice(lost_links);
         self.prepare_keys(&links).await?;

@@ -4,12 +4,23 @@ use crypto::MemberKeys;
 use proto::v1::{HealRequest, PushReply};
 use sync::restored::{continuation, continuation_of_tip};
 use sync::verify::{Received, authenticate, verify_tip};
-use types::{Commit, SignedLink, WalletId};
+use types::{Commit, LinkPayload, MemberKind, SignedLink, WalletId};
 
 use super::Wallet;
 use crate::client::Client;
 use crate::clock;
 use crate::error::Result;
+
+/// Note with the number of the link that added the lost recovery passphrase.
+const LOST_PASSPHRASE: &str = "lost passphrase";
+
+/// The number of the last of these links that adds a recovery passphrase.
+pub(super) fn last_passphrase(links: &[SignedLink]) -> Option<u32> {
+    links.iter().rev().map(SignedLink::link).find_map(|link| match &link.payload {
+        LinkPayload::Add(add) if add.member.kind() == MemberKind::Passphrase => Some(link.n),
+        _ => None,
+    })
+}
 
 /// The continuation of a whole pull. `stored` is `None` if the cluster has no head.
 pub(super) fn continue_pull(
@@ -48,6 +59,16 @@ impl Wallet {
     /// may have later changes, which [`Wallet::heal`] returns.
     pub fn was_restored(&self) -> bool {
         self.was_restored
+    }
+
+    /// The link of a recovery passphrase that this device has returned to a restored cluster. The passphrase also needs
+    /// the cluster's record of it, which is as old as the link, and which no device has.
+    pub(super) fn lost_passphrase(&self) -> Result<Option<u32>> {
+        Ok(self.local.note::<Option<u32>>(LOST_PASSPHRASE)?.flatten())
+    }
+
+    pub(super) fn set_lost_passphrase(&self, link: Option<u32>) -> Result<()> {
+        Ok(self.local.set_note(LOST_PASSPHRASE, &link)?)
     }
 
     /// Pulls the present members, before a change that depends on them. Completes a revocation in progress first.

@@ -1,6 +1,8 @@
 //! `wallet compare` and `wallet heal`: find and repair differences between the histories of devices and servers.
 
-use super::{ProfileArgs, list::quote_invisible, registration_token, sync};
+use super::{
+    ProfileArgs, devices::is_lost_passphrase, list::quote_invisible, registration_token, sync,
+};
 use crate::{failure::Failure, output::Output};
 use client::{ClientError, Comparison, Healed, SharedWallet, Snapshot, Usage, Violation};
 use serde_json::json;
@@ -79,7 +81,13 @@ pub(super) async fn heal(
             "fork: the servers' version of the wallet lacks a revocation that this device knows, or has other changes of members, so the two cannot be merged. This device keeps its records: save them with `export-wallet`, and import them into a new wallet",
         ));
     }
-    match healed.map_err(explain_healing)? {
+    let healed = healed.map_err(explain_healing)?;
+    if wallet.devices()?.iter().any(is_lost_passphrase) {
+        output.warning(
+            "the servers may have lost your recovery passphrase, and no device can return it; run `set-passphrase` again, and keep the new handle",
+        );
+    }
+    match healed {
         Healed::Nothing => output.result("the servers have lost nothing that this device has", &json!({ "healed": "nothing" })),
         Healed::Returned(records) => output.result("the servers have again what this device had synced; on your other devices run `pull`, or `heal --merge` if that reports a fork", &json!({ "healed": "returned", "records": records })),
         Healed::Merged => {
