@@ -78,6 +78,7 @@ mod steps;
 #[cfg(feature = "credentials")]
 mod survey;
 mod unreadable;
+mod vacancy;
 mod watch;
 mod whole;
 

@@ -1,7 +1,7 @@
 //! A profile directory with its open local copy. The copy is open only while this process holds the lock.
 
 use std::path::Path;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use parking_lot::Mutex;
 
@@ -20,7 +20,7 @@ pub(crate) struct Directory {
     lease: Mutex<Lease>,
     copy: Mutex<Option<Arc<DirectoryStore>>>,
     /// Tells this local copy from one that has replaced it while it was released.
-    identity: OnceLock<Option<Vec<u8>>>,
+    identity: Mutex<Option<Vec<u8>>>,
     /// Whether a reader leaves the rows in the file.
     reads_in_place: bool,
 }
@@ -33,7 +33,7 @@ impl Directory {
             profile,
             lease: Mutex::default(),
             copy: Mutex::default(),
-            identity: OnceLock::new(),
+            identity: Mutex::default(),
             reads_in_place: false,
         }))
     }
@@ -44,7 +44,7 @@ impl Directory {
             profile: Profile::read_only(dir)?,
             lease: Mutex::default(),
             copy: Mutex::default(),
-            identity: OnceLock::new(),
+            identity: Mutex::default(),
             reads_in_place,
         }))
     }
@@ -68,6 +68,7 @@ impl Directory {
 
     pub(super) fn remove_copy(&self) -> Result<()> {
         self.copy.lock().take().inspect(|copy| copy.close());
+        *self.identity.lock() = None;
         Ok(self.profile.remove_copy()?)
     }
 
@@ -78,8 +79,8 @@ impl Directory {
 
     fn close(&self) {
         if let Some(copy) = &*self.copy.lock() {
-            if let Ok(identity) = Local::identity(&**copy) {
-                self.identity.get_or_init(|| identity);
+            if let Ok(Some(identity)) = Local::identity(&**copy) {
+                self.identity.lock().get_or_insert(identity);
             }
             copy.close();
         }
@@ -105,7 +106,8 @@ impl Directory {
         let gone = || ProfileError::Empty(self.profile.dir.clone());
         copy.reopen(&self.profile.existing_copy()?.ok_or_else(gone)?)?;
         let found = Local::identity(copy)?;
-        Ok(self.identity.get().is_none_or(|own| *own == found).then_some(()).ok_or_else(gone)?)
+        let own = self.identity.lock();
+        Ok((own.is_none() || *own == found).then_some(()).ok_or_else(gone)?)
     }
 }
 

@@ -1,5 +1,7 @@
 //! Finds and verifies the wallet of a member that is no device: a recovery code or passphrase, or a revoker.
 
+use std::sync::Arc;
+
 use crypto::{MemberKeys, es256::SoftwareKey};
 use sync::random::rng;
 use sync::restored::preview;
@@ -9,6 +11,7 @@ use types::{Commit, LinkPayload, Member, SignedLink, WalletId};
 
 use super::compare::HeadCode;
 use super::restored::{continue_pull, send_continuation};
+use super::steps::run_blocking;
 use super::{Env, Wallet, ancestry::head_in};
 use crate::client::Client;
 use crate::error::{Refusal, Result, Usage, Violation};
@@ -29,7 +32,7 @@ pub(super) struct CodeReader {
 /// The wallet of a code, with its present members. Its head and links are verified, and its records not yet.
 pub(super) struct Opened {
     pub(super) session: Session,
-    pub(super) received: Received,
+    pub(super) received: Arc<Received>,
     pub(super) tip: Tip,
     /// After a restore: the commit that leads to `tip`. It is not sent yet.
     continuation: Option<Commit>,
@@ -76,8 +79,10 @@ impl CodeReader {
         reader.read_again(opened.session, FOR_REMEDY).await
     }
 
-    pub(super) fn decrypt(&self, opened: &Opened) -> Result<Verified> {
-        Ok(verify(opened.session.wallet, None, &[], &self.code, &opened.received)?)
+    pub(super) async fn decrypt(&self, opened: &Opened) -> Result<Verified> {
+        let (wallet, code, received) =
+            (opened.session.wallet, self.code.clone(), opened.received.clone());
+        run_blocking(move || Ok(verify(wallet, None, &[], &code, &received)?)).await
     }
 
     /// An empty wallet in memory, in which the code signs remedies.
@@ -100,17 +105,17 @@ impl CodeReader {
         let covered = stored.as_ref().map_or(0, |stored| stored.head.head().links);
         let links = Vec::from_iter(links?.into_iter().skip(covered as usize));
         match stored {
-            Some(stored) if links.is_empty() => self.verify(session, stored, None),
+            Some(stored) if links.is_empty() => self.verify(session, stored, None).await,
             stored => {
                 let next = continue_pull(session.wallet, stored.as_ref(), links, &self.code)?;
-                self.verify(session, preview(stored, &next), Some(next))
+                self.verify(session, preview(stored, &next), Some(next)).await
             }
         }
     }
 
     async fn read_again(&self, session: Session, prefer: Prefer) -> Result<Opened> {
         let received = self.pull(&session, prefer).await?;
-        self.check_age(self.verify(session, received, None)?)
+        self.check_age(self.verify(session, received, None).await?)
     }
 
     async fn pull(&self, session: &Session, prefer: Prefer) -> Result<Received> {
@@ -118,13 +123,15 @@ impl CodeReader {
         fetch::pull(&self.client, session, &Held::default().request(session), prefer).await
     }
 
-    fn verify(
+    async fn verify(
         &self,
         session: Session,
         received: Received,
         continuation: Option<Commit>,
     ) -> Result<Opened> {
-        let tip = verify_tip(session.wallet, None, &received)?;
+        let received = Arc::new(received);
+        let (wallet, pull) = (session.wallet, received.clone());
+        let tip = run_blocking(move || Ok(verify_tip(wallet, None, &pull)?)).await?;
         if tip.membership.active(&self.code.id()).is_none() {
             return Err(Refusal::NotActive(self.code.id()).into());
         }

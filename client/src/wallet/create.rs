@@ -2,6 +2,8 @@
 //!
 //! The codes that were announced last are valid, no matter when the process was killed. The commit and its codes are
 //! on disk before they are announced and sent, and both steps repeat until the cluster has confirmed the wallet.
+//!
+//! A second creation in the same profile treats a waiting one as interrupted. If it begins again, the first one fails.
 
 use std::fmt;
 
@@ -150,7 +152,7 @@ impl Wallet {
 
     /// Sends the first commit.
     fn finish_creation(mut self, options: &CreateOptions) -> BoxFuture<'_, Result<Self>> {
-        Box::pin(async move {
+        Box::pin(self.steps.clone().drive_setup(async move {
             let Some(mut pending) = self.pending()? else { return Err(self.taken()) };
             self.prepare_keys(&[]).await?;
             let sent = self.send(&mut pending, &options.registration_token).await;
@@ -171,12 +173,22 @@ impl Wallet {
             }
             self.local.flush().await?;
             Ok(self)
-        })
+        }))
     }
 
     /// Whether the cluster has the wallet, which is the case if it accepts the device.
     async fn has_arrived(&mut self) -> Result<bool> {
-        match self.take_session().await {
+        let session = self
+            .steps
+            .clone()
+            .drive_setup(async { Result::<_>::Ok(self.take_session().await) })
+            .await?;
+        if self.reload()? {
+            // Another call has completed the creation, so a refusal is out of date.
+            self.local.set_refused(false)?;
+            return Err(self.taken());
+        }
+        match session {
             Err(ClientError::Refused(Refusal::NotActive(_))) => Ok(false),
             session => session.map(|_| true),
         }
@@ -215,7 +227,9 @@ impl Wallet {
         wallet.place.write(CODES, &wallet.local.cipher.encrypt_row(CODES, lines.expose())?)?;
         let changes = wallet.local.encrypt_changes(&wallet.push_order()?, None, &key)?;
         let first = wallet.draft(chain, changes)?.commit;
-        wallet.prepare_keys(&[]).await?;
+        if wallet.member.is_outside() {
+            wallet.steps.clone().drive_setup(wallet.prepare_keys(&[])).await?;
+        }
         // With such a key, the device could never read the wallet.
         if wallet.member.is_outside() && wallet.decrypt(&first).is_err() {
             let problem = "its key agreement is wrong: it must return the x coordinate, by the encryption key";

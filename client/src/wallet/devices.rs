@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 use std::ops::Deref;
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use crypto::MemberKeys;
 use futures::future::BoxFuture;
@@ -14,8 +15,8 @@ use sync::record::Record;
 use types::{LinkPayload, MemberKind, MemberState, Membership, SignedLink, ids::MemberId};
 use unicode_normalization::UnicodeNormalization;
 
-use super::Wallet;
 use super::handles::Members;
+use super::{SharedWallet, Wallet};
 use crate::error::{ClientError, Refusal, Result, Usage};
 
 /// A member of the wallet.
@@ -28,7 +29,8 @@ pub struct Device {
     /// Name chosen by the user, if any.
     pub name: Option<String>,
     /// Whether the member is active. For this device, also false once the cluster has refused it as revoked, even
-    /// though it cannot fetch the link that revokes it.
+    /// though it cannot fetch the link that revokes it. For a recovery passphrase, also false if this device has healed a
+    /// cluster that may have lost it. `revoked` is then `None`, and the user must set the passphrase again.
     pub active: bool,
     /// Whether this is the current device.
     pub this: bool,
@@ -62,6 +64,9 @@ impl<W: Deref<Target = Wallet>> Members<W> {
         let this = state.id == self.wallet.member.id();
         let mut device = Device::new(state, name, this);
         device.active &= !(this && self.wallet.local.is_refused()?);
+        if device.kind == MemberKind::Passphrase {
+            device.active &= self.wallet.lost_passphrase()? != Some(device.added);
+        }
         Ok(device)
     }
 
@@ -108,12 +113,18 @@ impl Members<&mut Wallet> {
     /// Fails with [`Usage::RevokesItself`]; [`Refusal::NotActive`] if the member was already known to be inactive;
     /// [`Refusal::Link`] if only the recovery code may revoke the member; otherwise like [`Wallet::push`].
     pub fn revoke(&mut self, device: MemberId) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move { self.revoke_and_report(device).await.map(drop) })
+    }
+
+    /// See [`SharedWallet::revoke_and_report`].
+    fn revoke_and_report(&mut self, device: MemberId) -> BoxFuture<'_, Result<bool>> {
         Box::pin(self.wallet.client.deadline().scope(async move {
             if device == self.wallet.member.id() {
                 return Err(Usage::RevokesItself.into());
             }
             let was_active = self.wallet.known()?.membership.active(&device).is_some();
-            if let Some(members) = self.revoke_member(device, was_active).await?
+            let (is_own, ahead) = self.revoke_member(device, was_active).await?;
+            if let Some(members) = ahead
                 && let Err(error) = self.wallet.catch_up(&members).await
             {
                 if matches!(error, ClientError::Integrity(_)) {
@@ -121,24 +132,25 @@ impl Members<&mut Wallet> {
                 }
                 tracing::warn!(%error, "the local copy lacks a revocation until the next pull");
             }
-            Ok(())
+            Ok(is_own)
         }))
     }
 
-    /// Revokes a device, with the result of [`Wallet::remedy`]. Also changes the wallet key, unless this member is a revoker
-    /// and has none.
+    /// Revokes a device. Also changes the wallet key, unless this member is a revoker and has none. Returns whether this
+    /// call built the accepted commit, and the result of [`Wallet::remedy`].
     pub(super) async fn revoke_member(
         &mut self,
         device: MemberId,
         was_active: bool,
-    ) -> Result<Option<Membership>> {
-        let first_seen = OnceLock::new();
+    ) -> Result<(bool, Option<Membership>)> {
+        let (first_seen, is_own) = (OnceLock::new(), AtomicBool::new(false));
         let build = |wallet: &Wallet, chain: &mut Chain, links: &[SignedLink]| -> Result<_> {
             // The device must not pass the new key to one that it adds while this call loses a race.
             let since = links.get(*first_seen.get_or_init(|| links.len())..).unwrap_or_default();
             let mut leaving = descendants(&[device], since, wallet.device());
             leaving.insert(device);
             leaving.retain(|id| chain.membership.active(id).is_some());
+            is_own.store(!leaving.is_empty(), Ordering::Relaxed);
             if leaving.is_empty() {
                 // Another device, or an earlier attempt whose response was lost, has already revoked it.
                 return if was_active { Ok(None) } else { Err(Refusal::NotActive(device).into()) };
@@ -149,22 +161,25 @@ impl Members<&mut Wallet> {
             }
             Ok(None)
         };
-        self.wallet.remedy(&build).await
+        let ahead = self.wallet.remedy(&build).await?;
+        Ok((is_own.into_inner(), ahead))
+    }
+}
+
+impl SharedWallet {
+    /// Like [`revoke`](Self::revoke). Returns `false` if the revocation of another call or member came first.
+    pub async fn revoke_and_report(&self, device: MemberId) -> Result<bool> {
+        self.call(async move |wallet| wallet.members_mut().revoke_and_report(device).await).await
     }
 }
 
 impl Wallet {
     /// See [`crate::SharedWallet::revocable_devices`].
     pub(super) async fn revocable_devices(&mut self) -> Result<Vec<Device>> {
-        self.finish_revocation().await?;
-        let is_current = match Box::pin(self.pull_briefly()).await? {
-            Some(ahead) => ahead.tip.membership.members() == self.known()?.membership.members(),
-            None => !self.commit_journal().await?,
-        };
-        if !is_current {
-            Box::pin(self.refresh_members()).await?;
-        }
-        self.members().list()
+        self.send_stored(Self::pending_revocation).await?;
+        let ahead = Box::pin(self.pull_members_briefly()).await?;
+        let members = self.members_at(ahead.as_ref())?.members();
+        members.iter().map(|state| self.members().describe(state)).collect()
     }
 }
 

@@ -11,10 +11,12 @@ use types::layout::{Reader, Writer};
 use types::{FollowRefused, Membership, PublicKey, SignedHead, SignedLink, link::LINK_TAG};
 
 use super::pairing::fingerprint;
+use super::vacancy::Vacancy;
 use super::{Env, Loaded, Protection, Storage, Wallet};
 use crate::fetch::FOR_DEVICE;
 use crate::keys::Keys;
 use crate::mailbox::{Channel, DEVICE_STEP, INVITATION, Mailbox, USER_STEP, tampered};
+use crate::place::Place;
 use crate::{AccessError, Client, Scope, Settings, Usage, Violation};
 
 type Result<T> = std::result::Result<T, AccessError>;
@@ -35,6 +37,7 @@ pub struct JoinOptions {
 /// A device that waits to be paired: show the invitation, [`connect`](Self::connect), [`open`](Self::open).
 pub struct Joining {
     env: Env,
+    vacancy: Vacancy,
     options: JoinOptions,
     keys: Keys,
     invitation: CodeText,
@@ -58,10 +61,13 @@ impl Joining {
     }
 
     fn begin_in(storage: Storage, env: Env, options: JoinOptions) -> Result<Self> {
-        let Loaded::Nothing(env) = Wallet::interrupted_recovery(storage, env, &options.protection)?
+        let Loaded::Nothing(env) =
+            Wallet::interrupted_recovery(storage.clone(), env, &options.protection)?
         else {
             return Err(Usage::Unfinished("a recovery").into());
         };
+        let vacancy = Vacancy::release(storage, env.place)?;
+        let env = Env { place: Place::Memory, ..env };
         let (invitation, id) = if options.by_digits {
             let number = PairingNumber::generate(&mut rng());
             (number.reveal(), number.mailbox())
@@ -71,7 +77,16 @@ impl Joining {
         };
         let mailbox = Mailbox::new(&env.client, id);
         let keys = Keys::generate(&options.protection)?;
-        Ok(Self { env, options, keys, invitation, mailbox, channel: None, has_begun: false })
+        Ok(Self {
+            env,
+            vacancy,
+            options,
+            keys,
+            invitation,
+            mailbox,
+            channel: None,
+            has_begun: false,
+        })
     }
 
     /// The text to show, also as a QR code. It works once, for ten minutes.
@@ -86,6 +101,10 @@ impl Joining {
 
     /// Waits for the other device, once. If this returns six digits, finish only if the user sees the same ones there.
     pub async fn connect(&mut self) -> Result<Option<String>> {
+        self.env.client.deadline().scope(self.exchange()).await
+    }
+
+    async fn exchange(&mut self) -> Result<Option<String>> {
         // A second exchange would be a second chance for an attacker.
         if std::mem::replace(&mut self.has_begun, true) {
             return Err(AccessError::NoAnswer);
@@ -138,42 +157,62 @@ impl Joining {
     /// Waits up to two minutes for the user's confirmation on the other device, and loads the wallet.
     #[doc(hidden)]
     pub async fn finish(self) -> Result<Wallet> {
+        self.env.client.deadline().scope(self.become_member()).await
+    }
+
+    async fn become_member(self) -> Result<Wallet> {
         let mut channel = self.channel()?;
-        let Self { env, options, keys, .. } = self;
-        let added = async {
+        let Self { env, vacancy, options, keys, .. } = self;
+        let signed = async {
             let grant = channel.receive(USER_STEP).await?;
-            let limit = env.client.deadlines.overall;
+            let deadline = env.client.deadline();
             // The grant begins with the sender's point.
             keys.signer
-                .prepare(grant.expose().get(..PublicKey::LEN).unwrap_or_default(), limit)
+                .prepare(grant.expose().get(..PublicKey::LEN).unwrap_or_default(), deadline.left())
                 .await?;
             let grant =
                 channel.pairing.open_grant(&keys.signer, grant.expose()).map_err(tampered)?;
             let link = Reader::new("grant", grant.expose()).sized("link").map_err(tampered)?;
-            let signature = keys.signer.signature(LINK_TAG, link, limit).await?.encode();
+            let signature = keys.signer.signature(LINK_TAG, link, deadline.left()).await?.encode();
             let head = accept(&signature, grant.expose()).map_err(tampered)?;
+            let env = Env { place: vacancy.claim().await?, ..env };
             let wallet = Wallet::prepare(env, keys, head.head().wallet)?;
             wallet.note_scope(options.scope)?;
             wallet.local.flush().await?;
-            channel.send(&signature).await?;
-            // The commit can wait for a failover.
-            channel.receive(USER_STEP).await?;
-            Ok((wallet, head))
+            Ok((wallet, head, signature))
         };
-        let added = added.await;
-        let (mut wallet, head) = channel.cancel_on_error(added).await?;
+        let signed = signed.await;
+        let (mut wallet, head, signature) = channel.cancel_on_error(signed).await?;
 
-        let received = wallet.fetch_whole(FOR_DEVICE.with_head(head.head().seq)).await?;
-        let store = move |wallet: &mut Wallet| {
+        let steps = wallet.steps.clone();
+        let joined = steps.drive_setup(async move {
+            let added = async {
+                channel.send(&signature).await?;
+                // The commit can wait for a failover.
+                channel.receive(USER_STEP).await
+            };
+            let added = added.await;
+            channel.cancel_on_error(added).await?;
+            wallet.load_after(head).await?;
+            Ok(wallet)
+        });
+        joined.await
+    }
+}
+
+impl Wallet {
+    /// Fetches and stores the whole wallet, whose history must contain `head`.
+    async fn load_after(&mut self, head: SignedHead) -> Result<()> {
+        let received = self.fetch_whole(FOR_DEVICE.with_head(head.head().seq)).await?;
+        let store = move |wallet: &mut Self| {
             let verified = verify(wallet.id(), None, &[], &wallet.member, &received)?;
             if received.head_at(head.head().seq) != Some(head.hash()) {
                 return Err(Violation::from(FollowRefused::Fork).into());
             }
             wallet.advance(verified)
         };
-        wallet.run_blocking(store).await?;
-        wallet.local.flush().await?;
-        Ok(wallet)
+        self.run_blocking(store).await?;
+        Ok(self.local.flush().await?)
     }
 }
 

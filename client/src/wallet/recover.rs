@@ -7,25 +7,30 @@
 //! delay the revocation of a stolen device: the new device's name follows later if the wallet is full, and large
 //! records are downloaded after a first commit with the revocations.
 
-use crypto::{MemberKeys, RecoveryCode, WalletKey};
+use crypto::{MemberKeys, RecoveryCode, SoftwareMember};
 use parking_lot::Mutex;
 use sync::draft::Chain;
+use sync::random::rng;
 use sync::record::Record;
-use sync::verify::{Tip, Verified};
+use sync::verify::Tip;
 use types::ids::{MemberId, WalletId};
-use types::{Head, LinkPayload, MemberKind, Membership, SignedLink};
+use types::prefer::Prefer;
+use types::{Head, MemberKind, SignedLink};
 
 use super::by_code::{CodeReader, Opened};
 use super::compare::HeadCode;
 use super::remedy::Ahead;
+use super::vacancy::Vacancy;
 use super::{Device, Env, Keep, Loaded, Protection, Storage, Wallet};
 use crate::client::Client;
 use crate::error::{AccessError, ClientError, Refusal, Result, Usage};
 use crate::fetch::FOR_REMEDY;
 use crate::keys::{Keys, Signer};
-use crate::local::PENDING;
-use crate::place::Place;
 use crate::settings::Settings;
+
+mod device;
+
+use device::{is_refusal_of, leaving};
 
 const OTHER_WALLET: Usage = Usage::Invalid(
     "this profile has the incomplete recovery of a wallet that this code does not open: use another profile",
@@ -78,6 +83,16 @@ pub struct Recovery {
     planned: Mutex<Option<Box<Opened>>>,
 }
 
+/// The state in which a recovery has found the wallet.
+struct Start {
+    /// The head before the recovery.
+    found: Head,
+    /// Set if the local copy lacks that head.
+    ahead: Option<Ahead>,
+    /// See [`Recovery::revoke_first`].
+    stand_in: Option<MemberId>,
+}
+
 impl Client {
     /// Prepares a recovery into `storage` with the recovery code. Sends nothing.
     pub fn recovery(&self, storage: Storage, code: &RecoveryCode) -> Recovery {
@@ -123,6 +138,16 @@ impl Recovery {
             .map_err(|error| self.explain(error))
     }
 
+    /// Like [`Recovery::plan`], but a stolen device cannot delay it: if the records exceed 256 KiB, it downloads none,
+    /// and the devices have no names.
+    pub async fn plan_briefly(
+        &self,
+        options: &RecoverOptions,
+    ) -> Result<RecoveryReport, AccessError> {
+        let plan = self.preview_with(options, FOR_REMEDY.brief());
+        self.reader.client.deadline().scope(plan).await.map_err(|error| self.explain(error))
+    }
+
     /// Recovers the wallet, or continues an interrupted recovery in the same profile. Afterwards, offer the user a new
     /// recovery code ([`crate::RecoverySecrets::renew_code`]), because the old one was typed in.
     ///
@@ -161,19 +186,30 @@ impl Recovery {
     }
 
     pub(super) async fn preview(&self, options: &RecoverOptions) -> Result<RecoveryReport> {
+        self.preview_with(options, FOR_REMEDY).await
+    }
+
+    async fn preview_with(
+        &self,
+        options: &RecoverOptions,
+        prefer: Prefer,
+    ) -> Result<RecoveryReport> {
         // An interrupted recovery has an old state, and its device may be a member by now.
-        let (mut env, chosen, own) = match self.load(options)? {
-            Loaded::Nothing(env) => (env, options.wallet, None),
-            Loaded::Wallet(wallet) => (self.env(), Some(wallet.id()), Some(wallet.device())),
+        let (chosen, own) = match self.load(options)? {
+            Loaded::Nothing(_) => (options.wallet, None),
+            Loaded::Wallet(wallet) => (Some(wallet.id()), Some(wallet.device())),
         };
-        // A plan stores nothing, so it releases the profile before it waits for the network.
-        env.place = Place::Memory;
-        let opened = self.reader.open(chosen, FOR_REMEDY).await?;
+        let opened = self.reader.open(chosen, prefer).await?;
         let Tip { head, membership, .. } = &opened.tip;
         options.keep.check(membership)?;
-        let keys = Keys::generate(&Protection::FileMode)?;
-        let wallet = Wallet::prepare_recovery(env, keys, self.reader.decrypt(&opened)?, options)?;
-        let mut report = wallet.recovery_report(head.head())?;
+        let devices = if prefer.is_brief && opened.received.lacks_records() {
+            membership.members().iter().map(|state| Device::new(state, None, false)).collect()
+        } else {
+            let found = self.reader.decrypt(&opened).await?;
+            let keys = Keys::generate(&Protection::FileMode)?;
+            Wallet::prepare_recovery(self.env(), keys, found, options).await?.members().list()?
+        };
+        let mut report = report_at(head.head(), devices);
         report.revoked = leaving(membership, &options.keep, own);
         *self.planned.lock() = Some(Box::new(opened));
         Ok(report)
@@ -183,40 +219,62 @@ impl Recovery {
         &self,
         options: RecoverOptions,
     ) -> Result<(Wallet, RecoveryReport)> {
-        let (mut wallet, found) = match self.load(&options)? {
-            Loaded::Wallet(wallet) => Box::pin(self.resume(*wallet, &options.keep)).await?,
-            Loaded::Nothing(env) => Box::pin(self.begin(env, &options)).await?,
+        let (mut wallet, begun) = match self.load(&options)? {
+            Loaded::Wallet(wallet) => (*wallet, None),
+            Loaded::Nothing(env) => {
+                let vacancy = Vacancy::release(self.storage.clone(), env.place)?;
+                let (wallet, start) = Box::pin(self.begin(&vacancy, &options)).await?;
+                (wallet, Some(start))
+            }
         };
-        let mut report = wallet.recovery_report(&found)?;
-        wallet.code = Some(self.reader.code.clone());
-        let has_joined = !wallet.is_unfinished();
-        Box::pin(wallet.join(&options.keep)).await?;
-        // The code may have keys that the new device cannot derive.
-        wallet.mend_keys().await;
-        wallet.complete_heads().await;
-        wallet.code = None;
-        wallet.connection.set_session(None);
-        wallet.forget_key();
-        if has_joined && let Err(error) = wallet.push().await {
-            tracing::warn!(%error, "the name of this device waits for the next push");
-        }
-        wallet.local.flush().await?;
-        let members = wallet.known()?.membership.members().iter();
-        let devices = members.filter(|state| state.member.kind() == MemberKind::Device);
-        let revoked = devices.filter(|state| state.revoked.is_some_and(|n| n >= found.links));
-        report.revoked = revoked.map(|state| state.id).collect();
-        let mut later = wallet.members().list()?;
-        later.retain(|device| device.added >= found.links && report.revoked.contains(&device.id));
-        report.devices.append(&mut later);
+        // It runs in steps until it is a member, so large pulls go to another thread.
+        wallet.is_shared = true;
+        let report = wallet
+            .steps
+            .clone()
+            .drive_setup(self.finish(&mut wallet, begun, &options.keep))
+            .await?;
+        wallet.is_shared = false;
+        wallet.reload()?;
         Ok((wallet, report))
     }
 
-    /// Stores the wallet on this device. Also returns the head before the recovery.
-    async fn begin(&self, env: Env, options: &RecoverOptions) -> Result<(Wallet, Head)> {
-        let is_code = self.reader.code.member().kind() == MemberKind::RecoveryCode;
-        // A passphrase must add the device to revoke. After an interruption, outside keys could not be added again.
-        let is_outside = matches!(options.protection, Protection::Outside(_));
-        let may_revoke = (is_code || !is_outside) && options.keep != Keep::All;
+    /// Makes the device of a stored wallet a member. `begun` is `None` after an interruption.
+    async fn finish(
+        &self,
+        wallet: &mut Wallet,
+        begun: Option<Start>,
+        keep: &Keep,
+    ) -> Result<RecoveryReport> {
+        wallet.code = Some(self.reader.code.clone());
+        let Start { found, ahead, stand_in } = match begun {
+            Some(start) => start,
+            None => Box::pin(self.resume(wallet, keep)).await?,
+        };
+        let name_follows = !wallet.is_unfinished() || ahead.is_some();
+        Box::pin(wallet.join(ahead, keep)).await?;
+        // The code may have keys that the new device cannot derive.
+        wallet.mend_keys().await;
+        wallet.complete_heads().await;
+        wallet.forget_code();
+        if name_follows && let Err(error) = wallet.push().await {
+            tracing::warn!(%error, "the name of this device waits for the next push");
+        }
+        wallet.local.flush().await?;
+        let mut report = report_at(&found, wallet.members().list()?);
+        let members = wallet.known()?.membership.members().iter();
+        let devices = members.filter(|state| state.member.kind() == MemberKind::Device);
+        let revoked = devices.filter(|state| state.revoked.is_some_and(|n| n >= found.links));
+        report.revoked = revoked.map(|state| state.id).filter(|id| Some(*id) != stand_in).collect();
+        let mut later = wallet.members().list()?;
+        later.retain(|device| device.added >= found.links && report.revoked.contains(&device.id));
+        report.devices.append(&mut later);
+        Ok(report)
+    }
+
+    /// Stores the wallet on this device.
+    async fn begin(&self, vacancy: &Vacancy, options: &RecoverOptions) -> Result<(Wallet, Start)> {
+        let may_revoke = options.keep != Keep::All;
         let prefer = if may_revoke { FOR_REMEDY.brief() } else { FOR_REMEDY };
         let opened = match self.take_plan(options) {
             Some(planned) => *planned,
@@ -232,16 +290,17 @@ impl Recovery {
         let was_restored = opened.is_restored();
         let opened = self.reader.commit(opened, prefer).await?;
         let found = *opened.tip.head.head();
+        let mut stand_in = None;
         if may_revoke && opened.received.lacks_records() {
-            let device = (!is_code).then(|| keys.signer.clone());
-            Box::pin(self.revoke_first(&opened, &options.keep, device)).await?;
+            stand_in = Box::pin(self.revoke_first(&opened, &options.keep, vacancy)).await?;
         }
         let opened = self.reader.with_records(opened).await?;
-        let mut wallet =
-            Wallet::prepare_recovery(env, keys, self.reader.decrypt(&opened)?, options)?;
+        let verified = self.reader.decrypt(&opened).await?;
+        let env = Env { place: vacancy.claim().await?, ..self.env() };
+        let mut wallet = Wallet::prepare_recovery(env, keys, verified, options).await?;
         wallet.connection.set_session(Some(opened.session));
         wallet.was_restored = was_restored;
-        Ok((wallet, found))
+        Ok((wallet, Start { found, ahead: None, stand_in }))
     }
 
     fn take_plan(&self, options: &RecoverOptions) -> Option<Box<Opened>> {
@@ -252,185 +311,78 @@ impl Recovery {
         })
     }
 
-    /// Revokes without the records. With a `device`, also adds it; if it is never stored, the next recovery revokes it.
+    /// Revokes without the records.
+    ///
+    /// A passphrase may not revoke, so it adds a stand-in device for that, whose id this returns. Its keys are never
+    /// stored, and the commit that adds the new device revokes it. The new device cannot take that part: it is not
+    /// stored yet, and after an interruption its outside keys could not be added again.
     async fn revoke_first(
         &self,
         opened: &Opened,
         keep: &Keep,
-        device: Option<Signer>,
-    ) -> Result<()> {
+        vacancy: &Vacancy,
+    ) -> Result<Option<MemberId>> {
         let mut wallet = self.reader.as_member(opened);
-        if let Some(device) = device {
-            wallet.code = Some(std::mem::replace(&mut wallet.member, device));
+        let is_passphrase = self.reader.code.member().kind() == MemberKind::Passphrase;
+        if is_passphrase {
+            let stand_in = SoftwareMember::generate_device(&mut rng());
+            wallet.code = Some(std::mem::replace(&mut wallet.member, stand_in.into()));
         }
         let build = |wallet: &Wallet, chain: &mut Chain, links: &[SignedLink]| -> Result<_> {
-            if wallet.code.is_some() {
+            // A device is stored before it is added, so this protects that of another recovery in the same profile.
+            vacancy.check()?;
+            let leaving = leaving(&chain.membership, keep, None);
+            if is_passphrase && !leaving.is_empty() {
                 return wallet.link_join(chain, links, keep);
             }
-            for device in leaving(&chain.membership, keep, None) {
-                chain.revoke(&wallet.member, device)?;
-            }
+            leaving.into_iter().try_for_each(|device| chain.revoke(&wallet.member, device))?;
             Ok(None)
         };
         let ahead = Ahead { tip: opened.tip.clone(), links: opened.received.links.clone() };
-        wallet.remedy_from(Some(ahead), &build).await.map(drop)
+        wallet.remedy_from(Some(ahead), &build).await?;
+        Ok(is_passphrase.then(|| wallet.device()))
     }
 
     /// Like [`Recovery::begin`], after an interruption.
-    async fn resume(&self, mut wallet: Wallet, keep: &Keep) -> Result<(Wallet, Head)> {
-        wallet.code = Some(self.reader.code.clone());
-        if wallet.known()?.membership.member(&self.reader.code.id()).is_none() {
-            // The code may be newer than the interruption.
-            match wallet.refresh().await {
-                Err(ClientError::Refused(Refusal::NotActive(_) | Refusal::NoWalletForCode)) => {}
+    async fn resume(&self, wallet: &mut Wallet, keep: &Keep) -> Result<Start> {
+        let (code, stored) = (self.reader.code.id(), &wallet.known()?.membership);
+        let is_new_code = stored.member(&code).is_none();
+        let mut ahead = None;
+        // The code, or a device to keep, may be newer than the interruption.
+        if is_new_code || keep.check(stored).is_err() {
+            ahead = match wallet.pull_briefly().await {
+                Err(error) if is_new_code && is_refusal_of(code, &error) => None,
                 pulled => pulled?,
-            }
-            wallet.known()?.membership.member(&self.reader.code.id()).ok_or(OTHER_WALLET)?;
+            };
         }
-        if keep.check(&wallet.known()?.membership).is_err() {
-            // The device to keep may have joined since the interruption.
-            wallet.refresh().await?;
-            keep.check(&wallet.known()?.membership)?;
-        }
+        let members = wallet.members_at(ahead.as_ref())?;
+        members.member(&code).ok_or(OTHER_WALLET)?;
+        keep.check(members)?;
         if let Some(oldest) = self.reader.oldest {
             oldest.check(wallet.past_head(oldest.seq).await?)?;
         }
+        let stored = *wallet.known()?.head.head();
+        let ahead = ahead.filter(|ahead| ahead.tip.head.head().seq > stored.seq);
+        let found = ahead.as_ref().map_or(stored, |ahead| *ahead.tip.head.head());
         let revoked = leaving(&wallet.known()?.membership, keep, Some(wallet.device()));
         wallet.forget_other_choice(&revoked)?;
-        let found = *wallet.known()?.head.head();
-        Ok((wallet, found))
+        Ok(Start { found, ahead, stand_in: None })
     }
 }
 
-/// The active devices that are neither kept nor the `new` one.
-fn leaving(members: &Membership, keep: &Keep, new: Option<MemberId>) -> Vec<MemberId> {
-    let devices =
-        members.active_members().filter(|state| state.member.kind() == MemberKind::Device);
-    devices.map(|state| state.id).filter(|id| !keep.keeps(id) && Some(*id) != new).collect()
-}
-
-impl Wallet {
-    /// Returns an interrupted recovery in this location, if there is one.
-    pub(super) fn interrupted_recovery(
-        storage: Storage,
-        env: Env,
-        protection: &Protection,
-    ) -> Result<Loaded> {
-        match Self::load_from(storage, env, protection)? {
-            Loaded::Wallet(wallet) if !wallet.is_unfinished() => Err(wallet.taken()),
-            Loaded::Wallet(wallet) if wallet.known.is_some() => Ok(Loaded::Wallet(wallet)),
-            Loaded::Wallet(wallet) => match wallet.local.row(PENDING)? {
-                Some(_) => Err(Usage::Unfinished("the creation of a wallet").into()),
-                None => Ok(Loaded::Nothing(wallet.abandon()?)),
-            },
-            nothing => Ok(nothing),
-        }
+/// Reports the state at a head, without revocations. `devices` may be of a later head.
+fn report_at(head: &Head, mut devices: Vec<Device>) -> RecoveryReport {
+    devices.retain(|device| device.added < head.links);
+    for device in &mut devices {
+        device.active |= device.revoked.take_if(|n| *n >= head.links).is_some();
     }
-
-    /// Removes a commit of an earlier call that revokes other devices than `revoked`. If the cluster accepted it
-    /// after all, the next commit conflicts with it, and this device is already a member.
-    fn forget_other_choice(&mut self, revoked: &[MemberId]) -> Result<()> {
-        let Some(pending) = self.pending()? else { return Ok(()) };
-        let payloads = pending.commit.links.iter().map(|link| &link.link().payload);
-        let leaving = payloads.filter_map(|payload| match payload {
-            LinkPayload::Revoke(revoke) => Some(&revoke.member),
-            _ => None,
-        });
-        if leaving.eq(revoked) { Ok(()) } else { self.forget(&pending) }
-    }
-
-    /// Prepares the local storage for the wallet of the code. This device is not a member yet.
-    fn prepare_recovery(
-        env: Env,
-        keys: Keys,
-        found: Verified,
-        options: &RecoverOptions,
-    ) -> Result<Self> {
-        let id = found.known.membership.wallet();
-        let mut wallet = Self::prepare(env, keys, id)?;
-        if options.keep != Keep::All {
-            wallet.note_scope(crate::Scope::All)?;
-        }
-        wallet.advance(found)?;
-        wallet.members_mut().name_this_device(&options.device_name)?;
-        Ok(wallet)
-    }
-
-    /// Reports the state at a head up to the known one, without revocations.
-    fn recovery_report(&self, head: &Head) -> Result<RecoveryReport> {
-        let mut devices = self.members().list()?;
-        devices.retain(|device| device.added < head.links);
-        for device in &mut devices {
-            device.active |= device.revoked.take_if(|n| *n >= head.links).is_some();
-        }
-        Ok(RecoveryReport {
-            wallet: head.wallet,
-            head_time_s: head.time_s,
-            changes: head.seq,
-            devices,
-            revoked: Vec::new(),
-            freshness: Freshness::Unproven,
-        })
-    }
-
-    /// Makes this device a member, authorized by the code.
-    async fn join(&mut self, keep: &Keep) -> Result<()> {
-        let was_unfinished = self.is_unfinished();
-        self.send_stored(Self::pending).await?;
-        let mut ahead = None;
-        if was_unfinished && !self.is_unfinished() {
-            // The cluster may have accepted that commit long ago.
-            ahead = Box::pin(self.pull_briefly()).await?;
-        }
-        let with_name = |wallet: &Self, chain: &mut Chain, links: &[SignedLink]| {
-            wallet.link_join(chain, links, keep)
-        };
-        let without_name = |wallet: &Self, chain: &mut Chain, links: &[SignedLink]| {
-            wallet.link_join(chain, links, keep).map(|_| None)
-        };
-        let mut joined = self.remedy_from(ahead, &with_name).await;
-        if joined.as_ref().is_err_and(|error| error.refusal_code() == Some("quota_full")) {
-            // Membership links have their own quota. The next push sends the records.
-            joined = self.remedy_from(None, &without_name).await;
-        }
-        if let Some(members) = joined? {
-            self.catch_up(&members).await?;
-        }
-        Ok(())
-    }
-
-    /// Appends the links of the recovery, and returns the new wallet key. `None` if an earlier commit has left nothing
-    /// to do.
-    fn link_join(
-        &self,
-        chain: &mut Chain,
-        links: &[SignedLink],
-        keep: &Keep,
-    ) -> Result<Option<WalletKey>> {
-        let (code, leaving) =
-            (self.reader(), leaving(&chain.membership, keep, Some(self.device())));
-        let is_new = match chain.membership.member(&self.device()) {
-            Some(own) if !own.is_active() => return Err(Refusal::NotActive(own.id).into()),
-            Some(_) if leaving.is_empty() => return Ok(None),
-            own => own.is_none(),
-        };
-        let before = self.newest_key(links)?;
-        if code.member().kind() != MemberKind::Passphrase {
-            // The revocations make room in a wallet with the maximum number of members.
-            leaving.into_iter().try_for_each(|device| chain.revoke(code, device))?;
-            let key = chain.rotate(code, before.as_ref())?;
-            if is_new {
-                chain.add(&[code, &self.member], self.member.member(), &key)?;
-            }
-            return Ok(Some(key));
-        }
-        // A passphrase may not revoke, and the device that it has added may. Nodes keep a place for that device.
-        let before = before.map_or_else(|| chain.rotate(code, None), Ok)?;
-        if is_new {
-            chain.add(&[code, &self.member], self.member.member(), &before)?;
-        }
-        leaving.into_iter().try_for_each(|device| chain.revoke(&self.member, device))?;
-        Ok(Some(chain.rotate(code, Some(&before))?))
+    RecoveryReport {
+        wallet: head.wallet,
+        head_time_s: head.time_s,
+        changes: head.seq,
+        devices,
+        revoked: Vec::new(),
+        freshness: Freshness::Unproven,
     }
 }
 

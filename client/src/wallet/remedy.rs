@@ -6,9 +6,11 @@
 
 use crypto::{MemberKeys, WalletKey};
 use sync::draft::{Chain, RecordChanges, commit_links};
+use sync::restored::continuation_of_tip;
 use sync::verify::{Received, Tip, verify_tip};
 use types::{HeadHash, Membership, SignedLink};
 
+use super::restored::send_continuation;
 use super::{Wallet, commit::Pending, revoked_ahead::check_extends};
 use crate::clock;
 use crate::error::{ClientError, Refusal, Result, Unavailable};
@@ -55,21 +57,21 @@ impl Wallet {
                 }
             };
             let Err(error) = sent else { return sent };
-            if self.may_have_lost(&error) {
-                let next = Box::pin(self.pull_briefly()).await?;
-                match (&ahead, &next) {
-                    (Some(last), Some(next)) => check_extends(&next.links, &last.tip.membership)?,
-                    (Some(last), None) => check_extends(&self.links()?, &last.tip.membership)?,
-                    (None, _) => {}
-                }
-                ahead = next;
+            let next = if self.may_have_lost(&error) {
+                Box::pin(self.pull_briefly()).await?
             } else if !has_journal && matches!(error.code(), "behind_journal" | "member_inactive") {
                 // After a restore, only the journal may know the member.
-                Box::pin(self.refresh_members()).await?;
-                (ahead, has_journal) = (None, true);
+                has_journal = true;
+                Box::pin(self.pull_members_briefly()).await?
             } else {
                 return Err(error.after_conflicts(attempts));
+            };
+            match (&ahead, &next) {
+                (Some(last), Some(next)) => check_extends(&next.links, &last.tip.membership)?,
+                (Some(last), None) => check_extends(&self.links()?, &last.tip.membership)?,
+                (None, _) => {}
             }
+            ahead = next;
             attempts += 1;
             if self.base(ahead.as_ref())? == base && !error.is_conflict() {
                 return Err(error);
@@ -126,6 +128,36 @@ impl Wallet {
         let tip = verify_tip(self.id(), known.as_deref(), &received)?;
         links.append(&mut received.links);
         Ok(Some(Ahead { tip, links }))
+    }
+
+    /// Like [`Wallet::pull_briefly`]. After a restore, also commits the journal's links.
+    pub(super) async fn pull_members_briefly(&mut self) -> Result<Option<Ahead>> {
+        let ahead = self.pull_briefly().await?;
+        let has_journal = match &ahead {
+            Some(ahead) => self.commit_journal_after(&ahead.tip).await?,
+            None => self.commit_journal().await?,
+        };
+        if has_journal { self.pull_briefly().await } else { Ok(ahead) }
+    }
+
+    /// The members after a brief pull.
+    pub(super) fn members_at<'a>(&'a self, ahead: Option<&'a Ahead>) -> Result<&'a Membership> {
+        Ok(match ahead {
+            Some(ahead) => &ahead.tip.membership,
+            None => &self.known()?.membership,
+        })
+    }
+
+    /// Like [`Wallet::commit_journal`], for a head that the local copy lacks.
+    async fn commit_journal_after(&mut self, tip: &Tip) -> Result<bool> {
+        let links = self.fetch_links(tip.membership.links()).await?;
+        if links.is_empty() {
+            return Ok(false);
+        }
+        let mut commit = continuation_of_tip(tip, links, self.reader(), clock::now_s())?;
+        self.sign(&mut commit).await?;
+        let sent = send_continuation(&self.client, &commit, "").await;
+        sent.map(|()| true).map_err(|error| self.explain_refusal(error))
     }
 
     fn draft_remedy(&mut self, build: Build<'_>) -> Result<Option<Pending>> {

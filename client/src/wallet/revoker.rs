@@ -40,7 +40,7 @@ impl Revoker {
         let opened = reader.client.deadline().scope(opening).await?;
         let mut wallet = reader.as_member(&opened);
         if !opened.received.lacks_records() {
-            wallet.advance(reader.decrypt(&opened)?)?;
+            wallet.advance(reader.decrypt(&opened).await?)?;
         }
         Ok(Self { wallet, members: opened.tip.membership })
     }
@@ -62,14 +62,20 @@ impl Revoker {
     /// Fails with [`crate::Refusal::NotActive`] if the member is not active, or [`crate::Refusal::Link`] if it is no
     /// device.
     pub fn revoke(&mut self, device: MemberId) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move { self.revoke_and_report(device).await.map(drop) })
+    }
+
+    /// Like [`Revoker::revoke`]. Returns `false` if the revocation of another call or member came first.
+    pub fn revoke_and_report(&mut self, device: MemberId) -> BoxFuture<'_, Result<bool>> {
         Box::pin(async move {
             let was_active = self.members.active(&device).is_some();
-            let ahead = self.wallet.members_mut().revoke_member(device, was_active).await?;
+            let (is_own, ahead) =
+                self.wallet.members_mut().revoke_member(device, was_active).await?;
             self.members = match ahead {
                 Some(members) => members,
                 None => self.wallet.known()?.membership.clone(),
             };
-            Ok(())
+            Ok(is_own)
         })
     }
 }

@@ -10,10 +10,14 @@ use futures::FutureExt;
 use parking_lot::ReentrantMutex;
 use tokio::sync::watch;
 
-use crate::error::Result;
-use crate::place::Place;
+use crate::error::{ClientError, ProfileError, Result, Usage};
+use crate::place::{Place, waiting::when_free};
 use crate::runtime;
 use crate::store::LocalError;
+
+pub(super) const TAKEN_OVER: Usage = Usage::Invalid(
+    "another creation, recovery or pairing has taken this profile meanwhile: use its wallet, or another profile",
+);
 
 /// Clones take turns with each other.
 #[derive(Clone)]
@@ -42,11 +46,36 @@ impl Steps {
         step: impl FnOnce() -> Result<T> + Send + 'static,
     ) -> Result<T> {
         let running = self.long.subscribe();
-        let ended = runtime::run_blocking(move || {
+        run_blocking(move || {
             let _running = running;
             self.run(step)
-        });
-        ended.await.ok_or_else(|| LocalError::Disk("its thread has stopped".into()))?
+        })
+        .await
+    }
+
+    /// Drives a part of a creation, recovery or pairing. Releases the directory while `work` waits, and holds it again
+    /// afterwards.
+    pub(super) fn drive_setup<T, E: From<ClientError>>(
+        self,
+        work: impl Future<Output = Result<T, E>>,
+    ) -> impl Future<Output = Result<T, E>> {
+        let work = Box::pin(work);
+        async move {
+            self.drive(async {
+                self.place.set_on_demand(true);
+                let result = work.await;
+                let taken = when_free(|| self.place.take_back()).await;
+                self.place.set_on_demand(false);
+                match taken {
+                    Ok(()) => result,
+                    Err(ClientError::Profile(ProfileError::Empty(_))) => {
+                        Err(ClientError::from(TAKEN_OVER).into())
+                    }
+                    Err(error) => result.and(Err(error.into())),
+                }
+            })
+            .await
+        }
     }
 
     /// Makes each poll of `work` a step. Waits for long steps without blocking the thread.
@@ -62,4 +91,12 @@ impl Steps {
             self.run(|| work.as_mut().poll(context))
         })
     }
+}
+
+/// Runs `work` on a thread that may block.
+pub(super) async fn run_blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T> + Send + 'static,
+) -> Result<T> {
+    let ended = runtime::run_blocking(work).await;
+    ended.ok_or_else(|| LocalError::Disk("its thread has stopped".into()))?
 }

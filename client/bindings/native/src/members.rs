@@ -53,7 +53,7 @@ impl SharedWallet {
         on_runtime!(self, |wallet| devices(wallet.present_devices().await?))
     }
 
-    /// Like `present_devices`, but downloads no large records while the members are unchanged.
+    /// Like `present_devices`, but downloads no large records. The names are then those of the last pull.
     pub async fn revocable_devices(&self) -> Result<Vec<Device>, SdkError> {
         on_runtime!(self, |wallet| devices(wallet.revocable_devices().await?))
     }
@@ -71,6 +71,12 @@ impl SharedWallet {
     pub async fn revoke(&self, device: String) -> Result<(), SdkError> {
         let device = parse(&device)?;
         on_runtime!(self, |wallet| wallet.revoke(device).await?)
+    }
+
+    /// Like `revoke`. Returns false if the revocation of another call or member came first.
+    pub async fn revoke_and_report(&self, device: String) -> Result<bool, SdkError> {
+        let device = parse(&device)?;
+        on_runtime!(self, |wallet| wallet.revoke_and_report(device).await?)
     }
 
     /// The id of the member that has revoked a device, if this device knows of that.

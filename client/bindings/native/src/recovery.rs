@@ -156,14 +156,18 @@ impl Recovery {
         options: RecoverOptions,
     ) -> Result<RecoveryReport, SdkError> {
         let (recovery, options) = (self.prepare(storage)?, options.with(protection)?);
-        let report = run(async move { Ok(recovery.plan(&options).await?) }).await?;
-        Ok(RecoveryReport {
-            wallet: report.wallet.to_string(),
-            head_time_s: report.head_time_s,
-            changes: report.changes,
-            devices: devices(report.devices),
-            revoked: report.revoked.iter().map(ToString::to_string).collect(),
-        })
+        run(async move { Ok(recovery.plan(&options).await?) }).await.map(report)
+    }
+
+    /// Like `plan`, but if the records exceed 256 KiB, it downloads none, and the devices have no names.
+    pub async fn plan_briefly(
+        &self,
+        storage: &Storage,
+        protection: &Protection,
+        options: RecoverOptions,
+    ) -> Result<RecoveryReport, SdkError> {
+        let (recovery, options) = (self.prepare(storage)?, options.with(protection)?);
+        run(async move { Ok(recovery.plan_briefly(&options).await?) }).await.map(report)
     }
 
     /// Adds this device, or continues an interrupted recovery in the same storage.
@@ -240,5 +244,21 @@ impl Revoker {
     pub async fn revoke(&self, device: String) -> Result<(), SdkError> {
         let (revoker, device) = (self.revoker.clone(), parse(&device)?);
         run(async move { Ok(revoker.lock().await.revoke(device).await?) }).await
+    }
+
+    /// Like `revoke`. Returns false if the revocation of another call or member came first.
+    pub async fn revoke_and_report(&self, device: String) -> Result<bool, SdkError> {
+        let (revoker, device) = (self.revoker.clone(), parse(&device)?);
+        run(async move { Ok(revoker.lock().await.revoke_and_report(device).await?) }).await
+    }
+}
+
+fn report(report: client::RecoveryReport) -> RecoveryReport {
+    RecoveryReport {
+        wallet: report.wallet.to_string(),
+        head_time_s: report.head_time_s,
+        changes: report.changes,
+        devices: devices(report.devices),
+        revoked: report.revoked.iter().map(ToString::to_string).collect(),
     }
 }

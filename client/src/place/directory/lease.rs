@@ -104,6 +104,10 @@ fn release_when_idle(directory: &Weak<Directory>) {
         thread::sleep(LINGER);
         let Some(directory) = directory.upgrade() else { return };
         let mut lease = directory.lease.lock();
+        if !lease.is_on_demand {
+            lease.since = None;
+            return;
+        }
         if !mem::take(&mut lease.was_used) && lease.holds == 0 {
             directory.close();
             lease.since = None;
