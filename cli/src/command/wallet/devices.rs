@@ -66,22 +66,29 @@ pub(super) async fn revoke(
         let code = RevokerCode::parse(text.as_str()).map_err(Failure::usage)?;
         let mut revoker = Revoker::open(profile.settings(None)?, &code).await?;
         let id = find(&revoker.devices(), &args.device)?;
-        revoker.revoke(id).await?;
+        let changed = revoker.revoke_and_report(id).await?;
+        let outcome = match changed {
+            true => format!("{id} {REVOKED}"),
+            false => format!("nothing changed: {id} is revoked already"),
+        };
         output.result(
-            format!("{id} {REVOKED}. It may still read the records that it had"),
-            &json!({ "revoked": id.to_string(), "changed": true }),
+            format!("{outcome}. It may still read the records that it had"),
+            &json!({ "revoked": id.to_string(), "changed": changed }),
         );
         return Ok(());
     }
     let wallet = profile.open()?;
-    let id = find_and_revoke(&wallet, &args.device).await?;
-    let changed = wallet.revoked_by(id)?.is_none_or(|member| member == wallet.device());
+    let (id, changed) = find_and_revoke(&wallet, &args.device, output).await?;
     let exposure = wallet.exposure(id)?;
     let name = |device: &Device| device.name.clone().unwrap_or(device.id.to_string());
     let paired = Vec::from_iter(exposure.approved.iter().map(name));
     let device = quoted(&args.device);
     let outcome = match changed {
         true => format!("{device} {REVOKED}, and it cannot read later changes"),
+        // This command may have delivered the commit of an interrupted one.
+        false if wallet.revoked_by(id)? == Some(wallet.device()) => {
+            format!("{device} is revoked by another command of this device")
+        }
         false => format!("nothing changed: {device} is revoked already"),
     };
     let text = format!("{outcome}.\n{}", exposure_text(&exposure, &paired));
@@ -95,6 +102,14 @@ pub(super) async fn revoke(
             "the latest changes did not arrive, so it may have more records and paired devices; run `pull`",
         );
     }
+    for other in
+        wallet.devices()?.iter().filter(|other| other.active && other.has_name(&args.device))
+    {
+        output.warning(&format!(
+            "{} is also called {device}, and stays active; if it is the lost one, revoke it too",
+            other.id
+        ));
+    }
     warn_of_unreadable(&wallet, output);
     renew::after_revocation(&wallet, output).await;
     receive::advise(&wallet, output);
@@ -106,24 +121,35 @@ pub(super) async fn revoke(
     Ok(())
 }
 
-/// Returns the device that the user means. Another member may have revoked it first.
-async fn find_and_revoke(wallet: &SharedWallet, text: &str) -> Result<MemberId, Failure> {
+/// Returns the device that the user means, and whether this command has revoked it.
+async fn find_and_revoke(
+    wallet: &SharedWallet,
+    text: &str,
+    output: &Output,
+) -> Result<(MemberId, bool), Failure> {
     let before = wallet.devices()?;
     // A whole id needs no names, so its revocation does not wait for the download of records.
     if let Ok(id) = text.parse::<MemberId>() {
-        match wallet.revoke(id).await {
-            Ok(()) => return Ok(id),
+        match wallet.revoke_and_report(id).await {
+            Ok(changed) => return Ok((id, changed)),
             Err(ClientError::Refused(Refusal::NotActive(_))) => {}
             Err(error) => return Err(error.into()),
         }
     }
-    let present = wallet.revocable_devices().await?;
+    let mut present = wallet.revocable_devices().await?;
+    if !present.iter().any(|device| device.active && is_called(device, text)) {
+        present = output.waiting(NAMES, wallet.present_devices()).await?;
+    }
     if let Some(id) = revoked_meanwhile(&before, &present, text) {
-        return Ok(id);
+        return Ok((id, false));
     }
     let id = find(&present, text)?;
-    wallet.revoke(id).await?;
-    Ok(id)
+    match wallet.revoke_and_report(id).await {
+        Err(ClientError::Refused(Refusal::NotActive(_))) if wallet.revoked_by(id)?.is_some() => {
+            Ok((id, false))
+        }
+        changed => Ok((id, changed?)),
+    }
 }
 
 /// The device that the user means, if another member or an earlier call has revoked it since the last pull. A name
@@ -167,6 +193,8 @@ fn exposure_text(exposure: &Exposure, paired: &[String]) -> String {
     text
 }
 
+pub(super) const NAMES: &str =
+    "the records with the names of the devices; whole ids need no download";
 const REVOKED: &str = "is revoked: the servers refuse it from now on";
 
 pub(super) async fn reencrypt(wallet: &SharedWallet, output: &Output) -> Result<(), Failure> {
@@ -234,6 +262,12 @@ impl KeepArg {
         }
     }
 
+    /// Whether any device is given by less than its whole id. The beginning of an id may be another device's name.
+    pub(super) fn needs_names(&self) -> bool {
+        let Self::Devices(text) = self else { return false };
+        text.split(',').any(|device| device.trim().parse::<MemberId>().is_err())
+    }
+
     /// Resolves the names on the present members. Fails unless each is exactly one active device.
     pub(super) fn resolve(&self, members: &[Device]) -> Result<Keep, Failure> {
         let text = match self {
@@ -244,7 +278,8 @@ impl KeepArg {
         let mut devices = members.to_vec();
         devices.retain(|device| device.kind == MemberKind::Device);
         // A name may contain a comma.
-        let is_one = devices.iter().any(|device| device.active && device.has_name(text));
+        let is_one = self.needs_names()
+            && devices.iter().any(|device| device.active && device.has_name(text));
         let names = if is_one { vec![&text[..]] } else { text.split(',').map(str::trim).collect() };
         let ids = names.into_iter().map(|name| find(&devices, name)).collect::<Result<_, _>>();
         ids.map(Keep::Devices).map_err(|failure| {
@@ -268,11 +303,16 @@ fn quoted(name: &str) -> String {
     if shown == name { format!("\"{name}\"") } else { shown }
 }
 
+pub(super) fn is_lost_passphrase(member: &Device) -> bool {
+    member.kind == MemberKind::Passphrase && !member.active && member.revoked.is_none()
+}
+
 pub(super) fn as_text(device: &Device) -> String {
     let state = match (device.active, device.this) {
         (true, true) => "active, this device",
         (true, false) => "active",
         (false, true) => "revoked, this device",
+        _ if is_lost_passphrase(device) => "may be lost in a restore; run `set-passphrase`",
         (false, false) => "revoked",
     };
     let name = device.name.as_deref().map(quote_invisible).unwrap_or_default();

@@ -2,7 +2,9 @@
 
 use super::ProfileArgs;
 use crate::{failure::Failure, output::Output, passphrase};
-use client::{RecoveryCode, Settings, SharedWallet, Snapshot, erasure_certificate};
+use client::{
+    ClientError, RecoveryCode, Refusal, Settings, SharedWallet, Snapshot, erasure_certificate,
+};
 use serde_json::json;
 use std::path::PathBuf;
 use types::WalletId;
@@ -53,7 +55,12 @@ pub(super) async fn run(
     let id = wallet.id();
     let code = args.code.read()?;
     confirm(id, args.yes)?;
-    wallet.erase(&code).await?;
+    match wallet.erase(&code).await {
+        Err(ClientError::Refused(Refusal::Erased)) => {
+            output.warning("nothing changed: the wallet was erased already")
+        }
+        erased => erased?,
+    }
     show_erased(id, output);
     Ok(())
 }

@@ -157,8 +157,11 @@ pub(super) async fn run(
     let keep = args.keep.as_ref().unwrap_or(&KeepArg::None);
     let asks = at_terminal && !args.yes && !matches!(keep, KeepArg::All);
     if asks || matches!(keep, KeepArg::Devices(_)) {
-        let mut plan =
-            recovery.plan(&options).await.map_err(|error| hint(args.oldest.explain(error)))?;
+        let plan = match keep.needs_names() {
+            true => output.waiting(devices::NAMES, recovery.plan(&options)).await,
+            false => recovery.plan_briefly(&options).await,
+        };
+        let mut plan = plan.map_err(|error| hint(args.oldest.explain(error)))?;
         options.keep = keep.resolve(&plan.devices)?;
         if let Keep::Devices(kept) = &options.keep {
             plan.revoked.retain(|id| !kept.contains(id));
