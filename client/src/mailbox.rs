@@ -145,8 +145,9 @@ impl Channel {
             )
         };
         if result.as_ref().is_err_and(|error| !is_futile(error)) {
-            // Without the message, the other device waits until its limit.
-            let _ = self.clone().cancel().await;
+            // Without the message, the other device waits until its limit. So it gets a moment even after the deadline.
+            let left = self.mailbox.client.deadline().left();
+            let _ = Deadline::detached(POLL_MAX.max(left)).scope(self.clone().cancel()).await;
         }
         result
     }
