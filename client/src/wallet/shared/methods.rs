@@ -235,8 +235,8 @@ calls! { wallet:
     pub fn session() -> Result<ExportedSession> => wallet.session();
     /// Lists the members as the cluster has them now. Resolve names on this list before a revocation.
     pub fn present_devices() -> Result<Vec<Device>> => wallet.members_mut().pull();
-    /// Like [`present_devices`](Self::present_devices), but downloads no large records while the members are unchanged.
-    /// The names are then those of the last pull.
+    /// Like [`present_devices`](Self::present_devices), but downloads no large records. The names are then those of
+    /// the last pull, and newer devices have none.
     pub fn revocable_devices() -> Result<Vec<Device>> => wallet.revocable_devices();
     /// Revokes another device and changes the wallet key in one commit. Once this returns, every node refuses the
     /// device. Fails with [`crate::Refusal::NotActive`] if it was already known to be inactive.
