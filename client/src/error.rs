@@ -303,10 +303,13 @@ pub enum Unavailable {
 impl Unavailable {
     /// Begins the message of a transaction whose outcome is unknown.
     pub(crate) const IN_DOUBT: &str = "the transaction may have taken effect: resolve ";
+    /// Begins the message of a recovery that has failed after its first commit.
+    pub(crate) const HALF_RECOVERED: &str = "the devices that you do not keep are revoked, but this one lacks the \
+        wallet; repeat the recovery. Last answer: ";
 
     /// Repeating a push has one effect, but repeating a transaction may have two.
     fn describe_unknown(seconds: u64, last: &str) -> String {
-        if last.starts_with(Self::IN_DOUBT) {
+        if last.starts_with(Self::IN_DOUBT) || last.starts_with(Self::HALF_RECOVERED) {
             return last.to_owned();
         }
         format!(

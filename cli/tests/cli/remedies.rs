@@ -107,3 +107,19 @@ fn a_repeated_erasure_succeeds() {
         assert!(again.err.contains("erased already"), "{}", again.err);
     }
 }
+
+#[test]
+fn a_recovery_takes_a_deadline() {
+    let dev = Dev::start();
+    let (_, code) = Device::create(&dev, "phone");
+    for command in ["add-device", "recover"] {
+        let new = Device::new(&dev, command);
+        let within = |time: &str| {
+            new.first(&[command, "--no-passphrase", "--code-file", &code, "--deadline", time])
+        };
+
+        within("soon").fails(2, &["--deadline"]);
+        within("1us").fails(3, &["nothing was changed", "--deadline"]);
+        within("5m").done();
+    }
+}

@@ -138,8 +138,9 @@ impl Client {
         handle: &Handle,
         passphrase: &str,
     ) -> Result<PassphraseAccess> {
+        let deadline = self.deadline();
         for reading in readings(passphrase) {
-            match PassphraseAccess::attempt(self.clone(), handle, &reading).await {
+            match deadline.scope(PassphraseAccess::attempt(self.clone(), handle, &reading)).await {
                 Err(AccessError::WrongPassphrase) => {}
                 opened => return opened,
             }

@@ -7,6 +7,8 @@
 //! delay the revocation of a stolen device: the new device's name follows later if the wallet is full, and large
 //! records are downloaded after a first commit with the revocations.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use crypto::{MemberKeys, RecoveryCode, SoftwareMember};
 use parking_lot::Mutex;
 use sync::draft::Chain;
@@ -30,7 +32,7 @@ use crate::settings::Settings;
 
 mod device;
 
-use device::{is_refusal_of, leaving};
+use device::{after_revocations, is_refusal_of, leaving};
 
 const OTHER_WALLET: Usage = Usage::Invalid(
     "this profile has the incomplete recovery of a wallet that this code does not open: use another profile",
@@ -81,6 +83,8 @@ pub struct Recovery {
     reader: CodeReader,
     /// The state that the plan has shown, so that it is downloaded once.
     planned: Mutex<Option<Box<Opened>>>,
+    /// Whether [`Recovery::revoke_first`] has succeeded.
+    has_revoked: AtomicBool,
 }
 
 /// The state in which a recovery has found the wallet.
@@ -114,7 +118,13 @@ impl Recovery {
 
     pub(super) fn new(storage: Storage, env: Env, secret: Signer) -> Self {
         let reader = CodeReader { client: env.client, code: secret, oldest: None };
-        Self { storage, settings: env.settings, reader, planned: Mutex::default() }
+        Self {
+            storage,
+            settings: env.settings,
+            reader,
+            planned: Mutex::default(),
+            has_revoked: false.into(),
+        }
     }
 
     /// Accepts only a wallet whose history contains the head of this [comparison
@@ -219,6 +229,13 @@ impl Recovery {
         &self,
         options: RecoverOptions,
     ) -> Result<(Wallet, RecoveryReport)> {
+        match self.try_add_device(options).await {
+            Err(error) if self.has_revoked.load(Ordering::Relaxed) => Err(after_revocations(error)),
+            added => added,
+        }
+    }
+
+    async fn try_add_device(&self, options: RecoverOptions) -> Result<(Wallet, RecoveryReport)> {
         let (mut wallet, begun) = match self.load(&options)? {
             Loaded::Wallet(wallet) => (*wallet, None),
             Loaded::Nothing(env) => {
@@ -340,6 +357,7 @@ impl Recovery {
         };
         let ahead = Ahead { tip: opened.tip.clone(), links: opened.received.links.clone() };
         wallet.remedy_from(Some(ahead), &build).await?;
+        self.has_revoked.store(true, Ordering::Relaxed);
         Ok(is_passphrase.then(|| wallet.device()))
     }
 

@@ -4,6 +4,7 @@ use super::{ProfileArgs, access::ProtectionArgs, region::Label};
 use crate::{failure::Failure, output::Output};
 use client::{
     Client, ClientError, Codes, CreateOptions, NewWallet, ProfileError, RecoveryCode, Refusal,
+    Usage,
 };
 use node::files::{decode, read_secret};
 use serde_json::json;
@@ -54,7 +55,10 @@ pub(super) async fn run(
         Kinds { recovery: codes.recovery.is_some(), revoker: codes.revoker.is_some() }
     });
     let wallet = new.create().await.map_err(|error| match shown {
-        Some(shown) if shown.recovery || shown.revoker => Failure::from(error).context(NOT_YET),
+        Some(shown) if shown.recovery || shown.revoker => match error {
+            ClientError::Usage(Usage::Invalid(_)) => Failure::from(error).context(DISPLACED),
+            _ => Failure::from(error).context(NOT_YET),
+        },
         _ => error.into(),
     })?;
     let summary = wallet.summary()?;
@@ -105,6 +109,10 @@ const LOCKED: &str = "there is a wallet already, or one whose creation is incomp
 /// Hint for a failure after the codes were shown.
 const NOT_YET: &str = "the wallet is not confirmed yet. Repeat `create`: it shows the codes again, and those shown \
                        last are valid";
+
+/// The same, if another command has begun its own wallet in the profile.
+const DISPLACED: &str =
+    "keep only the codes that were shown last for this profile, also by another command";
 
 /// Shows the codes before they are sent to the cluster, so that no accepted code is lost.
 pub(super) fn announce(codes: &Codes, region: &Label, output: &Output) {

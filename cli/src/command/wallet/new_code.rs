@@ -4,7 +4,7 @@ use super::devices::{self, KeepArg, described};
 use super::{ProfileArgs, create, set_passphrase::FILE_OPTION};
 use crate::{failure::Failure, output::Output, passphrase};
 use client::{
-    Authority, Codes, Device, Handle, Keep, PassphraseAccess, RecoveryCode, Settings, SharedWallet,
+    Authority, Client, Codes, Device, Handle, Keep, PassphraseAccess, RecoveryCode, SharedWallet,
 };
 use serde_json::json;
 use std::path::{Path, PathBuf};
@@ -57,12 +57,12 @@ impl TypedSecret {
     }
 
     /// A passphrase uses one attempt.
-    pub(super) async fn open(self, settings: &Settings) -> Result<OwnerSecret, Failure> {
+    pub(super) async fn open(self, cluster: &Client) -> Result<OwnerSecret, Failure> {
         Ok(match self {
             Self::Code(code) => OwnerSecret::Code(code),
-            Self::Passphrase(handle, text) => OwnerSecret::Passphrase(
-                PassphraseAccess::open(settings.clone(), &handle, text.as_str()).await?,
-            ),
+            Self::Passphrase(handle, text) => {
+                OwnerSecret::Passphrase(cluster.passphrase_access(&handle, text.as_str()).await?)
+            }
         })
     }
 }
@@ -80,7 +80,7 @@ pub(super) async fn run(
     if args.keep.is_none() {
         confirm(&wallet.admitted_by_code()?)?;
     }
-    let secret = typed.open(&wallet.settings()?).await?;
+    let secret = typed.open(&Client::from_settings(&wallet.settings()?)?).await?;
     let ended = replace(profile, wallet, &secret, &keep, output).await?;
     let lines: String =
         ended.iter().map(|member| format!("\n{}", devices::as_text(member))).collect();

@@ -5,11 +5,15 @@ use super::devices::{self, KeepArg, described};
 use super::new_code::{self, OwnerSecret};
 use super::{ProfileArgs, access::ProtectionArgs};
 use crate::{failure::Failure, output::Output, passphrase};
-use client::{AccessError, Device, Keep, RecoverOptions, Recovery, RecoveryReport, SharedWallet};
+use client::{
+    AccessError, Class, Client, Deadlines, Device, Keep, RecoverOptions, Recovery, RecoveryReport,
+    SharedWallet,
+};
 use serde_json::json;
 use std::{
     io::{self, IsTerminal},
     path::PathBuf,
+    time::Duration,
 };
 use types::{MemberKind, WalletId};
 
@@ -28,7 +32,7 @@ pub(super) struct AddDeviceArgs {
     #[arg(long, value_name = "ID")]
     wallet: Option<WalletId>,
     #[command(flatten)]
-    oldest: OldestArgs,
+    limits: LimitArgs,
 }
 
 /// Arguments of `holdfast wallet recover`.
@@ -53,7 +57,7 @@ pub(super) struct RecoverArgs {
     #[arg(long, value_name = "ID")]
     wallet: Option<WalletId>,
     #[command(flatten)]
-    oldest: OldestArgs,
+    limits: LimitArgs,
     /// Also replace the recovery code, since it was typed in. That ends the old code, the recovery passphrase
     /// and the binding to an account.
     #[arg(long)]
@@ -66,15 +70,23 @@ pub(super) struct RecoverArgs {
     recovery_passphrase_file: Option<PathBuf>,
 }
 
-/// The oldest acceptable version of the wallet.
+/// The oldest acceptable version of the wallet, and the time to get it.
 #[derive(Debug, clap::Args)]
-struct OldestArgs {
+struct LimitArgs {
     /// A code that `compare` has shown. Refuse a wallet that is older, or has another history.
     #[arg(long, value_name = "CODE")]
     at_least: Option<String>,
+    /// How long it may take, such as 90s or 5m. Raise it for a large wallet over a slow link.
+    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = humantime::parse_duration)]
+    deadline: Duration,
 }
 
-impl OldestArgs {
+impl LimitArgs {
+    fn connect(&self, profile: &ProfileArgs) -> Result<Client, Failure> {
+        let deadlines = Deadlines { overall: self.deadline, ..Deadlines::default() };
+        Ok(Client::builder().settings(&profile.settings(None)?).deadlines(deadlines).build()?)
+    }
+
     fn apply_to(&self, recovery: Recovery) -> Result<Recovery, Failure> {
         let Some(code) = &self.at_least else { return Ok(recovery) };
         recovery.at_least(code).map_err(|error| Failure::from(error).context("--at-least"))
@@ -82,6 +94,9 @@ impl OldestArgs {
 
     /// The usual advice is for a device that has seen the missing version.
     fn explain(&self, error: AccessError) -> Failure {
+        if error.class() == Class::Unavailable {
+            return Failure::from(error).advise("over a slow link, raise --deadline");
+        }
         let advice = match error.code() {
             _ if self.at_least.is_none() => return error.into(),
             "rollback" => "If a backup was restored, run `heal` on a device that has that version",
@@ -121,13 +136,12 @@ pub(super) async fn add_device(
         keep: Keep::All,
         wallet: args.wallet,
     };
-    let settings = profile.settings(None)?;
-    let recovery = Recovery::by_code(profile.location()?, settings, &code)?;
-    let recovery = args.oldest.apply_to(recovery)?;
+    let recovery = args.limits.connect(profile)?.recovery(profile.location()?, &code);
+    let recovery = args.limits.apply_to(recovery)?;
     let (wallet, report) =
-        recovery.open(options).await.map_err(|error| hint(args.oldest.explain(error)))?;
+        recovery.open(options).await.map_err(|error| hint(args.limits.explain(error)))?;
     warn_if_restored(&wallet, output);
-    show(&wallet, &report, &args.oldest, |_| true, output)
+    show(&wallet, &report, &args.limits, |_| true, output)
 }
 
 pub(super) async fn run(
@@ -147,13 +161,13 @@ pub(super) async fn run(
         wallet: args.wallet,
     };
     let location = profile.location()?;
-    let settings = profile.settings(None)?;
-    let secret = typed.open(&settings).await.map_err(&hint)?;
+    let cluster = args.limits.connect(profile)?;
+    let secret = typed.open(&cluster).await.map_err(&hint)?;
     let recovery = match &secret {
-        OwnerSecret::Code(code) => Recovery::by_code(location, settings, code)?,
+        OwnerSecret::Code(code) => cluster.recovery(location, code),
         OwnerSecret::Passphrase(access) => Recovery::by_passphrase(location, access)?,
     };
-    let recovery = args.oldest.apply_to(recovery)?;
+    let recovery = args.limits.apply_to(recovery)?;
     let keep = args.keep.as_ref().unwrap_or(&KeepArg::None);
     let asks = at_terminal && !args.yes && !matches!(keep, KeepArg::All);
     if asks || matches!(keep, KeepArg::Devices(_)) {
@@ -161,7 +175,7 @@ pub(super) async fn run(
             true => output.waiting(devices::NAMES, recovery.plan(&options)).await,
             false => recovery.plan_briefly(&options).await,
         };
-        let mut plan = plan.map_err(|error| hint(args.oldest.explain(error)))?;
+        let mut plan = plan.map_err(|error| hint(args.limits.explain(error)))?;
         options.keep = keep.resolve(&plan.devices)?;
         if let Keep::Devices(kept) = &options.keep {
             plan.revoked.retain(|id| !kept.contains(id));
@@ -173,7 +187,7 @@ pub(super) async fn run(
         options.keep = keep.resolve(&[])?;
     }
     let (wallet, report) =
-        recovery.open(options).await.map_err(|error| hint(args.oldest.explain(error)))?;
+        recovery.open(options).await.map_err(|error| hint(args.limits.explain(error)))?;
     if args.keep.is_none() && !at_terminal && !args.yes && !report.revoked.is_empty() {
         warn(&report, output);
     }
@@ -184,19 +198,19 @@ pub(super) async fn run(
         ));
     }
     if !args.new_code {
-        show(&wallet, &report, &args.oldest, |_| true, output)?;
+        show(&wallet, &report, &args.limits, |_| true, output)?;
         output.text("the recovery code stays as it is; `wallet new-code` replaces it");
         return Ok(());
     }
     // The first line of JSON is the recovery. It omits the members whose state the new code decides.
     if output.is_json() {
-        show(&wallet, &report, &args.oldest, |member| member.kind == MemberKind::Device, output)?;
+        show(&wallet, &report, &args.limits, |member| member.kind == MemberKind::Device, output)?;
     }
     // A device that the old code adds from now on does not stay.
     let kept = wallet.admitted_by_code()?.iter().map(|device| device.id).collect();
     let replaced = new_code::replace(profile, &wallet, &secret, &Keep::Devices(kept), output).await;
     if !output.is_json() {
-        show(&wallet, &report, &args.oldest, |_| true, output)?;
+        show(&wallet, &report, &args.limits, |_| true, output)?;
     }
     replaced.map(drop).map_err(|failure| failure.context("the wallet is recovered"))
 }
@@ -253,7 +267,7 @@ fn revoked_devices(report: &RecoveryReport) -> Vec<String> {
 fn show(
     wallet: &SharedWallet,
     report: &RecoveryReport,
-    oldest: &OldestArgs,
+    limits: &LimitArgs,
     is_shown: fn(&Device) -> bool,
     output: &Output,
 ) -> Result<(), Failure> {
@@ -272,13 +286,13 @@ fn show(
             "devices": members.iter().map(devices::as_json).collect::<Vec<_>>(),
             "revoked": report.revoked.iter().map(ToString::to_string).collect::<Vec<_>>(),
             "freshness": "unproven",
-            "at_least": oldest.at_least,
+            "at_least": limits.at_least,
         }));
         return Ok(());
     }
     output.line(format!("wallet {}", report.wallet));
     output.line(format!("{records} records after {} changes, every byte verified", report.changes));
-    output.line(oldest.freshness_text());
+    output.line(limits.freshness_text());
     for device in &members {
         output.line(devices::as_text(device));
     }

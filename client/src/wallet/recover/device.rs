@@ -5,10 +5,11 @@ use sync::{draft::Chain, verify::Verified};
 use types::{LinkPayload, MemberId, MemberKind, Membership, SignedLink};
 
 use super::RecoverOptions;
-use crate::error::{ClientError, Refusal, Result, Usage};
+use crate::error::{ClientError, Refusal, Result, Unavailable, Usage};
 use crate::keys::Keys;
 use crate::local::PENDING;
 use crate::wallet::remedy::Ahead;
+use crate::wallet::steps::TAKEN_OVER;
 use crate::wallet::{Env, Keep, Loaded, Protection, Storage, Wallet};
 
 impl Wallet {
@@ -102,7 +103,7 @@ impl Wallet {
             joined = self.remedy_from(None, &without_name).await;
         }
         if let Some(members) = joined? {
-            self.catch_up(&members).await?;
+            self.catch_up(&members).await.map_err(after_revocations)?;
         }
         Ok(())
     }
@@ -139,6 +140,22 @@ impl Wallet {
         }
         leaving.into_iter().try_for_each(|device| chain.revoke(&self.member, device))?;
         Ok(Some(chain.rotate(code, Some(&before))?))
+    }
+}
+
+/// Corrects an error that would let the user believe that the other devices still work.
+pub(super) fn after_revocations(error: ClientError) -> ClientError {
+    match error {
+        ClientError::Unavailable(Unavailable::NotDone { seconds, last }) => {
+            let last = format!("{}{last}", Unavailable::HALF_RECOVERED);
+            Unavailable::Unknown { seconds, last }.into()
+        }
+        ClientError::Usage(usage) if usage == TAKEN_OVER => Usage::Invalid(
+            "the devices that you do not keep are revoked, but another creation, recovery or pairing has taken \
+             this profile meanwhile: use its wallet, or repeat the recovery in another profile",
+        )
+        .into(),
+        error => error,
     }
 }
 

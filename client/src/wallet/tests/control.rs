@@ -1,6 +1,7 @@
 //! The owner revokes, recovers and erases, whatever a device has written.
 
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use crypto::{MemberKeys, RecoveryCode, SoftwareMember};
 use proptest::prelude::*;
@@ -12,7 +13,9 @@ use types::link_quota::DEVICE_GRANTEES_MAX;
 use super::rogue::{Deed, LARGE, Rogue, id, keeping, patient, scene};
 use super::{body, home, push, record, second};
 use crate::fake::{Fake, Fault};
-use crate::{Authority, Keep, Protection, RecoveryReport, Scope, Storage, Unreadable, Wallet};
+use crate::{
+    Authority, Deadlines, Keep, Protection, RecoveryReport, Scope, Storage, Unreadable, Wallet,
+};
 
 async fn recover(fake: &Fake, code: &RecoveryCode) -> (Wallet, RecoveryReport) {
     patient(fake).recovery(Storage::Memory, code).run(keeping(Keep::None)).await.unwrap()
@@ -383,4 +386,22 @@ async fn one_of_two_simultaneous_revocations_reports_a_change() {
 
         assert_ne!(one.unwrap(), other.unwrap());
     }
+}
+
+#[tokio::test]
+async fn a_recovery_that_fails_after_its_revocations_says_so() {
+    let (fake, _phone, rogue, code) = scene().await;
+    assert!(rogue.does(&Deed::Garble(id(1), LARGE)));
+    let cluster = fake.clone();
+    fake.hook(move |_| cluster.go_down());
+    let deadlines = Deadlines { overall: Duration::from_secs(5), ..Deadlines::default() };
+    let recovery = fake.client().with_deadlines(deadlines).recovery(Storage::Memory, &code);
+
+    let error = recovery.run(keeping(Keep::None)).await.unwrap_err();
+
+    assert!(
+        error.to_string().starts_with("the devices that you do not keep are revoked"),
+        "{error}"
+    );
+    assert_eq!(error.code(), "unknown_outcome");
 }
