@@ -4,7 +4,7 @@ use sync::deletions::LISTED_MAX;
 
 use super::rogue::{Deed, patient, scene};
 use super::{body, create, push, record, second, two_devices};
-use crate::fake::Fake;
+use crate::fake::{Fake, Fault};
 use crate::{Healed, Protection, Record, SharedWallet};
 
 async fn redeem(wallet: &SharedWallet) -> bool {
@@ -81,7 +81,7 @@ async fn the_merge_of_a_fork_brings_no_redeemed_ticket_back() {
 async fn a_deletion_is_final_in_a_wallet_without_room_for_its_list() {
     let (fake, mut phone, back_end) = two_devices().await;
     let back_end = back_end.into_shared();
-    fake.set_faults([crate::fake::Fault::Refuse("quota_full")]);
+    fake.set_faults([Fault::Refuse("quota_full")]);
     assert!(redeem(&back_end).await);
 
     push(&mut phone, "licence", "labelled").await;
@@ -242,4 +242,96 @@ async fn a_merge_keeps_a_new_record_with_the_name_of_a_lost_deletion() {
     merge(&back_end).await;
 
     assert_eq!(contents(&phone).await, ["licence=two"]);
+}
+
+/// Two replicas with a lost ticket, which the first may have redeemed, and one that has continued from the backup.
+async fn lost_ticket(is_redeemed: bool) -> (Fake, [SharedWallet; 3]) {
+    let (fake, behind, _) = create().await;
+    let (backup, behind) = (fake.wallets(), behind.into_shared());
+    let (newer, older) = (replica(&fake, &behind).await, replica(&fake, &behind).await);
+    older.update(|tx| tx.put(record("licence", "one"))).await.unwrap();
+    newer.pull().await.unwrap();
+    assert!(!is_redeemed || redeem(&newer).await);
+    fake.replace(backup);
+    behind.update(|tx| tx.put(record("other", ""))).await.unwrap();
+    (fake, [newer, older, behind])
+}
+
+#[tokio::test]
+async fn overlapping_merges_bring_no_redeemed_ticket_back() {
+    for [first, second] in [[0, 1], [1, 0]] {
+        let (fake, all) = lost_ticket(true).await;
+        // The second merge overtakes the first.
+        fake.set_faults([Fault::LoseRequest]);
+
+        tokio::try_join!(all[first].heal("", true), all[second].heal("", true)).unwrap();
+        tokio::try_join!(all[first].push(), all[second].push()).unwrap();
+
+        assert_eq!(contents(&all[2]).await, ["other="]);
+    }
+}
+
+#[tokio::test]
+async fn a_ticket_stays_redeemed_between_the_pushes_of_two_merges() {
+    let (_fake, [first, second, behind]) = lost_ticket(false).await;
+    second.put(record("licence", "labelled")).await.unwrap();
+    second.heal("", true).await.unwrap();
+    merge(&first).await;
+    assert!(redeem(&behind).await);
+
+    assert!(second.push().await.unwrap().merged.set_aside.contains("licence"));
+
+    assert_eq!(contents(&behind).await, ["licence (conflict 1)=labelled", "other="]);
+}
+
+#[tokio::test]
+async fn a_merge_into_a_full_wallet_keeps_the_lost_history() {
+    let (fake, [wallet, _, behind]) = lost_ticket(false).await;
+    wallet.put(record("licence", "unpushed")).await.unwrap();
+    let before = wallet.summary().unwrap();
+    fake.set_faults([Fault::Refuse("quota_full")]);
+
+    assert_eq!(wallet.heal("", true).await.unwrap_err().code(), "quota_full");
+
+    assert_eq!(wallet.summary().unwrap(), before);
+    wallet.heal("", true).await.unwrap();
+    assert_eq!(contents(&behind).await, ["licence=one", "other="]);
+    wallet.push().await.unwrap();
+    assert_eq!(contents(&behind).await, ["licence=unpushed", "other="]);
+}
+
+#[tokio::test]
+async fn a_large_merge_continues_after_a_kill_at_any_commit() {
+    for commits in [1, 2] {
+        let (fake, mut phone, back_end) = two_devices().await;
+        phone.set_deadlines(patient(&fake).deadlines).unwrap();
+        let (backup, back_end) = (fake.wallets(), replica(&fake, &back_end.into_shared()).await);
+        (0..1100).for_each(|number| phone.put(record(&number.to_string(), "")).unwrap());
+        phone.push().await.unwrap();
+        fake.replace(backup);
+        assert!(redeem(&back_end).await);
+        let last = back_end.summary().unwrap().seq + commits;
+        fake.fail_always(&Fault::LoseResponse);
+        while back_end.pull().await.unwrap().seq < last {
+            let sent = fake.pushed().len();
+            let is_sent = async {
+                while fake.pushed().len() == sent {
+                    tokio::task::yield_now().await;
+                }
+            };
+            tokio::select! {
+                healed = phone.heal("", true) => panic!("no response arrives: {healed:?}"),
+                () = is_sent => {}
+            }
+        }
+        fake.set_faults([]);
+        let name = back_end.update(|tx| Ok(tx.list()?[0].name.clone())).await.unwrap();
+        back_end.update(|tx| tx.delete(&name)).await.unwrap();
+
+        merge(&phone.into_shared()).await;
+
+        let all = contents(&back_end).await;
+        assert!(!all.contains(&format!("{name}=")));
+        assert_eq!(all.iter().filter(|line| !line.contains("conflict")).count(), 1099);
+    }
 }

@@ -234,3 +234,19 @@ fn conflicts_that_one_side_resolved_stay_resolved() {
     assert_eq!(changes[&ID], LocalChange { base: 2, change: Change::Put(with(&[3])) });
     assert_eq!(report, MergeReport::default());
 }
+
+#[test]
+fn a_separate_record_takes_neither_name_nor_id_of_a_later_change() {
+    let id = RecordId::ZERO;
+    let put = |base, name| LocalChange { base, change: Change::Put(Record::new("k", name, [])) };
+    for later in [RecordId::from_bytes([255; 16]), id.again(1)] {
+        let changes = Changes::from([(id, put(1, "t")), (later, put(0, "t (conflict 1)"))]);
+        let heads = OldAndNew(&Head::new(), &Head::from([(id, (2, None))]));
+
+        let (changes, _) = merge(changes, &heads, origin(1)).unwrap();
+
+        let device = Device { changes, ..Device::default() };
+        assert_eq!(device.find("t (conflict 1)").unwrap().0, later);
+        assert!(device.find("t (conflict 2)").is_some());
+    }
+}
