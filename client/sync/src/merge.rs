@@ -40,8 +40,8 @@ pub fn merge<E>(
     origin: ConflictOrigin,
 ) -> Result<(Changes, MergeReport), E> {
     let report = MergeReport::default();
-    let mut merge = Merge { heads, origin, changes: Changes::new(), report };
-    for (id, change) in changes {
+    let mut merge = Merge { heads, origin, waiting: changes, changes: Changes::new(), report };
+    while let Some((id, change)) = merge.waiting.pop_first() {
         merge.merge_one(id, change)?;
     }
     merge.merge_names()?;
@@ -51,6 +51,8 @@ pub fn merge<E>(
 struct Merge<'a, E> {
     heads: &'a dyn Heads<E>,
     origin: ConflictOrigin,
+    /// Changes that are not merged yet. Their names and ids are taken too.
+    waiting: Changes,
     changes: Changes,
     report: MergeReport,
 }
@@ -155,7 +157,7 @@ impl<E> Merge<'_, E> {
     }
 
     fn is_taken(&self, id: &RecordId) -> bool {
-        self.heads.holds(id) || self.changes.contains_key(id)
+        self.heads.holds(id) || self.changes.contains_key(id) || self.waiting.contains_key(id)
     }
 
     /// Derives an unused record name from `name`.
@@ -165,7 +167,8 @@ impl<E> Merge<'_, E> {
         loop {
             let free = format!("{stem} (conflict {number})");
             let is_put = |change: &LocalChange| matches!(&change.change, Change::Put(record) if record.name == free);
-            if self.heads.named(&free)?.is_empty() && !self.changes.values().any(is_put) {
+            let mut changes = self.changes.values().chain(self.waiting.values());
+            if self.heads.named(&free)?.is_empty() && !changes.any(is_put) {
                 return Ok(free);
             }
             number += 1;
