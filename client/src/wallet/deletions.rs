@@ -14,8 +14,6 @@ use crate::local::{AtHead, Fresh};
 
 /// Note with id and version of the records that are set aside here, and have their old name in the cluster.
 const REVIVED: &str = "revived";
-/// Note with the ids of the records that the last merge of a fork has deleted again for transactions.
-const REPEATED: &str = "repeated deletions";
 const TOO_LARGE: Usage = Usage::Invalid(
     "a transaction writes at most 1,023 records with 3.75 MiB in all, or one larger record: split it",
 );
@@ -92,7 +90,7 @@ impl Wallet {
         self.put_any(device)
     }
 
-    /// Lists the deletions of a `lost` history from after head `seq`, and the `repeated` ones, with the next push. The
+    /// Lists the deletions of a `lost` history from after head `seq`, and the `repeated` ones, as a local change. The
     /// merge alone drops a list that both histories have changed.
     pub(super) fn list_lost_deletions(
         &mut self,
@@ -115,15 +113,6 @@ impl Wallet {
         }
         list(&mut device, &missing, next, LISTED_MAX, &known.entries);
         self.put_any(device)
-    }
-
-    /// Makes these local deletions win over edits.
-    pub(super) fn set_repeated_deletions(&self, ids: &[[u8; 16]]) -> Result<()> {
-        Ok(self.local.set_note(REPEATED, &ids)?)
-    }
-
-    pub(super) fn repeated_deletions(&self) -> Result<Vec<[u8; 16]>> {
-        Ok(self.local.note(REPEATED)?.unwrap_or_default())
     }
 
     /// The record with the name of this device.

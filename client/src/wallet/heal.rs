@@ -19,13 +19,16 @@ use super::Wallet;
 use super::restored::{continue_pull, last_passphrase, send_continuation};
 use crate::error::{ClientError, Refusal, Result, Unavailable, Usage, Violation};
 use crate::fetch::FOR_HISTORY;
+use crate::retry::backoff;
+use crate::runtime::sleep;
 
 mod merge;
+mod send;
 
 /// Time for sending a whole wallet: the longest that nodes allow by default.
 const SENDING: Duration = Duration::from_secs(60);
 /// Attempts while other members change the wallet.
-const ATTEMPTS: u32 = 5;
+const ATTEMPTS: u32 = 20;
 const HEADS_MISSING: Usage = Usage::Invalid(
     "this device cannot return all lost heads: heal from the device that wrote them, or heal the wallet with a merge",
 );
@@ -37,7 +40,7 @@ pub enum Healed {
     Nothing,
     /// The cluster has this device's history again. So many records were sent.
     Returned(usize),
-    /// This device has taken over the cluster's history. Its own values wait for a push.
+    /// The cluster and this device have the merged history. The next push sends unpushed edits, and reports conflicts.
     Merged,
 }
 
@@ -48,7 +51,7 @@ impl Wallet {
     /// of both histories instead. That still fails if the two have different changes of the members, or if the other
     /// one lacks a revocation.
     pub async fn heal(&mut self, registration_token: &str, merges_fork: bool) -> Result<Healed> {
-        for _ in 0..ATTEMPTS {
+        for attempt in 1..=ATTEMPTS {
             let lost = self.lost_passphrase()?;
             let healed = Box::pin(self.try_heal(registration_token, merges_fork)).await;
             // Such an attempt has returned no link.
@@ -58,6 +61,7 @@ impl Wallet {
             if let Some(healed) = healed? {
                 return Ok(healed);
             }
+            sleep(backoff(attempt)).await;
         }
         Err(Unavailable::Contended { attempts: ATTEMPTS }.into())
     }
@@ -119,7 +123,7 @@ impl Wallet {
         }
         let uncovered = links.split_off(covered);
         if let (Some(stored), true) = (&stored, uncovered.is_empty()) {
-            return self.merge_fork(stored).await;
+            return Box::pin(self.merge_fork(stored)).await;
         }
         let mut next = continue_pull(self.id(), stored.as_ref(), uncovered, &self.member)?;
         self.sign(&mut next).await?;

@@ -157,6 +157,15 @@ impl Wallet {
     /// Stores a verified pull, merges local changes, and settles the commit in progress. The merge results stay
     /// stored until they are reported.
     pub(super) fn advance(&mut self, verified: Verified) -> Result<PullReport> {
+        self.advance_deleting(verified, &[])
+    }
+
+    /// Like [`Wallet::advance`]. The local deletions of the `repeated` records win over edits.
+    pub(super) fn advance_deleting(
+        &mut self,
+        verified: Verified,
+        repeated: &[RecordId],
+    ) -> Result<PullReport> {
         let Verified { known, links, head_hashes, mut fresh, removed } = verified;
         let pending = self.pending_records()?.map(|pending| pending.commit);
         let seq = known.head.head().seq;
@@ -188,7 +197,7 @@ impl Wallet {
             fresh: pulled,
             entries: &known.entries,
             deletions,
-            repeated: if changes.is_empty() { Vec::new() } else { self.repeated_deletions()? },
+            repeated,
             seq_before: before.map_or(0, |before| before.head.head().seq),
         };
         let origin = ConflictOrigin { device: self.member.id(), time_s: clock::now_s() };
@@ -265,7 +274,7 @@ struct PulledHeads<'a> {
     fresh: BTreeMap<RecordId, AtHead>,
     entries: &'a Entries,
     deletions: Deletions,
-    repeated: Vec<[u8; 16]>,
+    repeated: &'a [RecordId],
     seq_before: u64,
 }
 
@@ -294,7 +303,7 @@ impl Heads<crate::ClientError> for PulledHeads<'_> {
     }
 
     fn is_deletion_repeated(&self, id: &RecordId) -> bool {
-        self.repeated.contains(id.as_bytes())
+        self.repeated.contains(id)
     }
 
     fn named(&self, name: &str) -> Result<Vec<RecordId>> {

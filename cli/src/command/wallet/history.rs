@@ -91,7 +91,7 @@ pub(super) async fn heal(
         Healed::Nothing => output.result("the servers have lost nothing that this device has", &json!({ "healed": "nothing" })),
         Healed::Returned(records) => output.result("the servers have again what this device had synced; on your other devices run `pull`, or `heal --merge` if that reports a fork", &json!({ "healed": "returned", "records": records })),
         Healed::Merged => {
-            output.result("both versions of the wallet are merged on this device", &json!({ "healed": "merged" }));
+            output.result("both versions of the wallet are merged", &json!({ "healed": "merged" }));
             sync::push(wallet, output).await?;
         }
     }

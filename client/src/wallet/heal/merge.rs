@@ -1,7 +1,9 @@
 //! Merges the history that a restored cluster has lost into the one that it has now.
 //!
-//! The device takes over the cluster's history, and its own changes since the two parted become local changes. A
-//! record that only one side has changed gets that side's value, or is deleted. Otherwise the usual merge keeps both
+//! The device commits the lost changes on top of the head that it has read, and starts again if that head has moved.
+//! Only then does it leave the lost history, and rebase its unpushed edits.
+//!
+//! A record that only one side has changed gets that side's value, or is deleted. Otherwise the usual merge keeps both
 //! values. The deletion of a transaction wins on either side, and the other side's edit is set aside.
 //!
 //! No party has the state at which the histories parted. The device knows its own past values, and the cluster tells
@@ -18,14 +20,16 @@ use sync::deletions::{Deletion, Deletions};
 use sync::record::{RESERVED_PREFIX, Record};
 use sync::verify::{Received, Verified, verify};
 use types::hash::tagged_16;
-use types::{Envelope, MemberKind, RecordId, outline};
+use types::{Envelope, FollowRefused, MemberKind, RecordId, SignedHead, outline};
 
 use super::Healed;
+use super::send::{Merged, ProgressChange};
 use crate::RecordInfo;
-use crate::error::Result;
-use crate::fetch::Held;
+use crate::error::{Result, Violation};
+use crate::fetch::{FOR_HISTORY, Held};
 use crate::local::{Change, Changes, Fresh, LocalChange};
 use crate::wallet::Wallet;
+use crate::wallet::head::gone;
 use crate::wallet::records::{is_private, new_id};
 
 /// How much of a lost history is merged. Stored as JSON in a record that is named after the first lost head.
@@ -40,6 +44,13 @@ struct Progress {
     /// For each record that has returned under a new id, its id in the lost history. Both are in hex.
     #[serde(default)]
     former_ids: BTreeMap<String, String>,
+}
+
+impl Progress {
+    fn to_record(&self, name: &str) -> Record {
+        let body = serde_json::to_vec(self).expect("strings and numbers are valid JSON");
+        Record::new("holdfast/merged", name, body)
+    }
 }
 
 /// The cluster's side of a fork.
@@ -82,48 +93,119 @@ impl Wallet {
         if self.reload()? {
             return Ok(None);
         }
+        let first_lost = self.local.find_head(seq + 1)?.unwrap_or(own.hash());
+        let name = format!("{RESERVED_PREFIX}merged/{first_lost}");
+        let mut fork = self.read_fork(seq, &theirs, written)?;
+        let progress =
+            fork.by_name.get(&name).map(|(_, record)| serde_json::from_slice(&record.body));
+        fork.progress = progress.and_then(Result::ok).unwrap_or_default();
+
+        let merged = self.merge_on_overlay(&mut fork, stored, &name)?;
+        let Some(head) = self.send_merge(merged).await? else { return Ok(None) };
+        let now = self.fetch_descendant(&head).await?;
+        self.resume().await?;
+        if self.known()?.head.hash() != own.hash() {
+            return Ok(None);
+        }
+        let edits = self.rebase_edits(fork, &now)?;
+        self.take_over(now, &edits, &[]).map(|()| Some(Healed::Merged))
+    }
+
+    fn read_fork<'a>(
+        &self,
+        seq: u64,
+        theirs: &'a Verified,
+        written: BTreeSet<RecordId>,
+    ) -> Result<Fork<'a>> {
         let named = |fresh| {
             let record = Fresh::at_head(fresh).record?;
             Some((record.name.clone(), (fresh, record)))
         };
         let by_name: BTreeMap<_, _> = theirs.fresh.iter().filter_map(named).collect();
-        let first_lost = self.local.find_head(seq + 1)?.unwrap_or(own.hash());
-        let name = format!("{RESERVED_PREFIX}merged/{first_lost}");
-        let progress = by_name.get(&name).map(|(_, record)| serde_json::from_slice(&record.body));
-        let progress = progress.and_then(Result::ok).unwrap_or_default();
         let removed = self.local.removed()?.iter().map(|removed| removed.id).collect();
         let (mut deletions, mut former_ids) = (Deletions::default(), BTreeMap::new());
         for (_, record) in by_name.values().filter(|(_, record)| record.is_reserved()) {
             deletions.add(record);
             former_ids.extend(parse_former_ids(record));
         }
-        let mut fork = Fork {
-            seq,
-            theirs: &theirs,
-            by_name,
-            written,
-            removed,
-            progress,
-            deletions,
-            former_ids,
-        };
+        let progress = Progress::default();
+        Ok(Fork { seq, theirs, by_name, written, removed, progress, deletions, former_ids })
+    }
 
-        let (lost, mut changes) = (self.deletions(&BTreeMap::new())?, Changes::new());
-        let repeated = self.repeat_deletions(&mut fork, &lost, &mut changes)?;
-        let repeated_ids = Vec::from_iter(changes.keys().map(|id| *id.as_bytes()));
-        changes.extend(self.own_deletions(&fork)?);
-        let returned = self.own_values(&mut fork, &mut changes)?;
-        changes.extend(self.note_progress(&mut fork, name, returned)?);
-        let own = self.known()?.entries.iter().map(|entry| entry.id);
-        let removed = own.filter(|id| theirs.known.entries.get(id).is_none()).collect();
+    /// Merges the lost history, and leaves the local copy as it is. `name` is that of the record with the progress.
+    fn merge_on_overlay(
+        &self,
+        fork: &mut Fork<'_>,
+        stored: &Received,
+        name: &str,
+    ) -> Result<Merged> {
+        let mut overlay = self.overlay();
+        overlay.index = Default::default();
+        // Unpushed deletions take part, so that the user can make room in a full wallet.
+        for change in self.local.change_infos()?.iter().filter(|change| change.is_deletion) {
+            overlay.local.set_change(&change.id, self.local.change(&change.id)?.as_ref())?;
+        }
+        let (lost, mut changes) = (overlay.deletions(&BTreeMap::new())?, Changes::new());
+        let repeated = overlay.repeat_deletions(fork, &lost, &mut changes)?;
+        let repeated_ids = Vec::from_iter(changes.keys().copied());
+        changes.extend(overlay.own_deletions(fork)?);
+        let returned = overlay.own_values(fork, overlay.local.record_ids()?, &mut changes)?;
+        let progress = overlay.note_progress(fork, name, returned)?;
+        let theirs = verify(self.id(), None, &[], &self.member, stored)?;
+        overlay.take_over(theirs, &changes, &repeated_ids)?;
+        overlay.list_lost_deletions(&lost, fork.seq, &repeated)?;
+
+        // Any commit may be the last. So lists of deletions and values that are set aside precede the deletions.
+        let mut ids = overlay.push_order()?;
+        ids.sort_by_key(|id| match changes.get(id).map(|own| &own.change) {
+            Some(Change::Put(record)) => !record.is_reserved(),
+            Some(Change::Delete) => true,
+            None => false,
+        });
+        Ok(Merged { overlay, ids, progress })
+    }
+
+    /// Fetches the whole wallet, which must continue the heads and the links of `head`.
+    async fn fetch_descendant(&mut self, head: &SignedHead) -> Result<Verified> {
+        let stored = self.fetch_whole(FOR_HISTORY.with_head(head.head().seq)).await?;
+        let verified = verify(self.id(), None, &[], &self.member, &stored)?;
+        if stored.head_at(head.head().seq) != Some(head.hash())
+            || !verified.links.iter().any(|link| link.hash() == head.head().link)
+        {
+            return Err(Violation::from(FollowRefused::Fork).into());
+        }
+        Ok(verified)
+    }
+
+    /// Bases the unpushed changes on the wallet as it is `now`, after the merge of `merged`.
+    fn rebase_edits(&self, merged: Fork<'_>, now: &Verified) -> Result<Changes> {
+        let Fork { seq, theirs, mut written, progress, .. } = merged;
+        let new = now
+            .known
+            .entries
+            .iter()
+            .filter(|entry| theirs.known.entries.get(&entry.id) != Some(entry));
+        written.extend(new.map(|entry| entry.id));
+        let mut fork = Fork { progress, ..self.read_fork(seq, now, written)? };
+        let mut changes = self.own_deletions(&fork)?;
+        self.own_values(&mut fork, self.local.changed_ids()?, &mut changes)?;
+        Ok(changes)
+    }
+
+    /// Replaces the history and the local changes. The deletions of the `repeated` records win over edits.
+    fn take_over(
+        &mut self,
+        theirs: Verified,
+        changes: &Changes,
+        repeated: &[RecordId],
+    ) -> Result<()> {
+        let removed = gone(&self.known()?.entries, &theirs.known.entries).collect();
         self.batch(|wallet| {
             wallet.local.discard(|_| false)?;
             changes
                 .iter()
                 .try_for_each(|(id, change)| wallet.local.set_change(id, Some(change)))?;
-            wallet.set_repeated_deletions(&repeated_ids)?;
-            wallet.advance(Verified { removed, ..theirs })?;
-            wallet.list_lost_deletions(&lost, seq, &repeated).map(|()| Some(Healed::Merged))
+            wallet.advance_deleting(Verified { removed, ..theirs }, repeated).map(drop)
         })?
     }
 
@@ -151,19 +233,26 @@ impl Wallet {
     }
 
     /// Adds the values that this side has changed. Returns the digests of those that a head of it had.
-    fn own_values(&self, fork: &mut Fork<'_>, changes: &mut Changes) -> Result<Vec<String>> {
+    fn own_values(
+        &self,
+        fork: &mut Fork<'_>,
+        ids: impl IntoIterator<Item = RecordId>,
+        changes: &mut Changes,
+    ) -> Result<Vec<String>> {
         let mut returned = Vec::new();
-        for id in self.local.record_ids()? {
+        for id in ids {
             let Some(RecordInfo { record: Some(record), changed, version, .. }) =
                 self.local.record(&id)?
             else {
                 continue;
             };
             let theirs = fork.by_name.get(&record.name);
-            if is_private(&record)
-                || theirs.is_some_and(|(_, theirs)| *theirs == record)
-                || !changed && !self.has_changed(fork, &id)?
-            {
+            if is_private(&record) || !changed && !self.has_changed(fork, &id)? {
+                continue;
+            }
+            if let Some((fresh, _)) = theirs.filter(|(_, theirs)| *theirs == record) {
+                // An interrupted merge may have returned it.
+                returned.extend((!changed && fresh.entry.id != id).then(|| digest(&record)));
                 continue;
             }
             returned.extend((!changed).then(|| digest(&record)));
@@ -228,10 +317,11 @@ impl Wallet {
     fn own_deletions(&self, fork: &Fork<'_>) -> Result<Changes> {
         let (known, mut changes) = (self.known()?, Changes::new());
         let is_newest = known.head.head().seq > fork.progress.seq;
+        let changed = BTreeSet::from_iter(self.local.changed_ids()?);
         for (name, (fresh, record)) in &fork.by_name {
             let is_deleted = match known.entries.get(&fresh.entry.id) {
                 Some(entry) => self.local.change(&entry.id)?.is_some(),
-                None => is_newest,
+                None => is_newest || self.local.named(name)?.iter().any(|id| changed.contains(id)),
             };
             let own = self.find_record(name)?;
             let is_gone = own.is_none_or(|own| is_private(&own)) && !self.is_elsewhere(name)?;
@@ -271,15 +361,16 @@ impl Wallet {
     fn note_progress(
         &self,
         fork: &mut Fork<'_>,
-        name: String,
+        name: &str,
         returned: Vec<String>,
-    ) -> Result<Option<(RecordId, LocalChange)>> {
+    ) -> Result<Option<ProgressChange>> {
         let (known, progress) = (self.known()?, &mut fork.progress);
         let members = fork.theirs.known.membership.active_members();
         let devices = members.filter(|state| state.member.kind() == MemberKind::Device).count();
-        if known.head.head().seq <= progress.seq || devices == 1 && !self.is_replica()? {
+        if known.head.head().seq <= progress.seq {
             return Ok(None);
         }
+        let begun = progress.to_record(name);
         progress.seq = known.head.head().seq;
         progress.returned.extend(returned);
         for entry in known.entries.iter() {
@@ -289,11 +380,9 @@ impl Wallet {
                 progress.missing.insert(entry.id.to_string());
             }
         }
-        let entry = fork.by_name.get(&name).map(|(fresh, _)| fresh.entry);
-        let (id, base) = entry.map_or_else(|| (new_id(), 0), |entry| (entry.id, entry.version));
-        let body = serde_json::to_vec(progress).expect("strings and numbers are valid JSON");
-        let change = Change::Put(Record::new("holdfast/merged", name, body));
-        Ok(Some((id, LocalChange { base, change })))
+        let id = fork.by_name.get(name).map_or_else(new_id, |(fresh, _)| fresh.entry.id);
+        let has_readers = devices > 1 || self.is_replica()?;
+        Ok(has_readers.then(|| ProgressChange { id, begun, done: progress.to_record(name) }))
     }
 }
 

@@ -294,7 +294,7 @@ impl Wallet {
         Ok((Transaction(Arc::new(Some(self.overlay()).into())), self.place.hold()))
     }
 
-    fn overlay(&self) -> Self {
+    pub(in crate::wallet) fn overlay(&self) -> Self {
         // A transaction that outlives its wallet must not keep the directory.
         let mut view = self.view();
         (view.place, view.steps) = (Place::Memory, Steps::new(Place::Memory));
