@@ -1,8 +1,11 @@
 //! A stale edit never undoes the deletion of a transaction.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use sync::deletions::LISTED_MAX;
 
-use super::rogue::{Deed, patient, scene};
+use super::rogue::{Deed, id, patient, scene};
 use super::{body, create, push, record, second, two_devices};
 use crate::fake::{Fake, Fault};
 use crate::{Healed, Protection, Record, SharedWallet};
@@ -334,4 +337,74 @@ async fn a_large_merge_continues_after_a_kill_at_any_commit() {
         assert!(!all.contains(&format!("{name}=")));
         assert_eq!(all.iter().filter(|line| !line.contains("conflict")).count(), 1099);
     }
+}
+
+#[tokio::test]
+async fn a_ticket_stays_redeemed_although_the_first_merge_lacked_it() {
+    let (fake, phone, code) = create().await;
+    let (phone, watch) = (phone.into_shared(), second(&fake, &code).await.into_shared());
+    watch.set_scope(crate::Scope::Marked).await.unwrap();
+    let (backup, behind) = (fake.wallets(), replica(&fake, &phone).await);
+    phone.update(|tx| tx.put(record("licence", "one"))).await.unwrap();
+    watch.pull().await.unwrap();
+    let late = replica(&fake, &phone).await;
+    fake.replace(backup);
+    behind.update(|tx| tx.put(record("other", ""))).await.unwrap();
+    merge(&watch).await;
+    merge(&phone).await;
+    assert!(redeem(&behind).await);
+
+    merge(&late).await;
+
+    assert!(!redeem(&behind).await);
+}
+
+#[tokio::test]
+async fn a_device_that_is_behind_keeps_its_change_of_a_record_that_another_has_returned() {
+    for deletes in [true, false] {
+        let (fake, behind, _) = create().await;
+        let (backup, behind) = (fake.wallets(), behind.into_shared());
+        let (newer, older) = (replica(&fake, &behind).await, replica(&fake, &behind).await);
+        older.update(|tx| tx.put(record("licence", "one"))).await.unwrap();
+        newer.update(|tx| tx.put(record("other", ""))).await.unwrap();
+        fake.replace(backup);
+        behind.update(|tx| tx.put(record("other", ""))).await.unwrap();
+        merge(&newer).await;
+        match deletes {
+            true => older.delete("licence").await.unwrap(),
+            false => older.put(record("licence", "two")).await.unwrap(),
+        }
+
+        merge(&older).await;
+
+        assert_eq!(contents(&behind).await, ["licence=two", "other="][usize::from(deletes)..]);
+    }
+}
+
+#[tokio::test]
+async fn a_merge_that_loses_the_cluster_after_its_commit_does_not_deny_it() {
+    let (fake, [wallet, _, _]) = lost_ticket(false).await;
+    wallet.set_deadlines(fake.client().deadlines).unwrap();
+    let cluster = fake.clone();
+    fake.hook(move |_| cluster.go_down());
+
+    assert_eq!(wallet.heal("", true).await.unwrap_err().code(), "unknown_outcome");
+}
+
+/// The leader gives turns only to members whose commits lose.
+#[tokio::test]
+async fn a_merge_is_sent_although_another_device_has_overtaken_it() {
+    let (fake, mut phone, rogue, _) = scene().await;
+    let backup = fake.wallets();
+    push(&mut phone, "lost", "").await;
+    fake.replace(backup);
+    let has_turn = Arc::new(AtomicBool::new(false));
+    let is_held_back = has_turn.clone();
+    fake.hook(move |_| has_turn.store(true, Ordering::Relaxed));
+    fake.before_pulls(move || {
+        let write = Deed::Write(id(1), record("busy", "").encode().to_vec());
+        assert!(is_held_back.load(Ordering::Relaxed) || rogue.does(&write));
+    });
+
+    assert_eq!(phone.heal("", true).await.unwrap(), Healed::Merged);
 }
