@@ -83,7 +83,10 @@ struct LimitArgs {
 
 impl LimitArgs {
     fn connect(&self, profile: &ProfileArgs) -> Result<Client, Failure> {
-        let deadlines = Deadlines { overall: self.deadline, ..Deadlines::default() };
+        let usual = Deadlines::default();
+        // Each record must arrive within the time of one attempt.
+        let attempt = usual.attempt.max(self.deadline / 6);
+        let deadlines = Deadlines { attempt, overall: self.deadline, ..usual };
         Ok(Client::builder().settings(&profile.settings(None)?).deadlines(deadlines).build()?)
     }
 
