@@ -183,6 +183,16 @@ impl ClientError {
         self
     }
 
+    /// Keeps the failure of a later step from saying that its call has changed nothing.
+    pub(crate) fn after_commit(self) -> Self {
+        match self {
+            Self::Unavailable(Unavailable::NotDone { seconds, last }) => {
+                Unavailable::Unknown { seconds, last }.into()
+            }
+            error => error,
+        }
+    }
+
     /// Whether the node refused the session, challenge or proof. It may accept a new one.
     pub(crate) fn is_unauthenticated(&self) -> bool {
         self.refusal_code() == Some(UNAUTHENTICATED)
@@ -293,7 +303,7 @@ pub enum Unavailable {
         last: String,
     },
     /// Other devices kept changing the wallet while this one pushed.
-    #[error("other devices changed the wallet {attempts} times; nothing is lost, push again")]
+    #[error("other devices changed the wallet {attempts} times; nothing is lost, try again")]
     Contended {
         /// How often this device merged and pushed.
         attempts: u32,

@@ -147,7 +147,10 @@ impl Wallet {
         let mut client = self.client.clone();
         (client.deadlines.attempt, client.deadlines.overall) = (SENDING, 2 * SENDING);
         match client.ask::<PushReply>("/holdfast.v1.Healing/Heal", request, None).await {
-            Ok(_) => self.refresh().await.map(|()| Some(Healed::Returned(commit.envelopes.len()))),
+            Ok(_) => {
+                self.refresh().await.map_err(ClientError::after_commit)?;
+                Ok(Some(Healed::Returned(commit.envelopes.len())))
+            }
             Err(error) if error.is_conflict() && is_member => Ok(None),
             Err(error) if error.is_conflict() => Err(error.with_advice(
                 "the servers do not know this device: heal the wallet with a merge on an older \

@@ -127,7 +127,8 @@ impl Wallet {
                 }
                 Ok((Chain::of(known), changes))
             });
-            sent.await?;
+            sent.await
+                .map_err(|error| if left.len() < count { error.after_commit() } else { error })?;
             let entries = &self.known()?.entries;
             left.retain(|record| entries.get(&record.entry.id) == Some(&record.entry));
         }

@@ -99,7 +99,7 @@ impl Wallet {
             self.sign(&mut commit).await?;
             let sent = self.client.push(&self.id(), &(&commit).into(), None).await;
             match sent.map_err(|failed| failed.error) {
-                Ok(()) => return self.refresh().await,
+                Ok(()) => return self.refresh().await.map_err(ClientError::after_commit),
                 Err(error) if error.is_conflict() => self.refresh().await?,
                 Err(error) if error.is_behind_journal() && self.commit_journal().await? => {
                     self.refresh().await?

@@ -142,7 +142,9 @@ fn show_pushed(
     );
     if *commits == 0 && unsent.is_empty() {
         // Its operator may have restored an older backup since.
-        output.text("the cluster was not asked; `pull` checks that it still has this state");
+        output.text(
+            "the cluster was not asked by this push; `pull` checks that it still has this state",
+        );
     } else {
         output.text(new_phone);
     }
@@ -211,7 +213,7 @@ fn show_pulled(wallet: &SharedWallet, report: &PullReport, output: &Output) -> R
 fn merged_text(report: &MergeReport, aside: &[Aside]) -> String {
     let mut text = String::new();
     for (names, what) in [
-        (&report.set_aside, "changed elsewhere too, your value was set aside"),
+        (&report.set_aside, "changed elsewhere too, so one value was set aside"),
         (&report.survived, "deleted elsewhere, kept because you changed it"),
         (
             &report.kept,

@@ -25,7 +25,7 @@ use types::{Envelope, FollowRefused, MemberKind, RecordId, SignedHead, outline};
 use super::Healed;
 use super::send::{Merged, ProgressChange};
 use crate::RecordInfo;
-use crate::error::{Result, Violation};
+use crate::error::{ClientError, Result, Violation};
 use crate::fetch::{FOR_HISTORY, Held};
 use crate::local::{Change, Changes, Fresh, LocalChange};
 use crate::wallet::Wallet;
@@ -89,7 +89,7 @@ impl Wallet {
                 break;
             }
         }
-        let Some(written) = self.written_since(seq, stored).await? else { return Ok(None) };
+        let written = self.written_since(seq, stored).await?;
         if self.reload()? {
             return Ok(None);
         }
@@ -102,7 +102,7 @@ impl Wallet {
 
         let merged = self.merge_on_overlay(&mut fork, stored, &name)?;
         let Some(head) = self.send_merge(merged).await? else { return Ok(None) };
-        let now = self.fetch_descendant(&head).await?;
+        let now = self.fetch_descendant(&head).await.map_err(ClientError::after_commit)?;
         self.resume().await?;
         if self.known()?.head.hash() != own.hash() {
             return Ok(None);
@@ -209,12 +209,9 @@ impl Wallet {
         })?
     }
 
-    /// Asks which records of `stored` are from after head `seq`. Returns `None` if the head has moved.
-    async fn written_since(
-        &mut self,
-        seq: u64,
-        stored: &Received,
-    ) -> Result<Option<BTreeSet<RecordId>>> {
+    /// Asks which records of `stored` are from after head `seq`. If the head has moved, the merge will lose. It is sent
+    /// anyway, because only that earns this device a turn.
+    async fn written_since(&mut self, seq: u64, stored: &Received) -> Result<BTreeSet<RecordId>> {
         let held = |seq: u64| {
             let hash = stored.head_at(seq);
             Held { head: hash.map(|hash| (seq, hash)), links: stored.head.head().links }
@@ -228,8 +225,7 @@ impl Wallet {
             }
         }
         let id = |envelope: &Vec<u8>| Some(Envelope::parse(envelope).ok()?.header.id);
-        let ids = since.envelopes.iter().filter_map(id).collect();
-        Ok((since.head.hash() == stored.head.hash()).then_some(ids))
+        Ok(since.envelopes.iter().filter_map(id).collect())
     }
 
     /// Adds the values that this side has changed. Returns the digests of those that a head of it had.
@@ -349,10 +345,12 @@ impl Wallet {
         let (known, id) = (self.known()?, &fresh.entry.id);
         let (version, own_version) = (fresh.entry.version, known.entries.version(id));
         let is_old = version <= own_version || fork.removed.contains(id);
-        let value = self.local.digest(id, fresh.data.expose());
+        let former = fork.former_ids.get(id).filter(|former| known.entries.get(former).is_some());
+        let own_id = former.unwrap_or(id);
+        let value = self.local.digest(own_id, fresh.data.expose());
         Ok(is_old && (version == 1 || !fork.written.contains(id))
             || known.entries.get(id) == Some(&fresh.entry)
-            || self.local.values(id)?.since(fork.seq).any(|own| *own == value)
+            || self.local.values(own_id)?.since(fork.seq).any(|own| *own == value)
             || known.head.head().seq >= fork.progress.seq
                 && fork.progress.returned.contains(&digest(record)))
     }
@@ -367,14 +365,16 @@ impl Wallet {
         let (known, progress) = (self.known()?, &mut fork.progress);
         let members = fork.theirs.known.membership.active_members();
         let devices = members.filter(|state| state.member.kind() == MemberKind::Device).count();
-        if known.head.head().seq <= progress.seq {
+        let is_newest = known.head.head().seq > progress.seq;
+        if !is_newest && returned.is_empty() {
             return Ok(None);
         }
         let begun = progress.to_record(name);
-        progress.seq = known.head.head().seq;
+        progress.seq = progress.seq.max(known.head.head().seq);
         progress.returned.extend(returned);
         for entry in known.entries.iter() {
-            if fork.theirs.known.entries.get(&entry.id) != Some(entry)
+            if is_newest
+                && fork.theirs.known.entries.get(&entry.id) != Some(entry)
                 && self.local.is_omitted(&entry.id)?
             {
                 progress.missing.insert(entry.id.to_string());

@@ -43,6 +43,7 @@ impl Wallet {
         }
         let mut chain = Chain::of(overlay.known()?);
         let key = overlay.current_key(&mut chain)?;
+        let mut has_begun = false;
         while !ids.is_empty() {
             let known = Some(overlay.known()?);
             let mut changes = local.encrypt_changes(&ids, known, &key)?;
@@ -67,9 +68,10 @@ impl Wallet {
                 sent => {
                     self.resume().await?;
                     self.local.note_merged(&std::mem::take(&mut report))?;
-                    sent?;
+                    sent.map_err(|error| if has_begun { error.after_commit() } else { error })?;
                 }
             }
+            has_begun = true;
             after.head = commit.head;
             chain = Chain::of(&after);
             overlay.known = Some(Arc::new(after));
