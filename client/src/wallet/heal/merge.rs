@@ -365,24 +365,24 @@ impl Wallet {
         let (known, progress) = (self.known()?, &mut fork.progress);
         let members = fork.theirs.known.membership.active_members();
         let devices = members.filter(|state| state.member.kind() == MemberKind::Device).count();
-        let is_newest = known.head.head().seq > progress.seq;
-        if !is_newest && returned.is_empty() {
-            return Ok(None);
-        }
-        let begun = progress.to_record(name);
-        progress.seq = progress.seq.max(known.head.head().seq);
+        let (seq, begun) = (known.head.head().seq, progress.to_record(name));
         progress.returned.extend(returned);
-        for entry in known.entries.iter() {
-            if is_newest
-                && fork.theirs.known.entries.get(&entry.id) != Some(entry)
-                && self.local.is_omitted(&entry.id)?
-            {
-                progress.missing.insert(entry.id.to_string());
+        if seq >= progress.seq {
+            let before = std::mem::take(&mut progress.missing);
+            for entry in known.entries.iter() {
+                let is_open = before.contains(&entry.id.to_string())
+                    || seq > progress.seq
+                        && fork.theirs.known.entries.get(&entry.id) != Some(entry);
+                if is_open && self.local.is_omitted(&entry.id)? {
+                    progress.missing.insert(entry.id.to_string());
+                }
             }
+            progress.seq = seq;
         }
+        let done = progress.to_record(name);
         let id = fork.by_name.get(name).map_or_else(new_id, |(fresh, _)| fresh.entry.id);
         let has_readers = devices > 1 || self.is_replica()?;
-        Ok(has_readers.then(|| ProgressChange { id, begun, done: progress.to_record(name) }))
+        Ok((has_readers && done != begun).then_some(ProgressChange { id, begun, done }))
     }
 }
 

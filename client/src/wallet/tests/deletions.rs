@@ -408,3 +408,24 @@ async fn a_merge_is_sent_although_another_device_has_overtaken_it() {
 
     assert_eq!(phone.heal("", true).await.unwrap(), Healed::Merged);
 }
+
+#[tokio::test]
+async fn an_older_value_stays_out_once_a_merge_has_supplied_the_missing_record() {
+    let (fake, phone, code) = create().await;
+    let (phone, watch) = (phone.into_shared(), second(&fake, &code).await.into_shared());
+    watch.set_scope(crate::Scope::Marked).await.unwrap();
+    let backup = fake.wallets();
+    let (behind, older) = (replica(&fake, &phone).await, replica(&fake, &phone).await);
+    for (wallet, value) in [(&older, "one"), (&older, "two"), (&phone, "one")] {
+        wallet.update(|tx| tx.put(record("licence", value))).await.unwrap();
+    }
+    watch.pull().await.unwrap();
+    fake.replace(backup);
+    behind.update(|tx| tx.put(record("other", ""))).await.unwrap();
+
+    for wallet in [&watch, &phone, &older] {
+        merge(wallet).await;
+    }
+
+    assert_eq!(contents(&behind).await, ["licence=one", "other="]);
+}
