@@ -10,8 +10,8 @@ use types::layout::{Reader, Writer};
 use types::limits::DIGIT_PAIRINGS_PER_HOUR;
 use types::{Member, MemberId, MemberKind, Secret, SignedLink, link::LINK_TAG};
 
+use super::Wallet;
 use super::handles::Members;
-use super::{Wallet, records::new_id};
 use crate::deadline::Deadline;
 use crate::mailbox::{Channel, DEVICE_STEP, Mailbox, USER_STEP, tampered};
 use crate::{AccessError, Record, Usage, clock};
@@ -143,7 +143,8 @@ impl Members<&mut Wallet> {
             let mut chain = Chain::of(known);
             let mut changes = RecordChanges::default();
             chain.push(link.clone())?;
-            changes.add(&new_id(), Some(Secret::new(name.to_vec())), Some(known), &key)?;
+            let id = sync::record_id::new_after(known.head.head().seq);
+            changes.add(&id, Some(Secret::new(name.to_vec())), Some(known), &key)?;
             Ok((chain, changes))
         });
         Ok(added.await?)

@@ -3,9 +3,8 @@
 //! A record keeps its name as it was first given. Every Unicode spelling of that name finds it.
 
 use crypto::typed;
-use rand::RngExt;
-use sync::random::rng;
 use sync::record::{RESERVED_PREFIX, Record};
+use sync::record_id;
 use sync::sharing::{Sharing, SyncPolicy};
 use types::ids::RecordId;
 
@@ -76,7 +75,8 @@ impl Wallet {
             }
             None => self.deleted_here(&record.name)?.filter(|_| !is_private(&record)),
         };
-        let (id, base) = place.unwrap_or_else(|| (new_id(), 0));
+        let seq = self.known.as_ref().map_or(0, |known| known.head.head().seq);
+        let (id, base) = place.unwrap_or_else(|| (record_id::new_after(seq), 0));
         Ok(self.local.set_change(&id, Some(&LocalChange { base, change: Change::Put(record) }))?)
     }
 
@@ -248,10 +248,6 @@ pub(super) fn check_unreserved(name: &str) -> Result<(), Usage> {
         true => Err(Usage::ReservedName(name.to_owned())),
         false => Ok(()),
     }
-}
-
-pub(super) fn new_id() -> RecordId {
-    RecordId::from_bytes(rng().random())
 }
 
 pub(super) fn is_private(record: &Record) -> bool {

@@ -15,6 +15,7 @@ pub mod merge;
 pub mod placeholder;
 pub mod random;
 pub mod record;
+pub mod record_id;
 pub mod restored;
 pub mod sharing;
 pub mod verify;

@@ -10,17 +10,21 @@
 //! which records it has written since. Where the two do not show that a side is unchanged, it counts as changed. The
 //! cluster's answer is not signed, so it only counts for records that this device has changed or deleted itself.
 //!
+//! If a side has forgotten deletions, each record that it may have had and now lacks is set aside.
+//!
 //! Several devices hold parts of the same lost history. A reserved record tells the later ones how much of it is
 //! merged already.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 
 use serde::{Deserialize, Serialize};
 use sync::deletions::{Deletion, Deletions};
 use sync::record::{RESERVED_PREFIX, Record};
+use sync::record_id::{created_after, new_after};
 use sync::verify::{Received, Verified, verify};
 use types::hash::tagged_16;
-use types::{Envelope, FollowRefused, MemberKind, RecordId, SignedHead, outline};
+use types::{Entry, Envelope, FollowRefused, MemberKind, RecordId, SignedHead, outline};
 
 use super::Healed;
 use super::send::{Merged, ProgressChange};
@@ -30,7 +34,7 @@ use crate::fetch::{FOR_HISTORY, Held};
 use crate::local::{Change, Changes, Fresh, LocalChange};
 use crate::wallet::Wallet;
 use crate::wallet::head::gone;
-use crate::wallet::records::{is_private, new_id};
+use crate::wallet::records::is_private;
 
 /// How much of a lost history is merged. Stored as JSON in a record that is named after the first lost head.
 #[derive(Default, Serialize, Deserialize)]
@@ -53,14 +57,22 @@ impl Progress {
     }
 }
 
+/// The records that the cluster has changed since the last common head, by its own word.
+struct Since {
+    written: BTreeSet<RecordId>,
+    /// `None` if the cluster cannot tell.
+    deleted: Option<BTreeSet<RecordId>>,
+}
+
 /// The cluster's side of a fork.
 struct Fork<'a> {
     /// The last head that is known to be common.
     seq: u64,
+    /// The last head that may be common. It is above `seq` if this device lacks the hashes of old heads.
+    seq_max: u64,
     theirs: &'a Verified,
     by_name: BTreeMap<String, (&'a Fresh, Record)>,
-    /// Records that the cluster has written since the last common head.
-    written: BTreeSet<RecordId>,
+    since: Since,
     /// Records that this device had, and that have left its wallet.
     removed: BTreeSet<RecordId>,
     progress: Progress,
@@ -75,6 +87,27 @@ impl Fork<'_> {
         let is_missing = self.progress.missing.contains(&id.to_string());
         if is_missing { self.seq } else { self.progress.seq.max(self.seq) }
     }
+
+    fn new_id(&self) -> RecordId {
+        new_after(self.theirs.known.head.head().seq)
+    }
+
+    /// Whether a deletion that the cluster's side no longer lists may have been that of this record.
+    fn may_have_forgotten(&self, id: &RecordId) -> bool {
+        let created = created_after(id);
+        created < self.seq_max
+            && self.deletions.has_forgotten_since(created.max(self.seq))
+            && self.since.deleted.as_ref().is_none_or(|deleted| deleted.contains(id))
+    }
+
+    /// A head after which the lost history may have had this record of the cluster's side. `None` if it never had it.
+    fn shared_after(&self, entry: &Entry) -> Option<u64> {
+        let created = created_after(&entry.id);
+        let is_exact = self.seq == self.seq_max;
+        let is_new = created >= self.seq_max
+            || is_exact && entry.version == 1 && self.since.written.contains(&entry.id);
+        if is_new { self.former_ids.get(&entry.id).map(created_after) } else { Some(created) }
+    }
 }
 
 impl Wallet {
@@ -82,20 +115,24 @@ impl Wallet {
     pub(super) async fn merge_fork(&mut self, stored: &Received) -> Result<Option<Healed>> {
         let theirs = verify(self.id(), None, &[], &self.member, stored)?;
         let own = self.known()?.head;
-        let mut seq = 0;
+        let (mut seq, mut seq_max) = (0, own.head().seq.min(stored.head.head().seq));
         for (at, hash) in outline::heads(&theirs.head_hashes, stored.head.head().seq) {
-            if at <= own.head().seq && self.local.find_head(at)? == Some(hash) {
-                seq = at;
-                break;
+            match self.local.find_head(at)?.filter(|_| at <= own.head().seq) {
+                Some(own) if own == hash => {
+                    seq = at;
+                    break;
+                }
+                Some(_) => seq_max = at - 1,
+                None => {}
             }
         }
-        let written = self.written_since(seq, stored).await?;
+        let since = self.changed_since(seq, stored).await?;
         if self.reload()? {
             return Ok(None);
         }
         let first_lost = self.local.find_head(seq + 1)?.unwrap_or(own.hash());
         let name = format!("{RESERVED_PREFIX}merged/{first_lost}");
-        let mut fork = self.read_fork(seq, &theirs, written)?;
+        let mut fork = self.read_fork(seq..=seq_max, &theirs, since)?;
         let progress =
             fork.by_name.get(&name).map(|(_, record)| serde_json::from_slice(&record.body));
         fork.progress = progress.and_then(Result::ok).unwrap_or_default();
@@ -113,9 +150,9 @@ impl Wallet {
 
     fn read_fork<'a>(
         &self,
-        seq: u64,
+        last_common: RangeInclusive<u64>,
         theirs: &'a Verified,
-        written: BTreeSet<RecordId>,
+        since: Since,
     ) -> Result<Fork<'a>> {
         let named = |fresh| {
             let record = Fresh::at_head(fresh).record?;
@@ -128,8 +165,8 @@ impl Wallet {
             deletions.add(record);
             former_ids.extend(parse_former_ids(record));
         }
-        let progress = Progress::default();
-        Ok(Fork { seq, theirs, by_name, written, removed, progress, deletions, former_ids })
+        let ((seq, seq_max), progress) = (last_common.into_inner(), Progress::default());
+        Ok(Fork { seq, seq_max, theirs, by_name, since, removed, progress, deletions, former_ids })
     }
 
     /// Merges the lost history, and leaves the local copy as it is. `name` is that of the record with the progress.
@@ -179,14 +216,14 @@ impl Wallet {
 
     /// Bases the unpushed changes on the wallet as it is `now`, after the merge of `merged`.
     fn rebase_edits(&self, merged: Fork<'_>, now: &Verified) -> Result<Changes> {
-        let Fork { seq, theirs, mut written, progress, .. } = merged;
+        let Fork { seq, seq_max, theirs, mut since, progress, .. } = merged;
         let new = now
             .known
             .entries
             .iter()
             .filter(|entry| theirs.known.entries.get(&entry.id) != Some(entry));
-        written.extend(new.map(|entry| entry.id));
-        let mut fork = Fork { progress, ..self.read_fork(seq, now, written)? };
+        since.written.extend(new.map(|entry| entry.id));
+        let mut fork = Fork { progress, ..self.read_fork(seq..=seq_max, now, since)? };
         let mut changes = self.own_deletions(&fork)?;
         self.own_values(&mut fork, self.local.changed_ids()?, &mut changes)?;
         Ok(changes)
@@ -209,15 +246,17 @@ impl Wallet {
         })?
     }
 
-    /// Asks which records of `stored` are from after head `seq`. If the head has moved, the merge will lose. It is sent
+    /// Asks which records have changed after head `seq`. If the head has moved, the merge will lose. It is sent
     /// anyway, because only that earns this device a turn.
-    async fn written_since(&mut self, seq: u64, stored: &Received) -> Result<BTreeSet<RecordId>> {
+    async fn changed_since(&mut self, seq: u64, stored: &Received) -> Result<Since> {
         let held = |seq: u64| {
             let hash = stored.head_at(seq);
             Held { head: hash.map(|hash| (seq, hash)), links: stored.head.head().links }
         };
+        // Only a pull after a head names deleted records, and all histories share the records of the first head.
+        let seq = seq.max(1);
         let mut since = self.fetch_since(held(seq), false).await?;
-        if since.entries.is_some() && seq > 0 {
+        if since.entries.is_some() {
             // The cluster never had that head. If it had the next one, a healing made it, which changes no value.
             let later = self.fetch_since(held(seq + 1), false).await?;
             if later.entries.is_none() {
@@ -225,7 +264,11 @@ impl Wallet {
             }
         }
         let id = |envelope: &Vec<u8>| Some(Envelope::parse(envelope).ok()?.header.id);
-        Ok(since.envelopes.iter().filter_map(id).collect())
+        let is_complete = since.entries.is_none() && stored.head_at(seq).is_some();
+        Ok(Since {
+            written: since.envelopes.iter().filter_map(id).collect(),
+            deleted: is_complete.then(|| since.removed.into_iter().collect()),
+        })
     }
 
     /// Adds the values that this side has changed. Returns the digests of those that a head of it had.
@@ -262,12 +305,13 @@ impl Wallet {
                     && fork.deletions.is_final(&record.name, fork.seq)
                     && (self.local.values(&id)?.may_predate(fork.merged_seq(&id))
                         || fork.deletions.lists(&record.name, &id)
+                        || fork.may_have_forgotten(&id)
                         || fork.former_ids.values().any(|former| *former == id)) =>
                 {
                     (id, version)
                 }
                 // The merge joins a new record with one of the same name.
-                _ => (new_id(), 0),
+                _ => (fork.new_id(), 0),
             };
             if theirs.is_none() && version > 0 && target != id {
                 fork.progress.former_ids.insert(target.to_string(), id.to_string());
@@ -293,8 +337,15 @@ impl Wallet {
                 lost.lists(name, id)
                     || lost.has_forgotten_since(fork.seq) && fork.removed.contains(id)
             };
+            // This device may have been loaded after the deletion, or have missed the record between two pulls.
+            let may_be_forgotten = is_newest
+                && !record.is_reserved()
+                && !record.fields.contains_key(Record::FIELD_ASIDE_FROM)
+                && fork
+                    .shared_after(&fresh.entry)
+                    .is_some_and(|seq| lost.has_forgotten_since(seq.max(fork.seq)));
             if ids.iter().any(|id| known.entries.get(id).is_some())
-                || !ids.into_iter().any(is_final)
+                || !(may_be_forgotten || ids.into_iter().any(is_final))
                 // An earlier merge may have stored a later record of that name under this id.
                 || !is_newest && (fork.progress.returned.contains(&digest(record)) || self.find_record(name)?.is_some())
             {
@@ -348,7 +399,7 @@ impl Wallet {
         let former = fork.former_ids.get(id).filter(|former| known.entries.get(former).is_some());
         let own_id = former.unwrap_or(id);
         let value = self.local.digest(own_id, fresh.data.expose());
-        Ok(is_old && (version == 1 || !fork.written.contains(id))
+        Ok(is_old && (version == 1 || !fork.since.written.contains(id))
             || known.entries.get(id) == Some(&fresh.entry)
             || self.local.values(own_id)?.since(fork.seq).any(|own| *own == value)
             || known.head.head().seq >= fork.progress.seq
@@ -380,7 +431,7 @@ impl Wallet {
             progress.seq = seq;
         }
         let done = progress.to_record(name);
-        let id = fork.by_name.get(name).map_or_else(new_id, |(fresh, _)| fresh.entry.id);
+        let id = fork.by_name.get(name).map_or_else(|| fork.new_id(), |(fresh, _)| fresh.entry.id);
         let has_readers = devices > 1 || self.is_replica()?;
         Ok((has_readers && done != begun).then_some(ProgressChange { id, begun, done }))
     }

@@ -160,6 +160,57 @@ async fn an_edit_on_a_restored_cluster_does_not_undo_a_lost_deletion() {
     }
 }
 
+/// A replica that has seen no deletion. Without a pull, it also lacks the heads at which the histories part.
+async fn late_replica(fake: &Fake, wallet: &SharedWallet, pulls: bool) -> SharedWallet {
+    for _ in 0..20 {
+        wallet.key_value().put("lost", "").await.unwrap();
+    }
+    let late = replica(fake, wallet).await;
+    if pulls {
+        late.pull().await.unwrap();
+    }
+    late
+}
+
+#[tokio::test]
+async fn a_late_replica_repeats_a_lost_deletion_that_has_left_its_list() {
+    for (pulls, value) in [(true, "one"), (true, "labelled"), (false, "one"), (false, "labelled")] {
+        let (fake, mut phone, back_end) = two_devices().await;
+        let (backup, back_end) = (fake.wallets(), replica(&fake, &back_end.into_shared()).await);
+        assert!(redeem(&back_end).await);
+        overflow(&back_end).await;
+        let late = late_replica(&fake, &back_end, pulls).await;
+        fake.replace(backup);
+        push(&mut phone, "new", "first").await;
+        push(&mut phone, "new", "second").await;
+        if value != "one" {
+            push(&mut phone, "licence", value).await;
+        }
+
+        merge(&late).await;
+
+        let new = if pulls { "new=second" } else { "new (conflict 1)=second" };
+        assert_eq!(contents(&late).await, [&format!("licence (conflict 1)={value}"), "lost=", new]);
+    }
+}
+
+#[tokio::test]
+async fn a_late_replica_undoes_no_deletion_that_has_left_the_list_of_the_restored_cluster() {
+    for pulls in [true, false] {
+        let (fake, mut phone, back_end) = two_devices().await;
+        let (backup, back_end) = (fake.wallets(), replica(&fake, &back_end.into_shared()).await);
+        push(&mut phone, "licence", "labelled").await;
+        let late = late_replica(&fake, &phone.into_shared(), pulls).await;
+        fake.replace(backup);
+        assert!(redeem(&back_end).await);
+        overflow(&back_end).await;
+
+        merge(&late).await;
+
+        assert_eq!(contents(&back_end).await, ["licence (conflict 1)=labelled", "lost="]);
+    }
+}
+
 async fn replica(fake: &Fake, wallet: &SharedWallet) -> SharedWallet {
     patient(fake).load(&wallet.save().unwrap(), &Protection::FileMode).await.unwrap()
 }
