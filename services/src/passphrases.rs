@@ -1,7 +1,8 @@
 //! Registers recovery passphrases, and evaluates attempts at them.
 //!
 //! An attempt is committed as a failure before it is evaluated. Unknown locators get a temporary register with the
-//! same rules, and refused attempts commit too and get a fake response. So all attempts do the same work.
+//! same rules, and refused attempts commit too and get a fake response. So all attempts do the same work. Only
+//! beyond the shared rates does a caller that has a locator learn whether it is known.
 //!
 //! Between two steps, the client carries the server's state as an encrypted ticket, and may go to any node.
 
@@ -15,7 +16,7 @@ use proto::v1::{PassphraseReply, PassphraseRequest};
 use store::rows::Retention;
 use tokio::time::Instant;
 use types::layout::{Reader, Writer};
-use types::{Locator, Rejection, Secret, tagged};
+use types::{GroupId, Locator, Rejection, Secret, tagged};
 
 use crate::admission::limits::RequestLimits;
 use crate::admission::recoveries::RecoveryRate;
@@ -106,7 +107,7 @@ impl Passphrases {
         if !Verifier::is_attempt(&request.message) {
             return Err(invalid(CryptoError::DoesNotOpen));
         }
-        self.attempts.take(address, locator)?;
+        self.admit(locator, address)?;
         let hash = tagged("holdfast/1 attempt", &[&request.message]);
         let (number, verifier) = loop {
             let old = self.load_attempts(locator).await?;
@@ -159,6 +160,14 @@ impl Passphrases {
         }
         sleep_to_multiple(began, RESPONSE_STEP).await;
         Ok(PassphraseReply::default())
+    }
+
+    /// A passphrase that this node knows has a rate of its own beyond the shared ones, so strangers cannot block it.
+    fn admit(&self, locator: Locator, address: Option<IpAddr>) -> Result<()> {
+        self.attempts.take_or_reserve(address, locator, || {
+            let replica = self.cx.node.replica(GroupId::PUBLIC);
+            replica.is_ok_and(|it| matches!(it.register(passphrase_record(locator)), Ok(Some(_))))
+        })
     }
 
     async fn load_attempts(&self, locator: Locator) -> Result<Loaded> {

@@ -18,6 +18,7 @@ const SHARES: u32 = 4;
 pub(crate) struct RecoveryRate {
     by_address: KeyedRate<Option<IpAddr>>,
     by_locator: KeyedRate<(Option<IpAddr>, Locator)>,
+    reserve: KeyedRate<Locator>,
 }
 
 impl RecoveryRate {
@@ -27,17 +28,32 @@ impl RecoveryRate {
         Self {
             by_address: KeyedRate::new(total, share),
             by_locator: KeyedRate::per_key(limits.recovery_per_locator),
+            reserve: KeyedRate::per_key(limits.recovery_per_locator),
         }
     }
 
     /// Counts an attempt. A refused one counts nowhere.
     pub(crate) fn take(&self, address: Option<IpAddr>, locator: Locator) -> Result<()> {
+        self.take_or_reserve(address, locator, || false)
+    }
+
+    /// Like [`RecoveryRate::take`]. If others have used up the shared rates, a known locator has a rate of its own.
+    pub(crate) fn take_or_reserve(
+        &self,
+        address: Option<IpAddr>,
+        locator: Locator,
+        is_known: impl FnOnce() -> bool,
+    ) -> Result<()> {
         let (key, now) = ((address, locator), Instant::now());
         let too_fast = |wait| ServiceError::too_fast("recoveries", wait);
         if let Some(wait) = self.by_locator.wait(&key, now) {
             return Err(too_fast(wait));
         }
-        self.by_address.take(address, now).map_err(too_fast)?;
+        if let Err(wait) = self.by_address.take(address, now)
+            && (!is_known() || self.reserve.take(locator, now).is_err())
+        {
+            return Err(too_fast(wait));
+        }
         self.by_locator.take(key, now).map_err(too_fast)
     }
 }

@@ -3,6 +3,7 @@
 use crate::{channel, names, restore, with_clock};
 use client::{AccessError, Handle, Keep, PassphraseAccess, RecoveryCode, Secret, Storage};
 use crypto::opaque::Attempt;
+use proto::convert::detail_of;
 use proto::v1::{PassphraseRequest, passphrases_client::PassphrasesClient};
 use std::time::{Duration, Instant};
 use tests::{TestCluster, push_record, recover_options, set_passphrase};
@@ -129,4 +130,24 @@ async fn an_own_passphrase_of_listed_words_opens_as_it_was_set() {
 
     assert!(opens(&cluster, 0, &handle, own).await);
     assert!(!opens(&cluster, 0, &handle, RIGHT).await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn attempts_at_other_handles_do_not_use_up_the_rate_of_a_passphrase() {
+    let plan = tests::ClusterPlan::of(1).setting("limits.recoveries_per_second", 1);
+    let cluster = plan.setting("limits.recoveries_per_code", 1).start().await;
+    let (handle, _) = create(&cluster).await;
+    let mut node = PassphrasesClient::new(channel(&cluster));
+    let mut is_admitted = async |handle: &Handle| {
+        let reply = node.begin_attempt(first_message(handle, RIGHT)).await;
+        reply.map_err(|status| assert_eq!(detail_of(&status).unwrap().code, "busy")).is_ok()
+    };
+
+    let mut admitted = Vec::new();
+    for _ in 0..6 {
+        while is_admitted(&Handle::generate(&mut rand::rng())).await {}
+        admitted.push(is_admitted(&handle).await);
+    }
+
+    assert_eq!(admitted, [true, true, true, true, true, false], "only its own rate limits it");
 }
