@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::SeqCst};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicUsize, Ordering::SeqCst};
 use std::time::Duration;
 
 use client::Settings;
@@ -28,6 +28,10 @@ pub struct SlowLink {
 #[derive(Default)]
 struct State {
     is_slow: AtomicBool,
+    /// Those that the device and the node have sent.
+    bytes: [AtomicUsize; 2],
+    /// 0 for no limit.
+    bytes_per_s: AtomicU32,
     /// For the device and the node: the longest chain of crossings that has led there.
     crossings: [AtomicU32; 2],
 }
@@ -47,6 +51,16 @@ impl SlowLink {
             }
         });
         Self { settings, state, _listener: task }
+    }
+
+    /// Limits each connection from now on. The link still takes all bytes at once, as a proxy next to the node does.
+    pub fn limit(&self, bytes_per_s: u32) {
+        self.state.bytes_per_s.store(bytes_per_s, SeqCst);
+    }
+
+    /// The bytes that the node has sent so far.
+    pub fn downloaded(&self) -> usize {
+        self.state.bytes[1].load(SeqCst)
     }
 
     /// The time of some work at a round trip of 300 ms, and the number of round trips that followed one another.
@@ -81,14 +95,19 @@ impl State {
         let read = async move {
             let mut buffer = vec![0; 1 << 16];
             while let Ok(length @ 1..) = from.read(&mut buffer).await {
+                self.bytes[side].fetch_add(length, SeqCst);
                 let due = Instant::now() + self.round_trip() / 2;
                 let crossings = self.crossings[side].load(SeqCst) + 1;
                 let _ = sender.send((due, crossings, buffer[..length].to_vec()));
             }
         };
         let write = async move {
+            let mut arrival = Instant::now();
             while let Some((due, crossings, bytes)) = in_flight.recv().await {
-                sleep_until(due).await;
+                let rate = self.bytes_per_s.load(SeqCst);
+                let transfer = Duration::from_secs(bytes.len() as u64).checked_div(rate);
+                arrival = arrival.max(due) + transfer.unwrap_or_default();
+                sleep_until(arrival).await;
                 self.crossings[1 - side].fetch_max(crossings, SeqCst);
                 if to.write_all(&bytes).await.is_err() {
                     return;

@@ -11,6 +11,7 @@ mod passphrase;
 mod passphrase_records;
 mod restored;
 mod resumption;
+mod slow_link;
 mod system;
 mod verification;
 

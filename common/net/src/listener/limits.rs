@@ -37,7 +37,7 @@ pub struct ConnectionLimits {
     pub stall: Duration,
     /// Idle time before an HTTP/2 keep-alive ping.
     pub keepalive: Duration,
-    /// Timeout for the answer to that ping.
+    /// Timeout for the answer to that ping. It waits behind all responses that the client's window admits.
     pub keepalive_answer: Duration,
     /// How long pending requests may run after shutdown.
     pub drain: Duration,
@@ -60,7 +60,7 @@ impl ConnectionLimits {
         discard: Duration::from_secs(30),
         stall: Duration::from_secs(20),
         keepalive: Duration::from_secs(30),
-        keepalive_answer: Duration::from_secs(10),
+        keepalive_answer: Duration::from_secs(60),
         drain: Duration::from_secs(10),
     };
 
