@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 use crypto::Session;
 use parking_lot::Mutex;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use types::{Commit, MemberId, WalletId};
 
 use crate::error::{Result, ServiceError};
@@ -34,7 +34,7 @@ pub(crate) mod reserve;
 use keyed::{KeyedPermit, KeyedPool};
 use limits::RequestLimits;
 use pool::{Permit, Pool};
-use reserve::{Reserve, ReservePermit, serves_remedies};
+use reserve::{PullReserve, Reserve, ReservePermit, serves_remedies};
 
 /// Memory for one batch of stream frames, in KiB: one part and one more object.
 const FRAMES_KIB: u32 = 512;
@@ -50,8 +50,8 @@ pub struct Permits {
     requests: Pool,
     request_bytes: Arc<Pool>,
     by_address: KeyedPool<IpAddr>,
-    reserved_requests: Arc<Reserve<IpAddr>>,
-    reserved_pulls: Reserve<(WalletId, MemberId)>,
+    reserved_requests: Arc<Reserve>,
+    reserved_pulls: PullReserve,
     forwarded: Pool,
     forwarded_bytes: Arc<Pool>,
     admin: Pool,
@@ -90,7 +90,7 @@ pub struct ByteBudget {
     /// Bytes of memory that each byte of the body needs.
     memory_factor: usize,
     /// The reserve that the request may use, and its address.
-    reserve: Option<(Arc<Reserve<IpAddr>>, IpAddr)>,
+    reserve: Option<(Arc<Reserve>, IpAddr)>,
     taken: Arc<Mutex<TakenBytes>>,
 }
 
@@ -99,7 +99,7 @@ struct TakenBytes {
     bytes: usize,
     permits: Vec<Permit>,
     /// Covers the request and a small body.
-    reserved: Option<ReservePermit<IpAddr>>,
+    reserved: Option<ReservePermit>,
 }
 
 impl ByteBudget {
@@ -136,7 +136,33 @@ impl ByteBudget {
 }
 
 /// Permit of a response stream; released on drop.
-pub type StreamPermit = Box<dyn Send + Sync>;
+pub struct StreamPermit {
+    _held: Box<dyn Send + Sync>,
+    /// The place of a pull in the reserve.
+    place: Option<oneshot::Receiver<()>>,
+}
+
+impl StreamPermit {
+    /// For a stream that only these permits limit.
+    pub fn new(held: impl Send + Sync + 'static) -> Self {
+        Self { _held: Box::new(held), place: None }
+    }
+
+    /// Also releases `held` on drop.
+    #[must_use]
+    pub fn and(self, held: impl Send + Sync + 'static) -> Self {
+        Self { _held: Box::new((self._held, held)), place: self.place }
+    }
+
+    /// Holds the permit until a remedy takes its place. Returns the error with which the stream must then end.
+    pub async fn displaced(self) -> ServiceError {
+        match self.place {
+            Some(place) => drop(place.await),
+            None => std::future::pending().await,
+        }
+        ServiceError::Overloaded
+    }
+}
 
 /// Permit to prepare frames; released when all clones are dropped.
 pub type FramePermit = Arc<Option<OwnedSemaphorePermit>>;
@@ -167,7 +193,7 @@ impl Permits {
             request_bytes: Arc::new(Pool::new("bytes of requests", limits.request_bytes)),
             by_address: KeyedPool::new("requests of one address", limits.requests_per_address),
             reserved_requests: Arc::new(Reserve::new(limits.requests / 16)),
-            reserved_pulls: Reserve::new(limits.pulls.div_ceil(4)),
+            reserved_pulls: PullReserve::new(limits.pulls.div_ceil(4)),
             forwarded: Pool::new("forwarded requests", limits.forwarded),
             forwarded_bytes: Arc::new(Pool::new(
                 "bytes of forwarded requests",
@@ -238,17 +264,23 @@ impl Permits {
     pub fn stream(&self, pools: &StreamPools, session: &Session) -> Result<StreamPermit> {
         let member = self.by_member.take((session.wallet, session.member))?;
         let wallet = pools.by_wallet.take(session.wallet)?;
-        Ok(Box::new((member, wallet, pools.total.take(Priority::Urgent, 1)?)))
+        Ok(StreamPermit::new((member, wallet, pools.total.take(Priority::Urgent, 1)?)))
     }
 
     /// Admits a pull of a senior member beyond the limits of its wallet and of the node.
-    pub fn reserved_pull(&self, session: &Session) -> Option<StreamPermit> {
+    pub fn reserved_pull(&self, session: &Session, is_remedy: bool) -> Option<StreamPermit> {
         let member = (session.wallet, session.member);
-        Some(Box::new((self.by_member.take(member).ok()?, self.reserved_pulls.take(member)?)))
+        let read = self.by_member.take(member).ok()?;
+        let (reserved, place) = self.reserved_pulls.take(member, is_remedy)?;
+        Some(StreamPermit { place: Some(place), ..StreamPermit::new((read, reserved)) })
     }
 
-    /// Waits for memory to prepare a batch of frames.
-    pub async fn frames(&self, is_large: bool) -> FramePermit {
+    /// Waits for memory to prepare a batch of frames. The small batches of a remedy do not wait: the number of pulls
+    /// bounds their memory.
+    pub async fn frames(&self, is_large: bool, is_remedy: bool) -> FramePermit {
+        if is_remedy && !is_large {
+            return FramePermit::default();
+        }
         let (memory, kib) = if is_large {
             (&self.large_frames, LARGE_FRAMES_KIB)
         } else {

@@ -3,6 +3,7 @@
 use proto::admin::admin_server::Admin;
 use proto::admin::*;
 use services::Operator;
+use services::admission::StreamPermit;
 use services::error::{Result, ServiceError};
 use services::methods::Method;
 use store::SnapshotSource;
@@ -221,9 +222,12 @@ impl Handlers {
         let (source, permit) = self.admin.export(group).await?;
         // Without a time limit while the client reads: a large group can take more than an hour.
         let until = deadline.of_endless_stream();
-        Ok(stream::spawn(self.limits.stall_max, until, permit, |sender| async move {
-            send(&sender, source).await
-        }))
+        Ok(stream::spawn(
+            self.limits.stall_max,
+            until,
+            StreamPermit::new(permit),
+            |sender| async move { send(&sender, source).await },
+        ))
     }
 }
 

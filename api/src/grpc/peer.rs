@@ -113,7 +113,9 @@ impl Forward for Handlers {
             WATCH => {
                 self.watch_here(session?, &decode(body)?, prefer, deadline).await.map(encode_frames)
             }
-            LINKS => self.links_here(session?, &decode(body)?, deadline).await.map(encode_frames),
+            LINKS => {
+                self.links_here(session?, &decode(body)?, prefer, deadline).await.map(encode_frames)
+            }
             EXPORT => {
                 let ExportRequest { group } = decode(body)?;
                 self.export_here(GroupId(group), deadline).await.map(encode_frames)

@@ -7,13 +7,15 @@ use crypto::Session;
 use prost::Message;
 use proto::convert::{detail_of, status_with_detail};
 use proto::peer::{ForwardRequest, ReadRequest};
+use services::admission::StreamPermit;
 use services::error::NO_ANSWER;
 use services::{Connection, PeerError};
 use tonic::{Request, Status};
 use types::NodeInfo;
+use types::prefer::Prefer;
 
 use super::deadline::Deadline;
-use super::forward::WATCH;
+use super::forward::{LINKS, PULL, WATCH};
 use super::stream::{self, Ended, Frames};
 use super::{Handlers, Reply, caller, from_gate};
 
@@ -28,14 +30,15 @@ impl Handlers {
     ) -> Reply<Frames<T>> {
         let deadline: Deadline = from_gate(request)?;
         let session: Option<&Session> = request.extensions().get();
+        let prefer = caller::preferences(request).to_owned();
+        let is_remedy = path == LINKS || path == PULL && Prefer::parse(&prefer).is_brief;
         let permit = match session {
             Some(session) if path == WATCH => {
-                Some(self.permits.stream(&self.permits.watches, session)?)
+                self.permits.stream(&self.permits.watches, session)?
             }
-            Some(session) => Some(self.admit_pull(session).await?),
-            None => None,
+            Some(session) => self.admit_pull(session, is_remedy).await?,
+            None => StreamPermit::new(()),
         };
-        let prefer = caller::preferences(request).to_owned();
         let token =
             session.map(|session| self.auth.issue_token(session)).transpose()?.unwrap_or_default();
         let body = request.get_ref().encode_to_vec().into();
@@ -69,8 +72,8 @@ impl Handlers {
                     let mut frame = T::decode(frame.body).map_err(|_| NO_ANSWER)?;
                     amend(&mut frame, &to.endpoint);
                     sender.drained().await?;
-                    let permit =
-                        this.permits.frames(store::formats::is_large(frame.encoded_len())).await;
+                    let is_large = store::formats::is_large(frame.encoded_len());
+                    let permit = this.permits.frames(is_large, is_remedy).await;
                     sender.send(frame, Some(&permit)).await?;
                 }
                 Ok(())

@@ -8,7 +8,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use futures::{FutureExt, Stream};
-use services::admission::FramePermit;
+use services::admission::{FramePermit, StreamPermit};
 use services::error::ServiceError;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -67,11 +67,11 @@ fn channel<T>(stall_max: Duration) -> (Sender<T>, Frames<T>) {
     (Sender { slots: sender, last: Mutex::default(), end, stall_max }, frames)
 }
 
-/// Starts a task that fills a stream, at most until `until`. Drops `held` when the task ends.
+/// Starts a task that fills a stream, at most until `until`. Releases `permit` when the task ends.
 pub(super) fn spawn<T: Send + 'static, F>(
     stall_max: Duration,
     until: Option<Instant>,
-    held: impl Send + 'static,
+    permit: StreamPermit,
     fill: impl FnOnce(Arc<Sender<T>>) -> F,
 ) -> Response<Frames<T>>
 where
@@ -81,9 +81,15 @@ where
     let sender = Arc::new(sender);
     let filling = fill(Arc::clone(&sender));
     let mut task = Box::pin(async move {
-        sender.run(until, filling).await;
-        sender.wait_until_taken(until).await;
-        drop(held);
+        let delivered = async {
+            sender.run(until, filling).await;
+            sender.wait_until_taken(until).await;
+        };
+        tokio::select! {
+            biased;
+            () = delivered => {}
+            error = permit.displaced() => sender.abort(error),
+        }
     });
     // The first frames are ready when the headers are sent.
     if (&mut task).now_or_never().is_none() {
@@ -186,11 +192,14 @@ impl<T> Sender<T> {
         }
         let stalled = Instant::now() + self.stall_max;
         let until = until.map_or(stalled, |until| until.min(stalled));
-        if timeout_at(until, self.slots.reserve_many(BUFFER)).await.is_ok() {
-            return;
+        if timeout_at(until, self.slots.reserve_many(BUFFER)).await.is_err() {
+            self.abort(ServiceError::Stalled);
         }
+    }
+
+    fn abort(&self, error: ServiceError) {
         // Before frames are dropped, so that the stream cannot end as if it were complete.
-        let _ = self.end.error.set(ServiceError::Stalled.into());
+        let _ = self.end.error.set(error.into());
         self.discard();
     }
 
@@ -227,7 +236,7 @@ mod tests {
     #[tokio::test]
     async fn frames_arrive_in_order_and_before_the_error() {
         for (error, code) in [(None, None), (Some(ServiceError::Locked), Some("locked"))] {
-            let frames = spawn(LONG, None, (), |sender| async move {
+            let frames = spawn(LONG, None, StreamPermit::new(()), |sender| async move {
                 for frame in 0..10 {
                     sender.send(frame, None).await?;
                 }

@@ -84,9 +84,10 @@ impl Devices for Handlers {
 
     async fn links(&self, request: Request<v1::LinksRequest>) -> Reply<Self::LinksStream> {
         let session: Session = from_gate(&request)?;
+        let prefer = Prefer::parse(caller::preferences(&request));
         match self.cx.route(self.cx.group_of(&session.wallet)?).await? {
             Some(to) => self.relay(to, LINKS, &request, |_, _| {}).await,
-            None => self.links_here(session, request.get_ref(), from_gate(&request)?).await,
+            None => self.links_here(session, request.get_ref(), prefer, from_gate(&request)?).await,
         }
     }
 }
@@ -149,7 +150,7 @@ impl Handlers {
         prefer: Prefer,
         deadline: Deadline,
     ) -> Reply<Frames<PullReply>> {
-        let permit = self.admit_pull(&session).await?;
+        let permit = self.admit_pull(&session, prefer.is_brief).await?;
         let pull = self.wallets.pull(&session, request).await?;
         let pull = self.wallets.shorten(pull, prefer).await?;
         Ok(self.stream_pull(session, deadline, permit, pull, to_frame))
@@ -166,7 +167,7 @@ impl Handlers {
         // Each pull of a watch builds on the records of the last one.
         prefer.is_brief = false;
         let (watch, first) = self.wallets.watch(session, request).await?;
-        let held = (permit, StreamCount::new(&self.cx.metrics.watches));
+        let held = permit.and(StreamCount::new(&self.cx.metrics.watches));
         let until = deadline.of_endless_stream();
         let this = self.clone();
         Ok(stream::spawn(self.limits.stall_max, until, held, |sender| async move {
@@ -184,26 +185,31 @@ impl Handlers {
         &self,
         session: Session,
         request: &v1::LinksRequest,
+        prefer: Prefer,
         deadline: Deadline,
     ) -> Reply<Frames<SignedLink>> {
-        let permit = self.admit_pull(&session).await?;
-        let links = self.wallets.links(&session, request).await?;
+        let permit = self.admit_pull(&session, true).await?;
+        let links = self.wallets.links(&session, request, prefer).await?;
         let to_link = |part| if let Part::Link(link) = part { Some(link) } else { None };
         Ok(self.stream_pull(session, deadline, permit, links, to_link))
     }
 
     /// Admits a pull or a listing of links. If others have used up the limits, a senior member has a reserve.
-    pub(super) async fn admit_pull(&self, session: &Session) -> Result<StreamPermit> {
+    pub(super) async fn admit_pull(
+        &self,
+        session: &Session,
+        is_remedy: bool,
+    ) -> Result<StreamPermit> {
         let busy = match self.permits.stream(&self.permits.pulls, session) {
             Ok(permit) => return Ok(permit),
             Err(busy) => busy,
         };
         // An overloaded node refuses without a read. The permit is not kept during that read, or others could hold all.
-        let has_room = self.permits.reserved_pull(session).is_some();
+        let has_room = is_remedy || self.permits.reserved_pull(session, false).is_some();
         if !has_room || !Box::pin(self.wallets.is_senior(session)).await {
             return Err(busy);
         }
-        self.permits.reserved_pull(session).ok_or(busy)
+        self.permits.reserved_pull(session, is_remedy).ok_or(busy)
     }
 
     fn stream_pull<T: Send + 'static>(
@@ -214,7 +220,7 @@ impl Handlers {
         pull: Pull,
         to_frame: fn(Part) -> Option<T>,
     ) -> Response<Frames<T>> {
-        let held = (permit, StreamCount::new(&self.cx.metrics.pulls));
+        let held = permit.and(StreamCount::new(&self.cx.metrics.pulls));
         let until = deadline.of_stream(self.limits.pull_max);
         let this = self.clone();
         stream::spawn(self.limits.stall_max, until, held, |sender| async move {
@@ -239,7 +245,7 @@ impl Handlers {
         let mut left = Some(pull);
         while let Some(pull) = left {
             sender.drained().await?;
-            let permit = self.permits.frames(pull.is_at_large_record).await;
+            let permit = self.permits.frames(pull.is_at_large_record, pull.is_remedy).await;
             let (parts, rest) = self.wallets.more(pull).await?;
             for frame in parts.into_iter().filter_map(to_frame) {
                 sender.send(frame, Some(&permit)).await?;

@@ -3,10 +3,14 @@
 //! The first device of each wallet, `owner.phone`, is the stolen one.
 
 use crypto::SoftwareMember;
+use futures::TryStreamExt;
+use proto::v1::LinksRequest;
 use store::Policy;
+use tonic::Request;
 use types::Commit;
 
-use crate::support::client::pull_all;
+use crate::support::PATIENCE;
+use crate::support::client::{LINKS, PULL, pull_all};
 use crate::support::cluster::Cluster;
 use crate::support::code;
 use crate::support::owner::{Change, Owner, forged, with_head};
@@ -160,6 +164,47 @@ async fn unread_pulls_of_any_number_of_devices_leave_a_pull_for_the_owner() {
     let held = cluster.open(owner.wallet(), &tablet).await.unwrap();
 
     assert_eq!(code(cluster.pull(&held).await), "ok");
+}
+
+fn brief<T>(mut request: Request<T>) -> Request<T> {
+    request.metadata_mut().insert("prefer", "brief".parse().unwrap());
+    request
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn unread_pulls_of_any_number_of_wallets_leave_room_and_memory_for_a_remedy() {
+    let (cluster, _, own) = Cluster::limited_with_wallet(|limits| {
+        (limits.pulls, limits.stream_bytes, limits.stall_max) = (4, 1 << 20, 10 * PATIENCE);
+    })
+    .await;
+    let mut unread = Vec::new();
+    for seed in 2..7 {
+        let other = Owner::new(seed);
+        cluster.create(&other.first).await.unwrap();
+        let held = cluster.open(other.wallet(), &other.phone).await.unwrap();
+        unread.push(cluster.begin_pull(&held, pull_all(&held)).await.unwrap());
+    }
+    assert_eq!(code(cluster.pull(&own).await), "busy");
+
+    let remedy = async {
+        let request = brief(cluster.with_session(&own, PULL, pull_all(&own)));
+        cluster.wallets().pull(request).await?.into_inner().try_collect::<Vec<_>>().await?;
+        cluster.links(&own, 0).await
+    };
+
+    assert_eq!(code(tokio::time::timeout(PATIENCE, remedy).await.unwrap()), "ok");
+    assert_eq!(code(unread.pop().unwrap().try_collect::<Vec<_>>().await), "busy");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_brief_listing_of_links_begins_with_the_last_one_of_the_head() {
+    let (cluster, owner, held) = Cluster::with_wallet().await;
+    let all = LinksRequest { wallet: held.session.wallet.clone(), from: 0 };
+
+    let frames = cluster.devices().links(brief(cluster.with_session(&held, LINKS, all))).await;
+
+    let links: Vec<_> = frames.unwrap().into_inner().try_collect().await.unwrap();
+    assert_eq!(links, cluster.links(&held, owner.membership.links() - 1).await.unwrap());
 }
 
 #[tokio::test(flavor = "multi_thread")]

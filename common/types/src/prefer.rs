@@ -17,7 +17,7 @@ pub struct Prefer {
     pub recent_heads: Option<u64>,
     /// An earlier head whose hash the client needs too; 0 for none. Only for a pull of the whole wallet.
     pub wanted_head: u64,
-    /// Asks for no records at all if they exceed [`BRIEF_BYTES`].
+    /// Asks for no records at all if they exceed [`BRIEF_BYTES`]. A listing of links may begin with the head's last one.
     pub is_brief: bool,
 }
 

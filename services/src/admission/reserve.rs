@@ -2,10 +2,13 @@
 //!
 //! A node cannot tell the owner from the thief. So each reserve gives every caller only a small part.
 
-use std::hash::Hash;
+use std::collections::VecDeque;
+use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
-use types::{MemberId, MemberKind, Membership};
+use parking_lot::Mutex;
+use tokio::sync::oneshot;
+use types::{MemberId, MemberKind, Membership, WalletId};
 
 use super::keyed::{KeyedPermit, KeyedPool};
 use super::pool::{Permit, Pool};
@@ -48,24 +51,59 @@ pub(super) fn serves_remedies(method: &Method) -> bool {
     name.is_some_and(|name| NEEDED.iter().any(|needed| name.starts_with(needed)))
 }
 
-/// Permits of which each address or member gets two.
-pub(super) struct Reserve<K: Eq + Hash> {
+/// Permits for requests, of which each address gets two.
+pub(super) struct Reserve {
     total: Pool,
-    by_key: KeyedPool<K>,
+    by_address: KeyedPool<IpAddr>,
 }
 
-pub(super) type ReservePermit<K> = (KeyedPermit<K>, Permit);
+pub(super) type ReservePermit = (KeyedPermit<IpAddr>, Permit);
 
-impl<K: Eq + Hash + Clone> Reserve<K> {
+impl Reserve {
     pub(super) fn new(permits: usize) -> Self {
         Self {
             total: Pool::new("reserve", permits),
-            by_key: KeyedPool::new("reserve", PERMITS_PER_KEY),
+            by_address: KeyedPool::new("reserve", PERMITS_PER_KEY),
         }
     }
 
-    pub(super) fn take(&self, key: K) -> Option<ReservePermit<K>> {
-        Some((self.by_key.take(key).ok()?, self.total.take(Priority::Urgent, 1).ok()?))
+    pub(super) fn take(&self, address: IpAddr) -> Option<ReservePermit> {
+        Some((self.by_address.take(address).ok()?, self.total.take(Priority::Urgent, 1).ok()?))
+    }
+}
+
+/// Places for pulls, of which each member gets two. A remedy takes the oldest place if none is free, so no number of
+/// wallets can block it by holding them.
+pub(super) struct PullReserve {
+    size: usize,
+    by_member: KeyedPool<(WalletId, MemberId)>,
+    /// Oldest first. A place is free once its receiver is dropped, and a pull ends once its sender is.
+    places: Mutex<VecDeque<oneshot::Sender<()>>>,
+}
+
+impl PullReserve {
+    pub(super) fn new(size: usize) -> Self {
+        Self {
+            size,
+            by_member: KeyedPool::new("reserve", PERMITS_PER_KEY),
+            places: Mutex::default(),
+        }
+    }
+
+    pub(super) fn take(
+        &self,
+        member: (WalletId, MemberId),
+        is_remedy: bool,
+    ) -> Option<(KeyedPermit<(WalletId, MemberId)>, oneshot::Receiver<()>)> {
+        let permit = self.by_member.take(member).ok()?;
+        let mut places = self.places.lock();
+        places.retain(|place| !place.is_closed());
+        if places.len() >= self.size {
+            places.pop_front_if(|_| is_remedy)?;
+        }
+        let (place, displaced) = oneshot::channel();
+        places.push_back(place);
+        Some((permit, displaced))
     }
 }
 

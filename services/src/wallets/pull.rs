@@ -14,6 +14,7 @@ use store::Reader;
 use store::formats::is_large;
 use store::read::Changes;
 use store::rows::LinkRow;
+use types::prefer::Prefer;
 use types::{Entry, HeadHash, MemberId, RecordId, Rejection, SignedHead, WalletId};
 
 use super::Wallets;
@@ -51,6 +52,8 @@ pub struct Pull {
     steps: VecDeque<Step>,
     /// Whether the next batch is a record above 256 KiB, which needs more memory.
     pub is_at_large_record: bool,
+    /// Whether it is brief, or a listing of links. The owner's remedies need only those.
+    pub is_remedy: bool,
 }
 
 /// Remaining work, in order.
@@ -113,16 +116,29 @@ impl Wallets {
 
     /// Starts to list the links from number `from` on, in a linearizable state. After a restore, the list continues
     /// beyond the head with the journal's links, which the next commit must contain.
-    pub async fn links(&self, session: &Session, request: &LinksRequest) -> Result<Pull> {
+    pub async fn links(
+        &self,
+        session: &Session,
+        request: &LinksRequest,
+        prefer: Prefer,
+    ) -> Result<Pull> {
         let wallet = WalletId::parse(&request.wallet)?;
         let reader = self.cx.read(self.cx.readable_group(session, &wallet)?).await?;
         let cipher = self.keys.cipher_for(&reader, wallet, session.member).await?;
         let covered = reader.wallet(wallet)?.map_or(0, |row| row.head.head().links);
         let journal = reader.min_membership(wallet)?.map_or_else(Vec::new, |min| min.links);
         let journal = (covered..).zip(journal).filter(|(n, _)| *n >= request.from).collect();
-        let steps = [Step::Links { next: request.from, end: covered }, Step::JournalLinks(journal)];
+        let next = request.from.max(if prefer.is_brief { covered.saturating_sub(1) } else { 0 });
+        let steps = [Step::Links { next, end: covered }, Step::JournalLinks(journal)];
         let shown = Held { wallet, seq: 0, head: HeadHash::ZERO, links: covered };
-        Ok(Pull { reader, cipher, shown, steps: steps.into(), is_at_large_record: false })
+        Ok(Pull {
+            reader,
+            cipher,
+            shown,
+            steps: steps.into(),
+            is_at_large_record: false,
+            is_remedy: true,
+        })
     }
 
     /// Starts a pull of the state in `reader`.
@@ -136,8 +152,14 @@ impl Wallets {
         let seq = head.head().seq;
         let links = head.head().links;
         let shown = Held { wallet, seq, head: head.hash(), links };
-        let mut pull =
-            Pull { reader, cipher, shown, steps: VecDeque::new(), is_at_large_record: false };
+        let mut pull = Pull {
+            reader,
+            cipher,
+            shown,
+            steps: VecDeque::new(),
+            is_at_large_record: false,
+            is_remedy: false,
+        };
         let leader = self.leader_hint(&wallet);
         let begin = move || {
             pull.plan(held, &head, has_trail)?;

@@ -14,6 +14,7 @@ impl Wallets {
         if prefer == Prefer::default() {
             return Ok(pull);
         }
+        pull.is_remedy = prefer.is_brief;
         let is_light = pull.rows_left() <= LIGHT_ROWS;
         let shorten = move || {
             pull.outline_history(prefer)?;
