@@ -116,6 +116,7 @@ pub(crate) async fn links(
     client: &Client,
     session: &Session,
     from: u32,
+    prefer: Prefer,
 ) -> Result<Vec<SignedLink>> {
     let request = v1::LinksRequest { wallet: session.wallet.as_bytes().to_vec().into(), from };
     let Deadlines { attempt, overall, .. } = client.deadlines;
@@ -123,7 +124,7 @@ pub(crate) async fn links(
     let links = client.call(deadlines, Some(&session.wallet), |node| {
         let offset_s = client.clock_offset_s(node);
         let request = session.authorize(LINKS, request.clone(), offset_s);
-        let frames = request.map(|request| client.methods.links(node, request));
+        let frames = request.map(|request| client.methods.links(node, preferring(request, prefer)));
         Box::pin(async move {
             let mut frames = within(attempt, frames?).await??;
             let mut links = Vec::new();

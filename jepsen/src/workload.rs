@@ -16,7 +16,7 @@ mod register;
 pub(crate) mod slots;
 mod watch;
 
-pub use control::sign_unreadable_records;
+pub use control::{RogueDevice, sign_unreadable_records};
 
 use crate::history::{Client, OF_THE_CLIENT, Open, Recorder, WalletGroup};
 use crate::lock;

@@ -10,6 +10,7 @@ use types::prefer::Prefer;
 use types::{Commit, LinkPayload, Member, SignedLink, WalletId};
 
 use super::compare::HeadCode;
+use super::connection::Ahead;
 use super::restored::{continue_pull, send_continuation};
 use super::steps::run_blocking;
 use super::{Env, Wallet, ancestry::head_in};
@@ -39,6 +40,10 @@ pub(super) struct Opened {
 }
 
 impl Opened {
+    pub(super) fn ahead(&self) -> Ahead {
+        Ahead { tip: self.tip.clone(), links: self.received.links.clone() }
+    }
+
     /// Whether the cluster has links that its head does not cover.
     pub(super) fn is_restored(&self) -> bool {
         self.continuation.is_some()
@@ -95,7 +100,7 @@ impl CodeReader {
 
     async fn read(&self, session: Session, prefer: Prefer) -> Result<Opened> {
         // Together they take one round trip, in which a busy device can hardly add links that look like a journal.
-        let links = fetch::links(&self.client, &session, 0);
+        let links = fetch::links(&self.client, &session, 0, prefer.brief());
         let (stored, links) = futures::future::join(self.pull(&session, prefer), links).await;
         let stored = match stored {
             // Only the journal of a lost cluster knows the wallet.
@@ -103,7 +108,12 @@ impl CodeReader {
             stored => Some(stored?),
         };
         let covered = stored.as_ref().map_or(0, |stored| stored.head.head().links);
-        let links = Vec::from_iter(links?.into_iter().skip(covered as usize));
+        let mut links = links?;
+        links.retain(|link| link.link().n >= covered);
+        // The listing is of a later head than the pull.
+        if links.first().is_some_and(|link| link.link().n > covered) {
+            links = fetch::links(&self.client, &session, covered, FOR_REMEDY).await?;
+        }
         match stored {
             Some(stored) if links.is_empty() => self.verify(session, stored, None).await,
             stored => {

@@ -4,9 +4,10 @@ use crypto::{MemberKeys, Secret32, es256::SoftwareKey};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use proto::v1;
-use sync::{random::rng, verify::Received};
+use sync::random::rng;
+use sync::verify::{Received, Tip};
 use tokio::sync::watch;
-use types::prefer::Prefer;
+use types::{SignedLink, prefer::Prefer};
 
 use super::Wallet;
 use crate::client::{Client, Deadlines, route::Route};
@@ -22,6 +23,12 @@ pub(super) const ERASED_NOTE: &str = "erased";
 /// Note with the [`Route`].
 const ROUTE_NOTE: &str = "route";
 
+/// A verified head that the local copy does not have, with all its links.
+pub(super) struct Ahead {
+    pub(super) tip: Tip,
+    pub(super) links: Vec<SignedLink>,
+}
+
 /// All views of a wallet share this. It has no records and no keys of the wallet.
 pub(super) struct Connection {
     /// A running watch follows each replacement.
@@ -33,12 +40,21 @@ pub(super) struct Connection {
     pub(super) receipts: Mutex<Option<Vec<String>>>,
     /// Has a receiver for each change of members that is being sent. Further commits of records wait for those.
     pub(super) member_changes: watch::Sender<()>,
+    /// The head of the last listing of devices, so that the revocation which follows downloads no link again.
+    pub(super) listed: Mutex<Option<Ahead>>,
 }
 
 impl Connection {
     pub(super) fn new(client: Client) -> Self {
-        let (session, unsaved, receipts, member_changes) = Default::default();
-        Self { client: watch::Sender::new(client), session, unsaved, receipts, member_changes }
+        let (session, unsaved, receipts, member_changes, listed) = Default::default();
+        Self {
+            client: watch::Sender::new(client),
+            session,
+            unsaved,
+            receipts,
+            member_changes,
+            listed,
+        }
     }
 
     fn session(&self) -> Option<Session> {

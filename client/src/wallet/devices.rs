@@ -179,7 +179,9 @@ impl Wallet {
         self.send_stored(Self::pending_revocation).await?;
         let ahead = Box::pin(self.pull_members_briefly()).await?;
         let members = self.members_at(ahead.as_ref())?.members();
-        members.iter().map(|state| self.members().describe(state)).collect()
+        let devices = members.iter().map(|state| self.members().describe(state)).collect();
+        *self.connection.listed.lock() = ahead;
+        devices
     }
 }
 

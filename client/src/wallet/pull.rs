@@ -116,8 +116,10 @@ impl Wallet {
 
     /// Fetches the links from number `from` on, unverified.
     pub(super) async fn fetch_links(&mut self, from: u32) -> Result<Vec<SignedLink>> {
-        self.read_in_session(move |client, session| Box::pin(fetch::links(client, session, from)))
-            .await
+        self.read_in_session(move |client, session| {
+            Box::pin(fetch::links(client, session, from, FOR_DEVICE))
+        })
+        .await
     }
 
     /// Reads with the current session, and once more with a new one if the node refuses it.

@@ -21,7 +21,7 @@ use types::{Head, MemberKind, SignedLink};
 
 use super::by_code::{CodeReader, Opened};
 use super::compare::HeadCode;
-use super::remedy::Ahead;
+use super::connection::Ahead;
 use super::vacancy::Vacancy;
 use super::{Device, Env, Keep, Loaded, Protection, Storage, Wallet};
 use crate::client::Client;
@@ -270,6 +270,10 @@ impl Recovery {
         };
         let name_follows = !wallet.is_unfinished() || ahead.is_some();
         Box::pin(wallet.join(ahead, keep)).await?;
+        if let Some(oldest) = self.reader.oldest.filter(|_| name_follows) {
+            // So far, only the links are known to be of that history.
+            oldest.check(wallet.past_head(oldest.seq).await.map_err(after_revocations)?)?;
+        }
         // The code may have keys that the new device cannot derive.
         wallet.mend_keys().await;
         wallet.complete_heads().await;
@@ -355,8 +359,7 @@ impl Recovery {
             leaving.into_iter().try_for_each(|device| chain.revoke(&wallet.member, device))?;
             Ok(None)
         };
-        let ahead = Ahead { tip: opened.tip.clone(), links: opened.received.links.clone() };
-        wallet.remedy_from(Some(ahead), &build).await?;
+        wallet.remedy_from(Some(opened.ahead()), &build).await?;
         self.has_revoked.store(true, Ordering::Relaxed);
         Ok(is_passphrase.then(|| wallet.device()))
     }
@@ -377,7 +380,7 @@ impl Recovery {
         members.member(&code).ok_or(OTHER_WALLET)?;
         keep.check(members)?;
         if let Some(oldest) = self.reader.oldest {
-            oldest.check(wallet.past_head(oldest.seq).await?)?;
+            ahead = Box::pin(wallet.pull_briefly_to(oldest)).await?.or(ahead);
         }
         let stored = *wallet.known()?.head.head();
         let ahead = ahead.filter(|ahead| ahead.tip.head.head().seq > stored.seq);

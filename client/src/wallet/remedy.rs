@@ -8,24 +8,20 @@ use crypto::{MemberKeys, WalletKey};
 use sync::draft::{Chain, RecordChanges, commit_links};
 use sync::restored::continuation_of_tip;
 use sync::verify::{Received, Tip, verify_tip};
-use types::{HeadHash, Membership, SignedLink};
+use types::{Entries, HeadHash, Membership, SignedLink};
 
+use super::connection::Ahead;
 use super::restored::send_continuation;
 use super::{Wallet, commit::Pending, revoked_ahead::check_extends};
 use crate::clock;
 use crate::error::{ClientError, Refusal, Result, Unavailable};
-use crate::fetch::FOR_REMEDY;
+use crate::fetch::{FOR_REMEDY, Held};
+use crate::local::Known;
 
 /// Appends the links of a remedy, or none if it has taken effect. Gets all links before them. Returns a key if
 /// the commit may also carry local changes.
 pub(super) type Build<'a> =
     &'a (dyn Fn(&Wallet, &mut Chain, &[SignedLink]) -> Result<Option<WalletKey>> + Sync);
-
-/// A verified head that the local copy does not have, with all its links.
-pub(super) struct Ahead {
-    pub(super) tip: Tip,
-    pub(super) links: Vec<SignedLink>,
-}
 
 impl Wallet {
     /// Commits a remedy. If the local copy lacks that commit, returns the members after it.
@@ -34,7 +30,10 @@ impl Wallet {
             .deadline()
             .scope(async {
                 self.send_stored(Self::pending_revocation).await?;
-                let ahead = self.pull_briefly().await?;
+                let ahead = match Box::pin(self.pull_after_listing()).await {
+                    None => self.pull_briefly().await?,
+                    ahead => ahead,
+                };
                 self.remedy_from(ahead, build).await
             })
             .await
@@ -58,7 +57,10 @@ impl Wallet {
             };
             let Err(error) = sent else { return sent };
             let next = if self.may_have_lost(&error) {
-                Box::pin(self.pull_briefly()).await?
+                match &ahead {
+                    Some(last) => Some(Box::pin(self.pull_after(last)).await?),
+                    None => Box::pin(self.pull_briefly()).await?,
+                }
             } else if !has_journal && matches!(error.code(), "behind_journal" | "member_inactive") {
                 // After a restore, only the journal may know the member.
                 has_journal = true;
@@ -128,6 +130,27 @@ impl Wallet {
         let tip = verify_tip(self.id(), known.as_deref(), &received)?;
         links.append(&mut received.links);
         Ok(Some(Ahead { tip, links }))
+    }
+
+    /// Returns `None` if there was no listing, or if the local copy or a restore has made it useless.
+    async fn pull_after_listing(&mut self) -> Option<Ahead> {
+        let listed = self.connection.listed.lock().take()?;
+        if let Some(known) = &self.known
+            && (known.head.head().seq >= listed.tip.head.head().seq
+                || check_extends(&listed.links, &known.membership).is_err())
+        {
+            return None;
+        }
+        self.pull_after(&listed).await.ok()
+    }
+
+    /// Continues a brief pull, so that a lost race does not cost a second download of its links.
+    async fn pull_after(&mut self, last: &Ahead) -> Result<Ahead> {
+        let Tip { head, frontier, membership, .. } = last.tip.clone();
+        let known = Known { head, frontier, membership, entries: Entries::EMPTY };
+        let received = self.fetch_with(Held::of(&known), false, FOR_REMEDY.brief()).await?;
+        let tip = verify_tip(self.id(), Some(&known), &received)?;
+        Ok(Ahead { tip, links: [&last.links[..], &received.links].concat() })
     }
 
     /// Like [`Wallet::pull_briefly`]. After a restore, also commits the journal's links.

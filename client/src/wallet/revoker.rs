@@ -39,7 +39,9 @@ impl Revoker {
         let opening = async { reader.commit(reader.open(None, brief).await?, brief).await };
         let opened = reader.client.deadline().scope(opening).await?;
         let mut wallet = reader.as_member(&opened);
-        if !opened.received.lacks_records() {
+        if opened.received.lacks_records() {
+            *wallet.connection.listed.lock() = Some(opened.ahead());
+        } else {
             wallet.advance(reader.decrypt(&opened).await?)?;
         }
         Ok(Self { wallet, members: opened.tip.membership })

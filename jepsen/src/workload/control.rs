@@ -6,7 +6,7 @@
 mod rogue_device;
 mod slow_link;
 
-pub use rogue_device::sign_unreadable_records;
+pub use rogue_device::{RogueDevice, sign_unreadable_records};
 
 use super::{Context, DEADLINES, end, patience::Patience, recover_options};
 use crate::{cluster::TestCluster, history::Client};
@@ -16,7 +16,6 @@ use client::{
 use ops::cluster::nodes::new_request_id;
 use proto::admin::{SetLimitsRequest, WalletLimits, admin_client::AdminClient};
 use rand::seq::SliceRandom;
-use rogue_device::RogueDevice;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use slow_link::SlowLink;

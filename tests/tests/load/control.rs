@@ -14,6 +14,8 @@ use tests::{ClusterPlan, TestCluster, http, recover_options, set_passphrase};
 use tokio::time::sleep;
 use types::{Commit, Genesis};
 
+mod full_wallet;
+
 const BOUND: Duration = Duration::from_secs(5);
 /// Leaves the rest of [`BOUND`] to the processors.
 const ROUND_TRIPS_MAX: u32 = 14;

@@ -1,14 +1,19 @@
 //! The new device of a recovery: its local copy, and the commit that makes it a member.
 
 use crypto::{MemberKeys, WalletKey};
-use sync::{draft::Chain, verify::Verified};
+use sync::draft::Chain;
+use sync::verify::{Verified, verify_tip};
 use types::{LinkPayload, MemberId, MemberKind, Membership, SignedLink};
 
 use super::RecoverOptions;
 use crate::error::{ClientError, Refusal, Result, Unavailable, Usage};
+use crate::fetch::FOR_LOAD;
 use crate::keys::Keys;
 use crate::local::PENDING;
-use crate::wallet::remedy::Ahead;
+use crate::wallet::ancestry::head_in;
+use crate::wallet::compare::HeadCode;
+use crate::wallet::connection::Ahead;
+use crate::wallet::revoked_ahead::check_extends;
 use crate::wallet::steps::TAKEN_OVER;
 use crate::wallet::{Env, Keep, Loaded, Protection, Storage, Wallet};
 
@@ -40,6 +45,21 @@ impl Wallet {
             _ => None,
         });
         if leaving.eq(revoked) { Ok(()) } else { self.forget(&pending) }
+    }
+
+    /// Checks that the wallet has the head `oldest`. Makes a brief pull if the local copy is older.
+    pub(super) async fn pull_briefly_to(&mut self, oldest: HeadCode) -> Result<Option<Ahead>> {
+        if self.known()?.head.head().seq < oldest.seq {
+            let whole = self.fetch_whole(FOR_LOAD.with_head(oldest.seq).brief()).await?;
+            let members = verify_tip(self.id(), None, &whole)?.membership;
+            oldest.check(head_in(&whole, oldest.seq)?)?;
+            if let Some(ahead) = self.pull_briefly().await? {
+                check_extends(&ahead.links, &members)?;
+                return Ok(Some(ahead));
+            }
+        }
+        oldest.check(self.past_head(oldest.seq).await?)?;
+        Ok(None)
     }
 
     /// Prepares the local storage for the wallet of the code. This device is not a member yet.

@@ -356,6 +356,26 @@ async fn a_resumed_recovery_that_keeps_a_later_device_revokes_before_the_downloa
 }
 
 #[tokio::test]
+async fn a_resumed_recovery_checks_a_later_comparison_code_and_revokes_before_the_download() {
+    let ((fake, mut phone, rogue, code), (_, _home, profile)) = (scene().await, home());
+    let recovery = || patient(&fake).recovery(Storage::Directory(profile.clone()), &code);
+    fake.set_faults([Fault::Refuse("refused")]);
+    recovery().run(keeping(Keep::None)).await.unwrap_err();
+    let (before, mut lost) = (fake.wallets(), second(&fake, &code).await);
+    push(&mut lost, "note", "lost").await;
+    fake.replace(before);
+    push(&mut phone, "note", "later").await;
+    flood(&fake, &rogue);
+    let run = |seen: String| recovery().at_least(&seen).unwrap().run(keeping(Keep::None));
+
+    assert_eq!(run(lost.comparison_code().unwrap()).await.unwrap_err().code(), "fork");
+    assert!(rogue.does(&Deed::Skip(1)));
+    let (_, report) = run(phone.comparison_code().unwrap()).await.unwrap();
+
+    assert!(report.revoked.contains(&rogue.device()));
+}
+
+#[tokio::test]
 async fn a_revocation_behind_a_journal_takes_effect_before_large_records_are_downloaded() {
     let (fake, mut phone, rogue, code) = scene().await;
     assert!(rogue.does(&Deed::Garble(id(1), LARGE)));

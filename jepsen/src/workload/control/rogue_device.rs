@@ -29,6 +29,8 @@ const NOISE: RecordId = RecordId::from_bytes([1; RecordId::LEN]);
 /// The most links and bytes in one commit.
 const LINKS_AT_ONCE: usize = 64;
 const BYTES_AT_ONCE: usize = 256 << 10;
+/// So often a device can add and revoke the maximum of members, and still add them once more.
+const CROWDS: usize = 3;
 
 /// Adds a device that writes unreadable records with these ids, and returns its id. For tests of how a program shows
 /// such records.
@@ -40,9 +42,7 @@ pub async fn sign_unreadable_records(
     code: &RecoveryCode,
     records: &[RecordId],
 ) -> Result<MemberId, ClientError> {
-    let Settings { endpoints, ca_pem } = settings;
-    let access = Access { endpoints, ca_pem, ..Access::default() };
-    let mut device = RogueDevice::join(Arc::new(access), code, HEALED).await?;
+    let mut device = RogueDevice::join_at(settings, code).await?;
     let mut state = device.pull_at_next_node().await?;
     for record in records {
         state.victim = *record;
@@ -51,7 +51,8 @@ pub async fn sign_unreadable_records(
     Ok(device.id())
 }
 
-pub(super) struct RogueDevice {
+/// A device that works against the owner of its wallet.
+pub struct RogueDevice {
     access: Arc<Access>,
     keys: Arc<SoftwareMember>,
     /// Only opens sessions.
@@ -72,6 +73,48 @@ struct State {
 }
 
 impl RogueDevice {
+    /// Adds a device that uses up all bytes of the wallet, and makes its chain of links as large as it can.
+    ///
+    /// # Errors
+    /// The cluster refuses the code, or does not answer.
+    pub async fn fill(settings: Settings, code: &RecoveryCode) -> Result<Self, ClientError> {
+        let mut device = Self::join_at(settings, code).await?;
+        let (mut state, keys) = (device.pull_at_next_node().await?, &*device.keys);
+        state.commit(keys, Abuse::Write, 1).await?;
+        state.use_up(keys, Abuse::Bytes, BYTES_AT_ONCE).await?;
+        for _ in 0..CROWDS {
+            state.use_up(keys, Abuse::Members, LINKS_AT_ONCE).await?;
+            state.revoke_own_devices(keys, false).await?;
+        }
+        state.use_up(keys, Abuse::Members, LINKS_AT_ONCE).await?;
+        state.use_up(keys, Abuse::Links, 4).await?;
+        state.revoke_own_devices(keys, true).await?;
+        Ok(device)
+    }
+
+    /// Pulls, and returns a future that writes without end. It pulls no more, so it loses after the first other commit.
+    ///
+    /// # Errors
+    /// The cluster refuses this device, or does not answer.
+    pub async fn race(&mut self) -> Result<impl Future<Output = ()>, ClientError> {
+        let mut state = self.pull_at_next_node().await?;
+        if state.known.membership.rotation_due() {
+            state.commit(&self.keys, Abuse::Links, 1).await?;
+        }
+        state.commit(&self.keys, Abuse::Write, 1).await?;
+        Ok(async move {
+            loop {
+                let _ = state.commit(&self.keys, Abuse::Write, 1).await;
+                sleep(PAUSE).await;
+            }
+        })
+    }
+
+    async fn join_at(settings: Settings, code: &RecoveryCode) -> Result<Self, ClientError> {
+        let Settings { endpoints, ca_pem } = settings;
+        Self::join(Arc::new(Access { endpoints, ca_pem, ..Access::default() }), code, HEALED).await
+    }
+
     pub(super) async fn join(
         access: Arc<Access>,
         code: &RecoveryCode,
@@ -87,7 +130,8 @@ impl RogueDevice {
         Ok(RogueDevice { access, keys, wallet, deadlines, node: 0, state: None })
     }
 
-    pub(super) fn id(&self) -> MemberId {
+    /// Its id as a member.
+    pub fn id(&self) -> MemberId {
         self.keys.id()
     }
 
@@ -139,6 +183,25 @@ impl State {
                 Err(error) if is_limit(&error) => amount /= 4,
                 committed => committed?,
             }
+        }
+        Ok(())
+    }
+
+    /// Revokes all later devices. The rotations of the key pass every limit, so one for each makes the largest chain.
+    async fn revoke_own_devices(
+        &mut self,
+        keys: &SoftwareMember,
+        rotates_for_each: bool,
+    ) -> Result<(), ClientError> {
+        let active = self.known.membership.active_members().map(|state| state.id);
+        let later = Vec::from_iter(active.skip_while(|id| *id != keys.id()).skip(1));
+        for devices in later.chunks(if rotates_for_each { 1 } else { usize::MAX }) {
+            let mut chain = Chain::of(&self.known);
+            devices.iter().try_for_each(|device| chain.revoke(keys, *device))?;
+            let key = chain.rotate(keys, Some(&self.key))?;
+            let draft = draft::commit(Some(&self.known), chain, RecordChanges::default(), keys, 0)?;
+            self.session.push(&draft.commit).await?;
+            (self.known, self.key) = (draft.after, key);
         }
         Ok(())
     }
