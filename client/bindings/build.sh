@@ -61,8 +61,9 @@ case $language in
         generate "$out"
         bash swift/sources.sh "$out"
         if command -v swiftc >/dev/null; then
-            swiftc "$out"/{holdfast,main}.swift -Xcc -fmodule-map-file="$out/holdfastFFI.modulemap" -L "$out" -lholdfast_ffi \
-                -Xlinker -rpath -Xlinker "$out" -o "$out/example"
+            flags=(-Xcc -fmodule-map-file="$out/holdfastFFI.modulemap" -L "$out" -lholdfast_ffi -Xlinker -rpath -Xlinker "$out")
+            swiftc "$out"/{holdfast,main}.swift "${flags[@]}" -o "$out/example"
+            swiftc "$out"/{holdfast,AsyncExample}.swift "${flags[@]}" -module-name Example -o "$out/async-example"
         else
             say "Swift is generated and not compiled: swiftc is missing"
         fi

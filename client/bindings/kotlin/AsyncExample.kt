@@ -38,6 +38,22 @@ private const val POINT_BYTES = 65
 /** The events of a wallet, for as long as the flow is collected. */
 fun SharedWallet.events() = flow { watch().use { while (true) emit(it.next() ?: return@flow) } }
 
+/** Key-value calls go to the cluster, so only one caller can delete a version. */
+suspend fun redeemTicket(store: KeyValue) {
+    val issued = store.put("tickets/1", "issued".toByteArray())
+    val paid = store.putIf("tickets/1", "paid".toByteArray(), issued)
+    for (entry in store.list("tickets/", after = null, limit = 10u).entries) {
+        println("${entry.name} ${entry.value.decodeToString()}")
+    }
+    try {
+        store.deleteIf("tickets/1", issued)
+    } catch (error: SdkException.Refused) {
+        println(error.code)
+    }
+    store.deleteIf("tickets/1", paid)
+    check(store.get("tickets/1") == null && !store.delete("tickets/1"))
+}
+
 fun main(args: Array<String>) = runBlocking {
     val cluster = Cluster(Settings(args[0].split(","), File(args[1]).readText()), deadlines = null)
     val generator = KeyPairGenerator.getInstance("EC").apply { initialize(ECGenParameterSpec("secp256r1")) }
@@ -53,6 +69,7 @@ fun main(args: Array<String>) = runBlocking {
             it.put(Record("visits", "${visits + 1}".toByteArray()))
         }
     })
+    redeemTicket(copy.keyValue())
     copy.shutdown()
 
     wallet.events().first { "visits" in it.changed }

@@ -8,6 +8,9 @@ use tokio::process::Command;
 
 use super::Scene;
 
+/// The output of the key-value calls in the examples.
+const TICKET: &str = "tickets/1 paid\nversion_mismatch\n";
+
 /// The AAR gets the library for Linux, so that the JVM can run its content.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make test-platforms"]
@@ -55,11 +58,11 @@ async fn kotlin_syncs_from_the_jar_and_from_the_content_of_the_aar() {
     push_record(&mut scene.rust, "visits", "41").await;
     let classpath = "-Djna.library.path=jni/x86_64 -cp \"classes.jar:$PACKAGE/*\"";
     let example = format!("timeout 120 java {classpath} AsyncExampleKt 2>&1");
-    assert_eq!(scene.run(&example).await, "visits 42\n");
+    assert_eq!(scene.run(&example).await, format!("{TICKET}visits 42\n"));
     assert_eq!(*scene.rust.get("visits").unwrap().body, b"42");
 }
 
-/// Debian 12 and conda-forge have no compiler for Swift.
+/// Debian 12 and conda-forge have no compiler for Swift. Debian 13 has `swiftlang`.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make test-platforms"]
 async fn swift_is_generated_as_a_package_and_syncs_where_it_compiles() {
@@ -70,6 +73,7 @@ async fn swift_is_generated_as_a_package_and_syncs_where_it_compiles() {
     assert!(read("Sources/Holdfast/holdfast.swift").contains("class Wallet"));
     if scene.package.join("example").exists() {
         scene.check_example("Swift", "$PACKAGE/example").await;
+        assert_eq!(scene.run("$PACKAGE/async-example").await, TICKET);
     }
 }
 
