@@ -76,6 +76,8 @@ struct Fork<'a> {
     /// Records that this device had, and that have left its wallet.
     removed: BTreeSet<RecordId>,
     progress: Progress,
+    /// The other merges since the fork. They may be of this lost history, by replicas that name it after another head.
+    other_merges: Vec<Progress>,
     deletions: Deletions,
     /// The former ids of all merges, because replicas that lack old heads disagree about the first lost one.
     former_ids: BTreeMap<RecordId, RecordId>,
@@ -86,6 +88,11 @@ impl Fork<'_> {
     fn merged_seq(&self, id: &RecordId) -> u64 {
         let is_missing = self.progress.missing.contains(&id.to_string());
         if is_missing { self.seq } else { self.progress.seq.max(self.seq) }
+    }
+
+    /// The other merges that may have included this head of the lost history.
+    fn merges_of(&self, seq: u64) -> impl Iterator<Item = &Progress> {
+        self.other_merges.iter().filter(move |other| other.seq >= seq)
     }
 
     fn new_id(&self) -> RecordId {
@@ -136,6 +143,11 @@ impl Wallet {
         let progress =
             fork.by_name.get(&name).map(|(_, record)| serde_json::from_slice(&record.body));
         fork.progress = progress.and_then(Result::ok).unwrap_or_default();
+        for (other, (_, record)) in &fork.by_name {
+            if record.is_reserved() && *other != name && self.find_record(other)?.is_none() {
+                fork.other_merges.extend(serde_json::from_slice(&record.body));
+            }
+        }
 
         let merged = self.merge_on_overlay(&mut fork, stored, &name)?;
         let Some(head) = self.send_merge(merged).await? else { return Ok(None) };
@@ -165,8 +177,20 @@ impl Wallet {
             deletions.add(record);
             former_ids.extend(parse_former_ids(record));
         }
-        let ((seq, seq_max), progress) = (last_common.into_inner(), Progress::default());
-        Ok(Fork { seq, seq_max, theirs, by_name, since, removed, progress, deletions, former_ids })
+        let (seq, seq_max) = last_common.into_inner();
+        let (progress, other_merges) = Default::default();
+        Ok(Fork {
+            seq,
+            seq_max,
+            theirs,
+            by_name,
+            since,
+            removed,
+            progress,
+            other_merges,
+            deletions,
+            former_ids,
+        })
     }
 
     /// Merges the lost history, and leaves the local copy as it is. `name` is that of the record with the progress.
@@ -216,14 +240,15 @@ impl Wallet {
 
     /// Bases the unpushed changes on the wallet as it is `now`, after the merge of `merged`.
     fn rebase_edits(&self, merged: Fork<'_>, now: &Verified) -> Result<Changes> {
-        let Fork { seq, seq_max, theirs, mut since, progress, .. } = merged;
+        let Fork { seq, seq_max, theirs, mut since, progress, other_merges, .. } = merged;
         let new = now
             .known
             .entries
             .iter()
             .filter(|entry| theirs.known.entries.get(&entry.id) != Some(entry));
         since.written.extend(new.map(|entry| entry.id));
-        let mut fork = Fork { progress, ..self.read_fork(seq..=seq_max, now, since)? };
+        let mut fork =
+            Fork { progress, other_merges, ..self.read_fork(seq..=seq_max, now, since)? };
         let mut changes = self.own_deletions(&fork)?;
         self.own_values(&mut fork, self.local.changed_ids()?, &mut changes)?;
         Ok(changes)
@@ -278,7 +303,7 @@ impl Wallet {
         ids: impl IntoIterator<Item = RecordId>,
         changes: &mut Changes,
     ) -> Result<Vec<String>> {
-        let mut returned = Vec::new();
+        let (own_seq, mut returned) = (self.known()?.head.head().seq, Vec::new());
         for id in ids {
             let Some(RecordInfo { record: Some(record), changed, version, .. }) =
                 self.local.record(&id)?
@@ -306,6 +331,9 @@ impl Wallet {
                     && (self.local.values(&id)?.may_predate(fork.merged_seq(&id))
                         || fork.deletions.lists(&record.name, &id)
                         || fork.may_have_forgotten(&id)
+                        || fork
+                            .merges_of(own_seq)
+                            .any(|it| !it.missing.contains(&id.to_string()))
                         || fork.former_ids.values().any(|former| *former == id)) =>
                 {
                     (id, version)
@@ -339,6 +367,7 @@ impl Wallet {
             };
             // This device may have been loaded after the deletion, or have missed the record between two pulls.
             let may_be_forgotten = is_newest
+                && fork.merges_of(known.head.head().seq).next().is_none()
                 && !record.is_reserved()
                 && !record.fields.contains_key(Record::FIELD_ASIDE_FROM)
                 && fork

@@ -211,6 +211,31 @@ async fn a_late_replica_undoes_no_deletion_that_has_left_the_list_of_the_restore
     }
 }
 
+#[tokio::test]
+async fn a_second_merge_changes_no_name_although_one_replica_lacks_old_heads() {
+    for pulls in [true, false] {
+        let (fake, first, _) = create().await;
+        let (backup, behind) = (fake.wallets(), first.into_shared());
+        let writer = replica(&fake, &behind).await;
+        overflow(&writer).await;
+        writer.key_value().put("licence", "one").await.unwrap();
+        let older = late_replica(&fake, &writer, pulls).await;
+        assert!(redeem(&writer).await);
+        overflow(&writer).await;
+        writer.key_value().put("later", "").await.unwrap();
+        let newer = late_replica(&fake, &writer, !pulls).await;
+        fake.replace(backup);
+        behind.key_value().put("other", "").await.unwrap();
+        merge(&newer).await;
+        let mut expected = contents(&behind).await;
+
+        merge(&older).await;
+
+        expected.insert(1, "licence (conflict 1)=one".to_owned());
+        assert_eq!(contents(&behind).await, expected);
+    }
+}
+
 async fn replica(fake: &Fake, wallet: &SharedWallet) -> SharedWallet {
     patient(fake).load(&wallet.save().unwrap(), &Protection::FileMode).await.unwrap()
 }
