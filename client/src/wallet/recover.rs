@@ -271,7 +271,7 @@ impl Recovery {
         let name_follows = !wallet.is_unfinished() || ahead.is_some();
         Box::pin(wallet.join(ahead, keep)).await?;
         if let Some(oldest) = self.reader.oldest.filter(|_| name_follows) {
-            // So far, only the links are known to be of that history.
+            // The records have come with another pull, which must be of that history too.
             oldest.check(wallet.past_head(oldest.seq).await.map_err(after_revocations)?)?;
         }
         // The code may have keys that the new device cannot derive.
@@ -368,19 +368,24 @@ impl Recovery {
     async fn resume(&self, wallet: &mut Wallet, keep: &Keep) -> Result<Start> {
         let (code, stored) = (self.reader.code.id(), &wallet.known()?.membership);
         let is_new_code = stored.member(&code).is_none();
-        let mut ahead = None;
-        // The code, or a device to keep, may be newer than the interruption.
-        if is_new_code || keep.check(stored).is_err() {
-            ahead = match wallet.pull_briefly().await {
-                Err(error) if is_new_code && is_refusal_of(code, &error) => None,
-                pulled => pulled?,
-            };
-        }
+        let stored_seq = wallet.known()?.head.head().seq;
+        // The comparison code, the code, or a device to keep may be newer than the interruption.
+        let pulled = match self.reader.oldest {
+            Some(oldest) if oldest.seq > stored_seq => {
+                wallet.pull_briefly_to(oldest).await.map(Some)
+            }
+            _ if is_new_code || keep.check(stored).is_err() => wallet.pull_briefly().await,
+            _ => Ok(None),
+        };
+        let ahead = match pulled {
+            Err(error) if is_new_code && is_refusal_of(code, &error) => None,
+            pulled => pulled?,
+        };
         let members = wallet.members_at(ahead.as_ref())?;
         members.member(&code).ok_or(OTHER_WALLET)?;
         keep.check(members)?;
-        if let Some(oldest) = self.reader.oldest {
-            ahead = Box::pin(wallet.pull_briefly_to(oldest)).await?.or(ahead);
+        if let Some(oldest) = self.reader.oldest.filter(|oldest| oldest.seq <= stored_seq) {
+            oldest.check(wallet.past_head(oldest.seq).await?)?;
         }
         let stored = *wallet.known()?.head.head();
         let ahead = ahead.filter(|ahead| ahead.tip.head.head().seq > stored.seq);

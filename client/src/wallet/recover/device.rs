@@ -3,11 +3,11 @@
 use crypto::{MemberKeys, WalletKey};
 use sync::draft::Chain;
 use sync::verify::{Verified, verify_tip};
-use types::{LinkPayload, MemberId, MemberKind, Membership, SignedLink};
+use types::{FollowRefused, LinkPayload, MemberId, MemberKind, Membership, SignedLink};
 
 use super::RecoverOptions;
-use crate::error::{ClientError, Refusal, Result, Unavailable, Usage};
-use crate::fetch::FOR_LOAD;
+use crate::error::{ClientError, Refusal, Result, Unavailable, Usage, Violation};
+use crate::fetch::FOR_REMEDY;
 use crate::keys::Keys;
 use crate::local::PENDING;
 use crate::wallet::ancestry::head_in;
@@ -47,19 +47,17 @@ impl Wallet {
         if leaving.eq(revoked) { Ok(()) } else { self.forget(&pending) }
     }
 
-    /// Checks that the wallet has the head `oldest`. Makes a brief pull if the local copy is older.
-    pub(super) async fn pull_briefly_to(&mut self, oldest: HeadCode) -> Result<Option<Ahead>> {
-        if self.known()?.head.head().seq < oldest.seq {
-            let whole = self.fetch_whole(FOR_LOAD.with_head(oldest.seq).brief()).await?;
-            let members = verify_tip(self.id(), None, &whole)?.membership;
-            oldest.check(head_in(&whole, oldest.seq)?)?;
-            if let Some(ahead) = self.pull_briefly().await? {
-                check_extends(&ahead.links, &members)?;
-                return Ok(Some(ahead));
-            }
+    /// Makes a brief pull whose history must contain the head `oldest`, which is newer than the local copy.
+    pub(super) async fn pull_briefly_to(&mut self, oldest: HeadCode) -> Result<Ahead> {
+        let whole = self.fetch_whole(FOR_REMEDY.with_head(oldest.seq).brief()).await?;
+        let (tip, stored) = (verify_tip(self.id(), None, &whole)?, self.known()?);
+        oldest.check(head_in(&whole, oldest.seq)?)?;
+        check_extends(&whole.links, &stored.membership)?;
+        // The download of the records checks a stored head that is too old for this outline.
+        if whole.head_at(stored.head.head().seq).is_some_and(|hash| hash != stored.head.hash()) {
+            return Err(Violation::from(FollowRefused::Fork).into());
         }
-        oldest.check(self.past_head(oldest.seq).await?)?;
-        Ok(None)
+        Ok(Ahead { tip, links: whole.links })
     }
 
     /// Prepares the local storage for the wallet of the code. This device is not a member yet.
