@@ -77,8 +77,15 @@ impl Reserve {
 pub(super) struct PullReserve {
     size: usize,
     by_member: KeyedPool<(WalletId, MemberId)>,
-    /// Oldest first. A place is free once its receiver is dropped, and a pull ends once its sender is.
-    places: Mutex<VecDeque<oneshot::Sender<()>>>,
+    /// Oldest first.
+    places: Mutex<VecDeque<Place>>,
+}
+
+struct Place {
+    /// The place is free once the receiver is dropped, and the pull ends once this sender is.
+    held: oneshot::Sender<()>,
+    /// Other pulls lose their places first.
+    is_remedy: bool,
 }
 
 impl PullReserve {
@@ -97,12 +104,13 @@ impl PullReserve {
     ) -> Option<(KeyedPermit<(WalletId, MemberId)>, oneshot::Receiver<()>)> {
         let permit = self.by_member.take(member).ok()?;
         let mut places = self.places.lock();
-        places.retain(|place| !place.is_closed());
+        places.retain(|place| !place.held.is_closed());
         if places.len() >= self.size {
-            places.pop_front_if(|_| is_remedy)?;
+            let oldest = places.iter().position(|place| !place.is_remedy).unwrap_or(0);
+            places.remove(is_remedy.then_some(oldest)?)?;
         }
-        let (place, displaced) = oneshot::channel();
-        places.push_back(place);
+        let (held, displaced) = oneshot::channel();
+        places.push_back(Place { held, is_remedy });
         Some((permit, displaced))
     }
 }
@@ -126,4 +134,22 @@ impl Headroom {
         let taken = self.by_member.take(member, Instant::now());
         taken.map_err(|wait| ServiceError::too_fast("requests of this member", wait))
     }
+}
+
+#[test]
+fn a_remedy_displaces_another_remedy_last() {
+    let reserve = PullReserve::new(2);
+    let take = |member, is_remedy| {
+        reserve.take((WalletId::ZERO, MemberId::from_bytes([member; 16])), is_remedy)
+    };
+    let is_displaced = |(_, place): &mut (_, oneshot::Receiver<()>)| {
+        place.try_recv() == Err(oneshot::error::TryRecvError::Closed)
+    };
+    let (mut remedy, mut other) = (take(1, true).unwrap(), take(2, false).unwrap());
+    assert!(take(3, false).is_none());
+
+    let _second = take(3, true).unwrap();
+    assert!(is_displaced(&mut other) && !is_displaced(&mut remedy));
+    let _third = take(4, true).unwrap();
+    assert!(is_displaced(&mut remedy));
 }
