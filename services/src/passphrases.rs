@@ -145,7 +145,12 @@ impl Passphrases {
         let mut ticket = Reader::new("ticket", ticket.expose());
         let number = ticket.u64("attempt")?;
         let verifier = ticket.bytes("verifier", VERIFIER_LEN)?;
-        let mut is_settled = !Verifier::has_succeeded(ticket.rest(), &request.message);
+        if !Verifier::has_succeeded(ticket.rest(), &request.message) {
+            // Only failures wait: a caller with the passphrase learns nothing from the time, and may be racing a thief.
+            sleep_to_multiple(began, RESPONSE_STEP).await;
+            return Ok(PassphraseReply::default());
+        }
+        let mut is_settled = false;
         while !is_settled {
             let old = self.load_attempts(locator).await?;
             if !old.is_permanent {
@@ -158,7 +163,6 @@ impl Passphrases {
                     .swap_urgently(&old, attempts.encode().expose(), Retention::Journaled)
                     .await?;
         }
-        sleep_to_multiple(began, RESPONSE_STEP).await;
         Ok(PassphraseReply::default())
     }
 

@@ -23,8 +23,9 @@ pub const CODE_LINKS_MAX: u32 = WALLET_LINKS + 2_048;
 /// transfers at most half as much.
 pub const DEVICE_BYTES_MAX: usize = 2 * MAIL_MAX;
 /// Number of members with an encryption key up to which a device adds one. A passphrase needs a free place, because it
-/// cannot revoke.
-pub const DEVICE_GRANTEES_MAX: usize = GRANTEES_MAX - 4;
+/// cannot revoke. A device can also revoke them one by one beyond all limits, each time with a key grant for all others.
+/// That adds about 1 MiB to the chain, and four times as much for twice the members.
+pub const DEVICE_GRANTEES_MAX: usize = GRANTEES_MAX.div_ceil(2);
 
 /// The chain before the new links.
 #[derive(Clone, Copy, Debug, Default)]

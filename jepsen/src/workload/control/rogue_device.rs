@@ -30,7 +30,7 @@ const NOISE: RecordId = RecordId::from_bytes([1; RecordId::LEN]);
 const LINKS_AT_ONCE: usize = 64;
 const BYTES_AT_ONCE: usize = 256 << 10;
 /// So often a device can add and revoke the maximum of members, and still add them once more.
-const CROWDS: usize = 3;
+const CROWDS: usize = 6;
 
 /// Adds a device that writes unreadable records with these ids, and returns its id. For tests of how a program shows
 /// such records.

@@ -14,7 +14,7 @@ use super::{PAUSE, Remedy, WORDS, report, start};
 /// 50 Mbit/s.
 const BYTES_PER_S: u32 = 6_250_000;
 /// The largest chain of links, once.
-const DOWNLOAD_MAX: usize = 6 << 20;
+const DOWNLOAD_MAX: usize = 3 << 20;
 
 /// Returns once the node refuses the session.
 async fn locked_out(cluster: &TestCluster, session: &ExportedSession) {
