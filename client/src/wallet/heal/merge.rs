@@ -48,6 +48,9 @@ struct Progress {
     /// For each record that has returned under a new id, its id in the lost history. Both are in hex.
     #[serde(default)]
     former_ids: BTreeMap<String, String>,
+    /// Whether the record may be named after a later head, because the device lacked the hashes of old ones.
+    #[serde(default)]
+    lacks_heads: bool,
 }
 
 impl Progress {
@@ -76,7 +79,7 @@ struct Fork<'a> {
     /// Records that this device had, and that have left its wallet.
     removed: BTreeSet<RecordId>,
     progress: Progress,
-    /// The other merges since the fork. They may be of this lost history, by replicas that name it after another head.
+    /// The other merges since the fork that may be of this lost history, by replicas that name it after another head.
     other_merges: Vec<Progress>,
     deletions: Deletions,
     /// The former ids of all merges, because replicas that lack old heads disagree about the first lost one.
@@ -93,6 +96,11 @@ impl Fork<'_> {
     /// The other merges that may have included this head of the lost history.
     fn merges_of(&self, seq: u64) -> impl Iterator<Item = &Progress> {
         self.other_merges.iter().filter(move |other| other.seq >= seq)
+    }
+
+    /// Whether no merge can have included this head of the lost history.
+    fn is_newest(&self, seq: u64) -> bool {
+        seq > self.progress.seq && self.merges_of(seq).next().is_none()
     }
 
     fn new_id(&self) -> RecordId {
@@ -143,11 +151,13 @@ impl Wallet {
         let progress =
             fork.by_name.get(&name).map(|(_, record)| serde_json::from_slice(&record.body));
         fork.progress = progress.and_then(Result::ok).unwrap_or_default();
+        fork.progress.lacks_heads = seq < seq_max || self.local.find_head(seq + 1)?.is_none();
         for (other, (_, record)) in &fork.by_name {
             if record.is_reserved() && *other != name && self.find_record(other)?.is_none() {
                 fork.other_merges.extend(serde_json::from_slice(&record.body));
             }
         }
+        fork.other_merges.retain(|other| other.lacks_heads || fork.progress.lacks_heads);
 
         let merged = self.merge_on_overlay(&mut fork, stored, &name)?;
         let Some(head) = self.send_merge(merged).await? else { return Ok(None) };
@@ -320,8 +330,12 @@ impl Wallet {
                 continue;
             }
             returned.extend((!changed).then(|| digest(&record)));
+            // A later head may have gone back to a value that this device has passed through.
+            let may_replace = changed || fork.merges_of(own_seq).next().is_none();
             let (target, base) = match theirs {
-                Some((fresh, theirs)) if self.is_superseded(fork, fresh, theirs)? => {
+                Some((fresh, theirs))
+                    if may_replace && self.is_superseded(fork, fresh, theirs)? =>
+                {
                     (fresh.entry.id, fresh.entry.version)
                 }
                 // The merge sets the edit aside.
@@ -357,7 +371,8 @@ impl Wallet {
         changes: &mut Changes,
     ) -> Result<Vec<Deletion>> {
         let (known, mut repeated) = (self.known()?, Vec::new());
-        let is_newest = known.head.head().seq > fork.progress.seq;
+        let own_seq = known.head.head().seq;
+        let is_newest = own_seq > fork.progress.seq;
         for (name, (fresh, record)) in &fork.by_name {
             let (id, version) = (fresh.entry.id, fresh.entry.version);
             let ids = [&id, fork.former_ids.get(&id).unwrap_or(&id)];
@@ -366,8 +381,7 @@ impl Wallet {
                     || lost.has_forgotten_since(fork.seq) && fork.removed.contains(id)
             };
             // This device may have been loaded after the deletion, or have missed the record between two pulls.
-            let may_be_forgotten = is_newest
-                && fork.merges_of(known.head.head().seq).next().is_none()
+            let may_be_forgotten = fork.is_newest(own_seq)
                 && !record.is_reserved()
                 && !record.fields.contains_key(Record::FIELD_ASIDE_FROM)
                 && fork
@@ -377,6 +391,7 @@ impl Wallet {
                 || !(may_be_forgotten || ids.into_iter().any(is_final))
                 // An earlier merge may have stored a later record of that name under this id.
                 || !is_newest && (fork.progress.returned.contains(&digest(record)) || self.find_record(name)?.is_some())
+                || fork.merges_of(own_seq).any(|other| other.returned.contains(&digest(record)))
             {
                 continue;
             }
@@ -392,7 +407,7 @@ impl Wallet {
     /// The deletions of this side, of records that the other side has left as they were.
     fn own_deletions(&self, fork: &Fork<'_>) -> Result<Changes> {
         let (known, mut changes) = (self.known()?, Changes::new());
-        let is_newest = known.head.head().seq > fork.progress.seq;
+        let is_newest = fork.is_newest(known.head.head().seq);
         let changed = BTreeSet::from_iter(self.local.changed_ids()?);
         for (name, (fresh, record)) in &fork.by_name {
             let is_deleted = match known.entries.get(&fresh.entry.id) {

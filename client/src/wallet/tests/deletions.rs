@@ -236,6 +236,50 @@ async fn a_second_merge_changes_no_name_although_one_replica_lacks_old_heads() {
     }
 }
 
+#[tokio::test]
+async fn an_older_merge_keeps_a_newest_value_that_equals_that_of_the_backup() {
+    for change in ["edit", "deletion", "transaction"] {
+        let (fake, _phone, behind) = two_devices().await;
+        let (backup, behind) = (fake.wallets(), behind.into_shared());
+        let older = replica(&fake, &behind).await;
+        match change {
+            "edit" => older.put(record("licence", "two")).await.unwrap(),
+            "deletion" => older.delete("licence").await.unwrap(),
+            _ => assert!(redeem(&older).await),
+        }
+        older.push().await.unwrap();
+        let writer = replica(&fake, &older).await;
+        writer.update(|tx| tx.put(record("licence", "one"))).await.unwrap();
+        let newer = late_replica(&fake, &writer, false).await;
+        fake.replace(backup);
+        behind.key_value().put("other", "").await.unwrap();
+
+        merge(&newer).await;
+        merge(&older).await;
+
+        assert!(contents(&behind).await.contains(&"licence=one".to_owned()), "{change}");
+    }
+}
+
+#[tokio::test]
+async fn the_merge_of_another_lost_history_does_not_count_for_this_one() {
+    let (fake, _phone, behind) = two_devices().await;
+    let (backup, behind) = (fake.wallets(), behind.into_shared());
+    let (first, second) = (replica(&fake, &behind).await, replica(&fake, &behind).await);
+    let longer = late_replica(&fake, &first, true).await;
+    fake.replace(backup.clone());
+    assert!(redeem(&second).await);
+    overflow(&second).await;
+    let shorter = replica(&fake, &second).await;
+    fake.replace(backup);
+    behind.key_value().put("other", "").await.unwrap();
+
+    merge(&longer).await;
+    merge(&shorter).await;
+
+    assert!(!redeem(&behind).await);
+}
+
 async fn replica(fake: &Fake, wallet: &SharedWallet) -> SharedWallet {
     patient(fake).load(&wallet.save().unwrap(), &Protection::FileMode).await.unwrap()
 }
