@@ -183,7 +183,7 @@ pub(crate) async fn run(command: &mut Command) -> anyhow::Result<Vec<u8>> {
 }
 
 /// Disk space that the files below a directory take, in bytes.
-fn disk_use(dir: &Path) -> io::Result<u64> {
+pub(crate) fn disk_use(dir: &Path) -> io::Result<u64> {
     let mut bytes = 0;
     for entry in fs::read_dir(dir)? {
         let entry = entry?;

@@ -1,0 +1,241 @@
+//! An operator's day: each routine task on a cluster with default settings, while devices push to wallets of real size.
+//!
+//! Prints a table with a row for each step, and fails if a push has failed.
+
+mod meter;
+mod wallets;
+
+use std::fs::{self, File};
+use std::io::Write;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, ensure};
+use ops::cluster::{Cluster, Scratch};
+use tokio::time::sleep;
+
+use crate::{holdfast::Holdfast, plan::Plan, text::number, workload::random_bytes};
+use meter::{Meter, Usage};
+use wallets::{Pushes, Wallets};
+
+/// Time limit for one step.
+const WITHIN: Duration = Duration::from_secs(3_600);
+/// The node that is rebooted and replaced. Commands go to the first one.
+const NODE: usize = 2;
+/// The lag, in entries, with which a replica has caught up.
+const CAUGHT_UP: u64 = 512;
+const MIB: f64 = (1 << 20) as f64;
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct DayOptions {
+    /// In place of the comparison: an operator's day under load, with each of these numbers of wallets.
+    #[arg(long, value_name = "WALLETS", num_args = 0.., value_delimiter = ',', default_missing_values = ["5000", "50000"],
+        value_parser = clap::value_parser!(u32).range(64..))]
+    pub(crate) day: Vec<u32>,
+    /// Pushes per second during that day.
+    #[arg(long, value_name = "N", default_value_t = 500, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
+    day_rate: u32,
+    /// Seconds for which the cluster only serves pushes, and for which a node is away.
+    #[arg(long, value_name = "S", default_value_t = 300)]
+    day_seconds: u64,
+    /// Run only these steps of the day.
+    #[arg(
+        long,
+        value_name = "STEPS",
+        value_delimiter = ',',
+        default_value = "pushes,away,reboot,replacement,backup,drill,rotation,split,restore"
+    )]
+    day_steps: Vec<Step>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, clap::ValueEnum)]
+enum Step {
+    Pushes,
+    /// Stops a node.
+    Away,
+    /// Starts it again, and waits until it has caught up.
+    Reboot,
+    /// The same with an empty disk.
+    Replacement,
+    Backup,
+    /// Needs a backup. Its temporary node is not measured.
+    Drill,
+    Rotation,
+    Split,
+    /// Needs a backup, and ends the day.
+    Restore,
+}
+
+struct Day<'a> {
+    system: Holdfast,
+    plan: &'a Plan,
+    options: &'a DayOptions,
+    meter: Meter,
+    backup_bytes: u64,
+}
+
+pub(crate) async fn measure(
+    program: &Path,
+    plan: &Plan,
+    options: &DayOptions,
+) -> anyhow::Result<()> {
+    for count in &options.day {
+        let scratch = Scratch::new("holdfast-bench")?;
+        let cluster = Cluster::start(&plan.cluster(program, &scratch)?).await?;
+        let meter = Meter::start(&cluster);
+        let system = Holdfast { program: program.to_owned(), cluster, _scratch: scratch };
+        Day { system, plan, options, meter, backup_bytes: 0 }.run(*count).await?;
+    }
+    Ok(())
+}
+
+impl Day<'_> {
+    async fn run(mut self, count: u32) -> anyhow::Result<()> {
+        println!(
+            "\n| {count} wallets | s | written, MiB | peak memory, MiB | peak disk, MiB | snapshots | pushes/s | failed \
+             | p99, ms | KB per push | µs per push |\n|---|{}",
+            "---:|".repeat(10)
+        );
+        let wallets = Wallets::create(&self.system.cluster, count).await?;
+        print_row("Fill", &self.meter.take(), None);
+        let (steps, mut failed) = (&self.options.day_steps, 0);
+        for step in steps.iter().filter(|step| **step != Step::Restore) {
+            let (done, pushes) =
+                wallets.push_beside(self.options.day_rate, self.perform(*step)).await?;
+            done.with_context(|| format!("{step:?}"))?;
+            print_row(&format!("{step:?}"), &self.meter.take(), Some(&pushes));
+            failed += pushes.failed;
+        }
+        if steps.contains(&Step::Restore) {
+            self.perform(Step::Restore).await?;
+        }
+        ensure!(failed == 0, "{failed} pushes have failed");
+        Ok(())
+    }
+
+    async fn perform(&mut self, step: Step) -> anyhow::Result<()> {
+        let (pause, cluster) =
+            (Duration::from_secs(self.options.day_seconds), &mut self.system.cluster);
+        let archive = cluster.dir().join("archive").display().to_string();
+        let key = cluster.nodes()[0].dir.join("epoch.key").display().to_string();
+        match step {
+            Step::Pushes => sleep(pause).await,
+            Step::Away => {
+                cluster.stop_node(NODE, WITHIN).await?;
+                sleep(pause).await;
+            }
+            Step::Reboot => {
+                cluster.stop_node(NODE, WITHIN).await?;
+                self.catch_up().await?;
+            }
+            Step::Replacement => {
+                cluster.kill(NODE)?;
+                fs::remove_dir_all(cluster.nodes()[NODE].dir.join("data"))?;
+                self.catch_up().await?;
+            }
+            Step::Backup => {
+                let taken = self.system.admin("backup", &[format!("--to={archive}")]).await?;
+                self.backup_bytes =
+                    taken["written_bytes"].as_u64().context("the backup has no size")?;
+            }
+            Step::Drill => {
+                self.admin("backup", &["verify", "--from", &archive, "--epoch-key", &key]).await?
+            }
+            Step::Rotation => {
+                self.admin("keys", &["rotate"]).await?;
+                self.admin("status", &["--wait=rewrapped", "--deadline=1h"]).await?;
+            }
+            Step::Split => {
+                let groups = self.plan.wallet_groups.max(1) + 1;
+                self.admin("resize-groups", &[&groups.to_string(), "--wait"]).await?;
+            }
+            Step::Restore => self.restore(&archive, &key).await?,
+        }
+        Ok(())
+    }
+
+    async fn admin(&self, verb: &str, arguments: &[&str]) -> anyhow::Result<()> {
+        let arguments = Vec::from_iter(arguments.iter().map(ToString::to_string));
+        self.system.admin(verb, &arguments).await.map(drop)
+    }
+
+    /// Starts the node, and waits until it votes in every group and has applied its log.
+    async fn catch_up(&mut self) -> anyhow::Result<()> {
+        let (cluster, began) = (&mut self.system.cluster, Instant::now());
+        cluster.start_node(NODE)?;
+        self.meter.follow(cluster);
+        loop {
+            let groups = cluster.status(NODE).await.map(|status| status.groups).unwrap_or_default();
+            let has_caught_up = groups.iter().all(|group| {
+                let voters =
+                    group.replicas.iter().filter(|it| it.kind == "voter" && it.lag.is_some());
+                voters.count() == 3 && group.applied + CAUGHT_UP >= group.committed
+            });
+            if groups.len() > 2 && has_caught_up {
+                return Ok(());
+            }
+            ensure!(began.elapsed() < WITHIN, "the node has not caught up within {WITHIN:?}");
+            sleep(Duration::from_millis(250)).await;
+        }
+    }
+
+    async fn restore(&mut self, archive: &str, key: &str) -> anyhow::Result<()> {
+        let journal = format!("{archive}-journal");
+        self.admin("journal", &["--to", &journal]).await?;
+        self.system.cluster.kill_all()?;
+        let (scratch, program) = (Scratch::new("holdfast-bench")?, self.system.program.clone());
+        let copies = time_to_write(&scratch.path().join("copies"), 3 * self.backup_bytes)?;
+        let mut cluster = Cluster::create(&self.plan.cluster(&program, &scratch)?)?;
+        for n in 0..3 {
+            fs::remove_dir_all(self.system.cluster.nodes()[n].dir.join("data"))?;
+            fs::copy(key, cluster.nodes()[n].dir.join("epoch.key"))?;
+            cluster.start_node(n)?;
+            cluster.wait_answering(n, WITHIN).await?;
+        }
+        cluster.bootstrap(0, 0, false).await?;
+        cluster.wait_settled(WITHIN).await?;
+        let meter = Meter::start(&cluster);
+        let arguments = [
+            format!("--from={archive}"),
+            format!("--journal={journal}"),
+            format!("--backup-ca={}", self.system.cluster.ca().display()),
+        ];
+        let new = Holdfast { program, cluster, _scratch: scratch };
+        new.admin("restore", &arguments).await?;
+        print_row("Restore", &meter.take(), None);
+        let size = number(self.backup_bytes as f64 / MIB);
+        println!(
+            "\nThe backup has {size} MiB. The disk writes three copies of it in {copies:.1?}."
+        );
+        Ok(())
+    }
+}
+
+fn time_to_write(path: &Path, bytes: u64) -> anyhow::Result<Duration> {
+    let (mut file, block, began) = (File::create(path)?, random_bytes(1 << 20), Instant::now());
+    (0..bytes >> 20).try_for_each(|_| file.write_all(&block))?;
+    file.sync_all()?;
+    let took = began.elapsed();
+    fs::remove_file(path)?;
+    Ok(took)
+}
+
+fn print_row(step: &str, usage: &Usage, pushes: Option<&Pushes>) {
+    let seconds = usage.time.as_secs_f64();
+    let [written, memory, disk] = [usage.written_bytes, usage.memory_bytes, usage.disk_bytes]
+        .map(|bytes| number(bytes as f64 / MIB));
+    let of_pushes = pushes.map_or(["–"; 5].map(String::from), |pushes| {
+        let count = pushes.count.max(1) as f64;
+        [
+            number(count / seconds),
+            pushes.failed.to_string(),
+            pushes.p99.as_millis().to_string(),
+            number(usage.written_bytes as f64 / 1e3 / count),
+            number(usage.cpu.as_micros() as f64 / count),
+        ]
+    });
+    let (snapshots, of_pushes) = (usage.snapshots, of_pushes.join(" | "));
+    println!(
+        "| {step} | {seconds:.0} | {written} | {memory} | {disk} | {snapshots} | {of_pushes} |"
+    );
+}
