@@ -6,6 +6,7 @@
 mod clients;
 mod services;
 pub(crate) mod shared;
+mod sizes;
 
 pub use shared::FILE_SETTINGS;
 
@@ -17,6 +18,7 @@ use crate::{
 use ::services::{Rate, RequestLimits};
 use net::{ConnectionIdentity, IdentityKind, listener::ConnectionLimits};
 use raft::{MaintenanceConfig, Timing, TimingError};
+use sizes::Sizes;
 use std::{
     collections::BTreeMap,
     fmt::{Debug, Display},
@@ -48,6 +50,7 @@ pub struct Config {
     pub metrics: Option<SocketAddr>,
     /// Raft timeouts and the snapshot interval.
     pub timing: Timing,
+    sizes: Sizes,
 }
 
 impl Config {
@@ -143,10 +146,9 @@ impl Config {
 
     /// Memory limits of the database.
     pub(crate) fn memory(&self) -> Memory {
-        let memory = &self.settings.memory;
         Memory {
-            block_cache: mib(memory.block_cache_mib),
-            write_buffer: mib(memory.write_buffer_mib),
+            block_cache: mib(self.sizes.block_cache_mib),
+            write_buffer: mib(self.sizes.write_buffer_mib),
         }
     }
 
@@ -154,7 +156,9 @@ impl Config {
     pub(crate) fn maintenance(&self) -> MaintenanceConfig {
         let (disk, repair) = (&self.settings.disk, &self.settings.repair);
         MaintenanceConfig {
-            log_bytes: self.settings.raft.log_mib << 20,
+            log_bytes: self.sizes.log_mib << 20,
+            lagging_log_bytes: Some(4 * (self.settings.raft.log_mib << 20))
+                .filter(|bytes| *bytes > 0),
             group_bytes: self.settings.raft.group_mib << 20,
             replicas: self.settings.raft.replicas as usize,
             digest_entries: repair.digest_entries,
@@ -184,7 +188,9 @@ struct Checker<'a> {
 impl Checker<'_> {
     fn check(&self, mut settings: Settings) -> Result<Config, FileError> {
         for (key, value, range) in settings.numbers() {
-            self.in_range(key, value, range)?;
+            if value != 0 || !sizes::AUTOMATIC.contains(&key) {
+                self.in_range(key, value, range)?;
+            }
         }
         let (public, peer, metrics) = self.listen(&settings.listen)?;
         self.advertise(&mut settings.advertise, public, peer)?;
@@ -222,6 +228,7 @@ impl Checker<'_> {
             identity: self.identity(&settings.tls.cert)?,
             timing: self.timing(&settings.raft)?,
             shared: shared::written(self.text),
+            sizes: Sizes::on_this_machine(&settings),
             settings,
             public,
             peer,

@@ -209,6 +209,8 @@ async fn bind(address: SocketAddr) -> Result<TcpListener, RunError> {
 /// Opens the database on a blocking thread, because log replay and repairs take long.
 async fn open_database(config: &Config) -> Result<raft::Opened, RunError> {
     let (dir, memory) = (config.settings.data_dir.clone(), config.memory());
+    let (block_cache_mib, write_buffer_mib) = (memory.block_cache >> 20, memory.write_buffer >> 20);
+    tracing::info!(block_cache_mib, write_buffer_mib, "opening the database");
     let unusable = |source| RunError::Directory { dir: dir.clone(), source };
     DirBuilder::new().mode(0o700).recursive(true).create(&dir).map_err(unusable)?;
     let directory = dir.clone();

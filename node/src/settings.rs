@@ -266,13 +266,13 @@ settings! {
         election_min_ms: u64 = 300;
         election_max_ms: u64 = 400;
         snapshot_entries: u64 = 1_000_000;
-        log_mib: u64 = 64, 8..=TIB;
+        log_mib: u64 = 0, 8..=TIB;
         replicas: u64 = 3, 3..=5;
         group_mib: u64 = 16_384, 0..=TIB;
     }
     memory: MemorySettings {
-        block_cache_mib: u64 = 48, 4..=TIB;
-        write_buffer_mib: u64 = 16, 4..=TIB;
+        block_cache_mib: u64 = 0, 4..=TIB;
+        write_buffer_mib: u64 = 0, 4..=TIB;
     }
     disk: Disk {
         reserve_mib: u64 = 1_024, 0..=1 << 30;

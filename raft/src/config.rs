@@ -46,8 +46,10 @@ pub struct NodeConfig {
 /// Maintenance settings. They are the same on every node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MaintenanceConfig {
-    /// Bytes that the Raft logs of all groups may take together.
+    /// Bytes that the Raft logs of all groups may take together, while no replica lacks their entries.
     pub log_bytes: u64,
+    /// Bytes that they may take otherwise. `None` follows the size of the state and the free disk.
+    pub lagging_log_bytes: Option<u64>,
     /// Replicas of each wallet group in a cluster of more than five nodes.
     pub replicas: usize,
     /// Bytes above which a group gives slots to a much smaller one; zero: never.
@@ -68,6 +70,7 @@ impl Default for MaintenanceConfig {
     fn default() -> Self {
         MaintenanceConfig {
             log_bytes: 64 << 20,
+            lagging_log_bytes: None,
             replicas: 3,
             group_bytes: 16 << 30,
             digest_entries: 10_000,

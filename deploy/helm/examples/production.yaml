@@ -17,7 +17,7 @@ resources:
   limits: {memory: 8Gi}
 settings:
   listen: {allowed_origins: ["https://app.example.org"]}
-  memory: {block_cache_mib: 4096, write_buffer_mib: 64}
+  memory: {block_cache_mib: 4096}
   # Erasures become final within 28 days, and backups stay usable for 7 to 28.
   rotation: {every_s: 1814400, keep_s: 604800}
   backup: {to: "s3://wallet-backups/production", journal_to: "s3://wallet-journal/production"}

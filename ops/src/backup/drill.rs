@@ -160,5 +160,7 @@ async fn start(
     (options.wallet_groups, options.region) = (wallet_groups, region);
     // Groups are compared one by one.
     options.overrides.insert("raft.group_mib".into(), 0.into());
+    // Larger buffers take more of the disk, and of the memory that a scheduled drill shares with its node.
+    options.overrides.insert("memory.write_buffer_mib".into(), 16.into());
     Cluster::start(&options).await
 }

@@ -96,6 +96,11 @@ impl SharedLog {
         self.cache.lock().size().bytes()
     }
 
+    /// Estimated bytes of the entries below `end`.
+    pub(crate) fn bytes_below(&self, end: u64) -> u64 {
+        self.cache.lock().size().bytes_below(end)
+    }
+
     /// Bytes of the entries appended since the start.
     pub(crate) fn counted_bytes(&self) -> u64 {
         self.cache.lock().size().counted_bytes()

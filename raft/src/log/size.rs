@@ -70,6 +70,13 @@ impl LogSize {
         self.bytes + (self.counted_from - self.start) * self.mean()
     }
 
+    /// Estimated bytes of the entries below `end`.
+    pub(crate) fn bytes_below(&self, end: u64) -> u64 {
+        let runs = self.runs.iter().take_while(|run| run.end <= end);
+        let older = end.min(self.counted_from).saturating_sub(self.start);
+        older * self.mean() + runs.map(|run| run.bytes).sum::<u64>()
+    }
+
     /// Bytes of the entries appended since the last start.
     pub(crate) fn counted_bytes(&self) -> u64 {
         self.bytes
@@ -135,6 +142,7 @@ mod tests {
         assert_eq!((size.bytes(), size.first_to_keep(0)), (0, 100), "nothing is known yet");
         size.push(200, 2 * MIB);
         assert_eq!(size.bytes(), 202 * MIB);
+        assert_eq!([50, 110, 200, 300].map(|end| size.bytes_below(end) / MIB), [0, 20, 200, 202]);
         assert_eq!(size.first_to_keep(12 * MIB), 195);
         size.purge(195);
         assert_eq!(size.bytes(), 12 * MIB);

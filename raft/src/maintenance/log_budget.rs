@@ -1,71 +1,143 @@
-//! The log budget: the Raft logs of all groups together take no more than `raft.log_mib`.
+//! The log budget: purges the Raft logs of all groups by their size.
 //!
 //! openraft purges a log by its number of entries, which may have megabytes each. Above the budget, this task flushes
-//! the state, which openraft calls a snapshot, and purges the oldest entries of the largest logs, down to half of the
-//! budget.
+//! the state, which openraft calls a snapshot, and purges the largest logs down to an eighth of the budget. Then it
+//! flushes the log. By default the budget fits into the engine's write buffer, so a purged entry has been written only
+//! to the write-ahead log, whose files that flush deletes.
 //!
-//! A replica that lacks purged entries gets the whole state instead. Therefore a leader keeps the entries that a
-//! replica still lacks, up to four times the budget.
+//! A replica that lacks purged entries gets the whole state instead. Therefore the logs grow beyond the budget while a
+//! replica lags or is away, up to [`lagging_limit`]. Followers keep those entries too, since any of them may lead when
+//! the replica returns.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use futures::future::join_all;
 use futures::{StreamExt, stream};
-use tokio::time::timeout;
+use store::Column;
+use tokio::time::{sleep, timeout};
+use types::NodeId;
 
+use crate::disk::run_blocking;
+use crate::log::writer::Job;
 use crate::node::Inner;
 use crate::node::group::Group;
+use crate::node::status::GroupView;
 use crate::raft_types::Metrics;
+use crate::transport::messages::ControlKind;
 
 /// Interval between checks.
-const INTERVAL: Duration = Duration::from_secs(1);
-/// Time limit for a snapshot, which is delayed while the state is being sent. The next check tries again.
-const SNAPSHOT: Duration = Duration::from_secs(10);
+const INTERVAL: Duration = Duration::from_millis(250);
+/// Time limit for a leader's answer, and the pause after a check that has kept the logs for a replica.
+const ASK: Duration = Duration::from_secs(1);
+/// Time limit for a snapshot and its purge, which are delayed while the state is being sent. The next check tries again.
+const PURGE: Duration = Duration::from_secs(10);
 /// Groups that are purged concurrently. They share flushes.
 const AT_ONCE: usize = 8;
-/// How many times the budget the logs may take while replicas lack entries.
-const LAGGING: u64 = 4;
+/// The log that is kept beside a smaller state: seven minutes of 500 pushes per second, with 5 KB each.
+const LAGGING_BYTES_MIN: u64 = 2 << 30;
+
+struct LogBudget {
+    node: Arc<Inner>,
+    /// Nodes that are away and need the whole state anyway.
+    given_up: BTreeSet<NodeId>,
+}
 
 pub(super) fn start(node: &Arc<Inner>) {
-    node.env.tasks.repeat(INTERVAL, node.clone(), check);
+    let mut budget = LogBudget { node: node.clone(), given_up: BTreeSet::new() };
+    node.env.tasks.spawn(async move {
+        loop {
+            sleep(INTERVAL).await;
+            budget.check().await;
+        }
+    });
 }
 
-async fn check(node: Arc<Inner>) {
-    let (groups, budget) = (node.groups.all(), node.env.config.maintenance.log_bytes);
-    let sizes: Vec<u64> = groups.values().map(|group| group.log.bytes()).collect();
-    let total: u64 = sizes.iter().sum();
-    if total <= budget {
-        return;
+impl LogBudget {
+    async fn check(&mut self) {
+        let node = self.node.clone();
+        self.given_up.retain(|id| !node.health.hears(*id));
+        let (groups, budget) = (node.groups.all(), node.env.config.maintenance.log_bytes);
+        let sizes: Vec<u64> = groups.values().map(|group| group.log.bytes()).collect();
+        if sizes.iter().sum::<u64>() <= budget {
+            return;
+        }
+        let share = fair_share(sizes, budget / 8);
+        let large: Vec<_> = groups.values().filter(|group| group.log.bytes() > 2 * share).collect();
+        let mut ends = join_all(large.iter().map(|group| self.first_needed(group, share))).await;
+        let excess: u64 =
+            large.iter().zip(&ends).map(|(group, end)| group.log.bytes_below(*end)).sum();
+        // If no log is kept for a replica, there is more than this excess. Less is not worth a flush.
+        if excess < budget / 2 {
+            // Without the estimates for older entries, which may be far too large soon after a start.
+            let counted = groups.values().map(|group| group.log.counted_bytes()).sum();
+            if counted <= self.limit(counted).await {
+                return sleep(ASK).await;
+            }
+            tracing::warn!(
+                log_mib = counted >> 20,
+                "the log is at its limit: replicas that lack it will get the whole state"
+            );
+            self.given_up.extend(node.env.cluster.others().iter().map(|other| other.id));
+            ends = large.iter().map(|group| first_to_keep(group, share)).collect();
+        }
+        let purges: Vec<_> = large.iter().zip(ends).map(|(group, end)| purge(group, end)).collect();
+        let purged: Vec<bool> = stream::iter(purges).buffer_unordered(AT_ONCE).collect().await;
+        if purged.contains(&true) { self.flush_log().await } else { sleep(ASK).await }
     }
-    let share = fair_share(sizes, budget / 2);
-    // Without the estimates for older entries, which may be far too large soon after a start.
-    let is_forced =
-        groups.values().map(|group| group.log.counted_bytes()).sum::<u64>() > LAGGING * budget;
-    let large = groups.values().filter(|group| group.log.bytes() > share + share / 2);
-    let large: Vec<_> =
-        large.filter(|group| is_forced || last_to_purge(group, share).is_some()).collect();
-    let excess: u64 = large.iter().map(|group| group.log.bytes().saturating_sub(share)).sum();
-    // If no log is held back for a replica, there is at least this excess. Less is not worth a flush.
-    if excess < budget / 4 {
-        return;
+
+    /// As [`first_to_keep`], or the first entry that a replica may lack.
+    async fn first_needed(&self, group: &Group, bytes: u64) -> u64 {
+        let metrics = group.report().now().clone();
+        let view = match metrics.current_leader.filter(|leader| *leader != metrics.id) {
+            Some(leader) => {
+                let asked = self.node.peers.ask(NodeId(leader), group.id, ControlKind::Status, ASK);
+                asked.await.unwrap_or_default()
+            }
+            None => GroupView::of(&metrics),
+        };
+        let end = view.last.map_or(0, |last| last.saturating_add(1));
+        let replicas = metrics.membership_config.nodes().map(|(id, _)| NodeId(*id));
+        replicas
+            .filter(|id| id.0 != metrics.id && !self.given_up.contains(id))
+            .map(|id| view.lag.get(&id).map_or(0, |lag| end.saturating_sub(*lag)))
+            .fold(first_to_keep(group, bytes), u64::min)
     }
-    let purges: Vec<_> = large.into_iter().map(|group| purge(group, share, is_forced)).collect();
-    stream::iter(purges).buffer_unordered(AT_ONCE).collect::<()>().await;
+
+    /// The bytes that the logs may take while a replica lacks their entries.
+    async fn limit(&self, log_bytes: u64) -> u64 {
+        let (engine, config) = (self.node.env.engine.clone(), &self.node.env.config.maintenance);
+        if let Some(bytes) = config.lagging_log_bytes {
+            return bytes;
+        }
+        let state = run_blocking(engine.blocks(), move || {
+            engine.snapshot().size(Column::State, &[], &[0xff])
+        });
+        let state_bytes = state.await.ok().and_then(Result::ok).unwrap_or(0);
+        let room = self.node.health.room.load(Ordering::Relaxed).saturating_add(log_bytes);
+        lagging_limit(state_bytes, room).max(2 * config.log_bytes)
+    }
+
+    /// A failure ends the node by itself.
+    async fn flush_log(&self) {
+        let engine = self.node.env.engine.clone();
+        if self.node.groups.queue.push_and_wait(|done| Job::Sync { done }).await.is_ok() {
+            let _ = run_blocking(engine.blocks(), move || engine.flush(Column::Log)).await;
+        }
+    }
 }
 
-/// The last entry to purge so that about `bytes` remain. `None` if there is none, or if a replica still lacks it.
-fn last_to_purge(group: &Group, bytes: u64) -> Option<u64> {
-    let last = oldest_excess(group, bytes)?;
-    let report = group.report();
-    let metrics = report.now();
-    let mut replicas = metrics.replication.iter().flatten();
-    let is_needed = replicas.any(|(_, matched)| matched.is_none_or(|id| id.index < last));
-    (!is_needed).then_some(last)
+/// A log that is larger than the state takes longer to send. It gets a quarter of the disk's `room` above the reserve,
+/// because compactions need up to three times its size.
+fn lagging_limit(state_bytes: u64, room: u64) -> u64 {
+    state_bytes.max(LAGGING_BYTES_MIN).min(room / 4)
 }
 
-/// As [`last_to_purge`], also if a replica lacks the entry.
-fn oldest_excess(group: &Group, bytes: u64) -> Option<u64> {
-    group.log.first_to_keep(bytes).checked_sub(1).min(group.state.applied_index())
+/// The first entry to keep, so that about `bytes` remain, and all that are not applied.
+fn first_to_keep(group: &Group, bytes: u64) -> u64 {
+    group.log.first_to_keep(bytes).min(group.state.applied_index().map_or(0, |index| index + 1))
 }
 
 /// The size that no log may exceed, so that all together take `budget`.
@@ -82,27 +154,35 @@ fn fair_share(mut sizes: Vec<u64>, budget: u64) -> u64 {
     u64::MAX
 }
 
-/// Purges a group's log down to about `bytes`.
-async fn purge(group: &Group, bytes: u64, is_forced: bool) {
-    let Some(last) = oldest_excess(group, bytes) else { return };
-    let mut report = group.report();
+/// Purges a group's entries below `end`. Returns whether it has purged any.
+async fn purge(group: &Group, end: u64) -> bool {
+    let (Some(last), mut report) = (end.checked_sub(1), group.report()) else { return false };
     let is_flushed = |metrics: &Metrics| metrics.snapshot.is_some_and(|id| id.index >= last);
+    let is_purged = |metrics: &Metrics| metrics.purged.is_some_and(|id| id.index >= last);
+    if is_purged(&report.now()) {
+        return false;
+    }
     if !is_flushed(&report.now()) {
         // Fails only if the group has stopped.
         let _ = group.raft.trigger().snapshot().await;
     }
-    if timeout(SNAPSHOT, report.until(is_flushed)).await == Ok(true)
-        // This node may have become the leader since.
-        && (is_forced || last_to_purge(group, bytes) >= Some(last))
-    {
-        let _ = group.raft.trigger().purge_log(last).await;
-        tracing::debug!(group = %group.id, last, "purged the log above its budget");
-    }
+    let purged = async {
+        report.until(is_flushed).await
+            && group.raft.trigger().purge_log(last).await.is_ok()
+            && report.until(is_purged).await
+    };
+    timeout(PURGE, purged).await == Ok(true)
 }
 
 #[cfg(test)]
 mod tests {
-    use super::fair_share;
+    use super::{fair_share, lagging_limit};
+
+    #[test]
+    fn the_kept_log_follows_the_state_and_the_free_disk() {
+        let gib = |(state, room): (u64, u64)| lagging_limit(state << 30, room << 30) >> 30;
+        assert_eq!([(0, 500), (30, 500), (450, 500), (0, 4)].map(gib), [2, 30, 125, 1]);
+    }
 
     #[test]
     fn the_largest_logs_are_cut_to_the_same_size() {

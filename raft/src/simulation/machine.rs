@@ -117,6 +117,7 @@ impl Machine {
             timing: Timing::default().with_snapshots_every(SNAPSHOT_EVERY),
             maintenance: MaintenanceConfig {
                 log_bytes: LOG_BYTES,
+                lagging_log_bytes: Some(4 * LOG_BYTES),
                 digest_entries: SNAPSHOT_EVERY / 2,
                 scrub_every: Duration::ZERO,
                 reserve_bytes: 0,

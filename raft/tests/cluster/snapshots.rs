@@ -50,47 +50,79 @@ async fn a_node_catches_up_from_the_log_or_a_snapshot() {
     cluster.stop().await;
 }
 
-/// Logs are purged by their size too. A leader keeps the entries that a replica lacks which is away, so the replica
-/// needs no snapshot.
-#[tokio::test(flavor = "multi_thread")]
-async fn logs_above_their_budget_are_purged() {
+/// A cluster that has purged its logs by their size.
+async fn with_small_logs(lagging_log_bytes: Option<u64>) -> Cluster {
     let mut cluster = Cluster::fresh(&["a", "b", "c"], &Timing::default()).await;
     for machine in &mut cluster.machines {
         machine.stop(Duration::ZERO).await;
         machine.maintenance.log_bytes = 128 << 10;
+        machine.maintenance.lagging_log_bytes = lagging_log_bytes;
         machine.start().await.unwrap();
     }
     cluster.node(0).bootstrap(operation(), &new_cluster(&cluster.machines)).await.unwrap();
-    let purged =
-        |cluster: &Cluster, at: usize| cluster.machines[at].metric("holdfast_raft_purged_index");
-    // These entries alone are above the budget, wherever a node has cut its log before.
-    let fill = async |cluster: &Cluster, value: u32| {
-        for _ in 0..20 {
-            join_all((0..50).map(|_| cluster.set(WALLETS, value))).await;
-        }
-    };
-    fill(&cluster, 1_000).await;
-    within(PATIENCE, "every node purges its log", async || {
-        (0..3).all(|at| purged(&cluster, at) > 50.0)
-    })
-    .await;
+    fill(&cluster, 1, 1_000).await;
+    await_purge(&cluster, &[0, 1, 2], 50.0).await;
+    cluster
+}
 
+/// Appends more than so many budgets.
+async fn fill(cluster: &Cluster, budgets: u32, value: u32) {
+    for _ in 0..20 * budgets {
+        join_all((0..50).map(|_| cluster.set(WALLETS, value))).await;
+    }
+}
+
+async fn await_purge(cluster: &Cluster, nodes: &[usize], index: f64) {
+    let is_purged = |at: &usize| cluster.machines[*at].metric("holdfast_raft_purged_index") > index;
+    within(PATIENCE, "the log is purged", async || nodes.iter().all(is_purged)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_was_away_for_many_budgets_catches_up_from_the_log_of_a_new_leader() {
+    let mut cluster = with_small_logs(None).await;
     let leader = cluster.leader(WALLETS).await;
-    let (away, other) = ((leader + 1) % 3, (leader + 2) % 3);
+    let away = (leader + 1) % 3;
     cluster.machines[away].stop(Duration::ZERO).await;
     let last = cluster.machines[leader].metric("holdfast_raft_last_index");
-    fill(&cluster, 2_000).await;
-    within(PATIENCE, "the other follower purges new entries", async || {
-        purged(&cluster, other) > last
-    })
-    .await;
+    fill(&cluster, 6, 2_000).await;
     // A wrong purge would show only after the leader's next call to the stopped node has failed.
     tokio::time::sleep(Duration::from_secs(4)).await;
-    assert!(purged(&cluster, leader) <= last, "the leader keeps what the replica lacks");
+    assert!(cluster.machines[leader].metric("holdfast_raft_purged_index") <= last);
+
+    cluster.machines[leader].stop(Duration::ZERO).await;
+    cluster.machines[away].start().await.unwrap();
+
+    cluster.set(WALLETS, 3_000).await;
+    assert_eq!(cluster.get(away, WALLETS).await, 3_000);
+    assert_eq!(cluster.machines[away].metric("holdfast_raft_snapshots_installed_total"), 0.0);
+    cluster.machines[leader].start().await.unwrap();
+    await_purge(&cluster, &[0, 1, 2], last).await;
+    cluster.agree().await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_log_is_kept_for_a_node_that_has_been_away_beyond_the_limit() {
+    let mut cluster = with_small_logs(Some(512 << 10)).await;
+    let leader = cluster.leader(WALLETS).await;
+    let (away, others) = ((leader + 1) % 3, [leader, (leader + 2) % 3]);
+    cluster.machines[away].stop(Duration::ZERO).await;
+    for at in others {
+        within(PATIENCE, "the node is missed", async || {
+            cluster.node(at).status().await.heard.len() == 2
+        })
+        .await;
+    }
+
+    for budgets in [5, 1] {
+        let last = cluster.machines[leader].metric("holdfast_raft_last_index");
+        fill(&cluster, budgets, 2_000).await;
+        await_purge(&cluster, &others, last).await;
+    }
+
     cluster.machines[away].start().await.unwrap();
     assert_eq!(cluster.get(away, WALLETS).await, 2_000);
-    assert_eq!(cluster.machines[away].metric("holdfast_raft_snapshots_installed_total"), 0.0);
-    within(PATIENCE, "the leader purges again", async || purged(&cluster, leader) > last).await;
+    assert!(cluster.machines[away].metric("holdfast_raft_snapshots_installed_total") >= 1.0);
     cluster.agree().await;
     cluster.stop().await;
 }

@@ -71,8 +71,6 @@ async fn nothing_acknowledged_is_lost_with_little_memory() {
         return testkit::skip("this user cannot create a control group for memory");
     };
     let mut cluster = ClusterPlan::of(1)
-        .setting("memory.block_cache_mib", 8)
-        .setting("memory.write_buffer_mib", 8)
         .setting("limits.request_mib", 48)
         .setting("limits.forwarded_mib", 32)
         .setting("limits.proposals_mib", 32)
@@ -83,6 +81,7 @@ async fn nothing_acknowledged_is_lost_with_little_memory() {
     let pid = cluster.nodes()[0].pid().unwrap().to_string();
     let members = fs::read_to_string(group.processes()).unwrap();
     assert!(members.lines().any(|line| line == pid), "the node is not in the group: {members:?}");
+    cluster.await_log(0, "block_cache_mib=16 write_buffer_mib=8").await;
     let writers = Writers::start(&cluster, 8, 200_000).await;
     writers.await_pushes(200).await;
     let written = writers.stop().await;

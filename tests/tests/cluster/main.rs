@@ -13,3 +13,4 @@ mod revocation;
 mod scale;
 mod slots;
 mod upgrade;
+mod written_bytes;

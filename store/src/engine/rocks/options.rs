@@ -14,8 +14,8 @@ use crate::engine::{Column, Direction};
 pub struct Memory {
     /// Block cache for reads, shared by all columns.
     pub block_cache: usize,
-    /// Size at which the state's write buffer is written to a file; the log's has half of it. Up to three of
-    /// them per column wait when the disk is slow.
+    /// Size at which a write buffer of the state or the log is written to a file. Up to three of them per
+    /// column wait when the disk is slow.
     pub write_buffer: usize,
 }
 
@@ -176,8 +176,8 @@ fn of_column(column: Column, memory: Memory, cache: &Cache) -> Options {
             // default are merged at once.
             options.set_level_zero_file_num_compaction_trigger(8);
         }
-        // The log is rarely read and its files are rarely merged, so a large buffer saves no work.
-        Column::Log => options.set_write_buffer_size(memory.write_buffer / 2),
+        // A flush leaves out the entries that were purged in the buffer, which are nearly all.
+        Column::Log => {}
         // Few keys. Every reader looks up the incarnation of its group, which most groups do not have.
         Column::Meta => {
             table.set_bloom_filter(10.0, false);
