@@ -21,7 +21,7 @@ use tokio::time::{sleep, timeout};
 use types::NodeId;
 
 use crate::disk::run_blocking;
-use crate::log::writer::Job;
+use crate::log::{keys, writer::Job};
 use crate::node::Inner;
 use crate::node::group::Group;
 use crate::node::status::GroupView;
@@ -71,16 +71,19 @@ impl LogBudget {
             large.iter().zip(&ends).map(|(group, end)| group.log.bytes_below(*end)).sum();
         // If no log is kept for a replica, there is more than this excess. Less is not worth a flush.
         if excess < budget / 2 {
-            // Without the estimates for older entries, which may be far too large soon after a start.
-            let counted = groups.values().map(|group| group.log.counted_bytes()).sum();
-            if counted <= self.limit(counted).await {
+            if !self.is_at_limit().await {
                 return sleep(ASK).await;
             }
             tracing::warn!(
-                log_mib = counted >> 20,
                 "the log is at its limit: replicas that lack it will get the whole state"
             );
-            self.given_up.extend(node.env.cluster.others().iter().map(|other| other.id));
+            // A replica that only lags keeps its entries, if those that are away free enough.
+            let others = node.env.cluster.others();
+            let away: BTreeSet<_> =
+                others.iter().map(|it| it.id).filter(|id| !node.health.hears(*id)).collect();
+            if !away.is_subset(&self.given_up) {
+                return self.given_up.extend(away);
+            }
             ends = large.iter().map(|group| first_to_keep(group, share)).collect();
         }
         let purges: Vec<_> = large.iter().zip(ends).map(|(group, end)| purge(group, end)).collect();
@@ -106,18 +109,25 @@ impl LogBudget {
             .fold(first_to_keep(group, bytes), u64::min)
     }
 
-    /// The bytes that the logs may take while a replica lacks their entries.
-    async fn limit(&self, log_bytes: u64) -> u64 {
-        let (engine, config) = (self.node.env.engine.clone(), &self.node.env.config.maintenance);
-        if let Some(bytes) = config.lagging_log_bytes {
-            return bytes;
-        }
-        let state = run_blocking(engine.blocks(), move || {
-            engine.snapshot().size(Column::State, &[], &[0xff])
+    /// Whether the logs have all the bytes that they may take while a replica lacks their entries.
+    async fn is_at_limit(&self) -> bool {
+        let Inner { env, groups, health, .. } = &*self.node;
+        let (engine, groups) = (env.engine.clone(), groups.all());
+        let ranges = Vec::from_iter(groups.values().map(|group| {
+            let start = group.report().now().purged.map_or(0, |id| id.index + 1);
+            (keys::entry(group.id, start), keys::entries_end(group.id))
+        }));
+        let on_disk = run_blocking(engine.blocks(), move || {
+            let view = engine.snapshot();
+            let logs = ranges.iter().flat_map(|(from, to)| view.size(Column::Log, from, to));
+            (logs.sum::<u64>(), view.size(Column::State, &[], &[0xff]).unwrap_or(0))
         });
-        let state_bytes = state.await.ok().and_then(Result::ok).unwrap_or(0);
-        let room = self.node.health.room.load(Ordering::Relaxed).saturating_add(log_bytes);
-        lagging_limit(state_bytes, room).max(2 * config.log_bytes)
+        let (log_bytes, state_bytes) = on_disk.await.unwrap_or_default();
+        // The files lack the latest entries, and the counts lack those from before the start.
+        let log_bytes = log_bytes.max(groups.values().map(|group| group.log.counted_bytes()).sum());
+        let room = health.room.load(Ordering::Relaxed).saturating_add(log_bytes);
+        let automatic = lagging_limit(state_bytes, room).max(2 * env.config.maintenance.log_bytes);
+        log_bytes > env.config.maintenance.lagging_log_bytes.unwrap_or(automatic)
     }
 
     /// A failure ends the node by itself.
