@@ -81,6 +81,9 @@ pub(super) struct PullReserve {
     places: Mutex<VecDeque<Place>>,
 }
 
+/// The receiver ends when a remedy takes the place.
+type PullPermit = (KeyedPermit<(WalletId, MemberId)>, oneshot::Receiver<()>);
+
 struct Place {
     /// The place is free once the receiver is dropped, and the pull ends once this sender is.
     held: oneshot::Sender<()>,
@@ -97,11 +100,7 @@ impl PullReserve {
         }
     }
 
-    pub(super) fn take(
-        &self,
-        member: (WalletId, MemberId),
-        is_remedy: bool,
-    ) -> Option<(KeyedPermit<(WalletId, MemberId)>, oneshot::Receiver<()>)> {
+    pub(super) fn take(&self, member: (WalletId, MemberId), is_remedy: bool) -> Option<PullPermit> {
         let permit = self.by_member.take(member).ok()?;
         let mut places = self.places.lock();
         places.retain(|place| !place.held.is_closed());
@@ -142,9 +141,8 @@ fn a_remedy_displaces_another_remedy_last() {
     let take = |member, is_remedy| {
         reserve.take((WalletId::ZERO, MemberId::from_bytes([member; 16])), is_remedy)
     };
-    let is_displaced = |(_, place): &mut (_, oneshot::Receiver<()>)| {
-        place.try_recv() == Err(oneshot::error::TryRecvError::Closed)
-    };
+    let is_displaced =
+        |(_, place): &mut PullPermit| place.try_recv() == Err(oneshot::error::TryRecvError::Closed);
     let (mut remedy, mut other) = (take(1, true).unwrap(), take(2, false).unwrap());
     assert!(take(3, false).is_none());
 
