@@ -23,6 +23,7 @@ use crate::retry::backoff;
 use crate::runtime::sleep;
 
 mod merge;
+mod progress;
 mod send;
 
 /// Time for sending a whole wallet: the longest that nodes allow by default.

@@ -18,15 +18,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-use serde::{Deserialize, Serialize};
 use sync::deletions::{Deletion, Deletions};
-use sync::record::{RESERVED_PREFIX, Record};
+use sync::record::Record;
 use sync::record_id::{created_after, new_after};
 use sync::verify::{Received, Verified, verify};
 use types::hash::tagged_16;
 use types::{Entry, Envelope, FollowRefused, MemberKind, RecordId, SignedHead, outline};
 
 use super::Healed;
+use super::progress::Progress;
 use super::send::{Merged, ProgressChange};
 use crate::RecordInfo;
 use crate::error::{ClientError, Result, Violation};
@@ -35,30 +35,6 @@ use crate::local::{Change, Changes, Fresh, LocalChange};
 use crate::wallet::Wallet;
 use crate::wallet::head::gone;
 use crate::wallet::records::is_private;
-
-/// How much of a lost history is merged. Stored as JSON in a record that is named after the first lost head.
-#[derive(Default, Serialize, Deserialize)]
-struct Progress {
-    /// The last merged head.
-    seq: u64,
-    /// Digests of the values that were taken from the lost history, in hex.
-    returned: BTreeSet<String>,
-    /// Ids of changed records that the merging devices did not store, in hex.
-    missing: BTreeSet<String>,
-    /// For each record that has returned under a new id, its id in the lost history. Both are in hex.
-    #[serde(default)]
-    former_ids: BTreeMap<String, String>,
-    /// Whether the record may be named after a later head, because the device lacked the hashes of old ones.
-    #[serde(default)]
-    lacks_heads: bool,
-}
-
-impl Progress {
-    fn to_record(&self, name: &str) -> Record {
-        let body = serde_json::to_vec(self).expect("strings and numbers are valid JSON");
-        Record::new("holdfast/merged", name, body)
-    }
-}
 
 /// The records that the cluster has changed since the last common head, by its own word.
 struct Since {
@@ -96,6 +72,12 @@ impl Fork<'_> {
     /// The other merges that may have included this head of the lost history.
     fn merges_of(&self, seq: u64) -> impl Iterator<Item = &Progress> {
         self.other_merges.iter().filter(move |other| other.seq >= seq)
+    }
+
+    /// Whether another merge has certainly included this head of the lost history.
+    fn is_merged_elsewhere(&self, head: &SignedHead) -> bool {
+        let (seq, hash) = (head.head().seq, head.hash());
+        self.other_merges.iter().any(|other| other.has_head(seq, hash) == Some(true))
     }
 
     /// Whether no merge can have included this head of the lost history.
@@ -145,19 +127,8 @@ impl Wallet {
         if self.reload()? {
             return Ok(None);
         }
-        let first_lost = self.local.find_head(seq + 1)?.unwrap_or(own.hash());
-        let name = format!("{RESERVED_PREFIX}merged/{first_lost}");
         let mut fork = self.read_fork(seq..=seq_max, &theirs, since)?;
-        let progress =
-            fork.by_name.get(&name).map(|(_, record)| serde_json::from_slice(&record.body));
-        fork.progress = progress.and_then(Result::ok).unwrap_or_default();
-        fork.progress.lacks_heads = seq < seq_max || self.local.find_head(seq + 1)?.is_none();
-        for (other, (_, record)) in &fork.by_name {
-            if record.is_reserved() && *other != name && self.find_record(other)?.is_none() {
-                fork.other_merges.extend(serde_json::from_slice(&record.body));
-            }
-        }
-        fork.other_merges.retain(|other| other.lacks_heads || fork.progress.lacks_heads);
+        let name = self.read_progress(&mut fork)?;
 
         let merged = self.merge_on_overlay(&mut fork, stored, &name)?;
         let Some(head) = self.send_merge(merged).await? else { return Ok(None) };
@@ -185,7 +156,7 @@ impl Wallet {
         let (mut deletions, mut former_ids) = (Deletions::default(), BTreeMap::new());
         for (_, record) in by_name.values().filter(|(_, record)| record.is_reserved()) {
             deletions.add(record);
-            former_ids.extend(parse_former_ids(record));
+            former_ids.extend(Progress::parse(record).unwrap_or_default().parse_former_ids());
         }
         let (seq, seq_max) = last_common.into_inner();
         let (progress, other_merges) = Default::default();
@@ -201,6 +172,42 @@ impl Wallet {
             deletions,
             former_ids,
         })
+    }
+
+    /// Reads what other devices have merged of this lost history. Returns the name of its record.
+    fn read_progress(&self, fork: &mut Fork<'_>) -> Result<String> {
+        let stored = |name: &str| {
+            fork.by_name
+                .get(name)
+                .and_then(|(_, record)| Progress::parse(record))
+                .unwrap_or_default()
+        };
+        let name = match self.local.find_head(fork.seq + 1)?.map(Progress::name) {
+            Some(name) if self.may_share_history(&stored(&name))? => Some(name),
+            _ => None,
+        };
+        let lacks_heads = fork.seq < fork.seq_max || name.is_none();
+        let name = name.unwrap_or(Progress::name(self.known()?.head.hash()));
+        fork.progress = stored(&name);
+        fork.progress.lacks_heads = lacks_heads;
+        for (_, record) in fork.by_name.values() {
+            if record.is_reserved()
+                && record.name != name
+                && self.find_record(&record.name)?.is_none()
+                && let Some(other) = Progress::parse(record)
+                && (lacks_heads || other.lacks_heads)
+                && self.may_share_history(&other)?
+            {
+                fork.other_merges.push(other);
+            }
+        }
+        Ok(name)
+    }
+
+    /// Whether a merged history may continue that of this device, or be a start of it.
+    fn may_share_history(&self, merged: &Progress) -> Result<bool> {
+        let seq = merged.seq.min(self.known()?.head.head().seq);
+        Ok(self.local.find_head(seq)?.and_then(|own| merged.has_head(seq, own)) != Some(false))
     }
 
     /// Merges the lost history, and leaves the local copy as it is. `name` is that of the record with the progress.
@@ -373,6 +380,7 @@ impl Wallet {
         let (known, mut repeated) = (self.known()?, Vec::new());
         let own_seq = known.head.head().seq;
         let is_newest = own_seq > fork.progress.seq;
+        let is_merged_elsewhere = fork.is_merged_elsewhere(&known.head);
         for (name, (fresh, record)) in &fork.by_name {
             let (id, version) = (fresh.entry.id, fresh.entry.version);
             let ids = [&id, fork.former_ids.get(&id).unwrap_or(&id)];
@@ -381,22 +389,26 @@ impl Wallet {
                     || lost.has_forgotten_since(fork.seq) && fork.removed.contains(id)
             };
             // This device may have been loaded after the deletion, or have missed the record between two pulls.
-            let may_be_forgotten = fork.is_newest(own_seq)
+            let may_be_forgotten = is_newest
+                && !is_merged_elsewhere
                 && !record.is_reserved()
                 && !record.fields.contains_key(Record::FIELD_ASIDE_FROM)
                 && fork
                     .shared_after(&fresh.entry)
                     .is_some_and(|seq| lost.has_forgotten_since(seq.max(fork.seq)));
+            let is_returned =
+                fork.merges_of(own_seq).any(|other| other.returned.contains(&digest(record)));
             if ids.iter().any(|id| known.entries.get(id).is_some())
                 || !(may_be_forgotten || ids.into_iter().any(is_final))
                 // An earlier merge may have stored a later record of that name under this id.
                 || !is_newest && (fork.progress.returned.contains(&digest(record)) || self.find_record(name)?.is_some())
-                || fork.merges_of(own_seq).any(|other| other.returned.contains(&digest(record)))
+                || is_merged_elsewhere && is_returned
             {
                 continue;
             }
             // No version is 0, so the merge sees an edit, and sets it aside.
-            let base = if self.is_superseded(fork, fresh, record)? { version } else { 0 };
+            let base =
+                if !is_returned && self.is_superseded(fork, fresh, record)? { version } else { 0 };
             changes.insert(id, LocalChange { base, change: Change::Delete });
             repeated.push(Deletion::new(name, id, version));
         }
@@ -472,20 +484,14 @@ impl Wallet {
                     progress.missing.insert(entry.id.to_string());
                 }
             }
-            progress.seq = seq;
+            let lost = (fork.seq + 1..=seq).rev();
+            progress.advance(seq, lost.map_while(|at| self.local.find_head(at).transpose()))?;
         }
         let done = progress.to_record(name);
         let id = fork.by_name.get(name).map_or_else(|| fork.new_id(), |(fresh, _)| fresh.entry.id);
         let has_readers = devices > 1 || self.is_replica()?;
         Ok((has_readers && done != begun).then_some(ProgressChange { id, begun, done }))
     }
-}
-
-/// The pairs of [`Progress::former_ids`]. Other records have none.
-fn parse_former_ids(record: &Record) -> Vec<(RecordId, RecordId)> {
-    let progress: Progress = serde_json::from_slice(&record.body).unwrap_or_default();
-    let parse = |(new, former): (&String, &String)| new.parse().ok().zip(former.parse().ok());
-    progress.former_ids.iter().filter_map(parse).collect()
 }
 
 /// Digest of a record with its name, the same on all devices.

@@ -263,21 +263,49 @@ async fn an_older_merge_keeps_a_newest_value_that_equals_that_of_the_backup() {
 
 #[tokio::test]
 async fn the_merge_of_another_lost_history_does_not_count_for_this_one() {
-    let (fake, _phone, behind) = two_devices().await;
-    let (backup, behind) = (fake.wallets(), behind.into_shared());
-    let (first, second) = (replica(&fake, &behind).await, replica(&fake, &behind).await);
-    let longer = late_replica(&fake, &first, true).await;
-    fake.replace(backup.clone());
-    assert!(redeem(&second).await);
-    overflow(&second).await;
-    let shorter = replica(&fake, &second).await;
-    fake.replace(backup);
-    behind.key_value().put("other", "").await.unwrap();
+    for (pulls, value) in [(true, "one"), (false, "one"), (false, "labelled")] {
+        let (fake, _phone, behind) = two_devices().await;
+        let (backup, behind) = (fake.wallets(), behind.into_shared());
+        let (first, second) = (replica(&fake, &behind).await, replica(&fake, &behind).await);
+        first.update(|tx| tx.put(record("licence", value))).await.unwrap();
+        let longer = late_replica(&fake, &first, pulls).await;
+        fake.replace(backup.clone());
+        assert!(redeem(&second).await);
+        overflow(&second).await;
+        let shorter = replica(&fake, &second).await;
+        fake.replace(backup);
+        behind.key_value().put("other", "").await.unwrap();
 
-    merge(&longer).await;
-    merge(&shorter).await;
+        merge(&longer).await;
+        merge(&shorter).await;
 
-    assert!(!redeem(&behind).await);
+        let aside = format!("licence (conflict 1)={value}");
+        // The second history may have had `lost` too, and has forgotten deletions.
+        assert_eq!(contents(&behind).await, [&aside, "lost (conflict 1)=", "other="], "{pulls}");
+    }
+}
+
+#[tokio::test]
+async fn two_lost_histories_with_a_common_start_are_both_merged() {
+    for order in [[0, 1], [1, 0]] {
+        let (fake, behind, _) = create().await;
+        let (older_backup, behind) = (fake.wallets(), behind.into_shared());
+        let first = replica(&fake, &behind).await;
+        first.key_value().put("common", "").await.unwrap();
+        let (newer_backup, second) = (fake.wallets(), replica(&fake, &first).await);
+        first.key_value().put("first", "").await.unwrap();
+        let first = late_replica(&fake, &first, true).await;
+        fake.replace(newer_backup);
+        second.key_value().put("second", "").await.unwrap();
+        fake.replace(older_backup);
+        behind.key_value().put("other", "").await.unwrap();
+
+        for at in order {
+            merge([&first, &second][at]).await;
+        }
+
+        assert_eq!(contents(&behind).await, ["common=", "first=", "lost=", "other=", "second="]);
+    }
 }
 
 async fn replica(fake: &Fake, wallet: &SharedWallet) -> SharedWallet {
