@@ -24,6 +24,7 @@ pub(super) const ERASED_NOTE: &str = "erased";
 const ROUTE_NOTE: &str = "route";
 
 /// A verified head that the local copy does not have, with all its links.
+#[derive(Clone)]
 pub(super) struct Ahead {
     pub(super) tip: Tip,
     pub(super) links: Vec<SignedLink>,

@@ -177,7 +177,7 @@ impl Wallet {
     /// See [`crate::SharedWallet::revocable_devices`].
     pub(super) async fn revocable_devices(&mut self) -> Result<Vec<Device>> {
         self.send_stored(Self::pending_revocation).await?;
-        let ahead = Box::pin(self.pull_members_briefly()).await?;
+        let ahead = Box::pin(self.pull_members_briefly(None)).await?;
         let members = self.members_at(ahead.as_ref())?.members();
         let devices = members.iter().map(|state| self.members().describe(state)).collect();
         *self.connection.listed.lock() = ahead;

@@ -57,22 +57,14 @@ impl Wallet {
             };
             let Err(error) = sent else { return sent };
             let next = if self.may_have_lost(&error) {
-                match &ahead {
-                    Some(last) => Some(Box::pin(self.pull_after(last)).await?),
-                    None => Box::pin(self.pull_briefly()).await?,
-                }
+                self.pull_again(ahead.as_ref()).await?
             } else if !has_journal && matches!(error.code(), "behind_journal" | "member_inactive") {
                 // After a restore, only the journal may know the member.
                 has_journal = true;
-                Box::pin(self.pull_members_briefly()).await?
+                Box::pin(self.pull_members_briefly(ahead.as_ref())).await?
             } else {
                 return Err(error.after_conflicts(attempts));
             };
-            match (&ahead, &next) {
-                (Some(last), Some(next)) => check_extends(&next.links, &last.tip.membership)?,
-                (Some(last), None) => check_extends(&self.links()?, &last.tip.membership)?,
-                (None, _) => {}
-            }
             ahead = next;
             attempts += 1;
             if self.base(ahead.as_ref())? == base && !error.is_conflict() {
@@ -153,14 +145,25 @@ impl Wallet {
         Ok(Ahead { tip, links: [&last.links[..], &received.links].concat() })
     }
 
-    /// Like [`Wallet::pull_briefly`]. After a restore, also commits the journal's links.
-    pub(super) async fn pull_members_briefly(&mut self) -> Result<Option<Ahead>> {
-        let ahead = self.pull_briefly().await?;
+    /// Makes a brief pull whose head descends from that of the `last` one.
+    pub(super) async fn pull_again(&mut self, last: Option<&Ahead>) -> Result<Option<Ahead>> {
+        match last {
+            Some(last) => Box::pin(self.pull_after(last)).await.map(Some),
+            None => Box::pin(self.pull_briefly()).await,
+        }
+    }
+
+    /// Like [`Wallet::pull_again`]. After a restore, also commits the journal's links.
+    pub(super) async fn pull_members_briefly(
+        &mut self,
+        last: Option<&Ahead>,
+    ) -> Result<Option<Ahead>> {
+        let ahead = self.pull_again(last).await?;
         let has_journal = match &ahead {
             Some(ahead) => self.commit_journal_after(&ahead.tip).await?,
             None => self.commit_journal().await?,
         };
-        if has_journal { self.pull_briefly().await } else { Ok(ahead) }
+        if has_journal { self.pull_again(ahead.as_ref()).await } else { Ok(ahead) }
     }
 
     /// The members after a brief pull.

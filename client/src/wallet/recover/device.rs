@@ -90,13 +90,13 @@ impl Wallet {
 
     /// Makes this device a member, authorized by the code.
     pub(super) async fn join(&mut self, ahead: Option<Ahead>, keep: &Keep) -> Result<()> {
-        let refusal = match self.commit_join(ahead, keep).await {
+        let refusal = match self.commit_join(ahead.clone(), keep).await {
             Err(error) if is_refusal_of(self.reader().id(), &error) => error,
             joined => return joined,
         };
         // The code may have added this device before it was replaced.
         self.forget_code();
-        match Box::pin(self.pull_briefly()).await {
+        match self.pull_again(ahead.as_ref()).await {
             Err(ClientError::Refused(_)) => Err(refusal),
             ahead => self.commit_join(ahead?, keep).await,
         }
@@ -107,7 +107,7 @@ impl Wallet {
         self.send_stored(Self::pending).await?;
         if was_unfinished && !self.is_unfinished() {
             // The cluster may have accepted that commit long ago.
-            ahead = Box::pin(self.pull_briefly()).await?;
+            ahead = self.pull_again(ahead.as_ref()).await?;
         }
         let with_name = |wallet: &Self, chain: &mut Chain, links: &[SignedLink]| {
             wallet.link_join(chain, links, keep)
@@ -115,10 +115,10 @@ impl Wallet {
         let without_name = |wallet: &Self, chain: &mut Chain, links: &[SignedLink]| {
             wallet.link_join(chain, links, keep).map(|_| None)
         };
-        let mut joined = self.remedy_from(ahead, &with_name).await;
+        let mut joined = self.remedy_from(ahead.clone(), &with_name).await;
         if joined.as_ref().is_err_and(|error| error.refusal_code() == Some("quota_full")) {
             // Membership links have their own quota. The next push sends the records.
-            joined = self.remedy_from(None, &without_name).await;
+            joined = self.remedy_from(ahead, &without_name).await;
         }
         if let Some(members) = joined? {
             self.catch_up(&members).await.map_err(after_revocations)?;

@@ -376,6 +376,30 @@ async fn a_resumed_recovery_checks_a_later_comparison_code_and_revokes_before_th
 }
 
 #[tokio::test]
+async fn a_refusal_does_not_make_a_resumed_recovery_sign_below_its_comparison_code() {
+    for refusal in ["quota_full", "member_inactive", "behind_journal"] {
+        let ((fake, mut phone, _rogue, code), (_, _home, profile)) = (scene().await, home());
+        let recovery = || patient(&fake).recovery(Storage::Directory(profile.clone()), &code);
+        fake.set_faults([Fault::Refuse("refused")]);
+        recovery().run(keeping(Keep::None)).await.unwrap_err();
+        let (before, links) = (fake.wallets(), fake.wallet(&phone.id()).links.len());
+        push(&mut phone, "note", "later").await;
+        let (cluster, has_rolled_back) = (fake.clone(), AtomicBool::new(false));
+        fake.hook(move |_| {
+            if !has_rolled_back.swap(true, Ordering::Relaxed) {
+                cluster.replace(before.clone());
+            }
+        });
+        fake.set_faults([Fault::Refuse(refusal)]);
+
+        let recovery = recovery().at_least(&phone.comparison_code().unwrap()).unwrap();
+        recovery.run(keeping(Keep::None)).await.unwrap_err();
+
+        assert_eq!(fake.wallet(&phone.id()).links.len(), links, "{refusal}");
+    }
+}
+
+#[tokio::test]
 async fn a_revocation_behind_a_journal_takes_effect_before_large_records_are_downloaded() {
     let (fake, mut phone, rogue, code) = scene().await;
     assert!(rogue.does(&Deed::Garble(id(1), LARGE)));
