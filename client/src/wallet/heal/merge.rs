@@ -16,6 +16,7 @@
 //! merged already.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::iter::successors;
 use std::ops::RangeInclusive;
 
 use sync::deletions::{Deletion, Deletions};
@@ -57,9 +58,13 @@ struct Fork<'a> {
     progress: Progress,
     /// The other merges since the fork that may be of this lost history, by replicas that name it after another head.
     other_merges: Vec<Progress>,
+    /// Set if a merge may have been of another branch of this lost history: the last head that both may have.
+    branch_seq: Option<u64>,
     deletions: Deletions,
     /// The former ids of all merges, because replicas that lack old heads disagree about the first lost one.
     former_ids: BTreeMap<RecordId, RecordId>,
+    /// Those of the merges in this device's history, which a further restore may have lost.
+    own_former_ids: BTreeMap<RecordId, RecordId>,
 }
 
 impl Fork<'_> {
@@ -83,6 +88,13 @@ impl Fork<'_> {
     /// Whether no merge can have included this head of the lost history.
     fn is_newest(&self, seq: u64) -> bool {
         seq > self.progress.seq && self.merges_of(seq).next().is_none()
+    }
+
+    /// The id that a record had before all merges. A wrong progress may have a cycle.
+    fn first_id(&self, id: RecordId) -> RecordId {
+        let former =
+            |id: &RecordId| self.former_ids.get(id).or(self.own_former_ids.get(id)).copied();
+        successors(Some(id), former).take(16).last().unwrap_or(id)
     }
 
     fn new_id(&self) -> RecordId {
@@ -159,7 +171,10 @@ impl Wallet {
             former_ids.extend(Progress::parse(record).unwrap_or_default().parse_former_ids());
         }
         let (seq, seq_max) = last_common.into_inner();
-        let (progress, other_merges) = Default::default();
+        let own_merges = self.own_merges()?;
+        let own_former_ids =
+            own_merges.iter().flat_map(|(_, merged)| merged.parse_former_ids()).collect();
+        let (progress, other_merges, branch_seq) = Default::default();
         Ok(Fork {
             seq,
             seq_max,
@@ -169,9 +184,24 @@ impl Wallet {
             removed,
             progress,
             other_merges,
+            branch_seq,
             deletions,
             former_ids,
+            own_former_ids,
         })
+    }
+
+    /// The merges in this device's history, with their records.
+    fn own_merges(&self) -> Result<Vec<(Record, Progress)>> {
+        let mut merges = Vec::new();
+        for entry in self.known()?.entries.iter() {
+            if let Some(record) = self.local.at_head(&entry.id)?.and_then(|found| found.record)
+                && record.is_reserved()
+            {
+                merges.extend(Progress::parse(&record).map(|progress| (record, progress)));
+            }
+        }
+        Ok(merges)
     }
 
     /// Reads what other devices have merged of this lost history. Returns the name of its record.
@@ -190,15 +220,26 @@ impl Wallet {
         let name = name.unwrap_or(Progress::name(self.known()?.head.hash()));
         fork.progress = stored(&name);
         fork.progress.lacks_heads = lacks_heads;
-        for (_, record) in fork.by_name.values() {
-            if record.is_reserved()
-                && record.name != name
-                && self.find_record(&record.name)?.is_none()
-                && let Some(other) = Progress::parse(record)
-                && (lacks_heads || other.lacks_heads)
-                && self.may_share_history(&other)?
-            {
+        let is_stored = |own: &Record| fork.by_name.get(&own.name).is_some_and(|(_, it)| it == own);
+        let has_lost_merge = self.own_merges()?.iter().any(|(record, _)| !is_stored(record));
+        for (_, record) in
+            fork.by_name.values().filter(|(_, it)| it.is_reserved() && it.name != name)
+        {
+            let own = self.find_record(&record.name)?;
+            let Some(other) = Progress::parse(record).filter(|_| own.as_ref() != Some(record))
+            else {
+                continue;
+            };
+            if has_lost_merge {
+                fork.branch_seq.get_or_insert(fork.seq);
+            }
+            if own.is_some() || !(lacks_heads || other.lacks_heads) {
+                continue;
+            }
+            if self.may_share_history(&other)? {
                 fork.other_merges.push(other);
+            } else {
+                fork.branch_seq = fork.branch_seq.max(Some(self.last_shared(&other)?));
             }
         }
         Ok(name)
@@ -206,8 +247,17 @@ impl Wallet {
 
     /// Whether a merged history may continue that of this device, or be a start of it.
     fn may_share_history(&self, merged: &Progress) -> Result<bool> {
-        let seq = merged.seq.min(self.known()?.head.head().seq);
-        Ok(self.local.find_head(seq)?.and_then(|own| merged.has_head(seq, own)) != Some(false))
+        Ok(self.last_shared(merged)? == merged.seq.min(self.known()?.head.head().seq))
+    }
+
+    /// The last head of this device that a merged history may have.
+    fn last_shared(&self, merged: &Progress) -> Result<u64> {
+        for seq in (1..=merged.seq.min(self.known()?.head.head().seq)).rev() {
+            if self.local.find_head(seq)?.and_then(|own| merged.has_head(seq, own)) != Some(false) {
+                return Ok(seq);
+            }
+        }
+        Ok(0)
     }
 
     /// Merges the lost history, and leaves the local copy as it is. `name` is that of the record with the progress.
@@ -257,15 +307,20 @@ impl Wallet {
 
     /// Bases the unpushed changes on the wallet as it is `now`, after the merge of `merged`.
     fn rebase_edits(&self, merged: Fork<'_>, now: &Verified) -> Result<Changes> {
-        let Fork { seq, seq_max, theirs, mut since, progress, other_merges, .. } = merged;
+        let Fork { seq, seq_max, theirs, mut since, progress, other_merges, branch_seq, .. } =
+            merged;
         let new = now
             .known
             .entries
             .iter()
             .filter(|entry| theirs.known.entries.get(&entry.id) != Some(entry));
         since.written.extend(new.map(|entry| entry.id));
-        let mut fork =
-            Fork { progress, other_merges, ..self.read_fork(seq..=seq_max, now, since)? };
+        let mut fork = Fork {
+            progress,
+            other_merges,
+            branch_seq,
+            ..self.read_fork(seq..=seq_max, now, since)?
+        };
         let mut changes = self.own_deletions(&fork)?;
         self.own_values(&mut fork, self.local.changed_ids()?, &mut changes)?;
         Ok(changes)
@@ -338,7 +393,8 @@ impl Wallet {
             }
             returned.extend((!changed).then(|| digest(&record)));
             // A later head may have gone back to a value that this device has passed through.
-            let may_replace = changed || fork.merges_of(own_seq).next().is_none();
+            let may_replace =
+                changed || fork.merges_of(own_seq).next().is_none() && fork.branch_seq.is_none();
             let (target, base) = match theirs {
                 Some((fresh, theirs))
                     if may_replace && self.is_superseded(fork, fresh, theirs)? =>
@@ -352,6 +408,8 @@ impl Wallet {
                     && (self.local.values(&id)?.may_predate(fork.merged_seq(&id))
                         || fork.deletions.lists(&record.name, &id)
                         || fork.may_have_forgotten(&id)
+                        || fork.own_former_ids.contains_key(&id)
+                        || fork.branch_seq.is_some_and(|seq| created_after(&id) < seq)
                         || fork
                             .merges_of(own_seq)
                             .any(|it| !it.missing.contains(&id.to_string()))
@@ -381,9 +439,16 @@ impl Wallet {
         let own_seq = known.head.head().seq;
         let is_newest = own_seq > fork.progress.seq;
         let is_merged_elsewhere = fork.is_merged_elsewhere(&known.head);
+        let mut own_ids = BTreeMap::<_, Vec<_>>::new();
+        for id in fork.own_former_ids.keys() {
+            own_ids.entry(fork.first_id(*id)).or_default().push(*id);
+        }
         for (name, (fresh, record)) in &fork.by_name {
             let (id, version) = (fresh.entry.id, fresh.entry.version);
-            let ids = [&id, fork.former_ids.get(&id).unwrap_or(&id)];
+            let first = fork.first_id(id);
+            let mut ids = vec![id, first];
+            ids.extend(fork.former_ids.get(&id));
+            ids.extend(own_ids.get(&first).into_iter().flatten());
             let is_final = |id| {
                 lost.lists(name, id)
                     || lost.has_forgotten_since(fork.seq) && fork.removed.contains(id)
@@ -399,7 +464,7 @@ impl Wallet {
             let is_returned =
                 fork.merges_of(own_seq).any(|other| other.returned.contains(&digest(record)));
             if ids.iter().any(|id| known.entries.get(id).is_some())
-                || !(may_be_forgotten || ids.into_iter().any(is_final))
+                || !(may_be_forgotten || ids.iter().any(is_final))
                 // An earlier merge may have stored a later record of that name under this id.
                 || !is_newest && (fork.progress.returned.contains(&digest(record)) || self.find_record(name)?.is_some())
                 || is_merged_elsewhere && is_returned

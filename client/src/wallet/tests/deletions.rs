@@ -308,6 +308,57 @@ async fn two_lost_histories_with_a_common_start_are_both_merged() {
     }
 }
 
+/// Of two replicas, the second misses the last change of the first. It heals a restore, which a second one undoes.
+#[tokio::test]
+async fn a_lost_healing_undoes_no_deletion_and_loses_no_value() {
+    for change in ["deletion", "forgotten deletion", "earlier value", "later deletion"] {
+        for (has_merged, order) in
+            [(false, [0, 1]), (false, [1, 0]), (true, [0, 1]), (true, [1, 0])]
+        {
+            let (fake, behind, _) = create().await;
+            let behind = behind.into_shared();
+            let put = async |wallet: &SharedWallet, name, value| {
+                wallet.update(|tx| tx.put(record(name, value))).await.unwrap();
+            };
+            if change == "earlier value" {
+                put(&behind, "licence", "one").await;
+            }
+            let backup = fake.wallets();
+            let (first, between) = (replica(&fake, &behind).await, replica(&fake, &behind).await);
+            put(&first, "licence", "two").await;
+            let second = replica(&fake, &first).await;
+            match change {
+                "deletion" | "forgotten deletion" => assert!(redeem(&first).await),
+                _ => put(&first, "licence", "one").await,
+            }
+            if change == "forgotten deletion" {
+                overflow(&first).await;
+            }
+            fake.replace(backup.clone());
+            if has_merged {
+                put(&between, "between", "").await;
+            }
+            second.heal("", has_merged).await.unwrap();
+            assert!(change != "later deletion" || redeem(&second).await);
+            fake.replace(backup);
+            put(&behind, "other", "").await;
+
+            for at in order {
+                merge([&first, &second][at]).await;
+            }
+
+            let (all, case) =
+                (behind.update(|tx| tx.list()).await.unwrap(), (change, has_merged, order));
+            let licence = all.into_iter().find(|it| it.name == "licence");
+            assert_eq!(licence.is_some(), change == "earlier value", "{case:?}");
+            assert!(
+                licence.is_none_or(|it| it.body.as_slice() == b"one" || !it.conflicts.is_empty()),
+                "{case:?}"
+            );
+        }
+    }
+}
+
 async fn replica(fake: &Fake, wallet: &SharedWallet) -> SharedWallet {
     patient(fake).load(&wallet.save().unwrap(), &Protection::FileMode).await.unwrap()
 }
