@@ -104,10 +104,13 @@ impl Wallet {
 
     async fn commit_join(&mut self, mut ahead: Option<Ahead>, keep: &Keep) -> Result<()> {
         let was_unfinished = self.is_unfinished();
-        self.send_stored(Self::pending).await?;
+        // A head that is ahead has decided the fate of a stored commit.
+        if ahead.is_none() {
+            self.send_stored(Self::pending).await?;
+        }
         if was_unfinished && !self.is_unfinished() {
             // The cluster may have accepted that commit long ago.
-            ahead = self.pull_again(ahead.as_ref()).await?;
+            ahead = Box::pin(self.pull_briefly()).await?;
         }
         let with_name = |wallet: &Self, chain: &mut Chain, links: &[SignedLink]| {
             wallet.link_join(chain, links, keep)

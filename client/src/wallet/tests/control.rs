@@ -376,6 +376,32 @@ async fn a_resumed_recovery_checks_a_later_comparison_code_and_revokes_before_th
 }
 
 #[tokio::test]
+async fn a_resumed_recovery_repeats_no_commit_from_before_its_comparison_code() {
+    let ((fake, mut phone, rogue, code), (_, _home, profile)) = (scene().await, home());
+    let storage = || Storage::Directory(profile.clone());
+    fake.fail_always(&Fault::LoseRequest);
+    let earlier = fake.pushed().len();
+    let is_sent = async {
+        while fake.pushed().len() == earlier {
+            tokio::task::yield_now().await;
+        }
+    };
+    tokio::select! {
+        _ = patient(&fake).recovery(storage(), &code).run(keeping(Keep::None)) => panic!("no response arrives"),
+        () = is_sent => fake.set_faults([]),
+    }
+    let (_, stored) = fake.pushed()[earlier];
+    push(&mut phone, "note", "later").await;
+    let (earlier, seen) = (fake.pushed().len(), phone.comparison_code().unwrap());
+
+    let recovery = patient(&fake).recovery(storage(), &code).at_least(&seen).unwrap();
+    let (_, report) = recovery.run(keeping(Keep::None)).await.unwrap();
+
+    assert!(report.revoked.contains(&rogue.device()));
+    assert!(fake.pushed()[earlier..].iter().all(|(_, head)| *head != stored));
+}
+
+#[tokio::test]
 async fn a_refusal_does_not_make_a_resumed_recovery_sign_below_its_comparison_code() {
     for refusal in ["quota_full", "member_inactive", "behind_journal"] {
         let ((fake, mut phone, _rogue, code), (_, _home, profile)) = (scene().await, home());
