@@ -147,7 +147,12 @@ impl Members<&mut Wallet> {
             changes.add(&id, Some(Secret::new(name.to_vec())), Some(known), &key)?;
             Ok((chain, changes))
         });
-        Ok(added.await?)
+        Ok(added.await.map_err(|error| match error.refusal_code() {
+            Some("quota_full") => error.with_advice(
+                "pairing has lower limits than the recovery code: add the device with that code",
+            ),
+            _ => error,
+        })?)
     }
 
     /// The cluster has the same limit, but it could be the attacker.
