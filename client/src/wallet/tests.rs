@@ -33,6 +33,7 @@ mod formats;
 mod hostile;
 pub(super) mod kill;
 mod lies;
+mod merges;
 mod recovery;
 mod reports;
 mod revocation;
