@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use zeroize::Zeroizing;
+use types::Secret;
 
 mod conformance;
 #[cfg(feature = "directory")]
@@ -115,7 +115,7 @@ impl fmt::Debug for dyn Store {
 }
 
 /// Values by table, a zero byte, and key.
-type Rows = BTreeMap<Vec<u8>, Zeroizing<Vec<u8>>>;
+type Rows = BTreeMap<Vec<u8>, Secret>;
 
 /// A store in memory. Clones share their rows, and values are wiped when they are dropped.
 #[derive(Clone, Default)]
@@ -124,9 +124,9 @@ pub struct MemoryStore(Arc<Mutex<Rows>>);
 impl MemoryStore {
     /// Copies all rows. Writing them to an empty store gives an equal one.
     pub fn rows(&self) -> Vec<RowChange> {
-        let change = |(row, value): (&Vec<u8>, &Zeroizing<Vec<u8>>)| {
+        let change = |(row, value): (&Vec<u8>, &Secret)| {
             let (table, key) = row.split_at(row.iter().position(|byte| *byte == 0)?);
-            Some(RowChange::new(str::from_utf8(table).ok()?, &key[1..], Some(value)))
+            Some(RowChange::new(str::from_utf8(table).ok()?, &key[1..], Some(value.expose())))
         };
         self.0.lock().iter().filter_map(change).collect()
     }
@@ -134,7 +134,7 @@ impl MemoryStore {
 
 impl Store for MemoryStore {
     fn get(&self, table: &str, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
-        Ok(self.0.lock().get(&row_key(table, key)).map(|value| value.to_vec()))
+        Ok(self.0.lock().get(&row_key(table, key)).map(|value| value.expose().to_vec()))
     }
 
     fn scan(
@@ -145,7 +145,7 @@ impl Store for MemoryStore {
     ) -> Result<(), StoreError> {
         let (rows, first) = (self.0.lock(), row_key(table, prefix));
         let found = rows.range(first.clone()..).take_while(|(key, _)| key.starts_with(&first));
-        found.for_each(|(key, value)| visit(&key[table.len() + 1..], value));
+        found.for_each(|(key, value)| visit(&key[table.len() + 1..], value.expose()));
         Ok(())
     }
 
@@ -153,7 +153,7 @@ impl Store for MemoryStore {
         let mut rows = self.0.lock();
         for RowChange { table, key, value } in changes {
             match value {
-                Some(value) => rows.insert(row_key(&table, &key), value.into()),
+                Some(value) => rows.insert(row_key(&table, &key), Secret::new(value)),
                 None => rows.remove(&row_key(&table, &key)),
             };
         }

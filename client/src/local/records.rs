@@ -6,7 +6,6 @@ use crypto::WalletKey;
 use sync::record::Record;
 use sync::{draft::RecordChanges, sharing::SyncPolicy};
 use types::{Secret, ids::RecordId};
-use zeroize::Zeroizing;
 
 use super::table::{Column, Table};
 use super::{
@@ -251,7 +250,7 @@ impl Local {
         batch.insert(
             if is_private { PRIVATE } else { WORK },
             id.as_bytes(),
-            Zeroizing::new(row).as_slice(),
+            Secret::new(row).expose(),
         );
         Ok(())
     }

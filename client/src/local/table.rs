@@ -3,7 +3,7 @@
 use std::marker::PhantomData;
 use std::sync::Arc;
 
-use zeroize::Zeroizing;
+use types::Secret;
 
 use super::{FILE, LocalError, Result};
 use crate::store::{RowChange, Store};
@@ -100,8 +100,8 @@ impl Tables {
         read: impl FnOnce(V::Value<'_>) -> T,
     ) -> Result<Option<T>> {
         // The values of a wallet in memory are not encrypted.
-        let row = self.0.get(table.name, &K::encode(key))?.map(Zeroizing::new);
-        row.map(|row| decode::<V>(&row).map(read)).transpose()
+        let row = self.0.get(table.name, &K::encode(key))?.map(Secret::new);
+        row.map(|row| decode::<V>(row.expose()).map(read)).transpose()
     }
 
     /// Calls `visit` for every row whose key begins with `prefix`, in any order. `visit` must not use the store.
