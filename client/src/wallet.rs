@@ -152,6 +152,8 @@ pub struct Wallet {
     shares: bool,
     /// Whether the recovery of this process has continued a restored wallet.
     was_restored: bool,
+    /// Whether it heals for another call. Its own pulls must not begin a further healing.
+    is_healing: bool,
 }
 
 impl fmt::Debug for Wallet {
@@ -200,6 +202,7 @@ impl Wallet {
             is_shared: false,
             shares: false,
             was_restored: false,
+            is_healing: false,
         }
     }
 

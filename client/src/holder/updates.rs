@@ -147,7 +147,9 @@ impl Updater {
             );
             for signal in waiting {
                 let results = match signal {
-                    Signal::Watched(Event::Changed { .. }) | Signal::ListRead => continue,
+                    Signal::Watched(Event::Changed { .. } | Event::Healed) | Signal::ListRead => {
+                        continue;
+                    }
                     Signal::Watched(event) => {
                         updater.is_online = event == Event::Online;
                         continue;

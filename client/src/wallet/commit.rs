@@ -209,6 +209,9 @@ impl Wallet {
             Ok(()) => Ok(true),
             // The next attempt conflicts with the head that this adds.
             Err(error) if error.is_behind_journal() && self.commit_journal().await? => Ok(false),
+            Err(error) if error.is_not_found() && merges && self.heal_if_allowed().await? => {
+                Ok(false)
+            }
             Err(error) if !error.is_conflict() => Err(error),
             Err(conflict) if !merges => self.forget(pending).and(Err(conflict)),
             Err(_) => {

@@ -10,6 +10,7 @@ use tokio::sync::watch;
 use types::{SignedLink, prefer::Prefer};
 
 use super::Wallet;
+use super::heal::automatic::AutomaticHealing;
 use crate::client::{Client, Deadlines, route::Route};
 use crate::error::{ClientError, Refusal, Result};
 use crate::fetch::first::open_and_pull;
@@ -43,11 +44,12 @@ pub(super) struct Connection {
     pub(super) member_changes: watch::Sender<()>,
     /// The head of the last listing of devices, so that the revocation which follows downloads no link again.
     pub(super) listed: Mutex<Option<Ahead>>,
+    pub(super) healing: Mutex<AutomaticHealing>,
 }
 
 impl Connection {
     pub(super) fn new(client: Client) -> Self {
-        let (session, unsaved, receipts, member_changes, listed) = Default::default();
+        let (session, unsaved, receipts, member_changes, listed, healing) = Default::default();
         Self {
             client: watch::Sender::new(client),
             session,
@@ -55,6 +57,7 @@ impl Connection {
             receipts,
             member_changes,
             listed,
+            healing,
         }
     }
 

@@ -3,7 +3,8 @@
 //! One commit continues this device's head, so every device with that head or an earlier one accepts it. A device
 //! keeps no envelopes, and therefore encrypts the missing records again, as their next versions.
 //!
-//! Healing is never automatic. The user must learn of a rollback, and the device with the newest head should heal.
+//! Healing is [`automatic`] only if the app allows it. The user must learn of a rollback, and the device with the
+//! newest head should heal.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,6 +23,7 @@ use crate::fetch::FOR_HISTORY;
 use crate::retry::backoff;
 use crate::runtime::sleep;
 
+pub(super) mod automatic;
 mod merge;
 mod progress;
 mod send;

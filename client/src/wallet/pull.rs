@@ -72,8 +72,18 @@ impl Wallet {
     }
 
     pub(super) async fn fetch(&mut self, at_least: bool) -> Result<Received> {
-        let held = self.held()?;
-        self.fetch_since(held, at_least).await
+        let mut may_heal = !at_least;
+        loop {
+            let held = self.held()?;
+            let fetched = self.fetch_since(held, at_least).await;
+            let is_lost = held.head.is_some_and(|(seq, _)| match &fetched {
+                Ok(received) => received.head.head().seq < seq,
+                Err(error) => error.is_not_found(),
+            });
+            if !(is_lost && std::mem::take(&mut may_heal) && self.heal_if_allowed().await?) {
+                return fetched;
+            }
+        }
     }
 
     /// Takes over the head of the local copy, as the start of a pull.
@@ -153,7 +163,9 @@ impl Wallet {
         let verified = verify(wallet, self.known.as_deref(), &links, self.reader(), received);
         let verified = verified.map_err(|error| self.explain_refusal(error.into()))?;
         self.check_revocations(&verified.known)?;
-        self.advance_or_skip(verified)
+        let report = self.advance_or_skip(verified)?;
+        self.connection.healing.lock().note_head(report.seq);
+        Ok(report)
     }
 
     /// Stores a verified pull, merges local changes, and settles the commit in progress. The merge results stay

@@ -38,6 +38,7 @@ mod recovery;
 mod reports;
 mod revocation;
 mod rogue;
+mod self_healing;
 mod setup;
 mod sharing;
 

@@ -76,6 +76,8 @@ impl Follower {
     pub(super) async fn next(&mut self) -> Result<Progress> {
         loop {
             let mut clients = self.clients.clone();
+            let next_pull_heals = !matches!(self.source, Source::Pull)
+                && self.wallet.connection.healing.lock().registration_token.is_some();
             let round = match select(pin!(clients.changed()), Box::pin(self.round())).await {
                 Either::Left(_) => None,
                 Either::Right((round, _)) => Some(round),
@@ -87,6 +89,8 @@ impl Follower {
                     self.failing_since = None;
                     return Ok(stored);
                 }
+                Some(Err(error))
+                    if next_pull_heals && matches!(error.code(), "rollback" | "not_found") => {}
                 Some(Err(error)) if !is_passing(&error) => return Err(error),
                 Some(Err(error)) => {
                     let since = self.failing_since.get_or_insert_with(Instant::now);

@@ -5,6 +5,7 @@ use client::{
     Class, Codes, CreateOptions, Healed, Keep, PassphraseAccess, Protection, Record, RecoveryCode,
     Revoker, RevokerCode, Sharing, Storage, SyncPolicy, Wallet,
 };
+use futures::StreamExt;
 use tests::{ClusterPlan, TestCluster, push_record, recover_options, set_passphrase};
 
 const WORDS: &str = "orbit velvet canyon pepper ladder mimic";
@@ -211,5 +212,43 @@ async fn a_change_on_one_side_only_is_no_conflict_in_any_order_of_merges() {
         other.pull().await.unwrap();
         let expected = ["both=restored/lost", "here=lost", "there=restored", "unsent=waits"];
         assert_eq!(contents(&other), expected, "order {at}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn wallets_from_before_and_after_the_backup_heal_themselves() {
+    let (cluster, mut phones) = (plan().start().await, Vec::new());
+    for is_young in [false, true] {
+        for call in ["pull", "push", "watch"] {
+            phones.push((cluster.create_wallet("phone").await, call));
+        }
+        if !is_young {
+            cluster.back_up().await;
+        }
+    }
+    for ((phone, code), _) in &mut phones {
+        push_record(phone, "licence", "lost").await;
+        // Only the journal knows this device.
+        cluster.add_device(code, "tablet").await;
+    }
+    let target = restore(&cluster, plan(), true).await;
+
+    for ((mut phone, code), call) in phones {
+        reconnect(&target, [&mut phone]);
+        let phone = phone.into_shared();
+        phone.heal_automatically("");
+        phone.put(Record::new("opaque", "note", b"new".to_vec())).await.unwrap();
+        match call {
+            "pull" => drop(phone.pull().await.unwrap()),
+            "push" => drop(phone.push().await.unwrap()),
+            _ => {
+                let mut events = phone.watch();
+                while events.next().await.unwrap().unwrap() != client::Event::Healed {}
+            }
+        }
+
+        assert_eq!(phone.healings(), 1, "{call}");
+        phone.push().await.unwrap();
+        assert_eq!(contents(&target.add_device(&code, "new").await), ["licence=lost", "note=new"]);
     }
 }

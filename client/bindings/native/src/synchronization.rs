@@ -119,6 +119,16 @@ impl SharedWallet {
         Ok(Comparison { is_forked, ahead, behind })
     }
 
+    /// Lets pulls, pushes, transactions and watches heal a restored cluster where that needs no merge.
+    pub fn heal_automatically(&self, registration_token: Option<String>) {
+        self.0.heal_automatically(&registration_token.unwrap_or_default());
+    }
+
+    /// How often that has happened.
+    pub fn healings(&self) -> u64 {
+        self.0.healings()
+    }
+
     /// Returns lost changes to the cluster. A cluster that has lost the whole wallet may need a registration token.
     pub async fn heal(
         &self,

@@ -26,7 +26,7 @@ pub struct Event {
     /// Names of new and changed records.
     pub changed: Vec<String>,
     pub deleted: Vec<String>,
-    /// Why the watch is offline.
+    /// Why the watch is offline. In a change without names, `healed` says that the wallet has healed itself.
     pub reason: Option<String>,
 }
 
@@ -78,6 +78,9 @@ impl From<client::Event> for Event {
                 Self { reason: Some(reason), ..plain(EventKind::Offline) }
             }
             client::Event::Online => plain(EventKind::Online),
+            client::Event::Healed => {
+                Self { reason: Some("healed".into()), ..plain(EventKind::Changed) }
+            }
             // A reader treats a change without names as no news.
             _ => plain(EventKind::Changed),
         }

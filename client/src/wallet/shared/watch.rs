@@ -45,6 +45,8 @@ pub enum Event {
     Offline(String),
     /// The local copy has caught up with the cluster: for the first time, or after [`Event::Offline`].
     Online,
+    /// The cluster had lost changes, and has them again: see [`SharedWallet::heal_automatically`].
+    Healed,
 }
 
 /// A stream of [`Event`]s. It ends when the wallet is closed, or after an error that a retry cannot resolve, such as a
@@ -91,12 +93,17 @@ impl SharedWallet {
 
     fn watch_events(&self, repeats: bool) -> Watch {
         self.0.refiles.store(true, Ordering::Relaxed);
-        let mut was_online = None;
+        let (mut was_online, mut healings) = (None, self.healings());
         Watch(self.watch_with(Source::NewStream, move |wallet, seen, progress, is_new| {
             if repeats && is_new && was_online == Some(true) {
                 was_online = None;
             }
+            let is_healed = healings < wallet.connection.healing.lock().count;
             let event = match (wallet.event_since(seen)?, progress) {
+                (None, _) if is_healed => {
+                    healings += 1;
+                    return Ok(Some(Event::Healed));
+                }
                 (None, Some(Progress::Stored { .. })) => Event::Online,
                 (None, Some(Progress::Offline(error))) => Event::Offline(reason(&error)),
                 (changed, _) => return Ok(changed),
