@@ -303,6 +303,8 @@ impl Connection {
             .max_header_list_size(limits.header_bytes)
             .initial_stream_window_size(limits.stream_window_bytes)
             .initial_connection_window_size(limits.connection_window_bytes)
+            // A sender makes a system call for each frame.
+            .max_frame_size((limits.stream_window_bytes / 4).clamp(16 << 10, 256 << 10))
             .max_send_buf_size(limits.send_buffer_bytes)
             .max_pending_accept_reset_streams(64)
             .keep_alive_interval(limits.keepalive)
