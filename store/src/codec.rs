@@ -59,7 +59,8 @@ pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError
     if *version != VERSION {
         return Err(DecodeError::Version { found: *version, known: VERSION });
     }
-    let (value, read) = bincode::serde::decode_from_slice(rest, CONFIG).map_err(malformed)?;
+    let (value, read) =
+        bincode::serde::borrow_decode_from_slice(rest, CONFIG).map_err(malformed)?;
     match rest.len() - read {
         0 => Ok(value),
         left => Err(DecodeError::Trailing(left)),
