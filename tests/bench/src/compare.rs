@@ -1,7 +1,6 @@
 //! Medians and ratios of the rounds.
 
-use crate::workload::Round;
-use ops::load::Figures;
+use crate::workload::{Round, Sample};
 use std::collections::BTreeMap;
 
 /// A figure of each system.
@@ -11,99 +10,111 @@ pub(crate) struct Compared {
     /// Name in tables and plots.
     pub(crate) label: &'static str,
     workload: &'static str,
-    figure: fn(&Figures) -> Option<f64>,
+    figure: fn(&Sample) -> Option<f64>,
 }
 
-pub(crate) const COMPARED: [Compared; 16] = [
+pub(crate) const COMPARED: [Compared; 18] = [
     Compared {
         name: "node_cpu_push_64",
         label: "node CPU per push, 64 clients, µs",
         workload: "push_64",
-        figure: |figures| figures.cpu_us_nodes,
+        figure: |sample| sample.figures.cpu_us_nodes,
     },
     Compared {
         name: "client_cpu_push_64",
         label: "client CPU per push, 64 clients, µs",
         workload: "push_64",
-        figure: |figures| figures.cpu_us_client,
+        figure: |sample| sample.figures.cpu_us_client,
     },
     Compared {
         name: "push_64",
         label: "pushes/s, 64 clients",
         workload: "push_64",
-        figure: |figures| Some(figures.per_second),
+        figure: |sample| Some(sample.figures.per_second),
     },
     Compared {
         name: "push_256",
         label: "pushes/s, 256 clients",
         workload: "push_256",
-        figure: |figures| Some(figures.per_second),
+        figure: |sample| Some(sample.figures.per_second),
     },
     Compared {
         name: "records16_64",
         label: "records/s, 16 in each push, 64 clients",
         workload: "records16_64",
-        figure: |figures| Some(figures.per_second * 16.0),
+        figure: |sample| Some(sample.figures.per_second * 16.0),
     },
     Compared {
         name: "p50_1",
         label: "p50 of a push, 1 client, ms",
         workload: "push_1",
-        figure: |figures| Some(figures.p50_ms),
+        figure: |sample| Some(sample.figures.p50_ms),
     },
     Compared {
         name: "pull_64",
         label: "pulls/s of a changed record, 64 clients",
         workload: "pull_64",
-        figure: |figures| Some(figures.per_second),
+        figure: |sample| Some(sample.figures.per_second),
     },
     Compared {
         name: "node_cpu_pull_64",
         label: "node CPU per pull, 64 clients, µs",
         workload: "pull_64",
-        figure: |figures| figures.cpu_us_nodes,
+        figure: |sample| sample.figures.cpu_us_nodes,
     },
     Compared {
         name: "device_pull",
         label: "devices/s that connect and pull",
         workload: "device_pull",
-        figure: |figures| Some(figures.per_second),
+        figure: |sample| Some(sample.figures.per_second),
     },
     Compared {
         name: "node_cpu_device_pull",
         label: "node CPU per device that pulls, µs",
         workload: "device_pull",
-        figure: |figures| figures.cpu_us_nodes,
+        figure: |sample| sample.figures.cpu_us_nodes,
     },
     Compared {
         name: "device_push",
         label: "devices/s that connect and push",
         workload: "device_push",
-        figure: |figures| Some(figures.per_second),
+        figure: |sample| Some(sample.figures.per_second),
     },
     Compared {
         name: "node_cpu_device_push",
         label: "node CPU per device that pushes, µs",
         workload: "device_push",
-        figure: |figures| figures.cpu_us_nodes,
+        figure: |sample| sample.figures.cpu_us_nodes,
     },
     Compared {
         name: "p50_3ms",
         label: "p50 at 500 pushes/s, 3 ms between nodes, ms",
         workload: "push_3ms",
-        figure: |figures| Some(figures.p50_ms),
+        figure: |sample| Some(sample.figures.p50_ms),
     },
     Compared {
         name: "p99_3ms",
         label: "p99 at 500 pushes/s, 3 ms between nodes, ms",
         workload: "push_3ms",
-        figure: |figures| Some(figures.p99_ms),
+        figure: |sample| Some(sample.figures.p99_ms),
     },
     Compared {
         name: "memory_push_64",
         label: "memory of a node, 64 clients push, MiB",
         workload: "push_64",
         figure: memory_mib,
+    },
+    Compared {
+        name: "written_push_64",
+        label: "written to three disks per push, KB",
+        workload: "push_64",
+        figure: |sample| Some(sample.written_bytes? as f64 / 1e3),
+    },
+    Compared {
+        name: "disk_push_64",
+        label: "disk of a node, MiB",
+        workload: "push_64",
+        figure: |sample| Some(sample.disk_bytes? as f64 / f64::from(1 << 20)),
     },
     Compared {
         name: "idle_cpu",
@@ -114,13 +125,17 @@ pub(crate) const COMPARED: [Compared; 16] = [
 ];
 
 /// Resident memory of the node with most of it.
-pub(crate) fn memory_mib(figures: &Figures) -> Option<f64> {
-    figures.memory_mib_nodes.iter().flatten().copied().reduce(f64::max)
+pub(crate) fn memory_mib(sample: &Sample) -> Option<f64> {
+    sample.figures.memory_mib_nodes.iter().flatten().copied().reduce(f64::max)
 }
 
 /// CPU time of all nodes, in percent of one core.
-pub(crate) fn cpu_percent(figures: &Figures) -> Option<f64> {
-    Some(figures.cpu_us_nodes? * figures.operations as f64 / figures.seconds / 1e4)
+pub(crate) fn cpu_percent(sample: &Sample) -> Option<f64> {
+    Some(
+        sample.figures.cpu_us_nodes? * sample.figures.operations as f64
+            / sample.figures.seconds
+            / 1e4,
+    )
 }
 
 impl Compared {
@@ -181,6 +196,7 @@ pub(crate) fn median(values: impl Iterator<Item = f64>) -> Option<f64> {
 pub(crate) mod tests {
     use super::*;
     use crate::workload::WORKLOADS;
+    use ops::load::Figures;
 
     /// A round in which every workload has this rate, latency and CPU time.
     pub(crate) fn round(value: f64) -> Round {
@@ -196,7 +212,9 @@ pub(crate) mod tests {
             cpu_us_client: Some(value),
             memory_mib_nodes: Some(vec![1.0, value]),
         };
-        WORKLOADS.iter().map(|workload| (workload.name.to_owned(), figures.clone())).collect()
+        let bytes = Some(value as u64);
+        let sample = Sample { figures, written_bytes: bytes, disk_bytes: bytes };
+        WORKLOADS.iter().map(|workload| (workload.name.to_owned(), sample.clone())).collect()
     }
 
     #[test]

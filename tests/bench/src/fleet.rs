@@ -10,7 +10,7 @@ use crate::{
     plan::Plan,
     system::{FILL_AT_ONCE, READY_WITHIN, Step, System, until_ok},
     tasks::for_each,
-    workload::{Kind, RoundRobin, Workload},
+    workload::{Kind, RoundRobin, Spread, Workload},
 };
 use anyhow::{Context, ensure};
 use client::Client;
@@ -59,7 +59,7 @@ impl Fleet {
     pub(crate) async fn start(
         program: &Path,
         plan: &Plan,
-        wallets: usize,
+        spread: Spread,
     ) -> anyhow::Result<Fleet> {
         let scratch = Scratch::new("holdfast-bench")?;
         let cluster = Cluster::start(&plan.cluster(program, &scratch)?).await?;
@@ -69,11 +69,13 @@ impl Fleet {
 
         // Shared connections fill faster, but a node limits the requests on each.
         let (order, shared) =
-            (RoundRobin::new(wallets), connect(&client, FILL_AT_ONCE / 64).await?);
+            (RoundRobin::new(spread.wallets as usize), connect(&client, FILL_AT_ONCE / 64).await?);
         let create = |n: usize| {
-            shared[n % shared.len()]
-                .clone()
-                .scope(Device::create(client.clone(), plan.size as usize))
+            shared[n % shared.len()].clone().scope(Device::create(
+                client.clone(),
+                spread.records.into(),
+                plan.size as usize,
+            ))
         };
         let all = for_each(FILL_AT_ONCE, 0..order.total(), create).await?;
         let all = all.into_iter().map(Mutex::new).collect();
@@ -164,6 +166,10 @@ impl Fleet {
 impl System for Fleet {
     fn pids(&self) -> Vec<u32> {
         self.system.cluster.nodes().iter().filter_map(|node| node.pid()).collect()
+    }
+
+    fn directories(&self) -> Vec<&Path> {
+        self.system.cluster.nodes().iter().map(|node| node.dir.as_path()).collect()
     }
 
     fn wait_ready(&mut self) -> Step<'_> {

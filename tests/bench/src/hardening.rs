@@ -233,7 +233,8 @@ mod tests {
 
     #[test]
     fn table_and_json_compare_each_variant_with_the_plain_cluster_of_its_round() {
-        let sample = |us| Sample { figures: round(us)["push_64"].clone(), exported_leaves: 0 };
+        let sample =
+            |us| Sample { figures: round(us)["push_64"].figures.clone(), exported_leaves: 0 };
         let [plain, hardened, receipts] =
             [[100.0, 300.0], [105.0, 315.0], [200.0, 600.0]].map(|us| us.map(sample).into());
         let hardening = Hardening { plain, hardened, receipts };

@@ -1,14 +1,13 @@
 //! Holdfast alone: a cluster of three nodes on loopback, and `holdfast bench` as its clients.
 
-use crate::plan::Plan;
+use crate::{disk::disk_use, plan::Plan};
 use anyhow::{Context, ensure};
 use ops::cluster::{Cluster, Scratch};
 use ops::load::{Figures, processes::cpu_of_all};
 use serde::Serialize;
 use serde_json::Value;
 use std::{
-    fs, io,
-    os::unix::fs::MetadataExt,
+    io,
     path::{Path, PathBuf},
     time::{Duration, Instant},
 };
@@ -18,6 +17,8 @@ use tokio::process::Command;
 const PUSHES: u64 = 35_000;
 /// Records of a full wallet: the default limit of 10,000, less those that the benchmark and the device write.
 const FULL: u32 = 9_990;
+/// Size in bytes with which so many records fit into a wallet.
+const FULL_SIZE_MAX: u32 = 512;
 
 /// Figures that have no counterpart in etcd.
 #[derive(Debug, Serialize)]
@@ -71,10 +72,10 @@ fn growth(small: &Figures, full: &Figures) -> Option<f64> {
 pub(crate) async fn measure_alone(program: &Path, plan: &Plan) -> anyhow::Result<Alone> {
     let system = Holdfast::start(program, plan).await?;
     let recovery = system.bench(plan, "restore", 1, &[]).await?;
-    let mut pairs = Vec::new();
+    let (mut pairs, fitting) = (Vec::new(), &Plan { size: plan.size.min(FULL_SIZE_MAX), ..*plan });
     for _ in 0..plan.rounds {
-        let small = system.bench(plan, "push", 4, &["--stored=10"]).await?;
-        let full = system.bench(plan, "push", 4, &[&format!("--stored={FULL}")]).await?;
+        let small = system.bench(fitting, "push", 4, &["--stored=10"]).await?;
+        let full = system.bench(fitting, "push", 4, &[&format!("--stored={FULL}")]).await?;
         pairs.push((growth(&small, &full).unwrap_or_default(), small, full));
     }
     pairs.sort_by(|one, other| one.0.total_cmp(&other.0));
@@ -180,20 +181,4 @@ pub(crate) async fn run(command: &mut Command) -> anyhow::Result<Vec<u8>> {
     let [out, error] = [&output.stdout, &output.stderr].map(|text| String::from_utf8_lossy(text));
     ensure!(output.status.success(), "{name}: {out}{error}");
     Ok(output.stdout)
-}
-
-/// Disk space that the files below a directory take, in bytes.
-pub(crate) fn disk_use(dir: &Path) -> io::Result<u64> {
-    let mut bytes = 0;
-    for entry in fs::read_dir(dir)? {
-        let entry = entry?;
-        bytes += match entry.metadata() {
-            Ok(found) if found.is_dir() => disk_use(&entry.path())?,
-            Ok(found) => found.blocks() * 512,
-            // The node has deleted the file meanwhile.
-            Err(error) if error.kind() == io::ErrorKind::NotFound => 0,
-            Err(error) => return Err(error),
-        };
-    }
-    Ok(bytes)
 }

@@ -1,4 +1,4 @@
-//! etcd or Vault under test: three nodes on loopback with TLS, and a key in place of each wallet.
+//! etcd or Vault under test: three nodes on loopback with TLS, and a key in place of each record.
 //!
 //! All clients connect to the leader. A device makes a full TLS handshake for each operation.
 
@@ -10,7 +10,7 @@ use crate::{
     plan::Plan,
     system::{ANSWER_WITHIN, FILL_AT_ONCE, Step, System, until_ok},
     tasks::for_each,
-    workload::{Kind, RoundRobin, Workload, random_bytes},
+    workload::{Kind, RoundRobin, Spread, Workload, random_bytes},
 };
 use anyhow::{Context, ensure};
 use node::Node;
@@ -60,12 +60,12 @@ pub(crate) struct Peer {
 }
 
 impl Peer {
-    /// Starts a cluster, and writes a key for each wallet.
+    /// Starts a cluster, and writes a key for each record.
     pub(crate) async fn start(
         product: Product,
         program: &Path,
         plan: &Plan,
-        wallets: usize,
+        spread: Spread,
     ) -> anyhow::Result<Peer> {
         let (scratch, authority) = (Scratch::new("holdfast-bench")?, Authority::new("peer.local")?);
         let nodes = ["n1", "n2", "n3"].map(|name| Node::create(name, scratch.path(), &authority));
@@ -75,7 +75,7 @@ impl Peer {
             program: program.to_owned(),
             leader: Target { product, url: nodes[0].url().into(), ca_pem, secrets: Arc::default() },
             nodes,
-            order: RoundRobin::new(wallets).into(),
+            order: RoundRobin::new(spread.wallets as usize).into(),
             size,
             _scratch: scratch,
         };
@@ -85,7 +85,8 @@ impl Peer {
         }
         peer.wait_ready().await?;
 
-        let keys: Vec<String> = (0..peer.order.total()).map(|wallet| key(wallet, 0)).collect();
+        let keys_of = |wallet| (0..spread.records.into()).map(move |record| key(wallet, record));
+        let keys: Vec<String> = (0..peer.order.total()).flat_map(keys_of).collect();
         let connection = peer.leader.connect()?;
         let write = |keys: &[String]| {
             let (mut connection, keys) = (connection.clone(), keys.to_vec());
@@ -126,6 +127,10 @@ impl Peer {
 impl System for Peer {
     fn pids(&self) -> Vec<u32> {
         self.nodes.iter().filter_map(Node::pid).collect()
+    }
+
+    fn directories(&self) -> Vec<&Path> {
+        self.nodes.iter().map(|node| node.dir.as_path()).collect()
     }
 
     fn wait_ready(&mut self) -> Step<'_> {

@@ -9,6 +9,7 @@ use crate::{
     plan::Plan,
     presentations::Presentations,
     text::{commit, machine, number},
+    workload::Spread,
 };
 use serde_json::{Value, json};
 use std::fmt::Write;
@@ -17,8 +18,7 @@ use time::OffsetDateTime;
 /// Everything that was measured.
 pub(crate) struct Results {
     pub(crate) plan: Plan,
-    /// Number of wallets in the comparison.
-    pub(crate) spread: u32,
+    pub(crate) spread: Spread,
     pub(crate) measured: Measured,
     /// Figures without a counterpart in etcd, unless they were left out.
     pub(crate) alone: Option<Alone>,
@@ -36,12 +36,12 @@ impl Results {
     /// All figures, for `tests/bench/results.json`.
     pub(crate) fn json(&self) -> Value {
         let Plan { rounds, seconds, size, wallet_groups } = self.plan;
-        let Results { spread, measured, .. } = self;
+        let Results { spread: Spread { wallets, records }, measured, .. } = self;
         json!({
             "date": OffsetDateTime::now_utc().date().to_string(),
             "commit": commit(),
             "machine": machine(),
-            "settings": { "rounds": rounds, "seconds": seconds, "size": size, "spread": spread, "wallet_groups": wallet_groups },
+            "settings": { "rounds": rounds, "seconds": seconds, "size": size, "spread": wallets, "records": records, "wallet_groups": wallet_groups },
             "etcd_version": measured.etcd_version,
             "vault_version": measured.vault_version,
             "ratios": measured.ratios(),
@@ -57,12 +57,12 @@ impl Results {
     /// The tables of docs/performance.md.
     pub(crate) fn markdown(&self) -> String {
         let Plan { rounds, seconds, size, wallet_groups } = self.plan;
-        let Results { spread, measured, .. } = self;
+        let Results { spread: Spread { wallets, records }, measured, .. } = self;
         let [etcd, vault] = [&measured.etcd_version, &measured.vault_version]
             .map(|version| version.as_deref().unwrap_or("(missing)"));
         let mut text = format!(
-            "`make bench ARGS=\"--rounds {rounds} --seconds {seconds} --size {size} --spread {spread} \
-             --wallet-groups {wallet_groups}\"`, {}, {}, {}.\n\n\
+            "`make bench ARGS=\"--rounds {rounds} --seconds {seconds} --size {size} --spread {wallets} \
+             --records {records} --wallet-groups {wallet_groups}\"`, {}, {}, {}.\n\n\
              | | Holdfast | etcd {etcd} | Vault {vault} | ratio to etcd | ratio to Vault |\n\
              |---|---:|---:|---:|---:|---:|\n",
             machine(),
@@ -144,7 +144,7 @@ mod tests {
         let plan = Plan { rounds: 1, seconds: 5, size: 512, wallet_groups: 0 };
         Results {
             plan,
-            spread: 1_000,
+            spread: Spread { wallets: 1_000, records: 10 },
             measured: Measured { holdfast: vec![round(1_500.0)], ..peers },
             alone: None,
             hardening: None,

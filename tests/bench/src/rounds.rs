@@ -5,15 +5,16 @@
 
 use crate::{
     compare::{Measured, cpu_percent, memory_mib},
+    disk::{disk_use, written_bytes},
     fleet::Fleet,
     peer::{self, Peer, Product},
     plan::Plan,
     system::System,
     text::number,
-    workload::{Kind, PUSH_64, Round, WORKLOADS, Workload},
+    workload::{Kind, PUSH_64, Round, Sample, Spread, WORKLOADS, Workload},
 };
 use anyhow::Context;
-use ops::load::{Figures, Load};
+use ops::load::Load;
 use rustix::process::{Pid, Signal, kill_process};
 use std::{
     path::{Path, PathBuf},
@@ -33,9 +34,8 @@ pub(crate) struct Comparison {
     /// The Vault server. If it is missing, its figures are left out.
     #[arg(long, value_name = "FILE")]
     vault: Option<PathBuf>,
-    /// Number of wallets, or keys, over which the comparison spreads its operations.
-    #[arg(long, value_name = "N", default_value_t = 100_000, value_parser = clap::value_parser!(u32).range(256..))]
-    pub(crate) spread: u32,
+    #[command(flatten)]
+    pub(crate) spread: Spread,
     /// Run only these workloads. Implies --ratios-only.
     #[arg(long, value_name = "NAMES", value_delimiter = ',', value_parser = WORKLOADS.map(|workload| workload.name))]
     pub(crate) workloads: Vec<String>,
@@ -49,7 +49,7 @@ impl Comparison {
     }
 
     pub(crate) async fn measure(&self, program: &Path, plan: &Plan) -> anyhow::Result<Measured> {
-        let (mut all, wallets) = (Measured::default(), self.spread as usize);
+        let mut all = Measured::default();
         let mut systems = Vec::new();
         for (product, program, version, rounds) in [
             (Product::Etcd, &self.etcd, &mut all.etcd_version, &mut all.etcd),
@@ -60,11 +60,11 @@ impl Comparison {
                 continue;
             };
             *version = Some(peer::version(program)?);
-            let peer = Peer::start(product, program, plan, wallets);
+            let peer = Peer::start(product, program, plan, self.spread);
             systems.push(Runner::fill(product.name(), peer, rounds).await?);
         }
         let ours =
-            Runner::fill("Holdfast", Fleet::start(program, plan, wallets), &mut all.holdfast);
+            Runner::fill("Holdfast", Fleet::start(program, plan, self.spread), &mut all.holdfast);
         systems.insert(systems.len() / 2, ours.await?);
 
         let (delayed, direct): (Vec<_>, _) = self.selected().partition(|found| found.is_delayed);
@@ -118,14 +118,24 @@ impl<'a> Runner<'a> {
         self.system.run(PUSH_64, load(WARM_UP, None)).await.context("warm up")?;
         self.rounds.resize(plan.rounds as usize, Round::new());
         for workload in workloads {
-            let load = load(Duration::from_secs(plan.seconds), workload.rate);
-            if let Some(figures) = self.system.run(*workload, load).await.context(workload.name)? {
-                let text = describe(workload.kind, &figures);
+            let load = load(Duration::from_secs(plan.seconds * workload.length), workload.rate);
+            if let Some(sample) = self.sample(*workload, load).await.context(workload.name)? {
+                let text = describe(workload.kind, &sample);
                 eprintln!("  {:8} {:12} {text}", self.name, workload.name);
-                self.rounds[round].insert(workload.name.to_owned(), figures);
+                self.rounds[round].insert(workload.name.to_owned(), sample);
             }
         }
         self.signal(Signal::STOP)
+    }
+
+    async fn sample(&self, workload: Workload, load: Load) -> anyhow::Result<Option<Sample>> {
+        let written = || self.system.pids().into_iter().map(written_bytes).sum::<Option<u64>>();
+        let before = written();
+        let Some(figures) = self.system.run(workload, load).await? else { return Ok(None) };
+        let per_operation = |(after, before): (u64, u64)| (after - before) / figures.operations;
+        let written_bytes = written().zip(before).map(per_operation);
+        let disk_bytes = self.system.directories().into_iter().flat_map(disk_use).max();
+        Ok(Some(Sample { figures, written_bytes, disk_bytes }))
     }
 
     fn signal(&self, signal: Signal) -> anyhow::Result<()> {
@@ -136,10 +146,11 @@ impl<'a> Runner<'a> {
     }
 }
 
-fn describe(kind: Kind, figures: &Figures) -> String {
+fn describe(kind: Kind, sample: &Sample) -> String {
+    let figures = &sample.figures;
     let [rate, p50, p99] = [figures.per_second, figures.p50_ms, figures.p99_ms].map(number);
     let [nodes, client, percent, memory] =
-        [figures.cpu_us_nodes, figures.cpu_us_client, cpu_percent(figures), memory_mib(figures)]
+        [figures.cpu_us_nodes, figures.cpu_us_client, cpu_percent(sample), memory_mib(sample)]
             .map(|value| value.map_or("–".into(), number));
     if kind == Kind::Idle {
         return format!("{percent:>6} % of a core, {memory} MiB");

@@ -3,6 +3,7 @@
 use crate::workload::Workload;
 use futures::future::LocalBoxFuture;
 use ops::load::{Figures, Load};
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 /// Concurrent writes while a system is filled.
@@ -16,6 +17,8 @@ pub(crate) type Step<'a, T = ()> = LocalBoxFuture<'a, anyhow::Result<T>>;
 /// A filled cluster of three nodes, with its clients.
 pub(crate) trait System {
     fn pids(&self) -> Vec<u32>;
+
+    fn directories(&self) -> Vec<&Path>;
 
     /// Waits for leaders after a pause or a restart.
     fn wait_ready(&mut self) -> Step<'_>;

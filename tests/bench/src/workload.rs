@@ -32,17 +32,20 @@ pub(crate) struct Workload {
     pub(crate) rate: Option<u32>,
     /// Whether the nodes reach each other through delaying proxies.
     pub(crate) is_delayed: bool,
+    /// Its duration, as a multiple of `--seconds`.
+    pub(crate) length: u64,
 }
 
 const fn closed_loop(name: &'static str, kind: Kind, clients: usize) -> Workload {
-    Workload { name, kind, clients, rate: None, is_delayed: false }
+    Workload { name, kind, clients, rate: None, is_delayed: false, length: 1 }
 }
 
 pub(crate) const PUSH_64: Workload = closed_loop("push_64", Kind::Write(1), 64);
 
 /// Heavy writes come first, so that their compactions end before reads and idle nodes are measured.
 pub(crate) const WORKLOADS: [Workload; 9] = [
-    PUSH_64,
+    // Its written bytes must include flushes and compactions.
+    Workload { length: 4, ..PUSH_64 },
     closed_loop("push_256", Kind::Write(1), 256),
     closed_loop("records16_64", Kind::Write(16), 64),
     closed_loop("push_1", Kind::Write(1), 1),
@@ -53,8 +56,30 @@ pub(crate) const WORKLOADS: [Workload; 9] = [
     Workload { name: "push_3ms", rate: Some(500), is_delayed: true, ..PUSH_64 },
 ];
 
+/// The data over which the comparison spreads its operations.
+#[derive(Clone, Copy, Debug, clap::Args)]
+pub(crate) struct Spread {
+    /// Number of wallets in the comparison.
+    #[arg(id = "spread", long = "spread", value_name = "N", default_value_t = 10_000, value_parser = clap::value_parser!(u32).range(256..))]
+    pub(crate) wallets: u32,
+    /// Records in each of them. The other systems get as many keys.
+    #[arg(long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u8).range(1..))]
+    pub(crate) records: u8,
+}
+
+/// One run of a workload.
+#[derive(Clone, serde::Serialize)]
+pub(crate) struct Sample {
+    #[serde(flatten)]
+    pub(crate) figures: Figures,
+    /// By all nodes, for each operation.
+    pub(crate) written_bytes: Option<u64>,
+    /// Of the largest node, at the end.
+    pub(crate) disk_bytes: Option<u64>,
+}
+
 /// Figures of one system in one round, by the name of the workload.
-pub(crate) type Round = BTreeMap<String, Figures>;
+pub(crate) type Round = BTreeMap<String, Sample>;
 
 /// Hands out wallet numbers in turn, across all workloads and rounds.
 ///

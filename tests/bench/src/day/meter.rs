@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use ops::cluster::Cluster;
 use ops::load::processes::{cpu_of_all, memory_of};
 
-use crate::holdfast::disk_use;
+use crate::disk::{disk_use, written_bytes};
 
 const INTERVAL: Duration = Duration::from_millis(250);
 
@@ -94,9 +94,4 @@ impl Samples {
         let disks = self.nodes.iter().flat_map(|(directory, _)| disk_use(directory));
         usage.disk_bytes = disks.fold(usage.disk_bytes, u64::max);
     }
-}
-
-fn written_bytes(pid: u32) -> Option<u64> {
-    let counters = fs::read_to_string(format!("/proc/{pid}/io")).ok()?;
-    counters.lines().find_map(|line| line.strip_prefix("write_bytes: "))?.parse().ok()
 }

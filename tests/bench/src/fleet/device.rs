@@ -6,13 +6,13 @@ use client::{
     Client, CreateOptions, Protection, Record, Settings, SharedWallet, Storage, Summary,
     store::{MemoryStore, RowChange, Store},
 };
-use std::sync::Arc;
+use std::{ops::Range, sync::Arc};
 
 pub(super) struct Device {
     store: MemoryStore,
     /// `None` after [`Device::connect_and_push`], because a store serves one open wallet at a time.
     wallet: Option<SharedWallet>,
-    /// The head before the first push. Every pull starts there, and so returns a changed record.
+    /// The head before the push of record 0. Every pull starts there, and so returns a changed record.
     pub(super) first_head: Summary,
     /// The local copy at that head.
     first_copy: Vec<RowChange>,
@@ -21,16 +21,23 @@ pub(super) struct Device {
 }
 
 impl Device {
-    /// Creates a wallet, and pushes one record. A recovery code would only lengthen that.
-    pub(super) async fn create(client: Client, size: usize) -> anyhow::Result<Device> {
+    /// Creates a wallet, and pushes its records. A recovery code would only lengthen that.
+    pub(super) async fn create(
+        client: Client,
+        records: usize,
+        size: usize,
+    ) -> anyhow::Result<Device> {
         let store = MemoryStore::default();
         let options = CreateOptions {
             recovery_code: false,
             ..CreateOptions::new("bench", Protection::FileMode)
         };
         let wallet = client.new_wallet(storage(&store), options).await?.create().await?;
+        if records > 1 {
+            push(&wallet, 1..records, size).await?;
+        }
         let (first_head, first_copy) = (wallet.summary()?, store.rows());
-        push(&wallet, 1, size).await?;
+        push(&wallet, 0..1, size).await?;
         Ok(Device { store, wallet: Some(wallet), first_head, first_copy, size })
     }
 
@@ -42,7 +49,7 @@ impl Device {
     }
 
     pub(super) async fn push(&self, records: usize) -> anyhow::Result<()> {
-        push(self.wallet()?, records, self.size).await
+        push(self.wallet()?, 0..records, self.size).await
     }
 
     pub(super) async fn pull(&self) -> anyhow::Result<()> {
@@ -52,7 +59,7 @@ impl Device {
     /// Pushes as an app that has just started: with a new `Client`, which knows only the settings and the local copy.
     pub(super) async fn connect_and_push(&mut self, settings: &Settings) -> anyhow::Result<()> {
         self.wallet = None;
-        push(&open(&Client::from_settings(settings)?, &self.store).await?, 1, self.size).await
+        push(&open(&Client::from_settings(settings)?, &self.store).await?, 0..1, self.size).await
     }
 
     /// Pulls, verifies and decrypts a record as an app that has just started. It has no TLS ticket, so it makes a full
@@ -79,8 +86,8 @@ async fn open(client: &Client, store: &MemoryStore) -> anyhow::Result<SharedWall
     Ok(client.open(storage(store), &Protection::FileMode).await?)
 }
 
-async fn push(wallet: &SharedWallet, records: usize, size: usize) -> anyhow::Result<()> {
-    for number in 0..records {
+async fn push(wallet: &SharedWallet, records: Range<usize>, size: usize) -> anyhow::Result<()> {
+    for number in records {
         wallet.put(Record::new("opaque", format!("changing-{number}"), random_bytes(size))).await?;
     }
     Ok(wallet.push().await.map(drop)?)

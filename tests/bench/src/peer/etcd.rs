@@ -8,6 +8,7 @@ use prost::{Message, bytes::Bytes};
 use tonic::{Request, client::Grpc, codegen::http::uri::PathAndQuery, transport::Channel};
 use tonic_prost::ProstCodec;
 
+/// Without compaction, etcd keeps every replaced value, and a whole run would exceed its quota.
 pub(super) fn arguments(node: &Node, all: &[Node]) -> String {
     let member = |node: &Node| format!("{}=https://{}", node.name, node.peer.address());
     let members = all.iter().map(member).collect::<Vec<_>>().join(",");
@@ -16,6 +17,7 @@ pub(super) fn arguments(node: &Node, all: &[Node]) -> String {
     format!(
         "--name {name} --initial-cluster {members} --data-dir data
          --logger zap --log-level warn --quota-backend-bytes 8589934592
+         --auto-compaction-mode periodic --auto-compaction-retention 1m
          --listen-client-urls {url} --advertise-client-urls {url}
          --listen-peer-urls https://{listen} --initial-advertise-peer-urls https://{peer}
          --cert-file node.pem --key-file node.key --peer-cert-file node.pem --peer-key-file node.key
