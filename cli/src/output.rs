@@ -71,6 +71,13 @@ impl Output {
         let _ = writeln!(io::stderr().lock(), "{text}");
     }
 
+    /// Like [`Output::note`], only for people.
+    pub(crate) fn progress(&self, text: impl Display) {
+        if !self.json {
+            self.note(text);
+        }
+    }
+
     /// Writes a warning to standard error.
     pub(crate) fn warning(&self, text: &str) {
         let text = unescape_marks(text);

@@ -113,6 +113,13 @@ groups:
         annotations:
           summary: "No backup was restored and compared for 8 days."
           runbook: docs/runbooks.md#holdfastdrillold
+      - alert: HoldfastRestoreSlow
+        expr: max by (job) (holdfast_restore_estimate_seconds) > 4 * 3600
+        for: 15m
+        labels: {service: holdfast, priority: P3}
+        annotations:
+          summary: "A restore would take more than four hours."
+          runbook: docs/runbooks.md#holdfastrestoreslow
       - alert: HoldfastClockOffset
         expr: abs(holdfast_clock_offset_seconds) > 2
         for: 5m

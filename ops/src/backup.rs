@@ -71,6 +71,10 @@ pub enum Phase {
 /// A progress event.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Progress {
+    /// A pass over about so many bytes begins; 0 if their number is unknown.
+    Pass(u64),
+    /// So many of them need no work, because an earlier run has done it.
+    Skipped(u64),
     /// A phase begins for a group.
     Group(Phase, GroupId),
     /// Number of bytes moved or checked since the last event.

@@ -5,6 +5,7 @@
 //! | [`crate::node::health`] | nodes exchange their disk health once a second; one with a full, slow or stalled disk does not lead |
 //! | [`reserve`] | the disk reserve: below it a node takes no pushes |
 //! | [`log_budget`] | purges the logs above a total size |
+//! | [`garbage`] | frees the space of replaced bodies, replaced states and purged logs |
 //! | [`applied_marks`] | notes how far each log is applied, for a start after a crash |
 //! | [`digests`] | replicas compare their states; one that differs is fenced |
 //! | [`scrub`] | a node rereads its own disk and compares it with the applied state |
@@ -20,6 +21,7 @@ use crate::node::Inner;
 mod applied_marks;
 pub(crate) mod digests;
 pub(crate) mod fencing;
+mod garbage;
 mod log_budget;
 mod reserve;
 mod scrub;
@@ -29,6 +31,7 @@ pub(crate) fn start(node: &Arc<Inner>) {
     reserve::start(node);
     node.health.start();
     log_budget::start(node);
+    garbage::start(node);
     applied_marks::start(node);
     digests::start(node);
     scrub::start(node);

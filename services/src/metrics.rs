@@ -49,6 +49,7 @@ pub struct Metrics {
     wallets: Family<[Label<u32>; 1], IntGauge>,
     backup_taken: FloatGauge,
     backup_verified: FloatGauge,
+    pub(crate) restore_estimate: FloatGauge,
     pub(crate) clock_offset: FloatGauge,
     seals: Family<[Label<String>; 1], IntGauge>,
     token_remaining: Family<[Label<String>; 1], FloatGauge>,
@@ -164,6 +165,14 @@ impl Metrics {
             .in_unit(Unit::Seconds)
             .shows(&[NoRollback])
             .alert("more than 8 days ago")
+            .register(registry),
+            restore_estimate: MetricInfo::new(
+                "restore_estimate",
+                "Time for a restore of the last backup, at the rate of the last drill; 0 if no drill tells",
+            )
+            .in_unit(Unit::Seconds)
+            .shows(&[Recoverable])
+            .alert("more than 4 hours")
             .register(registry),
             clock_offset: MetricInfo::new("clock_offset", "How far this node's clock is ahead of the median of all nodes")
                 .in_unit(Unit::Seconds)

@@ -13,7 +13,7 @@
 //!
 //! `ops` stores the chunks and handles signatures; `machine` restores the rows.
 
-use sha2::{Digest, Sha256};
+use types::hash::sha256;
 use types::layout::FormatError;
 
 use crate::codec::DecodeError;
@@ -41,7 +41,7 @@ pub use summary::GroupSummary;
 
 /// The SHA-256 that names chunks, manifests and segments; `sha256sum` prints the same.
 pub fn file_hash(bytes: &[u8]) -> [u8; 32] {
-    Sha256::digest(bytes).into()
+    sha256([bytes])
 }
 
 /// Why an export, or a group of a backup, was refused.

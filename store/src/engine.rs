@@ -71,7 +71,8 @@ pub trait EngineView: Send + Sync {
         visit: &mut Visit<'_>,
     ) -> Result<(), Fault>;
 
-    /// An estimate of the bytes that the pairs with `from <= key < to` take. It may lack the latest writes.
+    /// An estimate of the bytes that the pairs with `from <= key < to` take outside blob files. It may lack the latest
+    /// writes.
     fn size(&self, column: Column, from: &[u8], to: &[u8]) -> Result<u64, Fault> {
         let mut bytes = 0;
         self.scan(column, from, to, Direction::Forward, &mut |key, value| {
@@ -79,6 +80,11 @@ pub trait EngineView: Send + Sync {
             ControlFlow::Continue(())
         })?;
         Ok(bytes)
+    }
+
+    /// The share of the state's blob files that corresponds to [`EngineView::size`].
+    fn blob_size(&self, _from: &[u8], _to: &[u8]) -> Result<u64, Fault> {
+        Ok(0)
     }
 
     /// The gaps of the state.
@@ -109,6 +115,12 @@ pub trait Engine: EngineView {
 
     /// Frees the disk space of deleted keys with `from <= key < to` now, and waits for it.
     fn compact(&self, _column: Column, _from: &[u8], _to: &[u8]) -> Result<(), Fault> {
+        Ok(())
+    }
+
+    /// Stores large values of `State` in blob files from now on. Call it at least once a second, with the free bytes of
+    /// the disk: it also collects their garbage, in steps that can take seconds.
+    fn use_blob_files(&self, _room: u64) -> Result<(), Fault> {
         Ok(())
     }
 

@@ -16,6 +16,7 @@
 //! | new groups, slots of a restore | [`crate::command`], [`crate::rows`] | `tests/formats/v008_groups.hex` |
 //! | bars, and the end of approvals | [`crate::command`], [`crate::rows`] | `tests/formats/v009_bars.hex` |
 //! | admitted pushes, subtrees of histories | [`crate::command`], [`crate::keys`] | `tests/formats/v009_pushes.hex` |
+//! | time of a restore | [`crate::rows`] | `tests/formats/v010_restore_time.hex` |
 //! | audit leaves | [`crate::audit`] | `tests/formats/v001_audit.hex` |
 //! | chunks, manifests, journal segments | [`crate::backup`] | `tests/formats/v001_backup.hex` |
 //!
@@ -29,7 +30,7 @@ use types::{Envelope, WrappedKey, layout::Reader, padding::PADDED_STEP};
 use crate::command::{Command, SystemCommand};
 use crate::journal::MembershipDelta;
 use crate::keys::Key;
-use crate::rows::Register;
+use crate::rows::{ArchiveNote, Register};
 use crate::snapshot::format::read_rows;
 
 /// The format level of a new cluster.
@@ -52,9 +53,12 @@ pub const GROWTH_LEVEL: u8 = 8;
 /// From this level on, group 1 has the bars of staff.
 /// Wallets have a reserve of links for their owners, and subtrees of their histories.
 pub const CONTROL_LEVEL: u8 = 9;
+/// From this level on, group 0 has the time of a restore. Nodes write blob files, which the scrubs and repairs of
+/// earlier programs would miss.
+pub const VOLUME_LEVEL: u8 = 10;
 
 /// The newest format level that this release knows. It reads and writes all formats up to this level.
-pub const LEVEL: u8 = CONTROL_LEVEL;
+pub const LEVEL: u8 = VOLUME_LEVEL;
 
 /// The format levels that a program knows. A cluster begins a level when all its nodes run programs that know
 /// it, and never goes back. Commands that need a level are not proposed before.
@@ -103,6 +107,7 @@ pub fn level_of(command: &SystemCommand) -> u8 {
     let is_new =
         |delta: &MembershipDelta| delta.is_erasure() || WrappedKey::has_parts(&delta.data_key);
     match command {
+        NoteArchive { note: ArchiveNote::Size { .. }, .. } => VOLUME_LEVEL,
         ChangeBars { .. } | WithdrawApprovals(_) | ApproveUntil { .. } => CONTROL_LEVEL,
         RestoreRegisters { registers, .. }
             if registers.iter().any(|of| of.id == Register::BARS) =>

@@ -148,6 +148,8 @@ tables! {
     66 Groups = GroupsRow, "the changes of groups";
     // A row of group 1 that is not restored.
     67 OwnBars = Bars, "the bars from before a restore";
+    // A row of group 0.
+    68 RestoreTime = RestoreTimeRow, "the time of a restore";
 }
 
 impl Key {

@@ -24,6 +24,7 @@ use crate::rows::AppliedRow;
 
 mod group;
 mod keys;
+mod sizes;
 mod slots;
 mod system;
 mod wallet;
@@ -65,7 +66,9 @@ impl Reader {
     /// An estimate of the state's bytes on disk.
     pub fn stored_bytes(&self) -> Result<u64, Fault> {
         let (from, to) = self.prefix.range();
-        self.view.size(Column::State, &from, &to)
+        let share = self.view.size(Column::State, &from, &to)? + self.view.blob_size(&from, &to)?;
+        // The share is too small while other groups have their bodies in tables. A damaged state may have no other size.
+        Ok(share.max(self.size().unwrap_or(0)))
     }
 
     /// The last entry and membership applied.

@@ -14,6 +14,7 @@ mod archives;
 mod bars;
 mod group;
 mod register;
+mod restore_time;
 mod schedule;
 mod slots;
 mod switch;
@@ -33,6 +34,7 @@ pub use group::{
     RestoreRow, RowSequence,
 };
 pub use register::{ExpiryRow, Register, Retention};
+pub use restore_time::RestoreTimeRow;
 pub use schedule::{Schedule, ScheduleChange, ScheduleRow, TaskRun};
 pub use slots::{
     GroupPlan, GroupsRow, MovesRow, SlotMapRow, SlotMove, SlotSpan, SlotsRow, Stage, TransferRow,

@@ -8,7 +8,9 @@ use client::{Keep, Storage, Wallet};
 use serde_json::json;
 use sha2::{Digest, Sha256};
 use std::{env, fs, process::Command};
-use store::formats::{AUDIT_LEVEL, CONTROL_LEVEL, MOVE_LEVEL, REGISTER_LEVEL, SCHEDULE_LEVEL};
+use store::formats::{
+    AUDIT_LEVEL, CONTROL_LEVEL, MOVE_LEVEL, REGISTER_LEVEL, SCHEDULE_LEVEL, VOLUME_LEVEL,
+};
 use tests::{ClusterPlan, admin, push_record, recover_options, set_passphrase};
 
 #[tokio::main]
@@ -37,7 +39,9 @@ async fn main() {
         cluster.await_log(node, "replica deleted").await;
     }
     let (mut first, code) = cluster.create_wallet("first").await;
-    push_record(&mut first, "licence", "to drive").await;
+    // Large enough for a blob file.
+    let licence = "to drive ".repeat(300);
+    push_record(&mut first, "licence", licence.as_str()).await;
     if cluster.status(0).await.unwrap().format_level >= MOVE_LEVEL.into() {
         cluster.move_wallet(first.id()).await;
     }
@@ -78,6 +82,11 @@ async fn main() {
     for command in ["backup", "journal"] {
         admin(&cluster, &format!("{command} --to {}/backup", dir.display())).await.succeeded();
     }
+    if cluster.status(0).await.unwrap().format_level >= VOLUME_LEVEL.into() {
+        admin(&cluster, &format!("backup verify --from {}/backup", dir.display()))
+            .await
+            .succeeded();
+    }
     if cluster.status(0).await.unwrap().format_level >= SCHEDULE_LEVEL.into() {
         let schedule = "backup schedule --every 36000d --keep 0 --drill-every 0";
         expected["schedule"] = admin(&cluster, schedule).await.succeeded();
@@ -85,7 +94,7 @@ async fn main() {
         cluster.await_status(0, "the scheduled backup", |status| !status.backup_requested).await;
     }
     cluster.stop().await;
-    expected["records"] = json!({ "licence": hex::encode(Sha256::digest("to drive")) });
+    expected["records"] = json!({ "licence": hex::encode(Sha256::digest(licence)) });
 
     fs::write(dir.join("expected.json"), expected.to_string()).unwrap();
     let mut tar = Command::new("tar");

@@ -14,7 +14,7 @@ async fn main() {
     let mut plan = ClusterPlan::of(3).wallet_groups(2).setting("raft.snapshot_entries", 100);
     plan.options.program = earlier.clone();
     let mut cluster = plan.start().await;
-    let (writers, archive) = (Writers::start_with(&cluster, 4, 300, 50).await, cluster.archive());
+    let (writers, archive) = (Writers::start_with(&cluster, 4, 5_000, 50).await, cluster.archive());
 
     let level = cluster.status(0).await.unwrap().format_level;
     let (mut phone, _) = cluster.create_wallet("phone").await;

@@ -28,6 +28,12 @@ pub fn table_files(database: &Path, column: Column) -> Vec<PathBuf> {
     files
 }
 
+/// The files with the bodies of records.
+pub fn blob_files(database: &Path) -> Vec<PathBuf> {
+    let files = std::fs::read_dir(database).unwrap().map(|file| file.unwrap().path());
+    files.filter(|file| file.extension().is_some_and(|end| end == "blob")).collect()
+}
+
 /// Changes a row of a group's state, with a valid checksum: the time that the group's clock has reached. The next
 /// push does not notice it; only the digest differs.
 pub fn change_row(database: &Path, group: u32) {

@@ -13,6 +13,8 @@ use super::{Manifest, Phase, Progress, Report};
 
 /// Number of chunks read ahead.
 const AHEAD: usize = 4;
+/// Number of groups that are checked or restored at once.
+pub(super) const PARALLEL_GROUPS: usize = 4;
 
 /// Reads every chunk and every row of a backup. Checks hashes, order and format, and compares the totals with the
 /// manifest. Returns identity, settings and slot map of the cluster that was backed up, and the keys that it needs.
@@ -24,16 +26,10 @@ pub(super) async fn check(
 ) -> Result<(ClusterRow, SlotMapRow, KeyUse)> {
     let manifest_file = manifest_file(name);
     let (mut system, mut slots, mut keys) = (None, None, KeyUse::default());
-    for backup in &manifest.groups {
-        let group = backup.meta.group;
-        report(Progress::Group(Phase::Check, group));
-        let mut check = GroupCheck::of(backup);
-        let mut chunks = chunks(archive, backup);
-        while let Some((file, bytes)) = chunks.try_next().await? {
-            let checked = check.chunk(&bytes);
-            checked.map_err(|error| BackupError::damaged(&file, Damage::rows(group, &error)))?;
-            report(Progress::Bytes(bytes.len() as u64));
-        }
+    report(Progress::Pass(manifest.bytes()));
+    let check = |backup| check_group(archive, backup, report);
+    let mut checks = stream::iter(&manifest.groups).map(check).buffered(PARALLEL_GROUPS);
+    while let Some((group, check)) = checks.try_next().await? {
         slots = slots.or_else(|| check.slot_map().cloned());
         keys.merge(check.keys().clone());
         let found = check.finish().map_err(|error| Damage::rows(group, &error));
@@ -50,6 +46,36 @@ pub(super) async fn check(
         .ok_or_else(|| other_cluster(&manifest_file, GroupId::SYSTEM))
 }
 
+async fn check_group(
+    archive: &Archive,
+    backup: &GroupBackup,
+    report: Report<'_>,
+) -> Result<(GroupId, GroupCheck)> {
+    let group = backup.meta.group;
+    report(Progress::Group(Phase::Check, group));
+    let (mut check, mut chunks) = (GroupCheck::of(backup), chunks(archive, backup));
+    let mut next = chunks.try_next().await;
+    while let Some((file, bytes)) = next? {
+        report(Progress::Bytes(bytes.len() as u64));
+        let checked;
+        (checked, next) =
+            tokio::join!(compute(move || check.rows_of(&bytes).map(|_| check)), chunks.try_next());
+        check =
+            checked.map_err(|error| BackupError::damaged(&file, Damage::rows(group, &error)))?;
+    }
+    Ok((group, check))
+}
+
+/// Hashing takes most of the time, so it runs on other threads.
+async fn compute<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+    match tokio::task::spawn_blocking(work).await.map_err(|error| error.try_into_panic()) {
+        Ok(value) => value,
+        Err(Ok(panic)) => std::panic::resume_unwind(panic),
+        // The runtime is shutting down.
+        Err(Err(_)) => std::future::pending().await,
+    }
+}
+
 fn other_cluster(manifest_file: &str, group: GroupId) -> BackupError {
     let damage = format!("group {group} names another cluster than the manifest");
     BackupError::damaged(manifest_file, damage)
@@ -64,7 +90,8 @@ pub(super) fn chunks<'a>(
     let read = move |chunk: &'a ChunkRef| async move {
         let file = chunk_file(&chunk.hash);
         let bytes = archive.expect(&file).await?;
-        if bytes.len() != chunk.length as usize || file_hash(&bytes) != chunk.hash {
+        let (hash, bytes) = compute(move || (file_hash(&bytes), bytes)).await;
+        if bytes.len() != chunk.length as usize || hash != chunk.hash {
             let damage = Damage::rows(number, &BackupRefused::Hash);
             return Err(BackupError::damaged(&file, damage));
         }

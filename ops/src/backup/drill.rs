@@ -6,6 +6,7 @@
 //! If the temporary directory cannot hold all groups, they are restored in turns, each into a new cluster.
 
 use std::path::{Path, PathBuf};
+use std::time::Instant;
 
 use futures::future::{FutureExt, LocalBoxFuture};
 use node::error::FileError;
@@ -43,6 +44,10 @@ pub struct DrillReport {
     pub leaves: u64,
     /// Number of sample wallets whose data keys were opened.
     pub keys: u64,
+    /// Size of the backup.
+    pub bytes: u64,
+    /// Time for the work of a real restore: without the start of the temporary cluster, and without the comparison.
+    pub restore_ms: u64,
 }
 
 /// Restores a backup into a temporary cluster that runs `program`, and compares rows, heads and audit roots of every
@@ -65,9 +70,11 @@ pub fn drill<'a>(
         let groups = Vec::from_iter(restored_groups(backup));
         let room = room(scratch()?.path())?.min(archive.room(&std::env::temp_dir()));
         let turns = turns(&groups, room)?;
+        let began = Instant::now();
         let verified =
             VerifiedBackup::read(archive, backup, &Journal::Waived, trust, report).await?;
         let keys = keys::open(&verified.keys, source).await?.all()?;
+        let mut took = began.elapsed();
         let region = verified.regions.first().copied().unwrap_or_default();
         if turns.len() > 1 {
             let note = format!(
@@ -85,10 +92,13 @@ pub fn drill<'a>(
             let files = operator(cluster.dir(), &format!("drill-{:x}", rand::random::<u64>()));
             let files = files.map_err(|error| BackupError::Drill(Box::new(error)))?;
             let nodes = Nodes::new(cluster.endpoints(), operator_tls(&files)?);
+            let began = Instant::now();
             verified.restore(&nodes, verified.check_target(&nodes).await?, groups, report).await?;
+            took += began.elapsed();
+            report(Progress::Pass(groups.iter().map(|group| group.bytes()).sum()));
             for expected in groups {
                 report(Progress::Group(Phase::Compare, expected.meta.group));
-                compare(&nodes, backup, expected).await?;
+                compare(&nodes, backup, expected, report).await?;
             }
         }
         Ok(DrillReport {
@@ -97,6 +107,8 @@ pub fn drill<'a>(
             wallets: backup.manifest.wallets(),
             leaves: groups.iter().map(|group| group.summary.leaves).sum(),
             keys,
+            bytes: backup.manifest.bytes(),
+            restore_ms: took.as_millis() as u64,
         })
     }
     .boxed_local()
@@ -112,9 +124,7 @@ fn room(dir: &Path) -> Result<u64, FileError> {
 
 /// Splits the groups into runs that fit into `room`.
 fn turns<'a>(groups: &'a [&'a GroupBackup], room: u64) -> Result<Vec<&'a [&'a GroupBackup]>> {
-    let need = |group: &GroupBackup| {
-        COPIES * group.chunks.iter().map(|chunk| u64::from(chunk.length)).sum::<u64>()
-    };
+    let need = |group: &GroupBackup| COPIES * group.bytes();
     let (mut turns, mut rest) = (Vec::new(), groups);
     while let [first, ..] = rest {
         let mut needed = EMPTY_NODE_BYTES;
@@ -138,10 +148,15 @@ fn turns<'a>(groups: &'a [&'a GroupBackup], room: u64) -> Result<Vec<&'a [&'a Gr
     Ok(turns)
 }
 
-async fn compare(nodes: &Nodes, backup: &Backup, expected: &GroupBackup) -> Result<()> {
+async fn compare(
+    nodes: &Nodes,
+    backup: &Backup,
+    expected: &GroupBackup,
+    report: Report<'_>,
+) -> Result<()> {
     let (group, summary) = (expected.meta.group, &expected.summary);
     let export = GroupExport::with_audit_root_of(group, summary.leaves);
-    let (export, endpoint) = read_export(nodes, export, group).await?;
+    let (export, endpoint) = read_export(nodes, export, group, report).await?;
     let (_, restored, _) = export
         .finish()
         .map_err(|error| BackupError::damaged(&endpoint, Damage::rows(group, &error)))?;

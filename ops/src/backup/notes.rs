@@ -18,7 +18,15 @@ pub async fn record_backup(nodes: &Nodes, taken: &TakeReport) -> Result<()> {
         last_epoch: taken.epochs.last,
         journal: taken.manifest.journal().0,
     };
-    send(nodes, NoteBackupRequest { facts: Some(facts), ..about(taken.hash) }).await
+    send(
+        nodes,
+        NoteBackupRequest {
+            facts: Some(facts),
+            size_bytes: taken.manifest.bytes(),
+            ..about(taken.hash)
+        },
+    )
+    .await
 }
 
 /// Records the outcome of a drill, unless it has failed for a reason that says nothing about the backup.
@@ -39,7 +47,12 @@ pub async fn record_drill(
     if failed && !super::shape::ClusterShape::of(nodes).await?.has_archives() {
         return Ok(());
     }
-    send(nodes, NoteBackupRequest { verified: true, failed, ..about(backup) }).await
+    let (size_bytes, restore_ms) = outcome.as_ref().map_or((0, 0), |it| (it.bytes, it.restore_ms));
+    send(
+        nodes,
+        NoteBackupRequest { verified: true, failed, size_bytes, restore_ms, ..about(backup) },
+    )
+    .await
 }
 
 pub(super) async fn record_journal(nodes: &Nodes, ends: Vec<u64>, time_ms: u64) -> Result<()> {

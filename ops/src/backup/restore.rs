@@ -16,10 +16,11 @@ use proto::admin::{
 use store::StateDigest;
 use store::backup::{BackupRefused, GroupBackup, GroupExport, KeyUse, chunk};
 use store::rows::SlotMapRow;
+use tokio::sync::mpsc;
 use types::GroupId;
 
 use super::archive::Archive;
-use super::chunks::{check, chunks};
+use super::chunks::{PARALLEL_GROUPS, check, chunks};
 use super::error::{BackupError, Damage, Result};
 use super::journal::{JournalReach, VerifiedJournal};
 use super::keys::{self, KeySource};
@@ -32,8 +33,6 @@ use crate::cluster::nodes::{Nodes, new_request_id};
 
 /// Size of a request with rows or membership deltas, in bytes.
 const REQUEST_BYTES: usize = 1 << 20;
-/// Number of groups restored in parallel.
-const PARALLEL: usize = 4;
 
 /// The journal for a restore.
 pub enum Journal {
@@ -157,8 +156,9 @@ impl<'a> VerifiedBackup<'a> {
         for group in groups {
             restoring.step(group.meta.group, Step::Begin(RestoreBegin {})).await?;
         }
+        report(Progress::Pass(groups.iter().map(|group| group.bytes()).sum()));
         let is_new = stream::iter(groups.iter().map(|group| restoring.restore_group(group)))
-            .buffer_unordered(PARALLEL)
+            .buffer_unordered(PARALLEL_GROUPS)
             .try_collect::<Vec<bool>>()
             .await?;
         for group in target.surplus {
@@ -241,7 +241,7 @@ struct GroupState {
 
 impl GroupState {
     async fn of(nodes: &Nodes, group: GroupId) -> Result<GroupState> {
-        let (export, endpoint) = read_export(nodes, GroupExport::of(group), group).await?;
+        let (export, endpoint) = read_export(nodes, GroupExport::of(group), group, &drop).await?;
         let (has_wallets, restored_from) = (export.holds_wallets(), export.restored_from());
         let slots = export.slot_map().cloned();
         let (_, _, cluster) = export
@@ -258,6 +258,7 @@ pub(super) async fn read_export(
     nodes: &Nodes,
     mut export: GroupExport,
     group: GroupId,
+    report: Report<'_>,
 ) -> Result<(GroupExport, String)> {
     let mut opened = Err(super::shape::no_cluster());
     for endpoint in nodes.endpoints() {
@@ -269,6 +270,7 @@ pub(super) async fn read_export(
     let mut frames = opened?;
     while let Some(frame) = frames.next().await? {
         export.frame(&frame).map_err(|error| frames.damaged(&error))?;
+        report(Progress::Bytes(frame.len() as u64));
     }
     Ok((export, frames.endpoint))
 }
@@ -300,6 +302,7 @@ impl Restoring<'_> {
         (self.report)(Progress::Group(Phase::Restore, group));
         let begun = self.step(group, Step::Begin(RestoreBegin {})).await?;
         if begun.finished {
+            (self.report)(Progress::Skipped(backup.bytes()));
             return Ok(false);
         }
         self.send_rows(backup, begun.rows).await?;
@@ -322,6 +325,23 @@ impl Restoring<'_> {
 
     /// Sends the group's rows, without the first `present`, which the cluster already has.
     async fn send_rows(&self, backup: &GroupBackup, present: u64) -> Result<()> {
+        let (batches, mut ready) = mpsc::channel(1);
+        let send = async {
+            while let Some(rows) = ready.recv().await {
+                self.step(backup.meta.group, Step::Rows(rows)).await?;
+            }
+            Ok(())
+        };
+        tokio::try_join!(self.read_rows(backup, present, batches), send).map(drop)
+    }
+
+    /// Reads the next batch while the cluster stores the last one. The receiver outlives this call.
+    async fn read_rows(
+        &self,
+        backup: &GroupBackup,
+        present: u64,
+        batches: mpsc::Sender<RestoreRows>,
+    ) -> Result<()> {
         let group = backup.meta.group;
         let mut chunks = chunks(self.verified.archive, backup);
         let (mut first, mut next, mut rows) = (present, 0, Vec::new());
@@ -336,26 +356,22 @@ impl Restoring<'_> {
                     chunk::push_row(&mut rows, row);
                 }
                 if rows.len() >= REQUEST_BYTES {
-                    self.send(group, first, std::mem::take(&mut rows)).await?;
+                    let _ =
+                        batches.send(RestoreRows { first, rows: std::mem::take(&mut rows) }).await;
                     first = next;
                 }
             }
+            let event = if next > present { Progress::Bytes } else { Progress::Skipped };
+            (self.report)(event(bytes.len() as u64));
         }
         if !rows.is_empty() {
-            self.send(group, first, rows).await?;
+            let _ = batches.send(RestoreRows { first, rows }).await;
         }
         if next == backup.summary.restored_rows {
             return Ok(());
         }
         let manifest = manifest_file(&self.verified.backup.name);
         Err(BackupError::damaged(&manifest, Damage::rows(group, &BackupRefused::Count)))
-    }
-
-    async fn send(&self, group: GroupId, first: u64, rows: Vec<u8>) -> Result<()> {
-        let length = rows.len() as u64;
-        self.step(group, Step::Rows(RestoreRows { first, rows })).await?;
-        (self.report)(Progress::Bytes(length));
-        Ok(())
     }
 }
 

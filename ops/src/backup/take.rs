@@ -6,7 +6,7 @@
 use bytes::Bytes;
 use futures::future::{FutureExt, LocalBoxFuture};
 use futures::{StreamExt, stream::FuturesUnordered};
-use proto::admin::{ExportFrame, ExportRequest};
+use proto::admin::{ExportFrame, ExportRequest, SlotsRequest};
 use std::time::{Duration, Instant};
 use store::backup::chunk::Chunk;
 use store::backup::{GroupBackup, GroupExport, Manifest, SignedKind, file_hash};
@@ -88,8 +88,13 @@ pub fn take<'a>(
             counts: ChunkCounts::default(),
             epochs: EpochRange::default(),
         };
+        // Only the progress needs the sizes.
+        let sizes = nodes.ask(SlotsRequest {}, async |mut node, request| node.slots(request).await);
+        let sizes = sizes.await.unwrap_or_default().groups;
+        let bytes = sizes.iter().filter_map(|group| group.bytes).fold(0, u64::saturating_add);
         let export_all = async || {
             writer.epochs = EpochRange::default();
+            report(Progress::Pass(bytes));
             // Group 0 counts the groups. One that is added later gets no slot during the hold.
             report(Progress::Group(Phase::Export, GroupId::SYSTEM));
             let mut groups = vec![writer.export(GroupId::SYSTEM).await?];

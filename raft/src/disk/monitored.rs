@@ -63,6 +63,11 @@ impl<E: EngineView + ?Sized> EngineView for MonitoredEngine<E> {
         self.report(self.inner.size(column, from, to))
     }
 
+    fn blob_size(&self, from: &[u8], to: &[u8]) -> Result<u64, Fault> {
+        let _running = self.disk.begin(Call::Device);
+        self.report(self.inner.blob_size(from, to))
+    }
+
     fn gaps(&self) -> KeyRanges {
         self.inner.gaps()
     }
@@ -93,6 +98,11 @@ impl<E: Engine + ?Sized> Engine for MonitoredEngine<E> {
 
     fn compact(&self, column: Column, from: &[u8], to: &[u8]) -> Result<(), Fault> {
         self.report(self.inner.compact(column, from, to))
+    }
+
+    /// A failure loses nothing.
+    fn use_blob_files(&self, room: u64) -> Result<(), Fault> {
+        self.inner.use_blob_files(room)
     }
 
     fn scrub(&self, column: Column, from: &[u8], visit: &mut Visit<'_>) -> Result<(), Fault> {

@@ -120,7 +120,8 @@ impl LogBudget {
         let on_disk = run_blocking(engine.blocks(), move || {
             let view = engine.snapshot();
             let logs = ranges.iter().flat_map(|(from, to)| view.size(Column::Log, from, to));
-            (logs.sum::<u64>(), view.size(Column::State, &[], &[0xff]).unwrap_or(0))
+            let state = [view.size(Column::State, &[], &[0xff]), view.blob_size(&[], &[0xff])];
+            (logs.sum::<u64>(), state.into_iter().flatten().sum::<u64>())
         });
         let (log_bytes, state_bytes) = on_disk.await.unwrap_or_default();
         // The files lack the latest entries, and the counts lack those from before the start.

@@ -47,16 +47,20 @@ async fn check(node: &Inner, group: &Group) -> Result<(), String> {
     // Read first: group 0 refuses the move if another one began since.
     let known = env.cluster.metadata.borrow().clone();
     let is_busy = known.is_paused || known.moves.running.is_some() || known.groups.target.is_some();
-    if is_busy || sizes::read(env, group, Reader::size).await? <= env.config.maintenance.group_bytes
-    {
+    let bytes = if is_busy { 0 } else { sizes::read(env, group, Reader::size).await? };
+    if bytes <= env.config.maintenance.group_bytes {
         return Ok(());
     }
-    let slots = sizes::read(env, group, Reader::slot_sizes).await?;
     // A merged group stays empty.
     let owners = known.slot_map().map(SlotMapRow::counts).unwrap_or_default();
     let ids = || owners.keys().copied();
     let all = try_join_all(ids().map(|id| sizes::of_group(groups, id))).await?;
     let Some((smallest, to)) = all.into_iter().zip(ids()).min() else { return Ok(()) };
+    if excess(bytes, smallest).is_none() {
+        return Ok(());
+    }
+    // This reads a row of every wallet.
+    let slots = sizes::read(env, group, Reader::slot_sizes).await?;
     let Some(slot) = choose(&slots, smallest) else { return Ok(()) };
     let number = known.moves.number + 1;
     let operation = OperationId::of_node(env, &[b"balance", &number.to_be_bytes()]);
@@ -64,10 +68,14 @@ async fn check(node: &Inner, group: &Group) -> Result<(), String> {
     begun.map_err(|error| error.to_string())?.map_err(|rejection| rejection.to_string())
 }
 
+/// The difference between two groups, if it is beyond the margin.
+fn excess(bytes: u64, smallest: u64) -> Option<u64> {
+    bytes.checked_sub(smallest).filter(|excess| *excess > smallest / 2)
+}
+
 /// The slot to give to a group of `smallest` bytes.
 fn choose(slots: &[(Slot, u64)], smallest: u64) -> Option<Slot> {
-    let bytes: u64 = slots.iter().map(|(_, bytes)| bytes).sum();
-    let excess = bytes.checked_sub(smallest).filter(|excess| *excess > smallest / 2)?;
+    let excess = excess(slots.iter().map(|(_, bytes)| bytes).sum(), smallest)?;
     let fitting = slots.iter().filter(|(_, bytes)| (1..=excess / 2).contains(bytes));
     fitting.max_by_key(|(_, bytes)| bytes).map(|(slot, _)| *slot)
 }

@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
+use tokio::time::Instant;
 
 #[derive(Default)]
 pub(crate) struct Transfers(Mutex<Vec<Weak<Progress>>>);
@@ -15,11 +16,17 @@ pub(crate) struct Progress {
     bytes: AtomicU64,
     /// An estimate; 0 if there is none.
     total: u64,
+    began: Option<Instant>,
 }
 
 impl Transfers {
     pub(crate) fn begin(&self, title: String, total: u64) -> Arc<Progress> {
-        let progress = Arc::new(Progress { title, bytes: AtomicU64::new(0), total });
+        let progress = Arc::new(Progress {
+            title,
+            bytes: AtomicU64::new(0),
+            total,
+            began: Some(Instant::now()),
+        });
         let mut all = self.0.lock();
         all.retain(|other| other.strong_count() > 0);
         all.push(Arc::downgrade(&progress));
@@ -40,6 +47,11 @@ impl Progress {
         let (title, mib) = (&self.title, self.bytes.load(Ordering::Relaxed) >> 20);
         match self.total.div_ceil(1 << 20) {
             0 => format!("{title}: {mib} MiB so far"),
+            total if (1..total).contains(&mib) => {
+                let taken_s = self.began.map_or(0, |began| began.elapsed().as_secs());
+                let left_min = (taken_s.saturating_mul(total - mib) / mib).div_ceil(60).max(1);
+                format!("{title}: {mib} of about {total} MiB, about {left_min} min left")
+            }
             total => format!("{title}: {mib} of about {} MiB", total.max(mib)),
         }
     }

@@ -125,6 +125,7 @@ impl AdminService {
             let is_locked = self.cx.keyring.is_locked();
             metrics.locked.set(is_locked.into());
             metrics.backups(self.last_backups().map(|backup| Some(backup?.time_ms)));
+            metrics.restore_estimate.set(self.restore_estimate_s() as f64);
             let node = &self.cx.node;
             metrics.paused.set(node.is_paused().into());
             metrics.level_held.set(node.is_level_held().into());

@@ -2,7 +2,7 @@
 
 use proto::admin::{NoteBackupRequest, NoteJournalRequest};
 use store::command::SystemCommand;
-use store::formats::RECOVERABLE_LEVEL;
+use store::formats::{RECOVERABLE_LEVEL, VOLUME_LEVEL};
 use store::rows::{ArchiveNote, BackupFacts, EpochRange, JournalFacts, JournalOffsets};
 use types::GroupId;
 
@@ -17,7 +17,16 @@ const IDLE_JOURNAL_MS: u64 = 60_000;
 impl AdminService {
     /// Records that a backup was taken, or the result of its drill.
     pub async fn note_backup(&self, operator: &Operator, request: NoteBackupRequest) -> Result<()> {
-        let NoteBackupRequest { request_id, backup, verified, time_ms, facts, failed } = request;
+        let NoteBackupRequest {
+            request_id,
+            backup,
+            verified,
+            time_ms,
+            facts,
+            failed,
+            size_bytes,
+            restore_ms,
+        } = request;
         let backup = parse_hash("the backup", &backup)?;
         let time_ms = time_ms.min(self.cx.clock.now_ms());
         let has_level = self.has_archives().await?;
@@ -51,6 +60,10 @@ impl AdminService {
                 return self.submit(GroupId::SYSTEM, operation, command).await.map(drop);
             }
         };
+        if size_bytes > 0 && !failed && self.cx.node.level() >= VOLUME_LEVEL {
+            let restore_ms = verified.then_some(restore_ms);
+            self.note(operator, ArchiveNote::Size { bytes: size_bytes, restore_ms }).await?;
+        }
         self.note(operator, note).await
     }
 

@@ -18,6 +18,7 @@ pub struct Report {
     evidence: Evidence,
     /// The last backup taken, and the last one verified.
     backups: [Option<BackupRow>; 2],
+    restore_estimate_s: u64,
     schedule: ScheduleRow,
     moves: MovesRow,
     minutes: Vec<admin::Minute>,
@@ -87,6 +88,7 @@ impl AdminService {
             is_level_held: is_on(Switch::HoldLevel) || node.is_level_held(),
             voters_without: evidence.status.nodes.iter().filter_map(voters_without).collect(),
             backups: self.last_backups(),
+            restore_estimate_s: self.restore_estimate_s(),
             schedule: system.as_ref().and_then(|system| system.schedule().ok()).unwrap_or_default(),
             moves: system.and_then(|system| system.moves().ok()).unwrap_or_default(),
             minutes: self.cx.metrics.activity.minutes(),
@@ -104,6 +106,12 @@ impl AdminService {
         let node = &self.cx.node;
         let may_hang = node.disk_is_stalled() && node.is_remote(GroupId::SYSTEM);
         (!may_hang).then(|| node.replica(GroupId::SYSTEM).ok())?
+    }
+
+    /// 0 if no drill tells.
+    pub(super) fn restore_estimate_s(&self) -> u64 {
+        let estimate = self.known_state().and_then(|system| system.restore_time().ok()?.estimate());
+        estimate.unwrap_or_default().as_secs()
     }
 
     /// The last backup taken and the last one verified, as far as this node knows.
@@ -146,6 +154,7 @@ impl Report {
             groups: self.groups(),
             backup_taken: self.backups[0].map(note),
             backup_verified: self.backups[1].map(note),
+            restore_estimate_s: self.restore_estimate_s,
             format_level: self.level.into(),
             repair: self.evidence.status.repair.clone().unwrap_or_default(),
             disk_low: self.evidence.status.disk_is_low,

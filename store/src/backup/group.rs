@@ -79,19 +79,19 @@ impl GroupExport {
 }
 
 /// A group being read back, and verified against the manifest.
-pub struct GroupCheck<'a> {
-    expected: &'a GroupBackup,
+pub struct GroupCheck {
+    expected: GroupBackup,
     summary: SummaryBuilder,
     rows: RowSequence,
     /// Index of the next chunk.
     next: usize,
 }
 
-impl<'a> GroupCheck<'a> {
+impl GroupCheck {
     /// Starts reading the group that `expected` describes.
-    pub fn of(expected: &'a GroupBackup) -> Self {
+    pub fn of(expected: &GroupBackup) -> Self {
         let summary = SummaryBuilder::new(u64::MAX);
-        GroupCheck { expected, summary, rows: RowSequence::default(), next: 0 }
+        GroupCheck { expected: expected.clone(), summary, rows: RowSequence::default(), next: 0 }
     }
 
     /// Verifies the next chunk and returns its rows.
@@ -100,6 +100,12 @@ impl<'a> GroupCheck<'a> {
         if name.length as usize != bytes.len() || name.hash != file_hash(bytes) {
             return Err(BackupRefused::Hash);
         }
+        self.rows_of(bytes)
+    }
+
+    /// As [`GroupCheck::chunk`], for a caller that has checked the chunk's length and hash.
+    pub fn rows_of<'b>(&mut self, bytes: &'b [u8]) -> Result<Vec<(Key, Row<'b>)>, BackupRefused> {
+        let name = self.expected.chunks.get(self.next).ok_or(BackupRefused::Count)?;
         let rows = self.rows.append(chunk::read(bytes)?)?;
         if rows.len() != name.rows as usize {
             return Err(BackupRefused::Count);
@@ -121,7 +127,7 @@ impl<'a> GroupCheck<'a> {
 
     /// Verifies that the complete group was read and matches the manifest. Returns its cluster row.
     pub fn finish(self) -> Result<Option<ClusterRow>, BackupRefused> {
-        let GroupBackup { meta, summary, chunks } = self.expected;
+        let GroupBackup { meta, summary, chunks } = &self.expected;
         if self.next != chunks.len() {
             return Err(BackupRefused::Count);
         }

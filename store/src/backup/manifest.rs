@@ -130,12 +130,16 @@ impl Manifest {
 
     /// Total length of its chunks in bytes. A chunk that occurs twice counts twice.
     pub fn bytes(&self) -> u64 {
-        let chunks = self.groups.iter().flat_map(|group| &group.chunks);
-        chunks.map(|chunk| u64::from(chunk.length)).sum()
+        self.groups.iter().map(GroupBackup::bytes).sum()
     }
 }
 
 impl GroupBackup {
+    /// Total length of its chunks in bytes.
+    pub fn bytes(&self) -> u64 {
+        self.chunks.iter().map(|chunk| u64::from(chunk.length)).sum()
+    }
+
     fn write(&self, writer: Writer) -> Writer {
         let writer = self.summary.write(write_meta(writer, &self.meta));
         let writer = writer.u32(self.chunks.len() as u32);

@@ -21,13 +21,22 @@ impl KeyRanges {
     }
 
     pub fn contains(&self, key: &[u8]) -> bool {
-        self.iter().any(|range| range.start.as_slice() <= key && key < range.end.as_slice())
+        self.ending_after(key).first().is_some_and(|range| range.start.as_slice() <= key)
+    }
+
+    /// A lost blob file leaves thousands of gaps, so this searches by halves.
+    fn ending_after(&self, key: &[u8]) -> &[KeyRange] {
+        &self.0[self.0.partition_point(|range| range.end.as_slice() <= key)..]
     }
 
     /// The part of the set with `from <= key < to`.
     pub fn within(&self, from: &[u8], to: &[u8]) -> Self {
         let cut = |range: &KeyRange| from.max(&range.start).to_vec()..to.min(&range.end).to_vec();
-        self.iter().map(cut).collect()
+        self.ending_after(from)
+            .iter()
+            .take_while(|range| range.start.as_slice() < to)
+            .map(cut)
+            .collect()
     }
 
     /// The keys of this set that the other one lacks.

@@ -9,11 +9,11 @@
 
 use std::ops::Deref;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use rocksdb::{
-    ColumnFamily, DB, DBRawIterator, ErrorKind, FlushOptions, Range, Snapshot, WriteBatch,
-    WriteOptions,
+    ColumnFamily, DB, DBRawIterator, ErrorKind, FlushOptions, LiveFile, Range, Snapshot,
+    WriteBatch, WriteOptions,
 };
 
 use super::{
@@ -21,6 +21,8 @@ use super::{
 };
 use crate::fault::Fault;
 
+mod blobs;
+mod collector;
 mod gaps;
 mod info_log;
 mod links;
@@ -29,7 +31,10 @@ mod options;
 mod read_only;
 mod salvage;
 mod scrub;
+mod unreadable;
 
+use blobs::Usage;
+use collector::Collector;
 use gaps::Gaps;
 pub use links::link_database;
 use lock::DirectoryLock;
@@ -43,6 +48,8 @@ const END: [u8; 72] = [0xff; 72];
 pub struct RocksEngine {
     db: Arc<Database>,
     gaps: Gaps,
+    /// `None` while it writes no blob files.
+    collector: Mutex<Option<Collector>>,
 }
 
 /// The lock is dropped after the database has closed.
@@ -75,7 +82,11 @@ impl RocksEngine {
     }
 
     fn new(db: DB, _lock: Option<DirectoryLock>) -> Self {
-        RocksEngine { db: Arc::new(Database { db, _lock }), gaps: Gaps::default() }
+        RocksEngine {
+            db: Arc::new(Database { db, _lock }),
+            gaps: Gaps::default(),
+            collector: Mutex::default(),
+        }
     }
 
     /// Whether `directory` contains a database, recognized by its `CURRENT` file.
@@ -152,6 +163,13 @@ impl Engine for RocksEngine {
         Ok(())
     }
 
+    fn use_blob_files(&self, room: u64) -> Result<(), Fault> {
+        match &mut *self.collector.lock().unwrap_or_else(PoisonError::into_inner) {
+            Some(collector) => collector.step(&self.db, room),
+            none => none.insert(Collector::start(&self.db)?).step(&self.db, room),
+        }
+    }
+
     fn scrub(&self, column: Column, from: &[u8], visit: &mut Visit<'_>) -> Result<(), Fault> {
         scrub::scan_files(&self.db, column, from, visit)
     }
@@ -179,13 +197,13 @@ impl RocksEngine {
         Ok(converted)
     }
 
-    /// Converts the error of a write, sync or flush. After a compaction met a damaged table, RocksDB fails
-    /// every write with this error, in every column. The fault names the column that the table belongs
-    /// to.
+    /// Converts the error of a write, sync or flush. After a compaction met a damaged file, RocksDB fails
+    /// every write with this error, in every column. The fault names the column that the file belongs to.
     fn write_fault(&self, action: &'static str, written: Column, cause: rocksdb::Error) -> Fault {
         let has_damage = |column: &Column| {
             let tables = self.files(*column).unwrap_or_default();
             tables.iter().any(|table| cause.as_ref().contains(table))
+                || *column == Column::State && blobs::are_named_in(cause.as_ref())
         };
         let damaged = disk_error(cause.clone()).is_damage();
         let column = Column::ALL.into_iter().find(|column| damaged && has_damage(column));
@@ -206,6 +224,10 @@ impl EngineView for Pinned {
     fn size(&self, column: Column, from: &[u8], to: &[u8]) -> Result<u64, Fault> {
         let (db, _) = self.borrow_owner();
         Ok(db.get_approximate_sizes_cf(handle(db, column)?, &[Range::new(from, to)]).iter().sum())
+    }
+
+    fn blob_size(&self, from: &[u8], to: &[u8]) -> Result<u64, Fault> {
+        Ok(Usage::of(&self.borrow_owner().0)?.share_of(self.size(Column::State, from, to)?))
     }
 
     fn get(&self, column: Column, key: &[u8]) -> Result<Option<Vec<u8>>, Fault> {
@@ -247,6 +269,12 @@ fn handle(db: &DB, column: Column) -> Result<&ColumnFamily, Fault> {
     })
 }
 
+fn tables(db: &DB, column: Column) -> Result<Vec<LiveFile>, Fault> {
+    let mut files = db.live_files().map_err(|cause| disk_fault("list", column, cause))?;
+    files.retain(|file| file.column_family_name == column.name());
+    Ok(files)
+}
+
 fn walk(
     mut pairs: DBRawIterator<'_>,
     direction: Direction,
@@ -283,10 +311,11 @@ fn open_fault(directory: &Path, cause: rocksdb::Error) -> Fault {
     Fault::Open { path, source }
 }
 
-/// Wraps an error of RocksDB. A missing file and a bad sector in a table count as damage, like a wrong checksum.
+/// Wraps an error of RocksDB. A missing file and a bad sector in a table or blob file count as damage.
 fn disk_error(cause: rocksdb::Error) -> DiskError {
     let says = |text| cause.kind() == ErrorKind::IOError && cause.as_ref().contains(text);
-    let is_bad_sector = says("While pread") && says(".sst: Input/output error");
+    let is_bad_sector = says("While pread")
+        && (says(".sst: Input/output error") || says(".blob: Input/output error"));
     if says("No such file or directory") || is_bad_sector || cause.kind() == ErrorKind::Corruption {
         DiskError::damage(cause)
     } else {

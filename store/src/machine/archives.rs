@@ -6,7 +6,7 @@ use super::nodes::cluster;
 use super::view::View;
 use crate::command::SystemReply;
 use crate::keys::Key;
-use crate::rows::{ArchiveNote, ArchivesRow, BackupRow};
+use crate::rows::{ArchiveNote, ArchivesRow, BackupRow, RestoreTimeRow};
 use types::GroupId;
 
 /// Journal entries that one command deletes.
@@ -40,6 +40,14 @@ pub(super) fn note(view: &mut View<'_>, is_scheduled: bool, note: &ArchiveNote) 
             }
         }
         ArchiveNote::Journal(facts) => archive.journal = Some(facts.clone()),
+        &ArchiveNote::Size { bytes, restore_ms } => {
+            let mut time: RestoreTimeRow = view.get(&Key::RestoreTime)?.unwrap_or_default();
+            match restore_ms {
+                Some(ms) => time.note_drill(bytes, ms),
+                None => time.backup_bytes = bytes,
+            }
+            view.put(&Key::RestoreTime, &time);
+        }
     }
     view.put(&Key::Archives, &row);
     Ok(SystemReply::Done)

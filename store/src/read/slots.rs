@@ -1,4 +1,4 @@
-//! Reads the slots of a group: their owners, sizes and rows.
+//! Reads the slots of a group: their owners and rows.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::ControlFlow;
@@ -35,34 +35,6 @@ impl Reader {
 
     pub fn transfer(&self) -> Result<Option<TransferRow>, Fault> {
         self.get(&Key::Transfer)
-    }
-
-    /// An estimate of the bytes of all the group's slots on disk. It is 0 exactly if the group has no wallets.
-    pub fn size(&self) -> Result<u64, Fault> {
-        if self.counters()?.wallets == 0 {
-            return Ok(0);
-        }
-        let spans = self.slots()?.spans;
-        let mut bytes = 0;
-        for span in spans.iter().filter(|span| span.region == spans[0].region) {
-            let (from, _) = self.prefix.slot_range(span.first);
-            let (_, to) = self.prefix.slot_range(span.last);
-            bytes += self.view.size(Column::State, &from, &to)?;
-        }
-        Ok(bytes.max(1))
-    }
-
-    /// The group's slots, each with an estimate of its bytes on disk.
-    pub fn slot_sizes(&self) -> Result<Vec<(Slot, u64)>, Fault> {
-        let owned = self.slots()?;
-        let size = |slot| Ok((slot, self.slot_size(slot)?));
-        Slot::all().filter(|slot| owned.has(*slot)).map(size).collect()
-    }
-
-    /// An estimate of a slot's bytes on disk.
-    pub fn slot_size(&self, slot: Slot) -> Result<u64, Fault> {
-        let (from, to) = self.prefix.slot_range(slot);
-        self.view.size(Column::State, &from, &to)
     }
 
     /// Reads all rows of a slot. The digest is equal in two groups exactly if their rows are.

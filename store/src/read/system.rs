@@ -9,8 +9,8 @@ use crate::fault::Fault;
 use crate::formats::FIRST_LEVEL;
 use crate::keys::Key;
 use crate::rows::{
-    Approval, ArchivesRow, BackupRow, ClusterRow, EpochRow, Grant, LevelRow, PlacementRow, RoleRow,
-    ScheduleRow, SlotMapRow, Switch,
+    Approval, ArchivesRow, BackupRow, ClusterRow, EpochRow, Grant, LevelRow, PlacementRow,
+    RestoreTimeRow, RoleRow, ScheduleRow, SlotMapRow, Switch,
 };
 
 impl Reader {
@@ -50,6 +50,10 @@ impl Reader {
 
     pub fn archives(&self) -> Result<ArchivesRow, Fault> {
         Ok(self.get(&Key::Archives)?.unwrap_or_default())
+    }
+
+    pub fn restore_time(&self) -> Result<RestoreTimeRow, Fault> {
+        Ok(self.get(&Key::RestoreTime)?.unwrap_or_default())
     }
 
     pub fn approvals(&self) -> Result<Vec<Approval>, Fault> {

@@ -58,9 +58,21 @@ pub struct ArchivesRow {
 /// A report about an archive. Repeating one changes nothing. The order of the variants is part of the format.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ArchiveNote {
-    Backup { facts: BackupFacts, time_ms: u64 },
-    Drill { backup: [u8; 32], has_passed: bool, time_ms: u64 },
+    Backup {
+        facts: BackupFacts,
+        time_ms: u64,
+    },
+    Drill {
+        backup: [u8; 32],
+        has_passed: bool,
+        time_ms: u64,
+    },
     Journal(JournalFacts),
+    /// Of a backup that was taken, or with its time of one that a drill has restored.
+    Size {
+        bytes: u64,
+        restore_ms: Option<u64>,
+    },
 }
 
 impl JournalOffsets {

@@ -30,6 +30,7 @@ mod groups;
 mod independent;
 mod keys;
 mod pushes;
+mod restore_time;
 
 type Lines = Vec<(String, Vec<u8>)>;
 

@@ -6,6 +6,7 @@ mod archives;
 mod audit;
 mod backups;
 mod bars;
+mod blobs;
 mod damage;
 mod dishonest;
 mod disks;

@@ -28,18 +28,18 @@ fn write_table(
     at.join(&engine.files(Column::State).unwrap().into_iter().max().unwrap()[1..])
 }
 
-fn flip(file: &Path, percent: u64) {
+pub(crate) fn flip(file: &Path, percent: u64) {
     let file = std::fs::File::options().read(true).write(true).open(file).unwrap();
     let (at, mut byte) = (file.metadata().unwrap().len() * percent / 100, [0]);
     file.read_exact_at(&mut byte, at).unwrap();
     file.write_all_at(&[byte[0] ^ 1], at).unwrap();
 }
 
-fn scrub(engine: &RocksEngine) -> Result<(), Fault> {
+pub(crate) fn scrub(engine: &RocksEngine) -> Result<(), Fault> {
     engine.scrub(Column::State, &[], &mut |_, _| ControlFlow::Continue(()))
 }
 
-fn salvaged(damaged: RocksEngine, old: &Path) -> RocksEngine {
+pub(crate) fn salvaged(damaged: RocksEngine, old: &Path) -> RocksEngine {
     let (found, new) = (with_causes(&scrub(&damaged).unwrap_err()), old.with_extension("new"));
     drop(damaged);
     drop(Salvage::open(old, SMALL, &found).unwrap().copy_to(&new).unwrap());

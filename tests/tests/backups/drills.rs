@@ -82,3 +82,21 @@ async fn a_node_drills_after_its_program_file_was_replaced() {
 
     cluster.await_status(0, "a drill", |status| status.backup_verified.is_some()).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_status_estimates_a_restore_from_the_last_drill() {
+    let cluster = ClusterPlan::of(1).start().await;
+    create_large_wallet(&cluster, 2).await;
+    let estimate =
+        async || admin(&cluster, "status").await.succeeded()["restore_estimate_s"].clone();
+    cluster.back_up().await;
+    assert_eq!(estimate().await, 0);
+
+    let took_ms = cluster.drill().await.succeeded()["restore_ms"].as_u64().unwrap();
+
+    assert!(took_ms > 0);
+    assert_eq!(estimate().await, took_ms.div_ceil(1_000));
+    create_large_wallet(&cluster, 8).await;
+    cluster.back_up().await;
+    assert_eq!(estimate().await, 0, "so small a drill says nothing about this backup");
+}

@@ -19,8 +19,10 @@ use std::{
     process::Command,
 };
 use store::formats::{FIRST_LEVEL, LEVEL};
+use testkit::wait::block_until;
 use tests::{
-    TestCluster, admin, binary, free_port, push_record, recover_options, tools::repository,
+    TestCluster, Writers, admin, binary, damage::blob_files, free_port, push_record,
+    recover_options, tools::repository,
 };
 
 const FORMAT_1: &str = "format1-c073768.tar.gz";
@@ -45,7 +47,8 @@ impl Released {
         let home = dir.join("D");
         testkit::copy_directory(&home, &dir.join("unopened"));
         let _reserved = move_to(&home);
-        keep_groups(&home);
+        // Six nodes would add groups, and their replicas would then differ for minutes.
+        set(&home, "raft", "group_mib", 0);
         renew(&home, &[], true).unwrap();
         let opened = Cluster::reopen(&home, binary()).await;
         let opened = opened.unwrap_or_else(|error| panic!("{archive}: {error}"));
@@ -86,13 +89,12 @@ impl Released {
     }
 }
 
-/// Six nodes would add groups, and their replicas would then differ for minutes.
-fn keep_groups(dir: &Path) {
+fn set(dir: &Path, table: &str, key: &str, value: i64) {
     for node in Description::load(dir).unwrap().nodes {
         let file = dir.join(node.name).join("config.toml");
         let mut config: toml::Table = fs::read_to_string(&file).unwrap().parse().unwrap();
-        let raft = config.entry("raft").or_insert(toml::Table::new().into());
-        raft.as_table_mut().unwrap().insert("group_mib".into(), 0.into());
+        let table = config.entry(table).or_insert(toml::Table::new().into());
+        table.as_table_mut().unwrap().insert(key.into(), value.into());
         fs::write(file, config.to_string()).unwrap();
     }
 }
@@ -132,6 +134,34 @@ async fn data_and_backups_of_every_format_level_are_read() {
         read(archive.unwrap_or_else(|| panic!("tests/released has no archive of level {level}")))
             .await;
     }
+}
+
+/// The wallet of this archive has real credentials, which are large enough to move.
+#[tokio::test(flavor = "multi_thread")]
+async fn kills_while_released_bodies_move_to_blob_files_lose_nothing() {
+    let mut released = Released::start(FORMAT_1).await;
+    let cluster = &mut released.cluster;
+    cluster.await_newest_level().await;
+    set(cluster.dir(), "memory", "write_buffer_mib", 4);
+    cluster.restart_node(0).await;
+    let (writers, database) =
+        (Writers::start_with(cluster, 2, 200_000, 12).await, cluster.database(0));
+
+    // Flushes write some of the new files, and compactions the others.
+    for new_files in 1..=4 {
+        for _ in 0..new_files {
+            let before = blob_files(&database);
+            let has_new_file = || blob_files(&database).iter().any(|file| !before.contains(file));
+            block_until(has_new_file, || "the node writes no blob file".to_owned());
+        }
+        cluster.kill(0);
+        cluster.start_node(0).await;
+    }
+
+    writers.stop_and_verify(cluster).await;
+    let log = fs::read_to_string(cluster.nodes()[0].log()).unwrap();
+    assert!(!log.contains("damaged"), "{log}");
+    released.check(&released.cluster.add_device(&released.code(), "new phone").await, &[]);
 }
 
 #[allow(deprecated, reason = "covers the calls of released programs")]

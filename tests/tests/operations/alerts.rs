@@ -188,7 +188,7 @@ async fn a_wrong_clock_an_old_certificate_and_old_backups_raise_their_alerts(
         assert!(own_s.abs() < 1.0, "only the wrong clock is blamed");
         recordings.push(record_calm(&cluster, &mut device).await);
     }
-    cluster.back_up().await;
+    let taken = cluster.back_up().await;
     cluster.drill().await.succeeded();
     cluster.write_journal().await;
     await_metric(&cluster, 0, "holdfast_backup_verified_timestamp_seconds", |time| time > 0.0)
@@ -197,6 +197,25 @@ async fn a_wrong_clock_an_old_certificate_and_old_backups_raise_their_alerts(
         await_metric(&cluster, node, "holdfast_recoverable", |value| value == 1.0).await;
     }
     let backed_up = record_calm(&cluster, &mut device).await;
+    let (backup, restore_ms) = (vec![0; 32], 5 * 3_600_000);
+    let size_bytes = taken["contents"]["bytes"].as_u64().unwrap();
+    let note = proto::admin::NoteBackupRequest {
+        request_id: ops::cluster::nodes::new_request_id(),
+        backup,
+        verified: true,
+        time_ms: u64::MAX,
+        size_bytes,
+        restore_ms,
+        ..Default::default()
+    };
+    let tls = ops::cluster::admin::operator_tls(&cluster.operator()).unwrap();
+    let nodes = ops::cluster::nodes::Nodes::new(cluster.endpoints(), tls);
+    nodes.ask_patiently(note, async |mut node, note| node.note_backup(note).await).await.unwrap();
+    await_metric(&cluster, 0, "holdfast_restore_estimate_seconds", |time| time == 18_000.0).await;
+    assert!(cluster.status(0).await.unwrap().warnings.concat().contains("four hours"));
+    let slow = record_calm(&cluster, &mut device).await;
+    promtool.fire_and_clear(&["RestoreSlow"], [&backed_up, &slow, &backed_up]).await;
+    cluster.drill().await.succeeded();
     cluster.create_wallet("not in the journal").await;
     for node in 0..3 {
         await_metric(&cluster, node, "holdfast_recoverable", |value| value == 0.0).await;

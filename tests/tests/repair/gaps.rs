@@ -11,8 +11,9 @@ use store::{
     keys::Key,
 };
 use tests::{
-    ClusterPlan, GROUP, TestCluster, Writers, Written, damage::table_files, eventually,
-    push_record, verify,
+    ClusterPlan, GROUP, TestCluster, Writers, Written,
+    damage::{blob_files, table_files},
+    eventually, push_record, verify,
 };
 use types::{GroupId, Slot, WalletId};
 
@@ -51,11 +52,12 @@ fn damage_value(database: &Path, column: Column, matches: impl Fn(&[u8]) -> bool
     store::Engine::compact(&engine, column, &from, &to).unwrap();
     drop(engine);
     let value = &values[values.len() / 2];
-    let place = table_files(database, column).into_iter().find_map(|file| {
-        let at = memchr::memmem::find(&fs::read(&file).unwrap(), value)?;
-        Some((file, at as u64))
-    });
-    let (file, at) = place.expect("a table has the value");
+    let place =
+        table_files(database, column).into_iter().chain(blob_files(database)).find_map(|file| {
+            let at = memchr::memmem::find(&fs::read(&file).unwrap(), value)?;
+            Some((file, at as u64))
+        });
+    let (file, at) = place.expect("a file has the value");
     fs::File::options().write(true).open(file).unwrap().write_all_at(&[value[0] ^ 1], at).unwrap();
 }
 

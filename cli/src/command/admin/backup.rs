@@ -209,12 +209,14 @@ async fn verify(
     let drilled = drilled?;
     output.result(
         format!(
-            "{} restores completely: {} rows, the heads of {} wallets and the audit logs of {} groups are equal; the data keys of {} sample wallets open",
-            found.name, drilled.rows, drilled.wallets, drilled.groups, drilled.keys
+            "{} restores completely: {} rows, the heads of {} wallets and the audit logs of {} groups are equal; the data keys of {} sample wallets open; restoring {} took {:.1} s",
+            found.name, drilled.rows, drilled.wallets, drilled.groups, drilled.keys,
+            HumanBytes(drilled.bytes), drilled.restore_ms as f64 / 1e3
         ),
         &json!({
             "verified": found.name, "hash": hex::encode(found.hash), "groups": drilled.groups,
             "rows": drilled.rows, "wallets": drilled.wallets, "leaves": drilled.leaves, "keys": drilled.keys,
+            "bytes": drilled.bytes, "restore_ms": drilled.restore_ms,
         }),
     );
     Ok(())

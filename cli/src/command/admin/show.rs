@@ -44,6 +44,7 @@ pub(super) fn status(reply: &StatusReply, warnings: &[String], output: &Output) 
         "groups": groups_json(&reply.groups),
         "backup_taken": backup_json(reply.backup_taken.as_ref()),
         "backup_verified": backup_json(reply.backup_verified.as_ref()),
+        "restore_estimate_s": reply.restore_estimate_s,
         "backup_schedule": reply.backup_schedule.as_ref().map(super::schedule::to_json),
         "backup_requested": reply.backup_requested,
         "backup_task": reply.backup_task.as_ref().map(|task| {
@@ -122,6 +123,11 @@ fn facts(reply: &StatusReply) -> Vec<(&'static str, String)> {
         ("journal", journal),
         ("schedule", schedule::describe(&reply.backup_schedule.unwrap_or_default())),
     ]);
+    if reply.restore_estimate_s > 0 {
+        let time =
+            humantime::format_duration(std::time::Duration::from_secs(reply.restore_estimate_s));
+        lines.push(("restore", format!("would take about {time}, at the rate of the last drill")));
+    }
     lines.extend(schedule::describe_task(reply).map(|task| ("task", task)));
     lines
 }

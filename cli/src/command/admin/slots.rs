@@ -66,8 +66,9 @@ pub(super) async fn resize(
         .ask_patiently(request, async |mut node, request| node.resize_groups(request).await)
         .await?;
     let text = if wait {
+        let bar = super::progress::Bar::new(output);
         wait::until("the end of the resize", deadline, async || {
-            check_resize(nodes, wallet_groups).await
+            check_resize(nodes, wallet_groups, &bar).await
         })
         .await?;
         "is finished"
@@ -79,7 +80,11 @@ pub(super) async fn resize(
     Ok(())
 }
 
-async fn check_resize(nodes: &Nodes, target: u32) -> Result<Result<(), String>, Failure> {
+async fn check_resize(
+    nodes: &Nodes,
+    target: u32,
+    bar: &super::progress::Bar<'_>,
+) -> Result<Result<(), String>, Failure> {
     let reply = nodes
         .ask_patiently(SlotsRequest {}, async |mut node, request| node.slots(request).await)
         .await?;
@@ -89,6 +94,13 @@ async fn check_resize(nodes: &Nodes, target: u32) -> Result<Result<(), String>, 
         let text = format!("a resize to {} has replaced this one", groups_text(present));
         return Err(Failure::refused(text));
     }
+    let excess = |group: &GroupSlots| {
+        let is_owner = group.group < types::GroupId::FIRST_WALLET.0 + target;
+        let share =
+            if is_owner { u32::from(types::Slot::COUNT).div_ceil(target.max(1)) } else { 0 };
+        (group.slots.len() as u64).saturating_sub(share.into())
+    };
+    bar.show_slots_left(reply.groups.iter().map(excess).sum());
     let obstacle = "it continues; `holdfast admin slots` shows its progress";
     Ok(reply.resizing_to.map_or(Ok(()), |_| Err(obstacle.to_owned())))
 }

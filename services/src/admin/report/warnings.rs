@@ -6,8 +6,13 @@ use super::Report;
 
 impl Report {
     pub(super) fn warnings(&self) -> Vec<String> {
-        let others = [self.waiting_erasures(), self.ignored_pause()];
+        let others = [self.waiting_erasures(), self.ignored_pause(), self.slow_restore()];
         self.differing_settings().into_iter().chain(others.into_iter().flatten()).collect()
+    }
+
+    fn slow_restore(&self) -> Option<String> {
+        let text = "a restore would take more than four hours; see HoldfastRestoreSlow in docs/runbooks.md";
+        (self.restore_estimate_s > 4 * 3_600).then(|| text.to_owned())
     }
 
     fn ignored_pause(&self) -> Option<String> {

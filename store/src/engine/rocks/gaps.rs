@@ -61,19 +61,21 @@ pub(super) fn check_key(gaps: &KeyRanges, column: Column, key: &[u8]) -> Result<
 
 /// Returns the parts of the gaps that a batch closes. Fails if it writes into another part.
 pub(super) fn check_batch(gaps: &KeyRanges, batch: &Batch) -> Result<KeyRanges, Fault> {
-    let mut open = gaps.clone();
+    let mut closed = KeyRanges::default();
     for change in batch.changes() {
         match change {
             Change::Put { column, key, .. } | Change::Delete { column, key } => {
-                check_key(&open, *column, key)?;
+                if !closed.contains(key) {
+                    check_key(gaps, *column, key)?;
+                }
             }
             Change::DeleteRange { column: Column::State, from, to } => {
-                open = open.without(&open.within(from, to));
+                closed = closed.union(&gaps.within(from, to));
             }
             Change::DeleteRange { .. } => {}
         }
     }
-    Ok(gaps.without(&open))
+    Ok(closed)
 }
 
 /// Calls `scan` for the keys before the first gap. Fails if the visitor wants more.

@@ -1,4 +1,4 @@
-//! Copies of a database that share its table files, and so take little time and space.
+//! Copies of a database that share its tables and blob files, and so take little time and space.
 
 use std::path::Path;
 use std::{fs, io};
@@ -8,8 +8,8 @@ use crate::fault::{DiskError, Fault};
 /// Replaces `to` with a durable copy of the closed database in `from`.
 pub fn link_database(from: &Path, to: &Path) -> Result<(), Fault> {
     let sync = |path: &Path| fs::File::open(path)?.sync_all();
-    // Only tables never change.
-    link(from, to, &[".sst"])
+    // Only these never change.
+    link(from, to, &[".sst", ".blob"])
         .and_then(|()| fs::read_dir(to)?.try_for_each(|file| sync(&file?.path())))
         .and_then(|()| sync(to))
         .map_err(|cause| fault(to, cause))
@@ -17,7 +17,7 @@ pub fn link_database(from: &Path, to: &Path) -> Result<(), Fault> {
 
 /// Replaces `to` with a copy that must only be read. The database may be open, but must not delete files meanwhile.
 pub(super) fn link_for_reading(from: &Path, to: &Path) -> Result<(), Fault> {
-    link(from, to, &[".sst", ".log"]).map_err(|cause| fault(to, cause))
+    link(from, to, &[".sst", ".blob", ".log"]).map_err(|cause| fault(to, cause))
 }
 
 fn fault(copy: &Path, cause: io::Error) -> Fault {
@@ -28,7 +28,7 @@ fn link(from: &Path, to: &Path, shared: &[&str]) -> io::Result<()> {
     unless_missing(fs::remove_dir_all(to))?;
     fs::create_dir(to)?;
     // Each kind is listed after the files that name it are copied.
-    for kind in ["CURRENT", "IDENTITY", "MANIFEST-", ".sst", ".log"] {
+    for kind in ["CURRENT", "IDENTITY", "MANIFEST-", ".sst", ".blob", ".log"] {
         let files: Vec<_> = fs::read_dir(from)?.collect::<io::Result<_>>()?;
         for file in files.iter().filter(|file| file.file_name().to_string_lossy().contains(kind)) {
             let target = to.join(file.file_name());

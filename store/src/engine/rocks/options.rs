@@ -3,9 +3,10 @@
 use std::path::Path;
 
 use rocksdb::{
-    BlockBasedOptions, Cache, ColumnFamilyDescriptor, DBCompressionType, DBRecoveryMode, Options,
-    ReadOptions, SliceTransform,
+    BlockBasedIndexType, BlockBasedOptions, Cache, ColumnFamilyDescriptor, DBCompressionType,
+    DBRecoveryMode, Options, ReadOptions, SliceTransform,
 };
+use rustix::process::{Resource, getrlimit};
 
 use crate::engine::{Column, Direction};
 
@@ -26,8 +27,6 @@ impl Default for Memory {
     }
 }
 
-/// Limit of open files for a short-lived instance, which then opens a table only to read it.
-pub(super) const FEW_FILES: i32 = 128;
 /// Maximum size of one file of RocksDB's info log, in bytes.
 const INFO_LOG_BYTES: usize = 8 << 20;
 /// Length of the start that the keys of one wallet in one table share, in bytes: see [`crate::keys`].
@@ -61,11 +60,17 @@ pub(super) fn open_damaged(
     let (mut database, _) = open(directory, memory)?;
     database.create_if_missing(false);
     database.set_paranoid_checks(false);
-    database.set_max_open_files(FEW_FILES);
+    database.set_max_open_files(few_files());
     let describe = |column: Column| {
         ColumnFamilyDescriptor::new(column.name(), of_damaged_column(column, memory))
     };
     Ok((database, Column::ALL.map(describe).into()))
+}
+
+/// Limit of open files for a short-lived instance, which then opens a table only to read it. A scan jumps between all
+/// blob files, so it gets an eighth of the process's limit.
+pub(super) fn few_files() -> i32 {
+    (getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX) / 8).clamp(128, 1 << 16) as i32
 }
 
 /// The options of a column whose files a compaction may be unable to read.
@@ -139,6 +144,8 @@ fn of_database(memory: Memory) -> Options {
     // Files are synced as they grow, not in one burst at the end that delays the log.
     options.set_bytes_per_sync(1 << 20);
     options.set_avoid_unnecessary_blocking_io(true);
+    // A scan reads each blob file from start to end, one value at a time. Only the operating system reads ahead there.
+    options.set_advise_random_on_open(false);
 
     // RocksDB's info log: a few files of bounded size.
     options.set_max_log_file_size(INFO_LOG_BYTES);
@@ -166,6 +173,12 @@ fn of_column(column: Column, memory: Memory, cache: &Cache) -> Options {
     options.set_compression_type(DBCompressionType::None);
     match column {
         Column::State => {
+            // A push reads a few small rows from each of several blocks.
+            table.set_block_size(4 << 10);
+            // Indexes and filters of a large state exceed the cache. A read then loads 4 KiB of each, not a megabyte.
+            table.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
+            table.set_partition_filters(true);
+            table.set_pin_top_level_index_and_filter(true);
             // The filters answer most lookups of keys that a file or a write buffer does not have.
             table.set_bloom_filter(10.0, false);
             options.set_memtable_whole_key_filtering(true);
@@ -175,6 +188,11 @@ fn of_column(column: Column, memory: Memory, cache: &Cache) -> Options {
             // New files have rows of all slots, so merging them rewrites most of the state. Twice as many as by
             // default are merged at once.
             options.set_level_zero_file_num_compaction_trigger(8);
+            // `super::blobs` turns these files on. Smaller values are cheaper to compact than to read separately.
+            options.set_min_blob_size(2 << 10);
+            options.set_blob_file_size(memory.write_buffer as u64);
+            // A slot that has moved away leaves a run of deletions. Its bodies count as garbage only after a compaction.
+            options.add_compact_on_deletion_collector_factory(1024, 768, 0.0);
         }
         // A flush leaves out the entries that were purged in the buffer, which are nearly all.
         Column::Log => {}

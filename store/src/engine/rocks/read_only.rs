@@ -21,7 +21,7 @@ impl RocksEngine {
         let lock = DirectoryLock::take(directory)?;
         let db = options::open(directory, Memory::default()).and_then(|(mut database, columns)| {
             database.create_if_missing(false);
-            database.set_max_open_files(options::FEW_FILES);
+            database.set_max_open_files(options::few_files());
             if skips_damage {
                 // Without these checks, RocksDB would continue after a hole in its write-ahead log.
                 database.set_paranoid_checks(has_damaged_log(directory));

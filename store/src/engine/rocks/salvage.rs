@@ -5,17 +5,20 @@
 //! newest version of any key in its range, so that whole range is lost.
 //!
 //! RocksDB cannot drop a single file of level 0. The whole column is copied then. These are the few newest files.
+//!
+//! A blob file has values from all over the state, and RocksDB names neither a damaged one nor its keys. So the whole
+//! state is read, and only the unreadable rows are lost. A compaction then removes all pointers to their values.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::path::Path;
 
 use rocksdb::{DB, LiveFile};
-use types::text::with_causes;
 
+use super::blobs::{self, Usage};
 use super::links::link_database;
 use super::lock::DirectoryLock;
-use super::{END, Memory, RocksEngine, disk_fault, handle, open_fault, options};
+use super::{END, Memory, RocksEngine, disk_fault, handle, open_fault, options, tables};
 use crate::engine::{
     Batch, Column, Direction, Durability, Engine, EngineView, KeyRange, KeyRanges, successor,
 };
@@ -64,6 +67,8 @@ pub struct Salvage {
     memory: Memory,
     /// The damaged files of each column that has some.
     damaged: BTreeMap<Column, Vec<LiveFile>>,
+    /// The ranges of the state that cannot be read. `None` if no blob file is known to be damaged.
+    unreadable: Option<KeyRanges>,
 }
 
 /// The sound database, for checks and corrections. Open it again before it serves.
@@ -84,7 +89,11 @@ impl Salvage {
     pub fn open(directory: &Path, memory: Memory, found: &str) -> Result<Self, Fault> {
         let old = RocksEngine::inspect(directory, memory)?;
         RocksEngine::open_log_only(directory, memory)?;
+        let mut found = found.to_owned();
+        let unreadable =
+            blobs::are_named_in(&found).then(|| old.unreadable_state(&mut found)).transpose()?;
         let is_anywhere = found.contains("Corruption")
+            && unreadable.is_none()
             && [".sst", ".log", "MANIFEST"].iter().all(|name| !found.contains(name));
         let is_damaged = |file: &LiveFile| {
             let on_disk = directory.join(file.name.trim_start_matches('/')).metadata();
@@ -97,17 +106,20 @@ impl Salvage {
                 damaged.entry(column).or_default().push(file);
             }
         }
-        Ok(Salvage { old, memory, damaged })
+        Ok(Salvage { old, memory, damaged, unreadable })
     }
 
     /// An estimate of the bytes that [`Salvage::copy_to`] writes.
     pub fn bytes(&self) -> Result<u64, Fault> {
-        let mut bytes = 0;
+        let usage = Usage::of(&self.old.db)?;
+        let mut bytes = if self.unreadable.is_some() { usage.table_bytes } else { 0 };
         for (column, damaged) in &self.damaged {
             let ranges = ranges_to_copy(damaged);
             for file in tables(&self.old.db, *column)? {
                 let KeyRange { start, end } = range_of(&file);
-                bytes += if ranges.within(&start, &end).is_empty() { 0 } else { file.size as u64 };
+                let copied =
+                    if ranges.within(&start, &end).is_empty() { 0 } else { file.size as u64 };
+                bytes += copied + if *column == Column::State { usage.share_of(copied) } else { 0 };
             }
         }
         Ok(bytes)
@@ -123,12 +135,25 @@ impl Salvage {
         for (column, files) in &self.damaged {
             dropped.push((*column, self.drop_files(&mut db, *column, files)?));
         }
+        if Usage::of(&self.old.db)?.blob_files > 0 {
+            blobs::enable(&db, 0)?;
+        }
         let engine = RocksEngine::new(db, None);
         let mut lost: BTreeMap<Column, Vec<KeyRange>> = BTreeMap::new();
         for (column, ranges) in dropped {
             for range in ranges.iter() {
                 lost.entry(column).or_default().extend(self.copy(&engine, column, range)?);
             }
+        }
+        if let Some(unreadable) = &self.unreadable {
+            let mut batch = Batch::new();
+            unreadable
+                .iter()
+                .for_each(|range| batch.delete_range(Column::State, &range.start, &range.end));
+            engine.write(batch, Durability::Unlogged)?;
+            // Replaced versions may point to the damage too.
+            engine.compact(Column::State, &[], &END)?;
+            lost.entry(Column::State).or_default().extend(unreadable.iter().cloned());
         }
         let mut lost_in = |column| KeyRanges::from_iter(lost.remove(&column).unwrap_or_default());
         engine.gaps.load(&engine)?;
@@ -211,12 +236,7 @@ impl Salvage {
                     return Err(fault);
                 }
                 Err(_) => {
-                    let block = self.damage_at(column, &next, &range.end);
-                    let end = end_of_block(&next, |from| {
-                        let met = self.damage_at(column, from, &range.end);
-                        met.is_none() || (block.is_some() && met != block)
-                    });
-                    let end = end.min(range.end.clone());
+                    let end = self.old.end_of_damage(column, &next, &range.end);
                     lost.push(std::mem::replace(&mut next, end.clone())..end);
                 }
             }
@@ -226,39 +246,6 @@ impl Salvage {
         to.compact(column, &range.start, &range.end)?;
         Ok(lost)
     }
-
-    /// The file and offset at which a scan fails before its first row.
-    fn damage_at(&self, column: Column, from: &[u8], to: &[u8]) -> Option<String> {
-        let stop = &mut |_: &[u8], _: &[u8]| ControlFlow::Break(());
-        let text = with_causes(&self.old.scan(column, from, to, Direction::Forward, stop).err()?);
-        Some(text.rsplit_once('/').map_or("", |(_, place)| place).to_owned())
-    }
-}
-
-/// Finds the end of a damaged block: the first key after `failed` whose scan does not meet it. The steps double until
-/// they pass the block, and are then halved.
-fn end_of_block(failed: &[u8], avoids_block: impl Fn(&[u8]) -> bool) -> Vec<u8> {
-    let mut key = failed.to_vec();
-    key.resize(END.len(), 0);
-    let is_past = |key: &[u8]| key > failed && avoids_block(key);
-    let mask = |bit: usize| 0x80u8 >> (bit % 8);
-    let highest = (0..8 * END.len()).rev().find(|bit| {
-        key[bit / 8] |= mask(*bit);
-        is_past(&key)
-    });
-    for bit in highest.unwrap_or(0)..8 * END.len() {
-        key[bit / 8] ^= mask(bit);
-        if !is_past(&key) {
-            key[bit / 8] ^= mask(bit);
-        }
-    }
-    key
-}
-
-fn tables(db: &DB, column: Column) -> Result<Vec<LiveFile>, Fault> {
-    let mut files = db.live_files().map_err(|cause| disk_fault("list", column, cause))?;
-    files.retain(|file| file.column_family_name == column.name());
-    Ok(files)
 }
 
 fn range_of(file: &LiveFile) -> KeyRange {

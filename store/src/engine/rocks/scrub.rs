@@ -43,7 +43,7 @@ fn scan(
     visit: &mut Visit<'_>,
 ) -> Result<(), Fault> {
     let db = options::open(copy, MEMORY).and_then(|(mut database, columns)| {
-        database.set_max_open_files(options::FEW_FILES);
+        database.set_max_open_files(options::few_files());
         database.set_use_direct_reads(is_direct);
         DB::open_cf_descriptors_read_only(&database, copy, columns, false)
     });

@@ -156,6 +156,7 @@ pub(super) fn row(key: &Key) -> Shape {
         Key::Archives => Fields(&[ARCHIVE, ARCHIVE, List(&Number)]),
         Key::Grants => List(&Fields(&[Raw(16), Bytes, Number])),
         Key::Groups => Fields(&[Maybe(&Number), Maybe(&Fields(&[Number, List(&Number)]))]),
+        Key::RestoreTime => Fields(&[Number; 3]),
         Key::OwnBars => List(&Fields(&[STAFF, STAFF, Number])),
         Key::Approvals => List(&Fields(&[Raw(32), Raw(16), Byte, Number])),
     }
@@ -188,8 +189,12 @@ const WALLET_STEP: Shape =
 const BACKUP: Shape = Fields(&[Raw(32), Number, Number, Number, List(&Number)]);
 const REACH: Shape = Fields(&[Number, List(&Number)]);
 const ARCHIVE: Shape = Fields(&[Maybe(&BACKUP), Byte, Maybe(&Raw(32)), Maybe(&REACH)]);
-const ARCHIVE_NOTE: Shape =
-    Choice(&[Fields(&[BACKUP, Number]), Fields(&[Raw(32), Byte, Number]), REACH]);
+const ARCHIVE_NOTE: Shape = Choice(&[
+    Fields(&[BACKUP, Number]),
+    Fields(&[Raw(32), Byte, Number]),
+    REACH,
+    Fields(&[Number, Maybe(&Number)]),
+]);
 const CLUSTER: Shape = Fields(&[Bytes, Number, List(&Byte), Byte, Number, Number]);
 const SYSTEM: Shape = Choice(&[
     Fields(&[Bytes, List(&NEW_NODE), Number, List(&Byte), Byte, POLICY]),

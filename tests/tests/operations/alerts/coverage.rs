@@ -32,7 +32,7 @@ scenarios! {
     alerts::one_data_centre_raises_the_alert_on_zero_loss_until_others_join:
         ZeroLossViolated,
     alerts::a_wrong_clock_an_old_certificate_and_old_backups_raise_their_alerts:
-        CertificateExpiring NotRecoverable BackupOld DrillOld ClockOffset,
+        CertificateExpiring NotRecoverable BackupOld DrillOld ClockOffset RestoreSlow,
     alerts::a_full_disk_raises_its_alert_and_that_on_writes:
         WritesFailing DiskLow,
     alerts::a_blocked_export_a_lost_seal_and_an_old_epoch_raise_their_alerts:

@@ -1,0 +1,121 @@
+//! Frees the disk space of data that was replaced or purged.
+//!
+//! The engine finds such data only when later writes cause a compaction. That suffices for single rows. But a snapshot
+//! replaces a whole state or is abandoned, and the log that was kept for a replica is purged at once.
+
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use store::engine::Direction;
+use store::formats::VOLUME_LEVEL;
+use store::keys::Prefix;
+use store::{Column, Engine, Fault, Reader};
+use tokio::time::sleep;
+
+use crate::disk::run_blocking;
+use crate::error::with_causes;
+use crate::log::keys;
+use crate::node::Inner;
+
+/// Interval between steps of the collection in blob files.
+const COLLECT: Duration = Duration::from_millis(500);
+/// Interval between searches for deleted ranges.
+const SEARCH: Duration = Duration::from_secs(3);
+/// Pause after a failure, which a full disk can cause.
+const RETRY: Duration = Duration::from_secs(10);
+/// The empty range behind a state can seem to have a block in each table.
+const ABANDONED_BYTES_MIN: u64 = 128 << 10;
+
+/// The deleted bytes that the last compaction of each range had to leave, because a reader has pinned them.
+type Pinned = BTreeMap<(Column, Vec<u8>), u64>;
+
+pub(super) fn start(node: &Arc<Inner>) {
+    // An engine that does not block has no files.
+    if node.env.engine.blocks() {
+        node.env.tasks.repeat(COLLECT, node.clone(), collect_blobs);
+        node.env.tasks.spawn(follow_deleted_ranges(node.clone()));
+    }
+}
+
+async fn collect_blobs(node: Arc<Inner>) {
+    let (engine, room) = (node.env.engine.clone(), node.health.room.load(Ordering::Relaxed));
+    if node.env.cluster.level() >= VOLUME_LEVEL
+        && let Ok(Err(fault)) = run_blocking(true, move || engine.use_blob_files(room)).await
+    {
+        tracing::warn!(
+            error = with_causes(&fault),
+            "the garbage in blob files could not be collected"
+        );
+        sleep(RETRY).await;
+    }
+}
+
+/// A failure ends the node by itself.
+async fn follow_deleted_ranges(node: Arc<Inner>) {
+    let mut pinned = Pinned::new();
+    loop {
+        sleep(SEARCH).await;
+        let node = node.clone();
+        let freed = run_blocking(true, move || free_deleted_ranges(&node, pinned)).await;
+        pinned = freed.ok().and_then(Result::ok).unwrap_or_default();
+    }
+}
+
+fn free_deleted_ranges(node: &Inner, mut pinned: Pinned) -> Result<Pinned, Fault> {
+    let (engine, budget) = (&*node.env.engine, node.env.config.maintenance.log_bytes);
+    let size = |column, from: &[u8], to: &[u8]| engine.snapshot().size(column, from, to);
+    for (&id, group) in node.groups.all().iter() {
+        let current = Reader::open(engine, id)?.prefix();
+        let first = Prefix { incarnation: 0, ..current };
+        let kept = keys::entry(id, group.report().now().purged.map_or(0, |last| last.index + 1));
+        // A compaction may copy the entries that stay.
+        let log_bytes_min = budget.max(size(Column::Log, &kept, &keys::entries_end(id))?);
+        for (column, from, to, bytes_min) in [
+            (Column::State, first.range().0, current.range().0, 0),
+            (
+                Column::State,
+                current.range().1,
+                end_of_abandoned(engine, current),
+                ABANDONED_BYTES_MIN,
+            ),
+            (Column::Log, keys::entry(id, 0), kept, log_bytes_min),
+        ] {
+            let (bytes, left) =
+                (size(column, &from, &to)?, pinned.entry((column, from.clone())).or_default());
+            *left = bytes.min(*left);
+            if bytes > bytes_min.max(2 * *left) && !node.env.tasks.stopping.is_cancelled() {
+                engine.compact(column, &from, &to)?;
+                *left = size(column, &from, &to)?;
+            }
+        }
+    }
+    Ok(pinned)
+}
+
+/// Snapshots arrive in later incarnations. Those before the first one with a row were abandoned.
+fn end_of_abandoned(engine: &dyn Engine, current: Prefix) -> Vec<u8> {
+    let (from, to) = (current.range().1, Prefix { incarnation: u64::MAX, ..current }.range().0);
+    let mut end = to.clone();
+    let scanned = engine.scan(Column::State, &from, &to, Direction::Forward, &mut |key, _| {
+        end = key.iter().copied().take(from.len()).collect();
+        ControlFlow::Break(())
+    });
+    if scanned.is_ok() { end } else { from }
+}
+
+#[test]
+fn a_snapshot_that_is_arriving_does_not_count_as_abandoned() {
+    let engine = store::engine::memory::MemoryEngine::new();
+    let prefix = |group, incarnation| Prefix { group: types::GroupId(group), incarnation };
+    let mut batch = store::Batch::new();
+    for with_rows in [prefix(2, 1), prefix(2, 4), prefix(3, 0), prefix(4, 0)] {
+        batch.put(Column::State, &store::keys::Key::Counters.encode(with_rows), &[]);
+    }
+    engine.write(batch, store::Durability::Unlogged).unwrap();
+
+    assert_eq!(end_of_abandoned(&engine, prefix(2, 1)), prefix(2, 4).range().0);
+    assert_eq!(end_of_abandoned(&engine, prefix(3, 0)), prefix(3, u64::MAX).range().0);
+}

@@ -1,0 +1,68 @@
+//! Blob files: they keep the bodies of records out of the state's compactions.
+//!
+//! A flush writes large values to a blob file, and the tables only point to them. A replaced value stays there as
+//! garbage, until [`super::collector`] frees it.
+
+use rocksdb::{DB, properties};
+
+use super::{disk_fault, handle};
+use crate::engine::Column;
+use crate::fault::Fault;
+
+/// The files of the state.
+#[derive(Clone, Copy)]
+pub(super) struct Usage {
+    pub(super) table_bytes: u64,
+    pub(super) blob_files: u64,
+    pub(super) blob_bytes: u64,
+    /// A replaced value counts only once a compaction has merged its two versions.
+    pub(super) garbage_bytes: u64,
+}
+
+impl Usage {
+    pub(super) fn of(db: &DB) -> Result<Self, Fault> {
+        let state = handle(db, Column::State)?;
+        let read = |name: &str| match db.property_int_value_cf(state, name) {
+            Ok(value) => Ok(value.unwrap_or(0)),
+            Err(cause) => Err(disk_fault("measure", Column::State, cause)),
+        };
+        Ok(Usage {
+            table_bytes: read(properties::LIVE_SST_FILES_SIZE.as_str())?,
+            blob_files: read("rocksdb.num-blob-files")?,
+            blob_bytes: read("rocksdb.live-blob-file-size")?,
+            garbage_bytes: read("rocksdb.live-blob-file-garbage-size")?,
+        })
+    }
+
+    pub(super) fn live_blob_bytes(&self) -> u64 {
+        self.blob_bytes.saturating_sub(self.garbage_bytes)
+    }
+
+    /// The live values to which so many bytes of tables point, on average.
+    pub(super) fn share_of(&self, table_bytes: u64) -> u64 {
+        let share = table_bytes as f64 / self.table_bytes.max(1) as f64;
+        (self.live_blob_bytes() as f64 * share.min(1.0)) as u64
+    }
+}
+
+/// Lets flushes and compactions write blob files, until the database closes. Compactions also copy the live values out
+/// of so many of the oldest files.
+pub(super) fn enable(db: &DB, oldest_files: usize) -> Result<(), Fault> {
+    let share = match oldest_files {
+        0 => 0.0,
+        // RocksDB rounds the number of files down.
+        files => ((files as f64 + 0.5) / Usage::of(db)?.blob_files as f64).min(1.0),
+    };
+    let options = [
+        ("enable_blob_files", "true"),
+        ("enable_blob_garbage_collection", "true"),
+        ("blob_garbage_collection_age_cutoff", &share.to_string()),
+    ];
+    db.set_options_cf(handle(db, Column::State)?, &options)
+        .map_err(|cause| disk_fault("configure", Column::State, cause))
+}
+
+/// Whether the text of an error concerns a blob file. It names the file only for errors of the operating system.
+pub(super) fn are_named_in(text: &str) -> bool {
+    [".blob:", " blob", " Blob", "Column family ID mismatch"].iter().any(|name| text.contains(name))
+}

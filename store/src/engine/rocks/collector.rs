@@ -1,0 +1,153 @@
+//! Collects the garbage in blob files.
+//!
+//! RocksDB learns that a value was replaced only when a compaction merges both versions. The tables are small, so that
+//! can take until the blob files have doubled. This module therefore assumes that each new value has replaced one. At a
+//! limit it makes a *pass*: it compacts all tables, which also copies the live values out of the oldest blob files.
+//!
+//! Less garbage costs more writes, because the oldest files then have more live values.
+
+use std::fs;
+
+use rocksdb::{BottommostLevelCompaction, CompactOptions, DB};
+
+use super::blobs::{self, Usage};
+use super::{END, handle, tables};
+use crate::engine::{Column, successor};
+use crate::fault::Fault;
+
+/// Possible garbage, in percent of the live data, at which a pass begins.
+const LIMIT_PERCENT: u64 = 35;
+/// With less known garbage than this, the state may only have grown. The pass then copies no values.
+const KNOWN_PERCENT: u64 = 15;
+/// Size of the files that a pass empties, in percent of the live data. The disk has their live values twice until it ends.
+const PASS_PERCENT: u64 = 22;
+/// Less garbage is not worth a pass.
+const GARBAGE_BYTES_MIN: u64 = 4 << 20;
+/// Bytes of tables in one step of a pass. A shutdown waits for the step.
+const STEP_BYTES: usize = 256 << 20;
+
+pub(super) struct Collector {
+    /// The least bytes that have counted as live in blob files since the last pass.
+    live_bytes: u64,
+    pass: Option<Pass>,
+}
+
+struct Pass {
+    next_key: Vec<u8>,
+    /// The number of the newest blob file that it empties.
+    last_file: Option<u64>,
+}
+
+impl Collector {
+    /// Turns blob files on.
+    pub(super) fn start(db: &DB) -> Result<Self, Fault> {
+        blobs::enable(db, 0)?;
+        Ok(Self { live_bytes: u64::MAX, pass: None })
+    }
+
+    /// Takes one step, if a pass is running or due. `room` is the free space of the disk.
+    pub(super) fn step(&mut self, db: &DB, room: u64) -> Result<(), Fault> {
+        let usage = Usage::of(db)?;
+        self.live_bytes = self.live_bytes.min(usage.live_blob_bytes());
+        if self.pass.is_none() {
+            self.pass =
+                bytes_to_empty(usage, self.live_bytes, room).map(|bytes| Pass::new(db, bytes));
+        }
+        if let Some(pass) = &mut self.pass {
+            pass.step(db)?;
+            if pass.next_key == END {
+                *self = Self { live_bytes: Usage::of(db)?.live_blob_bytes(), pass: None };
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The size of the files that a pass should empty, or `None` if no pass is due.
+fn bytes_to_empty(usage: Usage, live_bytes: u64, room: u64) -> Option<u64> {
+    let share = |percent: u64| (live_bytes + usage.table_bytes) * percent / 100;
+    if usage.blob_bytes - live_bytes < share(LIMIT_PERCENT).max(GARBAGE_BYTES_MIN) {
+        return None;
+    }
+    if usage.garbage_bytes <= share(KNOWN_PERCENT) {
+        return Some(0);
+    }
+    Some(share(PASS_PERCENT).min(room / 2).max(1))
+}
+
+impl Pass {
+    fn new(db: &DB, mut bytes: u64) -> Self {
+        let mut last_file = None;
+        for (number, size) in blob_files(db) {
+            if bytes == 0 || last_file.is_some() && size > bytes {
+                break;
+            }
+            (last_file, bytes) = (Some(number), bytes.saturating_sub(size));
+        }
+        Pass { next_key: Vec::new(), last_file }
+    }
+
+    fn step(&mut self, db: &DB) -> Result<(), Fault> {
+        let end = end_of_step(db, &self.next_key)?;
+        let oldest = blob_files(db).partition_point(|(number, _)| Some(*number) <= self.last_file);
+        let mut options = CompactOptions::default();
+        if oldest > 0 {
+            options.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
+        }
+        blobs::enable(db, oldest)?;
+        // RocksDB reports a failure at the next write.
+        db.compact_range_cf_opt(
+            handle(db, Column::State)?,
+            Some(&self.next_key),
+            Some(&end),
+            &options,
+        );
+        blobs::enable(db, 0)?;
+        self.next_key = if end == END { end } else { successor(&end) };
+        Ok(())
+    }
+}
+
+/// The last key of the tables that one step compacts.
+fn end_of_step(db: &DB, from: &[u8]) -> Result<Vec<u8>, Fault> {
+    let ends =
+        tables(db, Column::State)?.into_iter().filter_map(|file| Some((file.end_key?, file.size)));
+    let mut ends = Vec::from_iter(ends.filter(|(key, _)| key[..] >= *from));
+    ends.sort();
+    let mut bytes = 0;
+    for (key, size) in ends {
+        bytes += size;
+        if bytes >= STEP_BYTES {
+            return Ok(key);
+        }
+    }
+    Ok(END.to_vec())
+}
+
+/// Number and size of each blob file, the oldest first. RocksDB's C interface does not list them.
+fn blob_files(db: &DB) -> Vec<(u64, u64)> {
+    let describe = |file: fs::DirEntry| {
+        let number = file.file_name().to_str()?.strip_suffix(".blob")?.parse().ok()?;
+        Some((number, file.metadata().ok()?.len()))
+    };
+    let mut files = Vec::from_iter(
+        fs::read_dir(db.path()).into_iter().flatten().flatten().filter_map(describe),
+    );
+    files.sort_unstable();
+    files
+}
+
+#[test]
+fn a_pass_follows_the_possible_garbage_the_known_garbage_and_the_free_disk() {
+    for (possible_gib, known_gib, room_gib, expected) in [
+        (34, 34, 500, None),
+        (35, 15, 500, Some(0)),
+        (35, 16, 500, Some(22 << 30)),
+        (35, 35, 10, Some(5 << 30)),
+        (35, 35, 0, Some(1)),
+    ] {
+        let (garbage_bytes, blob_bytes) = (known_gib << 30, (90 + possible_gib) << 30);
+        let usage = Usage { table_bytes: 10 << 30, blob_files: 1_000, blob_bytes, garbage_bytes };
+        assert_eq!(bytes_to_empty(usage, 90 << 30, room_gib << 30), expected);
+    }
+}

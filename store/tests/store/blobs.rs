@@ -1,0 +1,211 @@
+//! Bodies in blob files: their garbage goes, and their damage costs only the damaged rows.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use store::engine::rocks::{Memory, RocksEngine, Salvage};
+use store::{Batch, Column, Damage, Durability, Engine, EngineView, Fault, Policy};
+use testkit::wait::block_until;
+use testkit::wallet::{Draft, Edit, device, record};
+use types::text::with_causes;
+
+use crate::salvage::{flip, salvaged, scrub};
+use crate::support::admin;
+use crate::support::replica::{GROUP, Replica, SMALL, directory};
+
+const BODY_BYTES: usize = 8 << 10;
+
+fn write(engine: &RocksEngine, keys: impl IntoIterator<Item = u16>, version: u8) {
+    engine.use_blob_files(u64::MAX).unwrap();
+    write_as_before(engine, keys, version);
+}
+
+/// Like an earlier release, unless the engine uses blob files already.
+fn write_as_before(engine: &RocksEngine, keys: impl IntoIterator<Item = u16>, version: u8) {
+    let mut batch = Batch::new();
+    for key in keys {
+        batch.put(Column::State, &key.to_be_bytes(), &[version; BODY_BYTES]);
+    }
+    engine.write(batch, Durability::Unlogged).unwrap();
+    engine.flush(Column::State).unwrap();
+}
+
+/// Oldest first.
+fn blob_files(database: &Path) -> Vec<PathBuf> {
+    let files = fs::read_dir(database).unwrap().map(|file| file.unwrap().path());
+    let mut files = Vec::from_iter(files.filter(|file| file.extension() == Some("blob".as_ref())));
+    files.sort();
+    files
+}
+
+fn bodies_on_disk(database: &Path) -> u64 {
+    let files = blob_files(database);
+    files.iter().flat_map(fs::metadata).map(|file| file.len()).sum::<u64>() / BODY_BYTES as u64
+}
+
+/// The rows below `end` that are in gaps. All others must have this version.
+fn lost(engine: &RocksEngine, end: u16, version: u8) -> Vec<u16> {
+    let is_lost = |key: &u16| match engine.get(Column::State, &key.to_be_bytes()) {
+        Err(Fault::Gap) => true,
+        value => {
+            assert!(value.unwrap() == Some(vec![version; BODY_BYTES]), "row {key}");
+            false
+        }
+    };
+    (0..end).filter(is_lost).collect()
+}
+
+#[test]
+fn steady_overwrites_keep_the_disk_below_one_and_a_half_times_the_data() {
+    const ROWS: u16 = 6_000;
+    let scratch = directory();
+    let engine = RocksEngine::open(scratch.path(), SMALL).unwrap();
+    (0..150).for_each(|first| write(&engine, (first..ROWS).step_by(150), 1));
+    let mut keys = (0_u32..).map(|number| {
+        let hash = types::tagged("holdfast/1 test", &[&number.to_be_bytes()]);
+        u16::from_be_bytes([hash[0], hash[1]]) % ROWS
+    });
+
+    for _ in 0..300 {
+        write(&engine, keys.by_ref().take(40), 1);
+
+        let bodies = || bodies_on_disk(scratch.path());
+        let has_collected = || engine.use_blob_files(u64::MAX).is_ok() && bodies() < 9_000;
+        block_until(has_collected, || format!("{} bodies are on disk", bodies()));
+    }
+
+    assert!(lost(&engine, ROWS, 1).is_empty());
+}
+
+/// RocksDB's own compactions wait for eight flushes.
+#[test]
+fn garbage_goes_before_a_compaction_has_found_it_and_growth_copies_no_body() {
+    let scratch = directory();
+    let engine = RocksEngine::open(scratch.path(), Memory::default()).unwrap();
+    write(&engine, 0..1_000, 1);
+    let first = blob_files(scratch.path()).remove(0);
+    write(&engine, 1_000..2_000, 2);
+    engine.use_blob_files(u64::MAX).unwrap();
+    assert!(first.exists());
+
+    write(&engine, 0..1_000, 2);
+    engine.use_blob_files(u64::MAX).unwrap();
+
+    block_until(|| !first.exists(), || "the replaced bodies stay".to_owned());
+    assert!(lost(&engine, 2_000, 2).is_empty());
+}
+
+#[test]
+fn the_size_of_a_group_with_many_wallets_counts_their_bodies() {
+    let (mut replica, phone) = (Replica::on_disk(GROUP), device("phone"));
+    replica.engine.use_blob_files(u64::MAX).unwrap();
+    replica.apply(&admin::bootstrap(Policy::default()));
+    for number in 0..700 {
+        let write = Edit::Write(record("scan"), vec![0; 16_000]);
+        let draft = Draft::in_group_from(100 * number, vec![phone]);
+        replica.push(draft.push(&phone, &[write], 1_000).0);
+    }
+    replica.engine.flush(Column::State).unwrap();
+
+    let bytes = replica.reader().size().unwrap();
+
+    assert!((16_000..17_000).contains(&(bytes / 700)), "{bytes}");
+}
+
+#[test]
+fn deleted_bodies_leave_an_idle_disk_also_behind_files_without_garbage() {
+    let scratch = directory();
+    let engine = RocksEngine::open(scratch.path(), SMALL).unwrap();
+    write(&engine, 0..500, 1);
+    (500..530).for_each(|first| write(&engine, (first..3_500).step_by(30), 1));
+
+    let mut batch = Batch::new();
+    (1_000..3_500_u16).for_each(|key| batch.delete(Column::State, &key.to_be_bytes()));
+    engine.write(batch, Durability::Unlogged).unwrap();
+    engine.flush(Column::State).unwrap();
+
+    let bodies = || bodies_on_disk(scratch.path());
+    let has_collected = || engine.use_blob_files(u64::MAX).is_ok() && bodies() < 1_550;
+    block_until(has_collected, || format!("{} bodies are on disk", bodies()));
+    assert!(lost(&engine, 1_000, 1).is_empty());
+}
+
+#[test]
+fn a_compaction_moves_earlier_bodies_out_of_the_tables_and_keeps_the_size() {
+    let scratch = directory();
+    let engine = RocksEngine::open(scratch.path(), SMALL).unwrap();
+    write_as_before(&engine, 0..100, 1);
+    assert_eq!(bodies_on_disk(scratch.path()), 0);
+
+    write(&engine, [50], 1);
+    engine.compact(Column::State, &[], &[0xff]).unwrap();
+
+    assert_eq!(bodies_on_disk(scratch.path()), 100);
+    assert!(engine.snapshot().blob_size(&[], &[0xff]).unwrap() > 40 * BODY_BYTES as u64);
+    drop(engine);
+    assert!(lost(&RocksEngine::open_read_only(scratch.path(), false).unwrap(), 100, 1).is_empty());
+}
+
+#[test]
+fn a_damaged_blob_file_costs_only_its_unreadable_rows() {
+    for damage in ["body", "header", "column", "end", "missing", "body and table"] {
+        let scratch = directory();
+        let old = scratch.path().join("db");
+        let engine = RocksEngine::open(&old, SMALL).unwrap();
+        (0..10).for_each(|first| write(&engine, (first..50).step_by(10), 1));
+        engine.compact(Column::State, &[], &[0xff]).unwrap();
+        write(&engine, [60], 1);
+        engine.compact(Column::State, &[0, 60], &[0xff]).unwrap();
+        let last_table = old.join(&engine.files(Column::State).unwrap().iter().max().unwrap()[1..]);
+        let files = blob_files(&old);
+        scrub(&engine).unwrap();
+        match damage {
+            "header" => flip(&files[3], 0),
+            "column" => drop(testkit::damage(&files[3], |bytes| bytes[8] ^= 1).unwrap()),
+            "end" => {
+                fs::File::options().write(true).open(&files[3]).unwrap().set_len(9_000).unwrap()
+            }
+            "missing" => fs::remove_file(&files[3]).unwrap(),
+            _ => flip(&files[3], 50),
+        }
+        if damage.ends_with("table") {
+            flip(&last_table, 1);
+        }
+
+        let new = salvaged(engine, &old);
+
+        let expected = if damage.starts_with("body") { &[23][..] } else { &[3, 13, 23, 33, 43] };
+        assert_eq!(lost(&new, 50, 1), expected, "{damage}");
+        assert_eq!(new.gaps().contains(&[0, 60]), damage.ends_with("table"));
+        assert!(old.with_extension("new").join(files[0].file_name().unwrap()).exists(), "shared");
+    }
+}
+
+#[test]
+fn damage_that_the_collection_meets_is_salvaged_as_that_of_the_state() {
+    let scratch = directory();
+    let [old, new] = ["db", "new"].map(|name| scratch.path().join(name));
+    let engine = RocksEngine::open(&old, SMALL).unwrap();
+    write(&engine, 0..1_500, 1);
+    write(&engine, (0..1_500).filter(|key| key % 10 != 1), 1);
+    engine.compact(Column::State, &[], &[0xff]).unwrap();
+    let damaged = blob_files(&old).remove(0);
+    flip(&damaged, 1);
+    let append = || {
+        let mut batch = Batch::new();
+        batch.put(Column::Log, &[1], &[]);
+        engine.write(batch, Durability::Buffered)
+    };
+
+    engine.use_blob_files(u64::MAX).unwrap();
+    block_until(|| append().is_err(), || "the damage was not met".to_owned());
+
+    let fault = append().unwrap_err();
+    assert_eq!(fault.damage(), Some(Damage::State));
+    drop(engine);
+    drop(Salvage::open(&old, SMALL, &with_causes(&fault)).unwrap().copy_to(&new).unwrap());
+    let engine = RocksEngine::open(&new, SMALL).unwrap();
+    engine.use_blob_files(u64::MAX).unwrap();
+    block_until(|| !new.join(damaged.file_name().unwrap()).exists(), || "it stays".to_owned());
+    assert_eq!(lost(&engine, 1_500, 1), [1]);
+}
