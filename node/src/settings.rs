@@ -184,6 +184,7 @@ settings! {
         peer: String = "127.0.0.1:7601".into();
         metrics: String = String::new();
         reflection: bool = true;
+        await_restore: bool = false;
         allowed_origins: Vec<String> = Vec::new();
     }
     advertise: Advertise {

@@ -16,6 +16,7 @@ pub mod nodes;
 pub mod plan;
 pub mod ports;
 pub mod process;
+mod replacement;
 mod scratch;
 mod start;
 #[cfg(test)]
@@ -26,6 +27,7 @@ pub use description::{Description, NodeDescription};
 pub use files::PreparedNode;
 pub use hosts::{RealHosts, Renewed, add, operator, prepare, renew};
 pub use plan::NodePlan;
+pub use replacement::{Replacement, prepare_replacement};
 pub use rustix::process::Signal;
 pub use scratch::Scratch;
 pub use start::Options;

@@ -1,6 +1,7 @@
 //! The parts of a node that all services share, and the way to the node that can answer for a group.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::available_parallelism;
 use std::time::Duration;
 
@@ -38,6 +39,7 @@ pub struct Context {
     pub metrics: Metrics,
     /// Limits CPU-bound work to the number of processors.
     processors: Semaphore,
+    awaits_restore: AtomicBool,
 }
 
 impl Context {
@@ -47,9 +49,28 @@ impl Context {
         trust_domain: String,
         clock: Clock,
         metrics: Metrics,
+        awaits_restore: bool,
     ) -> Self {
         let processors = Semaphore::new(available_parallelism().map_or(1, usize::from));
-        Self { node, keyring, trust_domain, clock, metrics, processors }
+        Self {
+            node,
+            keyring,
+            trust_domain,
+            clock,
+            metrics,
+            processors,
+            awaits_restore: awaits_restore.into(),
+        }
+    }
+
+    /// Whether the settings announce a restore that has not begun. It closes all wallet groups before group 1.
+    pub fn awaits_restore(&self) -> bool {
+        if !self.awaits_restore.load(Ordering::Relaxed) {
+            return false;
+        }
+        let restore = self.node.replica(GroupId::PUBLIC).map(|reader| reader.restore());
+        let has_begun = matches!(restore, Ok(Ok(Some(_))));
+        self.awaits_restore.fetch_and(!has_begun, Ordering::Relaxed) && !has_begun
     }
 
     /// The id of this node; `None` outside a cluster.

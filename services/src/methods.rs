@@ -152,6 +152,11 @@ pub const METHODS: &[Method] = &[
 ];
 
 impl Method {
+    /// Whether neither monitoring nor staff need it. Staff ask for the identity provider before they log in.
+    pub fn is_for_clients(&self) -> bool {
+        !self.is_probe && self.access != Access::Operator && !self.path.ends_with("/Provider")
+    }
+
     /// The files of the audit log, below `/audit`. They have no gRPC method.
     pub const READ_LOG: Method = staff("GET /audit/", false, ReadAudit, Audit::Never, Never);
     /// The same for files that are public.

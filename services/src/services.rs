@@ -59,6 +59,8 @@ pub struct Policy {
     pub limits: RequestLimits,
     /// Whether gRPC reflection shows the public services.
     pub reflection: bool,
+    /// Whether clients are refused until a backup is restored into the cluster.
+    pub awaits_restore: bool,
     /// The status lists that this node fetches.
     pub status: StatusPolicy,
     /// The identity provider of staff.
@@ -80,6 +82,7 @@ impl Default for Policy {
             registration: Registration::tokens([]),
             limits: RequestLimits::default(),
             reflection: true,
+            awaits_restore: false,
             status: StatusPolicy::default(),
             staff: None,
             owners: None,
@@ -119,7 +122,14 @@ impl Services {
         let Policy { registration, limits, status, staff, owners, rotation, log, shared, .. } =
             policy;
         let metrics = Metrics::register(&mut registry);
-        let cx = Arc::new(Context::new(node, keyring, trust_domain, clock, metrics));
+        let cx = Arc::new(Context::new(
+            node,
+            keyring,
+            trust_domain,
+            clock,
+            metrics,
+            policy.awaits_restore,
+        ));
         let archives = Arc::new(Archives::new(cx.clone()));
         let keys = Arc::new(Keys::new(cx.clone(), rotation));
         keys.refresh_epochs();

@@ -168,6 +168,9 @@ impl RequestGate {
         began: Instant,
     ) -> Result<(RequestPermit, Deadline, Request)> {
         let Services { cx, auth, sessions, permits, limits, .. } = &*self.handlers;
+        if cx.awaits_restore() && method.is_for_clients() {
+            return Err(ServiceError::Restoring);
+        }
         let address = address_of(&request);
         let has_token = match method.access {
             Access::Operator => {

@@ -148,3 +148,15 @@ async fn reflection_shows_the_public_services_unless_it_is_switched_off() {
     let quiet = Cluster::single_with(|policy| policy.reflection = false).await;
     assert_eq!(list(&quiet).await.unwrap_err().code(), tonic::Code::Unimplemented);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_cluster_that_awaits_a_restore_serves_only_staff_and_probes() {
+    let cluster = Cluster::single_with(|policy| policy.awaits_restore = true).await;
+
+    for path in METHODS.iter().map(|method| method.path) {
+        let is_refused = cluster.grpc_code(grpc_empty(path)).await == "restoring";
+
+        let is_public = path.starts_with("/holdfast.v1.");
+        assert_eq!(is_refused, is_public && path != "/holdfast.v1.Accounts/Provider", "{path}");
+    }
+}

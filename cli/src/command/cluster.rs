@@ -1,7 +1,8 @@
 //! `holdfast cluster`: writes the files of a cluster on real hosts (`new`), adds nodes and operators (`add`, `operator`),
-//! renews certificates (`renew`), and changes key files (`key`).
+//! renews certificates (`renew`), replaces a lost cluster (`replace`), and changes key files (`key`).
 
 mod key;
+mod replace;
 
 use crate::{escape::shell_word, failure::Failure, output::Output, passphrase::new_passphrase};
 use clap::Subcommand;
@@ -46,6 +47,8 @@ pub(crate) enum ClusterCommand {
         #[arg(long)]
         operator: bool,
     },
+    /// Write a cluster for a restore, which the devices of a lost one accept.
+    Replace(replace::ReplaceArgs),
     /// Change a key file, without a cluster.
     #[command(subcommand)]
     Key(key::KeyCommand),
@@ -98,6 +101,7 @@ pub(crate) struct NewArgs {
 pub(crate) fn run(command: ClusterCommand, output: &Output) -> Result<(), Failure> {
     match command {
         ClusterCommand::New(args) => new(args, output)?,
+        ClusterCommand::Replace(args) => replace::run(&args, output)?,
         ClusterCommand::Key(command) => key::run(command, output)?,
         ClusterCommand::Add { nodes, dir } => {
             let dir = absolute(dir)?;

@@ -133,6 +133,70 @@ fn a_bootstrap_that_fails_half_way_stays_with_its_node() {
     holdfast(create).fails(1, &["registration token"]);
 }
 
+#[test]
+fn a_replacement_serves_the_devices_of_a_lost_cluster_and_refuses_its_nodes_and_operators() {
+    let scratch = Scratch::new("holdfast-hosts").unwrap();
+    let mut site = Site::new(&scratch);
+    let (lost, new) = (site.dir.clone(), scratch.path().join("new"));
+    let run = |line: &str| holdfast(line.replace('~', scratch.path().to_str().unwrap()).split(' '));
+    let (first, [a, b, c, _]) = (site.endpoints[0].clone(), site.peers.clone());
+    let archive = scratch.path().join("archive").display().to_string();
+    let old = Nodes(["a", "b", "c"].map(|name| start(&lost, name)).into());
+    site.await_answers();
+    site.admin(&first, &["bootstrap", &a, &b, &c]).done();
+    let create = format!(
+        "wallet create --no-passphrase --ca ~/cluster/ca.pem --endpoints {first} \
+         --registration-token-file ~/cluster/a/registration.token --profile"
+    );
+    run(&format!("{create} ~/phone")).done();
+    for command in ["backup", "journal"] {
+        site.admin(&first, &[command, "--to", &archive]).done();
+    }
+    drop(old);
+
+    run("cluster replace --lost ~/cluster --dir ~/new --allow-single-dc --node a,north,127.0.0.1")
+        .done();
+    // One old node returns with its disk, and one with an empty one.
+    fs::remove_dir_all(lost.join("c/data")).unwrap();
+    let _nodes = Nodes(vec![start(&new, "a"), start(&lost, "b"), start(&lost, "c")]);
+    site.endpoints.remove(0);
+    block_until(
+        || site.admin(&site.endpoints[1], &["status"]).out.contains("bootstrapped"),
+        || logs(&lost),
+    );
+    (site.dir, site.endpoints) = (new.clone(), vec![first.clone()]);
+    site.await_answers();
+    site.admin(&first, &["bootstrap", "--allow-single-dc", &a]).done();
+    block_until(|| site.admin(&first, &["status"]).out.contains("await_restore"), || logs(&new));
+    site.admin(&first, &["restore", "--from", &archive, "--journal", &archive]).done();
+
+    run("wallet pull --profile ~/phone").done();
+    run(&format!("{create} ~/second")).done();
+    site.admin(&first, &["join", &c]).fails(3, &["certificate"]);
+    assert_eq!(site.admin(&first, &["status"]).done().json()["nodes"].as_array().unwrap().len(), 1);
+    assert!(fs::read_to_string(new.join("aliases")).unwrap().contains("127.0.0.3"));
+    site.dir = lost;
+    site.admin(&first, &["status"]).fails(1, &["operator"]);
+}
+
+#[test]
+fn a_replacement_needs_archives_of_its_own() {
+    let scratch = Scratch::new("holdfast-hosts").unwrap();
+    let run = |line: &str| {
+        let line = format!("cluster {line} --allow-single-dc --node a,north,10.0.0.1");
+        holdfast(line.replace('~', scratch.path().to_str().unwrap()).split(' '))
+    };
+    run("new --dir ~/lost --backup-to s3://old/a --journal-to s3://old/b").done();
+    let replace = |archives: &str| run(&format!("replace --lost ~/lost --dir ~/new{archives}"));
+
+    replace("").fails(2, &["--backup-to"]);
+    replace(" --backup-to s3://old/b/").fails(2, &["of the lost cluster"]);
+    replace(" --backup-to s3://new").done();
+
+    let config = fs::read_to_string(scratch.path().join("new/a/config.toml")).unwrap();
+    assert!(config.contains("s3://new") && !config.contains("s3://old"), "{config}");
+}
+
 fn logs(dir: &Path) -> String {
     let of = |name| fs::read_to_string(dir.join(name).join("node.log")).unwrap_or_default();
     ["a", "b", "c"].map(of).join("\n")

@@ -53,6 +53,7 @@ pub(super) fn policy(config: &Config) -> Result<Policy, FileError> {
         },
         status: config.status_policy(),
         reflection: config.settings.listen.reflection,
+        awaits_restore: config.settings.listen.await_restore,
     })
 }
 

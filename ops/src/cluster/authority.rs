@@ -90,6 +90,11 @@ impl Authority {
         &self.cluster
     }
 
+    /// Signs for a cluster of this name from now on.
+    pub(super) fn set_cluster(&mut self, name: String) {
+        self.cluster = name;
+    }
+
     /// Signs a node certificate for TLS server and client authentication. `hosts` are IP addresses or DNS names.
     ///
     /// # Errors

@@ -67,7 +67,7 @@ pub fn prepare(dir: &Path, hosts: &RealHosts<'_>) -> Result<Vec<PreparedNode>, C
 }
 
 /// A relative path would start at each node's configuration, and so put the backups on the nodes' own disks.
-fn check_archive(archive: &str) -> Result<(), PlanError> {
+pub(super) fn check_archive(archive: &str) -> Result<(), PlanError> {
     // A secret may contain a slash, and a prefix may contain an `@`.
     let authority = archive.split_once("://").and_then(|(_, rest)| rest.split('/').next());
     if archive.contains('@') && authority.is_some_and(|text| text.contains([':', '@'])) {
@@ -139,14 +139,14 @@ fn shared_settings(model: &Config) -> (Overrides, Vec<(PathBuf, String)>) {
 }
 
 /// A cluster's directory, as written by [`prepare`].
-struct Existing {
-    authority: Authority,
+pub(super) struct Existing {
+    pub(super) authority: Authority,
     /// Configurations by name; at least one.
-    nodes: Vec<Config>,
+    pub(super) nodes: Vec<Config>,
 }
 
 impl Existing {
-    fn load(dir: &Path) -> Result<Existing, ClusterError> {
+    pub(super) fn load(dir: &Path) -> Result<Existing, ClusterError> {
         let entries = fs::read_dir(dir).and_then(Iterator::collect::<Result<Vec<_>, _>>);
         let entries = entries.map_err(FileError::unreadable(dir))?;
         let mut files: Vec<_> =
@@ -167,6 +167,51 @@ impl Existing {
         let authority = Authority::load(&first.identity.cluster, text, &read_secret(&key)?)?;
         Ok(Existing { authority, nodes })
     }
+
+    /// Writes nodes like the first one. They will find each other and the `others`.
+    pub(super) fn write_nodes(
+        &self,
+        dir: &Path,
+        nodes: &[NodePlan],
+        others: &[Config],
+    ) -> Result<Vec<PreparedNode>, ClusterError> {
+        let model = &self.nodes[0];
+        let settings = &model.settings;
+        let token = match settings.registration.mode {
+            RegistrationMode::Token => Some(read_secret(&settings.registration.token_file)?),
+            _ => None,
+        };
+        let token =
+            token.as_ref().map(|token| String::from_utf8_lossy(token.expose()).trim().to_owned());
+        let is_beside = model.file.parent().is_some_and(|home| settings.data_dir.starts_with(home));
+        let data_dir = (!is_beside).then_some(settings.data_dir.as_path());
+        let peers = others.iter().map(|node| node.settings.advertise.peer.clone());
+        let peers = peers.chain(nodes.iter().map(|node| node.authority(model.peer.port())));
+        let (shared_settings, copies) = shared_settings(model);
+        let shared = Shared {
+            dir,
+            authority: &self.authority,
+            epoch_key: &read_secret(&settings.epoch_key.file)?,
+            registration_token: token.as_deref(),
+            overrides: &overrides(false, data_dir).into_iter().chain(shared_settings).collect(),
+            peers: &peers.collect::<Vec<_>>(),
+        };
+        let new_dirs = nodes.iter().map(|node| dir.join(&node.name)).filter(|dir| !dir.exists());
+        let new_dirs: Vec<PathBuf> = new_dirs.collect();
+        let write = |node| {
+            let written = shared.write_node(node, model.public.port(), model.peer.port())?;
+            for (file, copy) in &copies {
+                fs::copy(file, written.dir.join(copy)).map_err(FileError::unreadable(file))?;
+            }
+            Ok(written)
+        };
+        nodes.iter().map(write).collect::<Result<_, _>>().inspect_err(|_| {
+            // Directories of an incomplete attempt would block the next one.
+            for dir in &new_dirs {
+                let _ = fs::remove_dir_all(dir);
+            }
+        })
+    }
 }
 
 /// Writes the files of further nodes into the directory that [`prepare`] wrote. Keys, ports and all shared
@@ -176,42 +221,7 @@ impl Existing {
 /// The directory holds no cluster, the CA key is missing, or a name is taken.
 pub fn add(dir: &Path, nodes: &[NodePlan]) -> Result<Vec<PreparedNode>, ClusterError> {
     let existing = Existing::load(dir)?;
-    let model = &existing.nodes[0];
-    let settings = &model.settings;
-    let token = match settings.registration.mode {
-        RegistrationMode::Token => Some(read_secret(&settings.registration.token_file)?),
-        _ => None,
-    };
-    let token =
-        token.as_ref().map(|token| String::from_utf8_lossy(token.expose()).trim().to_owned());
-    let is_beside = model.file.parent().is_some_and(|home| settings.data_dir.starts_with(home));
-    let data_dir = (!is_beside).then_some(settings.data_dir.as_path());
-    let peers = existing.nodes.iter().map(|node| node.settings.advertise.peer.clone());
-    let peers = peers.chain(nodes.iter().map(|node| node.authority(model.peer.port())));
-    let (shared_settings, copies) = shared_settings(model);
-    let shared = Shared {
-        dir,
-        authority: &existing.authority,
-        epoch_key: &read_secret(&settings.epoch_key.file)?,
-        registration_token: token.as_deref(),
-        overrides: &overrides(false, data_dir).into_iter().chain(shared_settings).collect(),
-        peers: &peers.collect::<Vec<_>>(),
-    };
-    let new_dirs = nodes.iter().map(|node| dir.join(&node.name)).filter(|dir| !dir.exists());
-    let new_dirs: Vec<PathBuf> = new_dirs.collect();
-    let write = |node| {
-        let written = shared.write_node(node, model.public.port(), model.peer.port())?;
-        for (file, copy) in &copies {
-            fs::copy(file, written.dir.join(copy)).map_err(FileError::unreadable(file))?;
-        }
-        Ok(written)
-    };
-    nodes.iter().map(write).collect::<Result<_, _>>().inspect_err(|_| {
-        // Directories of an incomplete attempt would block the next one.
-        for dir in &new_dirs {
-            let _ = fs::remove_dir_all(dir);
-        }
-    })
+    existing.write_nodes(dir, nodes, &existing.nodes)
 }
 
 /// Writes `operator-NAME.pem` and `operator-NAME.key` into the directory of a cluster.
@@ -252,9 +262,7 @@ pub fn renew(dir: &Path, names: &[String], operator: bool) -> Result<Vec<Renewed
     for node in &nodes {
         let (identity, files) = (&node.identity, &node.settings.tls);
         if names.is_empty() || names.contains(&identity.name) {
-            let peer = &node.settings.advertise.peer;
-            let host = peer.rsplit_once(':').map_or(peer.as_str(), |(host, _)| host);
-            let hosts = files::hosts_of(dir, host.trim_start_matches('[').trim_end_matches(']'))?;
+            let hosts = certified_hosts(dir, node)?;
             let credential = authority.node(&identity.name, &identity.dc, &hosts)?;
             renewed.push(replace(&identity.name, &files.cert, &files.key, &credential)?);
         }
@@ -264,6 +272,13 @@ pub fn renew(dir: &Path, names: &[String], operator: bool) -> Result<Vec<Renewed
         renewed.push(replace("operator", &cert, &key, &authority.operator("admin")?)?);
     }
     Ok(renewed)
+}
+
+/// The hosts for the certificate of a node of the cluster in `dir`.
+pub(super) fn certified_hosts(dir: &Path, node: &Config) -> Result<Vec<String>, FileError> {
+    let peer = &node.settings.advertise.peer;
+    let host = peer.rsplit_once(':').map_or(peer.as_str(), |(host, _)| host);
+    files::hosts_of(dir, host.trim_start_matches('[').trim_end_matches(']'))
 }
 
 /// Replaces key and certificate, each atomically.

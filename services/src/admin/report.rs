@@ -67,6 +67,10 @@ impl AdminService {
             return Some(self.advise_empty_node().await);
         }
         evidence.lost_groups().or_else(|| evidence.refusing_nodes()).or_else(|| {
+            if self.cx.awaits_restore() && evidence.readable.contains(&GroupId::PUBLIC) {
+                let text = "listen.await_restore refuses clients until `holdfast admin restore` has finished";
+                return Some(text.into());
+            }
             let closed = evidence.readable.iter().find(|group| self.is_restoring(**group))?;
             Some(format!("group {closed} is closed until `holdfast admin restore` has finished"))
         })
