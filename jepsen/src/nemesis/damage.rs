@@ -22,7 +22,7 @@ use tokio::time::sleep;
 /// Place of the flipped bit in each of the three data centres, in thousandths of a table. Tables are sorted, so the
 /// first and the last place have different rows, although the files of two nodes are not equal.
 const PLACES: [usize; 3] = [0, 400, 750];
-/// In a shorter table, the first and the last place may be in neighbouring blocks, which have 16 KiB.
+/// In a shorter table, the first and the last place may be in neighbouring blocks, of up to 16 KiB.
 const TABLE_MIN_BYTES: usize = 64 << 10;
 /// Time in which a node acknowledges writes that its image lacks.
 const IMAGE_AGE: Duration = Duration::from_secs(2);
@@ -36,7 +36,7 @@ pub(super) async fn corrupt(
     ending: &str,
     random: &mut StdRng,
 ) -> Result<Remove, NotInjected> {
-    if ending == ".sst" {
+    if [".sst", ".blob"].contains(&ending) {
         cluster.shut_down(&[node], step).await?;
     }
     cluster.take_down(&[node], step)?;

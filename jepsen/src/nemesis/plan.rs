@@ -165,6 +165,8 @@ fn faults(nemesis: Nemesis) -> &'static [(FaultKind, Target)] {
             (Corrupt(Damage::Torn, ".sst"), One),
             (Corrupt(Damage::Torn, ".log"), One),
             (Corrupt(Damage::Flip, "log-marks"), One),
+            (Corrupt(Damage::Flip, ".blob"), One),
+            (Corrupt(Damage::Torn, ".blob"), One),
         ],
         Nemesis::Membership => &[(Replace, Leader), (Replace, One)],
         Nemesis::Transfer => &[(Transfer, All)],

@@ -14,6 +14,9 @@ const THINK_MS: u64 = 120;
 /// Every so many pushes, the device waits at most so long for the first response.
 const IMPATIENT_EVERY: u32 = 5;
 const IMPATIENT_MS: u64 = 10;
+/// Every so many records, one has the size of a credential. Nodes keep those in blob files.
+const LARGE_EVERY: usize = 4;
+const LARGE_BYTES: usize = 5_000;
 
 /// Fills one wallet after the other.
 pub(super) async fn run(context: Context, number: usize) -> Result<(), ClientError> {
@@ -24,7 +27,9 @@ pub(super) async fn run(context: Context, number: usize) -> Result<(), ClientErr
         let mut random = context.random(&key);
         for turn in (1..RECORDS_MAX).take_while(|_| !context.over.is_cancelled()) {
             let id = context.value(&key, turn);
-            if wallet.put(Record::new("opaque", id.as_str(), id.as_str())).await.is_err() {
+            let width = if turn % LARGE_EVERY == 1 { LARGE_BYTES } else { 0 };
+            if wallet.put(Record::new("opaque", id.as_str(), format!("{id:width$}"))).await.is_err()
+            {
                 break;
             }
             if context.has_faults && random.random_ratio(1, IMPATIENT_EVERY) {
