@@ -6,9 +6,9 @@
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use rustix::fs::statvfs;
 use store::engine::Direction;
 use store::formats::VOLUME_LEVEL;
 use store::keys::Prefix;
@@ -41,9 +41,13 @@ pub(super) fn start(node: &Arc<Inner>) {
 }
 
 async fn collect_blobs(node: Arc<Inner>) {
-    let (engine, room) = (node.env.engine.clone(), node.health.room.load(Ordering::Relaxed));
+    let (engine, directory) = (node.env.engine.clone(), node.env.config.directory.clone());
+    // A pass may use the reserve, because it frees more than it takes.
+    let free_bytes =
+        move || statvfs(&directory).map_or(0, |disk| disk.f_bavail.saturating_mul(disk.f_frsize));
     if node.env.cluster.level() >= VOLUME_LEVEL
-        && let Ok(Err(fault)) = run_blocking(true, move || engine.use_blob_files(room)).await
+        && let Ok(Err(fault)) =
+            run_blocking(true, move || engine.use_blob_files(free_bytes())).await
     {
         tracing::warn!(
             error = with_causes(&fault),

@@ -1,7 +1,8 @@
 //! Estimates of the bytes that a group and its slots take on disk.
 //!
 //! The engine knows the size of a key range in its tables, but only the total of its blob files. The wallets count the
-//! bytes of their records, which may be in either. An estimate is the larger of the two, and so at least half the truth.
+//! bytes of their records, which may be in either. An estimate is the larger of the two, so it can be half the truth.
+//! That of a large group also misses a few huge wallets among many small ones.
 
 use std::ops::ControlFlow;
 

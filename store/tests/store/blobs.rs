@@ -113,6 +113,24 @@ fn the_size_of_a_group_with_many_wallets_counts_their_bodies() {
 }
 
 #[test]
+fn the_collection_waits_while_the_disk_lacks_room_for_it() {
+    let scratch = directory();
+    let engine = RocksEngine::open(scratch.path(), Memory::default()).unwrap();
+    write(&engine, 0..1_000, 1);
+    write(&engine, 100..1_000, 1);
+    engine.compact(Column::State, &[], &[0xff]).unwrap();
+    let before = blob_files(scratch.path());
+
+    for free_bytes in [0, 1 << 20] {
+        engine.use_blob_files(free_bytes).unwrap();
+        assert_eq!(blob_files(scratch.path()), before);
+    }
+
+    engine.use_blob_files(64 << 20).unwrap();
+    block_until(|| !before[0].exists(), || "the garbage stays".to_owned());
+}
+
+#[test]
 fn deleted_bodies_leave_an_idle_disk_also_behind_files_without_garbage() {
     let scratch = directory();
     let engine = RocksEngine::open(scratch.path(), SMALL).unwrap();

@@ -45,13 +45,17 @@ impl Collector {
         Ok(Self { live_bytes: u64::MAX, pass: None })
     }
 
-    /// Takes one step, if a pass is running or due. `room` is the free space of the disk.
-    pub(super) fn step(&mut self, db: &DB, room: u64) -> Result<(), Fault> {
+    /// Takes one step, if a pass is running or due. The pass ends early if the disk fills up.
+    pub(super) fn step(&mut self, db: &DB, free_bytes: u64) -> Result<(), Fault> {
         let usage = Usage::of(db)?;
         self.live_bytes = self.live_bytes.min(usage.live_blob_bytes());
-        if self.pass.is_none() {
-            self.pass =
-                bytes_to_empty(usage, self.live_bytes, room).map(|bytes| Pass::new(db, bytes));
+        // A step has its tables twice, and a failed compaction would stop the node.
+        let room = (free_bytes / 2).saturating_sub(usage.table_bytes.min(STEP_BYTES as u64));
+        if room == 0 {
+            self.pass = None;
+        } else if self.pass.is_none() {
+            self.pass = bytes_to_empty(usage, self.live_bytes, room)
+                .and_then(|bytes| Pass::new(db, bytes, room));
         }
         if let Some(pass) = &mut self.pass {
             pass.step(db)?;
@@ -72,19 +76,25 @@ fn bytes_to_empty(usage: Usage, live_bytes: u64, room: u64) -> Option<u64> {
     if usage.garbage_bytes <= share(KNOWN_PERCENT) {
         return Some(0);
     }
-    Some(share(PASS_PERCENT).min(room / 2).max(1))
+    // A small pass would mostly rewrite tables.
+    let wanted = share(PASS_PERCENT).max(1);
+    (room >= wanted.min(usage.table_bytes) / 4).then_some(wanted.min(room))
 }
 
 impl Pass {
-    fn new(db: &DB, mut bytes: u64) -> Self {
+    /// Unless `bytes` is 0, it empties at least one file. `None` if that one exceeds the `room`.
+    fn new(db: &DB, mut bytes: u64, room: u64) -> Option<Self> {
         let mut last_file = None;
         for (number, size) in blob_files(db) {
             if bytes == 0 || last_file.is_some() && size > bytes {
                 break;
             }
+            if size > room {
+                return None;
+            }
             (last_file, bytes) = (Some(number), bytes.saturating_sub(size));
         }
-        Pass { next_key: Vec::new(), last_file }
+        Some(Pass { next_key: Vec::new(), last_file })
     }
 
     fn step(&mut self, db: &DB) -> Result<(), Fault> {
@@ -143,8 +153,8 @@ fn a_pass_follows_the_possible_garbage_the_known_garbage_and_the_free_disk() {
         (34, 34, 500, None),
         (35, 15, 500, Some(0)),
         (35, 16, 500, Some(22 << 30)),
-        (35, 35, 10, Some(5 << 30)),
-        (35, 35, 0, Some(1)),
+        (35, 35, 5, Some(5 << 30)),
+        (35, 35, 2, None),
     ] {
         let (garbage_bytes, blob_bytes) = (known_gib << 30, (90 + possible_gib) << 30);
         let usage = Usage { table_bytes: 10 << 30, blob_files: 1_000, blob_bytes, garbage_bytes };
