@@ -168,6 +168,7 @@ fn a_replacement_serves_the_devices_of_a_lost_cluster_and_refuses_its_nodes_and_
     site.await_answers();
     site.admin(&first, &["bootstrap", "--allow-single-dc", &a]).done();
     block_until(|| site.admin(&first, &["status"]).out.contains("await_restore"), || logs(&new));
+    assert!(!site.admin(&first, &["status"]).out.contains("admin backup schedule"));
     site.admin(&first, &["restore", "--from", &archive, "--journal", &archive]).done();
 
     run("wallet pull --profile ~/phone").done();

@@ -128,6 +128,9 @@ impl AdminService {
             return Err(ServiceError::Unavailable("this node is starting"));
         }
         let system = node.replica(GroupId::SYSTEM)?;
+        if self.cx.awaits_restore() {
+            return refuse("no backup is restored yet; run `holdfast admin restore`");
+        }
         if system.backup(false)?.is_none() {
             return refuse("no backup was taken; run `holdfast admin backup schedule`");
         }
