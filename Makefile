@@ -147,7 +147,7 @@ bindings: setup ## the packages for Python, Kotlin, Swift and TypeScript, in tar
 	$(CARGO) build --release --locked --package holdfast-ffi
 	for language in python kotlin swift typescript; do bash client/bindings/build.sh $$language target/release target/packages/$$language; done
 
-bench: setup ## compares Holdfast with etcd and Vault, and with itself under HSM and audit export; measures the SDK and the verifier; about 50 minutes; ARGS="--seconds 3 --ratios-only" for a short run
+bench: setup ## compares Holdfast with etcd and Vault, and with itself under HSM and audit export; measures the SDK and the verifier; about an hour; ARGS="--seconds 3 --ratios-only" for a short run
 	@bash xtask/tools.sh bench
 	$(CARGO) build --release --locked --package holdfast-cli --package holdfast-bench
 	target/release/bench --etcd $(TOOLS)/etcd/usr/bin/etcd --vault $(TOOLS)/vault/bin/vault --sd-jwt $(TOOLS)/sd-jwt/verify.js $(ARGS)
