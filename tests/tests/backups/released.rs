@@ -141,7 +141,9 @@ async fn data_and_backups_of_every_format_level_are_read() {
 async fn kills_while_released_bodies_move_to_blob_files_lose_nothing() {
     let mut released = Released::start(FORMAT_1).await;
     let cluster = &mut released.cluster;
-    cluster.await_newest_level().await;
+    cluster
+        .await_status(0, "the level rises", |status| status.format_level == u32::from(LEVEL))
+        .await;
     set(cluster.dir(), "memory", "write_buffer_mib", 4);
     cluster.restart_node(0).await;
     let (writers, database) =
