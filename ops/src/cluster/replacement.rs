@@ -1,7 +1,7 @@
 //! Writes the files of a cluster that replaces a lost one, so that its devices need no new settings.
 //!
 //! Devices check the authority and the host, which stay. Nodes also check the cluster's name in each certificate, which
-//! is new. So no node or operator of the lost cluster gets into the new one, whatever its name and address.
+//! is new. So the new cluster refuses the old nodes and operators, even those with the same name and address.
 
 use super::{
     ClusterError,
