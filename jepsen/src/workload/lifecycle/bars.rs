@@ -7,7 +7,7 @@ use ops::cluster::{
     nodes::new_request_id,
     operator,
 };
-use proto::admin::{BarRequest, IdentityRequest, admin_client::AdminClient};
+use proto::admin::{BarRequest, IdentityRequest, StatusRequest, admin_client::AdminClient};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::{task::JoinSet, time::timeout};
@@ -53,14 +53,24 @@ async fn try_certificate(files: &OperatorFiles, endpoints: Vec<String>) -> Outco
     let (tls, mut attempts) = (operator_tls(files)?, JoinSet::new());
     for endpoint in endpoints {
         let tls = tls.clone();
-        attempts.spawn(timeout(ANSWERS_WITHIN, async move {
-            let answer = connect(&endpoint, tls).await.ok()?.identity(IdentityRequest {}).await;
-            Some(answer.map_or_else(|status| status.code(), |_| Code::Ok))
-        }));
+        attempts.spawn(async move {
+            answer_of(timeout(ANSWERS_WITHIN, connect(&endpoint, tls)).await.ok()?.ok()?).await
+        });
     }
     let answers = attempts.join_all().await;
-    let count = |code| answers.iter().filter(|answer| **answer == Ok(Some(code))).count();
+    let count = |code| answers.iter().filter(|answer| **answer == Some(code)).count();
     let (admitted, refused) = (count(Code::Ok), count(Code::PermissionDenied));
     require(admitted + refused > 0, "no node has decided about the certificate")?;
     Ok(json!({"admitted": admitted, "refused": refused}))
+}
+
+/// Returns `None` if the node is silent, or is in no cluster: a wiped node has neither bars nor data until it joins.
+async fn answer_of(mut admin: AdminClient<Channel>) -> Option<Code> {
+    if let Err(status) = timeout(ANSWERS_WITHIN, admin.identity(IdentityRequest {})).await.ok()? {
+        return Some(status.code());
+    }
+    match timeout(ANSWERS_WITHIN, admin.status(StatusRequest::default())).await {
+        Ok(Ok(status)) if status.get_ref().cluster.is_empty() => None,
+        _ => Some(Code::Ok),
+    }
 }
