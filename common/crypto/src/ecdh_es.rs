@@ -1,6 +1,6 @@
 //! JSON Web Encryption to a public key: the compact form (RFC 7516) with ECDH-ES on P-256 and AES-GCM (RFC 7518).
 //!
-//! Responses of OpenID4VP use it. The sender is anonymous. Each caller limits the length of its input.
+//! OpenID4VCI and OpenID4VP use it. The sender is anonymous. Each caller limits the length of its input.
 
 use rand::{CryptoRng, RngExt};
 use serde_json::{Value, json};
@@ -8,12 +8,14 @@ use types::hash::sha256;
 use types::{PublicKey, Secret};
 use zeroize::Zeroizing;
 
-use crate::es256::SoftwareKey;
+use crate::es256::{SoftwareKey, is_on_curve};
 use crate::hazmat::{self, AgreementKey, NONCE_LEN, TAG_LEN};
 use crate::{CryptoError, Secret32, SecretArray, hpke, jwk, jws};
 
 /// Name of the key agreement in `alg`.
 pub const ALGORITHM: &str = "ECDH-ES";
+/// Name of the compression in `zip`.
+pub const DEFLATE: &str = "DEF";
 
 /// The cipher of the content.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,6 +43,12 @@ impl Encryption {
         Self::ALL.into_iter().find(|known| known.name() == name)
     }
 
+    /// The strongest cipher in an array of names.
+    pub fn best_of(names: &Value) -> Option<Self> {
+        let names = names.as_array()?;
+        Self::ALL.into_iter().rfind(|one| names.contains(&one.name().into()))
+    }
+
     /// The Concat KDF (RFC 7518, 4.6.2). One round of SHA-256 suffices for both key lengths.
     fn key<const N: usize>(self, shared: &Secret32, apu: &[u8], apv: &[u8]) -> SecretArray<N> {
         let mut info = Vec::new();
@@ -63,6 +71,20 @@ pub struct Recipient {
     pub key_id: Option<String>,
     /// The cipher.
     pub encryption: Encryption,
+}
+
+impl Recipient {
+    /// The first usable key of a JWK set.
+    pub fn in_set(jwks: &Value, encryption: Encryption) -> Option<Self> {
+        jwks["keys"].as_array()?.iter().find_map(|jwk| {
+            let allows =
+                |name, value: &str| jwk.get(name).is_none_or(|found: &Value| found == value);
+            let key =
+                jwk::decode(jwk).filter(|_| allows("use", "enc") && allows("alg", ALGORITHM))?;
+            let key_id = jwk["kid"].as_str().map(str::to_owned);
+            is_on_curve(&key).then_some(Self { key, key_id, encryption })
+        })
+    }
 }
 
 /// Why a JWE cannot be decrypted.
@@ -88,11 +110,35 @@ pub fn encrypt(
     apv: &[u8],
     content: &[u8],
 ) -> Result<String, CryptoError> {
+    encrypt_with(rng, recipient, json!({}), (apu, apv), content)
+}
+
+/// As [`encrypt`], for content that the caller has compressed with DEFLATE.
+///
+/// # Errors
+/// As [`encrypt`].
+pub fn encrypt_deflated(
+    rng: &mut dyn CryptoRng,
+    recipient: &Recipient,
+    content: &[u8],
+) -> Result<String, CryptoError> {
+    encrypt_with(rng, recipient, json!({ "zip": DEFLATE }), (&[], &[]), content)
+}
+
+fn encrypt_with(
+    rng: &mut dyn CryptoRng,
+    recipient: &Recipient,
+    mut header: Value,
+    (apu, apv): (&[u8], &[u8]),
+    content: &[u8],
+) -> Result<String, CryptoError> {
     let (_, ephemeral) = hpke::derive_key_pair(&Secret32::random(rng));
     let shared = ephemeral.agree(recipient.key.as_bytes());
     let shared = shared.ok_or(CryptoError::BadKey("the recipient's key"))?;
     let (cipher, epk) = (recipient.encryption, PublicKey::parse(&ephemeral.public())?);
-    let mut header = json!({ "alg": ALGORITHM, "enc": cipher.name(), "epk": jwk::encode(&epk) });
+    header["alg"] = ALGORITHM.into();
+    header["enc"] = cipher.name().into();
+    header["epk"] = jwk::encode(&epk);
     let key_id = recipient.key_id.clone().unwrap_or_default();
     for (name, text) in [("apu", jws::encode(apu)), ("apv", jws::encode(apv)), ("kid", key_id)] {
         if !text.is_empty() {
@@ -127,12 +173,24 @@ fn header(segment: &str) -> Option<Value> {
 /// # Errors
 /// Every failure that depends on a secret is [`DecryptError::DoesNotOpen`].
 pub fn decrypt(key: &SoftwareKey, jwe: &str) -> Result<Secret, DecryptError> {
+    decrypt_with(key, jwe, &Value::Null)
+}
+
+/// As [`decrypt`], and also takes content that is compressed with DEFLATE. Returns whether the caller must inflate it.
+///
+/// # Errors
+/// As [`decrypt`].
+pub fn decrypt_any(key: &SoftwareKey, jwe: &str) -> Result<(Secret, bool), DecryptError> {
+    let is_deflated = jwe.split('.').next().and_then(header).is_some_and(|it| it["zip"] == DEFLATE);
+    Ok((decrypt_with(key, jwe, &is_deflated.then_some(DEFLATE).into())?, is_deflated))
+}
+
+fn decrypt_with(key: &SoftwareKey, jwe: &str, zip: &Value) -> Result<Secret, DecryptError> {
     use DecryptError::{DoesNotOpen, Malformed, Unsupported};
     let segments: Vec<_> = jwe.splitn(6, '.').collect();
     let [aad, wrapped, nonce, text, tag] = segments[..] else { return Err(Malformed) };
     let header = header(aad).ok_or(Malformed)?;
-    let is_known =
-        header["alg"] == ALGORITHM && header["zip"].is_null() && header["crit"].is_null();
+    let is_known = header["alg"] == ALGORITHM && header["zip"] == *zip && header["crit"].is_null();
     let cipher = header["enc"].as_str().and_then(Encryption::from_name).filter(|_| is_known);
     let (cipher, epk) = cipher.zip(jwk::decode(&header["epk"])).ok_or(Unsupported)?;
     let decode = |text: &str| jws::decode(text).or(Err(Malformed));

@@ -39,19 +39,32 @@ pub(crate) const NONCE_LEN: usize = 12;
 /// Keys are points of SEC 1 or RFC 8032, or an `RSAPublicKey` of RFC 8017 with 2,048 to 8,192 bits. PSS uses its hash
 /// also for MGF1, and a salt as long as that hash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Scheme {
+#[non_exhaustive]
+pub enum SignatureScheme {
     /// ECDSA with P-256 and SHA-256, signature `r ‖ s`.
     Es256,
     /// ECDSA with P-384 and SHA-384, signature `r ‖ s`.
     Es384,
+    /// ECDSA with P-521 and SHA-512, signature `r ‖ s`.
+    Es512,
     /// ECDSA with P-256 and SHA-256, signature in DER.
     P256Sha256,
     /// ECDSA with P-256 and SHA-384, signature in DER.
     P256Sha384,
+    /// ECDSA with P-256 and SHA-512, signature in DER.
+    P256Sha512,
     /// ECDSA with P-384 and SHA-256, signature in DER.
     P384Sha256,
     /// ECDSA with P-384 and SHA-384, signature in DER.
     P384Sha384,
+    /// ECDSA with P-384 and SHA-512, signature in DER.
+    P384Sha512,
+    /// ECDSA with P-521 and SHA-256, signature in DER.
+    P521Sha256,
+    /// ECDSA with P-521 and SHA-384, signature in DER.
+    P521Sha384,
+    /// ECDSA with P-521 and SHA-512, signature in DER.
+    P521Sha512,
     /// EdDSA with Ed25519.
     Ed25519,
     /// RSASSA-PKCS1-v1_5 with SHA-1. This scheme accepts keys from 1,024 bits.

@@ -31,7 +31,7 @@ const MAY_USE: &[(&str, &str)] = &[
     ("node", "types crypto proto net tls store raft kms services api"),
     ("ops", "types crypto proto net tls audit store raft services api node atomic-file"),
     ("web", "proto net client node ops atomic-file"),
-    ("cli", "types proto net audit client node ops web issuer verifier atomic-file"),
+    ("cli", "types crypto proto net audit client node ops web issuer verifier atomic-file"),
     ("bench", "crypto credentials issuer client ops"),
     ("jepsen", "types crypto proto net sync client node ops testkit"),
     (

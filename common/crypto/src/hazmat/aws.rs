@@ -12,7 +12,9 @@ use aws_lc_rs::{agreement, hkdf, rand as lc_rand, signature};
 use rand::CryptoRng;
 use types::Secret;
 
-use super::{NONCE_LEN, POINT_LEN, SIGNATURE_LEN, Scheme, TAG_LEN, is_uncompressed};
+use super::{
+    NONCE_LEN, POINT_LEN, SIGNATURE_LEN, SignatureScheme as Scheme, TAG_LEN, is_uncompressed,
+};
 use crate::secret::{Secret32, SecretArray};
 
 /// HMAC-SHA-256 (RFC 2104) of the concatenated parts; also HKDF-Extract (RFC 5869) with `key` as salt.
@@ -163,6 +165,12 @@ pub(crate) fn verify_scheme(scheme: Scheme, key: &[u8], message: &[u8], signatur
         Scheme::P256Sha384 => &signature::ECDSA_P256_SHA384_ASN1,
         Scheme::P384Sha256 => &signature::ECDSA_P384_SHA256_ASN1,
         Scheme::P384Sha384 => &signature::ECDSA_P384_SHA384_ASN1,
+        Scheme::Es512 => &signature::ECDSA_P521_SHA512_FIXED,
+        Scheme::P256Sha512 => &signature::ECDSA_P256_SHA512_ASN1,
+        Scheme::P384Sha512 => &signature::ECDSA_P384_SHA512_ASN1,
+        Scheme::P521Sha256 => &signature::ECDSA_P521_SHA256_ASN1,
+        Scheme::P521Sha384 => &signature::ECDSA_P521_SHA384_ASN1,
+        Scheme::P521Sha512 => &signature::ECDSA_P521_SHA512_ASN1,
         Scheme::Ed25519 => &signature::ED25519,
         Scheme::Pkcs1Sha1 => &signature::RSA_PKCS1_1024_8192_SHA1_FOR_LEGACY_USE_ONLY,
         Scheme::Pkcs1Sha256 => &signature::RSA_PKCS1_2048_8192_SHA256,

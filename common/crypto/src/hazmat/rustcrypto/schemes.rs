@@ -11,7 +11,7 @@ use sha1::Sha1;
 use sha2::digest::FixedOutputReset;
 use sha2::{Digest, Sha256, Sha384, Sha512};
 
-use crate::hazmat::Scheme;
+use crate::hazmat::SignatureScheme as Scheme;
 
 /// The bytes before an Ed25519 key in a `SubjectPublicKeyInfo` (RFC 8410).
 const ED25519_INFO: &[u8] = b"\x30\x2a\x30\x05\x06\x03\x2b\x65\x70\x03\x21\x00";
@@ -35,6 +35,12 @@ pub(crate) fn verify_scheme(scheme: Scheme, key: &[u8], message: &[u8], signatur
         Scheme::P256Sha384 => ecdsa!(p256, Sha384, from_der),
         Scheme::P384Sha256 => ecdsa!(p384, Sha256, from_der),
         Scheme::P384Sha384 => ecdsa!(p384, Sha384, from_der),
+        Scheme::Es512 => ecdsa!(p521, Sha512, from_slice),
+        Scheme::P256Sha512 => ecdsa!(p256, Sha512, from_der),
+        Scheme::P384Sha512 => ecdsa!(p384, Sha512, from_der),
+        Scheme::P521Sha256 => ecdsa!(p521, Sha256, from_der),
+        Scheme::P521Sha384 => ecdsa!(p521, Sha384, from_der),
+        Scheme::P521Sha512 => ecdsa!(p521, Sha512, from_der),
         Scheme::Ed25519 => ed25519(key, message, signature),
         Scheme::Pkcs1Sha1 => pkcs1::<Sha1>(1024, key, message, signature),
         Scheme::Pkcs1Sha256 => pkcs1::<Sha256>(2048, key, message, signature),
