@@ -127,9 +127,10 @@ impl StatusCache {
             let options = Options { ca_pem: None, timeout: TIMEOUT, proxy: None };
             options.build(move |url| policy.allows(url), |builder| builder)
         });
-        let request = client.clone()?.get(url);
-        let accepted = "application/statuslist+jwt, application/statuslist+cwt";
-        let answer = outbound::send(request.header("accept", accepted)).await?;
+        let client = client.clone()?;
+        // The EU's reference issuer answers 404 to a choice of types.
+        let accepted = ["application/statuslist+jwt", "application/statuslist+cwt"];
+        let answer = outbound::send_accepting(&accepted, || client.get(url.clone())).await?;
         if !answer.status.is_success() {
             return Err(format!("the issuer answered {}", answer.status));
         }

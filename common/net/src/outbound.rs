@@ -15,7 +15,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use flate2::read::MultiGzDecoder;
-use reqwest::header::{CONTENT_ENCODING, HeaderMap};
+use reqwest::header::{ACCEPT, CONTENT_ENCODING, HeaderMap};
 use reqwest::{
     Certificate, Client, ClientBuilder, NoProxy, Proxy, RequestBuilder, StatusCode, Url, redirect,
 };
@@ -157,6 +157,26 @@ pub async fn send(request: RequestBuilder) -> Result<Answer, SendError> {
     let encoding = headers.get(CONTENT_ENCODING).filter(|_| !body.is_empty());
     let body = decode(encoding.map_or(&[], |name| name.as_bytes()), body)?;
     Ok(Answer { status: response.status(), headers, body })
+}
+
+/// Asks for one media type after the other, while the server answers with an error other than an overload. Returns the
+/// first answer if none is a success.
+///
+/// # Errors
+/// As [`send`].
+pub async fn send_accepting(
+    media_types: &[&str],
+    request: impl Fn() -> RequestBuilder,
+) -> Result<Answer, SendError> {
+    let mut first = None;
+    for media_type in media_types {
+        let answer = send(request().header(ACCEPT, *media_type)).await?;
+        if !matches!(answer.status.as_u16(), 400..429 | 500 | 501) {
+            return Ok(answer);
+        }
+        first.get_or_insert(answer);
+    }
+    first.ok_or_else(|| SendError::Failed("the request names no media type".into()))
 }
 
 /// Without `Accept-Encoding`, a server may use any coding (RFC 9110, section 12.5.3). Some store their files as gzip.
