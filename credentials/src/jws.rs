@@ -1,17 +1,20 @@
 //! Finds the key of the issuer that signed a JWT, and verifies the signature. [`crypto::jws`] splits the token.
 
-use crypto::issuer::{Algorithm, IssuerKey};
+use crypto::issuer::{KeyKind, SignatureScheme, VerifyingKey};
 use serde_json::{Map, Value};
 
 use crate::compact::{Compact, Segment};
 use crate::details::Checked;
-use crate::error::{Problem, Result, shown};
+use crate::error::{CredentialError, Problem, Result, shown};
 use crate::signer::{self, Signer};
 use crate::{encoding, json};
 
 /// Signature algorithms that exist and that this version cannot verify.
-const UNCHECKED: [&str; 9] =
-    ["RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES512", "ES256K", "Ed448"];
+const UNCHECKED: [&str; 2] = ["ES256K", "Ed448"];
+/// The headers of JAdES (ETSI TS 119 182-1) that describe a signature or its signer. They may be critical, and decide
+/// nothing here. `sigD` and `b64` change the signed bytes, and are refused.
+const JADES: [&str; 9] =
+    ["sigT", "iat", "x5t#o", "sigX5ts", "srCms", "sigPl", "srAts", "adoTst", "sigPId"];
 
 pub(crate) struct Jws {
     pub(crate) header: Map<String, Value>,
@@ -31,24 +34,7 @@ impl Jws {
         supplied: Option<Signer>,
         issuer: fn(&Map<String, Value>) -> Option<&str>,
     ) -> Result<Self> {
-        Self::read_knowing(&[], compact, supplied, issuer)
-    }
-
-    /// As [`read`](Self::read), for a token that may mark these headers as critical.
-    pub(crate) fn read_knowing(
-        known: &[&str],
-        compact: &Compact<'_>,
-        supplied: Option<Signer>,
-        issuer: fn(&Map<String, Value>) -> Option<&str>,
-    ) -> Result<Self> {
-        let mut header = object(&compact.header)?;
-        let is_known = |name: &Value| {
-            name.as_str().is_some_and(|name| known.contains(&name) && header.contains_key(name))
-        };
-        let critical = header.get("crit").and_then(Value::as_array);
-        if critical.is_some_and(|names| !names.is_empty() && names.iter().all(is_known)) {
-            header.remove("crit");
-        }
+        let header = object(&compact.header)?;
         let location = &compact.header.location;
         let name = algorithm_name(&header).map_err(|problem| location.refused(problem))?;
         let Some(algorithm) = signer::algorithm(name) else {
@@ -56,20 +42,22 @@ impl Jws {
             if !UNCHECKED.contains(&name) {
                 return Err(location.refused(problem));
             }
-            let payload = object(&compact.payload)?;
-            return Ok(Self {
-                header,
-                payload,
-                signer: None,
-                checked: Checked::NoKey,
-                unsupported: Some(problem),
-            });
+            return Self::unchecked(header, compact, problem);
         };
         let payload = object(&compact.payload)?;
         let signature = compact.signature.decode()?;
         let refused = |problem| compact.signature.location.refused(problem);
         signer::check_length(algorithm, &signature).map_err(refused)?;
-        let (signer, checked) = match (supplied, certified(&header, &compact.header)?) {
+        let certified = match certified(&header, &compact.header) {
+            // Wallets have stored credentials with any RSA key.
+            Err(CredentialError { problem: problem @ Problem::Unsupported { .. }, .. })
+                if KeyKind::of(algorithm) == KeyKind::Rsa =>
+            {
+                return Self::unchecked(header, compact, problem);
+            }
+            certified => certified?,
+        };
+        let (signer, checked) = match (supplied, certified) {
             (Some(mut supplied), certified) => {
                 supplied.name = certified.and_then(|certified| certified.name);
                 (Some(supplied), Checked::SuppliedKey)
@@ -89,6 +77,11 @@ impl Jws {
         Ok(Self { header, payload, signer, checked, unsupported: None })
     }
 
+    fn unchecked(header: Map<String, Value>, compact: &Compact<'_>, why: Problem) -> Result<Self> {
+        let payload = object(&compact.payload)?;
+        Ok(Self { header, payload, signer: None, checked: Checked::NoKey, unsupported: Some(why) })
+    }
+
     /// Leaves the signature to the caller. Fails for an algorithm that cannot be verified.
     pub(crate) fn read_unverified<'f>(compact: &Compact<'f>) -> Result<(Self, Signature<'f>)> {
         let header = object(&compact.header)?;
@@ -106,13 +99,13 @@ impl Jws {
 
 /// A signature that is not checked yet.
 pub(crate) struct Signature<'f> {
-    algorithm: Algorithm,
+    algorithm: SignatureScheme,
     signed: &'f [u8],
     bytes: Vec<u8>,
 }
 
 impl Signature<'_> {
-    pub(crate) fn is_by(&self, key: &IssuerKey) -> bool {
+    pub(crate) fn is_by(&self, key: &VerifyingKey) -> bool {
         key.verifies(self.algorithm, self.signed, &self.bytes)
     }
 }
@@ -122,7 +115,12 @@ fn object(segment: &Segment<'_>) -> Result<Map<String, Value>> {
 }
 
 fn algorithm_name(header: &Map<String, Value>) -> Result<&str, Problem> {
-    if let Some(critical) = header.get("crit") {
+    let is_known = |name: &Value| {
+        name.as_str().is_some_and(|name| JADES.contains(&name) && header.contains_key(name))
+    };
+    if let Some(critical) = header.get("crit")
+        && !critical.as_array().is_some_and(|all| !all.is_empty() && all.iter().all(is_known))
+    {
         // Unknown critical headers must not be ignored (RFC 7515, 4.1.11).
         return Err(Problem::Unsupported { what: "crit", found: shown(&critical.to_string()) });
     }

@@ -15,7 +15,6 @@
 //! These parsers are our own: the available crates (`sd-jwt-payload`, `identity-kit`, `isomdl` and others)
 //! report no file offsets, and most bring OpenSSL, ring or a second generation of RustCrypto.
 
-mod certificate;
 pub mod claim;
 mod compact;
 pub mod dcql;
@@ -32,6 +31,7 @@ pub mod mdoc;
 pub mod moment;
 pub mod openid4vp;
 mod parsed;
+pub mod pem;
 pub mod portability;
 pub mod present;
 pub mod sd_jwt;
@@ -41,6 +41,7 @@ pub mod text;
 pub mod trust;
 pub mod verify;
 mod w3c;
+mod x509;
 
 use error::Result;
 use types::limits::BODY_MAX;

@@ -4,6 +4,9 @@ use std::fmt;
 
 use time::{OffsetDateTime, format_description::well_known::Rfc3339};
 
+/// The clock of an issuer may be ahead by so much.
+pub(crate) const CLOCK_SKEW_S: u64 = 60;
+
 /// Seconds since 1970-01-01T00:00:00Z, within the years 1 to 9999, which RFC 3339 can express.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Moment(i64);

@@ -1,13 +1,15 @@
 //! The messages of OpenID4VP 1.0 for wallets and verifiers, without I/O.
 //!
-//! A request is signed under a client id with the prefix `x509_hash` or `x509_san_dns`, or is unsigned with the prefix
-//! `redirect_uri`. It asks with DCQL, and gets its response by `direct_post` or `direct_post.jwt`.
+//! A request is signed under a client id with the prefix `x509_hash` or `x509_san_dns`, or by a pre-registered
+//! verifier. Or it is unsigned, with the prefix `redirect_uri`.
+//! It asks with DCQL, and gets its response by `direct_post` or `direct_post.jwt`.
 //!
 //! Refused by name: other prefixes and response modes, `scope`, `transaction_data` and Presentation Exchange. Not
 //! checked: `aud` of a request object, which verifiers fill differently, `verifier_info`, and the algorithms in
 //! `vp_formats_supported`.
 
 mod link;
+mod registered;
 mod request;
 mod response;
 mod wire;
@@ -16,9 +18,10 @@ use crypto::CryptoError;
 use crypto::ecdh_es::DecryptError;
 
 pub use link::{Link, Received, link, wallet_nonce, x509_hash};
+pub use registered::RegisteredVerifier;
 pub use request::{Request, dc_api_transcript, transcript};
 pub use response::{Answer, Response, redirect_uri};
-pub use wire::secure_host;
+pub use wire::{is_safe_redirect, secure_host};
 
 /// The media type of a request object.
 pub const REQUEST_MEDIA_TYPE: &str = "application/oauth-authz-req+jwt";

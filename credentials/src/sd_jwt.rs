@@ -14,7 +14,7 @@ mod resemblance;
 
 use std::fmt;
 
-use crypto::issuer::Algorithm;
+use crypto::issuer::KeyKind;
 use serde_json::{Map, Value};
 use types::PublicKey;
 
@@ -53,14 +53,14 @@ pub struct SdJwtVc {
 
 impl SdJwtVc {
     /// Parses and verifies a file. The signature must match `issuer_key` if given, or else the certificate in the
-    /// `x5c` header if there is one. Fails for any violation of the format, and for algorithms other than ES256, ES384 and EdDSA with
-    /// SHA-2 digests.
+    /// `x5c` header if there is one. Fails for any violation of the format, and for algorithms other than ECDSA on
+    /// NIST curves, Ed25519 and RSA, with SHA-2 digests.
     pub fn read(file: &[u8], issuer_key: Option<&PublicKey>) -> Result<Self> {
         let token = SdJwt::read(file, issuer_key)?;
         if let Some(problem) = token.jws.unsupported.clone().or(token.other_type()) {
             return Err(token.compact.header.location.refused(problem));
         }
-        token.require_signed_claims()?;
+        token.require_signed(&SIGNED_ONLY)?;
         let details = token.details(token.vct()?)?;
         Ok(Self { payload: token.expanded.payload, details })
     }
@@ -88,7 +88,7 @@ impl fmt::Debug for SdJwtVc {
 /// A plain JWT is an SD-JWT without disclosures here: the caller appends a `~`.
 pub(crate) fn read_any(file: &[u8], is_plain: bool) -> Result<Parsed> {
     let token = SdJwt::read(file, None)?;
-    token.require_signed_claims()?;
+    token.require_signed(&SIGNED_ONLY)?;
     let payload = &token.expanded.payload;
     let mut notes = Vec::new();
     let vct = token.text("vct")?;
@@ -141,13 +141,13 @@ impl<'f> SdJwt<'f> {
         let compact = Compact::split(file)?;
         let jws = Jws::read(
             &compact,
-            issuer_key.map(|key| Signer::of_key(Algorithm::Es256, key.as_bytes())),
+            issuer_key.map(|key| Signer::of_key(KeyKind::P256, key.as_bytes())),
             w3c::issuer,
         )?;
         Self::expand(compact, jws, false)
     }
 
-    /// Reads an SD-JWT VC for a verifier, who checks the signature. Withheld array elements leave gaps.
+    /// Reads an SD-JWT VC for a verifier, who checks the signature. Withheld content leaves gaps.
     pub(crate) fn read_presented(file: &'f [u8]) -> Result<(Self, Signature<'f>)> {
         let compact = Compact::split(file)?;
         let (jws, signature) = Jws::read_unverified(&compact)?;
@@ -155,7 +155,9 @@ impl<'f> SdJwt<'f> {
         if let Some(problem) = token.other_type() {
             return Err(token.compact.header.location.refused(problem));
         }
-        token.require_signed_claims()?;
+        token.require_signed(&SIGNED_ONLY)?;
+        // Only verifiers check this, because wallets have stored such credentials.
+        token.require_signed(&["vct#integrity"])?;
         Ok((token, signature))
     }
 
@@ -191,9 +193,9 @@ impl<'f> SdJwt<'f> {
         }
     }
 
-    fn require_signed_claims(&self) -> Result<()> {
+    fn require_signed(&self, names: &[&'static str]) -> Result<()> {
         for (name, location) in &self.expanded.disclosed {
-            if let Some(name) = SIGNED_ONLY.iter().find(|reserved| *reserved == name) {
+            if let Some(name) = names.iter().find(|reserved| *reserved == name) {
                 return Err(location.refused(Problem::NotDisclosable(name)));
             }
         }

@@ -13,10 +13,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::import::Item;
 use crate::signer::Signer;
+use crate::x509::path::PathError;
 
 pub use crate::parsed::Reference;
 pub use anchors::TrustAnchors;
-pub use list::{INFLATED_MAX, List, TOKEN_MAX};
+pub use list::{INFLATED_MAX, List, MEDIA_TYPES, TOKEN_MAX};
 
 /// Whether a credential can be used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -67,7 +68,7 @@ impl Check {
     }
 
     /// The meaning of an entry in a list. `None` if it has none that we know.
-    pub(crate) fn of_entry(entry: u8) -> Option<Self> {
+    fn of_entry(entry: u8) -> Option<Self> {
         Some(match entry {
             0 => Self::new(Status::Valid),
             1 => Self::new(Status::Revoked),
@@ -79,6 +80,46 @@ impl Check {
             },
             _ => return None,
         })
+    }
+}
+
+/// Why a list gives a credential no status.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum NoStatus {
+    #[error("the status list is another one than the credential names")]
+    OtherList,
+    #[error("the status list has expired")]
+    Stale,
+    #[error("the status list is not valid yet")]
+    Premature,
+    #[error(transparent)]
+    Untrusted(PathError),
+    #[error("the status list has no entry for the credential")]
+    NoEntry,
+    #[error("the issuer gives it the status {0}")]
+    UnknownValue(u8),
+}
+
+impl List {
+    /// The status of an entry, for wallets and verifiers. Each brings its judgement of the `signer`, and says whether
+    /// its copy `is_too_old`.
+    pub(crate) fn evaluate(
+        &self,
+        (uri, index): (&str, u64),
+        signer: Result<(), PathError>,
+        is_too_old: bool,
+        now_s: u64,
+    ) -> Result<Check, NoStatus> {
+        let entry = self.entry(index).ok_or(NoStatus::NoEntry);
+        let check = entry.and_then(|it| Check::of_entry(it).ok_or(NoStatus::UnknownValue(it)));
+        match signer.map_err(NoStatus::Untrusted).and(check) {
+            _ if self.subject() != uri => Err(NoStatus::OtherList),
+            // A revocation is final, so even a stale list proves it.
+            Ok(check) if check.status == Status::Revoked => Ok(check),
+            _ if is_too_old || self.has_expired(now_s) => Err(NoStatus::Stale),
+            _ if self.is_premature(now_s) => Err(NoStatus::Premature),
+            check => check,
+        }
     }
 }
 
@@ -112,24 +153,21 @@ impl Item {
         anchors: &TrustAnchors,
         now_s: u64,
     ) -> Result<Check, String> {
-        let (uri, index) = self.list_entry()?;
-        if list.subject() != uri {
-            return Err("the status list is another one than the credential names".into());
-        }
-        if list.has_expired(now_s) {
-            return Err("the status list has expired".into());
-        }
-        let entry = list.entry(index).ok_or("the status list has no entry for the credential")?;
-        let check = Check::of_entry(entry)
-            .ok_or_else(|| format!("the issuer gives it the status {entry}"))?;
-        if !list.is_tied_to(self.issuer_signer(), anchors) {
-            let status =
-                if check.is_outdated { "changed".into() } else { check.status.to_string() };
-            return Err(format!(
-                "an unverified list says {status}: its signer cannot be tied to the issuer; add the issuer's trust anchor"
-            ));
-        }
-        Ok(check)
+        let entry = self.list_entry()?;
+        let evaluate = |signer| list.evaluate(entry, signer, false, now_s);
+        let untrusted = match evaluate(list.tie_to(self.issuer_signer(), anchors, now_s)) {
+            Err(NoStatus::Untrusted(error)) => error,
+            check => return check.map_err(|error| error.to_string()),
+        };
+        let check = evaluate(Ok(())).map_err(|error| error.to_string())?;
+        let status = if check.is_outdated { "changed".into() } else { check.status.to_string() };
+        let cause = match untrusted.lacks_anchor() {
+            true => "add the issuer's trust anchor".to_owned(),
+            false => untrusted.to_string(),
+        };
+        Err(format!(
+            "an unverified list says {status}: its signer cannot be tied to the issuer; {cause}"
+        ))
     }
 
     fn list_entry(&self) -> Result<(&str, u64), String> {

@@ -3,21 +3,23 @@
 //! A verifier's [`Trust`] holds pinned anchors and the anchors of [`TrustedList`]s. Each is bound to roles and to
 //! credential types. A wallet asks [`check_verifier`] about the access certificate of a request.
 //!
-//! Not supported: revocation of certificates (CRL, OCSP), certificate policies, Brainpool and P-521, and lists in XML.
+//! Not supported: OCSP, certificate policies, Brainpool, and lists in XML.
 
 mod anchor;
 mod cache;
 mod list;
-mod path;
 mod store;
 
-pub use anchor::{Role, Scope, TrustError};
+pub use crate::x509::crl::Crl;
+pub use crate::x509::info::CertificateInfo;
+pub use crate::x509::path::{PathError, subject_name};
+pub use anchor::{Role, Rule, Scope, Terms, TrustError};
 pub use list::{TRUSTED_LIST_MAX, TrustedList};
-pub use path::{PathError, subject_name};
 pub use store::Trust;
-pub(crate) use store::{Issuer, Listed, Purpose};
+pub(crate) use store::{Issuer, Listed, Purpose, TrustPath};
 
 use crate::status::TrustAnchors;
+use crate::x509::path;
 
 /// Validates the certificates of a verifier, its own first, under any of the anchors.
 pub fn check_verifier(

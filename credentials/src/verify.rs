@@ -1,31 +1,33 @@
 //! Verification of a wallet's response: from a `vp_token` to a [`Verdict`].
 //!
 //! Every presentation must have a trusted issuer, valid signatures and dates, and must match its query. Only then are
-//! status lists consulted, so a stranger cannot make the caller fetch one. One failed check makes the response invalid.
-//! Otherwise, one check that could not be made makes it unknown. So a missing or stale list never gives valid.
+//! CRLs and status lists consulted, so a stranger cannot make the caller fetch one. One failed check makes the response
+//! invalid. Otherwise, one check that could not be made makes it unknown. So a missing or stale list never gives valid.
 //!
 //! The caller prevents replay: it must accept each nonce once.
 
+mod mdoc_signer;
 mod reason;
+mod revocation;
 mod verdict;
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
 pub use reason::{Outcome, Reason};
-pub use verdict::{Accepted, ListKind, ListUse, Verdict};
+pub use revocation::{CrlState, Crls};
+pub use verdict::{Accepted, AnchorUse, ListKind, ListUse, Verdict};
 
 use crate::dcql::{CredentialQuery, Mismatch, Query, Unsatisfied, VpToken};
 use crate::format::Format;
-use crate::moment::Moment;
+use crate::moment::{CLOCK_SKEW_S, Moment};
 use crate::present::{Challenge, Unverified, Verified, VerifyError};
-use crate::status::{Check, List, Reference, Status};
+use crate::status::{List, NoStatus, Reference, Status};
 use crate::trust::{Issuer, Listed, PathError, Purpose, Role, Trust};
 
 /// Presentations in one response.
 pub const PRESENTATIONS_MAX: usize = 32;
-/// The clock of an issuer may be ahead by so much.
-const CLOCK_SKEW_S: u64 = 60;
 
 /// A status list at hand.
 #[derive(Clone, Debug)]
@@ -57,19 +59,32 @@ impl fmt::Debug for Context<'_> {
     }
 }
 
-/// Verifies the response to a query.
+/// Verifies the response to a query, without CRLs.
 pub fn verify(
     token: &VpToken,
     query: &Query,
     challenge: &Challenge<'_>,
     context: &Context<'_>,
 ) -> Verdict {
-    let mut run = Run { context: *context, challenge, lists: Vec::new(), wanted: Vec::new() };
+    verify_with_crls(token, query, challenge, context, &|_, _| CrlState::Unchecked)
+}
+
+/// Verifies the response to a query.
+pub fn verify_with_crls(
+    token: &VpToken,
+    query: &Query,
+    challenge: &Challenge<'_>,
+    context: &Context<'_>,
+    crls: Crls<'_>,
+) -> Verdict {
+    let (lists, unchecked_crls, wanted) = Default::default();
+    let mut run = Run { context: *context, crls, challenge, lists, unchecked_crls, wanted };
     let mut verdict = match run.response(token, query) {
         Ok(credentials) => Verdict { credentials, ..Verdict::refusal(Reason::Ok, None) },
         Err(Failure(reason, detail)) => Verdict::refusal(reason, Some(&detail)),
     };
     verdict.lists = run.lists;
+    verdict.unchecked_crls = Vec::from_iter(run.unchecked_crls);
     if verdict.result == Outcome::Unknown {
         verdict.wanted = run.wanted;
     }
@@ -120,7 +135,9 @@ struct Candidate<'t> {
 struct Run<'a> {
     context: Context<'a>,
     challenge: &'a Challenge<'a>,
+    crls: Crls<'a>,
     lists: Vec<ListUse>,
+    unchecked_crls: BTreeSet<String>,
     wanted: Vec<String>,
 }
 
@@ -160,9 +177,18 @@ impl<'a> Run<'a> {
     ) -> Result<Candidate<'a>, Failure> {
         let format = query.format().ok_or(Reason::Unsupported)?;
         let (mut issuer, verified) = self.authenticate(token, format, query.requires_binding())?;
-        let Verified { mut content, valid_from, valid_until, status, .. } = verified;
+        let Verified { mut content, valid_from, valid_until, status, signed, .. } = verified;
+        let broken_rule = |path: &_| mdoc_signer::broken_rule(&content, signed, path);
+        let first = issuer.paths.first().and_then(broken_rule);
+        issuer.paths.retain(|path| broken_rule(path).is_none());
+        if let Some(rule) = first.filter(|_| issuer.paths.is_empty()) {
+            return Err(Failure(Reason::SignerMismatch, rule.into()));
+        }
         // The holder of an mdoc can add any certificate to the chain.
-        content.chain = std::mem::take(&mut issuer.certificates);
+        if issuer.doubt.is_none() {
+            let validated = issuer.paths.iter().flat_map(|path| &path.certificates);
+            content.chain = validated.map(|certificate| certificate.der.clone()).collect();
+        }
         let now_s = i128::from(self.context.now_s);
         let seconds = |moment: Moment| i128::from(moment.unix_s());
         // The dates stay out of the message, as claims do.
@@ -176,12 +202,22 @@ impl<'a> Run<'a> {
             Mismatch::Binding => Reason::HolderBindingMissing.into(),
             _ => Failure(Reason::QueryMismatch, mismatch.to_string()),
         })?;
+        let path = issuer.paths.first().map_or(&[][..], |path| &path.certificates);
         let accepted = Accepted {
             query_id: query.id().to_owned(),
             format: format.kind(),
             claims: matched.to_json(),
             credential_type: content.credential_type.clone(),
             issuer: issuer.name.clone(),
+            issuer_country: path.first().and_then(|signer| signer.country.clone()),
+            anchor: path.last().map(|anchor| AnchorUse {
+                name: anchor.name.clone(),
+                country: anchor.country.clone(),
+                fingerprint: anchor.fingerprint.clone(),
+            }),
+            valid_from: valid_from.map(Moment::unix_s),
+            valid_until: valid_until.map(Moment::unix_s),
+            withheld: matched.withheld(),
         };
         Ok(Candidate { accepted, issuer, status })
     }
@@ -199,18 +235,17 @@ impl<'a> Run<'a> {
         let trust = self.context.trust;
         let issuers = trust.issuers(unverified.chain(), unverified.issuer(), purpose);
         let issuers = issuers.map_err(|error| match error {
-            PathError::NoCertificate | PathError::UnknownAuthority | PathError::SelfIssued => {
-                Failure(Reason::IssuerUntrusted, error.to_string())
-            }
+            PathError::Barred => Failure(Reason::SignerRevoked, error.to_string()),
+            _ if error.lacks_anchor() => Failure(Reason::IssuerUntrusted, error.to_string()),
             _ => Failure(Reason::IssuerCertificate, error.to_string()),
         })?;
         // An issuer has several pinned keys while it replaces one.
         let mut first = Some(unverified);
         for issuer in issuers {
-            self.note_trusted_list(issuer.list);
+            self.note_trusted_list(issuer.paths.first().and_then(|path| path.list));
             let unverified = first.take().map_or_else(read, Ok)?;
             let now_s = self.context.now_s;
-            match unverified.verify(&issuer.key, self.challenge, requires_binding, now_s) {
+            match unverified.verify_with(&issuer.key, self.challenge, requires_binding, now_s) {
                 Err(VerifyError::IssuerSignature) => {}
                 verified => return Ok((issuer, verified?)),
             }
@@ -227,7 +262,11 @@ impl<'a> Run<'a> {
                 if is_held { Reason::TrustedListStale } else { Reason::TrustedListMissing };
             return Err(Failure(reason, list.name.clone()));
         }
-        match &candidate.status {
+        let signer = match self.check_crls(&candidate.issuer.paths) {
+            revoked @ Err(Failure(Reason::SignerRevoked, _)) => return revoked,
+            signer => signer,
+        };
+        let status = match &candidate.status {
             None => Ok(()),
             Some(Reference::Unsupported) => Err(Reason::StatusUnsupported.into()),
             Some(Reference::List { uri, index }) => {
@@ -239,36 +278,43 @@ impl<'a> Run<'a> {
                 }
                 status
             }
-        }
+        };
+        status.and(signer)
     }
 
     fn status(&mut self, candidate: &Candidate<'_>, uri: &str, index: u64) -> Result<(), Failure> {
-        let Context { trust, status_lists, status_age_max_s, now_s, .. } = self.context;
+        let Context { trust, status_lists, now_s, .. } = self.context;
         let Held { list, fetched_s } =
             status_lists(uri).ok_or_else(|| Failure(Reason::StatusListMissing, uri.to_owned()))?;
         self.note(ListKind::StatusList, uri, fetched_s);
-        let is_stale =
-            list.has_expired(now_s) || now_s.saturating_sub(fetched_s) > status_age_max_s;
         let purpose = self.purpose(Role::StatusSigner, &candidate.accepted.credential_type);
-        let signer = if list.subject() == uri {
-            trust.status_signer(&list, &candidate.issuer, purpose).map_err(|it| it.to_string())
-        } else {
-            Err("it is another list than the credential names".to_owned())
-        };
-        let check = list.entry(index).map(Check::of_entry);
-        // A revocation is final, so even a stale list proves it.
-        let is_revoked = matches!(check, Some(Some(Check { status: Status::Revoked, .. })));
-        if is_stale && !(is_revoked && signer.is_ok()) {
-            return Err(Failure(Reason::StatusListStale, uri.to_owned()));
+        let signer = trust.status_signer(&list, &candidate.issuer, purpose);
+        self.note_trusted_list(signer.as_ref().ok().and_then(|path| path.list));
+        let crls = self.check_crls(signer.as_ref().map_or(&[], std::slice::from_ref));
+        if let Err(Failure(Reason::SignerRevoked, detail)) = crls {
+            return Err(Failure(Reason::StatusListUntrusted, detail));
         }
-        self.note_trusted_list(signer.map_err(|it| Failure(Reason::StatusListUntrusted, it))?);
-        let check = check.ok_or(Reason::StatusEntryMissing)?.ok_or(Reason::StatusUnsupported)?;
+        let check =
+            list.evaluate((uri, index), signer.map(drop), self.is_too_old(fetched_s), now_s);
+        let check = check.map_err(|error| match error {
+            NoStatus::Stale => Failure(Reason::StatusListStale, uri.to_owned()),
+            NoStatus::Premature => Failure(Reason::StatusListMissing, format!("{uri}: {error}")),
+            NoStatus::OtherList | NoStatus::Untrusted(_) => {
+                Failure(Reason::StatusListUntrusted, error.to_string())
+            }
+            NoStatus::NoEntry => Reason::StatusEntryMissing.into(),
+            NoStatus::UnknownValue(_) => Reason::StatusUnsupported.into(),
+        })?;
         match check.status {
-            Status::Valid => Ok(()),
+            Status::Valid => crls,
             Status::Revoked => Err(Reason::Revoked.into()),
             Status::Suspended => Err(Reason::Suspended.into()),
             Status::Expired | Status::Unknown => Err(Reason::Outdated.into()),
         }
+    }
+
+    fn is_too_old(&self, fetched_s: u64) -> bool {
+        self.context.now_s.saturating_sub(fetched_s) > self.context.status_age_max_s
     }
 
     fn purpose<'c>(&self, role: Role, credential_type: &'c str) -> Purpose<'c> {

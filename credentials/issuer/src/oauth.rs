@@ -160,7 +160,8 @@ pub(crate) fn identifier(configuration: &Configuration) -> String {
 pub(crate) fn revoke(call: &mut Call<'_>) -> Outcome {
     let form = call.form()?;
     let client_id = call.client(&form)?;
-    if let Some(Handle::RefreshToken { grant, .. } | Handle::AccessToken(grant)) =
+    // A spent token is invalid already (RFC 7009, 2.2).
+    if let Some(Handle::RefreshToken { grant, is_spent: false } | Handle::AccessToken(grant)) =
         call.state.find(parameter(&form, "token")?)
     {
         let grant = &mut call.state.grants[grant];

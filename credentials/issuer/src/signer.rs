@@ -48,6 +48,11 @@ pub struct Content {
 }
 
 impl Content {
+    /// That of a driving licence lacks the end of its type.
+    fn name_space(&self) -> &str {
+        self.credential_type.trim_end_matches(".mDL")
+    }
+
     fn status(&self) -> Option<Value> {
         let (uri, index) = self.status.as_ref()?;
         Some(json!({ "status_list": { "idx": index, "uri": uri } }))
@@ -103,7 +108,7 @@ impl Signer {
             .payload(encode(&embed(&security_object(content, digests)?)?)?)
             .try_create_signature(&[], sign);
         encode(&map([
-            ("nameSpaces", map([(&content.credential_type, Cbor::Array(items))])),
+            ("nameSpaces", map([(content.name_space(), Cbor::Array(items))])),
             ("issuerAuth", signed.map_err(signing)?.build().to_cbor_value().map_err(signing)?),
         ]))
     }
@@ -160,7 +165,7 @@ fn security_object(content: &Content, digests: Vec<(Cbor, Cbor)>) -> Result<Cbor
     let members = [
         ("version", "1.0".into()),
         ("digestAlgorithm", "SHA-256".into()),
-        ("valueDigests", map([(&content.credential_type, Cbor::Map(digests))])),
+        ("valueDigests", map([(content.name_space(), Cbor::Map(digests))])),
         ("deviceKeyInfo", map([("deviceKey", key.build().to_cbor_value().map_err(signing)?)])),
         ("docType", content.credential_type.as_str().into()),
         (

@@ -71,6 +71,8 @@ pub enum Mismatch {
     Binding,
     #[error("the credential's issuer is under none of the requested authorities")]
     Authority,
+    #[error("the request names its authorities by {0}, which cannot be checked here")]
+    AuthorityKind(String),
     #[error("the requested claim {0} is missing")]
     Claim(String),
     #[error("the claim {0} has none of the requested values")]
@@ -89,11 +91,28 @@ impl Matched<'_> {
         path::prune(self.claims, &mut Path::new(), &|path| self.needs(path))
     }
 
+    /// The paths of the requested arrays and objects that have signed digests without a disclosure.
+    pub(crate) fn withheld(&self) -> Vec<Value> {
+        let (mut found, mut next) = (BTreeSet::new(), vec![(Path::new(), self.claims)]);
+        while let Some((path, value)) = next.pop() {
+            let below = |(step, child)| ([&path[..], &[step]].concat(), child);
+            next.extend(path::children(value).map(below).filter(|(path, _)| self.needs(path)));
+            // A query for one member of an object misses none of the others.
+            if path::is_incomplete(value) && (value.is_array() || self.selects_all_of(&path)) {
+                found.insert(path);
+            }
+        }
+        found.iter().map(|path| serde_json::json!(path)).collect()
+    }
+
+    fn selects_all_of(&self, path: &[Step]) -> bool {
+        (1..=path.len()).any(|length| self.paths.contains(&path[..length]))
+    }
+
     /// Whether the value at this path is selected, contains a selected one, or is a part of one.
     pub(crate) fn needs(&self, path: &[Step]) -> bool {
         let mut after = self.paths.range::<[Step], _>((Bound::Included(path), Bound::Unbounded));
-        after.next().is_some_and(|selected| selected.starts_with(path))
-            || (1..path.len()).any(|length| self.paths.contains(&path[..length]))
+        after.next().is_some_and(|selected| selected.starts_with(path)) || self.selects_all_of(path)
     }
 }
 
@@ -121,7 +140,10 @@ impl CredentialQuery {
             let key_ids = content.authority_key_ids();
             let of_aki = authorities.iter().filter(|authorities| authorities.r#type == AKI);
             if !of_aki.flat_map(|authorities| &authorities.values).any(|id| key_ids.contains(id)) {
-                return Err(Mismatch::Authority);
+                let other = authorities.iter().find(|authorities| authorities.r#type != AKI);
+                return Err(other.map_or(Mismatch::Authority, |it| {
+                    Mismatch::AuthorityKind(excerpt(&it.r#type))
+                }));
             }
         }
         let claims = self.claims.iter().flatten();

@@ -1,7 +1,7 @@
 //! Claims path pointers (OpenID4VP 1.0, section 7), and the parts of a JSON value that they select.
 //!
-//! In a presented SD-JWT, a gap stands for each withheld array element, so that the others keep their indices. No path
-//! selects a gap.
+//! In a presented SD-JWT, a gap stands for each withheld array element, so that the others keep their indices. An object
+//! with a withheld member has a mark. No path selects a gap or a mark.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -10,6 +10,8 @@ use crate::claim::one_line;
 
 /// The one member of a gap. An SD-JWT cannot have a claim of this name.
 pub(crate) const GAP: &str = "...";
+/// The mark of an object, with the value null. An SD-JWT cannot have this claim either.
+pub(crate) const INCOMPLETE: &str = "_sd";
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(untagged, expecting = "a path may have strings, null and integers from 0 on")]
@@ -37,8 +39,19 @@ pub(crate) fn children(value: &Value) -> impl Iterator<Item = (Step, &Value)> {
     let members = value.as_object().into_iter().flatten();
     let elements = value.as_array().into_iter().flatten().enumerate();
     let elements = elements.filter(|(_, element)| element.get(GAP).is_none());
+    let members = members.filter(|(name, member)| !is_mark(name, member));
     let members = members.map(|(name, member)| (Step::Name(name.clone()), member));
     members.chain(elements.map(|(index, element)| (Step::Index(index), element)))
+}
+
+fn is_mark(name: &str, member: &Value) -> bool {
+    name == INCOMPLETE && member.is_null()
+}
+
+/// Whether an array has a gap, or an object has the mark.
+pub(super) fn is_incomplete(value: &Value) -> bool {
+    let length = value.as_array().map(Vec::len).or(value.as_object().map(|members| members.len()));
+    length.is_some_and(|length| children(value).count() < length)
 }
 
 /// The selected values, each with its own path. A step that meets a value of the wrong type selects nothing at all.
@@ -49,7 +62,8 @@ pub(super) fn select<'v>(root: &'v Value, path: &[Step]) -> Vec<(Path, &'v Value
             let below = |(step, child)| ([&parent[..], &[step]].concat(), child);
             match (step, value) {
                 (Step::Name(name), Value::Object(members)) => {
-                    selected.extend(members.get(name).map(|member| below((step.clone(), member))));
+                    let member = members.get(name).filter(|member| !is_mark(name, member));
+                    selected.extend(member.map(|member| below((step.clone(), member))));
                 }
                 (Step::All, Value::Array(_)) => selected.extend(children(value).map(below)),
                 (Step::Index(_), Value::Array(_)) => {

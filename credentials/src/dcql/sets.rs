@@ -28,6 +28,16 @@ impl Query {
         &self,
         is_available: impl Fn(&CredentialQuery) -> bool,
     ) -> Result<Vec<&CredentialQuery>, Unsatisfied> {
+        self.choose_with(is_available, |_| false)
+    }
+
+    /// As [`choose`](Self::choose), and prefers options with a credential that the user wants to send. It also answers
+    /// an optional set, if the user wants all credentials that one of its options would add.
+    pub fn choose_with(
+        &self,
+        is_available: impl Fn(&CredentialQuery) -> bool,
+        is_wanted: impl Fn(&CredentialQuery) -> bool,
+    ) -> Result<Vec<&CredentialQuery>, Unsatisfied> {
         let all = self.credentials().iter();
         let missing: Vec<_> = all.clone().filter(|query| !is_available(query)).collect();
         let lacks = |id: &&String| missing.iter().any(|query| query.id == **id);
@@ -38,15 +48,23 @@ impl Query {
         if self.0.credential_sets.is_none() {
             demands.push(whole.iter().collect());
         } else if demands.is_empty() {
-            demands.push(sets.flat_map(|set| &set.options).collect());
+            demands.push(sets.clone().flat_map(|set| &set.options).collect());
         }
         let mut chosen: Vec<&String> = Vec::new();
-        for options in demands {
+        let wants = |id: &String| !lacks(&id) && self.credential(id).is_some_and(&is_wanted);
+        for mut options in demands {
+            options.sort_by_key(|ids| !ids.iter().any(wants));
             let Some(option) = options.iter().find(|ids| !ids.iter().any(|id| lacks(&id))) else {
                 let first = options.into_iter().flatten().find(lacks);
                 return Err(Unsatisfied::Missing(first.cloned().unwrap_or_default()));
             };
             chosen.extend(option.iter());
+        }
+        for set in sets.filter(|set| set.required == Some(false)) {
+            let added = |ids: &[String]| ids.iter().filter(|id| !chosen.contains(id)).count();
+            let fits = |ids: &&Vec<String>| ids.iter().all(|id| wants(id) || chosen.contains(&id));
+            let option = set.options.iter().filter(fits).min_by_key(|ids| added(ids));
+            chosen.extend(option.into_iter().flatten());
         }
         Ok(all.filter(|query| chosen.contains(&&query.id)).collect())
     }

@@ -144,7 +144,7 @@ fn notes_explain_opaque_files_and_departures() {
             sd_jwt(&json!({"alg": "ES256", "typ": "example+sd-jwt"}), &json!({}), &[]),
             "vct is missing",
         ),
-        (sd_jwt(&json!({"alg": "RS256"}), &degree(), &[]), "\"RS256\" is not supported"),
+        (sd_jwt(&json!({"alg": "ES256K"}), &degree(), &[]), "\"ES256K\" is not supported"),
     ] {
         let notes = read(&file)[0].notes().join("; ");
         assert!(notes.contains(note), "{file}: {notes}");

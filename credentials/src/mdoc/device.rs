@@ -4,7 +4,7 @@
 
 use std::ops::Range;
 
-use crypto::issuer::IssuerKey;
+use crypto::issuer::VerifyingKey;
 
 use super::cbor::Cursor;
 use super::issuer_auth::Sign1;
@@ -61,7 +61,7 @@ impl Document {
     pub(crate) fn is_signed_by_device(
         &self,
         file: &[u8],
-        key: &IssuerKey,
+        key: &VerifyingKey,
         transcript: &[u8],
     ) -> bool {
         self.device.as_ref().is_some_and(|(signature, spaces)| {

@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use ciborium_ll::Header;
 use coset::iana;
-use crypto::issuer::{Algorithm, IssuerKey};
+use crypto::issuer::{SignatureScheme, VerifyingKey};
 
 use super::cbor::Cursor;
 use super::write::{array, bytes, text};
@@ -23,7 +23,7 @@ pub(crate) struct Sign1 {
     pub(super) payload: Range<usize>,
     /// Whether the byte string around it is missing, as in the example of OpenID4VCI.
     pub(super) is_bare: bool,
-    algorithm: Algorithm,
+    algorithm: SignatureScheme,
     protected: Range<usize>,
     unprotected_at: usize,
     chain: Option<Vec<Range<usize>>>,
@@ -74,7 +74,7 @@ impl Sign1 {
         self.chain.iter().flatten().map(|range| file[range.clone()].to_vec()).collect()
     }
 
-    pub(crate) fn is_by(&self, file: &[u8], key: &IssuerKey, detached: Option<&[u8]>) -> bool {
+    pub(crate) fn is_by(&self, file: &[u8], key: &VerifyingKey, detached: Option<&[u8]>) -> bool {
         let payload = match (detached, &file[self.payload.clone()]) {
             (None, payload) if self.is_bare => payload.to_vec(),
             (Some(payload), _) | (None, payload) => bytes(payload),
@@ -117,7 +117,10 @@ impl Headers {
             match label {
                 Ok(ALG) => headers.algorithm = Some(algorithm(cursor.item(range))?),
                 Ok(CRIT) => headers.is_critical = true,
-                Ok(X5CHAIN) => headers.chain = Some(certificates(&cursor, range)?),
+                Ok(X5CHAIN) => {
+                    headers.chain =
+                        Some(certificates(&cursor, range)?).filter(|all| !all.is_empty())
+                }
                 _ => {}
             }
         }
@@ -125,7 +128,7 @@ impl Headers {
         Ok(headers)
     }
 
-    fn algorithm(&self, cursor: &Cursor<'_>) -> Result<Algorithm> {
+    fn algorithm(&self, cursor: &Cursor<'_>) -> Result<SignatureScheme> {
         let problem = match &self.algorithm {
             // Unknown critical headers must not be ignored (RFC 9052, 3.1).
             _ if self.is_critical => {
@@ -150,10 +153,9 @@ fn certificates(cursor: &Cursor<'_>, chain: Range<usize>) -> Result<Vec<Range<us
     if !cursor.item(chain.clone()).skip_head(|head| matches!(head, Header::Array(_)))? {
         return Ok(vec![cursor.item(chain).bytes("x5chain")?]);
     }
-    let missing = cursor.refused(chain.start, Problem::Missing("a certificate"));
     let mut certificates = Vec::new();
     for certificate in cursor.item(chain).array("x5chain")? {
         certificates.push(cursor.item(certificate).bytes("a certificate of x5chain")?);
     }
-    if certificates.is_empty() { Err(missing) } else { Ok(certificates) }
+    Ok(certificates)
 }

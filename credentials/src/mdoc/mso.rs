@@ -27,6 +27,8 @@ pub(crate) struct Mso {
     pub(crate) device_key: Option<PublicKey>,
     pub(crate) doc_type: String,
     pub(crate) status: Option<Reference>,
+    /// `None` if it is missing or malformed. Only verifiers refuse that.
+    pub(crate) signed: Option<Moment>,
     pub(crate) valid_from: Moment,
     pub(crate) valid_until: Moment,
 }
@@ -56,6 +58,7 @@ impl Mso {
                 .find("status")
                 .map(|mut status| Reference::of_cbor(status.value().ok())),
             doc_type: members.get("docType")?.text("docType")?.to_owned(),
+            signed: validity.find("signed").and_then(|signed| date_time(signed, "signed").ok()),
             valid_from: date_time(validity.get("validFrom")?, "validFrom")?,
             valid_until: date_time(validity.get("validUntil")?, "validUntil")?,
         })

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use types::hash::sha256;
 use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
 
+use super::registered::RegisteredVerifier;
 use super::request::{Request, formats};
 use super::wire::{self, optional, required, secure_host, secure_url};
 use super::{ProtocolError, REQUEST_MAX, REQUEST_TYPE, Result, malformed};
@@ -48,6 +49,7 @@ pub fn wallet_nonce(form: &[u8]) -> Result<Option<String>> {
 pub struct Link {
     parameters: Value,
     wallet_nonce: Option<String>,
+    registered: Option<RegisteredVerifier>,
 }
 
 /// A request whose client id fits its signature and its response URI.
@@ -60,18 +62,28 @@ pub struct Received {
     pub chain: Vec<Vec<u8>>,
     /// The name in the first certificate, on one line.
     pub name: Option<String>,
+    /// Whether a pre-registered verifier has signed it. There is no chain and no name then.
+    pub is_registered: bool,
 }
 
 impl Link {
     /// Reads a link of any scheme.
     pub fn parse(text: &str) -> Result<Self> {
+        Self::parse_knowing(text, &[])
+    }
+
+    /// As [`parse`](Self::parse), for a wallet that has pre-registered verifiers.
+    pub fn parse_knowing(text: &str, verifiers: &[RegisteredVerifier]) -> Result<Self> {
         let query = text.trim().split('#').next().and_then(|url| url.split_once('?'));
         let (_, query) = query.ok_or_else(|| malformed("it is no link with parameters"))?;
         let parameters = wire::read_form(query.as_bytes(), REQUEST_MAX)?;
         let client_id = required(&parameters, "client_id")?;
+        let registered = verifiers.iter().find(|known| known.client_id() == client_id).cloned();
         if let Some(uri) = optional(&parameters, "request_uri")? {
             // The wallet fetches nothing that it would refuse anyway.
-            split_client_id(client_id)?;
+            if registered.is_none() {
+                split_client_id(client_id)?;
+            }
             secure_url("request_uri", uri)?;
             if parameters.get("request").is_some() {
                 return Err(malformed("it has both request and request_uri"));
@@ -81,7 +93,7 @@ impl Link {
                 return Err(malformed("request_uri_method must be get or post"));
             }
         }
-        Ok(Self { parameters, wallet_nonce: None })
+        Ok(Self { parameters, wallet_nonce: None, registered })
     }
 
     /// Where the wallet fetches the request object, unless the link has the request.
@@ -95,10 +107,10 @@ impl Link {
         let nonce = self.wallet_nonce.insert(jws::encode(rng.random::<[u8; 16]>()));
         let metadata = json!({
             "vp_formats_supported": formats(),
-            "client_id_prefixes_supported": PREFIXES,
+            "client_id_prefixes_supported": [HASH, DNS_NAME, UNSIGNED, "pre-registered"],
             "response_types_supported": ["vp_token"],
             "response_modes_supported": ["direct_post", "direct_post.jwt"],
-            "request_object_signing_alg_values_supported": ["ES256", "ES384", "EdDSA"],
+            "request_object_signing_alg_values_supported": ["ES256", "ES384", "ES512", "EdDSA"],
             "authorization_encryption_alg_values_supported": ["ECDH-ES"],
             "authorization_encryption_enc_values_supported": ["A128GCM", "A256GCM"],
         });
@@ -111,10 +123,11 @@ impl Link {
             Some(_) => Some(fetched.ok_or_else(|| malformed("the request object is missing"))?),
             None => optional(&self.parameters, "request")?.map(str::as_bytes),
         };
-        let (parameters, chain, name) = match object {
-            Some(object) => open(object.trim_ascii())?,
-            None => (self.parameters.clone(), Vec::new(), None),
+        let (parameters, proof) = match object {
+            Some(object) => open(object.trim_ascii(), self.registered.as_ref())?,
+            None => (self.parameters.clone(), Proof::default()),
         };
+        let Proof { chain, name, is_registered } = proof;
         let request = Request::read(&parameters)?;
         if self.parameters["client_id"] != request.client_id {
             return Err(unauthentic("the link and the request object have different client ids"));
@@ -122,21 +135,37 @@ impl Link {
         if self.wallet_nonce.as_ref().is_some_and(|nonce| parameters["wallet_nonce"] != *nonce) {
             return Err(unauthentic("it does not repeat the wallet's nonce"));
         }
-        check_client_id(&request, chain.first())?;
+        if self.registered.is_none() {
+            check_client_id(&request, chain.first())?;
+        } else if !is_registered {
+            return Err(unauthentic("no key that is registered for its client id has signed it"));
+        }
         match parameters.get("exp").map(Value::as_f64) {
             Some(None) => Err(malformed("exp is not a number")),
             Some(Some(end_s)) if end_s <= now_s as f64 => Err(ProtocolError::Expired),
-            _ => Ok(Received { request, chain, name }),
+            _ => Ok(Received { request, chain, name, is_registered }),
         }
     }
 }
 
-/// Verifies a request object. Returns its parameters and, unless its `alg` is `none`, the chain and its name.
-fn open(object: &[u8]) -> Result<(Value, Vec<Vec<u8>>, Option<String>)> {
+/// The signer of a request. It is empty for an unsigned one.
+#[derive(Default)]
+struct Proof {
+    chain: Vec<Vec<u8>>,
+    name: Option<String>,
+    is_registered: bool,
+}
+
+/// Verifies a request object, and returns its parameters.
+fn open(object: &[u8], registered: Option<&RegisteredVerifier>) -> Result<(Value, Proof)> {
     if object.len() > REQUEST_MAX {
         return Err(malformed(format!("it has more than {REQUEST_MAX} bytes")));
     }
     let no_jwt = || malformed("the request object is no JWT");
+    // walt.id serves unsigned requests as plain JSON. That proves as little as the algorithm `none`.
+    if object.starts_with(b"{") {
+        return Ok((crypto::json::parse(object).map_err(|_| no_jwt())?, Proof::default()));
+    }
     let segments = Segments::split(object).map_err(|_| no_jwt())?;
     let decode = |segment| jws::json(segment).ok().flatten().ok_or_else(no_jwt);
     let header = decode(segments.header)?;
@@ -144,24 +173,32 @@ fn open(object: &[u8]) -> Result<(Value, Vec<Vec<u8>>, Option<String>)> {
         return Err(malformed(format!("typ of the request object is not {REQUEST_TYPE}")));
     }
     if header["alg"] == "none" && segments.signature.is_empty() {
-        return Ok((decode(segments.payload)?, Vec::new(), None));
+        return Ok((decode(segments.payload)?, Proof::default()));
     }
     let compact = Compact::of_jwt(0, object).map_err(malformed)?;
     let (jws, signature) = Jws::read_unverified(&compact).map_err(malformed)?;
+    if let Some(registered) = registered {
+        let is_registered = registered.keys().any(|key| signature.is_by(&key));
+        return Ok((jws.payload.into(), Proof { is_registered, ..Proof::default() }));
+    }
     let chain = chain(&jws.header, &compact.header).map_err(malformed)?;
     let leaf = chain.first().ok_or_else(|| unauthentic("it has no certificate in x5c"))?;
     let signer = Signer::of_chain(0, vec![leaf.clone()]).map_err(malformed)?;
     if !signature.is_by(&signer.key) {
         return Err(unauthentic("its signature does not match its certificate"));
     }
-    Ok((jws.payload.into(), chain, signer.name.as_deref().map(excerpt)))
+    let name = signer.name.as_deref().map(excerpt);
+    Ok((jws.payload.into(), Proof { chain, name, is_registered: false }))
 }
 
 fn split_client_id(client_id: &str) -> Result<(&str, &str)> {
     Err(ProtocolError::Unsupported(match client_id.split_once(':') {
         Some((prefix, id)) if PREFIXES.contains(&prefix) => return Ok((prefix, id)),
         Some((prefix, _)) => format!("the client id prefix {}", shown(prefix)),
-        None => "a pre-registered client id, without a prefix,".into(),
+        None => format!(
+            "the client id {}, which has no prefix and is not pre-registered on this device,",
+            shown(client_id)
+        ),
     }))
 }
 

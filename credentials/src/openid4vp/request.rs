@@ -6,7 +6,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use crypto::dpop::thumbprint;
 use crypto::ecdh_es::{ALGORITHM, Encryption, Recipient};
-use crypto::es256::{SoftwareKey, is_on_curve};
+use crypto::es256::SoftwareKey;
 use crypto::{jwk, jws};
 use rand::CryptoRng;
 use serde_json::{Value, json};
@@ -61,12 +61,26 @@ impl Request {
         validity_s: Range<u64>,
         wallet_nonce: Option<&str>,
     ) -> Result<String> {
+        self.sign_with_info(rng, key, chain, validity_s, wallet_nonce, &[])
+    }
+
+    /// As [`sign`](Self::sign), with the entries of `verifier_info`, such as a registration certificate.
+    pub fn sign_with_info(
+        &self,
+        rng: &mut dyn CryptoRng,
+        key: &SoftwareKey,
+        chain: &[Vec<u8>],
+        validity_s: Range<u64>,
+        wallet_nonce: Option<&str>,
+        verifier_info: &[Value],
+    ) -> Result<String> {
         let chain: Vec<_> = chain.iter().map(|der| STANDARD.encode(der)).collect();
         let mut claims = self.parameters();
         claims["aud"] = ANY_WALLET.into();
         claims["iat"] = validity_s.start.into();
         claims["exp"] = validity_s.end.into();
         claims["wallet_nonce"] = wallet_nonce.into();
+        claims["verifier_info"] = (!verifier_info.is_empty()).then_some(verifier_info).into();
         let header = json!({ "typ": REQUEST_TYPE, "x5c": chain });
         Ok(jws::sign(rng, key, &header, &without_nulls(claims))?)
     }
@@ -136,11 +150,11 @@ impl Request {
 pub(super) fn formats() -> Value {
     json!({
         "dc+sd-jwt": {
-            "sd-jwt_alg_values": ["ES256", "ES384", "EdDSA", "Ed25519"],
+            "sd-jwt_alg_values": ["ES256", "ES384", "ES512", "EdDSA", "Ed25519"],
             "kb-jwt_alg_values": ["ES256"],
         },
         "mso_mdoc": {
-            "issuerauth_alg_values": [-7, -9, -35, -51, -8, -19],
+            "issuerauth_alg_values": [-7, -9, -35, -51, -36, -52, -8, -19],
             "deviceauth_alg_values": [-7, -9],
         },
     })
@@ -148,21 +162,14 @@ pub(super) fn formats() -> Value {
 
 /// The first usable key in `client_metadata`, with the strongest cipher that the verifier accepts.
 fn recipient(metadata: &Value) -> Result<Recipient> {
-    let usable = |jwk: &Value| {
-        let allows = |name, value: &str| jwk.get(name).is_none_or(|found: &Value| found == value);
-        let key = jwk::decode(jwk).filter(|_| allows("use", "enc") && allows("alg", ALGORITHM))?;
-        is_on_curve(&key).then(|| (key, jwk["kid"].as_str().map(str::to_owned)))
-    };
-    let found = metadata["jwks"]["keys"].as_array().into_iter().flatten().find_map(usable);
-    let encryption = match metadata["encrypted_response_enc_values_supported"].as_array() {
-        None => Some(Encryption::A128Gcm),
-        Some(names) => Encryption::ALL.into_iter().rfind(|one| names.contains(&one.name().into())),
-    };
+    let names = &metadata["encrypted_response_enc_values_supported"];
+    let encryption =
+        if names.is_array() { Encryption::best_of(names) } else { Some(Encryption::A128Gcm) };
     let what =
         "encryption without a P-256 key for ECDH-ES, and A128GCM or A256GCM, in client_metadata";
-    let ((key, key_id), encryption) =
-        found.zip(encryption).ok_or_else(|| ProtocolError::Unsupported(what.into()))?;
-    Ok(Recipient { key, key_id, encryption })
+    encryption
+        .and_then(|encryption| Recipient::in_set(&metadata["jwks"], encryption))
+        .ok_or_else(|| ProtocolError::Unsupported(what.into()))
 }
 
 /// The `SessionTranscript` of a request that came by a link.

@@ -8,7 +8,7 @@ use rand::CryptoRng;
 use serde_json::{Value, json};
 
 use super::request::Request;
-use super::wire::{optional, read_form, secure_host, without_nulls, write_form};
+use super::wire::{is_safe_redirect, optional, read_form, without_nulls, write_form};
 use super::{ProtocolError, REQUEST_MAX, RESPONSE_MAX, Result, malformed};
 use crate::claim::excerpt;
 use crate::dcql::VpToken;
@@ -50,7 +50,8 @@ pub struct Response {
 }
 
 impl Request {
-    /// The form to post to the response URI. It is encrypted if the request has a key, also for an error.
+    /// The form to post to the response URI. Presentations are encrypted if the request has a key. An error is not,
+    /// because verifiers must accept that, and some accept nothing else.
     pub fn respond(&self, rng: &mut dyn CryptoRng, answer: &Answer) -> Result<String> {
         let parameters = without_nulls(match answer {
             Answer::Presentations(token) => json!({ "vp_token": token, "state": self.state }),
@@ -58,7 +59,9 @@ impl Request {
                 json!({ "error": code, "error_description": description, "state": self.state })
             }
         });
-        let Some(recipient) = &self.encryption else { return Ok(write_form(&parameters)) };
+        let (Some(recipient), Answer::Presentations(_)) = (&self.encryption, answer) else {
+            return Ok(write_form(&parameters));
+        };
         let (nonce, content) = (self.nonce.as_bytes(), parameters.to_string());
         let jwe = ecdh_es::encrypt(rng, recipient, &[], nonce, content.as_bytes())?;
         Ok(format!("response={jwe}"))
@@ -104,8 +107,8 @@ fn presentations(token: Value) -> Result<VpToken> {
     Ok(token)
 }
 
-/// The page that the verifier's answer to a response names, if [`secure_host`] accepts it.
+/// The page that the verifier's answer to a response names, if [`is_safe_redirect`] accepts it.
 pub fn redirect_uri(body: &[u8]) -> Option<String> {
     let answer = crypto::json::parse((body.len() <= REQUEST_MAX).then_some(body)?).ok()?;
-    answer["redirect_uri"].as_str().filter(|url| secure_host(url).is_some()).map(str::to_owned)
+    answer["redirect_uri"].as_str().filter(|url| is_safe_redirect(url)).map(str::to_owned)
 }

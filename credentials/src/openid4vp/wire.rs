@@ -73,12 +73,30 @@ pub(super) fn secure_url(name: &str, url: &str) -> Result<String> {
     secure_host(url).map(|_| url.to_owned()).ok_or_else(wrong)
 }
 
+/// Whether a wallet may open a URL: a page that [`secure_host`] accepts, or a link with the scheme of an app.
+pub fn is_safe_redirect(url: &str) -> bool {
+    /// These run code, read files, reach any component of an app, or make calls.
+    const OF_PLATFORMS: &str = "about android-app blob content data facetime file filesystem ftp http https intent \
+                                itms-services jar javascript search search-ms smb sms tel vbscript view-source ws wss";
+    let scheme = url.split_once(':').unwrap_or_default().0.to_ascii_lowercase();
+    // One letter is a drive of Windows.
+    let is_of_app = matches!(scheme.as_bytes(), [b'a'..=b'z', _, ..])
+        && scheme.bytes().all(|letter| letter.is_ascii_alphanumeric() || b"+-.".contains(&letter))
+        && !OF_PLATFORMS.split(' ').any(|name| name == scheme)
+        && !scheme.starts_with("ms-");
+    is_of_app && is_unambiguous(url) || secure_host(url).is_some()
+}
+
+fn is_unambiguous(url: &str) -> bool {
+    url.bytes().all(|letter| letter.is_ascii_graphic() && letter != b'\\')
+}
+
 /// The host of a URL that is https, or http with a loopback address or `localhost`.
 ///
 /// URLs that parsers could read in different ways give `None`: those with user information, backslashes, blanks, or
 /// characters outside of ASCII.
 pub fn secure_host(url: &str) -> Option<&str> {
-    url.bytes().all(|letter| letter.is_ascii_graphic() && letter != b'\\').then_some(())?;
+    is_unambiguous(url).then_some(())?;
     let (scheme, rest) = url.split_once("://")?;
     let authority = rest.split(['/', '?', '#']).next()?;
     let port = authority.rsplit_once(':').filter(|(_, port)| port.parse::<u16>().is_ok());

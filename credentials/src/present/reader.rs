@@ -6,7 +6,7 @@
 
 use std::fmt;
 
-use crypto::issuer::{Algorithm, IssuerKey};
+use crypto::issuer::{IssuerKey, KeyKind, VerifyingKey};
 use crypto::jwk;
 use serde_json::Value;
 use types::PublicKey;
@@ -85,6 +85,8 @@ pub struct Verified {
     pub valid_until: Option<Moment>,
     /// Where the issuer publishes the status.
     pub status: Option<Reference>,
+    /// When the issuer has signed an mdoc.
+    pub(crate) signed: Option<Moment>,
 }
 
 /// A well-formed presentation whose digests match. Nothing in it is authentic yet.
@@ -126,7 +128,7 @@ impl<'t> Unverified<'t> {
         let format = Format::SdJwtVc;
         let content =
             Content { format, credential_type, is_bound: binding.is_some(), chain, claims };
-        let claimed = Verified { content, issuer, valid_from, valid_until, status };
+        let claimed = Verified { content, issuer, valid_from, valid_until, status, signed: None };
         Ok(Self { claimed, holder, proofs: Proofs::SdJwt(signature, binding.transpose()?) })
     }
 
@@ -144,7 +146,14 @@ impl<'t> Unverified<'t> {
         };
         let (valid_from, valid_until) = (Some(signed.mso.valid_from), Some(signed.mso.valid_until));
         let status = signed.mso.status.take();
-        let claimed = Verified { content, issuer: None, valid_from, valid_until, status };
+        let claimed = Verified {
+            content,
+            issuer: None,
+            valid_from,
+            valid_until,
+            status,
+            signed: signed.mso.signed,
+        };
         Ok(Self { claimed, holder: signed.mso.device_key, proofs: Proofs::Mdoc(file, document) })
     }
 
@@ -172,6 +181,17 @@ impl<'t> Unverified<'t> {
         requires_binding: bool,
         now_s: u64,
     ) -> Result<Verified, VerifyError> {
+        self.verify_with(&issuer_key.into(), challenge, requires_binding, now_s)
+    }
+
+    /// As [`verify`](Self::verify), for a key of any kind.
+    pub fn verify_with(
+        self,
+        issuer_key: &VerifyingKey,
+        challenge: &Challenge<'_>,
+        requires_binding: bool,
+        now_s: u64,
+    ) -> Result<Verified, VerifyError> {
         let is_by_issuer = match &self.proofs {
             Proofs::SdJwt(signature, _) => signature.is_by(issuer_key),
             Proofs::Mdoc(file, document) => {
@@ -192,8 +212,8 @@ impl<'t> Unverified<'t> {
             let problem = Problem::Unsupported { what: "a holder's key", found };
             return Err(Part::File.at(0).refused(problem).into());
         }
-        let point = self.holder.ok_or(VerifyError::BindingSignature)?.as_bytes().to_vec();
-        let holder = IssuerKey { algorithm: Algorithm::Es256, point };
+        let bytes = self.holder.ok_or(VerifyError::BindingSignature)?.as_bytes().to_vec();
+        let holder = VerifyingKey { kind: KeyKind::P256, bytes };
         match &self.proofs {
             Proofs::SdJwt(_, Some(binding)) => binding.check(&holder, challenge, now_s),
             Proofs::SdJwt(_, None) => Err(VerifyError::BindingMissing),
@@ -235,7 +255,7 @@ impl<'t> KeyBinding<'t> {
 
     fn check(
         &self,
-        holder: &IssuerKey,
+        holder: &VerifyingKey,
         challenge: &Challenge<'_>,
         now_s: u64,
     ) -> Result<(), VerifyError> {

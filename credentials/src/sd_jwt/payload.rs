@@ -6,7 +6,7 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use serde_json::{Map, Value, json};
 
 use super::disclosure::{Disclosed, Disclosure};
-use crate::dcql::path::GAP;
+use crate::dcql::path::{GAP, INCOMPLETE};
 use crate::error::{Location, Part, Problem, Result};
 
 /// Maximum nesting of objects and arrays, including nested disclosures.
@@ -30,7 +30,8 @@ pub(super) struct Expanded {
     pub(super) withheld: usize,
 }
 
-/// Expands the signed payload. With `keeps_gaps`, a [`GAP`] takes the place of each withheld array element.
+/// Expands the signed payload. With `keeps_gaps`, a [`GAP`] takes the place of each withheld array element, and
+/// [`INCOMPLETE`] marks each inner object with a withheld member.
 pub(super) fn expand(
     payload: Map<String, Value>,
     location: &Location,
@@ -102,8 +103,12 @@ impl<'d> Expander<'d> {
     fn value(&mut self, value: Value, origin: Origin<'d>) -> Result<Value> {
         match value {
             Value::Object(object) => {
-                let mut expanded = Map::new();
-                for (name, value, origin) in self.members(object, origin)? {
+                let (mut expanded, withheld) = (Map::new(), self.withheld);
+                let members = self.members(object, origin)?;
+                if self.keeps_gaps && self.withheld > withheld {
+                    expanded.insert(INCOMPLETE.into(), Value::Null);
+                }
+                for (name, value, origin) in members {
                     expanded.insert(name, self.value(value, origin.deeper()?)?);
                 }
                 Ok(Value::Object(expanded))

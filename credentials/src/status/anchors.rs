@@ -1,9 +1,12 @@
 //! The certificates that an app names as trust anchors.
 
 use serde::{Deserialize, Serialize};
-use x509_parser::prelude::{FromDer, Pem, X509Certificate};
+use x509_parser::prelude::{FromDer, X509Certificate};
 
+use crate::pem;
 use crate::signer::Signer;
+use crate::x509::info::CertificateInfo;
+use crate::x509::path::{CHAIN_MAX, Chain, PathError};
 
 /// Certificates of authorities under which issuers sign their credentials and their status lists.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -17,9 +20,7 @@ impl TrustAnchors {
         if is_certificate(file) {
             return Some(Self(vec![file.to_vec()]));
         }
-        let text = crypto::typed::decode(file)?;
-        let blocks = Pem::iter_from_buffer(text.as_bytes()).map(|block| Some(block.ok()?.contents));
-        let found: Vec<_> = blocks.collect::<Option<_>>()?;
+        let found = Vec::from_iter(pem::blocks(file)?.iter().map(|block| block.der.to_vec()));
         (!found.is_empty() && found.iter().all(|der| is_certificate(der))).then_some(Self(found))
     }
 
@@ -33,11 +34,28 @@ impl TrustAnchors {
         &self.0
     }
 
-    /// Whether the signer of a list may speak for an issuer. Without the issuer's key, any anchor does.
-    pub(super) fn tie(&self, signer: &Signer, issuer: Option<&Signer>) -> bool {
-        let has_both = |anchor: &Vec<u8>| {
-            signer.descends_from(anchor) && issuer.is_none_or(|issuer| issuer.descends_from(anchor))
+    /// Checks that the signer of a list may speak for an issuer: both have valid paths to one anchor, or an authority in
+    /// their chains has certified both itself. Without the issuer's key, any anchor does.
+    pub(super) fn tie(
+        &self,
+        signer: &Signer,
+        issuer: Option<&Signer>,
+        now_s: u64,
+    ) -> Result<(), PathError> {
+        let own = Chain::read(signer.chain())?;
+        if CertificateInfo::read(&signer.chain()[0]).is_some_and(|it| it.is_for_readers()) {
+            return Err(PathError::KeyUsage);
+        }
+        let issuers = issuer.map(|issuer| Chain::read(issuer.chain())).transpose()?;
+        let has_both = |authority: &[u8], intermediates_max: usize| {
+            issuers.iter().chain([&own]).try_for_each(|chain| {
+                let is_near = chain.validate(authority, now_s)?.len() <= intermediates_max;
+                is_near.then_some(()).ok_or(PathError::UnknownAuthority)
+            })
         };
-        issuer.is_some_and(|issuer| signer.is_related_to(issuer)) || self.0.iter().any(has_both)
+        let in_chains =
+            issuer.into_iter().flat_map(|issuer| issuer.chain().iter().chain(signer.chain()));
+        let results = in_chains.map(|authority| has_both(authority, 0));
+        own.best_of(results.chain(self.0.iter().map(|anchor| has_both(anchor, CHAIN_MAX))))
     }
 }

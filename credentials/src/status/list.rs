@@ -7,7 +7,7 @@ use std::fmt;
 use std::io::Read;
 use std::sync::{Mutex, OnceLock, PoisonError};
 
-use crypto::issuer::{Algorithm, IssuerKey};
+use crypto::issuer::{IssuerKey, SignatureScheme, VerifyingKey};
 use flate2::read::ZlibDecoder;
 use serde_json::Value;
 
@@ -15,10 +15,14 @@ use super::anchors::TrustAnchors;
 use crate::compact::Compact;
 use crate::encoding::any_base64;
 use crate::jws::Jws;
+use crate::moment::CLOCK_SKEW_S;
 use crate::parsed::{member, number};
 use crate::signer::{self, Signer};
+use crate::x509::path::PathError;
 use crate::{error, mdoc, w3c};
 
+/// The media types of status lists. Ask for one at a time: the EU's reference issuer answers 404 to a choice.
+pub const MEDIA_TYPES: [&str; 2] = ["application/statuslist+jwt", "application/statuslist+cwt"];
 /// Largest token, in bytes.
 pub const TOKEN_MAX: usize = 16 << 20;
 /// Largest list after decompression, in bytes. It has room for 268 million entries of one bit.
@@ -29,14 +33,15 @@ pub struct List {
     claims: Claims,
     entries: Vec<u8>,
     signature: Signature,
-    /// The last issuer and anchors to which the signer was tied. That takes several signature checks.
-    tied: Mutex<Option<(Option<Signer>, TrustAnchors)>>,
+    /// The last issuer, anchors and time for which the signer was tied. That takes several signature checks.
+    tied: Mutex<Option<(Option<Signer>, TrustAnchors, u64)>>,
 }
 
 #[derive(Debug)]
 struct Claims {
     subject: String,
     issued_s: Option<u64>,
+    not_before_s: Option<u64>,
     expires_s: Option<u64>,
     ttl_s: Option<u64>,
     bits: u64,
@@ -46,10 +51,10 @@ enum Signature {
     Verified(Signer),
     /// The token names no key. `key` is the one that has verified it since.
     Pending {
-        algorithm: Algorithm,
+        algorithm: SignatureScheme,
         signed: Vec<u8>,
         bytes: Vec<u8>,
-        key: OnceLock<IssuerKey>,
+        key: OnceLock<VerifyingKey>,
     },
     Unsupported,
 }
@@ -70,7 +75,8 @@ impl List {
         key: &IssuerKey,
         inflated_max: usize,
     ) -> Result<Self, String> {
-        Self::read_as(token, Some(&Signer::of_key(key.algorithm, &key.point)), inflated_max)
+        let key = VerifyingKey::from(key);
+        Self::read_as(token, Some(&Signer::of_key(key.kind, &key.bytes)), inflated_max)
     }
 
     /// Like [`List::read`], but the list has no entries. It tells the signer and the age of a list that is too large.
@@ -156,6 +162,10 @@ impl List {
 
     /// Whether this key has signed the list.
     pub fn is_signed_by(&self, issuer: &IssuerKey) -> bool {
+        self.is_by(&issuer.into())
+    }
+
+    pub(crate) fn is_by(&self, issuer: &VerifyingKey) -> bool {
         match &self.signature {
             Signature::Verified(signer) => signer.key == *issuer,
             Signature::Pending { algorithm, signed, bytes, key } => {
@@ -168,22 +178,33 @@ impl List {
         }
     }
 
-    pub(crate) fn has_expired(&self, now_s: u64) -> bool {
+    pub(super) fn has_expired(&self, now_s: u64) -> bool {
         self.claims.expires_s.is_some_and(|expires_s| expires_s <= now_s)
     }
 
-    /// Whether a wallet with these anchors lets the signer speak for the issuer.
-    pub(super) fn is_tied_to(&self, issuer: Option<&Signer>, anchors: &TrustAnchors) -> bool {
-        if issuer.is_some_and(|issuer| self.is_signed_by(&issuer.key)) {
-            return true;
+    pub(super) fn is_premature(&self, now_s: u64) -> bool {
+        self.claims.not_before_s > Some(now_s.saturating_add(CLOCK_SKEW_S))
+    }
+
+    /// Checks that a wallet with these anchors lets the signer speak for the issuer.
+    pub(super) fn tie_to(
+        &self,
+        issuer: Option<&Signer>,
+        anchors: &TrustAnchors,
+        now_s: u64,
+    ) -> Result<(), PathError> {
+        if issuer.is_some_and(|issuer| self.is_by(&issuer.key)) {
+            return Ok(());
         }
-        let Signature::Verified(signer) = &self.signature else { return false };
+        let Signature::Verified(signer) = &self.signature else {
+            return Err(PathError::NoCertificate);
+        };
         let mut tied = self.tied.lock().unwrap_or_else(PoisonError::into_inner);
-        if tied.as_ref().is_some_and(|tied| (tied.0.as_ref(), &tied.1) == (issuer, anchors)) {
-            return true;
+        if tied.as_ref().is_none_or(|it| (it.0.as_ref(), &it.1, it.2) != (issuer, anchors, now_s)) {
+            anchors.tie(signer, issuer, now_s)?;
+            *tied = Some((issuer.cloned(), anchors.clone(), now_s));
         }
-        *tied = anchors.tie(signer, issuer).then(|| (issuer.cloned(), anchors.clone()));
-        tied.is_some()
+        Ok(())
     }
 }
 
@@ -214,7 +235,8 @@ fn read_jwt(token: &[u8], issuer: Option<&Signer>) -> error::Result<Option<Token
         header.get("typ").filter(|kind| *kind == "statuslist+jwt")?;
         let claims = Claims {
             subject: payload["sub"].as_str()?.to_owned(),
-            issued_s: seconds("iat"),
+            issued_s: if payload.get("iat").is_some() { Some(seconds("iat")?) } else { None },
+            not_before_s: seconds("nbf"),
             // An expiry that cannot be read has passed, as in a CWT.
             expires_s: seconds("exp").or((!payload["exp"].is_null()).then_some(0)),
             ttl_s: seconds("ttl"),
@@ -228,6 +250,7 @@ fn read_jwt(token: &[u8], issuer: Option<&Signer>) -> error::Result<Option<Token
 fn read_cwt(token: &[u8], issuer: Option<&Signer>) -> error::Result<Option<Token>> {
     const SUBJECT: u16 = 2;
     const EXPIRY: u16 = 4;
+    const NOT_BEFORE: u16 = 5;
     const ISSUED_AT: u16 = 6;
     const STATUS_LIST: u16 = 65_533;
     const TTL: u16 = 65_534;
@@ -240,6 +263,7 @@ fn read_cwt(token: &[u8], issuer: Option<&Signer>) -> error::Result<Option<Token
         let claims = Claims {
             subject: member(&payload, SUBJECT)?.as_text()?.to_owned(),
             issued_s: seconds(ISSUED_AT),
+            not_before_s: seconds(NOT_BEFORE),
             expires_s: seconds(EXPIRY),
             ttl_s: seconds(TTL),
             bits: number(member(list, "bits")?)?,

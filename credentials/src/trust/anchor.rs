@@ -1,9 +1,11 @@
 //! Trust anchors, and the roles and credential types to which they are bound.
 
-use std::ops::Range;
+use std::sync::Arc;
 
-use crypto::issuer::IssuerKey;
+use crypto::issuer::VerifyingKey;
 use serde::{Deserialize, Serialize};
+
+use crate::x509::info::CertificateInfo;
 
 /// The purpose for which an anchor is trusted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,6 +36,39 @@ impl Scope {
     }
 }
 
+/// A rule for signers that a verifier can waive for an anchor.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Rule {
+    /// A driving licence, its signer and its authority have the same country and jurisdiction.
+    Country,
+    /// If the signer of a driving licence has extended key usages, that for licences is among them.
+    KeyUsage,
+    /// An mdoc was signed while the certificate of its signer was valid.
+    SigningTime,
+    /// No certificate on the path is in the CRL that it names.
+    Crl,
+}
+
+/// All conditions under which an anchor is trusted.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Terms {
+    /// Its roles and credential types.
+    pub scope: Scope,
+    /// An anchor may certify the status lists for the other anchors of its owner.
+    pub owner: Option<String>,
+    /// The rules that its signers need not keep.
+    pub waived: Vec<Rule>,
+}
+
+impl From<&Scope> for Terms {
+    fn from(scope: &Scope) -> Self {
+        Self { scope: scope.clone(), owner: None, waived: Vec::new() }
+    }
+}
+
 /// A trusted list or a key that cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
@@ -60,24 +95,22 @@ pub enum TrustError {
         held: u64,
     },
     /// An unusable JWK.
-    #[error("the JWK is not a public key on P-256, P-384 or Ed25519")]
+    #[error("the JWK is not a public key on P-256, P-384, P-521 or Ed25519")]
     Key,
 }
 
 #[derive(Clone, Debug)]
 pub(super) struct Anchor {
     pub(super) identity: Identity,
-    pub(super) scope: Scope,
+    pub(super) terms: Terms,
     /// Positions of the trusted list, and of the entity in it. `None` for a pinned anchor.
     pub(super) entity: Option<(usize, usize)>,
-    /// The name that ties pinned anchors together.
-    pub(super) owner: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Identity {
-    Certificate { der: Vec<u8>, validity_s: Range<u64> },
-    Key { issuer: String, key: IssuerKey },
+    Certificate(Arc<CertificateInfo>),
+    Key { issuer: String, key: VerifyingKey },
 }
 
 impl Anchor {
@@ -88,7 +121,7 @@ impl Anchor {
             (one, another) => {
                 one == another
                     || self.entity.is_some() && self.entity == other.entity
-                    || self.owner.is_some() && self.owner == other.owner
+                    || self.terms.owner.is_some() && self.terms.owner == other.terms.owner
             }
         }
     }

@@ -9,23 +9,25 @@ use std::num::NonZeroUsize;
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use crypto::issuer::IssuerKey;
+use crypto::issuer::VerifyingKey;
 use lru::LruCache;
 
 use super::anchor::{Anchor, Identity};
-use super::path::{self, Chain, PathError};
-use crate::signer::Signer;
+use crate::x509::info::CertificateInfo;
+use crate::x509::path::{Chain, PathError};
 
-/// With the limit on the size of a chain, that is at most 32 MiB, and usually one.
+/// With the limit on the size of a chain, that is about 64 MiB at most, and usually two.
 const ENTRIES_MAX: NonZeroUsize = NonZeroUsize::new(1_024).unwrap();
+
+/// The certificates from a signer to its anchor. A pinned signer occurs once.
+pub(super) type Path = Vec<Arc<CertificateInfo>>;
 
 /// A chain with the results of its validation.
 pub(super) struct Validated {
-    pub(super) key: IssuerKey,
-    pub(super) name: String,
-    pub(super) is_for_readers: bool,
-    /// Positions of the anchors that have to do with the chain, and the result of [`Chain::validate`] under each.
-    pub(super) results: Vec<(usize, Result<Vec<usize>, PathError>)>,
+    pub(super) key: VerifyingKey,
+    pub(super) signer: Arc<CertificateInfo>,
+    /// Positions of the anchors that have to do with the chain, and the path to each.
+    pub(super) results: Vec<(usize, Result<Path, PathError>)>,
     /// The error under all other anchors.
     pub(super) otherwise: PathError,
     period_s: Range<u64>,
@@ -80,25 +82,31 @@ impl fmt::Debug for Cache {
 
 fn validate(der: &[Vec<u8>], anchors: &[Anchor], now_s: u64) -> Result<Validated, PathError> {
     let chain = Chain::read(der)?;
-    let signer = Signer::of_chain(0, der[..1].to_vec())
-        .map_err(|error| PathError::Invalid(error.problem.to_string()))?;
-    let mut periods: Vec<_> = der.iter().map(|der| path::validity_s(der)).collect();
+    let read = Vec::from_iter(der.iter().map(|der| CertificateInfo::read(der).map(Arc::new)));
+    let certificate = |at: usize| {
+        read[at].clone().ok_or_else(|| PathError::Invalid("a certificate is malformed".into()))
+    };
+    let signer = certificate(0)?;
+    let key = signer.key.clone().map_err(|problem| PathError::Invalid(problem.to_string()))?;
+    let mut periods = Vec::from_iter(read.iter().flatten().map(|it| &it.validity_s));
     let mut results = Vec::new();
     for (position, anchor) in anchors.iter().enumerate() {
-        let Identity::Certificate { der, validity_s } = &anchor.identity else { continue };
-        periods.push(validity_s.clone());
-        match chain.validate(der, now_s) {
-            Err(PathError::UnknownAuthority) => {}
-            result => results.push((position, result)),
+        let Identity::Certificate(anchor) = &anchor.identity else { continue };
+        periods.push(&anchor.validity_s);
+        let path = chain.validate(&anchor.der, now_s).and_then(|between| {
+            let end = (*anchor != signer).then(|| Ok(anchor.clone()));
+            [0].into_iter().chain(between).map(certificate).chain(end).collect()
+        });
+        if path != Err(PathError::UnknownAuthority) {
+            results.push((position, path));
         }
     }
     let changes = || periods.iter().flat_map(|period| [period.start, period.end]);
     let since_s = changes().filter(|time_s| *time_s <= now_s).max().unwrap_or(0);
     let until_s = changes().filter(|time_s| *time_s > now_s).min().unwrap_or(u64::MAX);
     Ok(Validated {
-        key: signer.key,
-        name: path::subject_name(&der[0]).unwrap_or_default(),
-        is_for_readers: chain.is_for_readers(),
+        key,
+        signer,
         results,
         otherwise: chain.without_anchor(),
         period_s: since_s..until_s,

@@ -1,28 +1,28 @@
 //! Signed lists of trusted entities: ETSI TS 119 602, as JSON in a compact JWS.
 //!
 //! The signer's own certificate is pinned. Type and status of a service give the roles of its certificates. Services of
-//! other types, and certificates that cannot be read, are left out. Pointers to other lists are not followed.
+//! other types, and certificates that cannot be read, are left out and named. Pointers to other lists are not followed.
+
+use std::sync::Arc;
 
 use serde_json::Value;
 
 use super::anchor::{Role, TrustError};
-use super::path::validity_s;
 use crate::compact::Compact;
 use crate::encoding::any_base64;
-use crate::error::{CredentialError, Problem};
+use crate::error::Problem;
 use crate::jws::Jws;
 use crate::moment::Moment;
-use crate::signer::Signer;
 use crate::status::TrustAnchors;
+use crate::x509::info::CertificateInfo;
+use types::text::printable;
 
 /// Largest token of a trusted list, in bytes.
 pub const TRUSTED_LIST_MAX: usize = 8 << 20;
 
-/// The headers of JAdES (ETSI TS 119 182-1) that describe a signature or its signer. With a pinned signer they decide
-/// nothing. `sigD` and `b64` change the signed bytes, and are refused.
-const JADES: [&str; 9] =
-    ["sigT", "iat", "x5t#o", "sigX5ts", "srCms", "sigPl", "srAts", "adoTst", "sigPId"];
+/// The beginnings of service types, before `/Issuance` or `/Revocation`. The Commission uses both for driving licences.
 const SERVICE_TYPES: &str = "http://uri.etsi.org/19602/SvcType/";
+const LICENCE_SERVICES: &str = "http://trust.ec.europa.eu/lists/mDL/SvcType";
 /// The values of `ServiceStatus` for a service in good standing.
 const ACTIVE: [&str; 2] = [
     "http://uri.etsi.org/19602/PubEAAProvidersList/SvcStatus/notified",
@@ -36,6 +36,7 @@ pub struct TrustedList {
     issued_s: u64,
     next_update_s: u64,
     pub(super) services: Vec<Service>,
+    omitted: Vec<String>,
 }
 
 /// One certificate of a service.
@@ -44,7 +45,7 @@ pub(super) struct Service {
     /// Position of the entity in the list.
     pub(super) entity: usize,
     pub(super) roles: &'static [Role],
-    pub(super) certificate: Vec<u8>,
+    pub(super) certificate: Arc<CertificateInfo>,
 }
 
 impl TrustedList {
@@ -66,7 +67,7 @@ impl TrustedList {
         }
         let (payload, signer) = verify(text, signers)?;
         let mut list = Self::of(&payload)?;
-        list.next_update_s = list.next_update_s.min(validity_s(signer).end);
+        list.next_update_s = list.next_update_s.min(signer.validity_s.end);
         if list.sequence < sequence_min {
             return Err(TrustError::Older { found: list.sequence, held: sequence_min });
         }
@@ -89,20 +90,22 @@ impl TrustedList {
             moment.and_then(|it| u64::try_from(it.unix_s()).ok()).ok_or_else(|| missing(name))
         };
         let sequence = scheme["LoTESequenceNumber"].as_u64();
-        let mut services = Vec::new();
+        let (mut services, mut omitted) = (Vec::new(), Vec::new());
         for (entity, content) in elements(&list["TrustedEntitiesList"]).enumerate() {
-            for service in elements(&content["TrustedEntityServices"]) {
-                let service = &service["ServiceInformation"];
-                let Some(roles) = roles(service) else { continue };
-                let certificates = elements(&service["ServiceDigitalIdentity"]["X509Certificates"])
-                    .filter_map(|certificate| any_base64(certificate["val"].as_str()?.as_bytes()))
-                    .filter(|certificate| !validity_s(certificate).is_empty());
-                services.extend(certificates.map(|certificate| Service {
-                    entity,
-                    roles,
-                    certificate,
-                }));
+            let name = content["TrustedEntityInformation"]["TEName"][0]["value"].as_str();
+            let name = name.map_or_else(|| format!("entity {}", entity + 1), printable);
+            let read = |service: &Value| read_service(entity, &service["ServiceInformation"]);
+            let all = Vec::from_iter(elements(&content["TrustedEntityServices"]).flat_map(read));
+            omitted.extend(all.is_empty().then(|| format!("{name} has no service")));
+            for service in all {
+                match service {
+                    Ok(service) => services.push(service),
+                    Err(reason) => omitted.push(format!("a service of {name} {reason}")),
+                }
             }
+        }
+        if elements(&scheme["PointersToOtherLoTE"]).next().is_some() {
+            omitted.push("pointers to other lists are not followed".into());
         }
         Ok(Self {
             sequence: sequence.ok_or_else(|| missing("LoTESequenceNumber"))?,
@@ -110,6 +113,7 @@ impl TrustedList {
             // The last list of a closed scheme has no next update. It must still replace the one before.
             next_update_s: if scheme["NextUpdate"].is_null() { 0 } else { time("NextUpdate")? },
             services,
+            omitted,
         })
     }
 
@@ -131,45 +135,69 @@ impl TrustedList {
     /// The certificates that have a role, in DER.
     pub fn anchors(&self, role: Role) -> Vec<&[u8]> {
         let services = self.services.iter().filter(|service| service.roles.contains(&role));
-        services.map(|service| &service.certificate[..]).collect()
+        services.map(|service| &service.certificate.der[..]).collect()
+    }
+
+    /// The certificate and the roles of each service.
+    pub fn services(&self) -> impl Iterator<Item = (&CertificateInfo, &[Role])> {
+        self.services.iter().map(|service| (&*service.certificate, service.roles))
+    }
+
+    /// One line for each service or certificate that gives no anchor, and for pointers to other lists.
+    pub fn omitted(&self) -> &[String] {
+        &self.omitted
     }
 }
 
 /// Returns the payload, and the certificate that has signed it.
-fn verify<'s>(token: &[u8], signers: &'s TrustAnchors) -> Result<(Value, &'s [u8]), TrustError> {
-    let token = [token, b"~"].concat();
-    let compact = Compact::split(&token).map_err(malformed)?;
-    for certificate in signers.certificates() {
-        let Ok(signer) = Signer::of_chain(0, vec![certificate.clone()]) else { continue };
-        match Jws::read_knowing(&JADES, &compact, Some(signer), |_| None) {
-            Ok(Jws { unsupported: Some(problem), .. }) => return Err(malformed(problem)),
-            Ok(Jws { payload, .. }) => return Ok((Value::Object(payload), certificate)),
-            Err(CredentialError { problem: Problem::BadSignature, .. }) => {}
-            Err(error) => return Err(malformed(error)),
-        }
-    }
-    // The reason may be an algorithm such as RSA, for which no pinned key can be read.
-    match Jws::read_knowing(&JADES, &compact, None, |_| None) {
-        Ok(Jws { unsupported: Some(problem), .. }) => Err(malformed(problem)),
-        _ => Err(TrustError::UnknownSigner),
-    }
+fn verify(token: &[u8], signers: &TrustAnchors) -> Result<(Value, CertificateInfo), TrustError> {
+    let compact = Compact::of_jwt(0, token).map_err(malformed)?;
+    let (jws, signature) = Jws::read_unverified(&compact).map_err(malformed)?;
+    let signers = signers.certificates().iter().filter_map(|der| CertificateInfo::read(der));
+    // A renewed certificate may have the same key.
+    let signer = signers
+        .filter(|signer| signer.key.as_ref().is_ok_and(|key| signature.is_by(key)))
+        .max_by_key(|signer| signer.validity_s.end);
+    Ok((jws.payload.into(), signer.ok_or(TrustError::UnknownSigner)?))
 }
 
-fn roles(service: &Value) -> Option<&'static [Role]> {
-    let kind = service["ServiceTypeIdentifier"].as_str()?.strip_prefix(SERVICE_TYPES)?;
-    let (provider, function) = kind.split_once('/')?;
+/// One result for each certificate, and at least one. An error continues a sentence about the service.
+fn read_service(entity: usize, service: &Value) -> Vec<Result<Service, String>> {
+    let certificates = &service["ServiceDigitalIdentity"]["X509Certificates"];
+    let roles = match roles(service) {
+        Ok(_) if certificates[0].is_null() => return vec![Err("has no X.509 certificate".into())],
+        Ok(roles) => roles,
+        Err(reason) => return vec![Err(reason)],
+    };
+    let read = |certificate: &Value| {
+        let der = certificate["val"].as_str().and_then(|text| any_base64(text.as_bytes()));
+        let certificate = der.and_then(|der| CertificateInfo::read(&der));
+        let certificate = certificate.ok_or("has a certificate that cannot be read")?.into();
+        Ok(Service { entity, roles, certificate })
+    };
+    elements(certificates).map(read).collect()
+}
+
+fn roles(service: &Value) -> Result<&'static [Role], String> {
+    let kind = service["ServiceTypeIdentifier"].as_str().unwrap_or_default();
+    let (provider, function) = match kind.rsplit_once('/').unwrap_or_default() {
+        (LICENCE_SERVICES, function) => ("mDL", function),
+        (start, function) => (start.strip_prefix(SERVICE_TYPES).unwrap_or_default(), function),
+    };
     // Only the lists of public bodies keep withdrawn services. The others drop them, and state no status.
     let is_active = match service.get("ServiceStatus") {
         Some(status) => ACTIVE.iter().any(|active| status == active),
         None => provider != "PubEAA",
     };
     match (provider, function) {
-        _ if !is_active => None,
-        ("PID" | "PubEAA" | "EAA", "Issuance") => Some(&[Role::Issuer, Role::StatusSigner]),
-        ("PID" | "PubEAA" | "EAA", "Revocation") => Some(&[Role::StatusSigner]),
+        _ if !is_active => {
+            Err("is withdrawn, or has another status than notified or granted".into())
+        }
+        ("PID" | "PubEAA" | "EAA" | "mDL", "Issuance") => Ok(&[Role::Issuer, Role::StatusSigner]),
+        ("PID" | "PubEAA" | "EAA" | "mDL", "Revocation") => Ok(&[Role::StatusSigner]),
         // The second is the name of the German sandbox for registrars that issue access certificates.
-        ("WRPAC" | "RegistrarsAndRegistersListSolution", "Issuance") => Some(&[Role::Verifier]),
-        _ => None,
+        ("WRPAC" | "RegistrarsAndRegistersListSolution", "Issuance") => Ok(&[Role::Verifier]),
+        _ => Err(format!("has the type {:?}, which gives no role", printable(kind))),
     }
 }
 

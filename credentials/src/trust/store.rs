@@ -3,21 +3,25 @@
 //! An anchor counts if it is pinned, or if its trusted list is fresh. If no such anchor fits, and a list that could
 //! have one is missing or stale, the answer is a doubt and not a refusal.
 
-use crypto::issuer::IssuerKey;
+use std::sync::Arc;
+
+use crypto::issuer::VerifyingKey;
 use serde_json::Value;
 
-use super::anchor::{Anchor, Identity, Role, Scope, TrustError};
-use super::cache::{Cache, Validated};
+use super::anchor::{Anchor, Identity, Role, Rule, Scope, Terms, TrustError};
+use super::cache::{Cache, Path, Validated};
 use super::list::TrustedList;
-use super::path::{PathError, validity_s};
 use crate::signer::Signer;
 use crate::status::{List, TrustAnchors};
+use crate::x509::info::CertificateInfo;
+use crate::x509::path::PathError;
 
 /// Pinned anchors and trusted lists. Build a new one when a list changes; a clone of the pinned anchors is a start.
 #[derive(Clone, Debug, Default)]
 pub struct Trust {
     anchors: Vec<Anchor>,
     lists: Vec<Listed>,
+    barred: Vec<VerifyingKey>,
     cache: Cache,
 }
 
@@ -38,18 +42,30 @@ impl Listed {
     }
 }
 
+/// A valid path to an anchor that counts.
+#[derive(Clone)]
+pub(crate) struct TrustPath<'t> {
+    /// From the signer to the anchor. Empty for a pinned key.
+    pub(crate) certificates: Path,
+    /// The list that has the anchor, unless it is pinned.
+    pub(crate) list: Option<&'t Listed>,
+    anchor: &'t Anchor,
+}
+
+impl TrustPath<'_> {
+    pub(crate) fn enforces(&self, rule: Rule) -> bool {
+        !self.anchor.terms.waived.contains(&rule)
+    }
+}
+
 /// A key that may have signed a credential.
 pub(crate) struct Issuer<'t> {
-    pub(crate) key: IssuerKey,
+    pub(crate) key: VerifyingKey,
     pub(crate) name: String,
-    /// The certificates of its valid paths, with their anchors, its own first. If there is a doubt, the whole chain.
-    pub(crate) certificates: Vec<Vec<u8>>,
-    /// The anchors that make it trusted, pinned ones first. Empty if there is a doubt.
-    anchors: Vec<&'t Anchor>,
+    /// The paths that make it trusted, those to pinned anchors first. Empty if there is a doubt.
+    pub(crate) paths: Vec<TrustPath<'t>>,
     /// A missing or stale list that could make it trusted.
     pub(crate) doubt: Option<&'t Listed>,
-    /// The list on which the trust rests, unless an anchor is pinned.
-    pub(crate) list: Option<&'t Listed>,
 }
 
 /// The question that anchors are asked.
@@ -70,9 +86,33 @@ impl Trust {
 
     /// As [`pin`](Self::pin). An anchor may certify the status lists for the other anchors of its owner.
     pub fn pin_for(&mut self, owner: Option<&str>, anchors: &TrustAnchors, scope: &Scope) {
-        for certificate in anchors.certificates() {
-            self.add_certificate(certificate, scope.clone(), None).owner = owner.map(str::to_owned);
+        self.pin_under(anchors, &Terms { owner: owner.map(str::to_owned), ..scope.into() });
+    }
+
+    /// As [`pin`](Self::pin), with all conditions.
+    pub fn pin_under(&mut self, anchors: &TrustAnchors, terms: &Terms) {
+        for certificate in
+            anchors.certificates().iter().filter_map(|der| CertificateInfo::read(der))
+        {
+            self.add_certificate(Arc::new(certificate), terms.clone(), None);
         }
+    }
+
+    /// Refuses every path with the key of this signer or authority, also in another certificate.
+    pub fn bar(&mut self, certificate: &CertificateInfo) {
+        self.barred.extend(certificate.key.clone());
+    }
+
+    /// Whether [`bar`](Self::bar) has named the key of this certificate.
+    pub fn bars(&self, certificate: &CertificateInfo) -> bool {
+        certificate.key.as_ref().is_ok_and(|key| self.barred.contains(key))
+    }
+
+    /// Whether an anchor or a list is meant for issuers of this type.
+    pub fn covers(&self, credential_type: &str) -> bool {
+        let of_anchors = self.anchors.iter().map(|anchor| &anchor.terms.scope);
+        let mut scopes = self.lists.iter().map(|list| &list.scope).chain(of_anchors);
+        scopes.any(|scope| scope.covers(Role::Issuer, credential_type))
     }
 
     /// Pins a key for the SD-JWT VCs that have this `iss` and no certificate.
@@ -80,38 +120,40 @@ impl Trust {
         let signer = Signer::of_jwk(jwk).filter(|_| jwk.get("d").is_none());
         let key = signer.ok_or(TrustError::Key)?.key;
         let identity = Identity::Key { issuer: issuer.to_owned(), key };
-        self.anchors.push(Anchor { identity, scope: scope.clone(), entity: None, owner: None });
+        self.anchors.push(Anchor { identity, terms: scope.into(), entity: None });
         Ok(())
     }
 
     /// Adds a trusted list with the time at which it was fetched, or `None` for a list that is not at hand. Its services
     /// get only those of their roles that `scope` has too.
     pub fn add_list(&mut self, name: &str, list: Option<(&TrustedList, u64)>, scope: &Scope) {
+        self.add_list_under(name, list, &scope.into());
+    }
+
+    /// As [`add_list`](Self::add_list), with all conditions.
+    pub fn add_list_under(&mut self, name: &str, list: Option<(&TrustedList, u64)>, terms: &Terms) {
         for service in list.iter().flat_map(|(list, _)| &list.services) {
-            let mut scope = scope.clone();
-            scope.roles.retain(|role| service.roles.contains(role));
+            let mut terms = terms.clone();
+            terms.scope.roles.retain(|role| service.roles.contains(role));
             let entity = Some((self.lists.len(), service.entity));
-            self.add_certificate(&service.certificate, scope, entity);
+            self.add_certificate(service.certificate.clone(), terms, entity);
         }
         self.lists.push(Listed {
             name: name.to_owned(),
             fetched_s: list.map(|(_, fetched_s)| fetched_s),
             next_update_s: list.map_or(0, |(list, _)| list.next_update_s()),
-            scope: scope.clone(),
+            scope: terms.scope.clone(),
         });
     }
 
     fn add_certificate(
         &mut self,
-        der: &[u8],
-        scope: Scope,
+        certificate: Arc<CertificateInfo>,
+        terms: Terms,
         entity: Option<(usize, usize)>,
-    ) -> &mut Anchor {
-        let identity = Identity::Certificate { der: der.to_vec(), validity_s: validity_s(der) };
-        let position = self.anchors.len();
-        self.anchors.push(Anchor { identity, scope, entity, owner: None });
+    ) {
+        self.anchors.push(Anchor { identity: Identity::Certificate(certificate), terms, entity });
         self.cache = Cache::default();
-        &mut self.anchors[position]
     }
 
     /// Validates the certificates of a signer, its own first, for a role and a credential type. Lists count until their
@@ -125,7 +167,7 @@ impl Trust {
     ) -> Result<(), PathError> {
         let validated = self.cache.validate(chain, &self.anchors, now_s)?;
         let purpose = Purpose { role, credential_type, now_s, age_max_s: u64::MAX };
-        self.anchors_of(&validated, purpose).map(drop)
+        self.paths_of(&validated, purpose).map(drop)
     }
 
     /// The keys that may sign a credential with this chain, or else with this `iss`. Never empty.
@@ -141,86 +183,83 @@ impl Trust {
                 .map(|(anchor, name, key)| Issuer {
                     key: key.clone(),
                     name: name.to_owned(),
-                    certificates: Vec::new(),
-                    anchors: vec![anchor],
+                    paths: vec![self.path_to(anchor, Path::new())],
                     doubt: None,
-                    list: None,
                 })
                 .collect();
             return if issuers.is_empty() { Err(PathError::NoCertificate) } else { Ok(issuers) };
         }
         let validated = self.cache.validate(chain, &self.anchors, purpose.now_s)?;
-        let (anchors, doubt) = match self.anchors_of(&validated, purpose) {
-            Ok(anchors) => (anchors, None),
+        let (paths, doubt) = match self.paths_of(&validated, purpose) {
+            Ok(paths) => (paths, None),
+            Err(PathError::Barred) => return Err(PathError::Barred),
             Err(error) => (Vec::new(), Some(self.doubt(purpose).ok_or(error)?)),
         };
-        let list = anchors.first().and_then(|anchor| self.list_of(anchor));
-        let (key, name) = (validated.key.clone(), validated.name.clone());
-        let mut certificates = if doubt.is_some() { chain } else { &chain[..1] }.to_vec();
-        for (position, result) in &validated.results {
-            let anchor = &self.anchors[*position];
-            if let (Ok(path), Identity::Certificate { der, .. }) = (result, &anchor.identity)
-                && self.counts(anchor, purpose)
-            {
-                certificates.extend(path.iter().map(|at| &chain[*at]).chain([der]).cloned());
-            }
-        }
-        Ok(vec![Issuer { key, name, certificates, anchors, doubt, list }])
+        let (key, name) = (validated.key.clone(), validated.signer.name.clone());
+        Ok(vec![Issuer { key, name, paths, doubt }])
     }
 
-    /// Checks that the signer of a status list has an anchor of the issuer's owner. Returns the trusted list on which
-    /// that rests, if any.
+    /// The path from the signer of a status list to an anchor of the issuer's owner. It has no certificates if the list
+    /// has none.
     pub(crate) fn status_signer(
         &self,
         list: &List,
         issuer: &Issuer<'_>,
         purpose: Purpose<'_>,
-    ) -> Result<Option<&Listed>, PathError> {
-        let is_own = |anchor: &&Anchor| issuer.anchors.iter().any(|it| it.has_same_owner(anchor));
-        if self.keys(purpose).any(|(anchor, _, key)| is_own(&anchor) && list.is_signed_by(key)) {
-            return Ok(None);
-        }
-        let anchor = if list.chain().is_empty() && list.is_signed_by(&issuer.key) {
+    ) -> Result<TrustPath<'_>, PathError> {
+        let anchors = || issuer.paths.iter().map(|path| path.anchor);
+        let is_own = |anchor: &Anchor| anchors().any(|it| it.has_same_owner(anchor));
+        let pinned = self.keys(purpose).find(|(anchor, _, key)| is_own(anchor) && list.is_by(key));
+        let path = if let Some((anchor, ..)) = pinned {
+            Some(self.path_to(anchor, Path::new()))
+        } else if list.chain().is_empty() && list.is_by(&issuer.key) {
             // The credential has brought the chain that the list lacks.
-            let is_same =
-                |anchor: &Anchor| issuer.anchors.iter().any(|it| it.identity == anchor.identity);
-            self.anchors.iter().find(|anchor| self.counts(anchor, purpose) && is_same(anchor))
+            let is_same = |anchor: &Anchor| anchors().any(|it| it.identity == anchor.identity);
+            let anchor = self.anchors.iter().find(|it| self.counts(it, purpose) && is_same(it));
+            anchor.map(|anchor| self.path_to(anchor, Path::new()))
         } else {
             let validated = self.cache.validate(list.chain(), &self.anchors, purpose.now_s)?;
-            self.anchors_of(&validated, purpose)?.into_iter().find(is_own)
+            self.paths_of(&validated, purpose)?.into_iter().find(|path| is_own(path.anchor))
         };
-        anchor.map(|anchor| self.list_of(anchor)).ok_or(PathError::UnknownAuthority)
+        path.ok_or(PathError::UnknownAuthority)
     }
 
-    /// The anchors that count and under which the chain is valid, pinned ones first. Never empty.
-    fn anchors_of(
+    /// The valid paths to anchors that count, those to pinned ones first. Never empty.
+    fn paths_of(
         &self,
         validated: &Validated,
         purpose: Purpose<'_>,
-    ) -> Result<Vec<&Anchor>, PathError> {
-        let (mut anchors, mut error) = (Vec::new(), &validated.otherwise);
+    ) -> Result<Vec<TrustPath<'_>>, PathError> {
+        let (mut paths, mut error) = (Vec::new(), &validated.otherwise);
         for (position, result) in &validated.results {
             let anchor = &self.anchors[*position];
             match result {
                 _ if !self.counts(anchor, purpose) => {}
-                Ok(_) => anchors.push(anchor),
+                Ok(path) if path.iter().any(|it| self.bars(it)) => return Err(PathError::Barred),
+                Ok(path) => paths.push(self.path_to(anchor, path.clone())),
                 Err(found) => error = found,
             }
         }
-        if anchors.is_empty() {
+        if paths.is_empty() {
             return Err(error.clone());
         }
-        if validated.is_for_readers && purpose.role != Role::Verifier {
+        if validated.signer.is_for_readers() && purpose.role != Role::Verifier {
             return Err(PathError::KeyUsage);
         }
-        anchors.sort_by_key(|anchor| anchor.entity);
-        Ok(anchors)
+        paths.sort_by_key(|path| path.anchor.entity);
+        Ok(paths)
+    }
+
+    fn path_to<'t>(&'t self, anchor: &'t Anchor, certificates: Path) -> TrustPath<'t> {
+        TrustPath { certificates, list: self.list_of(anchor), anchor }
     }
 
     /// The pinned keys for a purpose, each with its anchor and its `iss`.
-    fn keys(&self, purpose: Purpose<'_>) -> impl Iterator<Item = (&Anchor, &str, &IssuerKey)> {
+    fn keys(&self, purpose: Purpose<'_>) -> impl Iterator<Item = (&Anchor, &str, &VerifyingKey)> {
         self.anchors.iter().filter_map(move |anchor| match &anchor.identity {
-            Identity::Key { issuer, key } if self.counts(anchor, purpose) => {
+            Identity::Key { issuer, key }
+                if self.counts(anchor, purpose) && !self.barred.contains(key) =>
+            {
                 Some((anchor, issuer.as_str(), key))
             }
             _ => None,
@@ -228,7 +267,7 @@ impl Trust {
     }
 
     fn counts(&self, anchor: &Anchor, purpose: Purpose<'_>) -> bool {
-        anchor.scope.covers(purpose.role, purpose.credential_type)
+        anchor.terms.scope.covers(purpose.role, purpose.credential_type)
             && self
                 .list_of(anchor)
                 .is_none_or(|list| list.is_fresh(purpose.now_s, purpose.age_max_s))

@@ -1,4 +1,5 @@
-//! The verdict on a response. It has no signature, salt, key or index that could link two presentations.
+//! The verdict on a response. It has no signature, salt, key or index. The dates of a credential can link two
+//! presentations, unless its issuer rounds them.
 
 use std::fmt;
 
@@ -25,6 +26,8 @@ pub struct Verdict {
     pub credentials: Vec<Accepted>,
     /// The lists that were used, each once.
     pub lists: Vec<ListUse>,
+    /// URIs of CRLs that certificates name, and that the verifier does not fetch.
+    pub unchecked_crls: Vec<String>,
     /// URIs of missing or stale status lists. Only trusted issuers name them. Fetch them, and verify again.
     #[serde(skip)]
     pub wanted: Vec<String>,
@@ -38,8 +41,16 @@ impl Verdict {
             let end = detail.char_indices().nth(DETAIL_MAX).map_or(detail.len(), |(at, _)| at);
             message = format!("{message} ({})", one_line(&detail[..end]));
         }
-        let (credentials, lists, wanted) = Default::default();
-        Self { result: reason.outcome(), reason, message, credentials, lists, wanted }
+        let (credentials, lists, unchecked_crls, wanted) = Default::default();
+        Self {
+            result: reason.outcome(),
+            reason,
+            message,
+            credentials,
+            lists,
+            unchecked_crls,
+            wanted,
+        }
     }
 }
 
@@ -56,8 +67,31 @@ pub struct Accepted {
     pub credential_type: String,
     /// The name in the issuer's validated certificate, or the `iss` of its pinned key.
     pub issuer: String,
+    /// The country in that certificate.
+    pub issuer_country: Option<String>,
+    /// `None` for a pinned key.
+    pub anchor: Option<AnchorUse>,
+    /// Start of the validity period, or else the time of issuance, in Unix seconds.
+    pub valid_from: Option<i64>,
+    /// End of the validity period, in Unix seconds.
+    pub valid_until: Option<i64>,
     /// The requested claims, and no others.
     pub claims: Value,
+    /// Claims paths of the requested arrays and objects that may have more content than `claims` shows. The wallet has
+    /// withheld it, or the issuer has added decoys.
+    pub withheld: Vec<Value>,
+}
+
+/// The certificate under which an issuer is trusted.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct AnchorUse {
+    /// The name of its subject.
+    pub name: String,
+    /// The country of its subject.
+    pub country: Option<String>,
+    /// Its SHA-256, in hexadecimal.
+    pub fingerprint: String,
 }
 
 impl fmt::Debug for Accepted {
@@ -87,4 +121,6 @@ pub enum ListKind {
     StatusList,
     /// A list of trusted entities.
     TrustedList,
+    /// A certificate revocation list.
+    Crl,
 }

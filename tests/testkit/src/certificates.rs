@@ -142,6 +142,26 @@ impl Certificate {
         PrivateKeyDer::Pkcs8(self.signer.key().serialize_der().into())
     }
 
+    /// A CRL of this authority with these serial numbers, from its issue to its next update in Unix seconds.
+    pub fn crl(&self, serials: &[u64], validity_s: Range<u64>) -> rcgen::CertificateRevocationList {
+        let time = |time_s| (SystemTime::UNIX_EPOCH + Duration::from_secs(time_s)).into();
+        let revoked = |serial: &u64| rcgen::RevokedCertParams {
+            serial_number: (*serial).into(),
+            revocation_time: time(validity_s.start),
+            reason_code: None,
+            invalidity_date: None,
+        };
+        let params = rcgen::CertificateRevocationListParams {
+            this_update: time(validity_s.start),
+            next_update: time(validity_s.end),
+            crl_number: validity_s.start.into(),
+            issuing_distribution_point: None,
+            revoked_certs: serials.iter().map(revoked).collect(),
+            key_identifier_method: rcgen::KeyIdMethod::Sha256,
+        };
+        params.signed_by(&self.signer).unwrap()
+    }
+
     /// Writes `NAME.pem` and `NAME.key`.
     pub fn write(&self, directory: &Path, name: &str) {
         self.write_certificate(directory, name);

@@ -13,7 +13,7 @@ fn invalid_signatures_algorithms_and_certificates_are_refused() {
     let critical = (2.into(), Cbor::Array(vec![33.into()]));
     for (forge, problem) in [
         (MdocForge { sign_with: [9; 32], ..forge() }, Problem::BadSignature),
-        (MdocForge { algorithm: Some(-36), ..forge() }, unsupported("alg", "-36")),
+        (MdocForge { algorithm: Some(-47), ..forge() }, unsupported("alg", "-47")),
         (MdocForge { algorithm: Some(-8), ..forge() }, Problem::BadSignature),
         (MdocForge { algorithm: Some(5), ..forge() }, unsupported("alg", "5")),
         (MdocForge { algorithm: None, ..forge() }, Problem::Missing("the protected header alg")),

@@ -1,6 +1,8 @@
 //! Certificate paths, anchors, trusted lists and status lists, without a server.
 
+mod europe;
 pub(crate) mod fixtures;
+mod signers;
 mod status;
 
 use credentials::status::TrustAnchors;
@@ -205,7 +207,7 @@ fn a_trusted_list_needs_its_pinned_signer_and_no_older_sequence_number() {
 }
 
 #[test]
-fn only_the_descriptive_headers_of_jades_may_be_critical_and_only_in_a_trusted_list() {
+fn only_the_descriptive_headers_of_jades_may_be_critical() {
     let operator = Party::root("operator");
     let sign = |critical: Value| {
         let header = json!({ "crit": critical, "sigT": "2026-01-01T00:00:00Z", "sigPl": {}, "sigD": {}, "b64": false });
@@ -219,7 +221,7 @@ fn only_the_descriptive_headers_of_jades_may_be_critical_and_only_in_a_trusted_l
     {
         assert!(read(critical).unwrap_err().to_string().contains("crit"));
     }
-    let status = credentials::status::List::read(sign(json!(["sigT"])).as_bytes(), 99);
+    let status = credentials::status::List::read(sign(json!(["sigD"])).as_bytes(), 99);
     assert!(status.unwrap_err().contains("crit"));
 }
 
@@ -239,7 +241,7 @@ fn other_documents_are_no_trusted_lists() {
     assert!(error(&lote(&[]).to_string()).contains("without a signature"));
     assert!(error(&operator.status_list(&[0])).contains("LoTESequenceNumber is missing"));
     assert!(error(&signed_with("none")).contains("\"none\" is not supported"));
-    assert!(error(&signed_with("RS256")).contains("\"RS256\" is not supported"));
+    assert!(error(&signed_with("ES256K")).contains("\"ES256K\" is not supported"));
     assert!(error(&"e".repeat(9 << 20)).contains("more than"));
 }
 
@@ -266,6 +268,7 @@ fn type_and_status_of_a_service_give_its_roles() {
     let leaf = provider.leaf("leaf");
     for (kind, status, expected) in [
         ("PID/Issuance", None, ISSUING),
+        ("mDL/Issuance", None, ISSUING),
         ("PID/Revocation", None, &[Role::StatusSigner]),
         ("PubEAA/Issuance", Some("notified"), ISSUING),
         ("PubEAA/Issuance", Some("withdrawn"), &[]),
@@ -283,6 +286,7 @@ fn type_and_status_of_a_service_give_its_roles() {
                 format!("http://uri.etsi.org/19602/PubEAAProvidersList/SvcStatus/{status}").into();
         }
         let list = operator.trusted_list(&[&[service]]);
+        assert_eq!(list.omitted().len(), usize::from(expected.is_empty()));
         let roles = |allowed: &[Role], now_s| {
             let mut trust = Trust::default();
             trust.add_list("list", Some((&list, NOW_S)), &scope(allowed));

@@ -73,13 +73,17 @@ fn a_valid_verdict_has_the_requested_claims_and_the_age_of_each_list() {
     knowledge.trust.add_list(LIST, Some((&list, NOW_S - 90)), &scope(ISSUING));
     knowledge.hold(&root.leaf("lists").status_list(&[1, 0]));
     let name = json!({ "given_name": "Erika" });
+    let fingerprint = hex::encode(types::hash::sha256([&root.chain[0][..]]));
 
     for (format, claims) in FORMATS.into_iter().zip([name.clone(), json!({ VCT: name })]) {
         let verdict = knowledge.judge(&root.leaf("Registry").issue(format, Some(1)));
 
         let expected = json!({
             "result": "valid", "reason": "ok", "message": Reason::Ok.sentence(),
-            "credentials": [{ "query_id": "a", "format": format.kind(), "type": VCT, "issuer": "Registry", "claims": claims }],
+            "credentials": [{ "query_id": "a", "format": format.kind(), "type": VCT, "issuer": "Registry",
+                "issuer_country": null, "anchor": { "name": "root", "country": null, "fingerprint": fingerprint },
+                "valid_from": NOW_S - DAY_S, "valid_until": NOW_S + 30 * DAY_S, "claims": claims, "withheld": [] }],
+            "unchecked_crls": [],
             "lists": [{ "kind": "trusted_list", "uri": LIST, "age_s": 90 }, { "kind": "status_list", "uri": URI, "age_s": 5 }],
         });
         assert_eq!(json!(verdict), expected);

@@ -47,7 +47,11 @@ fn other_formats_and_authorities_are_valid_match_nothing_and_are_named_to_verifi
     let list = json!([{"type": "etsi_tl", "values": ["https://list.example"]}]);
     for (members, name, mismatch) in [
         (json!({"format": "ldp_vc", "meta": {}}), "ldp_vc", Mismatch::Format),
-        (json!({"trusted_authorities": list}), "etsi_tl", Mismatch::Authority),
+        (
+            json!({"trusted_authorities": list}),
+            "etsi_tl",
+            Mismatch::AuthorityKind("etsi_tl".into()),
+        ),
     ] {
         let query = Query::parse(&query_json(SdJwtVc, &members)).unwrap();
         assert!(query.require_supported().unwrap_err().to_string().contains(name));

@@ -31,7 +31,7 @@ pub(crate) const ISSUING: &[Role] = &[Role::Issuer, Role::StatusSigner];
 
 /// A certificate with its key, and with its chain below the root.
 pub(crate) struct Party {
-    certified: Certificate,
+    pub(crate) certified: Certificate,
     pub(crate) chain: Vec<Vec<u8>>,
     is_root: bool,
 }
@@ -153,7 +153,7 @@ pub(crate) fn p256() -> KeyPair {
     KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap()
 }
 
-fn holder() -> SoftwareKey {
+pub(crate) fn holder() -> SoftwareKey {
     SoftwareKey::from_bytes(Secret32::new(&[8; 32])).unwrap()
 }
 

@@ -7,21 +7,16 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use crypto::issuer::Scheme;
-use rustls_pki_types::{
-    AlgorithmIdentifier, CertificateDer, InvalidSignature, SignatureVerificationAlgorithm,
-    UnixTime, alg_id,
-};
+use rustls_pki_types::{CertificateDer, SignatureVerificationAlgorithm, UnixTime};
 use webpki::{EndEntityCert, ExtendedKeyUsageValidator, KeyPurposeIdIter, VerifiedPath};
 use x509_parser::prelude::{FromDer, KeyUsage, X509Certificate};
 
+use super::algorithms::ALGORITHMS;
 use crate::claim::one_line;
 
 /// Certificates in a chain. The work of path building grows with their factorial.
-const CHAIN_MAX: usize = 5;
+pub(crate) const CHAIN_MAX: usize = 5;
 const CHAIN_BYTES_MAX: usize = 32 << 10;
-/// The extended key usage of mdoc readers (ISO 18013-5, B.1.7): 1.0.18013.5.1.6.
-const READER_AUTHENTICATION: [u8; 7] = [0x28, 0x81, 0x8c, 0x5d, 0x05, 0x01, 0x06];
 
 /// The reason why a certificate is not trusted.
 #[allow(missing_docs, reason = "the message of each error describes it")]
@@ -40,8 +35,17 @@ pub enum PathError {
     SelfIssued,
     #[error("the key usage of a certificate does not allow this signature")]
     KeyUsage,
+    #[error("the key of the certificate, or that of its authority, is barred")]
+    Barred,
     #[error("the certificate chain is invalid: {0}")]
     Invalid(String),
+}
+
+impl PathError {
+    /// Whether no anchor has to do with the certificate. Otherwise one has, and the path to it is invalid.
+    pub fn lacks_anchor(&self) -> bool {
+        matches!(self, Self::NoCertificate | Self::UnknownAuthority | Self::SelfIssued)
+    }
 }
 
 /// The common name of a certificate's subject, or else the whole subject, on one line.
@@ -52,19 +56,14 @@ pub fn subject_name(certificate: &[u8]) -> Option<String> {
     Some(one_line(&name.map_or_else(|| subject.to_string(), str::to_owned)))
 }
 
-/// The validity period of a certificate. Empty if it cannot be read.
-pub(super) fn validity_s(certificate: &[u8]) -> Range<u64> {
-    parse(certificate).map_or(0..0, |certificate| period_s(&certificate))
-}
-
 /// The certificates of a signer.
-pub(super) struct Chain<'a> {
+pub(crate) struct Chain<'a> {
     der: Vec<CertificateDer<'a>>,
     leaf: X509Certificate<'a>,
 }
 
 impl<'a> Chain<'a> {
-    pub(super) fn read(chain: &'a [Vec<u8>]) -> Result<Self, PathError> {
+    pub(crate) fn read(chain: &'a [Vec<u8>]) -> Result<Self, PathError> {
         let leaf = chain.first().ok_or(PathError::NoCertificate)?;
         if chain.len() > CHAIN_MAX || chain.iter().map(Vec::len).sum::<usize>() > CHAIN_BYTES_MAX {
             let limit = format!("more than {CHAIN_MAX} certificates or {CHAIN_BYTES_MAX} bytes");
@@ -73,15 +72,8 @@ impl<'a> Chain<'a> {
         Ok(Self { der: chain.iter().map(|der| der[..].into()).collect(), leaf: parse(leaf)? })
     }
 
-    /// Whether the certificate is only for mdoc readers. Their authority may also certify issuers.
-    pub(super) fn is_for_readers(&self) -> bool {
-        let Ok(Some(usage)) = self.leaf.extended_key_usage() else { return false };
-        let others = &usage.value.other;
-        !others.is_empty() && others.iter().all(|oid| oid.as_bytes() == READER_AUTHENTICATION)
-    }
-
     /// Succeeds if one result does. Otherwise it returns the most telling error.
-    pub(super) fn best_of(
+    pub(crate) fn best_of(
         &self,
         results: impl Iterator<Item = Result<(), PathError>>,
     ) -> Result<(), PathError> {
@@ -97,7 +89,7 @@ impl<'a> Chain<'a> {
     }
 
     /// The error if no anchor has anything to do with the chain.
-    pub(super) fn without_anchor(&self) -> PathError {
+    pub(crate) fn without_anchor(&self) -> PathError {
         if self.is_self_issued() { PathError::SelfIssued } else { PathError::UnknownAuthority }
     }
 
@@ -105,8 +97,9 @@ impl<'a> Chain<'a> {
         self.leaf.subject().as_raw() == self.leaf.issuer().as_raw()
     }
 
-    /// Returns the positions of the intermediate certificates on the path. The others in the chain prove nothing.
-    pub(super) fn validate(&self, anchor: &[u8], now_s: u64) -> Result<Vec<usize>, PathError> {
+    /// Returns the positions of the intermediate certificates on the path, from the signer upwards. The others in the
+    /// chain prove nothing.
+    pub(crate) fn validate(&self, anchor: &[u8], now_s: u64) -> Result<Vec<usize>, PathError> {
         let intermediates = if *self.der[0] == *anchor {
             check_period(&self.leaf, now_s).map(|()| Vec::new())
         } else if self.is_self_issued() {
@@ -114,7 +107,7 @@ impl<'a> Chain<'a> {
         } else {
             self.build(anchor, now_s)
         }?;
-        check_usage(&self.leaf, KeyUsage::digital_signature).map(|()| intermediates)
+        check_usage(&self.leaf, may_sign).map(|()| intermediates)
     }
 
     fn build(&self, anchor: &[u8], now_s: u64) -> Result<Vec<usize>, PathError> {
@@ -151,14 +144,14 @@ fn check_authorities<'p>(
     check_usage(anchor, KeyUsage::key_cert_sign)
 }
 
-fn parse(der: &[u8]) -> Result<X509Certificate<'_>, PathError> {
+pub(super) fn parse(der: &[u8]) -> Result<X509Certificate<'_>, PathError> {
     match X509Certificate::from_der(der) {
         Ok(([], certificate)) => Ok(certificate),
         _ => Err(explain(webpki::Error::BadDer)),
     }
 }
 
-fn period_s(certificate: &X509Certificate<'_>) -> Range<u64> {
+pub(super) fn period_s(certificate: &X509Certificate<'_>) -> Range<u64> {
     let validity = certificate.validity();
     let seconds = |time: i64| u64::try_from(time).unwrap_or(0);
     // The period includes its last second.
@@ -173,8 +166,13 @@ fn check_period(certificate: &X509Certificate<'_>, now_s: u64) -> Result<(), Pat
     }
 }
 
+/// A seal may have `nonRepudiation` alone (ETSI TS 119 412-6).
+pub(super) fn may_sign(usage: &KeyUsage) -> bool {
+    usage.digital_signature() || usage.non_repudiation()
+}
+
 /// A certificate without the extension allows every usage (RFC 5280, 4.2.1.3).
-fn check_usage(
+pub(super) fn check_usage(
     certificate: &X509Certificate<'_>,
     allows: fn(&KeyUsage) -> bool,
 ) -> Result<(), PathError> {
@@ -213,42 +211,5 @@ struct AnyPurpose;
 impl ExtendedKeyUsageValidator for AnyPurpose {
     fn validate(&self, mut purposes: KeyPurposeIdIter<'_, '_>) -> Result<(), webpki::Error> {
         purposes.try_for_each(|purpose| purpose.map(drop))
-    }
-}
-
-/// A scheme of `crypto`, with the identifiers of its key and of its signature.
-#[derive(Debug)]
-struct Algorithm(Scheme, AlgorithmIdentifier, AlgorithmIdentifier);
-
-static ALGORITHMS: [Algorithm; 11] = [
-    Algorithm(Scheme::P256Sha256, alg_id::ECDSA_P256, alg_id::ECDSA_SHA256),
-    Algorithm(Scheme::P256Sha384, alg_id::ECDSA_P256, alg_id::ECDSA_SHA384),
-    Algorithm(Scheme::P384Sha256, alg_id::ECDSA_P384, alg_id::ECDSA_SHA256),
-    Algorithm(Scheme::P384Sha384, alg_id::ECDSA_P384, alg_id::ECDSA_SHA384),
-    Algorithm(Scheme::Ed25519, alg_id::ED25519, alg_id::ED25519),
-    Algorithm(Scheme::Pkcs1Sha256, alg_id::RSA_ENCRYPTION, alg_id::RSA_PKCS1_SHA256),
-    Algorithm(Scheme::Pkcs1Sha384, alg_id::RSA_ENCRYPTION, alg_id::RSA_PKCS1_SHA384),
-    Algorithm(Scheme::Pkcs1Sha512, alg_id::RSA_ENCRYPTION, alg_id::RSA_PKCS1_SHA512),
-    Algorithm(Scheme::PssSha256, alg_id::RSA_ENCRYPTION, alg_id::RSA_PSS_SHA256),
-    Algorithm(Scheme::PssSha384, alg_id::RSA_ENCRYPTION, alg_id::RSA_PSS_SHA384),
-    Algorithm(Scheme::PssSha512, alg_id::RSA_ENCRYPTION, alg_id::RSA_PSS_SHA512),
-];
-
-impl SignatureVerificationAlgorithm for Algorithm {
-    fn verify_signature(
-        &self,
-        key: &[u8],
-        message: &[u8],
-        signature: &[u8],
-    ) -> Result<(), InvalidSignature> {
-        self.0.verifies(key, message, signature).then_some(()).ok_or(InvalidSignature)
-    }
-
-    fn public_key_alg_id(&self) -> AlgorithmIdentifier {
-        self.1
-    }
-
-    fn signature_alg_id(&self) -> AlgorithmIdentifier {
-        self.2
     }
 }
