@@ -11,11 +11,12 @@ use axum::{Json, Router};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use credentials::Format;
 use credentials::dcql::{Query, VpToken};
-use credentials::openid4vp::{self, secure_host};
+use credentials::openid4vp::{self, is_safe_redirect};
 use credentials::present::Challenge;
 use crypto::ecdh_es::{Encryption, Recipient};
 use crypto::es256::SoftwareKey;
 use http::StatusCode;
+use http::header::{CONNECTION, CONTENT_TYPE};
 use qrcode::render::svg;
 use qrcode::{EcLevel, QrCode};
 use serde::Deserialize;
@@ -24,6 +25,7 @@ use subtle::ConstantTimeEq;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
+use crate::certificates::Identity;
 use crate::clock::now_s;
 use crate::input;
 use crate::refusal::Refusal;
@@ -49,6 +51,7 @@ struct Creation {
     dcql_query: Value,
     redirect_uri: Option<String>,
     response_mode: Option<ResponseMode>,
+    verifier_info: Option<Vec<Value>>,
 }
 
 #[derive(Deserialize, PartialEq)]
@@ -63,35 +66,54 @@ async fn create(
     State(service): State<Arc<Service>>,
     request: Request,
 ) -> Result<Response, Refusal> {
-    let caller = service.callers.admit(request.headers())?;
-    let Creation { dcql_query, redirect_uri, response_mode } =
+    let caller = service.parties.load().callers.admit(request.headers())?;
+    let Creation { dcql_query, redirect_uri, response_mode, verifier_info } =
         input::json(request.into_body(), CREATION_MAX.min(service.limits.body_bytes)).await?;
     let query = query(&dcql_query)?;
-    if redirect_uri.as_deref().is_some_and(|uri| secure_host(uri).is_none()) {
-        let message = "`redirect_uri` must be an https:// URL, or http:// with a loopback address";
+    if redirect_uri.as_deref().is_some_and(|uri| !is_safe_redirect(uri)) {
+        let message = "`redirect_uri` must be an https:// URL, http:// with a loopback address, or have the scheme of an app";
         return Err(Refusal::invalid(message));
     }
+    check_trusted(&service, &query).await?;
+    let parties = service.parties.load_full();
+    let identity = parties.identity.as_ref();
+    check_info(verifier_info.as_deref().unwrap_or_default(), identity).map_err(Refusal::invalid)?;
+    if service.draining.is_cancelled() {
+        let message = "this instance is stopping, and only finishes open verifications; retry";
+        let refusal = Refusal::new(StatusCode::SERVICE_UNAVAILABLE, "stopping", message);
+        // A new connection can reach another instance.
+        return Ok(([(CONNECTION, "close")], refusal).into_response());
+    }
+    caller.check_results()?;
     let permit = caller.reserve_session()?;
 
     let id = format!("{}{}", service.peers.prefix, random_text());
     let handle = sessions::handle(&service.peers.prefix, &id);
     let is_encrypted = response_mode != Some(ResponseMode::Plain);
-    let exchange = exchange(&service, &handle, query, is_encrypted);
+    let exchange = exchange(&service, identity, &handle, query, is_encrypted);
     let (lifetime_s, now_s) = (service.limits.session_s, now_s());
     let validity_s = now_s..now_s + lifetime_s;
     // Signed once and here, so that a fetch by an unauthenticated party costs no signature.
-    let (link, request_object) = match &service.identity {
+    let (link, request_object) = match identity {
         None => (exchange.request.to_link(LINK_BASE), None),
         Some(own) => {
             let uri = format!("{}/v1/requests/{handle}", service.public_url);
+            let info = verifier_info.as_ref().unwrap_or(&own.verifier_info);
             let signed = (exchange.request)
-                .sign(&mut rand::rng(), &own.key, &own.chain, validity_s.clone(), None)
+                .sign_with_info(
+                    &mut rand::rng(),
+                    &own.key,
+                    &own.chain,
+                    validity_s.clone(),
+                    None,
+                    info,
+                )
                 .map_err(Refusal::invalid)?;
             (openid4vp::link(LINK_BASE, &own.client_id, &uri, false), Some(signed))
         }
     };
     let session = Session {
-        caller: caller.name.clone(),
+        caller: caller.clone(),
         request_object,
         redirect_uri,
         expires_at: Instant::now() + Duration::from_secs(lifetime_s),
@@ -114,10 +136,44 @@ fn query(dcql: &Value) -> Result<Query, Refusal> {
     Ok(query)
 }
 
+/// Refuses a query to which no answer can be valid, because the user would disclose claims in vain.
+async fn check_trusted(service: &Service, query: &Query) -> Result<(), Refusal> {
+    let trust = service.lists.read().await.trust();
+    if query.choose(|asked| asked.types().iter().any(|name| trust.covers(name))).is_ok() {
+        return Ok(());
+    }
+    let types = query.credentials().iter().flat_map(|asked| asked.types());
+    let types = Vec::from_iter(types.filter(|name| !trust.covers(name)));
+    let message = format!(
+        "add an issuer to anchors or trusted_lists: none is trusted for the types {types:?}"
+    );
+    Err(Refusal::new(StatusCode::BAD_REQUEST, "invalid_query", message))
+}
+
+fn check_info(entries: &[Value], identity: Option<&Identity>) -> Result<(), &'static str> {
+    let is_entry =
+        |it: &Value| it["format"].is_string() && (it["data"].is_string() || it["data"].is_object());
+    match identity {
+        None if !entries.is_empty() => {
+            Err("`verifier_info` needs signed requests; add [identity] to the settings")
+        }
+        _ if !entries.iter().all(is_entry) => {
+            Err("each entry of `verifier_info` needs `format` and `data`")
+        }
+        _ => Ok(()),
+    }
+}
+
 /// A request with a nonce and a key of its own.
-fn exchange(service: &Service, handle: &str, query: Query, is_encrypted: bool) -> Exchange {
+fn exchange(
+    service: &Service,
+    identity: Option<&Identity>,
+    handle: &str,
+    query: Query,
+    is_encrypted: bool,
+) -> Exchange {
     let response_uri = format!("{}/v1/responses/{handle}", service.public_url);
-    let client_id = (service.identity.as_ref())
+    let client_id = identity
         .map_or_else(|| format!("redirect_uri:{response_uri}"), |own| own.client_id.clone());
     let key = is_encrypted.then(|| SoftwareKey::generate(&mut rand::rng()));
     let encryption = key.as_ref().map(|key| Recipient {
@@ -142,7 +198,7 @@ async fn result(
     State(service): State<Arc<Service>>,
     request: Request,
 ) -> Result<Response, Refusal> {
-    let caller = service.callers.admit(request.headers())?;
+    let caller = service.parties.load().callers.admit(request.headers())?;
     let pending =
         || Ok((StatusCode::ACCEPTED, Json(json!({ "result": "pending" }))).into_response());
     if let Some(peer) = service.peers.owner(&request) {
@@ -156,7 +212,7 @@ async fn result(
     // The request would keep its read buffer in memory during the wait.
     drop(request);
     let session = (service.sessions.get(&handle))
-        .filter(|session| session.caller == caller.name)
+        .filter(|session| session.caller.name == caller.name)
         .ok_or_else(Refusal::no_session)?;
     if !wait.is_zero() {
         service.shutdown.run_until_cancelled(timeout(wait, session.ended.cancelled())).await;
@@ -169,7 +225,7 @@ async fn result(
     if !service.sessions.remove(&handle) {
         return Err(Refusal::no_session());
     }
-    Ok(Json(&ending.verdict).into_response())
+    Ok(([(CONTENT_TYPE, "application/json")], ending.verdict.clone()).into_response())
 }
 
 #[derive(Deserialize)]
@@ -188,7 +244,7 @@ async fn verify(
     State(service): State<Arc<Service>>,
     request: Request,
 ) -> Result<Response, Refusal> {
-    service.callers.admit(request.headers())?;
+    service.parties.load().callers.admit(request.headers())?;
     let call: Stateless = input::json(request.into_body(), service.limits.body_bytes).await?;
     if call.nonce.is_empty() || call.audience.is_empty() {
         return Err(Refusal::invalid("`nonce` and `audience` must not be empty"));

@@ -1,46 +1,90 @@
-//! The verifier's two certificates: one for TLS, and the access certificate that signs requests to wallets.
+//! The verifier's own certificates: one for TLS, and those for access and registration, which requests to wallets carry.
 
 use std::path::Path;
 use std::sync::Arc;
 
 use credentials::openid4vp::x509_hash;
+use credentials::pem;
+use credentials::trust::CertificateInfo;
 use crypto::es256::SoftwareKey;
+use crypto::jws::{self, Segments};
 use rustls::crypto::aws_lc_rs::default_provider;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::pki_types::PrivateKeyDer;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ServerConfig, version};
+use serde_json::{Value, json};
 
 use crate::clock::now_s;
 use crate::files::{self, SettingsError};
-use crate::metrics::Metrics;
-use crate::settings::KeyFiles;
+use crate::report::TrustItem;
+use crate::settings::{IdentityFiles, KeyFiles};
+
+/// Wallets limit the size of a request.
+const REGISTRATION_MAX: usize = 32 << 10;
 
 /// The identity that wallets see.
 pub(crate) struct Identity {
     pub(crate) client_id: String,
     pub(crate) chain: Vec<Vec<u8>>,
     pub(crate) key: SoftwareKey,
+    pub(crate) verifier_info: Vec<Value>,
 }
 
 pub(crate) fn identity(
-    files: &KeyFiles,
+    files: &IdentityFiles,
     base: &Path,
-    metrics: &Metrics,
+    report: &mut Vec<TrustItem>,
 ) -> Result<Identity, SettingsError> {
-    let (certified, key) = load("identity", files, base, metrics)?;
-    let key = SoftwareKey::from_pkcs8(key.secret_der())
-        .map_err(|_| SettingsError::new("identity.key", "must be a P-256 key in PKCS #8"))?;
-    let chain: Vec<_> = certified.cert.iter().map(|certificate| certificate.to_vec()).collect();
-    Ok(Identity { client_id: x509_hash(&chain[0]), chain, key })
+    let (certified, key, leaf) = load("identity", &base.join(&files.cert), &base.join(&files.key))?;
+    let key = SoftwareKey::from_pkcs8(key.secret_der()).map_err(|_| {
+        let problem = "must be a P-256 key in PKCS #8; convert one with `openssl pkcs8 -topk8 -nocrypt -in FILE`";
+        SettingsError::new("identity.key", problem)
+    })?;
+    let problem = "it is self-signed, and most wallets refuse that; get an access certificate for identity.cert";
+    let item = TrustItem::of("identity", files.cert.display(), &leaf, "replace identity.cert");
+    report.push(item.with_problem(leaf.is_self_issued.then_some(problem)));
+    let registration =
+        files.registration.as_ref().map(|file| registration(&base.join(file), report));
+    Ok(Identity {
+        client_id: x509_hash(&leaf.der),
+        chain: certified.cert.iter().map(|certificate| certificate.to_vec()).collect(),
+        key,
+        verifier_info: Vec::from_iter(registration.transpose()?),
+    })
+}
+
+/// The entry of `verifier_info`. Wallets check the certificate, so its text passes unchanged.
+fn registration(file: &Path, report: &mut Vec<TrustItem>) -> Result<Value, SettingsError> {
+    const SETTING: &str = "identity.registration";
+    let text = crypto::typed::decode(&files::read(SETTING, file)?).unwrap_or_default();
+    let token = String::from_iter(text.lines().map(str::trim));
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.=".contains(&byte);
+    // All wallets get this text, so it must not be a key or a caller's token.
+    let is_token = token.starts_with("ey") || token.len() > 256;
+    if !is_token || token.len() > REGISTRATION_MAX || !token.bytes().all(is_allowed) {
+        let problem = format!(
+            "must hold one JWT, or a CWT in base64url, of at most {REGISTRATION_MAX} bytes"
+        );
+        return Err(SettingsError::of_file(SETTING, file, problem));
+    }
+    let claims =
+        Segments::split(token.as_bytes()).ok().and_then(|it| jws::json(it.payload).ok()?);
+    let mut item = TrustItem::new(SETTING, file.display(), "registration certificate");
+    item.expires_at = claims.and_then(|claims| claims["exp"].as_u64());
+    let has_expired = item.expires_at.is_some_and(|end_s| end_s <= now_s());
+    report.push(
+        item.with_problem(has_expired.then_some("it has expired; ask the registrar for a new one")),
+    );
+    Ok(json!({ "format": "registration_cert", "data": token }))
 }
 
 pub(crate) fn tls(
     files: &KeyFiles,
     base: &Path,
-    metrics: &Metrics,
+    report: &mut Vec<TrustItem>,
 ) -> Result<ServerConfig, SettingsError> {
-    let (certified, _) = load("tls", files, base, metrics)?;
+    let (certified, _, leaf) = load("tls", &base.join(&files.cert), &base.join(&files.key))?;
+    report.push(TrustItem::of("tls", files.cert.display(), &leaf, "replace tls.cert"));
     let mut config = ServerConfig::builder_with_provider(Arc::new(default_provider()))
         .with_protocol_versions(&[&version::TLS13])
         .map_err(|error| SettingsError::new("tls", error))?
@@ -51,31 +95,27 @@ pub(crate) fn tls(
     Ok(config)
 }
 
-/// Reads a chain that is not empty, and the key of its leaf.
+/// Reads a chain and the key of its leaf.
 fn load(
-    section: &'static str,
-    files: &KeyFiles,
-    base: &Path,
-    metrics: &Metrics,
-) -> Result<(CertifiedKey, PrivateKeyDer<'static>), SettingsError> {
-    let (setting, file) = (format!("{section}.cert"), base.join(&files.cert));
-    let chain = CertificateDer::pem_slice_iter(&files::read(&setting, &file)?)
-        .collect::<Result<Vec<_>, _>>()
-        .unwrap_or_default();
-    let expiry_s = (chain.first().and_then(|leaf| net::outbound::expiry_s(leaf)))
-        .ok_or_else(|| SettingsError::of_file(&setting, &file, "holds no certificate in PEM"))?;
-    if expiry_s < now_s().cast_signed() {
-        tracing::warn!(setting, "the certificate has expired");
-    }
+    section: &str,
+    cert: &Path,
+    key: &Path,
+) -> Result<(CertifiedKey, PrivateKeyDer<'static>, CertificateInfo), SettingsError> {
+    let setting = format!("{section}.cert");
+    let chain = files::read_certificates(&setting, cert)?;
+    let leaf = CertificateInfo::read(&chain[0])
+        .ok_or_else(|| SettingsError::of_file(&setting, cert, "holds no certificate in PEM"))?;
 
-    let (setting, file) = (format!("{section}.key"), base.join(&files.key));
-    let key = PrivateKeyDer::from_pem_slice(files::read_secret(&setting, &file)?.expose())
-        .map_err(|_| SettingsError::of_file(&setting, &file, "holds no private key in PEM"))?;
+    let (setting, file) = (format!("{section}.key"), key);
+    let blocks = pem::blocks(files::read_secret(&setting, file)?.expose()).unwrap_or_default();
+    let block = blocks.iter().find(|block| block.label.ends_with("PRIVATE KEY"));
+    let key = (block.and_then(|block| PrivateKeyDer::try_from(block.der.to_vec()).ok()))
+        .ok_or_else(|| SettingsError::of_file(&setting, file, "holds no private key in PEM"))?;
+    let chain = chain.into_iter().map(Into::into).collect();
     let certified =
         CertifiedKey::from_der(chain, key.clone_key(), &default_provider()).map_err(|error| {
             let problem = format!("does not fit the first certificate of {section}.cert: {error}");
-            SettingsError::of_file(&setting, &file, problem)
+            SettingsError::of_file(&setting, file, problem)
         })?;
-    metrics.certificate_expiry.get_or_create(&[("certificate", section)]).set(expiry_s);
-    Ok((certified, key))
+    Ok((certified, key, leaf))
 }

@@ -5,6 +5,8 @@ use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
+use base64::prelude::{BASE64_STANDARD, Engine};
+use credentials::pem;
 use subtle::ConstantTimeEq;
 use types::Secret;
 use types::hash::sha256;
@@ -39,6 +41,29 @@ pub(crate) fn read(setting: &str, file: &Path) -> Result<Vec<u8>, SettingsError>
         Err(error) => format!("cannot be read: {error}"),
     };
     Err(SettingsError::of_file(setting, file, problem))
+}
+
+/// The certificates of a PEM file in DER; at least one. The file may have a key too.
+pub(crate) fn read_certificates(setting: &str, file: &Path) -> Result<Vec<Vec<u8>>, SettingsError> {
+    let blocks = pem::blocks(Secret::new(read(setting, file)?).expose()).unwrap_or_default();
+    let found = blocks.iter().filter(|block| block.label == "CERTIFICATE");
+    Some(Vec::from_iter(found.map(|block| block.der.to_vec())))
+        .filter(|found| !found.is_empty())
+        .ok_or_else(|| {
+            SettingsError::of_file(setting, file, "holds no certificate in PEM, or a damaged block")
+        })
+}
+
+/// The same in the strict PEM that HTTP clients read. An empty file trusts no server.
+pub(crate) fn read_authorities(setting: &str, file: &Path) -> Result<Vec<u8>, SettingsError> {
+    if read(setting, file)?.trim_ascii().is_empty() {
+        return Ok(Vec::new());
+    }
+    let block = |der| {
+        let content = BASE64_STANDARD.encode(der);
+        format!("-----BEGIN CERTIFICATE-----\n{content}\n-----END CERTIFICATE-----\n").into_bytes()
+    };
+    Ok(read_certificates(setting, file)?.into_iter().flat_map(block).collect())
 }
 
 /// Reads a file to which other users have no access.

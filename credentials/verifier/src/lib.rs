@@ -18,6 +18,8 @@ pub mod lists;
 mod metrics;
 mod peers;
 mod refusal;
+mod report;
+mod running;
 mod server;
 mod service;
 mod sessions;
@@ -25,5 +27,7 @@ pub mod settings;
 mod wallets;
 
 pub use files::SettingsError;
-pub use server::{Running, Verifier};
+pub use report::TrustItem;
+pub use running::Running;
+pub use server::Verifier;
 pub use settings::Settings;

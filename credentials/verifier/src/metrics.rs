@@ -9,6 +9,8 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 
+use crate::report::TrustItem;
+
 type By<const N: usize, M> = Family<[(&'static str, &'static str); N], M>;
 
 pub(crate) struct Metrics {
@@ -17,7 +19,7 @@ pub(crate) struct Metrics {
     pub(crate) forwards: By<1, Counter>,
     pub(crate) sessions: Gauge,
     pub(crate) verification: Histogram,
-    pub(crate) certificate_expiry: By<1, Gauge>,
+    certificate_expiry: By<1, Gauge>,
 }
 
 impl Metrics {
@@ -48,6 +50,19 @@ impl Metrics {
             .by(&["certificate"])
             .register(registry),
         })
+    }
+
+    /// Logs the problems of material that is now in use, and shows the ends of the verifier's own certificates.
+    pub(crate) fn publish(&self, report: &[TrustItem]) {
+        for item in report {
+            item.log_problem();
+            if let ("tls" | "identity" | "identity.registration", Some(end_s)) =
+                (item.setting, item.expires_at)
+            {
+                let last_s = end_s.saturating_sub(1).cast_signed();
+                self.certificate_expiry.get_or_create(&[("certificate", item.setting)]).set(last_s);
+            }
+        }
     }
 
     /// Counts and logs a result. The message is left out, because it may quote a wallet.

@@ -66,6 +66,10 @@ impl Peers {
         Ok(Self { prefix: format!("{own}."), others: Arc::new(others) })
     }
 
+    pub(crate) fn is_alone(&self) -> bool {
+        self.others.is_empty()
+    }
+
     /// The other instance that has the session in the request's path, unless the request was forwarded.
     pub(crate) fn owner(&self, request: &Request) -> Option<&Peer> {
         let id = input::last_segment(request.uri());
@@ -126,7 +130,10 @@ fn is_name(text: &str) -> bool {
 /// A client that uses no proxy, because requests carry tokens and claims.
 fn client(settings: &Settings) -> Result<Client, SettingsError> {
     let peers = &settings.peers;
-    let ca = peers.ca.as_ref().map(|file| files::read("peers.ca", &settings.base.join(file)));
+    let ca = peers
+        .ca
+        .as_ref()
+        .map(|file| files::read_authorities("peers.ca", &settings.base.join(file)));
     // Without TLS, the system needs no authorities.
     let is_plain = peers.urls.values().all(|url| url.starts_with("http:"));
     let ca = ca.transpose()?.or(is_plain.then(Vec::new));

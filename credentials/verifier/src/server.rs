@@ -1,4 +1,4 @@
-//! Starts and stops a verifier: its ports, its routes and its background tasks.
+//! Starts a verifier: its ports, its routes and its background tasks.
 
 use std::io;
 use std::net::SocketAddr;
@@ -18,15 +18,16 @@ use net::metrics::Registry;
 use rustls::ServerConfig;
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::task::JoinSet;
-use tokio_util::sync::{CancellationToken, DropGuard};
+use tokio_util::sync::CancellationToken;
 
-use crate::callers::Callers;
 use crate::files::SettingsError;
 use crate::lists::{self, Lists};
 use crate::metrics::Metrics;
 use crate::peers::Peers;
 use crate::refusal::{Code, Refusal};
-use crate::service::Service;
+use crate::report::TrustItem;
+use crate::running::Running;
+use crate::service::{Parties, Service};
 use crate::sessions::Sessions;
 use crate::settings::Settings;
 use crate::{api, certificates, wallets};
@@ -41,46 +42,43 @@ pub struct Verifier {
     service: Service,
     tls: Option<Arc<ArcSwap<ServerConfig>>>,
     registry: Registry,
-}
-
-/// A verifier that serves requests. Dropping it closes its connections at once.
-pub struct Running {
-    url: String,
-    metrics_url: Option<String>,
-    settings: Settings,
-    tls: Option<Arc<ArcSwap<ServerConfig>>>,
-    registry: Arc<Registry>,
-    metrics: Arc<Metrics>,
-    shutdown: DropGuard,
-    main_port: JoinSet<()>,
-    _background: JoinSet<()>,
+    report: Vec<TrustItem>,
 }
 
 impl Verifier {
     /// Checks the settings and reads the files that they name. It writes nothing, and opens no connection.
     pub fn new(settings: Settings) -> Result<Self, SettingsError> {
         settings.check()?;
-        let Settings { base, cache, anchors, trusted_lists, origins, limits, .. } = &settings;
-        let mut registry = Registry::default();
-        let metrics = Metrics::new(&mut registry);
-        let tls = settings.tls.as_ref().map(|files| certificates::tls(files, base, &metrics));
+        let Settings { base, limits, .. } = &settings;
+        let (mut registry, mut report) = (Registry::default(), Vec::new());
+        let (metrics, shutdown) = (Metrics::new(&mut registry), CancellationToken::new());
+        let tls = settings.tls.as_ref().map(|files| certificates::tls(files, base, &mut report));
         let tls = tls.transpose()?.map(|tls| Arc::new(ArcSwap::from_pointee(tls)));
-        let identity = settings.identity.as_ref();
-        let config = lists::Config { base, cache, anchors, trusted_lists, origins };
+        let parties = Parties::default().load(&settings, limits, &mut report)?;
+        let lists = Lists::new(
+            settings.of_lists(),
+            lists::Metrics::new(&mut registry),
+            &mut report,
+            &shutdown,
+        )?;
         let service = Service {
             public_url: String::new(),
             limits: *limits,
-            identity: identity
-                .map(|own| certificates::identity(own, base, &metrics))
-                .transpose()?,
-            callers: Callers::load(&settings)?,
+            parties: ArcSwap::from_pointee(parties),
             peers: Peers::new(&settings, &metrics)?,
             sessions: Sessions::new(Duration::from_secs(limits.result_s), metrics.clone()),
-            lists: Lists::new(config, &mut registry)?,
+            lists: Arc::new(lists.into()),
             metrics,
-            shutdown: CancellationToken::new(),
+            draining: shutdown.child_token(),
+            shutdown,
         };
-        Ok(Self { settings, service, tls, registry })
+        Ok(Self { settings, service, tls, registry, report })
+    }
+
+    /// Describes all trust material. It fetches each list that the settings name once, and writes nothing.
+    pub async fn check(mut self) -> Vec<TrustItem> {
+        self.report.extend(self.service.lists.read().await.check().await);
+        self.report
     }
 
     /// All metrics, with their descriptions.
@@ -96,21 +94,22 @@ impl Verifier {
 
     /// As [`start`](Self::start), on an open port in place of the setting `listen`.
     pub async fn start_on(self, port: TcpListener) -> Result<Running, SettingsError> {
-        let Self { settings, mut service, tls, registry } = self;
+        let Self { settings, mut service, tls, registry, report } = self;
+        service.metrics.publish(&report);
         let url = url_of(&port, if tls.is_some() { "https" } else { "http" })?;
         service.public_url =
             settings.public_url.as_ref().unwrap_or(&url).trim_end_matches('/').into();
         let (service, registry) = (Arc::new(service), Arc::new(registry));
         let shutdown = service.shutdown.clone();
         let guard = shutdown.clone().drop_guard();
-        service.lists.start(shutdown.clone())?;
+        service.lists.read().await.start()?;
 
         let (mut main_port, mut background, mut metrics_url) =
             (JoinSet::new(), JoinSet::new(), None);
         if let Some(address) = settings.metrics_listen {
             let port = bind("metrics_listen", address)?;
             metrics_url = Some(url_of(&port, "http")?);
-            let routes = metrics_routes(&registry).merge(probes(&shutdown));
+            let routes = metrics_routes(&registry).merge(probes(&service));
             let limits = ConnectionLimits { connections: 64, ..ConnectionLimits::PUBLIC };
             // This port stays open while the main port drains.
             background.spawn(listener::serve_plain(port, routes, CancellationToken::new(), limits));
@@ -120,11 +119,11 @@ impl Verifier {
             Some(tls) => listener::serve(port, tls.clone(), routes, shutdown, limits),
             None => listener::serve_plain(port, routes, shutdown, limits),
         });
-        let metrics = service.metrics.clone();
+        let swept = service.clone();
         background.spawn(async move {
             loop {
                 tokio::time::sleep(SWEEP_INTERVAL).await;
-                service.sessions.sweep();
+                swept.sessions.sweep();
             }
         });
         tracing::info!(url, instance = settings.instance, "serving");
@@ -134,42 +133,11 @@ impl Verifier {
             settings,
             tls,
             registry,
-            metrics,
+            service,
             shutdown: guard,
             main_port,
             _background: background,
         })
-    }
-}
-
-impl Running {
-    /// The URL of the main port, without a slash at its end.
-    pub fn url(&self) -> &str {
-        &self.url
-    }
-
-    /// The URL of the port for metrics and probes, if there is one.
-    pub fn metrics_url(&self) -> Option<&str> {
-        self.metrics_url.as_deref()
-    }
-
-    /// All metrics.
-    pub fn metrics(&self) -> &Registry {
-        &self.registry
-    }
-
-    /// Reads the TLS certificate again, for new connections. After an error, the old one stays in use.
-    pub fn reload_tls(&self) -> Result<(), SettingsError> {
-        if let (Some(tls), Some(files)) = (&self.tls, &self.settings.tls) {
-            tls.store(Arc::new(certificates::tls(files, &self.settings.base, &self.metrics)?));
-        }
-        Ok(())
-    }
-
-    /// Closes the port, answers waiting calls at once, and lets the other requests finish.
-    pub async fn stop(self) {
-        drop(self.shutdown);
-        self.main_port.join_all().await;
     }
 }
 
@@ -205,8 +173,8 @@ fn routes(service: &Arc<Service>) -> Router {
     api::routes()
         .merge(wallets::routes())
         .with_state(service.clone())
-        .merge(service.lists.router(service.peers.clone()))
-        .merge(probes(&service.shutdown))
+        .merge(lists::router(service.lists.clone(), service.peers.clone()))
+        .merge(probes(service))
         .route("/openapi.json", get(openapi))
         .method_not_allowed_fallback(async || Refusal::wrong_method())
         .fallback(unknown)
@@ -223,7 +191,9 @@ async fn finish(State(metrics): State<Arc<Metrics>>, mut response: Response) -> 
     response
 }
 
-fn probes(shutdown: &CancellationToken) -> Router {
+fn probes(service: &Service) -> Router {
+    // Without peers that forward them, the requests of open verifications must still come through the balancer.
+    let shutdown = if service.peers.is_alone() { &service.shutdown } else { &service.draining };
     let ready = async |State(shutdown): State<CancellationToken>| match shutdown.is_cancelled() {
         false => (StatusCode::OK, "ready\n"),
         true => (StatusCode::SERVICE_UNAVAILABLE, "stopping\n"),

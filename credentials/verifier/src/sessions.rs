@@ -9,6 +9,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use credentials::openid4vp::Request;
 use credentials::verify::{Reason, Verdict};
 use crypto::es256::SoftwareKey;
@@ -18,6 +19,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio_util::sync::CancellationToken;
 use types::hash::sha256;
 
+use crate::callers::{Caller, ResultBytes};
 use crate::metrics::Metrics;
 
 /// 128 random bits in base64url.
@@ -37,7 +39,7 @@ pub(crate) struct Exchange {
 }
 
 pub(crate) struct Session {
-    pub(crate) caller: String,
+    pub(crate) caller: Arc<Caller>,
     /// The signed request, if the wallet fetches it.
     pub(crate) request_object: Option<String>,
     pub(crate) redirect_uri: Option<String>,
@@ -51,10 +53,12 @@ pub(crate) struct Session {
 }
 
 pub(crate) struct Ending {
-    pub(crate) verdict: Verdict,
+    /// In JSON, which takes less memory than a tree of claims.
+    pub(crate) verdict: Bytes,
     /// The code that the wallet got with the redirect. The result is delivered only against it.
     pub(crate) response_code: Option<String>,
     at: Instant,
+    _counted: ResultBytes,
 }
 
 pub(crate) struct Sessions {
@@ -77,6 +81,11 @@ impl Sessions {
         self.by_handle.lock().get(handle).cloned()
     }
 
+    /// The number of sessions that wait for a wallet, or whose result waits for its caller.
+    pub(crate) fn count(&self) -> usize {
+        self.by_handle.lock().len()
+    }
+
     /// Deletes a session. Of several simultaneous calls, one returns true.
     pub(crate) fn remove(&self, handle: &str) -> bool {
         let removed = self.by_handle.lock().remove(handle);
@@ -87,7 +96,15 @@ impl Sessions {
     /// Sets the result, and wakes the callers that wait for it.
     pub(crate) fn end(&self, session: &Session, verdict: Verdict, response_code: Option<String>) {
         self.metrics.record(&verdict);
-        session.ending.get_or_init(|| Ending { verdict, response_code, at: Instant::now() });
+        let json = serde_json::to_vec(&verdict).expect("all keys are texts");
+        let _counted = session.caller.count_result(json.len());
+        let verdict = json.into_boxed_slice().into();
+        session.ending.get_or_init(|| Ending {
+            verdict,
+            response_code,
+            at: Instant::now(),
+            _counted,
+        });
         session.ended.cancel();
     }
 

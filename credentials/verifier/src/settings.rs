@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use tracing_subscriber::EnvFilter;
 
 use crate::files::{self, SettingsError};
-use crate::lists::{AnchorSettings, CacheSettings, OriginSettings, TrustedListSettings};
+use crate::lists::{AnchorSettings, CacheSettings, Config, OriginSettings, TrustedListSettings};
 
 /// The content of a settings file.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
@@ -23,7 +23,7 @@ pub struct Settings {
     pub metrics_listen: Option<SocketAddr>,
     pub behind_proxy: bool,
     pub tls: Option<KeyFiles>,
-    pub identity: Option<KeyFiles>,
+    pub identity: Option<IdentityFiles>,
     /// The file with the bearer token of each caller, by name.
     pub callers: BTreeMap<String, PathBuf>,
     pub peers: Peers,
@@ -33,6 +33,10 @@ pub struct Settings {
     pub anchors: Vec<AnchorSettings>,
     pub trusted_lists: Vec<TrustedListSettings>,
     pub origins: Vec<OriginSettings>,
+    /// Further origins, only for CRLs. These are signed, so plain HTTP is allowed.
+    pub crl_origins: Vec<String>,
+    /// Files with the certificates of signers or authorities whose keys never count.
+    pub barred: Vec<PathBuf>,
     /// The name of this instance in `peers.urls`; at first the host name. All instances can share one file.
     #[serde(skip)]
     pub instance: String,
@@ -59,6 +63,15 @@ pub struct KeyFiles {
     pub key: PathBuf,
 }
 
+/// The access certificate and its key, as in [`KeyFiles`], and the registration certificate.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct IdentityFiles {
+    pub cert: PathBuf,
+    pub key: PathBuf,
+    pub registration: Option<PathBuf>,
+}
+
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Peers {
@@ -78,6 +91,9 @@ pub struct Limits {
     pub session_s: u64,
     pub result_s: u64,
     /// For each caller.
+    pub result_bytes: usize,
+    pub drain_s: u64,
+    /// For each caller.
     pub requests_per_s: u32,
 }
 
@@ -90,6 +106,8 @@ impl Default for Limits {
             sessions: 10_000,
             session_s: 300,
             result_s: 300,
+            result_bytes: 64 << 20,
+            drain_s: 60,
             requests_per_s: 10_000,
         }
     }
@@ -136,6 +154,28 @@ impl Settings {
         Ok(Self { instance: host.trim().into(), base: base.into(), ..settings })
     }
 
+    pub(crate) fn of_lists(&self) -> Config<'_> {
+        let Self { base, cache, anchors, trusted_lists, origins, crl_origins, barred, .. } = self;
+        Config { base, cache, anchors, trusted_lists, origins, crl_origins, barred }
+    }
+
+    /// The settings that differ from these, and that only a restart applies.
+    pub(crate) fn changes_for_restart(&self, new: &Self) -> Vec<&'static str> {
+        let [old, new] = [self, new].map(|it| serde_json::to_value(it).unwrap_or_default());
+        let mut names = vec![
+            "listen",
+            "public_url",
+            "metrics_listen",
+            "behind_proxy",
+            "peers",
+            "limits",
+            "log",
+        ];
+        names.retain(|name| old[name] != new[name]);
+        names.extend((old["tls"].is_null() != new["tls"].is_null()).then_some("tls"));
+        names
+    }
+
     /// Checks the values that need no file.
     pub(crate) fn check(&self) -> Result<(), SettingsError> {
         let limits = &self.limits;
@@ -146,6 +186,8 @@ impl Settings {
             ("sessions", limits.sessions as u64, 1..=1_000_000),
             ("session_s", limits.session_s, 1..=3_600),
             ("result_s", limits.result_s, 1..=3_600),
+            ("result_bytes", limits.result_bytes as u64, 1 << 10..=64 << 30),
+            ("drain_s", limits.drain_s, 0..=7_200),
             ("requests_per_s", limits.requests_per_s.into(), 1..=1_000_000),
         ] {
             if !range.contains(&value) {

@@ -57,15 +57,20 @@ async fn respond(
         let message = "the verification has a response already, or has expired; start a new one";
         Refusal::new(StatusCode::CONFLICT, "already_answered", message)
     };
-    // A body that does not arrive leaves the session open for another attempt.
+    // A body that does not arrive, or finds no room, leaves the session open for another attempt.
     let mut slot =
         session.exchange.try_lock().ok().filter(|slot| slot.is_some()).ok_or_else(closed)?;
     let form = input::bytes(request.into_body(), service.limits.body_bytes).await?;
+    // The body stands for the result until there is one.
+    session.caller.check_results()?;
+    let counted = session.caller.count_result(form.len());
     let exchange = slot.take().ok_or_else(closed)?;
     drop(slot);
     // In a task of its own, the session gets its result even if the wallet hangs up.
-    let concluded =
-        tokio::spawn(async move { conclude(&service, &session, exchange, &form).await });
+    let concluded = tokio::spawn(async move {
+        let _counted = counted;
+        conclude(&service, &session, exchange, &form).await
+    });
     concluded.await.map_err(|_| Refusal::no_session())?
 }
 

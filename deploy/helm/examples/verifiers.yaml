@@ -12,6 +12,7 @@ verifier:
     identity: {cert: access.pem, key: access.key}
     callers: {shop: shop.token}
     cache: {offline_s: 3600}
+    crl_origins: ["https://crl.issuer.example"]
     anchors:
       - {file: issuer-ca.pem, types: ["urn:eudi:pid:1"]}
     origins:

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use credentials::status::TrustAnchors;
-use credentials::trust::Scope;
+use credentials::trust::{CertificateInfo, Terms};
 use parking_lot::Mutex;
 use reqwest::Client;
 use tokio::sync::{Notify, watch};
@@ -36,12 +36,26 @@ pub(super) struct State {
     pub(super) is_failing: bool,
 }
 
+pub(super) enum Kind {
+    Status,
+    /// With the signers of the list, and the terms for its anchors.
+    Trusted(TrustAnchors, Terms),
+    /// With the authority that must sign it.
+    Crl(Box<CertificateInfo>),
+}
+
+/// The name of a CRL in the cache. Two authorities may name one URI.
+pub(super) fn crl_key(uri: &str, authority: &CertificateInfo) -> String {
+    format!("{} {uri}", authority.fingerprint)
+}
+
 /// One list. All its waiters share the one channel.
 pub(super) struct Entry {
+    /// Its name in memory and on disk: the URI, or a [`crl_key`].
+    pub(super) key: String,
     pub(super) uri: String,
     pub(super) client: Client,
-    /// The signers and the scope of a trusted list; `None` for a status list.
-    pub(super) trusted: Option<(TrustAnchors, Scope)>,
+    pub(super) kind: Kind,
     pub(super) state: watch::Sender<State>,
     pub(super) notice: Notify,
     /// Cancelled at eviction and at shutdown.
@@ -50,13 +64,25 @@ pub(super) struct Entry {
 }
 
 impl Entry {
-    pub(super) fn new(uri: &str, client: Client, demand: Demand, end: CancellationToken) -> Self {
+    pub(super) fn new(
+        uri: &str,
+        kind: Kind,
+        client: Client,
+        demand: Demand,
+        end: CancellationToken,
+    ) -> Self {
         let (state, usage) = (watch::Sender::default(), Mutex::new((demand, Instant::now())));
-        Self { uri: uri.into(), client, trusted: None, state, notice: Notify::new(), end, usage }
+        let key =
+            if let Kind::Crl(authority) = &kind { crl_key(uri, authority) } else { uri.into() };
+        Self { key, uri: uri.into(), client, kind, state, notice: Notify::new(), end, usage }
     }
 
-    pub(super) fn trusting(self, signers: TrustAnchors, scope: Scope) -> Self {
-        Self { trusted: Some((signers, scope)), ..self }
+    pub(super) fn is_trusted_list(&self) -> bool {
+        matches!(self.kind, Kind::Trusted(..))
+    }
+
+    pub(super) fn is_status_list(&self) -> bool {
+        matches!(self.kind, Kind::Status)
     }
 
     pub(super) fn version(&self) -> Option<Version> {
@@ -93,8 +119,8 @@ impl Cache {
     }
 
     /// Finds a list, and records its use.
-    pub(super) fn get(&self, uri: &str, demand: Demand) -> Option<Arc<Entry>> {
-        let (entry, _) = self.entries.get(uri)?;
+    pub(super) fn get(&self, key: &str, demand: Demand) -> Option<Arc<Entry>> {
+        let (entry, _) = self.entries.get(key)?;
         let mut usage = entry.usage.lock();
         *usage = (usage.0.max(demand), Instant::now());
         Some(entry.clone())
@@ -102,7 +128,7 @@ impl Cache {
 
     /// Adds a list, or changes its size. Returns false if there is no room.
     pub(super) fn reserve(&mut self, entry: &Arc<Entry>, bytes: usize) -> bool {
-        let others = self.entries().filter(|(other, _)| other.uri != entry.uri);
+        let others = self.entries().filter(|(other, _)| other.key != entry.key);
         let (mut guests, kept): (Vec<_>, Vec<_>) =
             others.cloned().partition(|(other, _)| other.usage().0 == Demand::Device);
         let fits = |lists: &[&[(Arc<Entry>, usize)]], share: usize| {
@@ -122,13 +148,13 @@ impl Cache {
         for (guest, _) in &guests[..evicted.count()] {
             self.remove(guest);
         }
-        self.entries.insert(entry.uri.clone(), (entry.clone(), bytes));
+        self.entries.insert(entry.key.clone(), (entry.clone(), bytes));
         true
     }
 
     pub(super) fn remove(&mut self, entry: &Entry) {
         if !entry.end.is_cancelled() {
-            self.entries.remove(&entry.uri);
+            self.entries.remove(&entry.key);
             entry.end.cancel();
         }
     }

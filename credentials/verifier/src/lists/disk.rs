@@ -1,4 +1,4 @@
-//! The files of the cache, one for each list, named by the SHA-256 of its URI.
+//! The files of the cache, one for each list, named by the SHA-256 of its key in the cache.
 //!
 //! A file has three parts: a line with the format and the SHA-256 of the rest, a line of JSON with the [`Stamp`], and
 //! the token. The checksum finds damage in the stamp; the token has its signature. A write replaces the file
@@ -32,32 +32,39 @@ pub(super) struct Stamp {
     pub(super) rank: Rank,
     #[serde(default)]
     pub(super) is_replaced: bool,
+    /// For a CRL, the certificate of its authority in hexadecimal.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) authority: Option<String>,
 }
 
-pub(super) fn path(directory: &Path, uri: &str) -> PathBuf {
-    directory.join(hex::encode(sha256([uri.as_bytes()]))).with_extension("list")
+pub(super) fn path(directory: &Path, key: &str) -> PathBuf {
+    directory.join(hex::encode(sha256([key.as_bytes()]))).with_extension("list")
 }
 
-/// Creates the directory, removes unfinished files, and returns the others.
-pub(super) fn open(directory: &Path) -> io::Result<Vec<PathBuf>> {
+/// Creates the directory, and checks that it can be listed.
+pub(super) fn create(directory: &Path) -> io::Result<()> {
     fs::create_dir_all(directory)?;
+    fs::read_dir(directory).map(drop)
+}
+
+/// Removes unfinished files, and returns the others.
+pub(super) fn files(directory: &Path) -> Vec<PathBuf> {
     let mut files = Vec::new();
-    for file in fs::read_dir(directory)? {
-        let file = file?.path();
+    for file in fs::read_dir(directory).into_iter().flatten().flatten().map(|file| file.path()) {
         match file.extension().and_then(|extension| extension.to_str()) {
             Some("list") => files.push(file),
             // Earlier versions use the second extension.
-            Some(DRAFT_EXTENSION | "unfinished") => fs::remove_file(file)?,
+            Some(DRAFT_EXTENSION | "unfinished") => drop(fs::remove_file(file)),
             _ => {}
         }
     }
-    Ok(files)
+    files
 }
 
-pub(super) fn write(directory: &Path, stamp: &Stamp, token: &[u8]) -> io::Result<()> {
+pub(super) fn write(file: &Path, stamp: &Stamp, token: &[u8]) -> io::Result<()> {
     let rest = [&serde_json::to_vec(stamp)?, &b"\n"[..], token].concat();
     let content = [first_line(&rest).as_bytes(), b"\n", &rest].concat();
-    atomic_file::replace(&path(directory, &stamp.uri), &content, Access::Public)
+    atomic_file::replace(file, &content, Access::Public)
 }
 
 pub(super) fn read(file: &Path) -> io::Result<(Stamp, Bytes)> {

@@ -6,19 +6,25 @@ use net::metrics::{MetricInfo, Registry, Unit};
 use parking_lot::Mutex;
 use prometheus_client::metrics::{counter::Counter, family::Family, gauge::Gauge};
 
-use super::cache::{Cache, Demand, Entry};
+use super::cache::{Cache, Demand, Entry, Kind};
 use crate::clock::now_s;
 
 type Outcomes = Family<[(&'static str, &'static str); 1], Counter>;
 
-pub(super) struct Metrics {
+/// A cache, with its `offline_s`.
+type Shown = Option<(Arc<Mutex<Cache>>, u64)>;
+
+/// Clones count together, so the counts outlast a reload.
+#[derive(Clone)]
+pub(crate) struct Metrics {
+    pub(super) shown: Arc<Mutex<Shown>>,
     pub(super) fetches: Outcomes,
     pub(super) notices: Counter,
     pub(super) cache_errors: Counter,
 }
 
 impl Metrics {
-    pub(super) fn new(registry: &mut Registry, cache: Arc<Mutex<Cache>>, offline_s: u64) -> Self {
+    pub(crate) fn new(registry: &mut Registry) -> Self {
         let about = MetricInfo::new;
         let lists: Family<[(&str, &str); 2], Gauge> =
             about("verifier_lists", "Lists in the cache").by(&["kind", "state"]).register(registry);
@@ -27,10 +33,13 @@ impl Metrics {
             .register(registry);
         let waiting: Gauge =
             about("verifier_waiting_devices", "Requests that wait for a list").register(registry);
+        let shown = Arc::<Mutex<Shown>>::default();
+        let current = shown.clone();
         registry.refresh_with(move || {
+            let Some((cache, offline_s)) = current.lock().clone() else { return };
             let entries: Vec<_> = cache.lock().entries().cloned().collect();
             let found = Vec::from_iter(entries.iter().map(|(entry, _)| labels(entry, offline_s)));
-            for kind in ["status", "trusted", "device"] {
+            for kind in ["status", "trusted", "crl", "device"] {
                 for state in ["fresh", "overdue", "stale", "missing"] {
                     let count = found.iter().filter(|labels| **labels == (kind, state)).count();
                     lists.get_or_create(&[("kind", kind), ("state", state)]).set(count as i64);
@@ -41,6 +50,7 @@ impl Metrics {
         });
         let errors = "Files that could not be read or written, and needed lists that found no room";
         Self {
+            shown,
             fetches: about("verifier_list_fetches", "Fetches of lists from their origins")
                 .by(&["outcome"])
                 .register(registry),
@@ -51,10 +61,11 @@ impl Metrics {
 }
 
 fn labels(entry: &Entry, offline_s: u64) -> (&'static str, &'static str) {
-    let kind = match entry.usage().0 {
-        _ if entry.trusted.is_some() => "trusted",
-        Demand::Device => "device",
-        _ => "status",
+    let kind = match entry.kind {
+        Kind::Trusted(..) => "trusted",
+        Kind::Crl(_) => "crl",
+        Kind::Status if entry.usage().0 == Demand::Device => "device",
+        Kind::Status => "status",
     };
     let state = match entry.version() {
         None => "missing",

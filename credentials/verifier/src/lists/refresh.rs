@@ -7,20 +7,22 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use credentials::status::MEDIA_TYPES;
 use futures::stream::{FuturesUnordered, StreamExt};
 use http::StatusCode;
-use http::header::{ACCEPT, CACHE_CONTROL};
-use net::outbound::SendError;
+use http::header::CACHE_CONTROL;
+use net::outbound::{SendError, send_accepting};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep_until;
 use tokio_util::sync::CancellationToken;
 
 use super::cache::{Demand, Entry};
+use super::describe::describe;
 use super::store::{Failure, Store};
 use super::version::{Content, Version};
 use crate::clock::now_s;
+use crate::report::TrustItem;
 
-const STATUS_TYPES: &str = "application/statuslist+jwt, application/statuslist+cwt;q=0.9";
 const PAUSE_MAX_S: u64 = 60;
 /// A file whose token is unchanged gets the list's new age this often.
 const SAVE_EVERY_S: u64 = 60;
@@ -34,18 +36,20 @@ struct Refresher {
     saved: Option<(Instant, Demand)>,
     /// The time of a notice that no successful fetch has followed yet.
     announced: Option<Instant>,
+    /// Those of the present version, which the log has.
+    problems: Vec<TrustItem>,
 }
 
 /// Runs until the list leaves the cache, or until `shutdown`.
 pub(super) async fn run(store: Arc<Store>, entry: Arc<Entry>, shutdown: CancellationToken) {
     // The signer of a status list may be known only from a trusted list.
-    for list in store.trusted_lists.iter().filter(|_| entry.trusted.is_none()) {
+    for list in store.trusted_lists.iter().filter(|_| entry.is_status_list()) {
         if list.version().is_none() && entry.version().is_none() {
             list.await_fetch(None).await;
         }
     }
-    let (failures, saved, announced) = (0, None, None);
-    Refresher { store: store.clone(), entry: entry.clone(), failures, saved, announced }
+    let (failures, saved, announced, problems) = Default::default();
+    Refresher { store: store.clone(), entry: entry.clone(), failures, saved, announced, problems }
         .refresh()
         .await;
     if !shutdown.is_cancelled() {
@@ -57,13 +61,14 @@ pub(super) async fn run(store: Arc<Store>, entry: Arc<Entry>, shutdown: Cancella
     }
 }
 
-async fn download(entry: &Entry) -> (Instant, Result<Bytes, Failure>) {
-    let (began, types) = (Instant::now(), entry.trusted.as_ref().map_or(STATUS_TYPES, |_| "*/*"));
-    let request = entry.client.get(&entry.uri).header(ACCEPT, types);
-    let token = match net::outbound::send(request.header(CACHE_CONTROL, "no-cache")).await {
+pub(super) async fn download(entry: &Entry) -> (Instant, Result<Bytes, Failure>) {
+    let (began, types) =
+        (Instant::now(), if entry.is_status_list() { &MEDIA_TYPES[..] } else { &["*/*"] });
+    let request = || entry.client.get(&entry.uri).header(CACHE_CONTROL, "no-cache");
+    let token = match send_accepting(types, request).await {
         Ok(answer) if answer.status == StatusCode::OK => Ok(Bytes::copy_from_slice(&answer.body)),
         Ok(answer) if answer.status.is_redirection() => {
-            Err("it redirects too often, or to an origin that the settings do not name".into())
+            Err("it redirects too often, or to an origin that the settings do not name; add it to origins".into())
         }
         Ok(answer) => Err(format!("the origin answered {}", answer.status)),
         Err(cause @ SendError::TooLarge) => return (began, Err(("full", cause.into()))),
@@ -132,8 +137,17 @@ impl Refresher {
             self.saved = Some((Instant::now(), demand));
         }
         entry.state.send_modify(|state| state.version.clone_from(&version));
-        if entry.trusted.is_some() {
+        if entry.is_trusted_list() {
             store.rebuild_trust();
+        }
+        if let Some(version) = version.as_ref().filter(|_| demand != Demand::Device) {
+            let mut problems = describe(store, entry, version);
+            problems.retain(|item| item.problem.is_some());
+            problems
+                .iter()
+                .filter(|it| !self.problems.contains(it))
+                .for_each(TrustItem::log_problem);
+            self.problems = problems;
         }
         // Callers that wait for this fetch go on only now, with the new trust.
         entry
@@ -164,7 +178,7 @@ impl Refresher {
             (0, Some(version)) => {
                 let ttl_s = match &version.content {
                     Content::Status(list) => list.ttl_s(),
-                    Content::Trusted(_) => None,
+                    _ => None,
                 };
                 ttl_s.unwrap_or(longest_s).min(longest_s).min(version.remaining_s(now_s()) / 2)
             }

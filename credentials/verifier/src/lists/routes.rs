@@ -17,9 +17,10 @@ use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
 use super::cache::{self, Demand};
+use super::origins::Origin;
 use super::store::FULL;
 use super::version::Version;
-use super::{FIRST_FETCH_MAX, Lists, Origin};
+use super::{CurrentLists, FIRST_FETCH_MAX, Lists};
 use crate::clock::now_s;
 use crate::input;
 use crate::peers::Peers;
@@ -35,30 +36,32 @@ struct Notice {
     uri: String,
 }
 
-impl Lists {
-    pub(crate) fn router(&self, peers: Peers) -> Router {
-        let cors = [
-            (ACCESS_CONTROL_ALLOW_ORIGIN, "*"),
-            (ACCESS_CONTROL_EXPOSE_HEADERS, "ETag, Age"),
-            (CACHE_CONTROL, "no-cache"),
-        ];
-        let preflight = [
-            (ACCESS_CONTROL_ALLOW_ORIGIN, "*"),
-            (ACCESS_CONTROL_ALLOW_HEADERS, "If-None-Match"),
-            (ACCESS_CONTROL_MAX_AGE, "86400"),
-        ];
-        let list = async move |State(lists): State<Lists>, uri: Uri, headers: HeaderMap| {
-            (cors, lists.serve(uri, headers).await)
-        };
-        let notice = async move |State(lists): State<Lists>, request: Request| {
-            lists.take_notice(request, &peers).await
-        };
-        Router::new()
-            .route("/v1/status-lists", get(list).options((StatusCode::NO_CONTENT, preflight)))
-            .route(NOTICES, post(notice))
-            .with_state(self.clone())
-    }
+pub(crate) fn router(lists: CurrentLists, peers: Peers) -> Router {
+    let cors = [
+        (ACCESS_CONTROL_ALLOW_ORIGIN, "*"),
+        (ACCESS_CONTROL_EXPOSE_HEADERS, "ETag, Age"),
+        (CACHE_CONTROL, "no-cache"),
+    ];
+    let preflight = [
+        (ACCESS_CONTROL_ALLOW_ORIGIN, "*"),
+        (ACCESS_CONTROL_ALLOW_HEADERS, "If-None-Match"),
+        (ACCESS_CONTROL_MAX_AGE, "86400"),
+    ];
+    let list = async move |State(lists): State<CurrentLists>, uri: Uri, headers: HeaderMap| {
+        let lists = lists.read().await.clone();
+        (cors, lists.serve(uri, headers).await)
+    };
+    let notice = async move |State(lists): State<CurrentLists>, request: Request| {
+        let lists = lists.read().await.clone();
+        lists.take_notice(request, &peers).await
+    };
+    Router::new()
+        .route("/v1/status-lists", get(list).options((StatusCode::NO_CONTENT, preflight)))
+        .route(NOTICES, post(notice))
+        .with_state(lists)
+}
 
+impl Lists {
     async fn serve(&self, target: Uri, headers: HeaderMap) -> Result<Response, Refusal> {
         let uri = input::parameter(&target, "uri")
             .ok_or_else(|| Refusal::invalid("the parameter uri must name a status list"))?;
@@ -76,9 +79,9 @@ impl Lists {
             let message = "this edge serves no such status list; ask the issuer";
             Refusal::new(StatusCode::NOT_FOUND, "not_found", message)
         };
-        self.origin(&uri).ok_or_else(foreign)?;
+        self.0.store.origins.find(&uri).ok_or_else(foreign)?;
         let entry = self.find_or_add(&uri, Demand::Device).ok_or_else(unavailable)?;
-        if entry.trusted.is_some() {
+        if !entry.is_status_list() {
             return Err(foreign());
         }
         let offline_s = self.0.store.settings.offline_s;
@@ -110,12 +113,12 @@ impl Lists {
             let pair = origin.token.as_ref().zip(input::bearer(&head.headers));
             pair.is_some_and(|(token, given)| token.matches(given))
         };
-        if !self.0.origins.iter().any(is_sender) {
+        if !self.0.store.origins.of_status.iter().any(is_sender) {
             let message = "a notice needs the bearer token of its origin";
             return Err(Refusal::new(StatusCode::UNAUTHORIZED, "unauthenticated", message));
         }
         let notice: Notice = input::json(body, NOTICE_MAX).await?;
-        if !self.origin(&notice.uri).is_some_and(is_sender) {
+        if !self.0.store.origins.find(&notice.uri).is_some_and(is_sender) {
             let message = "the list is not at the origin of this token";
             return Err(Refusal::new(StatusCode::FORBIDDEN, "foreign_list", message));
         }

@@ -5,7 +5,7 @@
 use std::path::{Path, PathBuf};
 
 use credentials::status::TrustAnchors;
-use credentials::trust::{Role, Scope};
+use credentials::trust::{Role, Rule, Scope, Terms};
 use reqwest::Url;
 use serde::{Deserialize, Serialize};
 
@@ -22,6 +22,8 @@ pub struct Config<'a> {
     pub anchors: &'a [AnchorSettings],
     pub trusted_lists: &'a [TrustedListSettings],
     pub origins: &'a [OriginSettings],
+    pub crl_origins: &'a [String],
+    pub barred: &'a [PathBuf],
 }
 
 #[derive(Clone, Debug, Deserialize, Serialize)]
@@ -43,6 +45,8 @@ pub struct AnchorSettings {
     pub types: Vec<String>,
     #[serde(default = "issuer_roles")]
     pub roles: Vec<Role>,
+    #[serde(default)]
+    pub waive: Vec<Rule>,
 }
 
 #[derive(Clone, Debug, Deserialize, Serialize)]
@@ -53,6 +57,8 @@ pub struct TrustedListSettings {
     pub types: Vec<String>,
     #[serde(default = "issuer_roles")]
     pub roles: Vec<Role>,
+    #[serde(default)]
+    pub waive: Vec<Rule>,
 }
 
 #[derive(Clone, Debug, Deserialize, Serialize)]
@@ -109,20 +115,39 @@ pub(super) fn parse_url(text: &str) -> Option<Url> {
         .or_else(|| Url::parse(text).ok().filter(|url| is_local(url) && url.username().is_empty()))
 }
 
+/// Parses an HTTP URL without credentials.
+pub(super) fn parse_crl_url(text: &str) -> Option<Url> {
+    let url = Url::parse(text).ok().filter(|_| text.len() <= URL_MAX)?;
+    let is_http = ["http", "https"].contains(&url.scheme());
+    (is_http && url.username().is_empty() && url.password().is_none()).then_some(url)
+}
+
 pub(super) fn url(setting: &str, text: &str) -> Result<Url, SettingsError> {
     let problem = || format!("{text:?} must be {}", net::outbound::URL_RULE);
     parse_url(text).ok_or_else(|| SettingsError::new(setting, problem()))
 }
 
 pub(super) fn certificates(setting: &str, file: &Path) -> Result<TrustAnchors, SettingsError> {
-    let problem = || format!("{} must have certificates in PEM, or one in DER", file.display());
+    let problem = || {
+        format!(
+            "{} must have certificates in PEM, or one in DER, and no other or damaged block",
+            file.display()
+        )
+    };
     TrustAnchors::parse(&files::read(setting, file)?)
         .ok_or_else(|| SettingsError::new(setting, problem()))
 }
 
-pub(super) fn scope(table: &str, roles: &[Role], types: &[String]) -> Result<Scope, SettingsError> {
+pub(super) fn terms(
+    table: &str,
+    roles: &[Role],
+    types: &[String],
+    waived: &[Rule],
+) -> Result<Terms, SettingsError> {
     if roles.is_empty() || types.is_empty() {
         return Err(SettingsError::new(table, "needs a role and a type; \"*\" is any type"));
     }
-    Ok(Scope { roles: roles.to_vec(), types: types.to_vec() })
+    let mut terms = Terms::from(&Scope { roles: roles.to_vec(), types: types.to_vec() });
+    terms.waived = waived.to_vec();
+    Ok(terms)
 }

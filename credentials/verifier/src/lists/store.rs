@@ -9,12 +9,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use credentials::status::List;
-use credentials::trust::{Role, Trust, TrustedList};
+use credentials::trust::{Crl, PathError, Role, Trust, TrustedList, subject_name};
 use parking_lot::{Mutex, RwLock};
 
-use super::cache::{Cache, Demand, Entry};
+use super::cache::{Cache, Demand, Entry, Kind};
 use super::disk::{self, Stamp};
 use super::metrics::Metrics;
+use super::origins::Origins;
 use super::settings::CacheSettings;
 use super::version::{Content, Version};
 use crate::clock::now_s;
@@ -32,6 +33,7 @@ pub(super) struct Store {
     pub(super) directory: PathBuf,
     pub(super) cache: Arc<Mutex<Cache>>,
     pub(super) metrics: Metrics,
+    pub(super) origins: Origins,
     pub(super) pins: Trust,
     /// The credential types of all anchors and trusted lists.
     pub(super) types: Vec<String>,
@@ -48,13 +50,13 @@ impl Store {
         let (mut current, mut trust) = (self.trust.write(), self.pins.clone());
         current.1.clear();
         for entry in &self.trusted_lists {
-            let Some((_, scope)) = &entry.trusted else { continue };
+            let Kind::Trusted(_, terms) = &entry.kind else { continue };
             let version = entry.version();
             let list = version.as_ref().and_then(|version| match &version.content {
                 Content::Trusted(list) => Some((&**list, version.fetched_as_of(now_s())?)),
-                Content::Status(_) => None,
+                _ => None,
             });
-            trust.add_list(&entry.uri, list, scope);
+            trust.add_list_under(&entry.uri, list, terms);
             current.1.push(list.map(|(_, fetched_s)| fetched_s));
         }
         current.0 = Arc::new(trust);
@@ -73,12 +75,23 @@ impl Store {
     /// Verifies a token as of the time of its fetch.
     fn read(&self, entry: &Entry, token: Bytes, fetched_s: u64) -> Result<Version, String> {
         let _turn = self.inflating.lock();
-        if let Some((signers, _)) = &entry.trusted {
-            let list = TrustedList::read(&token, signers, 0).map_err(|error| error.to_string())?;
-            return Ok(Version::new(token, Content::Trusted(Arc::new(list)), fetched_s));
-        }
-        let list = List::read(&token, (self.settings.memory_mib << 20) / 4)?;
-        self.check_status_list(entry, list, token, fetched_s)
+        let content = match &entry.kind {
+            Kind::Trusted(signers, _) => {
+                let list = TrustedList::read(&token, signers, 0);
+                let explain = |error| format!("{error} (trusted_lists.url, trusted_lists.signer)");
+                Content::Trusted(list.map_err(explain)?.into())
+            }
+            Kind::Crl(authority) => {
+                let explain =
+                    |error| format!("{error}; `waive = [\"crl\"]` lets an anchor do without");
+                Content::Crl(Crl::read(&token, authority).map_err(explain)?.into())
+            }
+            Kind::Status => {
+                let list = List::read(&token, (self.settings.memory_mib << 20) / 4)?;
+                return self.check_status_list(entry, list, token, fetched_s);
+            }
+        };
+        Ok(Version::new(token, content, fetched_s))
     }
 
     fn check_status_list(
@@ -92,12 +105,24 @@ impl Store {
             return Err("the status list names another URI as its subject".into());
         }
         let trust = self.trust.read().0.clone();
-        let is_signer =
-            |kind: &String| trust.check(list.chain(), Role::StatusSigner, kind, fetched_s).is_ok();
-        if !self.types.iter().any(is_signer) {
-            return Err("its certificates lead to no anchor with the role status_signer".into());
-        }
-        Ok(Version::new(token, Content::Status(Arc::new(list)), fetched_s))
+        let check = |kind: &String| trust.check(list.chain(), Role::StatusSigner, kind, fetched_s);
+        let best = self
+            .types
+            .iter()
+            .map(check)
+            .min_by_key(|it| it.as_ref().err().map(PathError::lacks_anchor));
+        let cause = match best {
+            Some(Ok(())) => {
+                return Ok(Version::new(token, Content::Status(list.into()), fetched_s));
+            }
+            Some(Err(error)) if !error.lacks_anchor() => error.to_string(),
+            _ => {
+                "its certificates lead to no anchor with the role status_signer; add one to anchors"
+                    .into()
+            }
+        };
+        let name = list.chain().first().and_then(|signer| subject_name(signer)).unwrap_or_default();
+        Err(format!("its signer {name:?} does not count: {cause}"))
     }
 
     /// Makes room for a list of this size.
@@ -147,7 +172,7 @@ impl Store {
             };
         }
         let version = self.read(entry, token.clone(), now_s).map_err(|cause| {
-            let list = List::read_without_entries(&token).ok().filter(|_| entry.trusted.is_none());
+            let list = List::read_without_entries(&token).ok().filter(|_| entry.is_status_list());
             if let Some(Ok(unfit)) =
                 list.map(|list| self.check_status_list(entry, list, token, now_s))
             {
@@ -155,8 +180,8 @@ impl Store {
             }
             ("invalid", cause)
         })?;
-        // The last trusted list of a closed scheme has ended, and must replace the one before.
-        let has_expired = entry.trusted.is_none() && version.remaining_s(now_s) == 0;
+        // The last trusted list of a closed scheme has ended, and must replace the one before. So must a late CRL.
+        let has_expired = entry.is_status_list() && version.remaining_s(now_s) == 0;
         let is_older = version.rank() < entry.state.borrow().rank;
         if is_older || held.as_ref().is_some_and(|held| version.is_older_than(held, is_announced)) {
             Err(older())
@@ -164,7 +189,9 @@ impl Store {
             Err(("invalid", "it was issued in the future; check the clocks".into()))
         } else if has_expired && held.is_some_and(|held| held.remaining_s(now_s) > 0) {
             Err(("invalid", "it has expired".into()))
-        } else if !self.reserve(&mut self.cache.lock(), entry, version.size()) {
+        } else if !entry.end.is_cancelled()
+            && !self.reserve(&mut self.cache.lock(), entry, version.size())
+        {
             self.end_for(entry, &version);
             Err(("full", FULL.into()))
         } else {
@@ -188,15 +215,9 @@ impl Store {
 
     /// Writes a version to disk. If that fails for a new one, the file of its predecessor must not stay.
     pub(super) fn save(&self, entry: &Entry, version: &Version, is_new: bool) {
-        let stamp = Stamp {
-            uri: entry.uri.clone(),
-            fetched_s: version.fetched_s,
-            age_s: version.age_s(now_s()),
-            is_needed: entry.usage().0 != Demand::Device,
-            rank: entry.state.borrow().rank,
-            is_replaced: version.is_replaced,
-        };
-        if let Err(error) = disk::write(&self.directory, &stamp, &version.token) {
+        if let Err(error) =
+            disk::write(&self.file_of(entry), &stamp(entry, version), &version.token)
+        {
             self.metrics.cache_errors.inc();
             tracing::warn!(list = entry.uri, %error, "list not written to the cache");
             if is_new {
@@ -205,9 +226,28 @@ impl Store {
         }
     }
 
+    pub(super) fn file_of(&self, entry: &Entry) -> PathBuf {
+        disk::path(&self.directory, &entry.key)
+    }
+
     pub(super) fn delete(&self, entry: &Entry) {
-        let _ = fs::remove_file(disk::path(&self.directory, &entry.uri));
+        let _ = fs::remove_file(self.file_of(entry));
     }
 }
 
 pub(super) const FULL: &str = "the cache is full; raise cache.memory_mib or cache.lists";
+
+pub(super) fn stamp(entry: &Entry, version: &Version) -> Stamp {
+    Stamp {
+        uri: entry.uri.clone(),
+        fetched_s: version.fetched_s,
+        age_s: version.age_s(now_s()),
+        is_needed: entry.usage().0 != Demand::Device,
+        rank: entry.state.borrow().rank,
+        is_replaced: version.is_replaced,
+        authority: match &entry.kind {
+            Kind::Crl(authority) => Some(hex::encode(&authority.der)),
+            _ => None,
+        },
+    }
+}

@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use credentials::status::List;
-use credentials::trust::{Role, TrustedList};
+use credentials::trust::{Crl, Role, TrustedList};
 use parking_lot::Mutex;
 
 const REVOKED: u8 = 1;
@@ -20,6 +20,7 @@ pub(super) type Rank = (u64, u64);
 pub(super) enum Content {
     Status(Arc<List>),
     Trusted(Arc<TrustedList>),
+    Crl(Arc<Crl>),
 }
 
 /// Clones share the token, the inflated list and the age.
@@ -79,10 +80,11 @@ impl Version {
         now_s.checked_sub(self.age_s(now_s)).filter(|_| !is_revived)
     }
 
-    fn end_s(&self) -> u64 {
+    pub(super) fn end_s(&self) -> u64 {
         match &self.content {
             Content::Status(list) => list.expires_s().unwrap_or(u64::MAX),
             Content::Trusted(list) => list.next_update_s(),
+            Content::Crl(crl) => crl.next_update_s.unwrap_or(u64::MAX),
         }
     }
 
@@ -90,6 +92,8 @@ impl Version {
         match &self.content {
             Content::Status(list) => (0, list.issued_s().unwrap_or(0)),
             Content::Trusted(list) => (list.sequence(), list.issued_s()),
+            // Some authorities begin their numbers anew.
+            Content::Crl(crl) => (0, crl.issued_s),
         }
     }
 
@@ -97,6 +101,7 @@ impl Version {
         match &self.content {
             Content::Status(list) => self.token.len() + list.size(),
             Content::Trusted(_) => self.token.len() * 2,
+            Content::Crl(_) => self.token.len() * 4,
         }
     }
 
@@ -104,7 +109,7 @@ impl Version {
     ///
     /// Two status lists of one second have no order, and a cache at the origin may serve either. So the second one may
     /// never undo a revocation, and may make an entry valid again only after a notice. Of two trusted lists of one rank,
-    /// the second may add no anchor.
+    /// the second may add no anchor. Of two CRLs, it may drop no revocation.
     pub(super) fn is_older_than(&self, held: &Self, is_announced: bool) -> bool {
         match (&self.content, &held.content) {
             (Content::Status(new), Content::Status(old)) if self.rank() == held.rank() => {
@@ -119,6 +124,9 @@ impl Version {
                     let known = old.anchors(role);
                     new.anchors(role).iter().any(|anchor| !known.contains(anchor))
                 })
+            }
+            (Content::Crl(new), Content::Crl(old)) if self.rank() == held.rank() => {
+                !new.includes(old)
             }
             _ => self.rank() < held.rank(),
         }

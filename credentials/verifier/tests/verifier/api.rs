@@ -1,5 +1,6 @@
 //! The API over real sockets, with the crate `issuer` as issuer and `credentials::present` as wallet.
 
+mod changes;
 mod described;
 mod instances;
 mod limits;

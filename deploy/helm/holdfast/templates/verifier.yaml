@@ -10,8 +10,12 @@ listen = "{{ $any }}:7700"
 metrics_listen = "{{ $any }}:7701"
 public_url = {{ required "verifier.publicUrl: name the URL under which wallets reach the verifiers" $verifier.publicUrl | toJson }}
 behind_proxy = {{ not $verifier.tlsSecret }}
+{{- range $name, $value := pick $verifier.settings "barred" "crl_origins" }}
+{{ $name }} = {{ toJson $value }}
+{{- end }}
+{{- $tables := omit (deepCopy $verifier.settings) "barred" "crl_origins" }}
 {{- /* toToml would write whole numbers as floats. */}}
-{{- range $name, $value := mergeOverwrite (dict "log" (dict "format" "json")) (deepCopy $verifier.settings) $own }}
+{{- range $name, $value := mergeOverwrite (dict "log" (dict "format" "json")) $tables $own }}
 {{- range ternary $value (list $value) (kindIs "slice" $value) }}
 {{ printf (ternary "[[%s]]" "[%s]" (kindIs "slice" $value)) $name }}
 {{- range $key, $setting := . }}
@@ -81,6 +85,7 @@ spec:
       # Other settings or peers restart the pods, one after the other.
       annotations: {holdfast/settings: {{ sha256sum $settings | quote }}}
     spec: {{- include "holdfast.pod" . | nindent 6 }}
+      terminationGracePeriodSeconds: {{ add 30 (int (dig "limits" "drain_s" 60 $verifier.settings)) }}
       topologySpreadConstraints:
         {{- range list .Values.zoneLabel "kubernetes.io/hostname" | uniq }}
         - {topologyKey: {{ . }}, maxSkew: 1, whenUnsatisfiable: ScheduleAnyway, labelSelector: {{ toJson $selector }}}

@@ -133,3 +133,21 @@ async fn clients_of_a_local_proxy_share_no_limit_of_their_address() {
 
     assert!(read_all(waiting).await.contains("Erika"));
 }
+
+#[tokio::test]
+async fn results_above_their_bytes_refuse_more_of_that_caller_until_it_fetches_them() {
+    let business = Business::new();
+    let (_running, api) = business.start("limits.result_bytes = 4000").await;
+    let wallet = Wallet::of(&business.issuer, json!({ "given_name": "a".repeat(4_000) }), None);
+    let (first, second) = (api.ask().await, api.ask().await);
+    api.present(&wallet, &first).await;
+
+    let body = json!({ "dcql_query": asking(&["given_name"]) });
+    assert_eq!(gist(api.post("/v1/verifications", &body).await), "429 too_many_results");
+    assert_eq!(gist(api.present(&wallet, &second).await), "429 too_many_results");
+    Api { token: BANK, ..api.clone() }.ask().await;
+
+    assert_eq!(gist(api.result(&first, "").await), "200 ok");
+    api.present(&wallet, &second).await;
+    assert_eq!(gist(api.result(&second, "").await), "200 ok");
+}

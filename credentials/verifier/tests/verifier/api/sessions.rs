@@ -286,3 +286,43 @@ async fn claims_and_tokens_reach_no_log_metric_or_file() {
         assert!(!kept.contains(secret), "{secret} was kept");
     }
 }
+
+#[tokio::test]
+async fn a_request_has_the_registration_certificate_or_the_entries_of_its_caller() {
+    let business = Business::new();
+    let certificate = business.issuer.jwt("rc-wrp+jwt", &json!({})).unwrap();
+    business.write("registration.jwt", format!("\u{feff}{certificate}\r\n"));
+    let (_running, api) =
+        business.start(&IDENTITY.replace(" }", ", registration = 'registration.jwt' }")).await;
+    let (default, own) = (
+        json!([{ "format": "registration_cert", "data": certificate }]),
+        json!([{ "format": "other", "data": {} }]),
+    );
+
+    for (given, expected) in [(Value::Null, default), (own.clone(), own), (json!([]), Value::Null)]
+    {
+        let created =
+            api.create(json!({ "dcql_query": asking(&["a"]), "verifier_info": given })).await;
+
+        let link = Link::parse(created["link"].as_str().unwrap()).unwrap();
+        let signed =
+            net::outbound::send(api.http.get(link.request_uri().unwrap())).await.unwrap().body;
+        let claims = crypto::jws::json(signed.split(|byte| *byte == b'.').nth(1).unwrap());
+        assert_eq!(claims.unwrap().unwrap()["verifier_info"], expected);
+    }
+}
+
+#[tokio::test]
+async fn a_query_that_no_trusted_issuer_can_answer_is_refused() {
+    let business = Business::new();
+    let mut settings = business.settings("").unwrap();
+    settings.anchors[0].types = vec![VCT.into()];
+    let running = Verifier::new(settings).unwrap().start().await.unwrap();
+    let (api, mut query) = (business.api(running.url()), asking_both());
+
+    let (status, refusal) = api.post("/v1/verifications", &json!({ "dcql_query": query })).await;
+
+    assert!(status == 400 && refusal["message"].as_str().unwrap().contains(DOC_TYPE), "{refusal}");
+    query["credential_sets"] = json!([{ "options": [["mdoc"], ["pid"]] }]);
+    api.create(json!({ "dcql_query": query })).await;
+}

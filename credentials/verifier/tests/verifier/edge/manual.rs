@@ -16,10 +16,13 @@ async fn the_example_is_valid_and_shows_every_setting_and_default() {
     let (origin, example) = (Origin::start().await, read("deploy/verifier.example.toml"));
     let mut site = origin.site("");
     site.settings = example.replace("# ca", "ca").replace("# urls", "urls");
-    for name in ["tls", "access", "peers-ca", "origins-ca", "issuer-ca", "scheme-operator"] {
+    for name in
+        ["tls", "access", "peers-ca", "origins-ca", "issuer-ca", "scheme-operator", "stolen-signer"]
+    {
         site.write(&format!("{name}.pem"), &origin.signer.certificate_pem);
         site.write(&format!("{name}.key"), str::from_utf8(origin.signer.key_pem.expose()).unwrap());
     }
+    site.write("registration.jwt", &origin.token("", &[], 0));
     site.write("shop.token", "token-of-the-shop");
 
     // It is only checked. A start would fetch its lists.

@@ -188,3 +188,34 @@ async fn a_version_that_cannot_be_written_counts_and_its_predecessor_does_not_re
     origin.set("1", Reply::Down);
     assert_eq!(site.start().await.reason(&credential).await, "status_list_missing");
 }
+
+#[tokio::test]
+async fn an_origin_that_takes_only_one_media_type_is_read() {
+    let origin = Origin::start().await;
+    let site = origin.site("");
+    let edge = site.start().await;
+
+    for kind in credentials::status::MEDIA_TYPES {
+        origin.set(kind, Reply::Only(kind, origin.token(kind, &[1], now_s())));
+
+        assert_eq!(edge.reason(&origin.credential(kind)).await, "revoked");
+    }
+}
+
+#[tokio::test]
+async fn a_reload_keeps_the_lists_without_origin_and_disk_and_goes_on_refreshing_them() {
+    let origin = Origin::start().await;
+    let (site, credential) = (origin.site(""), origin.credential("1"));
+    origin.publish("1", &[0], now_s() - 10);
+    let mut edge = site.start().await;
+    assert_eq!(edge.reason(&credential).await, "ok");
+    origin.set("1", Reply::Down);
+    std::fs::remove_dir_all(site.cache()).unwrap();
+
+    site.reload(&mut edge).await;
+
+    assert_eq!(edge.reason(&credential).await, "ok");
+    origin.publish("1", &[1], now_s());
+    edge.notice(&origin.uri("1"), "new").await;
+    assert_eq!(edge.reason(&credential).await, "revoked");
+}

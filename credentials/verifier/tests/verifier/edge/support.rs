@@ -9,7 +9,7 @@ use std::time::{Duration, SystemTime};
 
 use axum::extract::State;
 use axum::response::{IntoResponse, Redirect};
-use http::{StatusCode, Uri};
+use http::{HeaderMap, StatusCode, Uri};
 use issuer::{Authority, Content, Signer, VCT};
 use net::outbound::{self, Answer};
 use parking_lot::Mutex;
@@ -33,6 +33,9 @@ pub(super) fn now_s() -> u64 {
 #[derive(Clone)]
 pub(super) enum Reply {
     Token(String),
+    Bytes(Vec<u8>),
+    /// Answers 404 unless the request accepts exactly this media type.
+    Only(&'static str, String),
     Redirect(String),
     /// Sends the token when the lock is free.
     Held(String, Arc<tokio::sync::Mutex<()>>),
@@ -53,7 +56,11 @@ pub(super) struct Origin {
     _server: JoinSet<()>,
 }
 
-async fn reply(State(script): State<Arc<Mutex<Script>>>, uri: Uri) -> axum::response::Response {
+async fn reply(
+    State(script): State<Arc<Mutex<Script>>>,
+    uri: Uri,
+    headers: HeaderMap,
+) -> axum::response::Response {
     let reply = {
         let mut script = script.lock();
         script.requests += 1;
@@ -61,6 +68,9 @@ async fn reply(State(script): State<Arc<Mutex<Script>>>, uri: Uri) -> axum::resp
     };
     match reply {
         Some(Reply::Token(token)) => token.into_response(),
+        Some(Reply::Bytes(bytes)) => bytes.into_response(),
+        Some(Reply::Only(kind, token)) if headers["accept"] == kind => token.into_response(),
+        Some(Reply::Only(..)) => StatusCode::NOT_FOUND.into_response(),
         Some(Reply::Redirect(to)) => Redirect::temporary(&to).into_response(),
         Some(Reply::Held(token, lock)) => {
             drop(lock.lock().await);
@@ -171,6 +181,11 @@ impl Site {
         let mut settings = Settings::parse(&self.settings, self.directory.path())?;
         settings.instance = instance.into();
         Verifier::new(settings)
+    }
+
+    pub(super) async fn reload(&self, edge: &mut Edge) {
+        let settings = Settings::parse(&self.settings, self.directory.path()).unwrap();
+        edge.running.reload(settings).await.unwrap();
     }
 
     pub(super) async fn start(&self) -> Edge {
