@@ -3,10 +3,12 @@
 //! [`Item`] reads a file in any of the forms in which users have it, and [`Item::filing`] converts it for
 //! [`Credentials::add`](crate::Credentials::add). The wallet stores the original bytes.
 
+pub(crate) mod access;
 pub(crate) mod batch;
 pub mod filing;
 mod item;
 pub(crate) mod shares;
+pub(crate) mod subject;
 
 /// Whether a credential works on other devices.
 pub mod portability {

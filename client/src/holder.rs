@@ -6,6 +6,8 @@
 mod handle;
 mod jobs;
 mod lists;
+mod loss;
+mod obtain;
 mod present;
 mod receive;
 mod renew;

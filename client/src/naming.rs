@@ -8,6 +8,9 @@
 /// Policy of credentials that the issuer must issue again for each device.
 pub const REISSUE: &str = "re-issue";
 
+/// Field with the issuer.
+pub const FIELD_ISSUER: &str = "issuer";
+
 /// Adds a remark before the file name extension: `card.txt` and `2` give `card (2).txt`.
 pub fn with_remark(name: &str, remark: &str) -> String {
     match name.rsplit_once('.').filter(|(stem, _)| !stem.is_empty()) {

@@ -4,10 +4,10 @@
 //! its refresh token gives the next grant. Callers store grants, sources, copies and deferrals as JSON, so the names of
 //! their fields are a stored format.
 //!
-//! Not supported: encrypted requests and responses, signed metadata, proofs other than `jwt` with ES256, and
-//! notifications. Of several data sets of one configuration, the wallet asks for the first.
+//! Not supported: signed metadata, proofs other than `jwt` with ES256, and notifications.
 
 mod agent;
+mod encryption;
 mod error;
 mod grant;
 mod issuance;
@@ -17,19 +17,21 @@ mod metadata;
 #[cfg(not(target_family = "wasm"))]
 mod native;
 mod offer;
+mod remedy;
 mod replay;
 mod web;
 
 pub(crate) use agent::{Agent, TIMEOUT};
 pub use error::HolderError;
-pub(crate) use grant::Grant;
-pub(crate) use issuance::{Copy, Deferred, Issued};
+pub(crate) use grant::{DEFAULT_CLIENT_ID, Grant};
+pub(crate) use issuance::{Copy, Deferred, Issued, Order};
 pub(crate) use keys::Key;
 pub use keys::{Attester, KeyRequest};
 pub use login::Authorization;
 pub use metadata::Offered;
-pub(crate) use metadata::{Metadata, ReusePolicy, Source};
+pub(crate) use metadata::{Metadata, Registration, ReusePolicy, Source};
 pub use offer::{Offer, TransactionCode};
+pub(crate) use remedy::Remedy;
 pub use replay::replay_issuance;
 pub use web::Http;
 pub(crate) use web::{check_link, form, get, post_form, success};

@@ -76,6 +76,8 @@ mod snapshot;
 mod status;
 mod steps;
 #[cfg(feature = "credentials")]
+mod succession;
+#[cfg(feature = "credentials")]
 mod survey;
 mod unreadable;
 mod vacancy;

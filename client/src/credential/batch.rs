@@ -8,21 +8,31 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use credentials::status::{Check, Reference, Status};
 use credentials::{Format, Moment, claim::one_line};
-use rand::RngExt;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use sync::{random::rng, record::Record};
-use types::{MemberKind, Membership, limits::GRANTEES_MAX};
+use sync::record::Record;
+use types::{
+    MemberKind, Membership,
+    limits::{BODY_MAX, GRANTEES_MAX},
+};
 
+use super::access::{Access, new_id};
 use super::filing::{
     FIELD_FORMAT, FIELD_ISSUER, FIELD_TYPE, FIELD_VALID_FROM, FIELD_VALID_UNTIL, Filing, PORTABLE,
     REISSUE,
 };
-use crate::openid::{Copy, Deferred, Grant, Offered, ReusePolicy, Source};
+use super::subject;
+use crate::openid::{Copy, Deferred, Offered, ReusePolicy, Source};
 
 /// Kind of the records of received credentials.
 pub const KIND: &str = "credential-batch";
 const VERSION: u8 = 1;
+/// The version with a [`DataSet`]. A program that knows none would renew the batch with another person's claims.
+const DATA_SET_VERSION: u8 = 2;
+/// The room for copies in a record, beside their keys and the tokens.
+const COPIES_BYTES_MAX: usize = BODY_MAX - (512 << 10);
+/// The clock of an issuer may be ahead by so much.
+const CLOCK_SKEW_S: i64 = 60;
 /// More than the wallet asks an issuer for.
 const COPIES_MAX: usize = 256;
 
@@ -40,6 +50,24 @@ pub(crate) struct Batch {
     /// Ids of the last batches that the user has replaced with a new issuance. Another device may still renew them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) replaces: Vec<String>,
+    /// Ids of the batches that the user has named. It replaces one, if its first copies are about the same subject.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) may_replace: Vec<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) data_set: Option<DataSet>,
+    /// Whether it is device-bound, and has joined the record that another device made.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_joined: bool,
+    /// Whether the issuer has wanted `kid` in the proof of attested keys.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) uses_kid: bool,
+}
+
+/// One of several data sets that a grant has for a configuration, as its first token response named them.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct DataSet {
+    pub(crate) identifier: String,
+    pub(crate) position: usize,
 }
 
 /// The issuer's answers so far.
@@ -49,7 +77,13 @@ pub(crate) struct Content {
     pub(crate) version: u64,
     /// `None` until the first copies have arrived.
     pub(crate) issue: Option<Issue>,
+    /// Newer copies that are not valid yet. They replace the others once they are.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) upcoming: Option<Issue>,
     pub(crate) deferred: Option<Deferred>,
+    /// Set while the call that took the offer asks for the copies: when it began, in Unix seconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) asked_s: Option<u64>,
     /// Set while the issuer owes copies: the devices that had the wallet when it asked for them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) owed_to: Option<Holders>,
@@ -83,34 +117,6 @@ pub(crate) struct Holders {
     pub(crate) devices: Vec<String>,
 }
 
-/// The tokens of one offer.
-#[derive(Clone, Serialize, Deserialize)]
-pub(crate) struct Access {
-    pub(crate) id: String,
-    /// Counts the answers of the token endpoint, and then all changes of this part.
-    pub(crate) version: (u64, u64),
-    pub(crate) grant: Grant,
-    /// The device that took the offer.
-    pub(crate) receiver: String,
-    /// Names of the records with these tokens, if there are several.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) records: Vec<String>,
-    /// Whether the issuer has refused the access token.
-    pub(crate) needs_refresh: bool,
-    pub(crate) lease: Option<Lease>,
-    /// Why the refresh token is gone.
-    pub(crate) ended: Option<String>,
-}
-
-/// The right of one attempt of one device to use the tokens.
-#[derive(Clone, Serialize, Deserialize)]
-pub(crate) struct Lease {
-    pub(crate) id: String,
-    pub(crate) device: String,
-    /// Whether the attempt may have spent the refresh token that is stored beside it.
-    pub(crate) may_spend: bool,
-}
-
 /// The last reading of each status list, by URI.
 pub(crate) type Readings = BTreeMap<String, Reading>;
 
@@ -124,21 +130,18 @@ pub(crate) struct Reading {
     pub(crate) fresh_until_s: u64,
 }
 
-pub(crate) fn new_id() -> String {
-    hex::encode(rng().random::<[u8; 12]>())
-}
-
 impl Batch {
     /// A batch that waits for its first copies.
     pub(crate) fn new(
         source: Source,
         offered: &Offered,
+        data_set: Option<DataSet>,
         is_device_bound: bool,
         access: Access,
         holders: Holders,
     ) -> Self {
         Self {
-            holdfast_batch: VERSION,
+            holdfast_batch: if data_set.is_some() { DATA_SET_VERSION } else { VERSION },
             id: new_id(),
             source,
             format: offered.format.kind().to_owned(),
@@ -147,6 +150,10 @@ impl Batch {
             content: Content { owed_to: Some(holders), ..Content::default() },
             access,
             replaces: Vec::new(),
+            may_replace: Vec::new(),
+            data_set,
+            has_joined: false,
+            uses_kid: false,
         }
     }
 
@@ -156,9 +163,9 @@ impl Batch {
         let batch: Self = serde_json::from_slice(file).ok()?;
         let fits = |holders: &Holders| holders.devices.len() <= GRANTEES_MAX;
         let issue_fits = |issue: &Issue| issue.copies.len() <= COPIES_MAX && fits(&issue.holders);
-        let Content { issue, owed_to, .. } = &batch.content;
-        (batch.holdfast_batch == VERSION
-            && issue.iter().all(issue_fits)
+        let Content { issue, upcoming, owed_to, .. } = &batch.content;
+        ([VERSION, DATA_SET_VERSION].contains(&batch.holdfast_batch)
+            && issue.iter().chain(upcoming).all(issue_fits)
             && owed_to.iter().all(fits))
         .then_some(batch)
     }
@@ -174,7 +181,11 @@ impl Batch {
         if has_access {
             self.access = other.access.clone();
         }
-        let has_content = other.id == self.id && other.content.version > self.content.version;
+        // Two calls can ask for the first copies at once, and the issuer may refuse the second.
+        let rank = |content: &Content| {
+            (content.issue.is_some(), content.version, content.deferred.is_some())
+        };
+        let has_content = other.id == self.id && rank(&other.content) > rank(&self.content);
         if has_content {
             self.content = other.content.clone();
         }
@@ -225,28 +236,35 @@ impl Batch {
         parse(&self.format, self.content.issue.as_ref()?.copies.get(index)?)
     }
 
-    /// Replaces the copies.
-    pub(crate) fn set_copies(
-        &mut self,
+    /// The number of copies like the present ones for which a record has room.
+    pub(crate) fn copies_max(&self) -> usize {
+        let first = self.content.issue.as_ref().and_then(|issue| issue.copies.first());
+        COPIES_BYTES_MAX / first.map_or(1, |copy| copy.credential.len().max(1))
+    }
+
+    /// The claims in which a copy differs from the present ones.
+    pub(crate) fn changed_claims(&self, new: Option<&credentials::Item>) -> Vec<String> {
+        let old = self.copy(0);
+        let both =
+            old.as_ref().and_then(|old| old.details()).zip(new.and_then(|new| new.details()));
+        both.map(|(old, new)| subject::changed_claims(old, new)).unwrap_or_default()
+    }
+
+    /// Describes the copies of a response.
+    pub(crate) fn issue_of(
+        &self,
         copies: Vec<Copy>,
         policy: ReusePolicy,
         holders: Holders,
         now_s: u64,
-    ) {
+    ) -> Issue {
         let items = Vec::from_iter(copies.iter().filter_map(|copy| parse(&self.format, copy)));
         let details = || items.iter().filter_map(credentials::Item::details);
         let list = |item: &credentials::Item| match item.status_reference()? {
             Reference::List { uri, .. } => Some(uri.clone()),
             _ => None,
         };
-        let before = self.copy(0);
-        let both = before.as_ref().and_then(credentials::Item::details).zip(details().next());
-        let mut changed_claims = BTreeSet::new();
-        for (one, other) in both.into_iter().flat_map(|(old, new)| [(old, new), (new, old)]) {
-            let changed = one.claims.iter().filter(|claim| !other.claims.contains(claim));
-            changed_claims.extend(changed.map(|claim| one_line(&claim.name)));
-        }
-        let issue = Issue {
+        Issue {
             id: new_id(),
             received_s: now_s,
             valid_from_s: details()
@@ -258,14 +276,42 @@ impl Batch {
                 .min()
                 .map(Moment::unix_s),
             policy,
-            holders: self.content.owed_to.take().unwrap_or(holders),
-            changed_claims: Vec::from_iter(changed_claims),
+            holders: self.content.owed_to.clone().unwrap_or(holders),
+            changed_claims: self.changed_claims(items.first()),
             lists: items.iter().filter_map(list).collect(),
             status: Readings::new(),
             copies,
-        };
+        }
+    }
+
+    /// Takes as many new copies as fit. Valid copies never give way to others. The error is for the user.
+    pub(crate) fn set_issue(&mut self, mut new: Issue, now_s: u64) -> Result<(), &'static str> {
+        let kept =
+            self.content.issue.clone().filter(|old| old.is_valid(now_s) && !new.is_valid(now_s));
+        if kept.is_some() && new.has_begun(now_s) {
+            return Err(
+                "the issuer's new copies have expired already, by the clock of this device",
+            );
+        }
+        let mut bytes: usize =
+            kept.iter().flat_map(|old| &old.copies).map(|it| it.credential.len()).sum();
+        new.copies.retain(|copy| {
+            bytes += copy.credential.len();
+            bytes <= COPIES_BYTES_MAX
+        });
+        if new.copies.is_empty() {
+            return Err("the credential is too large for a record of 8 MiB");
+        }
+        let (issue, upcoming) = if kept.is_some() { (kept, Some(new)) } else { (Some(new), None) };
         let version = self.content.version.saturating_add(1);
-        self.content = Content { version, issue: Some(issue), ..Content::default() };
+        self.content = Content { version, issue, upcoming, ..Content::default() };
+        Ok(())
+    }
+
+    /// Changes to the upcoming copies if their time has come. Returns whether it has.
+    pub(crate) fn advance(&mut self, now_s: u64) -> bool {
+        let begun = self.content.upcoming.take_if(|upcoming| upcoming.has_begun(now_s));
+        begun.map(|issue| self.content.issue = Some(issue)).is_some()
     }
 
     /// Notes that further copies will come. The present ones stay.
@@ -278,7 +324,9 @@ impl Batch {
     /// Notes that no further copies will come. The present ones stay.
     pub(crate) fn refuse(&mut self, reason: String) {
         let (version, issue) = (self.content.version.saturating_add(1), self.content.issue.take());
-        self.content = Content { version, issue, refusal: Some(reason), ..Content::default() };
+        let upcoming = self.content.upcoming.take();
+        self.content =
+            Content { version, issue, upcoming, refusal: Some(reason), ..Content::default() };
     }
 
     /// Whether the issuer still owes copies.
@@ -292,6 +340,21 @@ fn parse(format: &str, copy: &Copy) -> Option<credentials::Item> {
     credentials::Item::read_each(name, copy.credential.as_bytes()).ok()?.pop()?.ok()
 }
 
+impl Issue {
+    fn has_begun(&self, now_s: u64) -> bool {
+        self.valid_from_s.is_none_or(|from_s| from_s <= now_s as i64 + CLOCK_SKEW_S)
+    }
+
+    pub(crate) fn has_expired(&self, now_s: u64) -> bool {
+        self.valid_until_s.is_some_and(|until_s| until_s <= now_s as i64)
+    }
+
+    /// By its dates.
+    pub(crate) fn is_valid(&self, now_s: u64) -> bool {
+        self.has_begun(now_s) && !self.has_expired(now_s)
+    }
+}
+
 impl Holders {
     /// The device that asks for the copies comes first, so it gets one even if there are fewer copies than devices.
     pub(crate) fn of(membership: &Membership, asking: &str) -> Self {
@@ -300,38 +363,6 @@ impl Holders {
         let mut devices = Vec::from_iter(devices.map(|state| state.id.to_string()));
         devices.sort_by_key(|id| id != asking);
         Self { wallet: membership.wallet().to_string(), links: membership.links(), devices }
-    }
-}
-
-impl Access {
-    pub(crate) fn new(grant: Grant, receiver: String) -> Self {
-        Self {
-            id: new_id(),
-            version: (0, 0),
-            grant,
-            receiver,
-            records: Vec::new(),
-            needs_refresh: false,
-            lease: None,
-            ended: None,
-        }
-    }
-
-    pub(crate) fn set_lease(&mut self, lease: Option<Lease>) {
-        self.lease = lease;
-        self.version.1 = self.version.1.saturating_add(1);
-    }
-
-    /// Takes the token endpoint's answer. It outranks every version that still has the spent token.
-    pub(crate) fn set_grant(&mut self, grant: Grant) {
-        (self.grant, self.needs_refresh) = (grant, false);
-        self.version.0 = self.version.0.saturating_add(1);
-        self.lease.iter_mut().for_each(|lease| lease.may_spend = false);
-    }
-
-    pub(crate) fn end(&mut self, reason: String) {
-        self.grant.forget_refresh_token();
-        self.ended = Some(reason);
     }
 }
 

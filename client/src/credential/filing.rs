@@ -19,12 +19,10 @@ use credentials::claim::one_line;
 use credentials::{Binding, Credential, Details, Format, Portability, Thumbprint};
 use sync::record::Record;
 
-pub use crate::naming::{REISSUE, with_remark};
+pub use crate::naming::{FIELD_ISSUER, REISSUE, with_remark};
 
 /// Field with the credential's type.
 pub const FIELD_TYPE: &str = "type";
-/// Field with the issuer.
-pub const FIELD_ISSUER: &str = "issuer";
 /// Field with the format of a received credential: `dc+sd-jwt` or `mso_mdoc`.
 pub const FIELD_FORMAT: &str = "format";
 /// Field with the start of the validity period.

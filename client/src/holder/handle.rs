@@ -42,7 +42,7 @@ pub enum Update {
     Status { name: String, check: Check },
     /// This device or another has got new copies. They differ from the old ones in these claims.
     Renewed { name: String, changed_claims: Vec<String> },
-    /// The issuer will deliver the copies later.
+    /// The issuer will deliver the copies later, or they are not valid yet.
     Deferred { name: String },
     /// Another device, or another attempt of this one, renews the credential.
     Busy { name: String },
@@ -105,11 +105,18 @@ impl Holder {
     }
 
     pub(super) async fn survey(&self) -> Result<Survey> {
-        self.locally(|wallet| Ok(wallet.survey()?)).await
+        self.locally(|wallet| {
+            wallet.separate_batches()?;
+            Ok(wallet.survey()?)
+        })
+        .await
     }
 
     /// Sends the changes of these records. The user's other changes keep waiting for a push.
-    pub(super) async fn push(&self, names: Vec<String>) -> Result<()> {
+    pub(super) async fn push(&self, mut names: Vec<String>) -> Result<()> {
+        // One of these may have been a conflict of such a record, and the cluster must not lose it.
+        let held = self.survey().await?.held.into_iter();
+        names.extend(held.filter(|held| held.is_shared && held.is_new).map(|held| held.name));
         Ok(self.wallet.push_only(names).await?)
     }
 }

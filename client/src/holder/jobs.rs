@@ -48,6 +48,7 @@ impl Holder {
     pub(super) async fn run(&self, key: &str, job: &Job) -> Result<Vec<Update>> {
         match job {
             Job::Renew(group) => self.renew_all(group.clone()).await,
+            Job::Revoke(_) => self.revoke_exposed(key, false).await.map(|()| Vec::new()),
             Job::Share(_) => self.share(key).await.map(|()| Vec::new()),
             Job::PushLog(names) => self.push(names.clone()).await.map(|()| Vec::new()),
         }
@@ -56,6 +57,8 @@ impl Holder {
 
 pub(super) enum Job {
     Renew(Vec<Held>),
+    /// Revokes the tokens that a revoked device has.
+    Revoke(Vec<Held>),
     /// Brings the records up to date: with a renewal that waits for the cluster, or a change of the status.
     Share(Vec<Held>),
     PushLog(Vec<String>),
@@ -65,7 +68,7 @@ impl Job {
     /// The credentials that it concerns.
     pub(super) fn group(&self) -> &[Held] {
         match self {
-            Self::Renew(group) | Self::Share(group) => group,
+            Self::Renew(group) | Self::Revoke(group) | Self::Share(group) => group,
             Self::PushLog(_) => &[],
         }
     }
@@ -101,6 +104,7 @@ pub(super) fn jobs(
             None if has_news || held.is_shared && held.is_new => {
                 Some(Job::Share(vec![held.clone()]))
             }
+            None if survey.must_revoke(held, false) => Some(Job::Revoke(vec![held.clone()])),
             job => job,
         };
         jobs.extend(job.map(|job| (held.batch.access.id.clone(), job)));

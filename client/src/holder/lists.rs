@@ -7,6 +7,7 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use bytes::Bytes;
+use credentials::status::MEDIA_TYPES;
 use http::header::{AGE, ETAG, IF_NONE_MATCH};
 use http::{HeaderValue, StatusCode};
 
@@ -14,7 +15,8 @@ use super::handle::{Holder, Result};
 use crate::openid::{HolderError, check_link, form, get, success};
 use crate::runtime::{Instant, sleep};
 
-const ACCEPT: &str = "application/statuslist+jwt, application/statuslist+cwt";
+/// An edge has one form of each list.
+const ACCEPT: &str = "*/*";
 const LIST_MAX: usize = 4 << 20;
 /// Below the 60 s after which proxies commonly end a request.
 const WAIT_S: u64 = 50;
@@ -59,7 +61,12 @@ impl Holder {
     /// Fetches a list from the origin that a credential of `issuer` names. Returns its `ttl`.
     async fn ask_issuer(&self, issuer: &str, uri: &str) -> Result<u64> {
         check_link(issuer, uri)?;
-        let token = success(uri, self.agent.fetch(get(uri, ACCEPT)?, LIST_MAX, TIMEOUT).await?)?;
+        let [jwt, cwt] = MEDIA_TYPES;
+        let mut response = self.agent.fetch(get(uri, jwt)?, LIST_MAX, TIMEOUT).await?;
+        if matches!(response.status().as_u16(), 400..429 | 500 | 501) {
+            response = self.agent.fetch(get(uri, cwt)?, LIST_MAX, TIMEOUT).await?;
+        }
+        let token = success(uri, response)?;
         self.store_list(uri, &Version { token, ..Version::default() }).await
     }
 

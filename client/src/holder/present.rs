@@ -18,7 +18,7 @@ use sync::random::rng;
 
 use super::handle::{Holder, Result};
 use super::select::{Choice, Disclosure, records, resembles, select};
-use crate::credential::batch::new_id;
+use crate::credential::access::new_id;
 use crate::deadline::Deadline;
 use crate::openid::{HolderError, TIMEOUT, check_link, get, post_form, success};
 use crate::runtime::{SystemTime, UNIX_EPOCH, timeout};
@@ -40,7 +40,8 @@ pub struct Verifier {
     pub name: Option<String>,
     /// Where the answer goes.
     pub response_uri: String,
-    /// Whether it has signed the request with a certificate from one of this device's verifier anchors.
+    /// Whether it has signed the request with a certificate from one of this device's verifier anchors, or with a
+    /// key that is registered for its client id.
     pub is_trusted: bool,
     /// Why it is not trusted.
     pub note: Option<String>,
@@ -52,6 +53,8 @@ pub struct Presentation {
     pub verifier: Verifier,
     /// The credentials and claims that will leave.
     pub credentials: Vec<Disclosure>,
+    /// Names of further credentials that the verifier would take. [`Holder::request_with`] sends those that it names.
+    pub optional: Vec<String>,
     request: Request,
     /// The caller can change the public fields, so the consent refers to these.
     asking: Verifier,
@@ -88,25 +91,45 @@ impl Holder {
 
     /// Like [`Holder::request`], and takes the records with these names where they fit.
     pub async fn request_with(&self, link: &str, preferred: &[String]) -> Result<Presentation> {
+        self.prepare(link, preferred, true).await
+    }
+
+    /// Like [`Holder::request`], for a user who will decline. If no credential fits, the result has none.
+    pub async fn request_to_decline(&self, link: &str) -> Result<Presentation> {
+        self.prepare(link, &[], false).await
+    }
+
+    async fn prepare(
+        &self,
+        link: &str,
+        preferred: &[String],
+        needs_fit: bool,
+    ) -> Result<Presentation> {
         // A verifier may hand out its request only once, and the user should see the copies that are left.
         if self.is_replica().await? {
             self.wallet.pull().await?;
         }
-        let openid4vp::Received { request, chain, name, .. } = self.fetch_request(link).await?;
+        let openid4vp::Received { request, chain, name, is_registered, .. } =
+            self.fetch_request(link).await?;
+        self.locally(|wallet| Ok(wallet.separate_batches()?)).await?;
         timeout(STATUS_TIMEOUT, self.check_stale_lists(&request)).await.transpose()?;
-        let (anchors, choices) = self
+        let (anchors, (choices, optional)) = self
             .locally(|wallet| {
                 let stored = preferred
                     .iter()
                     .map(|name| Ok(wallet.get(name)?.name))
                     .collect::<Result<Vec<_>>>()?;
-                Ok((
-                    wallet.verifier_anchors()?,
-                    select(wallet, &request.query, &stored, self.agent.has_attester())?,
-                ))
+                let selected =
+                    match select(wallet, &request.query, &stored, self.agent.has_attester()) {
+                        Err(HolderError::NoCredential(_)) if !needs_fit => Default::default(),
+                        selected => selected?,
+                    };
+                Ok((wallet.verifier_anchors()?, selected))
             })
             .await?;
-        let note = if chain.is_empty() {
+        let note = if is_registered {
+            None
+        } else if chain.is_empty() {
             Some("the request is not signed".to_owned())
         } else if anchors.is_empty() {
             Some("this device has no trust anchors for verifiers".to_owned())
@@ -120,11 +143,20 @@ impl Holder {
         let verifier = Verifier { client_id, name, response_uri, is_trusted: note.is_none(), note };
         let credentials = choices.iter().map(|choice| choice.disclosure.clone()).collect();
         let asking = verifier.clone();
-        Ok(Presentation { asking, verifier, credentials, request, choices, may_borrow: false })
+        Ok(Presentation {
+            asking,
+            verifier,
+            credentials,
+            optional,
+            request,
+            choices,
+            may_borrow: false,
+        })
     }
 
     async fn fetch_request(&self, link: &str) -> Result<openid4vp::Received> {
-        let mut link = Link::parse(link).map_err(invalid)?;
+        let registered = self.locally(|wallet| Ok(wallet.registered_verifiers()?)).await?;
+        let mut link = Link::parse_knowing(link, &registered).map_err(invalid)?;
         let Some(uri) = link.request_uri().map(str::to_owned) else {
             return link.read(None, clock::now_s()).map_err(invalid);
         };
@@ -157,7 +189,7 @@ impl Holder {
     }
 
     /// Sends the claims. Call it only after the user has agreed to them. Returns the URL to which the verifier wants the
-    /// browser to go.
+    /// user to go: a page, or a link with the scheme of an app.
     ///
     /// Fails with [`HolderError::NoCredential`], and sends nothing, if a credential has changed or was withdrawn since
     /// the request. Fails with [`HolderError::ShareUsed`], and sends nothing, if this device has no copy of its
@@ -170,7 +202,7 @@ impl Holder {
         let names = Vec::from_iter(agreed.iter().map(|choice| choice.disclosure.name.clone()));
         // Another presentation may have taken the copies meanwhile.
         let take = |wallet: &mut Wallet| {
-            let choices = select(wallet, &request.query, &names, has_attester)?;
+            let (choices, _) = select(wallet, &request.query, &names, has_attester)?;
             let is_agreed = |(now, before): (&Choice, &Choice)| {
                 (&now.query_id, &now.disclosure.name) == (&before.query_id, &before.disclosure.name)
                     && now.selection.holder_claims() == before.selection.holder_claims()
@@ -209,11 +241,18 @@ impl Holder {
 
     /// Tells the verifier that the user has refused, and logs that. No claim leaves, and no copy is used.
     pub async fn decline(&self, presentation: Presentation) -> Result<()> {
+        self.decline_with_redirect(presentation).await.map(drop)
+    }
+
+    /// Like [`Holder::decline`], and returns the URL to which the verifier wants the user to go.
+    pub async fn decline_with_redirect(
+        &self,
+        presentation: Presentation,
+    ) -> Result<Option<String>> {
         let Presentation { request, asking, choices, .. } = presentation;
         self.log(&entry_id(), &asking, &choices, Outcome::Declined).await?;
         self.respond(&request, &Answer::Error { code: "access_denied".into(), description: None })
             .await
-            .map(drop)
     }
 
     async fn log(
@@ -255,7 +294,8 @@ impl Holder {
             (&request.response_uri, request.respond(&mut rng(), answer).map_err(invalid)?);
         let body =
             success(uri, self.agent.fetch(post_form(uri, form)?, REQUEST_MAX, TIMEOUT).await?)?;
-        Ok(openid4vp::redirect_uri(&body).filter(|next| check_link(uri, next).is_ok()))
+        Ok(openid4vp::redirect_uri(&body)
+            .filter(|next| !next.starts_with("http:") || check_link(uri, next).is_ok()))
     }
 }
 

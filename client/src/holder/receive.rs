@@ -1,30 +1,38 @@
 //! Takes an offer, and stores each of its credentials as one record.
+//!
+//! The records get the tokens before the first request for copies. So an update can continue after any failure.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use credentials::claim::one_line;
 use sync::record::Record;
 
 use super::handle::{Holder, Result, detached};
-use crate::credential::batch::{self, Batch, Holders};
-use crate::credential::filing::{FIELD_FORMAT, FIELD_TYPE, REISSUE, with_remark};
-use crate::openid::{Authorization, Grant, HolderError, Issued, Metadata, Offer, Offered};
+use super::obtain::is_final;
+use crate::credential::access;
+use crate::credential::batch::{self, Batch, DataSet, Holders};
+use crate::openid::{
+    Authorization, DEFAULT_CLIENT_ID, Grant, HolderError, Offer, Offered, Registration,
+};
 use crate::runtime::timeout;
 use crate::{Class, Usage, Wallet, clock};
 
 /// The code of a login soon expires, so the wallet waits no longer for the cluster.
 const PULL_TIMEOUT: Duration = Duration::from_secs(5);
-const REPLACED_MAX: usize = 8;
+/// The most data sets of one configuration that the wallet receives.
+const DATA_SETS_MAX: usize = 64;
 
 /// How a credential is received.
 #[derive(Clone, Debug)]
 pub struct ReceiveOptions {
-    /// Name of the record. It replaces a received credential of the same name, type and format. Any other record stays,
-    /// and the new one gets a number. By default the issuer's name for the credential, which replaces nothing.
+    /// Name of the record. It replaces a received credential with this name, once it has valid copies from the same issuer
+    /// about the same subject. Any other record stays, and the new one gets a number. By default the issuer's name for
+    /// the credential, which replaces nothing.
     pub name: Option<String>,
     /// Keeps the holder keys on this device, although the issuer does not demand that.
     pub device_keys: bool,
-    /// The name under which issuers know the app.
+    /// The name under which issuers know the app. The default is not sent to an issuer that allows anonymous access.
     pub client_id: String,
     /// Where the browser returns after a login.
     pub redirect_uri: String,
@@ -32,7 +40,8 @@ pub struct ReceiveOptions {
 
 impl Default for ReceiveOptions {
     fn default() -> Self {
-        let (client_id, redirect_uri) = ("holdfast".into(), "http://127.0.0.1/callback".into());
+        let (client_id, redirect_uri) =
+            (DEFAULT_CLIENT_ID.into(), "http://127.0.0.1/callback".into());
         Self { name: None, device_keys: false, client_id, redirect_uri }
     }
 }
@@ -74,8 +83,10 @@ pub struct Received {
     pub is_renewable: bool,
     /// Whether the cluster has the record. If not, the next push or update sends it, and a replica keeps trying.
     pub is_pushed: bool,
-    /// Why the issuer has refused this credential, while it gave others. There is no record then.
+    /// Why the issuer has refused this credential, while it gave others. There is a record only if it `is_deferred`.
     pub error: Option<String>,
+    /// Remarks for the user: why the copies have not arrived, or why an older credential stays.
+    pub notes: Vec<String>,
 }
 
 impl Holder {
@@ -104,7 +115,8 @@ impl Holder {
 
     /// Redeems an offer, stores its credentials on this device, and pushes them. Works without the cluster.
     ///
-    /// After a wrong transaction code, call it again. Fails if the issuer refuses all credentials.
+    /// After a wrong transaction code, call it again. Fails if the issuer refuses all credentials. Unless that refusal is
+    /// final, their records keep the tokens, and an update asks again.
     ///
     /// A replica, which is a wallet in memory with a [saved state](crate::SavedState), fails before it uses the offer if
     /// the keys would be device-bound, or if it cannot reach the cluster.
@@ -117,20 +129,31 @@ impl Holder {
         self.check_storable(offer, options).await?;
         // An offer works once, so the wallet must be usable before.
         let is_online = self.pull_before_redeeming().await?;
-        let survey = self.survey().await?;
-        let holders = Holders::of(&survey.membership, &survey.device);
-        let grant = match access {
+        let (transaction_code, login) = match access {
             Access::PreAuthorized { transaction_code } => {
-                self.agent.redeem_code(offer, &options.client_id, transaction_code).await?
+                (transaction_code.map(str::to_owned), None)
             }
             Access::Login { authorization, redirect } => {
-                self.agent.redeem_login(authorization, redirect).await?
+                (None, Some((authorization.clone(), redirect.to_owned())))
             }
         };
         let (holder, offer, options) = (self.clone(), offer.clone(), options.clone());
-        detached(
-            async move { holder.receive_all(&offer, grant, holders, &options, is_online).await },
-        )
+        detached(async move {
+            let grant = match &login {
+                Some((login, redirect)) => holder.agent.redeem_login(login, redirect).await?,
+                None => {
+                    holder
+                        .agent
+                        .redeem_code(&offer, &options.client_id, transaction_code.as_deref())
+                        .await?
+                }
+            };
+            let redirect_uri = login.map(|(login, _)| login.redirect_uri().to_owned());
+            let file =
+                |wallet: &mut Wallet| file_all(wallet, &offer, grant, redirect_uri, &options);
+            let batches = holder.locally(|wallet| wallet.batch(file)?).await?;
+            holder.receive_all(&offer, batches, is_online).await
+        })
         .await
     }
 
@@ -159,54 +182,24 @@ impl Holder {
     async fn receive_all(
         &self,
         offer: &Offer,
-        grant: Grant,
-        holders: Holders,
-        options: &ReceiveOptions,
-        is_online: bool,
+        batches: Vec<(String, Batch)>,
+        mut is_online: bool,
     ) -> Result<Vec<Received>> {
-        let access = batch::Access::new(grant, self.wallet.device().to_string());
-        let replaceable = if options.name.is_some() { offer.credentials.len() } else { 0 };
-        let (mut received, mut refusal) = (Vec::new(), None);
-        for offered in &offer.credentials {
-            let mut batch = Batch::new(
-                offer.source(&offered.id),
-                offered,
-                is_bound(offered, options),
-                access.clone(),
-                holders.clone(),
-            );
-            // After an outage, the tokens let an update ask again.
+        let mut names = Vec::from_iter(batches.iter().map(|(name, _)| name.clone()));
+        if self.is_replica().await? {
+            // The access token may soon expire.
+            let pushed = timeout(PULL_TIMEOUT, self.push(names.clone())).await;
+            is_online = pushed.is_none_or(|pushed| pushed.is_ok());
+        }
+        let (mut received, mut refusals) = (Vec::new(), Vec::new());
+        for (name, mut batch) in batches {
+            let Some(holders) = batch.content.owed_to.clone() else { continue };
             let error = self.obtain(offer.metadata(), &mut batch, &holders).await.err();
-            let error = error.filter(|error| !matches!(error, HolderError::Unreachable { .. }));
-            let (copies, is_deferred) = (
-                batch.content.issue.iter().map(|issue| issue.copies.len()).sum(),
-                batch.is_waiting(),
-            );
-            let mut name = options.name.clone().unwrap_or_else(|| default_name(offered));
-            if error.is_none() {
-                name = self.locally(|wallet| file(wallet, &name, &mut batch, replaceable)).await?;
-            }
-            received.push(Received {
-                name,
-                credential_type: batch.credential_type,
-                issuer: batch.source.issuer,
-                copies,
-                is_deferred: is_deferred && error.is_none(),
-                is_device_bound: batch.is_device_bound,
-                is_renewable: access.grant.has_refresh_token(),
-                is_pushed: false,
-                error: error.as_ref().map(HolderError::to_string),
-            });
-            refusal = refusal.or(error);
-        }
-        let stored =
-            Vec::from_iter(received.iter_mut().filter(|received| received.error.is_none()));
-        if let Some(refusal) = refusal.filter(|_| stored.is_empty()) {
-            return Err(refusal);
-        }
-        let names = Vec::from_iter(stored.iter().map(|received| received.name.clone()));
-        if names.len() > 1 {
-            self.locally(|wallet| name_records(wallet, &access.id, &names)).await?;
+            let (one, refusal) =
+                self.locally(|wallet| conclude(wallet, name, batch, error)).await?;
+            names.push(one.name.clone());
+            received.push(one);
+            refusals.extend(refusal);
         }
         let is_pushed = is_online && self.push(names.clone()).await.is_ok();
         if !is_pushed {
@@ -216,42 +209,121 @@ impl Holder {
             };
             self.resend(push).await;
         }
-        stored.into_iter().for_each(|received| received.is_pushed = is_pushed);
-        Ok(received)
+        for one in received.iter_mut().filter(|one| one.error.is_none() || one.is_deferred) {
+            one.is_pushed = is_pushed;
+        }
+        let are_all_refused = refusals.len() == received.len();
+        refusals.into_iter().find(|_| are_all_refused).map_or(Ok(received), Err)
     }
+}
 
-    /// Asks the issuer for new copies, or for those that it has deferred.
-    pub(super) async fn obtain(
-        &self,
-        metadata: &Metadata,
-        batch: &mut Batch,
-        holders: &Holders,
-    ) -> Result<()> {
-        let (grant, configuration) = (&batch.access.grant, &batch.source.configuration);
-        let offered = metadata.offered(configuration)?;
-        if offered.credential_type != batch.credential_type || offered.format.kind() != batch.format
-        {
-            return Err(HolderError::Invalid(
-                "the issuer now gives another type of credential".into(),
-            ));
-        } else if offered.needs_attested_keys && !batch.is_device_bound {
-            return Err(HolderError::Invalid(
-                "the issuer now demands keys that stay on one device".into(),
-            ));
+/// Stores a batch without copies for each data set of a grant. Returns them with the names of their records.
+fn file_all(
+    wallet: &mut Wallet,
+    offer: &Offer,
+    grant: Grant,
+    redirect_uri: Option<String>,
+    options: &ReceiveOptions,
+) -> Result<Vec<(String, Batch)>> {
+    let survey = wallet.survey()?;
+    let holders = Holders::of(&survey.membership, &survey.device);
+    let is_registered =
+        !grant.is_attested() && !["", DEFAULT_CLIENT_ID].contains(&grant.client_id());
+    let registration =
+        is_registered.then(|| Registration { client_id: grant.client_id().into(), redirect_uri });
+    let (access, mut batches) = (access::Access::new(grant, survey.device), Vec::new());
+    for offered in &offer.credentials {
+        let name = options.name.clone().unwrap_or_else(|| default_name(offered));
+        for data_set in data_sets(&access.grant, &offered.id) {
+            let (source, is_bound) =
+                (offer.source(&offered.id, registration.clone()), is_bound(offered, options));
+            let mut batch =
+                Batch::new(source, offered, data_set, is_bound, access.clone(), holders.clone());
+            batch.content.asked_s = Some(clock::now_s());
+            batches.push((name.clone(), batch));
         }
-        let issued = match &batch.content.deferred {
-            Some(deferred) => self.agent.collect(metadata, grant, configuration, deferred).await?,
-            None => self.agent.request(metadata, grant, configuration).await?,
-        };
-        let policy = metadata.reuse_policy(configuration).unwrap_or_default();
-        match issued {
-            Issued::Copies(copies) => {
-                batch.set_copies(copies, policy, holders.clone(), clock::now_s())
-            }
-            Issued::Deferred(deferred) => batch.defer(deferred, holders.clone()),
-        }
-        Ok(())
     }
+    let (count, mut names) = (batches.len(), BTreeSet::new());
+    for (name, batch) in batches.iter_mut().filter(|_| options.name.is_some()) {
+        names.extend(wallet.name_predecessors(batch, name, count)?);
+    }
+    for (name, batch) in &mut batches {
+        *name = wallet.add_batch(name, batch)?;
+        names.insert(name.clone());
+    }
+    for (name, batch) in batches.iter_mut().filter(|_| count > 1) {
+        batch.access.records = Vec::from_iter(names.iter().cloned());
+        wallet.store_batch(name, batch)?;
+    }
+    Ok(batches)
+}
+
+fn data_sets(grant: &Grant, configuration: &str) -> Vec<Option<DataSet>> {
+    let identifiers = grant.data_sets(configuration);
+    if identifiers.len() < 2 {
+        return vec![None];
+    }
+    let numbered = identifiers.into_iter().take(DATA_SETS_MAX).cloned().enumerate();
+    numbered.map(|(position, identifier)| Some(DataSet { identifier, position })).collect()
+}
+
+/// Stores the result of the first request for a batch. Returns the error too, unless the issuer was only unreachable.
+fn conclude(
+    wallet: &mut Wallet,
+    name: String,
+    mut batch: Batch,
+    error: Option<HolderError>,
+) -> Result<(Received, Option<HolderError>)> {
+    batch.content.asked_s = None;
+    // Meanwhile, another call may have merged, renewed or deleted the record.
+    wallet.separate_batches()?;
+    let held = wallet.survey()?.held.into_iter().find(|held| held.batch.id == batch.id);
+    let has_news = held.as_ref().is_some_and(|held| batch.absorb(&held.batch));
+    let error = error.filter(|_| batch.content.issue.is_none());
+    let is_refused = !has_news && error.as_ref().is_some_and(|error| is_final(&batch, error));
+    match &held {
+        Some(held) if is_refused => wallet.remove_batch(held)?,
+        Some(held) => wallet.store_batch(&held.name, &batch)?,
+        None if is_refused => {}
+        None => drop(wallet.add_batch(&name, &mut batch)?),
+    }
+    wallet.replace_predecessor(&batch.id)?;
+
+    let (survey, mut notes) = (wallet.survey()?, Vec::new());
+    let held = survey.held.iter().find(|held| held.batch.id == batch.id);
+    let name = held.map_or(name, |held| held.name.clone());
+    if let Some((new, old)) = held.and_then(|new| Some((new, survey.predecessors(new).next()?))) {
+        notes.extend(
+            survey.objection(old, new).map(|why| format!("{:?} stays, because {why}", old.name)),
+        );
+    }
+    let granted = batch.access.grant.data_sets(&batch.source.configuration).len();
+    if granted > DATA_SETS_MAX {
+        notes.push(format!("only {DATA_SETS_MAX} of {granted} data sets are received; ask the issuer for the others"));
+    }
+    let outcome = match is_refused {
+        true => {
+            "that is final, and nothing is stored for it: ask the issuer for a new offer".into()
+        }
+        false => format!("{name:?} keeps the tokens of the offer, and a renewal asks again"),
+    };
+    let mut error = error.map(|error| error.with_outcome(&outcome));
+    notes.extend(
+        error.take_if(|it| matches!(it, HolderError::Unreachable { .. })).map(|it| it.to_string()),
+    );
+    let received = Received {
+        name,
+        copies: batch.content.issue.iter().map(|issue| issue.copies.len()).sum(),
+        is_deferred: batch.is_waiting() && !is_refused,
+        credential_type: batch.credential_type,
+        issuer: batch.source.issuer,
+        is_device_bound: batch.is_device_bound,
+        is_renewable: batch.access.grant.has_refresh_token(),
+        is_pushed: false,
+        error: error.as_ref().map(HolderError::to_string),
+        notes,
+    };
+    Ok((received, error))
 }
 
 pub(super) fn not_received(name: &str) -> HolderError {
@@ -282,63 +354,4 @@ fn default_name(offered: &Offered) -> String {
     let names = offered.name.iter().chain([&offered.id]).map(|name| name.trim());
     let name = names.into_iter().find(|name| !name.is_empty()).unwrap_or("credential");
     one_line(name).replace('/', "-").chars().take(100).collect()
-}
-
-/// Tells the batches of one offer of each other.
-fn name_records(wallet: &mut Wallet, access_id: &str, names: &[String]) -> Result<()> {
-    for mut held in
-        wallet.survey()?.held.into_iter().filter(|held| held.batch.access.id == access_id)
-    {
-        held.batch.access.records = names.to_vec();
-        wallet.store_batch(&held.name, &held.batch)?;
-    }
-    Ok(())
-}
-
-/// Stores a new batch, and returns the name of its record. It can replace one of the first `replaceable` records of the
-/// series `name`, `name (2)`, …
-fn file(wallet: &mut Wallet, name: &str, batch: &mut Batch, replaceable: usize) -> Result<String> {
-    let has = |record: &Record, field, value: &str| {
-        record.fields.get(field).is_some_and(|found| *found == one_line(value))
-    };
-    let series = (2..).map(|number: u32| with_remark(name, &number.to_string()));
-    let mut series = [name.to_owned()].into_iter().chain(series);
-    let is_replica = wallet.is_replica()?;
-    let mut candidates = series.clone().take(replaceable).filter_map(|name| wallet.get(&name).ok());
-    let replaced = candidates.find(|record| {
-        record.kind == batch::KIND
-            // The successor of a device-bound credential would be device-bound too.
-            && !(is_replica && record.policy == REISSUE)
-            && has(record, FIELD_TYPE, &batch.credential_type)
-            && has(record, FIELD_FORMAT, &batch.format)
-            // Two credentials of one offer can have the same type and format.
-            && Batch::source_of(record).is_none_or(|source| replaceable == 1 || source == batch.source)
-    });
-    let Some(replaced) = replaced else {
-        // Under its own name, the batch would pass for the reissue of another device's credential.
-        let free = series.find(|name| !is_replica || wallet.get(name).is_err());
-        return Ok(wallet
-            .credentials_mut()
-            .add(batch.filing(free.as_deref().unwrap_or(name)))?
-            .name);
-    };
-    // The user's choice of device keys stays, and so do the old copies until new ones arrive.
-    batch.is_device_bound |= replaced.policy == REISSUE;
-    // Other devices can still use a portable credential.
-    if batch.is_device_bound && replaced.policy != REISSUE {
-        return Ok(wallet.credentials_mut().add(batch.filing(name))?.name);
-    }
-    if let Some(old) = wallet.survey()?.find(&replaced.name).map(|old| &old.batch) {
-        batch.content.issue = batch.content.issue.take().or(old.content.issue.clone());
-        batch.replaces =
-            [&old.id].into_iter().chain(&old.replaces).take(REPLACED_MAX).cloned().collect();
-    }
-    let mut filing = batch.filing(&replaced.name);
-    for (field, value) in
-        replaced.fields.into_iter().filter(|(field, _)| !field.starts_with("valid_"))
-    {
-        filing.record.fields.entry(field).or_insert(value);
-    }
-    wallet.credentials_mut().put(filing)?;
-    Ok(replaced.name)
 }

@@ -10,9 +10,11 @@
 use credentials::status::Status;
 
 use super::handle::{Holder, Result, Update, detached};
+use super::obtain::is_final;
 use super::receive::not_received;
-use crate::credential::batch::{Access, Batch, Holders, Lease, new_id};
-use crate::openid::{HolderError, Metadata};
+use crate::credential::access::{Access, Lease, new_id};
+use crate::credential::batch::{Batch, Holders};
+use crate::openid::{HolderError, Metadata, Remedy};
 use crate::runtime::Instant;
 use crate::wallet::{Held, Survey};
 use crate::{Wallet, clock};
@@ -63,7 +65,25 @@ impl Holder {
     pub(super) async fn renew_all(&self, wanted: Vec<Held>) -> Result<Vec<Update>> {
         let holder = self.clone();
         detached(async move {
-            let is_busy = Box::pin(holder.attempt(&wanted)).await?;
+            let attempt = Box::pin(holder.attempt(&wanted)).await;
+            let revoked = match &attempt {
+                // The next attempt may still bring new copies.
+                Err(HolderError::Unreachable { .. } | HolderError::Wallet(_)) => Ok(()),
+                _ => {
+                    Box::pin(holder.revoke_exposed(&wanted[0].batch.access.id, attempt.is_err()))
+                        .await
+                }
+            };
+            for first in wanted.iter().filter(|held| held.batch.content.issue.is_none()) {
+                let names = holder
+                    .locally(|wallet| Ok(wallet.replace_predecessor(&first.batch.id)?))
+                    .await?;
+                if !names.is_empty() {
+                    holder.push(names).await?;
+                }
+            }
+            let is_busy =
+                attempt.map_err(|error| error.with_outcome("the stored credential stays"))?;
             let survey = holder.survey().await?;
             let report = |before: &Held| {
                 let same = survey.held.iter().filter(|held| held.batch.covers(&before.batch));
@@ -77,14 +97,19 @@ impl Holder {
                     }
                     _ if is_busy => Update::Busy { name },
                     (_, Some(reason)) => Update::NeedsLogin { name, reason },
-                    _ if held.batch.is_waiting() => Update::Deferred { name },
+                    _ if held.batch.is_waiting() || held.batch.content.upcoming.is_some() => {
+                        Update::Deferred { name }
+                    }
                     _ => Update::NeedsLogin {
                         name,
                         reason: "the wallet has no token that renews it".into(),
                     },
                 })
             };
-            Ok(wanted.iter().filter_map(report).collect())
+            let name = wanted[0].name.clone();
+            let failure =
+                revoked.err().map(|error| Update::Failed { name, reason: error.to_string() });
+            Ok(failure.into_iter().chain(wanted.iter().filter_map(report)).collect())
         })
         .await
     }
@@ -163,9 +188,7 @@ impl Holder {
         let refused = self.edit(access_id, take).await?;
         self.locally(|wallet| {
             let survey = wallet.survey()?;
-            let group = Vec::from_iter(
-                survey.held.iter().filter(|held| held.batch.access.id == *access_id),
-            );
+            let group = survey.group(access_id);
             let present = group.first().and_then(|held| held.batch.access.lease.clone());
             wallet.note_renewals(|renewals| {
                 let seen = renewals.leases.get(access_id);
@@ -201,14 +224,15 @@ impl Holder {
         batches: &mut [Batch],
     ) -> Result<()> {
         let survey = self.survey().await?;
-        let group =
-            Vec::from_iter(survey.held.iter().filter(|held| held.batch.access.id == access.id));
+        let group = survey.group(&access.id);
+        // The refresh replaces the token that a revoked device has.
+        access.loss = group.first().and_then(|held| survey.loss(held));
         let can_collect = batches.iter().all(Batch::is_waiting)
             && access.grant.has_access()
             && !access.needs_refresh;
         if !can_collect {
             match self.agent.refresh(metadata, &access.grant).await {
-                Err(failed) if failed.error.is_invalid_grant() => {
+                Err(failed) if Remedy::of(&failed.error) == Remedy::NewGrant => {
                     access.end("the issuer no longer takes its refresh token".into());
                     return Ok(());
                 }
@@ -231,34 +255,23 @@ impl Holder {
                 .iter()
                 .find(|held| held.batch.id == batch.id)
                 .and_then(|held| held.listed_status());
-            let is_last_try =
-                batch.is_waiting() || status.is_some_and(|check| check.status == Status::Revoked);
+            // A refusal ends with the suspension.
+            let is_suspended = status.is_some_and(|check| check.status == Status::Suspended);
             match self.obtain(metadata, batch, &holders).await {
                 Ok(()) => {}
-                Err(error) if error.code() == "invalid_token" => {
-                    (access.needs_refresh, failure) = (true, Some(error))
-                }
-                Err(error @ HolderError::Refused { .. }) if is_last_try => {
+                Err(error) if is_final(batch, &error) && !is_suspended => {
                     batch.refuse(error.to_string())
                 }
-                Err(error) => failure = Some(error),
+                Err(error) => {
+                    // Some servers refuse an old access token without a code.
+                    access.needs_refresh |= Remedy::of(&error) == Remedy::NewAccessToken
+                        || error.code() == "http_401" && access.grant.has_refresh_token();
+                    failure = Some(error);
+                }
             }
             self.note(access, batches).await?;
         }
-        if let Some(error) = failure {
-            return Err(error);
-        }
-        if !can_collect
-            && !access.grant.is_rotated()
-            && group.iter().any(|held| survey.is_exposed(held))
-        {
-            // The finder of a lost device has the same token.
-            access.end(match self.agent.revoke(metadata, &access.grant).await {
-                Ok(true) => "the wallet has revoked its refresh token, which a revoked device had".into(),
-                _ => "a revoked device has its refresh token, which the issuer has not revoked: tell the issuer".into(),
-            });
-        }
-        Ok(())
+        failure.map_or(Ok(()), Err)
     }
 
     /// Stores the progress of an attempt on this device.
@@ -281,15 +294,14 @@ impl Holder {
     }
 
     /// Changes the batches with these tokens in one step: in a transaction if other devices have one of them.
-    async fn edit<T>(
+    pub(super) async fn edit<T>(
         &self,
         access_id: &str,
         change: impl Fn(&Wallet, &Survey, &mut [Held]) -> Result<T>,
     ) -> Result<T> {
         let step = |wallet: &mut Wallet, is_shared: bool| -> Result<T> {
             let survey = wallet.survey()?;
-            let before =
-                Vec::from_iter(survey.held.iter().filter(|held| held.batch.access.id == access_id));
+            let before = survey.group(access_id);
             let mut group = Vec::from_iter(before.iter().copied().cloned());
             // A transaction does not show a credential that has become device-only.
             let is_in_reach = group.iter().any(|held| held.is_shared) == is_shared;

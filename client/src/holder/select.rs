@@ -70,12 +70,15 @@ pub(super) fn records(wallet: &Wallet) -> Result<Vec<Record>> {
 }
 
 /// Answers a query. Among equal credentials, a preferred one wins, then one with an unused copy, then the first by name.
+///
+/// An optional credential is chosen only if it is preferred, and answers no other part. Also returns the names of those
+/// that could be added so.
 pub(super) fn select(
     wallet: &Wallet,
     query: &Query,
     preferred: &[String],
     has_attester: bool,
-) -> Result<Vec<Choice>> {
+) -> Result<(Vec<Choice>, Vec<String>)> {
     let chooser =
         Chooser { wallet, survey: wallet.survey()?, records: records(wallet)?, has_attester };
     let (mut best, mut reasons) = (BTreeMap::new(), Vec::new());
@@ -110,11 +113,27 @@ pub(super) fn select(
         .or_else(|_| query.choose(|wanted| best.contains_key(wanted.id())))
         .map_err(|_| {
             HolderError::NoCredential(format!(
-                "no credential fits the request: {}",
+                "no credential fits the request: {}. Nothing was sent; a pull or a renewal may bring newer credentials, \
+                 and otherwise only the issuer can",
                 reasons.join("; ")
             ))
         })?;
-    Ok(chosen.into_iter().filter_map(|wanted| best.remove(wanted.id())).collect())
+    let name = |wanted: &CredentialQuery| best.get(wanted.id()).map(|it| &it.disclosure.name);
+    let is_spare = |wanted: &CredentialQuery| {
+        name(wanted).is_some() && chosen.iter().all(|it| name(it) != name(wanted))
+    };
+    let is_added = |wanted: &CredentialQuery| {
+        is_spare(wanted) && best.get(wanted.id()).is_some_and(is_preferred)
+    };
+    let with = |is_added: &dyn Fn(&CredentialQuery) -> bool| {
+        query
+            .choose_with(|wanted| chosen.contains(&wanted) || is_added(wanted), is_added)
+            .unwrap_or_default()
+    };
+    let answered = with(&is_added);
+    let further = with(&is_spare).into_iter().filter(|wanted| !answered.contains(wanted));
+    let further = Vec::from_iter(further.filter_map(name).cloned());
+    Ok((answered.into_iter().filter_map(|wanted| best.remove(wanted.id())).collect(), further))
 }
 
 struct Chooser<'a> {

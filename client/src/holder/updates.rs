@@ -23,6 +23,8 @@ use crate::{Class, Event};
 
 /// Other processes, such as one that presents, change the local copy without a message.
 const LOOK_AGAIN: Duration = Duration::from_secs(30);
+/// For so long, the call that took an offer asks for its copies alone.
+const ARRIVAL_S: u64 = 120;
 /// After so many renewals without an hour's rest, each further one waits longer. An issuer may never satisfy the wallet.
 const BURST: u32 = 20;
 const REST: Duration = Duration::from_secs(3600);
@@ -82,7 +84,6 @@ struct Pace {
 
 struct Updater {
     holder: Holder,
-    /// A call that waits for the cluster holds the directory, and would keep other processes from presenting.
     is_online: bool,
     signals: mpsc::UnboundedSender<Signal>,
     /// By URI and the issues that name it. Dropping the sender ends the task.
@@ -123,7 +124,9 @@ impl Updater {
         loop {
             let (mut updates, mut pause) = (Vec::new(), Duration::from_secs(1));
             match updater.holder.survey().await {
-                Ok(survey) => {
+                Ok(mut survey) => {
+                    let is_arriving = |asked_s: u64| asked_s.abs_diff(survey.now_s) < ARRIVAL_S;
+                    survey.held.retain(|held| !held.batch.content.asked_s.is_some_and(is_arriving));
                     updates = differences(
                         before.as_ref().unwrap_or(&survey.without_credentials()),
                         &survey,
@@ -228,8 +231,10 @@ impl Updater {
                 runtime::spawn(async move {
                     let (must_wait, failures) = match holder.run(&key, &job).await {
                         Ok(updates) => (
-                            updates.iter().any(|update| matches!(update, Update::Busy { .. })),
-                            Vec::new(),
+                            updates.iter().any(|it| {
+                                matches!(it, Update::Busy { .. } | Update::Failed { .. })
+                            }),
+                            updates,
                         ),
                         Err(error) => (true, failed(job.group(), &error)),
                     };

@@ -139,7 +139,7 @@ fn decoded(mut response: Response<Bytes>, limit: usize) -> Result<Response<Bytes
         *response.body_mut() = plain.into();
     }
     if response.body().len() > limit {
-        return Err(format!("the answer has more than {limit} bytes"));
+        return Err(web::too_large(limit));
     }
     Ok(response)
 }

@@ -85,11 +85,20 @@ impl HolderError {
 
     /// Whether the issuer refused a code, a transaction code or a refresh token.
     pub fn is_invalid_grant(&self) -> bool {
-        self.is_refusal("invalid_grant")
+        matches!(self, Self::Refused { code, .. } if code == "invalid_grant")
     }
 
-    pub(super) fn is_refusal(&self, wanted: &str) -> bool {
-        matches!(self, Self::Refused { code, .. } if code == wanted)
+    /// Adds the effect on the user's data to the message.
+    pub(crate) fn with_outcome(mut self, outcome: &str) -> Self {
+        if let Self::Invalid(text)
+        | Self::Attester(text)
+        | Self::Usage(text)
+        | Self::Unreachable { reason: text, .. }
+        | Self::Refused { description: text, .. } = &mut self
+        {
+            *text = format!("{text}; {outcome}");
+        }
+        self
     }
 }
 

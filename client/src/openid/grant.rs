@@ -16,9 +16,12 @@ use super::error::{HolderError, Result, invalid};
 use super::keys::{Key, Token, attested_claims, attester_failed};
 use super::metadata::Metadata;
 use super::offer::{Offer, PRE_AUTHORIZED};
+use super::remedy::Remedy;
 use super::web::{self, form, has, header, post_form, set_secret, strings, success, unreachable};
 use crate::clock::now_s;
 
+/// The client id of an app that names none.
+pub(crate) const DEFAULT_CLIENT_ID: &str = "holdfast";
 /// An access token counts as expired so many seconds early.
 const MARGIN_S: u64 = 10;
 /// Lifetime of the proof for a wallet attestation, in seconds.
@@ -37,9 +40,13 @@ pub(crate) struct Grant {
     access_until_s: Option<u64>,
     is_bearer: bool,
     refresh_token: Option<Token>,
+    /// Unused. It keeps the bytes of stored batches unchanged.
     is_rotated: bool,
-    /// The credential identifier of each configuration that has one.
-    pub(super) identifiers: BTreeMap<String, String>,
+    /// The credential identifier of each configuration that has one, or its first.
+    identifiers: BTreeMap<String, String>,
+    /// All identifiers of each configuration that has several.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    data_sets: BTreeMap<String, Vec<String>>,
 }
 
 impl Grant {
@@ -56,9 +63,21 @@ impl Grant {
             && self.access_until_s.is_none_or(|until_s| now_s() + MARGIN_S <= until_s)
     }
 
-    /// Whether the refresh that made this grant replaced the refresh token.
-    pub(crate) fn is_rotated(&self) -> bool {
-        self.is_rotated
+    pub(crate) fn has_refresh_token_of(&self, other: &Self) -> bool {
+        self.has_refresh_token() && self.refresh_token == other.refresh_token
+    }
+
+    /// The credential identifier of a configuration that began with at most one.
+    pub(crate) fn identifier(&self, configuration: &str) -> Option<&String> {
+        self.identifiers.get(configuration)
+    }
+
+    /// The credential identifiers that the server has named last.
+    pub(crate) fn data_sets(&self, configuration: &str) -> Vec<&String> {
+        match self.data_sets.get(configuration) {
+            Some(several) => Vec::from_iter(several),
+            None => Vec::from_iter(self.identifier(configuration)),
+        }
     }
 
     /// Whether it used a wallet attestation, so that only that device can refresh it.
@@ -73,8 +92,6 @@ impl Grant {
     /// Takes each usable member of a token response, so that an odd one cannot lose the refresh token.
     fn accept(&mut self, response: &Value) {
         let successor = Token::of(&response["refresh_token"]);
-        self.is_rotated =
-            self.has_refresh_token() && successor.is_some() && successor != self.refresh_token;
         self.refresh_token = successor.or(self.refresh_token.take());
 
         let token_type = response["token_type"].as_str().unwrap_or_default();
@@ -84,14 +101,23 @@ impl Grant {
             Token::of(&response["access_token"]).filter(|_| self.is_bearer || is_dpop);
         self.access_until_s = response["expires_in"].as_u64().map(|it| now_s().saturating_add(it));
 
+        let mut named = BTreeMap::<String, Vec<String>>::new();
         for details in response["authorization_details"].as_array().into_iter().flatten() {
-            let identifiers = &details["credential_identifiers"];
-            if let Some(id) = details["credential_configuration_id"].as_str()
-                && let Some(first) = strings(identifiers).next()
-                // A renewal stays with its data set.
-                && !self.identifiers.get(id).is_some_and(|known| has(identifiers, known))
-            {
-                self.identifiers.insert(id.to_owned(), first.to_owned());
+            let Some(configuration) = details["credential_configuration_id"].as_str() else {
+                continue;
+            };
+            for identifier in strings(&details["credential_identifiers"]).map(str::to_owned) {
+                let known = named.entry(configuration.into()).or_default();
+                known.extend((!known.contains(&identifier)).then_some(identifier));
+            }
+        }
+        for (configuration, identifiers) in named {
+            if let [only] = &identifiers[..] {
+                self.data_sets.remove(&configuration);
+                self.identifiers.insert(configuration, only.clone());
+            } else {
+                self.identifiers.entry(configuration.clone()).or_insert(identifiers[0].clone());
+                self.data_sets.insert(configuration, identifiers);
             }
         }
     }
@@ -231,7 +257,7 @@ impl Agent {
         *nonce = header(&response, "dpop-nonce").map(str::to_owned);
         let is_throttled = response.status() == http::StatusCode::TOO_MANY_REQUESTS;
         match success(&url, response) {
-            Err(error) if error.is_refusal("use_dpop_nonce") && nonce.is_some() => Ok(None),
+            Err(error) if Remedy::of(&error) == Remedy::NewDpopNonce && nonce.is_some() => Ok(None),
             answer => answer.map(Some).map_err(|error| RequestError { error, is_throttled }),
         }
     }
@@ -268,11 +294,12 @@ impl Agent {
         pairs: &[(&str, &str)],
     ) -> Result<Grant> {
         let grant = self.token(metadata, client, pairs).await?;
-        grant.access_token.as_ref().ok_or_else(no_access_token)?;
+        grant.access_token.as_ref().or(grant.refresh_token.as_ref()).ok_or_else(no_access_token)?;
         Ok(grant)
     }
 
-    /// Redeems the pre-authorized code of an offer. An empty `client_id` is not sent.
+    /// Redeems the pre-authorized code of an offer. An empty `client_id` is not sent. Nor is the default, if the server
+    /// allows anonymous access, because it may refuse an id that it does not know.
     pub(crate) async fn redeem_code(
         &self,
         offer: &Offer,
@@ -292,6 +319,15 @@ impl Agent {
         }
         self.require_receivable(offer)?;
         let (grant, attestation) = self.begin(&offer.metadata, client_id).await?;
+        let allows_anonymous =
+            offer.metadata.server["pre-authorized_grant_anonymous_access_supported"] == true;
+        if allows_anonymous && client_id == DEFAULT_CLIENT_ID && attestation.is_none() {
+            let anonymous = Grant { client_id: String::new(), ..grant.clone() };
+            match self.redeem(&offer.metadata, (&anonymous, None), &pairs).await {
+                Err(error) if Remedy::of(&error) == Remedy::OtherClient => {}
+                redeemed => return redeemed,
+            }
+        }
         self.redeem(&offer.metadata, (&grant, attestation.as_ref()), &pairs).await
     }
 
@@ -323,28 +359,26 @@ impl Agent {
         success(url, self.fetch(request, MESSAGE_MAX, TIMEOUT).await?).map(|_| true)
     }
 
-    /// Posts JSON to an endpoint of the issuer, with the access token.
+    /// Sends a request to an endpoint of the issuer, with the access token.
     pub(super) async fn post_authorized(
         &self,
         grant: &Grant,
-        url: &str,
-        body: &Value,
+        mut request: Request<Bytes>,
         mut nonce: Option<String>,
         limit: usize,
-    ) -> Result<Value> {
+    ) -> Result<Bytes> {
         let token = grant.access_token.as_ref().ok_or_else(no_access_token)?.expose();
         let key = grant.dpop_key.as_ref().filter(|_| !grant.is_bearer);
         let scheme = if key.is_some() { "DPoP" } else { "Bearer" };
-        let mut request = web::post(url, web::JSON, body.to_string())?;
         set_secret(&mut request, "authorization", &format!("{scheme} {token}"))?;
         for _ in 0..NONCE_ATTEMPTS {
             if let Some(body) =
                 self.attempt(request.clone(), (key, token), &mut nonce, limit).await?
             {
-                return web::object("the issuer's answer", &body);
+                return Ok(body);
             }
         }
-        Err(nonces_refused(url))
+        Err(nonces_refused(&request.uri().to_string()))
     }
 }
 

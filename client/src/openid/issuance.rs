@@ -6,19 +6,22 @@
 use credentials::{Binding, Credential, Format, Thumbprint};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use types::limits::BODY_MAX;
 
 use super::agent::{Agent, MESSAGE_MAX, TIMEOUT};
-use super::error::{Result, invalid};
+use super::encryption::Ciphers;
+use super::error::{HolderError, Result, invalid};
 use super::grant::Grant;
 use super::keys::{Key, KeyRequest, Token, attested_claims, attester_failed};
 use super::metadata::{BATCH_MAX, Metadata, Offered};
-use super::web::{header, object, post_form, strings, success};
+use super::remedy::Remedy;
+use super::web::{header, object, post_form, strings, success, too_large};
 use crate::clock::now_s;
 
 /// The wait for a deferred credential if the issuer names none, and the longest one, in seconds.
 const INTERVAL_S: u64 = 5;
 const INTERVAL_MAX_S: u64 = 24 * 60 * 60;
+/// Largest answer with credentials, in bytes. It may have more copies than a record can keep.
+const ANSWER_MAX: usize = 32 << 20;
 
 /// One credential of a batch.
 #[derive(Clone, Serialize, Deserialize)]
@@ -36,6 +39,19 @@ pub(crate) struct Deferred {
     pub due_s: u64,
     transaction_id: Token,
     keys: Vec<Key>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    response_key: Option<Key>,
+}
+
+/// The batch that a request asks for.
+pub(crate) struct Order<'a> {
+    pub configuration: &'a str,
+    /// Its credential identifier.
+    pub data_set: Option<&'a String>,
+    pub copies_max: usize,
+    /// Whether a proof names an attested key by `kid`, and not by `jwk`. No form suits all issuers, and their metadata
+    /// does not tell. So a request tries both, and leaves the last one here.
+    pub uses_kid: bool,
 }
 
 pub(crate) enum Issued {
@@ -45,19 +61,45 @@ pub(crate) enum Issued {
 }
 
 impl Agent {
-    /// Asks for a batch with new keys.
+    /// Asks for a batch with new keys. Tries each remedy once that needs no new token.
     pub(crate) async fn request(
         &self,
         metadata: &Metadata,
         grant: &Grant,
-        id: &str,
+        order: &mut Order<'_>,
     ) -> Result<Issued> {
-        let offered = metadata.offered(id)?;
-        match self.request_once(metadata, grant, &offered).await {
-            Err(error) if error.is_refusal("invalid_nonce") => {
-                self.request_once(metadata, grant, &offered).await
+        let (offered, mut newer, mut tried) =
+            (metadata.offered(order.configuration)?, None, Vec::new());
+        loop {
+            let error = match self
+                .request_once(newer.as_ref().unwrap_or(metadata), grant, &offered, order)
+                .await
+            {
+                Ok(issued) => return Ok(issued),
+                Err(HolderError::Unreachable { reason, .. })
+                    if reason.contains(&too_large(ANSWER_MAX)) =>
+                {
+                    if metadata.key_count(&offered.id).min(order.copies_max) <= 1 {
+                        return Err(invalid(format!("the credential is too large: {reason}")));
+                    }
+                    order.copies_max = 1;
+                    continue;
+                }
+                Err(error) => error,
+            };
+            let remedy = Remedy::of(&error);
+            match remedy {
+                _ if tried.contains(&remedy) => return Err(error),
+                Remedy::NewNonce => {}
+                Remedy::OtherProof if offered.needs_attested_keys => order.uses_kid ^= true,
+                Remedy::NewMetadata => {
+                    newer = Some(
+                        self.discover(metadata.issuer_id(), Some(metadata.server_id())).await?,
+                    );
+                }
+                _ => return Err(error),
             }
-            issued => issued,
+            tried.push(remedy);
         }
     }
 
@@ -66,9 +108,11 @@ impl Agent {
         metadata: &Metadata,
         grant: &Grant,
         offered: &Offered,
+        order: &Order<'_>,
     ) -> Result<Issued> {
+        let ciphers = Ciphers::of(metadata, None)?;
         let url = metadata.issuer_endpoint("credential_endpoint")?;
-        let mut body = match grant.identifiers.get(&offered.id) {
+        let mut body = match order.data_set {
             Some(identifier) => json!({ "credential_identifier": identifier }),
             None => json!({ "credential_configuration_id": offered.id }),
         };
@@ -88,11 +132,13 @@ impl Agent {
                 claims["nonce"] = answer["c_nonce"].as_str().ok_or_else(missing)?.into();
             }
             let proofs;
-            (keys, proofs) = self.prove_new_keys(metadata, offered, claims).await?;
+            (keys, proofs) = self.prove_new_keys(metadata, offered, order, claims).await?;
             body["proofs"] = json!({ "jwt": proofs });
         }
-        let answer = self.post_authorized(grant, url, &body, dpop_nonce, BODY_MAX).await?;
-        read_answer(&answer, offered, keys, None)
+        let answer = self
+            .post_authorized(grant, ciphers.request(url, body)?, dpop_nonce, ANSWER_MAX)
+            .await?;
+        read_answer(&ciphers.response(&answer, ANSWER_MAX)?, offered, keys, &ciphers, None)
     }
 
     /// Creates the keys of a batch. Each software key signs a proof. For attested keys, one proof has the attestation
@@ -101,9 +147,10 @@ impl Agent {
         &self,
         metadata: &Metadata,
         offered: &Offered,
+        order: &Order<'_>,
         mut claims: Value,
     ) -> Result<(Vec<Key>, Vec<String>)> {
-        let count = metadata.key_count(&offered.id);
+        let count = metadata.key_count(&offered.id).min(order.copies_max.max(1));
         let mut header = json!({ "typ": "openid4vci-proof+jwt" });
         let (keys, signers): (Vec<_>, _) = if offered.needs_attested_keys {
             let demands = metadata.key_demands(&offered.id);
@@ -124,6 +171,9 @@ impl Agent {
             let keys =
                 keys.ok_or_else(|| attester_failed(format!("it must attest 1 to {count} keys")))?;
             header["key_attestation"] = attestation.into();
+            if order.uses_kid {
+                header["kid"] = keys[0]["kid"].as_str().unwrap_or("0").into();
+            }
             (keys.iter().map(Key::attested).collect::<Result<_>>()?, 1)
         } else {
             ((0..count).map(|_| Key::generate()).collect(), count)
@@ -131,7 +181,9 @@ impl Agent {
         claims["iat"] = now_s().into();
         let mut proofs = Vec::new();
         for key in &keys[..signers] {
-            header["jwk"] = crypto::jwk::encode(key.public());
+            if header["kid"].is_null() {
+                header["jwk"] = crypto::jwk::encode(key.public());
+            }
             proofs.push(self.sign_jwt(key, header.clone(), &claims).await?);
         }
         Ok((keys, proofs))
@@ -148,8 +200,21 @@ impl Agent {
         let offered = metadata.offered(id)?;
         let url = metadata.issuer_endpoint("deferred_credential_endpoint")?;
         let body = json!({ "transaction_id": deferred.transaction_id });
-        let answer = self.post_authorized(grant, url, &body, None, BODY_MAX).await?;
-        read_answer(&answer, &offered, deferred.keys.clone(), Some(&deferred.transaction_id))
+        let ciphers = Ciphers::of(metadata, deferred.response_key.as_ref())?;
+        let answer = match self
+            .post_authorized(grant, ciphers.request(url, body)?, None, ANSWER_MAX)
+            .await
+        {
+            Err(error) if Remedy::of(&error) == Remedy::Wait => json!({ "interval": INTERVAL_S }),
+            answer => ciphers.response(&answer?, ANSWER_MAX)?,
+        };
+        read_answer(
+            &answer,
+            &offered,
+            deferred.keys.clone(),
+            &ciphers,
+            Some(&deferred.transaction_id),
+        )
     }
 }
 
@@ -158,9 +223,10 @@ fn read_answer(
     answer: &Value,
     offered: &Offered,
     mut keys: Vec<Key>,
+    ciphers: &Ciphers,
     pending: Option<&Token>,
 ) -> Result<Issued> {
-    let Some(credentials) = answer["credentials"].as_array() else {
+    let Some(credentials) = answer["credentials"].as_array().filter(|all| !all.is_empty()) else {
         let interval_s = answer["interval"].as_u64();
         let transaction_id =
             Token::of(&answer["transaction_id"]).or(interval_s.and(pending).cloned());
@@ -168,13 +234,15 @@ fn read_answer(
             invalid("the issuer's answer has neither credentials nor a transaction_id")
         })?;
         let due_s = now_s() + interval_s.unwrap_or(INTERVAL_S).clamp(1, INTERVAL_MAX_S);
-        return Ok(Issued::Deferred(Deferred { due_s, transaction_id, keys }));
+        return Ok(Issued::Deferred(Deferred {
+            due_s,
+            transaction_id,
+            keys,
+            response_key: ciphers.response_key(),
+        }));
     };
-    if !(1..=BATCH_MAX).contains(&credentials.len()) {
-        return Err(invalid(format!("the issuer's answer must have 1 to {BATCH_MAX} credentials")));
-    }
     let is_bound = !keys.is_empty();
-    let copies = credentials.iter().map(|entry| {
+    let copies = credentials.iter().take(BATCH_MAX).map(|entry| {
         let credential = entry["credential"].as_str().unwrap_or_default().to_owned();
         let binding = check_credential(&credential, offered)?;
         let is_named = |key: &Key| binding == Binding::Key(Thumbprint::of(key.public()));
@@ -184,7 +252,12 @@ fn read_answer(
             None => Err(invalid("the issuer sent a credential that is not bound to a key of its own from the request")),
         }
     });
-    copies.collect::<Result<_>>().map(Issued::Copies)
+    // The issuer may not repeat its answer, so a bad copy does not cost the others.
+    let mut copies = Vec::from_iter(copies);
+    if copies.iter().any(Result::is_ok) {
+        copies.retain(Result::is_ok);
+    }
+    copies.into_iter().collect::<Result<_>>().map(Issued::Copies)
 }
 
 fn check_credential(text: &str, offered: &Offered) -> Result<Binding> {

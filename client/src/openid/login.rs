@@ -10,7 +10,7 @@ use types::hash::sha256;
 
 use super::agent::{Agent, MESSAGE_MAX};
 use super::error::{HolderError, Result, invalid};
-use super::grant::Grant;
+use super::grant::{DEFAULT_CLIENT_ID, Grant};
 use super::keys::Token;
 use super::metadata::Metadata;
 use super::offer::Offer;
@@ -44,6 +44,10 @@ impl Authorization {
     /// The offer that the login is for.
     pub fn offer(&self) -> &Offer {
         &self.offer
+    }
+
+    pub(crate) fn redirect_uri(&self) -> &str {
+        &self.pending.redirect_uri
     }
 
     /// Encodes the login with its offer, for an app that may be killed while the browser is open. It has private keys.
@@ -90,7 +94,8 @@ impl Agent {
             ));
         }
         self.require_receivable(offer)?;
-        let (grant, attestation) = self.begin(metadata, client_id).await?;
+        let earlier = offer.client_id.as_deref().filter(|_| client_id == DEFAULT_CLIENT_ID);
+        let (grant, attestation) = self.begin(metadata, earlier.unwrap_or(client_id)).await?;
         if grant.client_id().is_empty() || redirect_uri.is_empty() {
             return Err(HolderError::Usage("a login needs a client id and a redirect URI".into()));
         }

@@ -24,6 +24,17 @@ pub(crate) struct Source {
     pub issuer: String,
     pub configuration: String,
     pub authorization_server: String,
+    /// Set unless the wallet has used the default client id.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub registration: Option<Registration>,
+}
+
+/// The values under which an authorization server knows an app.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Registration {
+    pub client_id: String,
+    /// `None` without a login.
+    pub redirect_uri: Option<String>,
 }
 
 /// A credential that an issuer offers.
@@ -65,13 +76,6 @@ impl Agent {
     pub(super) async fn discover(&self, id: &str, wanted: Option<&str>) -> Result<Metadata> {
         let name = "openid-credential-issuer";
         let issuer = self.well_known(id, "credential_issuer", [name, name]).await?;
-        for member in ["credential_request_encryption", "credential_response_encryption"] {
-            if issuer[member]["encryption_required"] == true {
-                return Err(invalid(format!(
-                    "the issuer demands {member}, which is not supported"
-                )));
-            }
-        }
         let mut servers: Vec<_> = strings(&issuer["authorization_servers"]).collect();
         if servers.is_empty() {
             servers.push(id);
@@ -88,6 +92,7 @@ impl Agent {
     }
 
     /// Asks for the first name before the path of `id`. If that is refused, asks for the second after the path.
+    /// Servers differ in whether a slash at the end of `id` stays.
     async fn well_known(&self, id: &str, member: &str, names: [&str; 2]) -> Result<Value> {
         check_link("", id)?;
         let what = format!("the metadata of {}", printable(id));
@@ -97,15 +102,16 @@ impl Agent {
         let base = id.trim_end_matches('/');
         let (origin, path) =
             base.split_at(base.match_indices('/').nth(2).map_or(base.len(), |it| it.0));
-        let request = get(&format!("{origin}/.well-known/{}{path}", names[0]), JSON)?;
-        let other = get(&format!("{base}/.well-known/{}", names[1]), JSON)?;
-        let is_other = request.uri() != other.uri();
-        let document = match self.fetch_object(&what, request, METADATA_MAX).await {
-            Err(HolderError::Refused { .. }) if is_other => {
-                self.fetch_object(&what, other, METADATA_MAX).await?
+        let first = format!("{origin}/.well-known/{}{path}", names[0]);
+        let others =
+            [format!("{first}{}", &id[base.len()..]), format!("{base}/.well-known/{}", names[1])];
+        let mut fetched = self.fetch_object(&what, get(&first, JSON)?, METADATA_MAX).await;
+        for other in others {
+            if other != first && matches!(fetched, Err(HolderError::Refused { .. })) {
+                fetched = self.fetch_object(&what, get(&other, JSON)?, METADATA_MAX).await;
             }
-            fetched => fetched?,
-        };
+        }
+        let document = fetched?;
         if document[member] != id {
             return Err(invalid(format!("{what} names another {member}, so it cannot be used")));
         }

@@ -18,7 +18,7 @@ use rustls::ClientConfig;
 use tokio::net::TcpStream;
 use types::text::with_causes;
 
-use super::web::Http;
+use super::web::{Http, too_large};
 use crate::endpoint::Endpoint;
 use crate::tls::proxy::{Route, from_environment};
 
@@ -34,7 +34,7 @@ impl Http for Native {
     ) -> BoxFuture<'static, Result<Response<Bytes>, String>> {
         Box::pin(async move {
             send(request, limit).await.map_err(|error| match error.is::<LengthLimitError>() {
-                true => format!("the answer has more than {limit} bytes"),
+                true => too_large(limit),
                 false => with_causes(&*error),
             })
         })

@@ -6,9 +6,10 @@ use serde_json::{Value, json};
 use types::text::printable;
 
 use super::agent::{Agent, MESSAGE_MAX};
+use super::encryption::Ciphers;
 use super::error::{Result, invalid};
 use super::keys::Token;
-use super::metadata::{Metadata, Offered, Source, display_name};
+use super::metadata::{Metadata, Offered, Registration, Source, display_name};
 use super::web::{JSON, check_link, get, object, query, strings};
 
 pub(super) const PRE_AUTHORIZED: &str = "urn:ietf:params:oauth:grant-type:pre-authorized_code";
@@ -28,6 +29,11 @@ pub struct Offer {
     pub unsupported: Vec<String>,
     /// Set if the user must enter a code that the issuer has sent by another channel.
     pub transaction_code: Option<TransactionCode>,
+    /// For a new issuance of a received credential: the client id of the first one, unless that was the default. It
+    /// takes the place of the default.
+    pub client_id: Option<String>,
+    /// The redirect URI that belongs to that client id.
+    pub redirect_uri: Option<String>,
     pub(super) metadata: Metadata,
     pub(super) code: Option<Token>,
     pub(super) issuer_state: Option<Token>,
@@ -66,6 +72,8 @@ impl Offer {
             credentials,
             unsupported,
             transaction_code: None,
+            client_id: None,
+            redirect_uri: None,
             metadata,
             code: None,
             issuer_state: None,
@@ -81,11 +89,12 @@ impl Offer {
         &self.metadata
     }
 
-    pub(crate) fn source(&self, configuration: &str) -> Source {
+    pub(crate) fn source(&self, configuration: &str, registration: Option<Registration>) -> Source {
         Source {
             issuer: self.metadata.issuer_id().to_owned(),
             configuration: configuration.to_owned(),
             authorization_server: self.metadata.server_id().to_owned(),
+            registration,
         }
     }
 }
@@ -153,12 +162,17 @@ impl Agent {
         if !metadata.server["authorization_endpoint"].is_string() {
             return Err(invalid("the issuer has no login; ask it for a new offer"));
         }
-        Offer::new(metadata, &[&source.configuration])
+        let mut offer = Offer::new(metadata, &[&source.configuration])?;
+        if let Some(Registration { client_id, redirect_uri }) = source.registration.clone() {
+            (offer.client_id, offer.redirect_uri) = (Some(client_id), redirect_uri);
+        }
+        Ok(offer)
     }
 
     /// Fails if the offer would be spent without a credential in return.
     pub(super) fn require_receivable(&self, offer: &Offer) -> Result<()> {
         offer.metadata.issuer_endpoint("credential_endpoint")?;
+        Ciphers::of(&offer.metadata, None)?;
         if offer.credentials.iter().all(|offered| offered.needs_attested_keys) {
             self.attester()?;
         }

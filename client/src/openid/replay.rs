@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::agent::Agent;
 use super::error::Result;
-use super::issuance::Issued;
+use super::issuance::{Issued, Order};
 use super::web::Http;
 
 /// Redeems an offer, refreshes its token, and asks for its first credential. Returns the number of copies.
@@ -16,7 +16,9 @@ pub async fn replay_issuance(http: Arc<dyn Http>, offer: &str) -> Result<usize> 
     let _ = metadata.reuse_policy(id);
     let grant = agent.redeem_code(&offer, "fuzz", Some("1")).await?;
     let grant = agent.refresh(metadata, &grant).await?;
-    let mut issued = agent.request(metadata, &grant, id).await?;
+    let data_set = grant.identifier(id);
+    let mut order = Order { configuration: id, data_set, copies_max: usize::MAX, uses_kid: false };
+    let mut issued = agent.request(metadata, &grant, &mut order).await?;
     loop {
         issued = match issued {
             Issued::Copies(copies) => return Ok(copies.len()),

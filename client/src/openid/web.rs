@@ -46,6 +46,10 @@ pub(super) fn unreachable(url: &str, reason: &str) -> HolderError {
     HolderError::Unreachable { host: host_of(url), reason: printable(reason) }
 }
 
+pub(super) fn too_large(limit: usize) -> String {
+    format!("the answer has more than {limit} bytes")
+}
+
 pub(crate) fn get(url: &str, accept: &'static str) -> Result<Request<Bytes>> {
     check_link("", url)?;
     let request = Request::get(url).header(ACCEPT, accept).body(Bytes::new());

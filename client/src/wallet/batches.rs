@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::ops::Deref;
 
+use credentials::openid4vp::RegisteredVerifier;
 use credentials::status::{Status, TrustAnchors};
 use serde::{Deserialize, Serialize};
 use sync::record::Record;
@@ -20,6 +21,7 @@ use crate::{RecordInfo, clock};
 
 const RENEWALS_NOTE: &str = "renewals";
 const VERIFIERS_NOTE: &str = "verifier anchors";
+const REGISTERED_NOTE: &str = "registered verifiers";
 
 /// The state of a received credential.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,6 +39,8 @@ pub struct BatchInfo {
     pub is_device_bound: bool,
     /// Why the user must log in at the issuer.
     pub needs_login: Option<String>,
+    /// The use that a revoked device can still make of it, and the issuer to tell.
+    pub exposure: Option<String>,
 }
 
 /// This device's part in renewals.
@@ -104,6 +108,8 @@ impl Wallet {
             for version in &versions {
                 held.is_behind |= held.batch.absorb(version);
             }
+            // A wrong clock must not change the record, so this is no reason to store it.
+            held.batch.advance(clock::now_s());
             held.readings = self.readings(&held.batch)?;
         }
         held.sort_by(|one, other| one.name.cmp(&other.name));
@@ -122,7 +128,7 @@ impl Wallet {
         })
     }
 
-    fn stored_batch(&self, record: &Record) -> Result<Option<Batch>> {
+    pub(super) fn stored_batch(&self, record: &Record) -> Result<Option<Batch>> {
         if record.kind != batch::KIND {
             return Ok(None);
         }
@@ -208,6 +214,10 @@ impl Wallet {
         Ok(self.local.set_note(&readings_note(batch), &(&issue.id, readings))?)
     }
 
+    pub(crate) fn registered_verifiers(&self) -> Result<Vec<RegisteredVerifier>> {
+        Ok(self.local.note(REGISTERED_NOTE)?.unwrap_or_default())
+    }
+
     pub(crate) fn verifier_anchors(&self) -> Result<TrustAnchors> {
         Ok(self.local.note(VERIFIERS_NOTE)?.unwrap_or_default())
     }
@@ -236,6 +246,7 @@ impl<W: Deref<Target = Wallet>> Credentials<W> {
                 is_deferred: held.batch.is_waiting(),
                 is_device_bound: held.batch.is_device_bound,
                 needs_login: survey.needs_login(held),
+                exposure: survey.exposure(held),
             }
         }))
     }
@@ -246,5 +257,10 @@ impl Credentials<&mut Wallet> {
     /// A saved state has none, so set them after each load.
     pub fn set_verifier_anchors(&mut self, anchors: &TrustAnchors) -> Result<()> {
         Ok(self.wallet.local.set_note(VERIFIERS_NOTE, anchors)?)
+    }
+
+    /// Replaces the verifiers that this device trusts by their client ids. It keeps them like the anchors.
+    pub fn set_registered_verifiers(&mut self, verifiers: &[RegisteredVerifier]) -> Result<()> {
+        Ok(self.wallet.local.set_note(REGISTERED_NOTE, &verifiers)?)
     }
 }

@@ -1,6 +1,6 @@
 //! After the revocation of a lost device: the data that it may have, and new encryption for all records.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
 
 use sync::draft::{Chain, RecordChanges};
@@ -14,7 +14,7 @@ use super::whole::Whole;
 use super::{Device, Wallet};
 use crate::error::Result;
 use crate::local::Fresh;
-use crate::naming::REISSUE;
+use crate::naming::{FIELD_ISSUER, REISSUE};
 
 /// The data that the finder of a device may have, if they can unlock it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -29,6 +29,8 @@ pub struct Exposure {
     pub further_records: usize,
     /// Credentials that are bound to another device than this one, perhaps the lost one.
     pub bound_elsewhere: Vec<String>,
+    /// The credentials that it may have, by issuer. Only the issuer can revoke them, so the user must tell it.
+    pub issuers: BTreeMap<String, Vec<String>>,
     /// Active devices that it has paired, or that those have paired.
     pub approved: Vec<Device>,
 }
@@ -38,16 +40,26 @@ impl<W: Deref<Target = Wallet>> Members<W> {
     pub fn exposure(&self, device: MemberId) -> Result<Exposure> {
         let mut exposure = Exposure::default();
         for entry in self.wallet.known()?.entries.iter() {
-            match self.wallet.local.at_head(&entry.id)?.and_then(|at_head| at_head.record) {
-                None => exposure.further_records += 1,
-                Some(record) if record.is_reserved() => {}
-                Some(record) if record.policy != REISSUE => exposure.records.push(record.name),
-                Some(record) if self.wallet.is_bound_elsewhere(&record)? => {
-                    exposure.bound_elsewhere.push(record.name)
-                }
-                Some(_) => {}
+            let Some(record) = self.wallet.local.at_head(&entry.id)?.and_then(|it| it.record)
+            else {
+                exposure.further_records += 1;
+                continue;
+            };
+            if record.is_reserved() {
+                continue;
+            } else if record.policy != REISSUE {
+                exposure.records.push(record.name.clone());
+            } else if self.wallet.is_bound_elsewhere(&record)? {
+                exposure.bound_elsewhere.push(record.name.clone());
+            }
+            // The lost device may have its own issuance of a credential that is bound to this one too.
+            if let Some(issuer) =
+                record.fields.get(FIELD_ISSUER).filter(|_| !record.policy.is_empty())
+            {
+                exposure.issuers.entry(issuer.clone()).or_default().push(record.name);
             }
         }
+        exposure.issuers.values_mut().for_each(|names| names.sort_unstable());
         let added = self.wallet.known()?.membership.member(&device).map_or(0, |state| state.added);
         let mut deleted = BTreeSet::new();
         for removed in

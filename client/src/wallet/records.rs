@@ -120,19 +120,21 @@ impl Wallet {
         Ok(infos)
     }
 
-    /// Deletes a record with its conflicts and its device-bound file. Fails with [`Refusal::NoSuchRecord`] or
-    /// [`Usage::ReservedName`].
+    /// Deletes a record with its conflicts and its device-bound file. Another received credential among the conflicts
+    /// gets a record of its own. Fails with [`Refusal::NoSuchRecord`] or [`Usage::ReservedName`].
     pub fn delete(&mut self, name: &str) -> Result<()> {
         check_unreserved(name)?;
         let found = self.info(name)?;
         let name = found.record.as_ref().map_or(name, |record| &record.name);
+        #[cfg(feature = "credentials")]
+        found.record.iter().try_for_each(|record| self.separate_others(record, record))?;
         let change = self.deletion(&found)?;
         Ok(self.local.set_change_and_file((&found.id, change.as_ref()), (name, None))?)
     }
 
     /// Resolves the conflicts of a record. `None` keeps the current value; `Some(n)` replaces it with the `n`th
-    /// conflicting value, counted from 1. Drops all others. Fails with [`Refusal::NoSuchRecord`] or
-    /// [`Refusal::NoSuchConflict`].
+    /// conflicting value, counted from 1. Drops all others, except that another received credential gets a record of
+    /// its own. Fails with [`Refusal::NoSuchRecord`] or [`Refusal::NoSuchConflict`].
     pub fn settle(&mut self, name: &str, take: Option<usize>) -> Result<()> {
         #[cfg(feature = "credentials")]
         if take.is_none() {
@@ -143,7 +145,7 @@ impl Wallet {
             return Err(Refusal::NoSuchRecord(name.to_owned()).into());
         };
         let mut settled = match take {
-            None => present,
+            None => present.clone(),
             Some(number) => {
                 let conflict = number.checked_sub(1).and_then(|at| present.conflicts.get(at));
                 conflict
@@ -153,6 +155,8 @@ impl Wallet {
         };
         settled.conflicts.clear();
         settled.check()?;
+        #[cfg(feature = "credentials")]
+        self.separate_others(&present, &settled)?;
         let change = LocalChange { base: version, change: Change::Put(settled) };
         Ok(self.local.set_change(&id, Some(&change))?)
     }

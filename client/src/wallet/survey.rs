@@ -7,6 +7,7 @@ use std::ops::Range;
 use credentials::status::{Check, Status};
 use types::{MemberKind, Membership};
 
+use crate::credential::access::Loss;
 use crate::credential::batch::{Batch, Issue, Reading, Readings};
 use crate::credential::shares::{self, CopyUse};
 
@@ -208,7 +209,8 @@ impl Survey {
             let share = &shares[device];
             let unused = share.clone().filter(|copy| uses[*copy] == 0).count();
             let named = issue.policy.reissue_unused.map(|all| all as usize / devices.len());
-            let is_late = share.is_empty() && device >= issue.holders.devices.len();
+            let is_late = share.is_empty()
+                && (held.batch.is_device_bound || device >= issue.holders.devices.len());
             is_late || unused < share.len() && unused <= named.unwrap_or(share.len() / 4)
         };
         let mut active = (0..devices.len()).filter(|device| devices[*device].1 == Some(true));
@@ -222,7 +224,7 @@ impl Survey {
             // A time beyond the longest interval comes from a wrong clock.
             return Some(if deferred.due_s > self.now_s + 86_400 { 0 } else { deferred.due_s });
         }
-        let issue = content.issue.as_ref()?;
+        let issue = content.upcoming.as_ref().or(content.issue.as_ref())?;
         let until_s = issue.valid_until_s?;
         let received_s = Some(issue.received_s).filter(|time_s| *time_s <= self.now_s + 60);
         let from_s = received_s.map(|time_s| time_s as i64).max(issue.valid_from_s).unwrap_or(0);
@@ -246,6 +248,9 @@ impl Survey {
             issue.valid_until_s.map_or(0, |until_s| until_s.saturating_sub_unsigned(self.now_s));
         if self.is_exposed(held) {
             Some(Due::DeviceLost)
+        } else if content.upcoming.is_some() {
+            // Another renewal would bring the same dates.
+            None
         } else if check.status == Status::Revoked {
             Some(Due::Revoked)
         } else if check.status == Status::Suspended {
@@ -264,7 +269,62 @@ impl Survey {
         let has_revoked = |issue| {
             self.devices(held, issue).iter().any(|(_, is_active)| *is_active == Some(false))
         };
-        held.batch.content.issue.as_ref().is_some_and(has_revoked)
+        let content = &held.batch.content;
+        content.upcoming.as_ref().or(content.issue.as_ref()).is_some_and(has_revoked)
+    }
+
+    /// The credentials that share these tokens.
+    pub(crate) fn group(&self, access_id: &str) -> Vec<&Held> {
+        self.held.iter().filter(|held| held.batch.access.id == access_id).collect()
+    }
+
+    /// The stored loss, with the present refresh token if a device with it was revoked since.
+    pub(crate) fn loss(&self, held: &Held) -> Option<Loss> {
+        let (access, mut loss) = (&held.batch.access, held.batch.access.loss.clone());
+        let link = self.membership.members().iter().filter_map(|state| state.revoked).max();
+        if let Some(link) = link.filter(|link| loss.as_ref().is_none_or(|it| it.link != *link))
+            && access.grant.has_refresh_token()
+            && self.group(&access.id).iter().any(|held| self.is_exposed(held))
+        {
+            let loss = loss.get_or_insert_default();
+            loss.tokens.retain(|token| !token.has_refresh_token_of(&access.grant));
+            loss.tokens.push(access.grant.clone());
+            loss.link = link;
+        }
+        loss
+    }
+
+    /// Whether this device should now revoke the tokens of a revoked device. That can end the whole grant, so it comes
+    /// after deferred copies, and after the renewal unless that `has_failed`.
+    pub(crate) fn must_revoke(&self, held: &Held, has_failed: bool) -> bool {
+        let access = &held.batch.access;
+        let needs_grant = |held: &&Held| {
+            let needs_copies = self.is_exposed(held) && held.batch.content.refusal.is_none();
+            self.is_renewable(held) && (held.batch.is_waiting() || needs_copies && !has_failed)
+        };
+        self.loss(held).is_some_and(|loss| !loss.tokens.is_empty())
+            && access.lease.is_none()
+            && self.may_send_tokens(held)
+            && !self.group(&access.id).iter().any(needs_grant)
+    }
+
+    /// The use that a revoked device can still make of a credential, as far as the wallet knows.
+    pub(crate) fn exposure(&self, held: &Held) -> Option<String> {
+        let token = match self.loss(held) {
+            None if !self.is_exposed(held) => return None,
+            None => "",
+            Some(loss) if !loss.tokens.is_empty() => "; its refresh token is not revoked yet",
+            Some(loss) if loss.is_revoked => {
+                "; the issuer has confirmed the revocation of its last known refresh token"
+            }
+            Some(_) => {
+                "; its refresh token may still work, because the issuer does not let the wallet revoke it"
+            }
+        };
+        let issuer = credentials::claim::one_line(&held.batch.source.issuer);
+        Some(format!(
+            "a revoked device can present its copies until they expire{token}; tell the issuer {issuer}"
+        ))
     }
 
     /// Whether some device of the wallet can get further copies without the user.
@@ -278,12 +338,15 @@ impl Survey {
             || access.grant.has_refresh_token() && (has_receiver || !access.grant.is_attested())
     }
 
-    /// Whether this device can. An issuer that knows the app by a wallet attestation takes the token only from there.
+    /// Whether this device can.
     pub(crate) fn renews_here(&self, held: &Held) -> bool {
+        self.is_renewable(held) && self.may_send_tokens(held)
+    }
+
+    /// An issuer that knows the app by a wallet attestation takes the token only from there.
+    fn may_send_tokens(&self, held: &Held) -> bool {
         let access = &held.batch.access;
-        self.is_renewable(held)
-            && held.has_all_records
-            && (access.receiver == self.device || !access.grant.is_attested())
+        held.has_all_records && (access.receiver == self.device || !access.grant.is_attested())
     }
 
     /// Why only a login brings new copies, if the credential needs them or has lost its refresh token.

@@ -96,7 +96,7 @@ impl Authorization {
 /// A missing option has its default.
 #[cfg_attr(not(target_family = "wasm"), derive(uniffi::Record))]
 pub struct ReceiveOptions {
-    /// Replaces a received credential of that name and type.
+    /// Replaces a received credential with that name, if the new one is about the same subject.
     #[cfg_attr(not(target_family = "wasm"), uniffi(default = None))]
     pub name: Option<String>,
     /// Keeps the keys on this device.
@@ -130,6 +130,9 @@ pub struct Received {
     pub is_pushed: bool,
     /// Set if this one of several credentials has failed.
     pub error: Option<String>,
+    /// Remarks for the user.
+    #[cfg_attr(not(target_family = "wasm"), uniffi(default = []))]
+    pub notes: Vec<String>,
 }
 
 impl From<client::Received> for Received {
@@ -144,6 +147,7 @@ impl From<client::Received> for Received {
             is_renewable: received.is_renewable,
             is_pushed: received.is_pushed,
             error: received.error,
+            notes: received.notes,
         }
     }
 }
@@ -211,6 +215,9 @@ pub struct BatchInfo {
     pub is_device_bound: bool,
     /// Why the user must log in again.
     pub needs_login: Option<String>,
+    /// The use that a revoked device can still make of it, and the issuer to tell.
+    #[cfg_attr(not(target_family = "wasm"), uniffi(default = None))]
+    pub exposure: Option<String>,
 }
 
 #[cfg_attr(not(target_family = "wasm"), uniffi::export)]
@@ -225,6 +232,7 @@ impl SharedWallet {
             is_deferred: batch.is_deferred,
             is_device_bound: batch.is_device_bound,
             needs_login: batch.needs_login,
+            exposure: batch.exposure,
         }))
     }
 }

@@ -39,6 +39,9 @@ pub struct Exposure {
     pub further_records: u64,
     pub bound_elsewhere: Vec<String>,
     pub approved: Vec<Device>,
+    /// The issuers that the user must tell of the loss.
+    #[cfg_attr(not(target_family = "wasm"), uniffi(default = []))]
+    pub issuers: Vec<String>,
 }
 
 #[cfg_attr(not(target_family = "wasm"), uniffi::export)]
@@ -92,6 +95,7 @@ impl SharedWallet {
             deleted: exposure.deleted,
             further_records: exposure.further_records as u64,
             bound_elsewhere: exposure.bound_elsewhere,
+            issuers: exposure.issuers.into_keys().collect(),
             approved: devices(exposure.approved),
         })
     }

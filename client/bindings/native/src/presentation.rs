@@ -1,9 +1,11 @@
 //! Requests of verifiers, and the log of the answers.
 
+use client::HolderError;
+use client::credential::openid4vp;
 use parking_lot::Mutex;
 
 use crate::credentials::parse_anchors;
-use crate::error::{Result, SdkError, used_up};
+use crate::error::{Result, SdkError, of_holder, used_up};
 use crate::holder::{Holder, holding};
 use crate::wallet::SharedWallet;
 
@@ -63,6 +65,11 @@ impl Presentation {
         Ok(())
     }
 
+    /// Names of further credentials that the verifier would take, for `preferred`.
+    pub fn optional_credentials(&self) -> Result<Vec<String>, SdkError> {
+        Ok(self.0.lock().as_ref().ok_or_else(used_up)?.optional.clone())
+    }
+
     pub fn credentials(&self) -> Result<Vec<Disclosure>, SdkError> {
         let convert = |it: client::Disclosure| Disclosure {
             name: it.name,
@@ -107,6 +114,12 @@ impl Holder {
         Ok(Presentation(Some(presentation).into()))
     }
 
+    /// Like `request`, for a user who will decline. If no credential fits, the result has none.
+    pub async fn request_to_decline(&self, link: String) -> Result<Presentation, SdkError> {
+        let presentation = holding!(self, |holder| holder.request_to_decline(&link))?;
+        Ok(Presentation(Some(presentation).into()))
+    }
+
     /// Sends the claims; this call is the user's consent. Returns the page to open next, if the verifier names one.
     pub async fn present(&self, presentation: &Presentation) -> Result<Option<String>, SdkError> {
         let presentation = presentation.0.lock().take().ok_or_else(used_up)?;
@@ -117,6 +130,22 @@ impl Holder {
         let presentation = presentation.0.lock().take().ok_or_else(used_up)?;
         holding!(self, |holder| holder.decline(presentation))
     }
+
+    /// Like `decline`, and returns the page to open next, if the verifier names one.
+    pub async fn decline_with_redirect(
+        &self,
+        presentation: &Presentation,
+    ) -> Result<Option<String>, SdkError> {
+        let presentation = presentation.0.lock().take().ok_or_else(used_up)?;
+        holding!(self, |holder| holder.decline_with_redirect(presentation))
+    }
+}
+
+#[cfg_attr(not(target_family = "wasm"), derive(uniffi::Record))]
+pub struct RegisteredVerifier {
+    pub client_id: String,
+    /// Its own certificates in PEM, a JWK or a JWK set.
+    pub keys: String,
 }
 
 #[cfg_attr(not(target_family = "wasm"), derive(uniffi::Record))]
@@ -176,5 +205,18 @@ impl SharedWallet {
     pub async fn set_verifier_anchors(&self, file: Vec<u8>) -> Result<(), SdkError> {
         let anchors = parse_anchors(&file)?;
         self.change(move |wallet| Ok(wallet.set_verifier_anchors(&anchors)?)).await
+    }
+
+    /// Replaces the verifiers that this device trusts by their client ids.
+    pub async fn set_registered_verifiers(
+        &self,
+        verifiers: Vec<RegisteredVerifier>,
+    ) -> Result<(), SdkError> {
+        let read = |it: &RegisteredVerifier| {
+            openid4vp::RegisteredVerifier::new(&it.client_id, it.keys.as_bytes())
+        };
+        let verifiers: Result<Vec<_>, String> = verifiers.iter().map(read).collect();
+        let verifiers = verifiers.map_err(|problem| of_holder(HolderError::Usage(problem)))?;
+        self.change(move |wallet| Ok(wallet.set_registered_verifiers(&verifiers)?)).await
     }
 }

@@ -200,6 +200,9 @@ changes! { wallet:
     /// Replaces the authorities under which this device trusts the certificates of verifiers.
     pub fn set_verifier_anchors(anchors: &TrustAnchors) -> Result<()>
         => wallet.credentials_mut().set_verifier_anchors(anchors);
+    /// Replaces the verifiers that this device trusts by their client ids.
+    pub fn set_registered_verifiers(verifiers: &[credentials::openid4vp::RegisteredVerifier]) -> Result<()>
+        => wallet.credentials_mut().set_registered_verifiers(verifiers);
     /// Imports an export or a Migration Object into an empty wallet. A file with a bad item changes nothing.
     pub fn import_wallet(file: &[u8], password: &str) -> Result<Imported, AccessError>
         => wallet.transfer_mut().import(file, password);

@@ -1,0 +1,89 @@
+//! The tokens that the credentials of one offer share, and the lease on them.
+
+use rand::RngExt;
+use serde::{Deserialize, Serialize};
+use sync::random::rng;
+
+use crate::openid::Grant;
+
+pub(crate) fn new_id() -> String {
+    hex::encode(rng().random::<[u8; 12]>())
+}
+
+/// The tokens of one offer.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Access {
+    pub(crate) id: String,
+    /// Counts the answers of the token endpoint, and then all changes of this part.
+    pub(crate) version: (u64, u64),
+    pub(crate) grant: Grant,
+    /// The device that took the offer.
+    pub(crate) receiver: String,
+    /// Names of the records with these tokens, if there are several.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) records: Vec<String>,
+    /// Whether the issuer has refused the access token.
+    pub(crate) needs_refresh: bool,
+    pub(crate) lease: Option<Lease>,
+    /// Why the refresh token is gone.
+    pub(crate) ended: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) loss: Option<Loss>,
+}
+
+/// The tokens that revoked devices have.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Loss {
+    /// The membership link of the last revocation that this covers.
+    pub(crate) link: u32,
+    /// Those that the wallet has still to revoke.
+    pub(crate) tokens: Vec<Grant>,
+    /// Whether the issuer has confirmed the last revocation.
+    pub(crate) is_revoked: bool,
+}
+
+/// The right of one attempt of one device to use the tokens.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Lease {
+    pub(crate) id: String,
+    pub(crate) device: String,
+    /// Whether the attempt may have spent the refresh token that is stored beside it.
+    pub(crate) may_spend: bool,
+}
+
+impl Access {
+    pub(crate) fn new(grant: Grant, receiver: String) -> Self {
+        Self {
+            id: new_id(),
+            version: (0, 0),
+            grant,
+            receiver,
+            records: Vec::new(),
+            needs_refresh: false,
+            lease: None,
+            ended: None,
+            loss: None,
+        }
+    }
+
+    pub(crate) fn set_lease(&mut self, lease: Option<Lease>) {
+        self.lease = lease;
+        self.count_change();
+    }
+
+    pub(crate) fn count_change(&mut self) {
+        self.version.1 = self.version.1.saturating_add(1);
+    }
+
+    /// Takes the token endpoint's answer. It outranks every version that still has the spent token.
+    pub(crate) fn set_grant(&mut self, grant: Grant) {
+        (self.grant, self.needs_refresh) = (grant, false);
+        self.version.0 = self.version.0.saturating_add(1);
+        self.lease.iter_mut().for_each(|lease| lease.may_spend = false);
+    }
+
+    pub(crate) fn end(&mut self, reason: String) {
+        self.grant.forget_refresh_token();
+        self.ended = Some(reason);
+    }
+}

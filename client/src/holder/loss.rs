@@ -1,0 +1,56 @@
+//! Revokes the refresh tokens that a revoked device has.
+//!
+//! A new token does not prove that the old one has ended: Keycloak keeps both valid. So the wallet revokes the old one
+//! in any case. Many issuers end the whole grant with it, and the next renewal then needs a login.
+
+use super::handle::{Holder, Result};
+use crate::credential::access::Loss;
+use crate::openid::Remedy;
+use crate::wallet::Held;
+
+impl Holder {
+    /// Does nothing unless [`Survey::must_revoke`](crate::wallet::Survey::must_revoke) says so.
+    pub(super) async fn revoke_exposed(&self, access_id: &str, has_failed: bool) -> Result<()> {
+        let survey = self.survey().await?;
+        let held =
+            survey.group(access_id).pop().filter(|held| survey.must_revoke(held, has_failed));
+        let Some((held, loss)) = held.and_then(|held| Some((held, survey.loss(held)?))) else {
+            return Ok(());
+        };
+        let is_revoked = self.revoke_tokens(held, &loss).await;
+        let is_revoked = is_revoked.map_err(|error| {
+            error.with_outcome("the refresh token of a revoked device may still work")
+        })?;
+        let version = held.batch.access.version;
+        self.edit(access_id, |_, _, group| {
+            // After another change, the next update revokes the tokens again.
+            for access in
+                group.iter_mut().map(|it| &mut it.batch.access).filter(|it| it.version == version)
+            {
+                if is_revoked && loss.tokens.iter().any(|it| it.has_refresh_token_of(&access.grant))
+                {
+                    access.end(
+                        "the wallet has revoked its refresh token, which a revoked device had"
+                            .into(),
+                    );
+                }
+                access.loss = Some(Loss { link: loss.link, tokens: Vec::new(), is_revoked });
+                access.count_change();
+            }
+            Ok(())
+        })
+        .await
+    }
+
+    /// Returns false if the issuer does not let this wallet revoke them.
+    async fn revoke_tokens(&self, held: &Held, loss: &Loss) -> Result<bool> {
+        let (metadata, mut is_revoked) = (self.agent.metadata(&held.batch.source).await?, true);
+        for token in &loss.tokens {
+            is_revoked &= match self.agent.revoke(&metadata, token).await {
+                Err(error) if Remedy::of(&error) != Remedy::Retry => false,
+                answer => answer?,
+            };
+        }
+        Ok(is_revoked)
+    }
+}

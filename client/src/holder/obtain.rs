@@ -1,0 +1,87 @@
+//! Asks an issuer for the copies of one batch, and takes them only if they are about its subject.
+
+use super::handle::{Holder, Result};
+use crate::clock;
+use crate::credential::batch::{Batch, Holders};
+use crate::credential::subject;
+use crate::openid::{HolderError, Issued, Metadata, Order, Remedy};
+
+/// The most data sets that one renewal tries.
+const GUESSES_MAX: usize = 8;
+
+impl Holder {
+    /// Asks for new copies, or for those that the issuer has deferred. After an error, the batch is unchanged.
+    pub(super) async fn obtain(
+        &self,
+        metadata: &Metadata,
+        batch: &mut Batch,
+        holders: &Holders,
+    ) -> Result<()> {
+        let (grant, configuration) = (&batch.access.grant, &batch.source.configuration);
+        let offered = metadata.offered(configuration)?;
+        let invalid = |text: &str| HolderError::Invalid(text.into());
+        if offered.credential_type != batch.credential_type || offered.format.kind() != batch.format
+        {
+            return Err(invalid("the issuer now gives another type of credential"));
+        } else if offered.needs_attested_keys && !batch.is_device_bound {
+            return Err(invalid("the issuer now demands keys that stay on one device"));
+        }
+        let (data_sets, is_guess) = data_sets(batch);
+        let attempts = if batch.content.deferred.is_some() { 1 } else { GUESSES_MAX };
+        let mut order = Order {
+            configuration,
+            data_set: None,
+            copies_max: batch.copies_max(),
+            uses_kid: batch.uses_kid,
+        };
+        for data_set in data_sets.iter().take(attempts) {
+            order.data_set = data_set.as_ref();
+            let issued = match &batch.content.deferred {
+                Some(deferred) => {
+                    self.agent.collect(metadata, grant, configuration, deferred).await?
+                }
+                None => self.agent.request(metadata, grant, &mut order).await?,
+            };
+            batch.uses_kid = order.uses_kid;
+            let copies = match issued {
+                Issued::Copies(copies) => copies,
+                Issued::Deferred(deferred) => {
+                    batch.defer(deferred, holders.clone());
+                    return Ok(());
+                }
+            };
+            let policy = metadata.reuse_policy(configuration).unwrap_or_default();
+            let issue = batch.issue_of(copies, policy, holders.clone(), clock::now_s());
+            let is_other = is_guess && !subject::is_same(&issue.changed_claims)
+                || batch.data_set.is_some() && subject::is_other_person(&issue.changed_claims);
+            if !is_other {
+                return batch.set_issue(issue, clock::now_s()).map_err(invalid);
+            }
+        }
+        batch.refuse("the issuer now sends copies that may be about another subject".into());
+        Ok(())
+    }
+}
+
+/// The credential identifiers to ask for, the most likely one first, and whether they are guesses. An issuer may give
+/// its data sets new identifiers with each token.
+fn data_sets(batch: &Batch) -> (Vec<Option<String>>, bool) {
+    let (grant, configuration) = (&batch.access.grant, &batch.source.configuration);
+    let own = batch.data_set.as_ref().map(|it| &it.identifier).or(grant.identifier(configuration));
+    let mut listed = grant.data_sets(configuration);
+    if listed.is_empty() || own.is_some_and(|own| listed.contains(&own)) {
+        return (vec![own.cloned()], false);
+    }
+    let position = batch.data_set.as_ref().map_or(0, |it| it.position % listed.len());
+    listed.rotate_left(position);
+    (listed.into_iter().cloned().map(Some).collect(), true)
+}
+
+/// Whether the issuer will never answer this request of the batch with copies.
+pub(super) fn is_final(batch: &Batch, error: &HolderError) -> bool {
+    match Remedy::of(error) {
+        Remedy::NewIssuance => true,
+        Remedy::OtherGrant => batch.content.deferred.is_none(),
+        _ => false,
+    }
+}
