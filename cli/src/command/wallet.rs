@@ -2,6 +2,7 @@
 
 mod access;
 mod account;
+mod attester;
 mod batches;
 mod create;
 mod devices;
@@ -58,7 +59,7 @@ enum WalletCommand {
         /// Renew this credential now, even if it is not due.
         name: Option<String>,
         #[command(flatten)]
-        edge: renew::EdgeArgs,
+        holder: renew::HolderArgs,
     },
     /// Show the log of presentations: when, to whom, and which claims.
     Transactions,
@@ -148,8 +149,8 @@ pub(crate) async fn run(args: WalletArgs, output: &Output) -> Result<(), Failure
         WalletCommand::Info(args) => info::run(&profile, &args, output).await,
         WalletCommand::Receive(args) => receive::run(&profile, &args, output).await,
         WalletCommand::Present(args) => present::run(&profile, &args, output).await,
-        WalletCommand::Renew { name, edge } => {
-            renew::run(&profile, name.as_deref(), &edge, output).await
+        WalletCommand::Renew { name, holder } => {
+            renew::run(&profile, name.as_deref(), &holder, output).await
         }
         WalletCommand::Transactions => transactions::run(&profile.open_to_read()?, output),
         WalletCommand::Put(args) => profile.change(records::put, &args, output).await,

@@ -55,7 +55,7 @@ impl Device {
     fn command(&self, args: &[&str]) -> Command {
         let mut command = Command::new("setsid");
         command.arg(binary()).args(["wallet", "--profile", text(&self.0)]).args(args);
-        for name in ["EDGE", "TRANSACTION_CODE", "REGIONS"] {
+        for name in ["ATTESTER", "EDGE", "TRANSACTION_CODE", "REGIONS"] {
             command.env_remove(format!("HOLDFAST_{name}"));
         }
         command.stdin(Stdio::null());

@@ -1,8 +1,12 @@
 //! OpenID4VCI through the holder of the SDK: each flow, attestations, hostile answers, and the default HTTP client.
 
 mod attested;
+mod faults;
 mod hostile;
+mod imitated;
 mod network;
+mod scene;
+mod subjects;
 
 use std::collections::BTreeSet;
 

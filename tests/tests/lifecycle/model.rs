@@ -1,8 +1,9 @@
-//! Random histories of a few devices: renewals, presentations, new devices, crashes and offline periods.
+//! Random histories of a few devices: renewals, presentations, new devices, crashes, offline periods, and an issuer
+//! that fails.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -18,11 +19,20 @@ use proptest::strategy::ValueTree;
 use proptest::test_runner::TestRunner;
 use serde_json::json;
 
-use crate::support::{ERIKA, World, http, query};
+use crate::support::{ERIKA, PASSING_FAULTS, World, answer, http, query};
 
 const DEVICES: usize = 3;
 const COPIES: usize = 8;
 const NAME: &str = "pid";
+
+type Answer = (u16, &'static str);
+
+/// Answers after which a renewal may need a login. The wallet must keep its copies.
+const LASTING_FAULTS: [Answer; 3] = [
+    (400, r#"{"error":"credential_request_denied"}"#),
+    (400, r#"{"error":"invalid_grant"}"#),
+    (202, r#"{"transaction_id":"forgotten"}"#),
+];
 
 #[derive(Clone, Debug)]
 enum Step {
@@ -32,6 +42,8 @@ enum Step {
     Renew,
     /// The device dies in a renewal, after so many writes and messages, and starts again.
     Crash(usize, i64),
+    /// In a renewal of the device, the issuer gives this answer after so many others.
+    Fault(usize, usize, Answer),
     Offline(usize),
     Online(usize),
     ChangeClaim,
@@ -40,7 +52,9 @@ enum Step {
 }
 
 fn steps() -> impl Strategy<Value = Vec<Step>> {
+    let answers = prop::sample::select([&PASSING_FAULTS[..], &LASTING_FAULTS].concat());
     let step = prop_oneof![
+        4 => (0..DEVICES, 0..7_usize, answers).prop_map(|(device, after, answer)| Step::Fault(device, after, answer)),
         9 => (0..DEVICES).prop_map(Step::Present),
         3 => (0..DEVICES).prop_map(Step::Update),
         2 => Just(Step::Renew),
@@ -50,13 +64,15 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
         1 => Just(Step::ChangeClaim),
         1 => (0..DEVICES).prop_map(Step::Join),
     ];
-    prop::collection::vec(step, 16..24)
+    prop::collection::vec(step, 20..28)
 }
 
 /// The disk and the network of one run of an app. Both fail for good after `events` uses.
 struct Run {
     disk: Arc<MemoryStore>,
     events: Arc<AtomicI64>,
+    /// The next answers, the last one first. `None` stands for that of the issuer.
+    answers: Mutex<Vec<Option<Answer>>>,
     http: reqwest::Client,
 }
 
@@ -90,6 +106,9 @@ impl client::Http for Run {
         request: http::Request<Bytes>,
         _: usize,
     ) -> BoxFuture<'static, Result<http::Response<Bytes>, String>> {
+        if let Some(Some((status, body))) = self.answers.lock().unwrap().pop() {
+            return Box::pin(async move { Ok(answer(status, body)) });
+        }
         let (events, http) = (self.events.clone(), self.http.clone());
         Box::pin(async move {
             survives(&events)?;
@@ -105,6 +124,7 @@ impl client::Http for Run {
 struct Device {
     disk: Arc<MemoryStore>,
     events: Arc<AtomicI64>,
+    run: Arc<Run>,
     wallet: SharedWallet,
     holder: Holder,
 }
@@ -112,12 +132,18 @@ struct Device {
 impl Device {
     async fn start(cluster: &Client, disk: Arc<MemoryStore>) -> Device {
         let events = Arc::new(AtomicI64::new(i64::MAX));
-        let run = Arc::new(Run { disk: disk.clone(), events: events.clone(), http: http() });
+        let run = Arc::new(Run {
+            disk: disk.clone(),
+            events: events.clone(),
+            answers: Mutex::default(),
+            http: http(),
+        });
         let wallet =
             cluster.open(Storage::Custom(run.clone()), &Protection::FileMode).await.unwrap();
-        let holder =
-            wallet.holder(HolderOptions { http: Some(run), ..HolderOptions::default() }).unwrap();
-        Device { disk, events, wallet, holder }
+        let holder = wallet
+            .holder(HolderOptions { http: Some(run.clone()), ..HolderOptions::default() })
+            .unwrap();
+        Device { disk, events, run, wallet, holder }
     }
 
     async fn restart(&mut self, cluster: &Client) {
@@ -176,7 +202,7 @@ impl Scene {
     async fn present(&self, device: &Device, may_borrow: bool) -> Option<(String, CopyUse)> {
         let verification = self.world.verifier.ask(&query(Format::SdJwt, &["family_name"])).await;
         let mut presentation = match device.holder.request(&verification.link).await {
-            Err(error) if error.to_string().ends_with("needs a renewal") => return None,
+            Err(error) if error.to_string().contains("needs a renewal") => return None,
             presentation => presentation.unwrap(),
         };
         let shown = presentation.credentials[0].clone();
@@ -195,7 +221,7 @@ impl Scene {
 
     async fn play(&self, steps: &[Step]) {
         let (mut devices, code) = self.devices(DEVICES).await;
-        let (mut shown, mut has_crashed) = (Vec::new(), false);
+        let (mut shown, mut may_need_login) = (Vec::new(), false);
         for (number, step) in steps.iter().enumerate() {
             match *step {
                 Step::Present(device) => shown.extend(self.present(&devices[device], false).await),
@@ -204,10 +230,23 @@ impl Scene {
                     drop(join_all(devices.iter().map(|device| device.holder.renew(NAME))).await)
                 }
                 Step::Crash(device, events) => {
-                    has_crashed = true;
+                    may_need_login = true;
                     devices[device].events.store(events, Ordering::SeqCst);
                     let _ = devices[device].holder.renew(NAME).await;
                     devices[device].restart(&self.online).await;
+                }
+                Step::Fault(device, after, answer) => {
+                    let Device { run, holder, wallet, .. } = &devices[device];
+                    *run.answers.lock().unwrap() = [vec![Some(answer)], vec![None; after]].concat();
+                    let _ = holder.renew(NAME).await;
+                    run.answers.lock().unwrap().clear();
+                    let is_online = holder.renew(NAME).await.is_ok();
+                    may_need_login |= LASTING_FAULTS.contains(&answer);
+                    let info = wallet.inspect(|it| it.batch_info(&it.get(NAME)?)).unwrap().unwrap();
+                    assert!(
+                        info.copies == COPIES && (info.needs_login.is_none() || may_need_login),
+                        "{info:?}, online: {is_online}"
+                    );
                 }
                 Step::Offline(device) => devices[device].restart(&self.offline).await,
                 Step::Online(device) => devices[device].restart(&self.online).await,
@@ -255,7 +294,7 @@ impl Scene {
         );
         // The lease of a crashed attempt lasts for minutes.
         for device in &devices {
-            assert!(self.present(device, true).await.is_some() || has_crashed);
+            assert!(self.present(device, true).await.is_some() || may_need_login);
         }
         let counters = self.world.issuer.counters();
         assert!(counters.refresh_uses.values().all(|uses| *uses == 1), "a token was used twice");
@@ -302,4 +341,34 @@ async fn after_a_crash_at_any_point_of_a_renewal_another_device_has_a_valid_cred
     }
     // The token's successor was lost on its way, or before it reached the disk.
     assert_eq!(logins, 2);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn after_a_crash_at_any_point_of_an_issuance_the_offer_or_its_record_gives_the_credential() {
+    let (scene, mut lost) = (Scene::new().await, 0);
+    for events in 0.. {
+        let (_, code) = scene.world.cluster.create_wallet("first").await;
+        let mut device = scene.join(&code, Keep::None).await;
+        let offer = device.holder.offer(&scene.world.offer()).await.unwrap();
+        let (access, options) =
+            (Access::PreAuthorized { transaction_code: None }, ReceiveOptions::default());
+        device.events.store(events, Ordering::SeqCst);
+        let received = device.holder.receive(&offer, access, &options).await;
+        device.restart(&scene.online).await;
+
+        if device.wallet.list().unwrap().is_empty()
+            && device.holder.receive(&offer, access, &options).await.is_err()
+        {
+            lost += 1;
+            continue;
+        }
+        device.holder.update().await.unwrap();
+
+        scene.present(&device, false).await.unwrap();
+        if received.is_ok_and(|received| received[0].is_pushed) {
+            break;
+        }
+    }
+    // The token response was lost on its way, or before it reached the disk.
+    assert_eq!(lost, 2);
 }

@@ -179,3 +179,22 @@ impl client::Http for InMemory {
         })
     }
 }
+
+pub(crate) fn answer(status: u16, body: impl ToString) -> http::Response<Bytes> {
+    http::Response::builder().status(status).body(body.to_string().into()).unwrap()
+}
+
+pub(crate) fn refusal(code: &str) -> http::Response<Bytes> {
+    answer(400, json!({ "error": code }))
+}
+
+/// Answers of an issuer or its proxy after which a wallet must still get its credential.
+pub(crate) const PASSING_FAULTS: [(u16, &str); 7] = [
+    (404, "no route"),
+    (503, ""),
+    (401, ""),
+    (200, "<html>"),
+    (200, "{}"),
+    (400, r#"{"error":"unheard_of"}"#),
+    (400, r#"{"error":"issuance_pending"}"#),
+];

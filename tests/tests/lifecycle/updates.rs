@@ -154,10 +154,10 @@ async fn withdrawn_and_expired_credentials_are_not_presented_also_after_consent(
     let status = tablet.wallet.inspect(|wallet| wallet.status(&wallet.get("pid")?));
     assert_eq!(status.unwrap().unwrap().status, Status::Suspended);
     world.issuer.revoke(ERIKA).await.unwrap();
-    assert!(tablet.refusal(&world).await.ends_with("\"pid\" is revoked"));
+    assert!(tablet.refusal(&world).await.contains("\"pid\" is revoked"));
     let (old, _) =
         Device::with(&world, OfferOptions { lifetime_s: 0, ..OfferOptions::default() }).await;
-    assert!(old.refusal(&world).await.ends_with("\"pid\" is expired"));
+    assert!(old.refusal(&world).await.contains("\"pid\" is expired"));
 }
 
 #[tokio::test(flavor = "multi_thread")]

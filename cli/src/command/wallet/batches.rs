@@ -29,3 +29,26 @@ pub(super) fn to_receive_again(wallet: &Snapshot) -> Result<Vec<String>, ClientE
     names.sort_unstable();
     Ok(names)
 }
+
+/// Names of the imported credentials that this device lacks. The wallet does not know where to log in for them.
+pub(super) fn needing_offer(wallet: &Snapshot) -> Result<Vec<String>, ClientError> {
+    let mut names = Vec::new();
+    for record in wallet.records()?.filter_map(|info| info.ok()?.record) {
+        if record.kind != BATCH_KIND && wallet.content(&record)?.is_none() {
+            names.push(record.name);
+        }
+    }
+    names.sort_unstable();
+    Ok(names)
+}
+
+/// The received credentials that a revoked device has, each with the use that it can make of them.
+pub(super) fn exposures(wallet: &Snapshot) -> Result<Vec<(String, String)>, ClientError> {
+    let mut found = Vec::new();
+    for record in all(wallet)? {
+        let exposure = wallet.batch_info(&record)?.and_then(|batch| batch.exposure);
+        found.extend(exposure.map(|exposure| (record.name, exposure)));
+    }
+    found.sort_unstable();
+    Ok(found)
+}

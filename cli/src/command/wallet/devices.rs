@@ -29,6 +29,8 @@ pub(super) struct RevokeArgs {
     /// Read the revoker code from this file (mode 0600), not from the terminal.
     #[arg(long, value_name = "FILE", requires = "by_code")]
     code_file: Option<PathBuf>,
+    #[command(flatten)]
+    attester: super::attester::AttesterArgs,
 }
 
 pub(super) fn list(wallet: &Snapshot, output: &Output) -> Result<(), Failure> {
@@ -72,7 +74,7 @@ pub(super) async fn revoke(
             false => format!("nothing changed: {id} is revoked already"),
         };
         output.result(
-            format!("{outcome}. It may still read the records that it had"),
+            format!("{outcome}. It may still read the records that it had, and use its credentials: tell their issuers"),
             &json!({ "revoked": id.to_string(), "changed": changed }),
         );
         return Ok(());
@@ -95,7 +97,7 @@ pub(super) async fn revoke(
     output.result(text, &json!({
         "revoked": id.to_string(), "could_read": exposure.records, "deleted": exposure.deleted,
         "further_records": exposure.further_records, "bound_elsewhere": exposure.bound_elsewhere,
-        "approved": paired, "changed": changed,
+        "approved": paired, "issuers": exposure.issuers, "changed": changed,
     }));
     if wallet.revoked_by(id)?.is_none() {
         output.warning(
@@ -111,7 +113,8 @@ pub(super) async fn revoke(
         ));
     }
     warn_of_unreadable(&wallet, output);
-    renew::after_revocation(&wallet, output).await;
+    renew::after_revocation(&wallet, &args.attester, output).await;
+    renew::warn_of_exposures(&wallet, &[], output);
     receive::advise(&wallet, output);
     if args.reencrypt {
         reencrypt(&wallet, output).await.map_err(|failure| {
@@ -189,6 +192,12 @@ fn exposure_text(exposure: &Exposure, paired: &[String]) -> String {
         if !names.is_empty() {
             text += &format!("\n{what}: {}", all_names(names));
         }
+    }
+    for (issuer, names) in &exposure.issuers {
+        let (issuer, names) = (super::list::quote_invisible(issuer), all_names(names));
+        text += &format!(
+            "\nTell the issuer {issuer} of the loss, so that it revokes the old copies and tokens of: {names}"
+        );
     }
     text
 }

@@ -4,7 +4,7 @@ use crate::failure::Failure;
 use anyhow::Context;
 use atomic_file::{Access, Draft};
 use client::credential::status::TrustAnchors;
-use node::{error::FileError, files::read_text};
+use node::error::FileError;
 use std::{
     fs,
     io::{self, Read},
@@ -41,9 +41,10 @@ pub(super) fn argument_or_input(argument: &str) -> Result<String, Failure> {
 
 /// Reads certificates of authorities, in PEM.
 pub(super) fn read_anchors(file: &Path) -> Result<TrustAnchors, Failure> {
-    let anchors = TrustAnchors::parse(read_text(file)?.as_bytes());
-    Ok(anchors
-        .ok_or_else(|| FileError::new(file, "has something else than certificates in PEM"))?)
+    let anchors = TrustAnchors::parse(&read(file)?);
+    Ok(anchors.ok_or_else(|| {
+        FileError::new(file, "has something else than certificates in PEM, or a damaged one")
+    })?)
 }
 
 /// Writes a new file with mode 0600.

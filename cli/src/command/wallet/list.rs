@@ -271,7 +271,7 @@ fn as_json(
         "batch": batch.map(|batch| json!({
             "copies": batch.copies, "unused": batch.unused, "renewable": batch.is_renewable,
             "deferred": batch.is_deferred, "device_bound": batch.is_device_bound,
-            "needs_login": batch.needs_login,
+            "needs_login": batch.needs_login, "exposure": batch.exposure,
         })),
     })
 }

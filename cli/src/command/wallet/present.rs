@@ -4,10 +4,10 @@
 
 use super::{
     ProfileArgs,
-    files::{argument_or_input, read_anchors},
+    files::{argument_or_input, read, read_anchors},
     list::{all_names, quote_invisible},
     migration,
-    renew::EdgeArgs,
+    renew::HolderArgs,
 };
 use crate::{
     escape::{escape_hidden, unescape_marks},
@@ -15,6 +15,7 @@ use crate::{
     output::Output,
     passphrase,
 };
+use client::credential::openid4vp::RegisteredVerifier;
 use client::{CopyUse, Disclosure, HolderError, Presentation};
 use serde_json::{Value, json};
 use std::{
@@ -27,7 +28,7 @@ use std::{
 pub(super) struct PresentArgs {
     /// The verifier's link; `-` for standard input.
     request: String,
-    /// Prefer this credential if several fit. Can be repeated.
+    /// Prefer this credential if several fit, or add it if it is optional. Can be repeated.
     #[arg(long = "use", value_name = "NAME")]
     preferred: Vec<String>,
     /// Send without asking, if the verifier is trusted.
@@ -48,8 +49,12 @@ pub(super) struct PresentArgs {
     /// Certificates of the verifiers' authorities, in PEM. They replace those that this device has kept.
     #[arg(long, value_name = "FILE")]
     verifier_anchors: Option<PathBuf>,
+    /// Trust a verifier by its client id, and a file with its certificate or JWK set. Can be repeated. They replace
+    /// those that this device has kept; an empty value removes all.
+    #[arg(long, value_name = "ID=FILE")]
+    registered_verifier: Vec<String>,
     #[command(flatten)]
-    edge: EdgeArgs,
+    holder: HolderArgs,
 }
 
 pub(super) async fn run(
@@ -62,10 +67,20 @@ pub(super) async fn run(
     if let Some(file) = &args.verifier_anchors {
         wallet.set_verifier_anchors(&read_anchors(file)?).await?;
     }
+    if !args.registered_verifier.is_empty() {
+        let named = args.registered_verifier.iter().filter(|text| !text.is_empty());
+        let verifiers = named.map(|text| read_registered(text)).collect::<Result<Vec<_>, _>>()?;
+        wallet.set_registered_verifiers(&verifiers).await?;
+    }
     let stored_names = args.preferred.iter().map(|name| wallet.get(name).map(|record| record.name));
     let preferred = stored_names.collect::<Result<Vec<_>, _>>()?;
-    let holder = wallet.holder(args.edge.options())?;
-    let presentation = holder.request_with(&request, &preferred);
+    let holder = wallet.holder(args.holder.options())?;
+    let presentation = async {
+        match args.decline && preferred.is_empty() {
+            true => holder.request_to_decline(&request).await,
+            false => holder.request_with(&request, &preferred).await,
+        }
+    };
     let mut presentation = output.waiting("the verifier", presentation).await?;
     let summary = as_text(&presentation);
     output.result(&summary, &as_json(&presentation));
@@ -77,10 +92,12 @@ pub(super) async fn run(
         return Ok(());
     }
     if !has_consent(&presentation, &summary, args, output)? {
-        let declined = output.waiting("the verifier", holder.decline(presentation)).await;
+        let declined =
+            output.waiting("the verifier", holder.decline_with_redirect(presentation)).await;
         migration::update(&wallet, output).await;
-        declined.map_err(|error| Failure::from(error).context("no claim was sent"))?;
-        output.result("declined; no claim was sent", &json!({ "outcome": "declined" }));
+        let redirect_uri =
+            declined.map_err(|error| Failure::from(error).context("no claim was sent"))?;
+        show_outcome("declined", "; no claim was sent", redirect_uri, output);
         return if args.decline { Ok(()) } else { Err(Failure::refused("you have declined")) };
     }
     // On the terminal, the user has seen the warning.
@@ -98,12 +115,23 @@ pub(super) async fn run(
         }
         error => error.into(),
     })?;
+    show_outcome("sent", "", redirect_uri, output);
+    Ok(())
+}
+
+fn read_registered(text: &str) -> Result<RegisteredVerifier, Failure> {
+    let wrong =
+        |problem: &str| Failure::usage(format!("--registered-verifier {text:?}: {problem}"));
+    let (client_id, file) = text.split_once('=').ok_or_else(|| wrong("write ID=FILE"))?;
+    RegisteredVerifier::new(client_id, &read(file.as_ref())?).map_err(|it| wrong(&it))
+}
+
+fn show_outcome(outcome: &str, remark: &str, redirect_uri: Option<String>, output: &Output) {
     let next = redirect_uri.as_ref().map(|uri| format!("; continue at {}", quote_invisible(uri)));
     output.result(
-        format!("sent{}", next.unwrap_or_default()),
-        &json!({ "outcome": "sent", "redirect_uri": redirect_uri }),
+        format!("{outcome}{remark}{}", next.unwrap_or_default()),
+        &json!({ "outcome": outcome, "redirect_uri": redirect_uri }),
     );
-    Ok(())
 }
 
 /// The user's answer, from the flags or the terminal. Fails if there is none.
@@ -132,7 +160,7 @@ fn has_consent(
         .map_err(|failure| failure.context("nothing was sent; --yes gives your consent"))
 }
 
-fn as_text(Presentation { verifier, credentials, .. }: &Presentation) -> String {
+fn as_text(Presentation { verifier, credentials, optional, .. }: &Presentation) -> String {
     let mut text = format!("verifier:  {}", quote_invisible(&verifier.client_id));
     if let Some(name) = &verifier.name {
         text += &format!("\nname:      {}", quote_invisible(name));
@@ -159,10 +187,13 @@ fn as_text(Presentation { verifier, credentials, .. }: &Presentation) -> String 
             text += &format!("\n  --use chooses another: {}", all_names(&one.alternatives));
         }
     }
+    if !optional.is_empty() {
+        text += &format!("\nnot sent, unless --use names them: {}", all_names(optional));
+    }
     text
 }
 
-fn as_json(Presentation { verifier, credentials, .. }: &Presentation) -> Value {
+fn as_json(Presentation { verifier, credentials, optional, .. }: &Presentation) -> Value {
     let credential = |one: &Disclosure| {
         let claims = one.claims.iter().map(|(path, value)| json!({ "path": path, "value": value }));
         json!({
@@ -176,7 +207,7 @@ fn as_json(Presentation { verifier, credentials, .. }: &Presentation) -> Value {
             "client_id": verifier.client_id, "name": verifier.name, "response_uri": verifier.response_uri,
             "trusted": verifier.is_trusted, "note": verifier.note,
         },
-        "credentials": Vec::from_iter(credentials.iter().map(credential)),
+        "credentials": Vec::from_iter(credentials.iter().map(credential)), "optional": optional,
     })
 }
 

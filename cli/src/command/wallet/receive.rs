@@ -3,14 +3,16 @@
 mod redirect;
 
 use super::{
-    ProfileArgs, batches,
+    ProfileArgs,
+    attester::AttesterArgs,
+    batches,
     files::argument_or_input,
     list::{all_names, quote_invisible},
     migration,
     records::Incomplete,
 };
 use crate::{escape::escape_hidden, failure::Failure, output::Output};
-use client::{Access, Holder, HolderOptions, Offer, ReceiveOptions, Received, SharedWallet};
+use client::{Access, Holder, Offer, ReceiveOptions, Received, SharedWallet};
 use redirect::Redirect;
 use serde_json::json;
 
@@ -26,18 +28,20 @@ pub(super) struct ReceiveArgs {
     /// The code that the issuer has sent in another way. Default: ask on the terminal.
     #[arg(long, value_name = "CODE", env = "HOLDFAST_TRANSACTION_CODE", hide_env_values = true)]
     transaction_code: Option<String>,
-    /// The record's name. Replaces a received credential with this name and type.
+    /// The record's name. Replaces a received credential with this name, if the new one is about the same subject.
     #[arg(long)]
     name: Option<String>,
     /// Keep the credential and its keys on this device only. A new phone then needs a new issuance.
     #[arg(long)]
     device_keys: bool,
-    /// The id under which the issuer knows this wallet app.
+    /// The id under which the issuer knows this wallet app. --again remembers it.
     #[arg(long, value_name = "ID")]
     client_id: Option<String>,
     /// Where the browser returns after a login. Default: a free port of 127.0.0.1.
     #[arg(long, value_name = "URI")]
     redirect_uri: Option<String>,
+    #[command(flatten)]
+    attester: AttesterArgs,
 }
 
 pub(super) async fn run(
@@ -47,14 +51,14 @@ pub(super) async fn run(
 ) -> Result<(), Failure> {
     let offer = args.offer.as_deref().map(argument_or_input).transpose()?;
     let wallet = profile.open()?;
-    let holder = wallet.holder(HolderOptions::default())?;
+    let holder = wallet.holder(args.attester.options())?;
     let mut options = ReceiveOptions {
         name: args.name.clone(),
         device_keys: args.device_keys,
         ..ReceiveOptions::default()
     };
     args.client_id.iter().for_each(|id| options.client_id.clone_from(id));
-    let (mut received, mut failed) = (Vec::new(), Incomplete::default());
+    let (mut received, mut failed) = (Vec::<Received>::new(), Incomplete::default());
     if let Some(offer) = offer {
         let offer = output.waiting("the issuer", holder.offer(&offer)).await?;
         received = accept(&holder, &offer, options, args, output).await?;
@@ -63,7 +67,19 @@ pub(super) async fn run(
             Some(Some(name)) => vec![name.clone()],
             _ => wallet.inspect(batches::to_receive_again)?,
         };
+        let (is_named, imported) =
+            (matches!(args.again, Some(Some(_))), wallet.inspect(batches::needing_offer)?);
+        if !is_named && !imported.is_empty() {
+            output.warning(&format!(
+                "ask the issuers of these imported credentials for offers: {}",
+                all_names(&imported)
+            ));
+        }
         for name in names {
+            // One login can bring several data sets.
+            if received.iter().any(|one| one.name == name) {
+                continue;
+            }
             options.name = Some(name.clone());
             let again = async {
                 let offer = output.waiting("the issuer", holder.offer_again(&name)).await?;
@@ -99,7 +115,8 @@ async fn accept(
     show_offer(offer, output);
     let (code, authorization, redirect);
     let access = if offer.needs_login() {
-        let listener = Redirect::listen(args.redirect_uri.as_deref()).await?;
+        let earlier = offer.redirect_uri.as_deref().filter(|_| args.client_id.is_none());
+        let listener = Redirect::listen(args.redirect_uri.as_deref().or(earlier)).await?;
         options.redirect_uri.clone_from(&listener.uri);
         authorization = output.waiting("the issuer", holder.authorize(offer, &options)).await?;
         output.result(
@@ -157,12 +174,12 @@ fn show(received: &[Received], output: &Output) {
             json!({
                 "name": one.name, "type": one.credential_type, "issuer": one.issuer,
                 "copies": one.copies, "deferred": one.is_deferred, "device_bound": one.is_device_bound,
-                "renewable": one.is_renewable, "pushed": one.is_pushed, "error": one.error,
+                "renewable": one.is_renewable, "pushed": one.is_pushed, "error": one.error, "notes": one.notes,
             })
         };
         output.value(&json!({ "received": Vec::from_iter(received.iter().map(as_json)) }));
     } else if received.is_empty() {
-        output.text("no credential needs a new issuance");
+        output.text("no received credential needs a new issuance");
     }
     for one in received.iter().filter(|one| one.error.is_none()) {
         let state = match (one.is_deferred, one.copies) {
@@ -183,6 +200,9 @@ fn show(received: &[Received], output: &Output) {
         let pushed = if one.is_pushed { "pushed" } else { "NOT pushed yet; run `push`" };
         let name = quote_invisible(&one.name);
         output.text(format!("{name}: {state}\n  {place}\n  {renewal}\n  {pushed}"));
+        one.notes
+            .iter()
+            .for_each(|note| output.warning(&format!("{name}: {}", escape_hidden(note))));
     }
 }
 

@@ -278,6 +278,7 @@ fn show(
     members.retain(|now| is_shown(now) && report.devices.iter().any(|found| found.id == now.id));
     let records = wallet.list()?.len();
     super::list::warn_of_unreadable(wallet, output);
+    super::renew::warn_of_exposures(wallet, &[], output);
     super::receive::advise(wallet, output);
     if output.is_json() {
         output.value(&json!({

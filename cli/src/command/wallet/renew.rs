@@ -1,7 +1,9 @@
 //! `wallet renew`, and the updates of received credentials that `watch` and `lost` run.
 
 use super::{
-    ProfileArgs, batches,
+    ProfileArgs,
+    attester::AttesterArgs,
+    batches,
     list::{all_names, quote_invisible},
     migration,
 };
@@ -10,48 +12,63 @@ use client::{Holder, HolderOptions, SharedWallet, Update};
 use futures::StreamExt;
 use serde_json::{Value, json};
 
-/// The source of status lists.
-#[derive(Debug, Default, clap::Args)]
-pub(super) struct EdgeArgs {
+/// The sources of status lists and attestations.
+#[derive(Debug, clap::Args)]
+pub(super) struct HolderArgs {
     /// Get status lists from this edge, and wait there for their changes. Default: ask the issuers.
     #[arg(long, value_name = "URL", env = "HOLDFAST_EDGE", hide_env_values = true)]
     edge: Option<String>,
+    #[command(flatten)]
+    attester: AttesterArgs,
 }
 
-impl EdgeArgs {
+impl HolderArgs {
     pub(super) fn options(&self) -> HolderOptions {
-        HolderOptions { edge: self.edge.clone(), ..HolderOptions::default() }
+        HolderOptions { edge: self.edge.clone(), ..self.attester.options() }
     }
 }
 
 pub(super) async fn run(
     profile: &ProfileArgs,
     name: Option<&str>,
-    edge: &EdgeArgs,
+    holder: &HolderArgs,
     output: &Output,
 ) -> Result<(), Failure> {
-    let updates = update(&profile.open()?, name, edge, output).await?;
+    let wallet = profile.open()?;
+    let before = wallet.inspect(batches::exposures)?;
+    let updates = update(&wallet, name, holder.options(), output).await?;
+    warn_of_exposures(&wallet, &before, output);
     let count = |is_counted: fn(&&Update) -> bool| updates.iter().filter(is_counted).count();
     match (
         count(|update| matches!(update, Update::NeedsLogin { .. })),
         count(|update| matches!(update, Update::Busy { .. } | Update::Failed { .. })),
     ) {
         (0, 0) => Ok(()),
-        (0, _) => Err(Failure::unavailable("not everything is renewed; try again later")),
+        (0, _) => Err(Failure::unavailable(
+            "not everything is renewed; try again later, and run `receive --again NAME` if the error lasts",
+        )),
         _ => Err(Failure::refused("not everything is renewed; `receive --again` starts a login")),
     }
 }
 
 /// Renews what a revoked device could use. A failure is only a warning, because the revocation has worked.
-pub(super) async fn after_revocation(wallet: &SharedWallet, output: &Output) {
+pub(super) async fn after_revocation(
+    wallet: &SharedWallet,
+    attester: &AttesterArgs,
+    output: &Output,
+) {
     if wallet.omitted().is_ok_and(|omitted| !omitted.is_empty()) {
         output.warning("this device does not store all records; if those are received credentials, run `renew` on a device that has them");
     }
     if wallet.inspect(batches::has_any).is_ok_and(|has_any| !has_any) {
         return;
     }
-    let problem = match update(wallet, None, &EdgeArgs::default(), output).await {
-        Ok(updates) if !updates.iter().any(|update| matches!(update, Update::Failed { .. })) => {
+    let problem = match update(wallet, None, attester.options(), output).await {
+        Ok(updates)
+            if !updates
+                .iter()
+                .any(|update| matches!(update, Update::Failed { .. } | Update::Busy { .. })) =>
+        {
             return;
         }
         Ok(_) => String::new(),
@@ -62,14 +79,26 @@ pub(super) async fn after_revocation(wallet: &SharedWallet, output: &Output) {
     ));
 }
 
+/// Names the use that revoked devices can still make of received credentials, unless it is `known`.
+pub(super) fn warn_of_exposures(
+    wallet: &SharedWallet,
+    known: &[(String, String)],
+    output: &Output,
+) {
+    let exposures = wallet.inspect(batches::exposures).unwrap_or_default();
+    for (name, exposure) in exposures.iter().filter(|exposure| !known.contains(exposure)) {
+        output.warning(&format!("{}: {}", quote_invisible(name), escape_hidden(exposure)));
+    }
+}
+
 /// Renews one credential, or checks all and renews those that are due. Shows the results.
 async fn update(
     wallet: &SharedWallet,
     name: Option<&str>,
-    edge: &EdgeArgs,
+    options: HolderOptions,
     output: &Output,
 ) -> Result<Vec<Update>, Failure> {
-    let holder = wallet.holder(edge.options())?;
+    let holder = wallet.holder(options)?;
     let updates = async {
         match name {
             Some(name) => holder.renew(name).await.map(|update| vec![update]),
@@ -115,13 +144,13 @@ fn describe(update: &Update) -> Option<(String, Value)> {
             (name, text, json!({ "update": "renewed", "changed_claims": changed_claims }))
         }
         Update::Deferred { name } => {
-            (name, "the issuer has not issued it yet".to_owned(), json!({ "update": "deferred" }))
+            (name, "the issuer has not issued it yet, or only for a later date; the wallet keeps waiting".to_owned(), json!({ "update": "deferred" }))
         }
         Update::Busy { name } => {
             (name, "another device or process is renewing it; an interrupted renewal blocks it for minutes".to_owned(), json!({ "update": "busy" }))
         }
         Update::NeedsLogin { name, reason } => {
-            let text = format!("needs a login ({}); run `receive --again`", escape_hidden(reason));
+            let text = format!("needs a login ({}); run `receive --again`, or ask the issuer for a new offer", escape_hidden(reason));
             (name, text, json!({ "update": "needs_login", "reason": reason }))
         }
         Update::Failed { name, reason } => {

@@ -27,7 +27,7 @@ const NAMES_SHOWN: usize = 10;
 #[derive(Debug, clap::Args)]
 pub(super) struct WatchArgs {
     #[command(flatten)]
-    edge: renew::EdgeArgs,
+    holder: renew::HolderArgs,
     /// Longest random wait before work that is not urgent. It hides the time of presentations. Default: 5m.
     #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
     delay: Option<Duration>,
@@ -166,7 +166,7 @@ pub(super) async fn watch(
     args: WatchArgs,
     output: &Output,
 ) -> Result<(), Failure> {
-    let mut options = args.edge.options();
+    let mut options = args.holder.options();
     options.delay = args.delay.unwrap_or(options.delay);
     let wallet = &profile.open()?;
     let mut holder = Some(wallet.holder(options)?);

@@ -88,3 +88,34 @@ async fn a_deferred_credential_is_collected_and_shown_without_its_secrets() {
     let status = phone.text(&["status"]).await;
     assert!(status.contains("valid, checked") && status.contains("10 of 10 copies"), "{status}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_program_attests_the_keys_and_signs_with_them() {
+    let world = World::start().await;
+    let (phone, path) = (Device::create(&world).await, world.cluster.scratch().join("attester"));
+    let (signer, program) =
+        (world.authority.certify("Provider", "wallet.example").unwrap(), tests::text(&path));
+    let keys = [crypto::jwk::encode(signer.key.public())];
+    let claims =
+        serde_json::json!({ "attested_keys": keys, "nonce": "NONCE", "iat": 1, "exp": u32::MAX });
+    let jwt = signer.jwt("key-attestation+jwt", &claims).unwrap();
+    for (end, content) in [
+        ("key", signer.key_pem.expose()),
+        ("claims", claims.to_string().as_bytes()),
+        ("jwt", jwt.as_bytes()),
+    ] {
+        std::fs::write(path.with_extension(end), content).unwrap();
+    }
+    let offer = world.issuer.offer(OfferOptions { attested_keys: true, ..OfferOptions::default() });
+    phone.run(&["receive", &offer, "--attester", program]).await.failed(3, "keeps the tokens");
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/lifecycle/commands/attester.sh");
+    std::os::unix::fs::symlink(script, &path).unwrap();
+
+    phone.json(&["renew", "--attester", program]).await;
+
+    let asked = world.verifier.ask(&crate::support::query(Format::SdJwt, &["given_name"])).await;
+    phone
+        .json(&["present", &asked.link, "--yes", "--allow-untrusted", "--attester", program])
+        .await;
+    assert_eq!(world.verifier.result(&asked).await["result"], "valid");
+}

@@ -16,7 +16,7 @@ use crate::support::{World, log_in, query};
 
 type Answer<T> = BoxFuture<'static, Result<T, String>>;
 
-struct Hardware {
+pub(super) struct Hardware {
     provider: Signer,
     /// The first is the key of the wallet attestation.
     keys: Mutex<Vec<SoftwareKey>>,
@@ -25,13 +25,13 @@ struct Hardware {
 }
 
 impl Hardware {
-    fn new(authority: &Authority, confuses_keys: bool) -> Arc<Self> {
+    pub(super) fn new(authority: &Authority, confuses_keys: bool) -> Arc<Self> {
         let provider = authority.certify("Specimen Wallet Provider", "wallet.example").unwrap();
         let keys = vec![SoftwareKey::generate(&mut rng())].into();
         Arc::new(Self { provider, keys, signed: Mutex::default(), confuses_keys })
     }
 
-    fn options(self: &Arc<Self>) -> HolderOptions {
+    pub(super) fn options(self: &Arc<Self>) -> HolderOptions {
         HolderOptions { attester: Some(self.clone()), ..HolderOptions::default() }
     }
 

@@ -1,105 +1,20 @@
-//! Issuers whose answers are changed on the way. The wallet reaches them in memory at every URL.
+//! Issuers whose answers are hostile or unusual.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
-use client::{Holder, HolderOptions, Http, ReceiveOptions, SharedWallet, Update};
-use futures::future::BoxFuture;
-use http::{Request, Response};
+use client::{HolderOptions, ReceiveOptions, Update};
+use http::Response;
 use issuer::{Authority, Flow, Format, Issuer, OfferOptions, Settings};
 use serde_json::{Value, json};
 use tests::TestCluster;
 
-use super::{assert_fails, assert_presents, assert_renewed, new_wallet, receive};
-use crate::support::{InMemory, World};
+use super::scene::{ISSUER, SERVER, Scene, URL};
+use super::{assert_fails, assert_presents, assert_renewed, new_wallet};
+use crate::support::World;
 
-const URL: &str = "https://issuer.example/tenant";
-const ISSUER: &str = "/openid-credential-issuer";
-const SERVER: &str = "/oauth-authorization-server";
 const PID: &str = "/credential_configurations_supported/pid-sd-jwt";
 const LOOPBACK: &str = "http://127.0.0.1:9/x";
-
-type Rule = Arc<dyn Fn(&str, &mut Response<Bytes>) + Send + Sync>;
-
-/// Lets a rule change each answer, and notes each request.
-struct Tampering {
-    issuer: InMemory,
-    rule: Mutex<Rule>,
-    requests: Mutex<Vec<Request<Bytes>>>,
-}
-
-impl Http for Tampering {
-    fn send(
-        &self,
-        request: Request<Bytes>,
-        limit: usize,
-    ) -> BoxFuture<'static, Result<Response<Bytes>, String>> {
-        self.requests.lock().unwrap().push(request.clone());
-        let (path, rule) = (request.uri().path().to_owned(), self.rule.lock().unwrap().clone());
-        let response = self.issuer.send(request, limit);
-        Box::pin(async move {
-            let mut response = response.await?;
-            rule(&path, &mut response);
-            Ok(response)
-        })
-    }
-}
-
-struct Scene {
-    issuer: Issuer,
-    holder: Holder,
-    network: Arc<Tampering>,
-}
-
-impl Scene {
-    fn new(issuer: Issuer, wallet: &SharedWallet) -> Self {
-        issuer.configure(|settings| settings.batch_size = 3);
-        let rule: Rule = Arc::new(|_, _| {});
-        let network = Arc::new(Tampering {
-            issuer: InMemory(issuer.router()),
-            rule: rule.into(),
-            requests: Mutex::default(),
-        });
-        let options = HolderOptions { http: Some(network.clone()), ..HolderOptions::default() };
-        Self { issuer, holder: wallet.holder(options).unwrap(), network }
-    }
-
-    /// Replaces the rule, and forgets the requests.
-    fn rule(&self, rule: impl Fn(&str, &mut Response<Bytes>) + Send + Sync + 'static) {
-        *self.network.rule.lock().unwrap() = Arc::new(rule);
-        self.network.requests.lock().unwrap().clear();
-    }
-
-    /// Changes the JSON of the successful answers whose path contains `part`.
-    fn edit(&self, part: &'static str, edit: impl Fn(&mut Value) + Send + Sync + 'static) {
-        self.rule(move |path, response| {
-            if path.contains(part) && response.status().is_success() {
-                let mut body = serde_json::from_slice(response.body()).unwrap();
-                edit(&mut body);
-                *response.body_mut() = body.to_string().into();
-            }
-        });
-    }
-
-    /// Sets the member at a JSON pointer whose parent exists.
-    fn set(&self, part: &'static str, pointer: &str, value: Value) {
-        let (parent, name) = pointer.rsplit_once('/').unwrap();
-        let (parent, name) = (parent.to_owned(), name.to_owned());
-        self.edit(part, move |body| body.pointer_mut(&parent).unwrap()[&name] = value.clone());
-    }
-
-    fn sent(&self, part: &str) -> Vec<Request<Bytes>> {
-        let requests = self.network.requests.lock().unwrap();
-        requests.iter().filter(|request| request.uri().path().contains(part)).cloned().collect()
-    }
-
-    async fn receive(&self) -> Result<client::Received, client::HolderError> {
-        let link =
-            self.issuer.offer(OfferOptions { by_reference: true, ..OfferOptions::default() });
-        Ok(receive(&self.holder, &link).await?.remove(0))
-    }
-}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn hostile_and_unsupported_offers_and_answers_are_refused_by_name() {
@@ -146,14 +61,23 @@ async fn hostile_and_unsupported_offers_and_answers_are_refused_by_name() {
         ("/token", "/access_token".into(), json!("a\r\nb: c"), "header"),
         ("/nonce", "/c_nonce".into(), json!(1), "no c_nonce"),
         (ISSUER, of_pid("vct"), json!("urn:example:other"), "another type"),
-        ("/credential", "/credentials".into(), json!([]), "1 to 32"),
+        ("/credential", "/credentials".into(), json!([]), "neither credentials"),
         ("/credential", "/credentials".into(), Value::Null, "neither credentials"),
-        ("/credential", "/credentials/1/credential".into(), json!("e30.e30.AA~"), "unusable"),
+        (
+            "/credential",
+            "/credentials".into(),
+            json!([{ "credential": "e30.e30.AA~" }]),
+            "unusable",
+        ),
     ] {
         scene.set(part, &pointer, value);
         assert_fails(scene.receive().await, "invalid_message", text);
     }
     scene.edit("/credential", |body| body["credentials"][1] = body["credentials"][0].clone());
+    assert_eq!(scene.receive().await.unwrap().copies, 2);
+    let first = std::sync::OnceLock::new();
+    scene.edit("/credential", move |body| *body = first.get_or_init(|| body.clone()).clone());
+    scene.receive().await.unwrap();
     assert_fails(scene.receive().await, "invalid_message", "key of its own");
 
     scene.rule(|path, response| {

@@ -43,7 +43,7 @@ async fn an_imported_device_bound_credential_has_no_share_until_it_is_renewed() 
     let moved = phone.move_to_new_wallet(&world).await;
 
     moved.has_no_copy(&world).await;
-    moved.renews("pid").await;
+    assert!(moved.holder.update().await.unwrap().contains(&super::renewed()));
     assert_eq!(moved.present(&world).await.0, CopyUse::Unused);
 }
 

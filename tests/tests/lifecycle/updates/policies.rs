@@ -53,23 +53,22 @@ async fn a_new_issuance_replaces_the_old_one_also_on_a_device_that_is_behind_or_
         tablet.wallet.pull().await.unwrap();
         tablet.renews("pid").await;
         phone.wallet.reconnect(settings).unwrap();
+        let mut claims = issuer::specimen();
+        claims["issuance_date"] = name.into();
 
         phone
-            .receive(
-                &world,
-                OfferOptions {
-                    claims: Some(json!({ "family_name": name })),
-                    ..OfferOptions::default()
-                },
-            )
+            .receive(&world, OfferOptions { claims: Some(claims), ..OfferOptions::default() })
             .await;
 
         phone.wallet.reconnect(world.cluster.settings()).unwrap();
         phone.wallet.push().await.unwrap();
         tablet.wallet.pull().await.unwrap();
-        assert_eq!(tablet.present(&world).await.1, name);
-        tablet.wallet.settle("pid", None).await.unwrap();
-        assert_eq!(tablet.present(&world).await.1, name);
+        for _ in 0..2 {
+            let asked = world.verifier.ask(&query(Format::SdJwt, &["issuance_date"])).await;
+            let shown = tablet.holder.request(&asked.link).await.unwrap().credentials.remove(0);
+            assert!(shown.claims[0].1.contains(name) && tablet.wallet.list().unwrap().len() == 1);
+            tablet.wallet.settle("pid", None).await.unwrap();
+        }
     }
 }
 
@@ -80,9 +79,7 @@ async fn a_credential_that_the_issuer_has_changed_is_not_presented_until_it_is_r
 
     world.issuer.update(ERIKA, json!({ "family_name": "Gabler" })).await.unwrap();
 
-    assert!(
-        phone.refusal(&world).await.ends_with("was changed by its issuer, and needs a renewal")
-    );
+    assert!(phone.refusal(&world).await.contains("was changed by its issuer, and needs a renewal"));
 }
 
 #[tokio::test(flavor = "multi_thread")]

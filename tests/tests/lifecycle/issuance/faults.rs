@@ -1,0 +1,111 @@
+//! An issuer that fails, refuses or answers oddly at each step of an issuance.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI32, Ordering};
+
+use client::{HolderOptions, Update};
+use issuer::{Format, OfferOptions, Settings};
+use serde_json::json;
+
+use super::scene::Scene;
+use super::{assert_fails, assert_presents, assert_renewed, new_wallet, receive};
+use crate::support::{ERIKA, PASSING_FAULTS, World, answer, refusal};
+
+const NAME: &str = "Specimen PID";
+
+/// There is no refresh token that could make up for a lost transaction.
+#[tokio::test(flavor = "multi_thread")]
+async fn after_a_passing_fault_at_any_step_the_offer_is_unused_or_its_record_gets_the_copies() {
+    let world = World::with(1, Settings { refresh_tokens: false, ..Settings::default() }).await;
+    for (status, body) in PASSING_FAULTS {
+        let wallet = new_wallet(&world.cluster).await;
+        let scene = Scene::new(world.issuer.clone(), &wallet);
+        for step in 0.. {
+            let left = Arc::new(AtomicI32::new(step));
+            let counted = left.clone();
+            scene.filter(move |_| {
+                (counted.fetch_sub(1, Ordering::SeqCst) == 0).then(|| answer(status, body))
+            });
+            let link =
+                world.issuer.offer(OfferOptions { deferred: true, ..OfferOptions::default() });
+
+            if receive(&scene.holder, &link).await.is_err() && wallet.get(NAME).is_err() {
+                receive(&scene.holder, &link).await.unwrap();
+            }
+            world.issuer.deliver(ERIKA).unwrap();
+            if !matches!(scene.holder.renew(NAME).await, Ok(Update::Renewed { .. })) {
+                assert_renewed(scene.holder.renew(NAME).await);
+            }
+
+            assert_eq!(wallet.list().unwrap().len(), 1, "{status} {body} at step {step}");
+            wallet.delete(NAME).await.unwrap();
+            if left.load(Ordering::SeqCst) >= 0 {
+                assert!(step > 8);
+                break;
+            }
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_final_refusal_keeps_the_copies_and_asks_for_a_login() {
+    let world = World::start().await;
+    let wallet = new_wallet(&world.cluster).await;
+    let scene = Scene::new(world.issuer.clone(), &wallet);
+    scene.receive().await.unwrap();
+    let refuse =
+        |code| scene.filter(move |it| (it.uri().path() == "/credential").then(|| refusal(code)));
+
+    refuse("unheard_of");
+    assert_fails(scene.holder.renew(NAME).await, "unheard_of", "the stored credential stays");
+    assert_eq!(scene.holder.update().await.unwrap(), []);
+    refuse("credential_request_denied");
+    assert!(matches!(scene.holder.renew(NAME).await, Ok(Update::NeedsLogin { .. })));
+    assert_fails(scene.receive().await, "credential_request_denied", "that is final");
+
+    assert_eq!(wallet.list().unwrap().len(), 1);
+    assert_presents(&world, &wallet.holder(HolderOptions::default()).unwrap(), Format::SdJwt).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_batch_above_the_size_of_a_record_keeps_the_copies_that_fit() {
+    let world = World::start().await;
+    let scene = Scene::new(world.issuer.clone(), &new_wallet(&world.cluster).await);
+    let claims = Some(json!({ "picture": "a".repeat(3_000_000) }));
+    let link = world.issuer.offer(OfferOptions { claims, ..OfferOptions::default() });
+
+    let received = receive(&scene.holder, &link).await.unwrap().remove(0);
+
+    assert_eq!((received.copies, received.is_deferred, received.is_pushed), (1, false, true));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn valid_copies_give_way_neither_to_expired_ones_nor_to_those_of_a_later_date() {
+    let world = World::start().await;
+    let wallet = new_wallet(&world.cluster).await;
+    let scene = Scene::new(world.issuer.clone(), &wallet);
+    scene.receive().await.unwrap();
+    let date = |claim: &'static str, time_s: u64| {
+        let issuer = world.issuer.clone();
+        scene.edit("/credential", move |body| {
+            let (jwt, disclosures) =
+                body["credentials"][0]["credential"].as_str().unwrap().split_once('~').unwrap();
+            let mut claims =
+                crypto::jws::json(jwt.split('.').nth(1).unwrap().as_bytes()).unwrap().unwrap();
+            claims[claim] = time_s.into();
+            let jwt = issuer.signer().jwt("dc+sd-jwt", &claims).unwrap();
+            body["credentials"] = json!([{ "credential": format!("{jwt}~{disclosures}") }]);
+        });
+    };
+
+    date("exp", 1);
+    assert_fails(scene.holder.renew(NAME).await, "invalid_message", "expired already");
+    date("nbf", 4_000_000_000);
+    assert!(matches!(scene.holder.renew(NAME).await, Ok(Update::Deferred { .. })));
+
+    assert_presents(&world, &wallet.holder(HolderOptions::default()).unwrap(), Format::SdJwt).await;
+    let mut record = wallet.get(NAME).unwrap();
+    *record.body = str::from_utf8(&record.body).unwrap().replace(":4000000000", ":1").into();
+    wallet.put(record.clone()).await.unwrap();
+    assert_eq!(wallet.inspect(|it| it.batch_info(&record)).unwrap().unwrap().copies, 1);
+}
