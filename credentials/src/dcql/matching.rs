@@ -96,9 +96,15 @@ impl Matched<'_> {
         let (mut found, mut next) = (BTreeSet::new(), vec![(Path::new(), self.claims)]);
         while let Some((path, value)) = next.pop() {
             let below = |(step, child)| ([&path[..], &[step]].concat(), child);
-            next.extend(path::children(value).map(below).filter(|(path, _)| self.needs(path)));
+            let (needed, dropped): (Vec<_>, Vec<_>) =
+                path::children(value).map(below).partition(|(path, _)| self.needs(path));
+            next.extend(needed);
+            // An element may be dropped because its requested member is withheld.
+            let has_gap = || {
+                path::is_incomplete(value) || dropped.iter().any(|(_, it)| path::hides_content(it))
+            };
             // A query for one member of an object misses none of the others.
-            if path::is_incomplete(value) && (value.is_array() || self.selects_all_of(&path)) {
+            if (value.is_array() || self.selects_all_of(&path)) && has_gap() {
                 found.insert(path);
             }
         }

@@ -54,6 +54,11 @@ pub(super) fn is_incomplete(value: &Value) -> bool {
     length.is_some_and(|length| children(value).count() < length)
 }
 
+/// Whether a value, or any part of it, is incomplete.
+pub(super) fn hides_content(value: &Value) -> bool {
+    is_incomplete(value) || children(value).any(|(_, child)| hides_content(child))
+}
+
 /// The selected values, each with its own path. A step that meets a value of the wrong type selects nothing at all.
 pub(super) fn select<'v>(root: &'v Value, path: &[Step]) -> Vec<(Path, &'v Value)> {
     let mut selected = vec![(Path::new(), root)];

@@ -29,6 +29,11 @@ impl TrustAnchors {
         self.0.is_empty()
     }
 
+    /// Removes the certificates that `is_kept` refuses.
+    pub fn retain(&mut self, is_kept: impl Fn(&CertificateInfo) -> bool) {
+        self.0.retain(|der| CertificateInfo::read(der).is_some_and(|it| is_kept(&it)));
+    }
+
     /// The certificates in DER.
     pub fn certificates(&self) -> &[Vec<u8>] {
         &self.0

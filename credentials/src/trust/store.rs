@@ -13,6 +13,7 @@ use super::cache::{Cache, Path, Validated};
 use super::list::TrustedList;
 use crate::signer::Signer;
 use crate::status::{List, TrustAnchors};
+use crate::x509::crl::Crl;
 use crate::x509::info::CertificateInfo;
 use crate::x509::path::PathError;
 
@@ -21,7 +22,7 @@ use crate::x509::path::PathError;
 pub struct Trust {
     anchors: Vec<Anchor>,
     lists: Vec<Listed>,
-    barred: Vec<VerifyingKey>,
+    barred: Vec<CertificateInfo>,
     cache: Cache,
 }
 
@@ -100,12 +101,43 @@ impl Trust {
 
     /// Refuses every path with the key of this signer or authority, also in another certificate.
     pub fn bar(&mut self, certificate: &CertificateInfo) {
-        self.barred.extend(certificate.key.clone());
+        self.barred.push(certificate.clone());
     }
 
-    /// Whether [`bar`](Self::bar) has named the key of this certificate.
+    /// Whether [`bar`](Self::bar) has named the key of this certificate, or the authority that has signed it.
     pub fn bars(&self, certificate: &CertificateInfo) -> bool {
-        certificate.key.as_ref().is_ok_and(|key| self.barred.contains(key))
+        certificate.key.as_ref().is_ok_and(|key| self.bars_key(key))
+            || self.barred.iter().any(|barred| barred.has_certified(certificate))
+    }
+
+    fn bars_key(&self, key: &VerifyingKey) -> bool {
+        self.barred.iter().any(|barred| barred.key.as_ref() == Ok(key))
+    }
+
+    /// Reads the CRL of an authority, in DER or PEM. After a change of keys, an anchor with the same name and owner may
+    /// have signed it. The error is for the operator.
+    pub fn read_crl(&self, file: &[u8], authority: &CertificateInfo) -> Result<Crl, String> {
+        let namesakes = || self.certificates().filter(|(_, it)| it.subject == authority.subject);
+        let is_own = |anchor: &Anchor| {
+            namesakes().any(|(own, it)| it.key == authority.key && own.has_same_owner(anchor))
+        };
+        let others = namesakes().filter(|(anchor, it)| is_own(anchor) && !self.bars(it));
+        let signers = Vec::from_iter([authority].into_iter().chain(others.map(|(_, it)| it)));
+        Crl::read(file, authority, &signers)
+    }
+
+    /// The roots whose CRLs count. A root may name the CRL of its signers.
+    pub fn roots_with_crls(&self) -> impl Iterator<Item = &CertificateInfo> {
+        let checked =
+            self.certificates().filter(|(anchor, _)| !anchor.terms.waived.contains(&Rule::Crl));
+        checked.map(|(_, it)| it).filter(|it| it.is_self_issued)
+    }
+
+    fn certificates(&self) -> impl Iterator<Item = (&Anchor, &CertificateInfo)> {
+        self.anchors.iter().filter_map(|anchor| match &anchor.identity {
+            Identity::Certificate(certificate) => Some((anchor, &**certificate)),
+            Identity::Key { .. } => None,
+        })
     }
 
     /// Whether an anchor or a list is meant for issuers of this type.
@@ -258,7 +290,7 @@ impl Trust {
     fn keys(&self, purpose: Purpose<'_>) -> impl Iterator<Item = (&Anchor, &str, &VerifyingKey)> {
         self.anchors.iter().filter_map(move |anchor| match &anchor.identity {
             Identity::Key { issuer, key }
-                if self.counts(anchor, purpose) && !self.barred.contains(key) =>
+                if self.counts(anchor, purpose) && !self.bars_key(key) =>
             {
                 Some((anchor, issuer.as_str(), key))
             }

@@ -21,26 +21,46 @@ pub enum CrlState {
 pub type Crls<'a> = &'a dyn Fn(&str, &CertificateInfo) -> CrlState;
 
 impl Run<'_> {
-    /// A revocation outranks a CRL that is missing.
+    /// One path that passes suffices, but a revocation on any path counts.
     pub(super) fn check_crls(&mut self, paths: &[TrustPath<'_>]) -> Result<(), Failure> {
-        let mut result = Ok(());
-        for path in paths.iter().filter(|path| path.enforces(Rule::Crl)) {
-            for pair in path.certificates.windows(2) {
-                match self.check_certificate(&pair[0], &pair[1]) {
-                    revoked @ Err(Failure(Reason::SignerRevoked, _)) => return revoked,
-                    checked => result = result.and(checked),
-                }
-            }
-        }
-        result
+        let results = Vec::from_iter(paths.iter().map(|path| self.check_path(path)));
+        let rank = |result: &Result<Vec<String>, Failure>| match result {
+            Err(Failure(Reason::SignerRevoked, _)) => 0,
+            Ok(unchecked) => 1 + unchecked.len(),
+            Err(_) => usize::MAX,
+        };
+        let unchecked = results.into_iter().min_by_key(rank).transpose()?;
+        self.unchecked_crls.extend(unchecked.into_iter().flatten());
+        Ok(())
     }
 
-    /// The URIs of one certificate are mirrors, so the first fresh CRL decides.
+    /// Returns the CRLs that were not checked. A revocation outranks a CRL that is missing.
+    fn check_path(&mut self, path: &TrustPath<'_>) -> Result<Vec<String>, Failure> {
+        let Some(anchor) = path.certificates.last().filter(|_| path.enforces(Rule::Crl)) else {
+            return Ok(Vec::new());
+        };
+        // The key that signs the CRL of such an anchor is unknown.
+        let mut unchecked =
+            if anchor.is_self_issued { Vec::new() } else { anchor.crl_uris.clone() };
+        let mut failure = None;
+        for pair in path.certificates.windows(2) {
+            match self.check_certificate(&pair[0], &pair[1]) {
+                Ok(true) => {}
+                Ok(false) => unchecked.extend_from_slice(&pair[0].crl_uris),
+                Err(revoked @ Failure(Reason::SignerRevoked, _)) => return Err(revoked),
+                Err(other) => failure = failure.or(Some(other)),
+            }
+        }
+        failure.map_or(Ok(unchecked), Err)
+    }
+
+    /// Returns whether a CRL was checked. The URIs are mirrors: one fresh CRL suffices, and each can revoke.
     fn check_certificate(
         &mut self,
         certificate: &CertificateInfo,
         authority: &CertificateInfo,
-    ) -> Result<(), Failure> {
+    ) -> Result<bool, Failure> {
+        let mut is_checked = false;
         let mut failure = None;
         for uri in &certificate.crl_uris {
             let reason = match (self.crls)(uri, authority) {
@@ -57,15 +77,16 @@ impl Run<'_> {
                             ));
                         }
                         Some(false) if has_ended || self.is_too_old(fetched_s) => Reason::CrlStale,
-                        Some(false) => return Ok(()),
+                        Some(false) => {
+                            is_checked = true;
+                            continue;
+                        }
                         None => Reason::CrlMissing,
                     }
                 }
             };
             failure.get_or_insert(Failure(reason, uri.clone()));
         }
-        failure.map_or(Ok(()), Err)?;
-        self.unchecked_crls.extend(certificate.crl_uris.iter().cloned());
-        Ok(())
+        failure.filter(|_| !is_checked).map_or(Ok(is_checked), Err)
     }
 }

@@ -7,10 +7,12 @@ use x509_parser::prelude::{
     ASN1Time, CertificateRevocationList, FromDer, KeyUsage, ParsedExtension,
 };
 
-use super::algorithms::ALGORITHMS;
 use super::info::{CertificateInfo, uris};
 use super::path::{check_usage, parse};
 use crate::pem;
+
+/// The most CRLs of one PEM file that are tried.
+const JOINED_MAX: usize = 16;
 
 /// A CRL with a verified signature.
 #[derive(Debug, Default)]
@@ -19,34 +21,41 @@ pub struct Crl {
     pub issued_s: u64,
     /// When it becomes stale, in Unix seconds.
     pub next_update_s: Option<u64>,
-    /// The fingerprint of its authority.
+    /// The `subject_id` of its authority.
     authority: String,
     /// Sorted.
     serials: Vec<Vec<u8>>,
     /// If there are any, it covers only the certificates that name one of them.
-    uris: Vec<String>,
+    pub uris: Vec<String>,
     omits_authorities: bool,
     omits_signers: bool,
 }
 
 impl Crl {
-    /// Reads the CRL of an authority, in DER or PEM. The error is for the operator.
-    pub fn read(file: &[u8], authority: &CertificateInfo) -> Result<Self, String> {
-        let block = pem::blocks(file).into_iter().flatten().find(|it| it.label == "X509 CRL");
-        let der = block.as_ref().map_or(file, |block| &block.der);
-        let (_, list) = CertificateRevocationList::from_der(der)
-            .map_err(|_| "the answer is no CRL in DER or PEM")?;
-        if !is_signed_by(&list, authority) {
-            return Err(format!(
-                "the CRL is not signed by {:?}, or that key may sign none",
-                authority.name
-            ));
+    /// Reads the CRL of an authority, in DER or PEM, that one of `signers` has signed.
+    pub(crate) fn read(
+        file: &[u8],
+        authority: &CertificateInfo,
+        signers: &[&CertificateInfo],
+    ) -> Result<Self, String> {
+        let blocks = pem::blocks(file).unwrap_or_default();
+        let parts = blocks.iter().map(|block| &block.der[..]).chain([file]);
+        let lists = Vec::from_iter(
+            parts.filter_map(|der| Some(CertificateRevocationList::from_der(der).ok()?.1)),
+        );
+        if lists.is_empty() {
+            return Err("the answer is no CRL in DER or PEM".into());
         }
+        let signed_by =
+            |signer| lists.iter().take(JOINED_MAX).find(|list| is_signed_by(list, signer));
+        let list = signers.iter().copied().find_map(signed_by).ok_or_else(|| {
+            format!("the CRL is not signed by {:?}, or that key may sign none; pin a new key of it with the same owner", authority.name)
+        })?;
         let seconds = |time: ASN1Time| u64::try_from(time.timestamp()).unwrap_or(0);
         let mut crl = Self {
             issued_s: seconds(list.last_update()),
             next_update_s: list.next_update().map(seconds),
-            authority: authority.fingerprint.clone(),
+            authority: authority.subject_id.clone(),
             serials: list.iter_revoked_certificates().map(|it| it.serial().to_bytes_be()).collect(),
             ..Self::default()
         };
@@ -82,7 +91,7 @@ impl Crl {
             self.uris.is_empty() || self.uris.iter().any(|uri| certificate.crl_uris.contains(uri));
         let is_omitted =
             if certificate.is_authority { self.omits_authorities } else { self.omits_signers };
-        (self.authority == authority.fingerprint && is_named && !is_omitted)
+        (self.authority == authority.subject_id && is_named && !is_omitted)
             .then(|| self.serials.binary_search(&certificate.serial).is_ok())
     }
 
@@ -93,10 +102,7 @@ impl Crl {
 }
 
 fn is_signed_by(list: &CertificateRevocationList<'_>, authority: &CertificateInfo) -> bool {
-    let (Ok(certificate), Ok(key)) = (parse(&authority.der), &authority.key) else { return false };
-    let (signed, signature) = (list.tbs_cert_list.as_ref(), &list.signature_value.data);
-    // Tools differ in the kinds of strings with which they encode one name.
-    list.issuer().to_string() == certificate.subject().to_string()
-        && check_usage(&certificate, KeyUsage::crl_sign).is_ok()
-        && ALGORITHMS.iter().any(|algorithm| key.verifies(algorithm.0, signed, signature))
+    list.issuer().to_string() == authority.subject
+        && parse(&authority.der).is_ok_and(|it| check_usage(&it, KeyUsage::crl_sign).is_ok())
+        && authority.has_signed(list.tbs_cert_list.as_ref(), &list.signature_value.data)
 }

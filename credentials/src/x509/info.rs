@@ -7,6 +7,7 @@ use types::hash::sha256;
 use x509_parser::extensions::DistributionPointName;
 use x509_parser::prelude::{AttributeTypeAndValue, GeneralName, KeyUsage, ParsedExtension};
 
+use super::algorithms::ALGORITHMS;
 use super::path::{check_usage, may_sign, parse, period_s, subject_name};
 use crate::claim::one_line;
 use crate::error::Problem;
@@ -33,6 +34,12 @@ pub struct CertificateInfo {
     pub is_self_issued: bool,
     /// The certificate.
     pub der: Vec<u8>,
+    /// Names its subject and key, and so stays the same when the certificate is renewed.
+    pub subject_id: String,
+    /// Whether it has X.509 version 1, and so cannot say that it is an authority.
+    pub is_version_1: bool,
+    pub(crate) subject: String,
+    issuer: String,
     pub(crate) key: Result<VerifyingKey, Problem>,
     pub(crate) state: Option<String>,
     /// The extended key usages beyond those of RFC 5280. `None` if the key may have any.
@@ -71,6 +78,11 @@ impl CertificateInfo {
             crl_uris,
             is_self_issued: subject.as_raw() == certificate.issuer().as_raw(),
             der: der.to_vec(),
+            subject_id: hex::encode(sha256([subject.as_raw(), certificate.public_key().raw])),
+            is_version_1: certificate.version.0 == 0,
+            // Tools differ in the kinds of strings with which they encode one name.
+            subject: subject.to_string(),
+            issuer: certificate.issuer().to_string(),
             key: key_of(&certificate),
             state: subject.iter_state_or_province().next().and_then(text),
             purposes,
@@ -92,6 +104,19 @@ impl CertificateInfo {
             }
             _ => return None,
         })
+    }
+
+    pub(crate) fn has_certified(&self, other: &Self) -> bool {
+        other.issuer == self.subject
+            && parse(&other.der).is_ok_and(|it| {
+                self.has_signed(it.tbs_certificate.as_ref(), &it.signature_value.data)
+            })
+    }
+
+    pub(super) fn has_signed(&self, message: &[u8], signature: &[u8]) -> bool {
+        self.key
+            .as_ref()
+            .is_ok_and(|key| ALGORITHMS.iter().any(|it| key.verifies(it.0, message, signature)))
     }
 
     /// Whether the certificate is only for mdoc readers. Their authority may also certify issuers.

@@ -28,6 +28,7 @@ use tokio_util::sync::CancellationToken;
 use crate::certificates::Identity;
 use crate::clock::now_s;
 use crate::input;
+use crate::peers::ONLY_WAIT;
 use crate::refusal::Refusal;
 use crate::service::Service;
 use crate::sessions::{self, Exchange, Session, random_text};
@@ -203,12 +204,15 @@ async fn result(
         || Ok((StatusCode::ACCEPTED, Json(json!({ "result": "pending" }))).into_response());
     if let Some(peer) = service.peers.owner(&request) {
         // Boxed, so that only forwarded calls pay for the size of that future.
-        let answer = service.shutdown.run_until_cancelled(Box::pin(peer.forward(request))).await;
-        return answer.unwrap_or_else(pending);
+        return Box::pin(peer.fetch_result(request, &service.shutdown))
+            .await
+            .unwrap_or_else(pending);
     }
     let handle = sessions::handle(&service.peers.prefix, input::last_segment(request.uri()));
     let wait = input::wait(request.uri())?;
     let sent = input::parameter(request.uri(), "response_code").unwrap_or_default();
+    let token = input::bearer(request.headers()).unwrap_or_default().to_owned();
+    let only_waits = request.headers().contains_key(ONLY_WAIT);
     // The request would keep its read buffer in memory during the wait.
     drop(request);
     let session = (service.sessions.get(&handle))
@@ -216,13 +220,17 @@ async fn result(
         .ok_or_else(Refusal::no_session)?;
     if !wait.is_zero() {
         service.shutdown.run_until_cancelled(timeout(wait, session.ended.cancelled())).await;
+        // A reload may have withdrawn the token.
+        service.parties.load().callers.authenticate(&token)?;
     }
     let Some(ending) = session.ending.get() else { return pending() };
     if ending.response_code.iter().any(|code| code.as_bytes().ct_ne(sent.as_bytes()).into()) {
         let message = "the wallet has responded; send the `response_code` of its redirect";
         return Err(Refusal::new(StatusCode::FORBIDDEN, "wrong_response_code", message));
     }
-    if !service.sessions.remove(&handle) {
+    if only_waits {
+        return Ok(StatusCode::NO_CONTENT.into_response());
+    } else if !service.sessions.remove(&handle) {
         return Err(Refusal::no_session());
     }
     Ok(([(CONTENT_TYPE, "application/json")], ending.verdict.clone()).into_response())

@@ -43,14 +43,18 @@ impl Callers {
         Ok(Self(callers))
     }
 
-    /// Authenticates a request, and counts it towards its caller's rate.
-    pub(crate) fn admit(&self, headers: &HeaderMap) -> Result<Arc<Caller>, Refusal> {
-        let token = input::bearer(headers).unwrap_or_default();
+    pub(crate) fn authenticate(&self, token: &str) -> Result<&Arc<Caller>, Refusal> {
         let (_, caller) =
             self.0.iter().find(|(known, _)| known.matches(token)).ok_or_else(|| {
                 let message = "send a caller's token in the header `Authorization: Bearer TOKEN`";
                 Refusal::new(StatusCode::UNAUTHORIZED, "unauthenticated", message)
             })?;
+        Ok(caller)
+    }
+
+    /// Authenticates a request, and counts it towards its caller's rate.
+    pub(crate) fn admit(&self, headers: &HeaderMap) -> Result<Arc<Caller>, Refusal> {
+        let caller = self.authenticate(input::bearer(headers).unwrap_or_default())?;
         let (rate, mut allowance) = (caller.requests_per_s, caller.allowance.lock());
         let now = Instant::now();
         let left = rate.min(allowance.0 + (now - allowance.1).as_secs_f64() * rate);

@@ -43,6 +43,9 @@ pub(crate) fn identity(
     let problem = "it is self-signed, and most wallets refuse that; get an access certificate for identity.cert";
     let item = TrustItem::of("identity", files.cert.display(), &leaf, "replace identity.cert");
     report.push(item.with_problem(leaf.is_self_issued.then_some(problem)));
+    for authority in certified.cert[1..].iter().filter_map(|der| CertificateInfo::read(der)) {
+        report.push(TrustItem::of("identity.cert", files.cert.display(), &authority, "replace it"));
+    }
     let registration =
         files.registration.as_ref().map(|file| registration(&base.join(file), report));
     Ok(Identity {
@@ -60,15 +63,19 @@ fn registration(file: &Path, report: &mut Vec<TrustItem>) -> Result<Value, Setti
     let token = String::from_iter(text.lines().map(str::trim));
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.=".contains(&byte);
     // All wallets get this text, so it must not be a key or a caller's token.
-    let is_token = token.starts_with("ey") || token.len() > 256;
+    let claims =
+        Segments::split(token.as_bytes()).ok().and_then(|it| jws::json(it.payload).ok()?);
+    let is_cose = matches!(
+        jws::decode(token.trim_end_matches('=')).as_deref(),
+        Ok([0xd8, 0x3d, ..] | [0xd2, 0x84, ..])
+    );
+    let is_token = claims.is_some() || is_cose;
     if !is_token || token.len() > REGISTRATION_MAX || !token.bytes().all(is_allowed) {
         let problem = format!(
-            "must hold one JWT, or a CWT in base64url, of at most {REGISTRATION_MAX} bytes"
+            "must hold one JWT, or a tagged CWT in base64url, of at most {REGISTRATION_MAX} bytes"
         );
         return Err(SettingsError::of_file(SETTING, file, problem));
     }
-    let claims =
-        Segments::split(token.as_bytes()).ok().and_then(|it| jws::json(it.payload).ok()?);
     let mut item = TrustItem::new(SETTING, file.display(), "registration certificate");
     item.expires_at = claims.and_then(|claims| claims["exp"].as_u64());
     let has_expired = item.expires_at.is_some_and(|end_s| end_s <= now_s());

@@ -3,7 +3,7 @@
 //! Each list has one task that fetches it, from configured origins only. Verifications and devices read the cache, and
 //! wait only for a first fetch. docs/operating/verifier.md has the rules for operators.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -56,6 +56,8 @@ struct Inner {
     started: OnceLock<Instant>,
     /// The lists that are not fetched, and that the log has named.
     logged: Mutex<HashSet<String>>,
+    /// The ranks of cached lists whose signers no longer count. They still bar older versions.
+    ranks: Mutex<HashMap<String, version::Rank>>,
 }
 
 impl Lists {
@@ -87,7 +89,10 @@ impl Lists {
             Kind::Crl(_) => self.0.store.origins.crl_client(uri)?,
             _ => &self.0.store.origins.find(uri)?.client,
         };
-        Some(Arc::new(Entry::new(uri, kind, client.clone(), demand, self.0.end.child_token())))
+        let entry = Entry::new(uri, kind, client.clone(), demand, self.0.end.child_token());
+        let rank = self.0.ranks.lock().get(&entry.key).copied();
+        entry.state.send_modify(|state| state.rank = rank.unwrap_or_default());
+        Some(Arc::new(entry))
     }
 
     fn follow(&self, entry: &Arc<Entry>) {

@@ -14,6 +14,7 @@ use http::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, RETRY_AFTER};
 use http::{HeaderMap, Method, StatusCode};
 use net::outbound::{self, Answer, Options};
 use reqwest::{Body, Client, RequestBuilder, Url};
+use tokio_util::sync::CancellationToken;
 
 use crate::files::{self, SettingsError};
 use crate::input::{self, WAIT_MAX_S};
@@ -22,6 +23,8 @@ use crate::refusal::Refusal;
 use crate::settings::Settings;
 
 const FORWARDED: &str = "holdfast-forwarded";
+/// With this header, a peer answers 204 in place of a result, and keeps it.
+pub(crate) const ONLY_WAIT: &str = "holdfast-only-wait";
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Clone)]
@@ -100,6 +103,28 @@ impl Peer {
                 request = request.header(CONTENT_LENGTH, length);
             }
         }
+        self.relay(request).await
+    }
+
+    /// Relays a call for a result. Returns `None` if `shutdown` ends the wait. It never ends the delivery, because the
+    /// peer has then deleted the result.
+    pub(crate) async fn fetch_result(
+        &self,
+        request: Request,
+        shutdown: &CancellationToken,
+    ) -> Option<Result<Response, Refusal>> {
+        if input::wait(request.uri()).is_ok_and(|wait| !wait.is_zero()) {
+            let path = request.uri().path_and_query().map_or("", |path| path.as_str());
+            let waiting = self.request(Method::GET, path, request.headers()).header(ONLY_WAIT, 1);
+            let answer = shutdown.run_until_cancelled(self.relay(waiting)).await?;
+            if !answer.as_ref().is_ok_and(|it| it.status() == StatusCode::NO_CONTENT) {
+                return Some(answer);
+            }
+        }
+        Some(self.forward(request).await)
+    }
+
+    async fn relay(&self, request: RequestBuilder) -> Result<Response, Refusal> {
         let mut answer = self.send(request).await.ok_or_else(|| {
             let message = "the instance with this verification does not answer; retry";
             Refusal::new(StatusCode::BAD_GATEWAY, "peer_unreachable", message)

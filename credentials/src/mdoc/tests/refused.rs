@@ -40,7 +40,7 @@ fn a_certificate_chain_begins_with_the_signers_certificate() {
         Mdoc::read(&forge.issue()).map_err(|refused| refused.problem)
     };
     assert!(read(vec![leaf.clone(), bytes(&[1, 2, 3])]).is_ok());
-    assert_eq!(read(vec![]).unwrap_err(), Problem::Missing("a certificate"));
+    assert_eq!(read(vec![]).unwrap_err(), Problem::Missing("the header x5chain"));
     let wrong = Problem::Wrong { what: "a certificate of x5chain", expected: "a byte string" };
     assert_eq!(read(vec![leaf, Cbor::Null]).unwrap_err(), wrong);
 }

@@ -46,7 +46,7 @@ pub(super) enum Kind {
 
 /// The name of a CRL in the cache. Two authorities may name one URI.
 pub(super) fn crl_key(uri: &str, authority: &CertificateInfo) -> String {
-    format!("{} {uri}", authority.fingerprint)
+    format!("{} {uri}", authority.subject_id)
 }
 
 /// One list. All its waiters share the one channel.

@@ -9,6 +9,8 @@ use super::version::{Content, Version};
 use crate::clock::now_s;
 use crate::report::TrustItem;
 
+pub(super) const BARRED: &str = "the setting barred has its key, or that of its authority";
+
 /// A list without its content.
 pub(super) fn item_of(entry: &Entry) -> TrustItem {
     match &entry.kind {
@@ -31,6 +33,16 @@ pub(super) fn describe(store: &Store, entry: &Entry, version: &Version) -> Vec<T
     };
     let mut list = item_of(entry).with_problem((version.end_s() <= now_s()).then_some(ended));
     list.expires_at = Some(version.end_s()).filter(|end_s| *end_s < u64::MAX);
+    if let Content::Crl(crl) = &version.content
+        && !crl.uris.contains(&entry.uri)
+    {
+        let scope = |uri| {
+            format!(
+                "it counts only for certificates that name {uri}; others need `waive = [\"crl\"]`"
+            )
+        };
+        list = list.with_problem(crl.uris.first().map(scope));
+    }
     let mut items = vec![list];
     let (Content::Trusted(list), Kind::Trusted(_, terms)) = (&version.content, &entry.kind) else {
         return items;
@@ -68,7 +80,10 @@ pub(super) fn anchor(
     let unchecked =
         |uri| format!("its CRL {uri} is not checked; add an HTTP origin of it to crl_origins");
     item.with_scope(&terms.scope)
-        .with_problem(pins.bars(certificate).then_some("the setting barred has its key"))
+        .with_problem(pins.bars(certificate).then_some(BARRED))
+        .with_problem(certificate.is_version_1.then_some(
+            "it has X.509 version 1, so it certifies no signer; pin the signers in anchors",
+        ))
         .with_problem(
             has_no_use.then_some("it may sign neither credentials nor status lists; see its roles"),
         )

@@ -1,5 +1,6 @@
 //! Builds the lists from the settings, and checks them without a start.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -10,7 +11,7 @@ use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
 use super::cache::{Cache, Demand, Entry, Kind};
-use super::describe::{anchor, describe, item_of};
+use super::describe::{BARRED, anchor, describe, item_of};
 use super::metrics::Metrics;
 use super::origins::Origins;
 use super::refresh::download;
@@ -31,7 +32,7 @@ impl Lists {
         config.cache.check()?;
         let (end, origins) = (shutdown.child_token(), Origins::load(config)?);
         let pins = pins(config, &origins, report)?;
-        let named = named_lists(config, &origins, report, &end)?;
+        let named = named_lists(config, &origins, &pins, report, &end)?;
         let of_lists = config.trusted_lists.iter().flat_map(|list| &list.types);
         let types =
             Vec::from_iter(config.anchors.iter().flat_map(|it| &it.types).chain(of_lists).cloned());
@@ -58,17 +59,29 @@ impl Lists {
             inflating: Mutex::default(),
         });
         store.rebuild_trust();
-        let (tasks, started, logged) = Default::default();
-        Ok(Self(Arc::new(Inner { store, end, tasks, started, logged })))
+        let (tasks, started, logged, ranks) = Default::default();
+        Ok(Self(Arc::new(Inner { store, end, tasks, started, logged, ranks })))
     }
 
-    /// Fetches and describes the lists that the settings name.
+    /// Fetches and describes the lists that the settings name, and the CRLs that roots name.
     pub(crate) async fn check(&self) -> Vec<TrustItem> {
         let store = &self.0.store;
         let mut entries =
             Vec::from_iter(store.cache.lock().entries().map(|(entry, _)| entry.clone()));
         // Status lists need the anchors of the trusted lists.
         entries.sort_by_key(|entry| (entry.is_status_list(), entry.uri.clone()));
+        let report = self.check_all(&entries).await;
+        let mut crls = BTreeMap::new();
+        for root in self.trust().roots_with_crls() {
+            let entry =
+                |uri: &String| self.new_entry(uri, Kind::Crl(root.clone().into()), Demand::Needed);
+            crls.extend(root.crl_uris.iter().filter_map(entry).map(|it| (it.key.clone(), it)));
+        }
+        [report, self.check_all(&Vec::from_iter(crls.into_values())).await].concat()
+    }
+
+    async fn check_all(&self, entries: &[Arc<Entry>]) -> Vec<TrustItem> {
+        let store = &self.0.store;
         let (tokens, mut report) =
             (join_all(entries.iter().map(|it| download(it))).await, Vec::new());
         for (entry, (_, token)) in entries.iter().zip(tokens) {
@@ -119,6 +132,7 @@ fn pins(
 fn named_lists(
     config: Config<'_>,
     origins: &Origins,
+    pins: &Trust,
     report: &mut Vec<TrustItem>,
     end: &CancellationToken,
 ) -> Result<Vec<Arc<Entry>>, SettingsError> {
@@ -129,11 +143,13 @@ fn named_lists(
     };
     for list in config.trusted_lists {
         let own = settings::url("trusted_lists.url", &list.url)?;
-        let (signers, certificates) = read(config, SIGNER, &list.signer)?;
+        let (mut signers, certificates) = read(config, SIGNER, &list.signer)?;
         let cure = "get the present certificate from the list's operator";
-        report.extend(
-            certificates.iter().map(|it| TrustItem::of(SIGNER, list.signer.display(), it, cure)),
-        );
+        for certificate in &certificates {
+            let item = TrustItem::of(SIGNER, list.signer.display(), certificate, cure);
+            report.push(item.with_problem(pins.bars(certificate).then_some(BARRED)));
+        }
+        signers.retain(|certificate| !pins.bars(certificate));
         let terms = settings::terms("trusted_lists", &list.roles, &list.types, &list.waive)?;
         add(&list.url, Kind::Trusted(signers, terms), origins.client_with(config, own)?);
     }

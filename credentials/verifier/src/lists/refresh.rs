@@ -68,7 +68,7 @@ pub(super) async fn download(entry: &Entry) -> (Instant, Result<Bytes, Failure>)
     let token = match send_accepting(types, request).await {
         Ok(answer) if answer.status == StatusCode::OK => Ok(Bytes::copy_from_slice(&answer.body)),
         Ok(answer) if answer.status.is_redirection() => {
-            Err("it redirects too often, or to an origin that the settings do not name; add it to origins".into())
+            Err("it redirects too often, or to an origin that the settings do not name; add it to origins, or for a CRL to crl_origins".into())
         }
         Ok(answer) => Err(format!("the origin answered {}", answer.status)),
         Err(cause @ SendError::TooLarge) => return (began, Err(("full", cause.into()))),

@@ -101,7 +101,9 @@ impl Lists {
         let Some(entry) = named.or_else(|| self.new_entry(&stamp.uri, kind, demand)) else {
             return Ok(());
         };
-        store.restore(&entry, stamp, token)?;
+        store.restore(&entry, stamp, token).inspect_err(|_| {
+            self.0.ranks.lock().insert(key, stamp.rank);
+        })?;
         if entry.is_trusted_list() {
             store.rebuild_trust();
         }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use credentials::status::List;
-use credentials::trust::{Crl, PathError, Role, Trust, TrustedList, subject_name};
+use credentials::trust::{PathError, Role, Trust, TrustedList, subject_name};
 use parking_lot::{Mutex, RwLock};
 
 use super::cache::{Cache, Demand, Entry, Kind};
@@ -84,7 +84,8 @@ impl Store {
             Kind::Crl(authority) => {
                 let explain =
                     |error| format!("{error}; `waive = [\"crl\"]` lets an anchor do without");
-                Content::Crl(Crl::read(&token, authority).map_err(explain)?.into())
+                let trust = self.trust.read().0.clone();
+                Content::Crl(trust.read_crl(&token, authority).map_err(explain)?.into())
             }
             Kind::Status => {
                 let list = List::read(&token, (self.settings.memory_mib << 20) / 4)?;

@@ -98,7 +98,7 @@ impl Lists {
         for uri in &verdict.unchecked_crls {
             self.log_once(
                 uri,
-                "revoked signers stay valid; add an HTTP origin of this CRL to crl_origins",
+                "revoked signers stay valid; add an HTTP origin of this CRL to crl_origins, and its authority to anchors",
             );
         }
         let has_doubt = matches!(

@@ -10,6 +10,7 @@ async fn a_reload_changes_identity_trust_and_tokens_and_keeps_open_verifications
     let (mut running, old) = business.start(IDENTITY).await;
     let open = old.ask().await;
     let new = Api { token: "new-token-of-the-shop", ..old.clone() };
+    let waiting = old.begin_wait(&open).await;
     business.certify("access");
     business.write("shop.token", new.token);
     business.write("anchor.pem", "half a file");
@@ -25,6 +26,7 @@ async fn a_reload_changes_identity_trust_and_tokens_and_keeps_open_verifications
     assert_ne!(new.open(&later).await.client_id, new.open(&open).await.client_id);
     new.present(&other.wallet(), &open).await;
     new.present(&business.wallet(), &later).await;
+    assert!(read_all(waiting).await.contains("unauthenticated"));
     assert_eq!(gist(old.result(&open, "").await), "401 unauthenticated");
     assert_eq!(gist(new.result(&open, "").await), "200 ok");
     assert_eq!(gist(new.result(&later, "").await), "200 signer_revoked");

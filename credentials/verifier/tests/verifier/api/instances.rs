@@ -123,3 +123,17 @@ async fn the_loss_of_an_instance_affects_only_its_sessions() {
     assert_eq!(gist(api.result(&api.ask().await, "").await), "202 pending");
     assert!(has_metric(&pair.instances[0], r#"forwards_total{outcome="failed"} 1"#));
 }
+
+#[tokio::test]
+async fn a_forwarding_instance_waits_without_taking_the_result() {
+    let pair = Pair::start(["a", "b"]).await;
+    let (owner, created) = (pair.direct(0), pair.direct(0).ask().await);
+    pair.balanced.present(&pair.business.wallet(), &created).await;
+
+    let wait = owner.call(Method::GET, &result_path(&created)).header("holdfast-only-wait", 1);
+    assert_eq!(wait.send().await.unwrap().status(), 204);
+    let fetch = pair.direct(1).call(Method::GET, &format!("{}?wait=60", result_path(&created)));
+
+    assert_eq!(gist(send(fetch).await), "200 ok");
+    assert!(has_metric(&pair.instances[1], r#"forwards_total{outcome="answered"} 3"#));
+}

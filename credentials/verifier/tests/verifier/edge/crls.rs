@@ -1,7 +1,7 @@
 //! CRLs in the cache.
 
 use issuer::Signer;
-use rcgen::{CertificateParams, CrlDistributionPoint, date_time_ymd};
+use rcgen::{CertificateParams, CrlDistributionPoint, KeyPair, date_time_ymd};
 use serde_json::json;
 use testkit::wait::within;
 
@@ -21,12 +21,16 @@ fn lasting(params: &mut CertificateParams) {
     (params.not_before, params.not_after) = (date_time_ymd(2020, 1, 1), date_time_ymd(2099, 1, 1));
 }
 
+fn root(key: KeyPair) -> Party {
+    Party::new("root", None, key, |params| {
+        authority(params);
+        lasting(params);
+    })
+}
+
 impl Scene {
     async fn new() -> Self {
-        let root = Party::new("root", None, p256(), |params| {
-            authority(params);
-            lasting(params);
-        });
+        let root = root(p256());
         let scene = Self { root, lists: Origin::start().await, crls: Origin::start().await };
         for (name, serial) in [("sound", 1), ("stolen", REVOKED)] {
             let list = scene.signer(serial).status_list(
@@ -41,13 +45,21 @@ impl Scene {
     }
 
     fn signer(&self, serial: u64) -> Signer {
-        let party = self.root.certify("signer", |params| {
+        self.certify(serial).signer()
+    }
+
+    fn certify(&self, serial: u64) -> Party {
+        self.root.certify("signer", |params| {
             lasting(params);
             params.serial_number = Some(serial.into());
-            let uris = vec!["ldap:///root".into(), self.crls.uri("crl")];
+            let uris = vec!["ldap:///root".into(), self.crls.uri("crl"), self.crls.uri("mirror")];
             params.crl_distribution_points = vec![CrlDistributionPoint { uris }];
-        });
-        party.signer()
+        })
+    }
+
+    fn publish(&self, name: &str, by: &Party, serials: &[u64]) {
+        let crl = by.certified.crl(serials, now_s() - 10..now_s() + 600);
+        self.crls.set(name, Reply::Token(crl.pem().unwrap()));
     }
 
     fn site(&self, settings: &str) -> Site {
@@ -108,11 +120,65 @@ async fn a_missing_or_stale_crl_gives_unknown_unless_the_settings_do_without_it(
         (site.settings.clone(), credential(&scene.signer(REVOKED), &scene.lists.uri("sound")));
     for (from, to, unchecked) in [
         ("types =", "waive = ['crl'], types =", json!([])),
-        ("crl_origins", "# crl_origins", json!([scene.crls.uri("crl"), "ldap:///root"])),
+        (
+            "crl_origins",
+            "# crl_origins",
+            json!([scene.crls.uri("crl"), scene.crls.uri("mirror"), "ldap:///root"]),
+        ),
     ] {
         site.settings = settings.replace(from, to);
         site.reload(&mut edge).await;
         let verdict = edge.verdict(&revoked).await;
         assert_eq!((&verdict["reason"], &verdict["unchecked_crls"]), (&json!("ok"), &unchecked));
     }
+}
+
+#[tokio::test]
+async fn a_revocation_at_a_mirror_counts_also_after_a_renewal_of_the_root_in_an_outage() {
+    let scene = Scene::new().await;
+    let site = scene.site("");
+    scene.publish("crl", &scene.root, &[]);
+    scene.publish("mirror", &scene.root, &[REVOKED]);
+    let mut edge = site.start().await;
+    assert_eq!(scene.reasons(&edge).await, ["ok", "signer_revoked"]);
+
+    scene.crls.set("mirror", Reply::Down);
+    let renewed = root(KeyPair::try_from(&scene.root.certified.key()).unwrap());
+    site.write("anchor.pem", renewed.certified.pem());
+    site.reload(&mut edge).await;
+
+    assert_eq!(scene.reasons(&edge).await, ["ok", "signer_revoked"]);
+}
+
+#[tokio::test]
+async fn the_new_key_of_a_root_signs_its_crl_only_if_both_have_one_owner() {
+    let (scene, successor) = (Scene::new().await, root(p256()));
+    let mut site = scene.site("");
+    site.write("anchor.pem", &[scene.root.certified.pem(), successor.certified.pem()].concat());
+    scene.publish("crl", &successor, &[REVOKED]);
+    let mut edge = site.start().await;
+    assert_eq!(scene.reasons(&edge).await, ["crl_missing"; 2]);
+
+    site.settings = site.settings.replace("types =", "owner = 'office', types =");
+    site.reload(&mut edge).await;
+
+    assert_eq!(scene.reasons(&edge).await, ["ok", "signer_revoked"]);
+}
+
+#[tokio::test]
+async fn the_crl_of_a_pinned_signer_is_named_as_unchecked() {
+    let scene = Scene::new().await;
+    let (site, party, uri) = (scene.site(""), scene.certify(1), scene.lists.uri("own"));
+    site.write("anchor.pem", party.certified.pem());
+    let signer = party.signer();
+    scene
+        .lists
+        .set("own", Reply::Token(signer.status_list(&uri, &[0], 0..now_s() + 600, 300).unwrap()));
+
+    let verdict = site.start().await.verdict(&credential(&signer, &uri)).await;
+
+    assert_eq!(
+        (&verdict["reason"], &verdict["unchecked_crls"][0]),
+        (&json!("ok"), &json!(scene.crls.uri("crl")))
+    );
 }

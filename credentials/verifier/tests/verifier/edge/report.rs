@@ -13,7 +13,7 @@ async fn a_check_names_all_trust_material_with_its_problems_and_writes_nothing()
     let [trusted, down] = ["trusted", "down"].map(|name| {
         format!("{{ url = '{}', signer = 'signer.pem', types = ['pid'] }}", origin.uri(name))
     });
-    let site = origin.site(&format!("trusted_lists = [{trusted}, {down}]"));
+    let mut site = origin.site(&format!("trusted_lists = [{trusted}, {down}]"));
     let old = Subject::named("Old").years(2020..2021).self_signed();
     site.write("anchor.pem", &(origin.authority.pem() + old.pem()));
     site.write("signer.pem", &origin.signer.certificate_pem);
@@ -32,4 +32,8 @@ async fn a_check_names_all_trust_material_with_its_problems_and_writes_nothing()
         assert!(text.contains(part), "{part}: {text}");
     }
     assert!(report[0].problem.is_none() && !site.cache().exists());
+
+    site.settings.insert_str(0, "barred = ['signer.pem']\n");
+    let report = site.verifier("edge").unwrap().check().await;
+    assert!(report.iter().all(|item| item.name != "Provider"), "a barred key has signed a list");
 }

@@ -64,7 +64,7 @@ fn a_result_marks_the_requested_content_that_is_withheld() {
     let root = Party::root("root");
     let payload = json!({
         "vct": issuer::VCT, "none": [], "nationalities": ["DE", { "...": "a" }],
-        "address": { "country": "DE", "_sd": ["b"] },
+        "address": { "country": "DE", "_sd": ["b"] }, "tax": [{ "code": "DE" }, { "_sd": ["c"] }],
     });
     let token = root.leaf("issuer").signer().jwt("dc+sd-jwt", &payload).unwrap() + "~";
     let ask = |path: Value| {
@@ -81,6 +81,7 @@ fn a_result_marks_the_requested_content_that_is_withheld() {
         (json!(["nationalities"]), json!([["nationalities"]])),
         (json!(["nationalities", null]), json!([["nationalities"]])),
         (json!(["address"]), json!([["address"]])),
+        (json!(["tax", null, "code"]), json!([["tax"]])),
         (json!(["address", "country"]), json!([])),
     ] {
         assert_eq!(ask(path)["withheld"], withheld);
@@ -95,7 +96,7 @@ fn saved(pem: &str, form: u8) -> Vec<u8> {
         1 => format!("\u{feff}{}", pem.replace('\n', "\r\n")).into(),
         2 => format!("  {}", pem.replace('\n', "\n  ")).into(),
         3 => format!("\u{feff}{pem}").encode_utf16().flat_map(u16::to_le_bytes).collect(),
-        4 => format!("# Behörde\nsubject=CN = Root\n{pem}").into(),
+        4 => format!("# Behörde\nsubject=CN = BACK-END Root\x0c\n{pem}").into(),
         5 => pem.replace('\n', " ").into(),
         _ => pem.replace('\n', "\\n").into(),
     }

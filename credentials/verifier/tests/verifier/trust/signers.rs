@@ -99,3 +99,16 @@ fn a_bar_covers_each_certificate_of_a_key_and_all_below_it() {
         ["signer_revoked", "signer_revoked", "ok"]
     );
 }
+
+#[test]
+fn a_bar_covers_an_anchor_that_the_barred_key_has_certified() {
+    let root = Party::root("root");
+    let middle = root.certify("middle", authority);
+    let credential = middle.leaf("signer").issue(Format::SdJwtVc, None);
+    let mut knowledge = Knowledge::pinning(&middle, ISSUING);
+
+    for (barred, code) in [(Party::root("root"), "ok"), (root, "signer_revoked")] {
+        knowledge.trust.bar(&CertificateInfo::read(&barred.chain[0]).unwrap());
+        assert_eq!(knowledge.code(&credential), code);
+    }
+}
