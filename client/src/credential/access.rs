@@ -6,6 +6,8 @@ use sync::random::rng;
 
 use crate::openid::Grant;
 
+const RETIRED_MAX: usize = 8;
+
 pub(crate) fn new_id() -> String {
     hex::encode(rng().random::<[u8; 12]>())
 }
@@ -29,6 +31,10 @@ pub(crate) struct Access {
     pub(crate) ended: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) loss: Option<Loss>,
+    /// The tokens of replaced credentials, which a stale device may still have. They are revoked only after a loss,
+    /// because that can end the present grant too.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) retired: Vec<Grant>,
 }
 
 /// The tokens that revoked devices have.
@@ -63,7 +69,31 @@ impl Access {
             lease: None,
             ended: None,
             loss: None,
+            retired: Vec::new(),
         }
+    }
+
+    /// Whether to ask with the present access token. If it is the only token, the issuer decides when it has expired,
+    /// because the device's clock may be wrong.
+    pub(crate) fn can_collect(&self) -> bool {
+        let is_only_token = self.grant.has_access_token()
+            && !self.grant.has_refresh_token()
+            && self.ended.is_none();
+        !self.needs_refresh && (self.grant.has_access() || is_only_token)
+    }
+
+    /// Takes over the tokens of a replaced credential, with the revocations that are still to do.
+    pub(crate) fn inherit(&mut self, old: &Self, old_loss: Option<Loss>) {
+        // An attested token can be revoked only by the device that received it.
+        let is_revocable = |grant: &&Grant| grant.has_refresh_token() && !grant.is_attested();
+        self.retired
+            .extend([&old.grant].into_iter().chain(&old.retired).filter(is_revocable).cloned());
+        self.retired.truncate(RETIRED_MAX);
+        let Loss { link, tokens, .. } = old_loss.unwrap_or_default();
+        for token in tokens.iter().filter(is_revocable) {
+            self.loss.get_or_insert(Loss { link, ..Loss::default() }).tokens.push(token.clone());
+        }
+        self.count_change();
     }
 
     pub(crate) fn set_lease(&mut self, lease: Option<Lease>) {

@@ -233,7 +233,15 @@ impl Batch {
 
     /// Parses one copy.
     pub(crate) fn copy(&self, index: usize) -> Option<credentials::Item> {
-        parse(&self.format, self.content.issue.as_ref()?.copies.get(index)?)
+        self.copy_of(self.content.issue.as_ref()?, index)
+    }
+
+    pub(crate) fn copy_of(&self, issue: &Issue, index: usize) -> Option<credentials::Item> {
+        parse(&self.format, issue.copies.get(index)?)
+    }
+
+    pub(crate) fn format(&self) -> Format {
+        if self.format == Format::Mdoc.kind() { Format::Mdoc } else { Format::SdJwtVc }
     }
 
     /// The number of copies like the present ones for which a record has room.

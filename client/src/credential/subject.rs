@@ -8,8 +8,9 @@ use std::collections::BTreeSet;
 use credentials::{Claim, Details, claim::one_line};
 
 /// Claims that change with each issuance.
-const OF_ISSUANCE: [&str; 8] = [
+const OF_ISSUANCE: [&str; 9] = [
     "jti",
+    "document_number",
     "issue_date",
     "issuance_date",
     "date_of_issuance",

@@ -87,6 +87,18 @@ impl Holder {
         self.ask_issuer(issuer, uri).await.map(drop)
     }
 
+    /// Reads the status of a batch that may replace another. A list that fails does not block the replacement.
+    pub(super) async fn check_successor(&self, id: &str) -> Result<()> {
+        let batches = self.survey().await?.held.into_iter().map(|held| held.batch);
+        for batch in Vec::from_iter(batches.filter(|it| it.id == id && !it.may_replace.is_empty()))
+        {
+            for uri in batch.content.issue.map(|issue| issue.lists).unwrap_or_default() {
+                let _ = self.check_list(&batch.source.issuer, &uri).await;
+            }
+        }
+        Ok(())
+    }
+
     /// Reads every version of a list, and calls `report` after each attempt.
     pub(super) async fn follow_list(
         &self,

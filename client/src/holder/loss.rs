@@ -34,6 +34,9 @@ impl Holder {
                             .into(),
                     );
                 }
+                access
+                    .retired
+                    .retain(|old| !loss.tokens.iter().any(|it| it.has_refresh_token_of(old)));
                 access.loss = Some(Loss { link: loss.link, tokens: Vec::new(), is_revoked });
                 access.count_change();
             }

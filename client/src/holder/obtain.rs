@@ -2,7 +2,7 @@
 
 use super::handle::{Holder, Result};
 use crate::clock;
-use crate::credential::batch::{Batch, Holders};
+use crate::credential::batch::{Batch, Holders, Issue};
 use crate::credential::subject;
 use crate::openid::{HolderError, Issued, Metadata, Order, Remedy};
 
@@ -17,15 +17,16 @@ impl Holder {
         batch: &mut Batch,
         holders: &Holders,
     ) -> Result<()> {
-        let (grant, configuration) = (&batch.access.grant, &batch.source.configuration);
-        let offered = metadata.offered(configuration)?;
-        let invalid = |text: &str| HolderError::Invalid(text.into());
-        if offered.credential_type != batch.credential_type || offered.format.kind() != batch.format
-        {
-            return Err(invalid("the issuer now gives another type of credential"));
-        } else if offered.needs_attested_keys && !batch.is_device_bound {
-            return Err(invalid("the issuer now demands keys that stay on one device"));
+        if batch.content.deferred.is_none() {
+            check_offered(metadata, batch)?;
         }
+        let (grant, configuration) = (&batch.access.grant, &batch.source.configuration);
+        let survey = self.survey().await?;
+        let mut siblings =
+            Vec::from_iter(survey.group(&batch.access.id).into_iter().map(|held| &held.batch));
+        siblings.retain(|it| {
+            it.id != batch.id && it.source == batch.source && it.content.issue.is_some()
+        });
         let (data_sets, is_guess) = data_sets(batch);
         let attempts = if batch.content.deferred.is_some() { 1 } else { GUESSES_MAX };
         let mut order = Order {
@@ -38,7 +39,14 @@ impl Holder {
             order.data_set = data_set.as_ref();
             let issued = match &batch.content.deferred {
                 Some(deferred) => {
-                    self.agent.collect(metadata, grant, configuration, deferred).await?
+                    self.agent
+                        .collect(
+                            metadata,
+                            grant,
+                            (batch.format(), &batch.credential_type),
+                            deferred,
+                        )
+                        .await?
                 }
                 None => self.agent.request(metadata, grant, &mut order).await?,
             };
@@ -52,15 +60,57 @@ impl Holder {
             };
             let policy = metadata.reuse_policy(configuration).unwrap_or_default();
             let issue = batch.issue_of(copies, policy, holders.clone(), clock::now_s());
-            let is_other = is_guess && !subject::is_same(&issue.changed_claims)
-                || batch.data_set.is_some() && subject::is_other_person(&issue.changed_claims);
-            if !is_other {
+            if is_about(batch, &issue, &siblings, is_guess, data_sets.len()) {
                 return batch.set_issue(issue, clock::now_s()).map_err(invalid);
             }
         }
         batch.refuse("the issuer now sends copies that may be about another subject".into());
         Ok(())
     }
+}
+
+fn invalid(text: &str) -> HolderError {
+    HolderError::Invalid(text.into())
+}
+
+fn check_offered(metadata: &Metadata, batch: &Batch) -> Result<()> {
+    let offered = metadata.offered(&batch.source.configuration)?;
+    if offered.credential_type != batch.credential_type || offered.format != batch.format() {
+        Err(invalid("the issuer now gives another type of credential"))
+    } else if offered.needs_attested_keys && !batch.is_device_bound {
+        Err(invalid("the issuer now demands keys that stay on one device"))
+    } else {
+        Ok(())
+    }
+}
+
+/// Whether new copies are about the subject of a batch. `siblings` have the other data sets of its configuration, and
+/// the wallet had so many `choices` of an identifier.
+fn is_about(
+    batch: &Batch,
+    new: &Issue,
+    siblings: &[&Batch],
+    is_guess: bool,
+    choices: usize,
+) -> bool {
+    let is_same_person = !subject::is_other_person(&new.changed_claims);
+    if !is_guess {
+        return batch.data_set.is_none() || is_same_person;
+    }
+    let copy = batch.copy_of(new, 0);
+    let mut differences = siblings.iter().map(|sibling| sibling.changed_claims(copy.as_ref()));
+    if batch.content.issue.is_none() {
+        return !differences.any(|changed| subject::is_same(&changed));
+    }
+    let has_one_set_per_person = match batch.data_set {
+        None => choices == 1,
+        Some(_) => {
+            choices == siblings.len() + 1
+                && choices > 1
+                && differences.all(|changed| subject::is_other_person(&changed))
+        }
+    };
+    subject::is_same(&new.changed_claims) || is_same_person && has_one_set_per_person
 }
 
 /// The credential identifiers to ask for, the most likely one first, and whether they are guesses. An issuer may give

@@ -164,7 +164,9 @@ impl Holder {
         let mut request =
             form.map_or_else(|| get(&uri, REQUEST_MEDIA_TYPE), |form| post_form(&uri, form))?;
         request.headers_mut().insert(ACCEPT, HeaderValue::from_static(REQUEST_MEDIA_TYPE));
-        let object = success(&uri, self.agent.fetch(request, REQUEST_MAX, TIMEOUT).await?)?;
+        let object = success(&uri, self.agent.fetch(request, REQUEST_MAX, TIMEOUT).await?).map_err(|error| {
+            error.with_outcome("nothing was sent; some verifiers serve a request only once, so ask for a new link")
+        })?;
         let received = link.read(Some(&object), clock::now_s()).map_err(invalid)?;
         check_link(&uri, &received.request.response_uri)?;
         Ok(received)

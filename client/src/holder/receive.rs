@@ -195,6 +195,10 @@ impl Holder {
         for (name, mut batch) in batches {
             let Some(holders) = batch.content.owed_to.clone() else { continue };
             let error = self.obtain(offer.metadata(), &mut batch, &holders).await.err();
+            if batch.content.issue.is_some() && !batch.may_replace.is_empty() {
+                self.note(&batch.access, std::slice::from_ref(&batch)).await?;
+                self.check_successor(&batch.id).await?;
+            }
             let (one, refusal) =
                 self.locally(|wallet| conclude(wallet, name, batch, error)).await?;
             names.push(one.name.clone());
@@ -288,6 +292,7 @@ fn conclude(
         None => drop(wallet.add_batch(&name, &mut batch)?),
     }
     wallet.replace_predecessor(&batch.id)?;
+    wallet.settle_renewals()?;
 
     let (survey, mut notes) = (wallet.survey()?, Vec::new());
     let held = survey.held.iter().find(|held| held.batch.id == batch.id);

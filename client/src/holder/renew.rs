@@ -75,6 +75,7 @@ impl Holder {
                 }
             };
             for first in wanted.iter().filter(|held| held.batch.content.issue.is_none()) {
+                holder.check_successor(&first.batch.id).await?;
                 let names = holder
                     .locally(|wallet| Ok(wallet.replace_predecessor(&first.batch.id)?))
                     .await?;
@@ -83,7 +84,7 @@ impl Holder {
                 }
             }
             let is_busy =
-                attempt.map_err(|error| error.with_outcome("the stored credential stays"))?;
+                attempt.map_err(|error| error.with_outcome("the record keeps all that it had"))?;
             let survey = holder.survey().await?;
             let report = |before: &Held| {
                 let same = survey.held.iter().filter(|held| held.batch.covers(&before.batch));
@@ -227,9 +228,7 @@ impl Holder {
         let group = survey.group(&access.id);
         // The refresh replaces the token that a revoked device has.
         access.loss = group.first().and_then(|held| survey.loss(held));
-        let can_collect = batches.iter().all(Batch::is_waiting)
-            && access.grant.has_access()
-            && !access.needs_refresh;
+        let can_collect = batches.iter().all(Batch::is_waiting) && access.can_collect();
         if !can_collect {
             match self.agent.refresh(metadata, &access.grant).await {
                 Err(failed) if Remedy::of(&failed.error) == Remedy::NewGrant => {
@@ -265,7 +264,8 @@ impl Holder {
                 Err(error) => {
                     // Some servers refuse an old access token without a code.
                     access.needs_refresh |= Remedy::of(&error) == Remedy::NewAccessToken
-                        || error.code() == "http_401" && access.grant.has_refresh_token();
+                        || error.code() == "http_401"
+                            && (access.grant.has_refresh_token() || !access.grant.has_access());
                     failure = Some(error);
                 }
             }
@@ -275,7 +275,7 @@ impl Holder {
     }
 
     /// Stores the progress of an attempt on this device.
-    async fn note(&self, access: &Access, batches: &[Batch]) -> Result<()> {
+    pub(super) async fn note(&self, access: &Access, batches: &[Batch]) -> Result<()> {
         self.locally(|wallet| {
             Ok(wallet.note_renewals(|renewals| {
                 renewals.unsent.retain(|noted| batches.iter().all(|batch| batch.id != noted.id));

@@ -47,7 +47,7 @@ impl Agent {
 
     pub(super) fn attester(&self) -> Result<&dyn Attester> {
         let missing = "this credential needs attestations or attested keys, and this app has no attester; \
-                       use an app of a wallet provider that the issuer accepts";
+                       use an app of a wallet provider that the issuer accepts, or `--attester` on the command line";
         self.attester.as_deref().ok_or_else(|| HolderError::Usage(missing.into()))
     }
 

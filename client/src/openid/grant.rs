@@ -42,9 +42,9 @@ pub(crate) struct Grant {
     refresh_token: Option<Token>,
     /// Unused. It keeps the bytes of stored batches unchanged.
     is_rotated: bool,
-    /// The credential identifier of each configuration that has one, or its first.
+    /// The first credential identifier that the server has named for each configuration.
     identifiers: BTreeMap<String, String>,
-    /// All identifiers of each configuration that has several.
+    /// The present identifiers of each configuration that now has others.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     data_sets: BTreeMap<String, Vec<String>>,
 }
@@ -61,6 +61,11 @@ impl Grant {
     pub(crate) fn has_access(&self) -> bool {
         self.access_token.is_some()
             && self.access_until_s.is_none_or(|until_s| now_s() + MARGIN_S <= until_s)
+    }
+
+    /// Whether it has an access token, also one that has expired by this device's clock.
+    pub(crate) fn has_access_token(&self) -> bool {
+        self.access_token.is_some()
     }
 
     pub(crate) fn has_refresh_token_of(&self, other: &Self) -> bool {
@@ -112,11 +117,11 @@ impl Grant {
             }
         }
         for (configuration, identifiers) in named {
-            if let [only] = &identifiers[..] {
-                self.data_sets.remove(&configuration);
-                self.identifiers.insert(configuration, only.clone());
-            } else {
+            let first =
                 self.identifiers.entry(configuration.clone()).or_insert(identifiers[0].clone());
+            if identifiers == [first.as_str()] {
+                self.data_sets.remove(&configuration);
+            } else {
                 self.data_sets.insert(configuration, identifiers);
             }
         }

@@ -138,7 +138,8 @@ impl Agent {
         let answer = self
             .post_authorized(grant, ciphers.request(url, body)?, dpop_nonce, ANSWER_MAX)
             .await?;
-        read_answer(&ciphers.response(&answer, ANSWER_MAX)?, offered, keys, &ciphers, None)
+        let expected = (offered.format, offered.credential_type.as_str());
+        read_answer(&ciphers.response(&answer, ANSWER_MAX)?, expected, keys, &ciphers, None)
     }
 
     /// Creates the keys of a batch. Each software key signs a proof. For attested keys, one proof has the attestation
@@ -194,10 +195,9 @@ impl Agent {
         &self,
         metadata: &Metadata,
         grant: &Grant,
-        id: &str,
+        expected: Expected<'_>,
         deferred: &Deferred,
     ) -> Result<Issued> {
-        let offered = metadata.offered(id)?;
         let url = metadata.issuer_endpoint("deferred_credential_endpoint")?;
         let body = json!({ "transaction_id": deferred.transaction_id });
         let ciphers = Ciphers::of(metadata, deferred.response_key.as_ref())?;
@@ -210,7 +210,7 @@ impl Agent {
         };
         read_answer(
             &answer,
-            &offered,
+            expected,
             deferred.keys.clone(),
             &ciphers,
             Some(&deferred.transaction_id),
@@ -218,15 +218,21 @@ impl Agent {
     }
 }
 
+/// The format and the type that the copies must have.
+type Expected<'a> = (Format, &'a str);
+
 /// Reads a credential response. `pending` is the transaction that was asked for.
 fn read_answer(
     answer: &Value,
-    offered: &Offered,
+    expected: Expected<'_>,
     mut keys: Vec<Key>,
     ciphers: &Ciphers,
     pending: Option<&Token>,
 ) -> Result<Issued> {
-    let Some(credentials) = answer["credentials"].as_array().filter(|all| !all.is_empty()) else {
+    // EUDIPLO sends a deferred credential without the list, and only once.
+    let single = answer["credential"].is_string().then_some(std::slice::from_ref(answer));
+    let listed = answer["credentials"].as_array().filter(|all| !all.is_empty());
+    let Some(credentials) = listed.map(Vec::as_slice).or(single) else {
         let interval_s = answer["interval"].as_u64();
         let transaction_id =
             Token::of(&answer["transaction_id"]).or(interval_s.and(pending).cloned());
@@ -244,7 +250,7 @@ fn read_answer(
     let is_bound = !keys.is_empty();
     let copies = credentials.iter().take(BATCH_MAX).map(|entry| {
         let credential = entry["credential"].as_str().unwrap_or_default().to_owned();
-        let binding = check_credential(&credential, offered)?;
+        let binding = check_credential(&credential, expected)?;
         let is_named = |key: &Key| binding == Binding::Key(Thumbprint::of(key.public()));
         match keys.iter().position(is_named) {
             Some(at) => Ok(Copy { credential, key: Some(keys.swap_remove(at)) }),
@@ -260,17 +266,14 @@ fn read_answer(
     copies.into_iter().collect::<Result<_>>().map(Issued::Copies)
 }
 
-fn check_credential(text: &str, offered: &Offered) -> Result<Binding> {
-    let parsed = Credential::read_as(offered.format, text.as_bytes())
+fn check_credential(text: &str, (format, credential_type): Expected<'_>) -> Result<Binding> {
+    let parsed = Credential::read_as(format, text.as_bytes())
         .map_err(|error| invalid(format!("the issuer sent an unusable credential: {error}")))?;
-    if offered.format == Format::SdJwtVc && !text.ends_with('~') {
+    if format == Format::SdJwtVc && !text.ends_with('~') {
         return Err(invalid("the issuer sent an SD-JWT that does not end with ~"));
     }
-    let details = parsed.details().filter(|it| it.credential_type == offered.credential_type);
+    let details = parsed.details().filter(|it| it.credential_type == credential_type);
     details.map(|details| details.binding).ok_or_else(|| {
-        invalid(format!(
-            "the issuer sent a credential of another type than {}",
-            offered.credential_type
-        ))
+        invalid(format!("the issuer sent a credential of another type than {credential_type}"))
     })
 }

@@ -150,9 +150,10 @@ impl Agent {
         }
         let is_promised = metadata.server["authorization_response_iss_parameter_supported"] == true;
         if (is_promised || !answer["iss"].is_null()) && answer["iss"] != metadata.server_id() {
-            return Err(invalid(
-                "the iss of the redirect is not the server at which the login began",
-            ));
+            return Err(invalid(format!(
+                "the iss of the redirect is not the server at which the login began, {}; tell the issuer",
+                types::text::printable(metadata.server_id())
+            )));
         }
         if let Some(code) = answer["error"].as_str() {
             return Err(refusal(metadata.server_id(), code, &answer));

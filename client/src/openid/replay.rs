@@ -22,7 +22,17 @@ pub async fn replay_issuance(http: Arc<dyn Http>, offer: &str) -> Result<usize> 
     loop {
         issued = match issued {
             Issued::Copies(copies) => return Ok(copies.len()),
-            Issued::Deferred(deferred) => agent.collect(metadata, &grant, id, &deferred).await?,
+            Issued::Deferred(deferred) => {
+                let offered = metadata.offered(id)?;
+                agent
+                    .collect(
+                        metadata,
+                        &grant,
+                        (offered.format, &offered.credential_type),
+                        &deferred,
+                    )
+                    .await?
+            }
         };
     }
 }

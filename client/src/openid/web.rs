@@ -129,6 +129,8 @@ pub(crate) fn success(url: &str, response: Response<Bytes>) -> Result<Bytes> {
         _ => {}
     }
     let body: Value = serde_json::from_slice(response.body()).unwrap_or_default();
+    // EUDIPLO nests its errors.
+    let body = if body["message"]["error"].is_string() { &body["message"] } else { &body };
     let challenged = response.headers().get_all(WWW_AUTHENTICATE).iter().find_map(|challenge| {
         challenge
             .to_str()
@@ -140,7 +142,7 @@ pub(crate) fn success(url: &str, response: Response<Bytes>) -> Result<Bytes> {
             .next()
     });
     let code = body["error"].as_str().filter(|code| is_code(code)).or(challenged);
-    Err(refusal(url, code.unwrap_or(&format!("http_{status}")), &body))
+    Err(refusal(url, code.unwrap_or(&format!("http_{status}")), body))
 }
 
 /// A refusal with the `error_description` of `details`.

@@ -59,7 +59,7 @@ impl Wallet {
 
 impl Transfer<&mut Wallet> {
     /// Encrypts all records with a new password, or fails. Needs the cluster only for records that this device does not
-    /// store.
+    /// store. It does not pull, so that it can save records that another device has deleted.
     pub async fn export(&mut self) -> Result<(Vec<u8>, Password)> {
         let fetched = self.fetch_omitted().await?;
         self.wallet.records()?.try_for_each(|info| info.map(drop))?;
@@ -164,12 +164,25 @@ impl<W: Deref<Target = Wallet>> Transfer<W> {
         let encoded = |record: &Record| Secret::new(record.encode().to_vec());
         let nothing = || Secret::new(Vec::new());
         let mut parts: Vec<_> = fetched.into_iter().flat_map(|data| [data, nothing()]).collect();
+        // A renewal that waits for the cluster has the only token that works.
+        let survey = self.wallet.survey().ok();
+        let renewed = |mut record: Record| {
+            let held = survey
+                .as_ref()
+                .and_then(|survey| survey.held.iter().find(|it| it.name == record.name));
+            let mut file = self.wallet.credentials().bound_file(&record)?;
+            match held.filter(|held| held.is_behind).map(|held| held.batch.encode()) {
+                Some(newest) if file.is_some() => file = Some(Secret::new(newest)),
+                Some(newest) => *record.body = newest,
+                None => {}
+            }
+            Result::<_>::Ok([encoded(&record), file.unwrap_or_else(nothing)])
+        };
         let parts_of = |id| -> Result<Option<[Secret; 2]>> {
             Ok(match self.wallet.local.record(id)?.map(|info| info.record) {
-                Some(Some(record)) if !record.is_reserved() || is_log(&record) => Some([
-                    encoded(&record),
-                    self.wallet.credentials().bound_file(&record)?.unwrap_or_else(nothing),
-                ]),
+                Some(Some(record)) if !record.is_reserved() || is_log(&record) => {
+                    Some(renewed(record)?)
+                }
                 // A newer version wrote it, and can import it.
                 Some(None) => match self.wallet.local.data_at_head(id)? {
                     Some((_, data)) if may_be_record(data.expose()) => Some([data, nothing()]),

@@ -127,7 +127,7 @@ impl Wallet {
         let found = self.info(name)?;
         let name = found.record.as_ref().map_or(name, |record| &record.name);
         #[cfg(feature = "credentials")]
-        found.record.iter().try_for_each(|record| self.separate_others(record, record))?;
+        found.record.iter().try_for_each(|record| self.prepare_deletion(record))?;
         let change = self.deletion(&found)?;
         Ok(self.local.set_change_and_file((&found.id, change.as_ref()), (name, None))?)
     }

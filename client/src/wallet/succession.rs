@@ -94,6 +94,11 @@ impl Wallet {
         let mut batch = new.batch.clone();
         batch.replaces = replaces.cloned().collect();
         batch.may_replace.clear();
+        let is_last = survey.group(&old.batch.access.id).len() == 1;
+        if is_last && old.batch.source.authorization_server == batch.source.authorization_server {
+            batch.access.loss = survey.loss(new);
+            batch.access.inherit(&old.batch.access, survey.loss(old));
+        }
         self.batch(|wallet| {
             wallet.store_batch(&old.name, &batch)?;
             wallet.remove_batch(new)
@@ -119,6 +124,18 @@ impl Wallet {
             })??;
         }
         Ok(())
+    }
+
+    /// The same before a deletion. Also passes the record's tokens on to other records that have older ones.
+    pub(super) fn prepare_deletion(&mut self, record: &Record) -> Result<()> {
+        if let Some(batch) = self.stored_batch(record).ok().flatten() {
+            for held in self.survey()?.group(&batch.access.id) {
+                if held.is_behind && held.name != record.name {
+                    self.store_batch(&held.name, &held.batch)?;
+                }
+            }
+        }
+        self.separate_others(record, record)
     }
 
     /// The same for the values of a record, before all but the `chosen` one are dropped.
@@ -169,19 +186,26 @@ impl Survey {
             !is_withdrawn && content.issue.iter().any(|it| !it.has_expired(self.now_s));
         let can_get_copies = self.is_renewable(old) && content.refusal.is_none();
         let is_usable = has_copies || can_get_copies;
-        Some(if !new.batch.content.issue.iter().any(|issue| issue.is_valid(self.now_s)) {
-            "the new credential has no valid copies yet".into()
-        } else if old.batch.is_device_bound != new.batch.is_device_bound {
-            "other devices can use it".into()
-        } else if content.upcoming.is_some() || content.issue.is_none() && can_get_copies {
-            "further copies of it are still to come".into()
-        } else if subject::is_other_person(&changed) || is_usable && !subject::is_same(&changed) {
-            format!(
-                "the new credential may be about another subject: it differs in {}",
-                changed.join(", ")
-            )
-        } else {
-            return None;
-        })
+        let is_blocked = new
+            .listed_status()
+            .is_some_and(|it| matches!(it.status, Status::Revoked | Status::Suspended));
+        Some(
+            if is_blocked || !new.batch.content.issue.iter().any(|issue| issue.is_valid(self.now_s))
+            {
+                "the new credential has no valid copies yet".into()
+            } else if old.batch.is_device_bound != new.batch.is_device_bound {
+                "other devices can use it".into()
+            } else if content.upcoming.is_some() || content.issue.is_none() && can_get_copies {
+                "further copies of it are still to come".into()
+            } else if subject::is_other_person(&changed) || is_usable && !subject::is_same(&changed)
+            {
+                format!(
+                    "the new credential may be about another subject: it differs in {}",
+                    changed.join(", ")
+                )
+            } else {
+                return None;
+            },
+        )
     }
 }

@@ -8,8 +8,9 @@ use credentials::status::{Check, Status};
 use types::{MemberKind, Membership};
 
 use crate::credential::access::Loss;
-use crate::credential::batch::{Batch, Issue, Reading, Readings};
+use crate::credential::batch::{Batch, Holders, Issue, Reading, Readings};
 use crate::credential::shares::{self, CopyUse};
+use crate::openid::Grant;
 
 /// A credential is renewed in the last fifth of its lifetime, and at most so long before its end.
 const LEAD_MAX_S: i64 = 30 * 86_400;
@@ -140,12 +141,12 @@ impl Survey {
 
     /// Each device that may have got the copies, in the order of their shares, and whether it is active. That is `None`
     /// for a device of the wallet from which the credential was imported.
-    fn devices(&self, held: &Held, issue: &Issue) -> Vec<(String, Option<bool>)> {
+    fn devices(&self, held: &Held, holders: &Holders) -> Vec<(String, Option<bool>)> {
         if held.batch.is_device_bound {
             return vec![(self.device.clone(), Some(true))];
         }
-        let links = if self.has_received(issue) { issue.holders.links } else { 0 };
-        let mut devices = Vec::from_iter(issue.holders.devices.iter().map(|id| (id.clone(), None)));
+        let links = if self.has_received(holders) { holders.links } else { 0 };
+        let mut devices = Vec::from_iter(holders.devices.iter().map(|id| (id.clone(), None)));
         for state in self.membership.members() {
             let id = state.id.to_string();
             let is_holder = state.member.kind() == MemberKind::Device
@@ -172,11 +173,11 @@ impl Survey {
     fn shares(&self, held: &Held, issue: &Issue, devices: usize) -> Vec<Range<usize>> {
         let (copies, founders) = (issue.copies.len(), issue.holders.devices.len());
         if held.batch.is_device_bound {
-            let is_own =
-                self.has_received(issue) && issue.holders.devices.first() == Some(&self.device);
+            let is_own = self.has_received(&issue.holders)
+                && issue.holders.devices.first() == Some(&self.device);
             let share = if is_own { copies } else { 0 };
             return vec![0..share, share..copies];
-        } else if self.has_received(issue) {
+        } else if self.has_received(&issue.holders) {
             return shares::divide(copies, founders, devices);
         }
         // The reserve of an imported credential belongs to the new devices of its old wallet.
@@ -186,14 +187,14 @@ impl Survey {
     }
 
     /// Whether this wallet got the copies from the issuer, and not by an import.
-    fn has_received(&self, issue: &Issue) -> bool {
-        issue.holders.wallet == self.membership.wallet().to_string()
+    fn has_received(&self, holders: &Holders) -> bool {
+        holders.wallet == self.membership.wallet().to_string()
     }
 
     /// The copy that this device presents next.
     pub(crate) fn next_copy(&self, held: &Held) -> Option<(usize, CopyUse)> {
         let issue = held.batch.content.issue.as_ref()?;
-        let devices = self.devices(held, issue);
+        let devices = self.devices(held, &issue.holders);
         let own = devices.iter().position(|(id, _)| *id == self.device)?;
         let is_active =
             Vec::from_iter(devices.iter().map(|(_, is_active)| *is_active == Some(true)));
@@ -203,7 +204,7 @@ impl Survey {
     /// Whether an active device has used most of its share, or was added too late to get one. A single copy is meant for
     /// repeated use.
     fn has_few_copies(&self, held: &Held, issue: &Issue) -> bool {
-        let (devices, uses) = (self.devices(held, issue), self.uses(issue));
+        let (devices, uses) = (self.devices(held, &issue.holders), self.uses(issue));
         let shares = self.shares(held, issue, devices.len());
         let is_low = |device: usize| {
             let share = &shares[device];
@@ -266,11 +267,12 @@ impl Survey {
 
     /// Whether a device that may have the keys and tokens was revoked.
     pub(crate) fn is_exposed(&self, held: &Held) -> bool {
-        let has_revoked = |issue| {
-            self.devices(held, issue).iter().any(|(_, is_active)| *is_active == Some(false))
+        let has_revoked = |holders| {
+            self.devices(held, holders).iter().any(|(_, is_active)| *is_active == Some(false))
         };
         let content = &held.batch.content;
-        content.upcoming.as_ref().or(content.issue.as_ref()).is_some_and(has_revoked)
+        let issue = content.upcoming.as_ref().or(content.issue.as_ref());
+        issue.map(|issue| &issue.holders).or(content.owed_to.as_ref()).is_some_and(has_revoked)
     }
 
     /// The credentials that share these tokens.
@@ -278,18 +280,21 @@ impl Survey {
         self.held.iter().filter(|held| held.batch.access.id == access_id).collect()
     }
 
-    /// The stored loss, with the present refresh token if a device with it was revoked since.
+    /// The stored loss, with all known refresh tokens if a device that may have them was revoked since.
     pub(crate) fn loss(&self, held: &Held) -> Option<Loss> {
         let (access, mut loss) = (&held.batch.access, held.batch.access.loss.clone());
         let link = self.membership.members().iter().filter_map(|state| state.revoked).max();
         if let Some(link) = link.filter(|link| loss.as_ref().is_none_or(|it| it.link != *link))
-            && access.grant.has_refresh_token()
             && self.group(&access.id).iter().any(|held| self.is_exposed(held))
         {
-            let loss = loss.get_or_insert_default();
-            loss.tokens.retain(|token| !token.has_refresh_token_of(&access.grant));
-            loss.tokens.push(access.grant.clone());
-            loss.link = link;
+            for grant in
+                access.retired.iter().chain([&access.grant]).filter(|it| it.has_refresh_token())
+            {
+                let loss = loss.get_or_insert_default();
+                loss.tokens.retain(|token| !token.has_refresh_token_of(grant));
+                loss.tokens.push(grant.clone());
+                loss.link = link;
+            }
         }
         loss
     }
@@ -313,6 +318,11 @@ impl Survey {
         let token = match self.loss(held) {
             None if !self.is_exposed(held) => return None,
             None => "",
+            Some(loss)
+                if loss.tokens.iter().any(Grant::is_attested) && !self.is_renewable(held) =>
+            {
+                "; its refresh token may still work, because only the device that received it can revoke it"
+            }
             Some(loss) if !loss.tokens.is_empty() => "; its refresh token is not revoked yet",
             Some(loss) if loss.is_revoked => {
                 "; the issuer has confirmed the revocation of its last known refresh token"
@@ -332,8 +342,7 @@ impl Survey {
         let access = &held.batch.access;
         let has_receiver =
             self.membership.active_members().any(|state| state.id.to_string() == access.receiver);
-        let may_collect =
-            held.batch.is_waiting() && access.grant.has_access() && !access.needs_refresh;
+        let may_collect = held.batch.is_waiting() && access.can_collect();
         may_collect
             || access.grant.has_refresh_token() && (has_receiver || !access.grant.is_attested())
     }
@@ -353,10 +362,20 @@ impl Survey {
     pub(crate) fn needs_login(&self, held: &Held) -> Option<String> {
         let ended = held.batch.content.refusal.clone().or(held.batch.access.ended.clone());
         let due = self.due(held).filter(|_| !self.is_renewable(held));
-        match (due, ended) {
-            (Some(due), Some(ended)) => Some(format!("{due}, and {ended}")),
-            (Some(due), None) => Some(format!("{due}, and the wallet has no token that renews it")),
-            (None, ended) => ended,
-        }
+        let reason = match (due, ended) {
+            (Some(due), Some(ended)) => format!("{due}, and {ended}"),
+            (Some(due), None) => format!("{due}, and the wallet has no token that renews it"),
+            (None, ended) => ended?,
+        };
+        let newer = self
+            .held
+            .iter()
+            .find(|it| it.batch.may_replace.contains(&held.batch.id) && !it.batch.is_waiting());
+        Some(match newer {
+            Some(newer) => {
+                format!("{reason}; if {:?} is its successor, delete this one instead", newer.name)
+            }
+            None => reason,
+        })
     }
 }

@@ -306,20 +306,22 @@ async fn a_credential_from_a_file_is_presented_with_its_imported_key() {
 
 /// The files are frozen: a new version of a format gets a new one.
 #[tokio::test(flavor = "multi_thread")]
-async fn the_first_formats_of_batches_and_of_the_log_open() {
+async fn all_formats_of_batches_and_of_the_log_open() {
     let world = World::start().await;
     let (mut wallet, _) = world.cluster.create_wallet("phone").await;
-    let file = include_bytes!("batch-1.json");
+    for (name, file) in
+        [("pid", &include_bytes!("batch-1.json")[..]), ("card", include_bytes!("batch-2.json"))]
+    {
+        wallet
+            .credentials_mut()
+            .add(Item::read_all(name, file).unwrap()[0].filing(|_| false))
+            .unwrap();
 
-    wallet
-        .credentials_mut()
-        .add(Item::read_all("pid", file).unwrap()[0].filing(|_| false))
-        .unwrap();
-
-    let record = wallet.get("pid").unwrap();
-    assert_eq!(*record.body, file);
-    let batch = wallet.credentials().batch(&record).unwrap().unwrap();
-    assert_eq!((batch.copies, batch.is_renewable, batch.is_deferred), (1, true, true));
+        let record = wallet.get(name).unwrap();
+        assert_eq!(*record.body, file);
+        let batch = wallet.credentials().batch(&record).unwrap().unwrap();
+        assert_eq!((batch.copies, batch.is_renewable, batch.is_deferred), (1, true, true));
+    }
     let entry = include_str!("log-1.json");
     assert_eq!(
         serde_json::to_string(&serde_json::from_str::<LogEntry>(entry).unwrap()).unwrap(),

@@ -187,19 +187,21 @@ fn exposure_text(exposure: &Exposure, paired: &[String]) -> String {
     }
     for (what, names) in [
         ("If these were on it, ask their issuers to revoke them", &bound_elsewhere[..]),
+        ("If these were credentials, tell their issuers too", &deleted[..]),
         ("It has paired these devices; revoke those that are not yours", paired),
     ] {
         if !names.is_empty() {
             text += &format!("\n{what}: {}", all_names(names));
         }
     }
-    for (issuer, names) in &exposure.issuers {
+    issuers_to_tell(exposure).fold(text, |text, line| text + "\n" + &line)
+}
+
+pub(super) fn issuers_to_tell(exposure: &Exposure) -> impl Iterator<Item = String> {
+    exposure.issuers.iter().map(|(issuer, names)| {
         let (issuer, names) = (super::list::quote_invisible(issuer), all_names(names));
-        text += &format!(
-            "\nTell the issuer {issuer} of the loss, so that it revokes the old copies and tokens of: {names}"
-        );
-    }
-    text
+        format!("Tell the issuer {issuer} of the loss, so that it revokes the old copies and tokens of: {names}")
+    })
 }
 
 pub(super) const NAMES: &str =

@@ -73,6 +73,7 @@ pub(super) async fn export(
             "kept_current": args.keep_current && kept.is_ok(),
         }),
     );
+    output.text("It has the wallet as this device last pulled it. If other devices have changed or renewed anything since, run `pull` and export again.");
     kept?;
     if args.keep_current {
         output.text("This device now keeps this file current, and no earlier one.");

@@ -300,11 +300,16 @@ fn show(
     for device in &members {
         output.line(devices::as_text(device));
     }
-    if !report.revoked.is_empty() {
+    if let Some(revoked) = report.revoked.first() {
         output.line(format!("the recovery has revoked {} of these devices", report.revoked.len()));
         if wallet.inspect(super::batches::has_renewable)? {
             output.line("they may have the keys of your credentials; `renew` replaces those");
         }
+        wallet
+            .exposure(*revoked)
+            .iter()
+            .flat_map(devices::issuers_to_tell)
+            .for_each(|line| output.line(line));
     }
     Ok(())
 }

@@ -53,7 +53,10 @@ async fn a_new_phone_gets_a_device_bound_credential_with_one_command() {
     assert!(recovered.err.contains("`receive --again`"), "{recovered:?}");
     assert!(new_phone.text(&["list"]).await.contains("`receive --again`"));
     new_phone.run(&["get", "pid"]).await.failed(1, "`receive --again`");
-    let mut again = new_phone.start(&["receive", "--again"]);
+    let mut as_before = new_phone.start(&["receive", "--again"]);
+    assert_eq!(as_before.json(&["\"login\""]).await["redirect_uri"], app[1]);
+    drop(as_before);
+    let mut again = new_phone.start(&["receive", "--again", "--client-id", "terminal"]);
     let login = again.json(&["\"login\""]).await;
     let redirect = log_in(login["login"].as_str().unwrap()).await;
     assert!(redirect.starts_with(login["redirect_uri"].as_str().unwrap()), "{redirect}");

@@ -57,7 +57,7 @@ async fn a_final_refusal_keeps_the_copies_and_asks_for_a_login() {
         |code| scene.filter(move |it| (it.uri().path() == "/credential").then(|| refusal(code)));
 
     refuse("unheard_of");
-    assert_fails(scene.holder.renew(NAME).await, "unheard_of", "the stored credential stays");
+    assert_fails(scene.holder.renew(NAME).await, "unheard_of", "the record keeps all");
     assert_eq!(scene.holder.update().await.unwrap(), []);
     refuse("credential_request_denied");
     assert!(matches!(scene.holder.renew(NAME).await, Ok(Update::NeedsLogin { .. })));
@@ -108,4 +108,36 @@ async fn valid_copies_give_way_neither_to_expired_ones_nor_to_those_of_a_later_d
     *record.body = str::from_utf8(&record.body).unwrap().replace(":4000000000", ":1").into();
     wallet.put(record.clone()).await.unwrap();
     assert_eq!(wallet.inspect(|it| it.batch_info(&record)).unwrap().unwrap().copies, 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_deferred_credential_arrives_although_its_token_seems_expired_and_its_configuration_is_gone()
+ {
+    let world = World::with(1, Settings { refresh_tokens: false, ..Settings::default() }).await;
+    let scene = Scene::new(world.issuer.clone(), &new_wallet(&world.cluster).await);
+    scene.set("/token", "/expires_in", json!(0));
+    let link = world.issuer.offer(OfferOptions { deferred: true, ..OfferOptions::default() });
+    receive(&scene.holder, &link).await.unwrap();
+
+    scene.set(super::scene::ISSUER, "/credential_configurations_supported", json!({}));
+    world.issuer.deliver(ERIKA).unwrap();
+
+    assert_renewed(scene.holder.renew(NAME).await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_export_has_the_renewal_that_waits_for_the_cluster() {
+    let (world, port) = (World::start().await, tests::free_port());
+    let nowhere = world.cluster.settings_for(&[format!("https://{}", port.address())]);
+    let wallet = new_wallet(&world.cluster).await;
+    let (scene, cut_off) = (Scene::new(world.issuer.clone(), &wallet), wallet.clone());
+    scene.receive().await.unwrap();
+    scene.edit("/token", move |_| cut_off.reconnect(nowhere.clone()).unwrap());
+    scene.holder.renew(NAME).await.unwrap_err();
+
+    let (file, password) = wallet.export_wallet().await.unwrap();
+
+    let moved = new_wallet(&world.cluster).await;
+    moved.import_available(&file, password.reveal().as_str()).await.unwrap();
+    assert_renewed(Scene::new(world.issuer.clone(), &moved).holder.renew(NAME).await);
 }

@@ -269,3 +269,20 @@ async fn a_refusal_needs_no_credential_and_an_optional_credential_needs_the_user
         assert_eq!(wallet.transactions().unwrap().pop().unwrap().credentials.len(), sent);
     }
 }
+
+/// EUDIPLO nests its errors, and sends a deferred credential without the list.
+#[tokio::test(flavor = "multi_thread")]
+async fn nested_errors_count_and_a_single_deferred_credential_is_stored() {
+    let world = World::start().await;
+    let scene = Scene::new(world.issuer.clone(), &new_wallet(&world.cluster).await);
+    let link = world.issuer.offer(OfferOptions { deferred: true, ..OfferOptions::default() });
+    let name = receive(&scene.holder, &link).await.unwrap().remove(0).name;
+    world.issuer.deliver(ERIKA).unwrap();
+
+    scene.edit("/deferred", |body| *body = body["credentials"][0].take());
+    assert_renewed(scene.holder.renew(&name).await);
+    let denial = r#"{"statusCode":400,"message":{"error":"credential_request_denied"}}"#;
+    scene.filter(move |it| (it.uri().path() == "/credential").then(|| answer(400, denial)));
+
+    assert!(matches!(scene.holder.renew(&name).await, Ok(Update::NeedsLogin { .. })));
+}

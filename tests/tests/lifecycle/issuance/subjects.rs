@@ -1,14 +1,16 @@
 //! Credentials about different people stay apart, whatever their names.
 
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 
-use client::{Access, HolderOptions, ReceiveOptions, Received, SharedWallet, Update};
+use client::{
+    Access, HolderOptions, ReceiveOptions, Received, SharedWallet, Sharing, SyncPolicy, Update,
+};
 use issuer::{Format, OfferOptions, Settings};
 use serde_json::{Value, json};
 
 use super::scene::Scene;
 use super::{assert_presents, assert_renewed, new_wallet, receive};
-use crate::support::{ERIKA, World};
+use crate::support::{ERIKA, World, answer};
 
 fn about(name: &str) -> OfferOptions {
     OfferOptions { claims: Some(json!({ "given_name": name })), ..OfferOptions::default() }
@@ -34,8 +36,10 @@ fn people(wallet: &SharedWallet) -> Vec<String> {
     let files = records.filter_map(|record| wallet.inspect(|it| it.content(&record)).unwrap());
     let items =
         files.flat_map(|file| client::credential::Item::read_all("", file.expose()).unwrap());
-    items
-        .filter_map(|it| Some(it.details()?.claims[0].value.to_string().replace('"', "")))
+    let claims = items.flat_map(|it| it.details().map(|it| it.claims.clone()).unwrap_or_default());
+    claims
+        .filter(|it| it.name == "given_name")
+        .map(|it| it.value.to_string().replace('"', ""))
         .collect()
 }
 
@@ -101,29 +105,43 @@ async fn two_devices_that_choose_one_name_keep_both_credentials() {
     );
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn each_data_set_is_received_and_keeps_its_subject_when_identifiers_and_order_change() {
+/// Each token response has the next list of people, under new identifiers. One without a town fails.
+async fn grant_data_sets(
+    people: &'static [&'static [&'static str]],
+) -> (World, SharedWallet, Scene) {
     let world =
         World::with(1, Settings { credential_identifiers: true, ..Settings::default() }).await;
     let wallet = new_wallet(&world.cluster).await;
     let (scene, issuer, tokens) =
-        (Scene::new(world.issuer.clone(), &wallet), world.issuer.clone(), AtomicU32::new(0));
+        (Scene::new(world.issuer.clone(), &wallet), world.issuer.clone(), AtomicUsize::new(0));
     scene.edit("/token", move |body| {
         let count = tokens.fetch_add(1, Ordering::SeqCst);
-        let names = [vec!["Lena", "Paul"], vec!["Paul", "Lena"], vec!["Paul"]]
-            [count.min(2) as usize]
-            .clone();
+        body["expires_in"] = 0.into();
         body["authorization_details"][0]["credential_identifiers"] =
-            names.iter().map(|name| format!("{name}{count}")).collect();
+            people[count].iter().map(|person| format!("{person} {count}")).collect();
     });
     scene.filter(move |request| {
         let mut body: Value = serde_json::from_slice(request.body()).ok()?;
+        let [name, town, _] =
+            Vec::from_iter(body["credential_identifier"].as_str()?.split(' '))[..]
+        else {
+            return Some(answer(404, ""));
+        };
         // An offer sets the claims of the holder.
-        issuer.offer(about(&body["credential_identifier"].as_str()?[..4]));
+        let claims = Some(json!({ "given_name": name, "town": town }));
+        issuer.offer(OfferOptions { claims, ..OfferOptions::default() });
         body["credential_identifier"] = "pid-sd-jwt-1".into();
         *request.body_mut() = body.to_string().into();
         None
     });
+    (world, wallet, scene)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_data_set_is_received_and_keeps_its_subject_when_identifiers_and_order_change() {
+    let grants: &[&[_]] =
+        &[&["Lena Ulm", "Paul Ulm"], &["Paul Kiel", "Lena Kiel"], &["Paul Ulm"], &["Paul Ulm"]];
+    let (world, wallet, scene) = grant_data_sets(grants).await;
 
     let received = receive(&scene.holder, &world.offer()).await.unwrap();
     assert_renewed(scene.holder.renew(&received[0].name).await);
@@ -132,4 +150,72 @@ async fn each_data_set_is_received_and_keeps_its_subject_when_identifiers_and_or
 
     assert_eq!(people(&wallet), ["Lena", "Paul"]);
     assert_presents(&world, &wallet.holder(HolderOptions::default()).unwrap(), Format::SdJwt).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_data_set_that_has_failed_does_not_get_the_copies_of_another() {
+    let (world, wallet, scene) =
+        grant_data_sets(&[&["Lena Ulm", "Paul"], &["Paul Ulm", "Lena Ulm"]]).await;
+    let received = receive(&scene.holder, &world.offer()).await.unwrap();
+
+    assert_renewed(scene.holder.renew(&received[1].name).await);
+
+    assert_eq!(people(&wallet), ["Lena", "Paul"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_only_data_set_of_a_grant_follows_its_person_and_no_other() {
+    let (_world, wallet, scene) =
+        grant_data_sets(&[&["Lena Ulm"], &["Lena Kiel"], &["Paul Kiel"]]).await;
+    let name = scene.receive().await.unwrap().name;
+
+    assert_renewed(scene.holder.renew(&name).await);
+    assert!(matches!(scene.holder.renew(&name).await, Ok(Update::NeedsLogin { .. })));
+
+    assert_eq!(people(&wallet), ["Lena"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_token_of_a_replaced_credential_is_revoked_after_an_earlier_or_a_later_loss() {
+    let world = World::start().await;
+    for (is_lost_first, revocations) in [(true, 1), (false, 2)] {
+        let (wallet, code) = world.cluster.create_wallet("tablet").await;
+        let wallet = wallet.into_shared();
+        let scene = Scene::new(world.issuer.clone(), &wallet);
+        receive_card(&world, &wallet, about("Lena"), false).await;
+        let batch: Value = serde_json::from_slice(&wallet.get("card").unwrap().body).unwrap();
+        let token = batch["access"]["grant"]["refresh_token"].as_str().unwrap();
+        let lost = world.cluster.add_device(&code, "lost").await.into_shared().device();
+
+        for is_loss in [is_lost_first, !is_lost_first] {
+            match is_loss {
+                true => wallet.revoke(lost).await.unwrap(),
+                false => drop(receive_card(&world, &wallet, about("Lena"), false).await),
+            }
+        }
+        scene.holder.update().await.unwrap();
+
+        let sent = scene.sent("/revoke");
+        assert!(str::from_utf8(sent[0].body()).unwrap().contains(token));
+        assert_eq!(sent.len(), revocations);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stale_device_only_record_gets_the_newest_token_before_the_shared_one_is_deleted() {
+    let world = World::start().await;
+    let (tablet, code) = world.cluster.create_wallet("tablet").await;
+    let tablet = tablet.into_shared();
+    receive_card(&world, &tablet, about("Lena"), false).await;
+    let phone = world.cluster.add_device(&code, "phone").await.into_shared();
+    assert_renewed(tablet.holder(HolderOptions::default()).unwrap().renew("card").await);
+    let sharing = Sharing { policy: SyncPolicy::DeviceOnly, ..Sharing::default() };
+    phone.share("card", sharing).await.unwrap();
+    phone.push().await.unwrap();
+
+    phone.delete("card").await.unwrap();
+
+    assert_renewed(
+        phone.holder(HolderOptions::default()).unwrap().renew("card (this device)").await,
+    );
 }
