@@ -21,13 +21,14 @@ pub enum CrlState {
 pub type Crls<'a> = &'a dyn Fn(&str, &CertificateInfo) -> CrlState;
 
 impl Run<'_> {
-    /// One path that passes suffices, but a revocation on any path counts.
+    /// One path that is checked or waived suffices, but a revocation on any path counts.
     pub(super) fn check_crls(&mut self, paths: &[TrustPath<'_>]) -> Result<(), Failure> {
         let results = Vec::from_iter(paths.iter().map(|path| self.check_path(path)));
         let rank = |result: &Result<Vec<String>, Failure>| match result {
             Err(Failure(Reason::SignerRevoked, _)) => 0,
-            Ok(unchecked) => 1 + unchecked.len(),
-            Err(_) => usize::MAX,
+            Ok(unchecked) if unchecked.is_empty() => 1,
+            Err(_) => 2,
+            Ok(_) => 3,
         };
         let unchecked = results.into_iter().min_by_key(rank).transpose()?;
         self.unchecked_crls.extend(unchecked.into_iter().flatten());

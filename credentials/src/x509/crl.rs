@@ -21,6 +21,8 @@ pub struct Crl {
     pub issued_s: u64,
     /// When it becomes stale, in Unix seconds.
     pub next_update_s: Option<u64>,
+    /// Whether another key of the authority has signed it.
+    pub is_by_other_key: bool,
     /// The `subject_id` of its authority.
     authority: String,
     /// Sorted.
@@ -40,23 +42,26 @@ impl Crl {
     ) -> Result<Self, String> {
         let blocks = pem::blocks(file).unwrap_or_default();
         let parts = blocks.iter().map(|block| &block.der[..]).chain([file]);
-        let lists = Vec::from_iter(
+        let mut lists = Vec::from_iter(
             parts.filter_map(|der| Some(CertificateRevocationList::from_der(der).ok()?.1)),
         );
         if lists.is_empty() {
             return Err("the answer is no CRL in DER or PEM".into());
         }
-        let signed_by =
-            |signer| lists.iter().take(JOINED_MAX).find(|list| is_signed_by(list, signer));
-        let list = signers.iter().copied().find_map(signed_by).ok_or_else(|| {
+        lists.truncate(JOINED_MAX);
+        lists.retain(|list| signers.iter().any(|signer| is_signed_by(list, signer)));
+        // Of joined CRLs, the newest gives the dates, and each can revoke.
+        let revoked = lists.iter().flat_map(CertificateRevocationList::iter_revoked_certificates);
+        let list = lists.iter().max_by_key(|list| list.last_update()).ok_or_else(|| {
             format!("the CRL is not signed by {:?}, or that key may sign none; pin a new key of it with the same owner", authority.name)
         })?;
         let seconds = |time: ASN1Time| u64::try_from(time.timestamp()).unwrap_or(0);
         let mut crl = Self {
             issued_s: seconds(list.last_update()),
             next_update_s: list.next_update().map(seconds),
+            is_by_other_key: !is_signed_by(list, authority),
             authority: authority.subject_id.clone(),
-            serials: list.iter_revoked_certificates().map(|it| it.serial().to_bytes_be()).collect(),
+            serials: revoked.map(|it| it.serial().to_bytes_be()).collect(),
             ..Self::default()
         };
         crl.serials.sort_unstable();

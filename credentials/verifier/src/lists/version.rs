@@ -109,7 +109,8 @@ impl Version {
     ///
     /// Two status lists of one second have no order, and a cache at the origin may serve either. So the second one may
     /// never undo a revocation, and may make an entry valid again only after a notice. Of two trusted lists of one rank,
-    /// the second may add no anchor. Of two CRLs, it may drop no revocation.
+    /// the second may add no anchor. Of two CRLs, it may drop no revocation. Nor may the first CRL of a new key, which
+    /// may list only the certificates of that key.
     pub(super) fn is_older_than(&self, held: &Self, is_announced: bool) -> bool {
         match (&self.content, &held.content) {
             (Content::Status(new), Content::Status(old)) if self.rank() == held.rank() => {
@@ -125,8 +126,10 @@ impl Version {
                     new.anchors(role).iter().any(|anchor| !known.contains(anchor))
                 })
             }
-            (Content::Crl(new), Content::Crl(old)) if self.rank() == held.rank() => {
-                !new.includes(old)
+            (Content::Crl(new), Content::Crl(old))
+                if self.rank() == held.rank() || new.is_by_other_key != old.is_by_other_key =>
+            {
+                self.rank() < held.rank() || !new.includes(old)
             }
             _ => self.rank() < held.rank(),
         }

@@ -182,3 +182,30 @@ async fn the_crl_of_a_pinned_signer_is_named_as_unchecked() {
         (&json!("ok"), &json!(scene.crls.uri("crl")))
     );
 }
+
+#[tokio::test]
+async fn neither_a_pin_nor_a_joined_crl_nor_a_new_key_hides_a_revocation() {
+    let (scene, successor, now_s) = (Scene::new().await, root(p256()), now_s());
+    let (mut site, stolen) = (scene.site("cache.refresh_s = 1"), scene.certify(REVOKED));
+    site.settings = site.settings.replace("types =", "owner = 'office', types =");
+    site.write(
+        "anchor.pem",
+        &[&scene.root, &successor, &stolen].map(|it| it.certified.pem()).concat(),
+    );
+    let crl = |by: &Party, serials: &[u64], age_s: u64| {
+        by.certified.crl(serials, now_s - age_s..now_s + 600).pem().unwrap()
+    };
+    let credential = credential(&stolen.signer(), &scene.lists.uri("sound"));
+    let mut edge = site.start().await;
+    assert_eq!(edge.reason(&credential).await, "crl_missing");
+
+    scene
+        .crls
+        .set("crl", Reply::Token(crl(&scene.root, &[], 30) + &crl(&scene.root, &[REVOKED], 20)));
+    site.reload(&mut edge).await;
+    assert_eq!(edge.reason(&credential).await, "signer_revoked");
+    scene.crls.set("crl", Reply::Token(crl(&successor, &[], 10)));
+    within(PATIENCE, "the refusal of the CRL", async || edge.fetches("older") > 0).await;
+
+    assert_eq!(edge.reason(&credential).await, "signer_revoked");
+}
