@@ -8,9 +8,8 @@ use std::collections::BTreeSet;
 use credentials::{Claim, Details, claim::one_line};
 
 /// Claims that change with each issuance.
-const OF_ISSUANCE: [&str; 9] = [
+const OF_ISSUANCE: [&str; 8] = [
     "jti",
-    "document_number",
     "issue_date",
     "issuance_date",
     "date_of_issuance",
@@ -41,4 +40,9 @@ pub(crate) fn is_same(changed: &[String]) -> bool {
 /// Whether these changes point to another person.
 pub(crate) fn is_other_person(changed: &[String]) -> bool {
     changed.iter().any(|name| OF_PERSON.contains(&name.as_str()))
+}
+
+/// Whether a credential has a claim that tells people apart.
+pub(crate) fn names_person(details: &Details) -> bool {
+    details.claims.iter().any(|claim| OF_PERSON.contains(&claim.name.as_str()))
 }

@@ -103,7 +103,10 @@ fn is_about(
         return !differences.any(|changed| subject::is_same(&changed));
     }
     let has_one_set_per_person = match batch.data_set {
-        None => choices == 1,
+        None => {
+            choices == 1
+                && copy.as_ref().and_then(|it| it.details()).is_some_and(subject::names_person)
+        }
         Some(_) => {
             choices == siblings.len() + 1
                 && choices > 1

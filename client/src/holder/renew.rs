@@ -83,8 +83,7 @@ impl Holder {
                     holder.push(names).await?;
                 }
             }
-            let is_busy =
-                attempt.map_err(|error| error.with_outcome("the record keeps all that it had"))?;
+            let is_busy = attempt.map_err(|error| error.with_outcome("no stored copy is lost"))?;
             let survey = holder.survey().await?;
             let report = |before: &Held| {
                 let same = survey.held.iter().filter(|held| held.batch.covers(&before.batch));

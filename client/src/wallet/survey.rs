@@ -325,7 +325,7 @@ impl Survey {
             }
             Some(loss) if !loss.tokens.is_empty() => "; its refresh token is not revoked yet",
             Some(loss) if loss.is_revoked => {
-                "; the issuer has confirmed the revocation of its last known refresh token"
+                "; the issuer has confirmed the revocation of its last known refresh token, so the next renewal may need a login"
             }
             Some(_) => {
                 "; its refresh token may still work, because the issuer does not let the wallet revoke it"

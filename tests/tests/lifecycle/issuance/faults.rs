@@ -57,7 +57,7 @@ async fn a_final_refusal_keeps_the_copies_and_asks_for_a_login() {
         |code| scene.filter(move |it| (it.uri().path() == "/credential").then(|| refusal(code)));
 
     refuse("unheard_of");
-    assert_fails(scene.holder.renew(NAME).await, "unheard_of", "the record keeps all");
+    assert_fails(scene.holder.renew(NAME).await, "unheard_of", "no stored copy is lost");
     assert_eq!(scene.holder.update().await.unwrap(), []);
     refuse("credential_request_denied");
     assert!(matches!(scene.holder.renew(NAME).await, Ok(Update::NeedsLogin { .. })));
