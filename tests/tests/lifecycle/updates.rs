@@ -320,7 +320,7 @@ async fn all_formats_of_batches_and_of_the_log_open() {
         let record = wallet.get(name).unwrap();
         assert_eq!(*record.body, file);
         let batch = wallet.credentials().batch(&record).unwrap().unwrap();
-        assert_eq!((batch.copies, batch.is_renewable, batch.is_deferred), (1, true, true));
+        assert_eq!((batch.copies, batch.is_renewable, batch.is_deferred), (1, true, name == "pid"));
     }
     let entry = include_str!("log-1.json");
     assert_eq!(
