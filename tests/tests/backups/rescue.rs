@@ -1,7 +1,7 @@
 //! Backups and journals from the directories of stopped nodes.
 
-use crate::{bodies, create_large_wallet, rotate};
-use client::{ClientError, Refusal, Wallet};
+use crate::{bodies, rotate};
+use client::{ClientError, Record, Refusal, Wallet};
 use std::{fs, path::Path, path::PathBuf, process::Command};
 use store::command::{SystemCommand, TransferStep};
 use store::engine::rocks::RocksEngine;
@@ -199,7 +199,12 @@ async fn a_node_that_was_killed_during_a_resize_is_rescued() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_damaged_table_costs_only_its_slots_and_needs_consent() {
     let mut lost = TestCluster::start(1).await;
-    let (large, _) = create_large_wallet(&lost, 6).await;
+    // Large bodies would go to a blob file. These rows fill the middle of the table.
+    let (mut large, _) = lost.create_wallet("large").await;
+    for number in 0..600 {
+        large.put(Record::new("opaque", number.to_string(), "small")).unwrap();
+    }
+    large.push().await.unwrap();
     let (mut phone, code) = loop {
         let created = lost.create_wallet("phone").await;
         if Slot::of(&created.0.id()) != Slot::of(&large.id()) {
