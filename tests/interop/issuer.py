@@ -36,12 +36,12 @@ origin, unlisted = (f"http://{host}:{server.server_port}" for host in ("127.0.0.
 
 
 class Signer:
-    def __init__(self, alg, authority=None, is_authority=False):
+    def __init__(self, alg, authority=None, is_authority=False, name="Issuer"):
         curve = {"ES256": ec.SECP256R1(), "ES384": ec.SECP384R1()}.get(alg)
         self.alg, self.key = alg, ec.generate_private_key(curve) if curve else ed25519.Ed25519PrivateKey.generate()
-        self.jwk, name = jwk.JWK.from_pyca(self.key), x509.Name.from_rfc4514_string("CN=Issuer")
+        self.jwk, self.name = jwk.JWK.from_pyca(self.key), x509.Name.from_rfc4514_string(f"CN={name}")
         dates = datetime.datetime(2020, 1, 1), datetime.datetime(2099, 1, 1)
-        certificate = x509.CertificateBuilder(name, name, self.key.public_key(), 1, *dates)
+        certificate = x509.CertificateBuilder((authority or self).name, self.name, self.key.public_key(), 1, *dates)
         certificate = certificate.add_extension(x509.BasicConstraints(is_authority, None), True)
         der = certificate.sign((authority or self).key, hashes.SHA256()).public_bytes(serialization.Encoding.DER)
         self.chain = [der] + (authority.chain if authority else [])
@@ -89,7 +89,7 @@ def mdoc(name, signer, uri, index):
     (directory / name).write_bytes(cbor2.dumps({"nameSpaces": {"test": [item]}, "issuerAuth": signer.cose(embedded(mso))}))
 
 
-authority = Signer("ES256")
+authority = Signer("ES256", is_authority=True, name="Root")
 for alg in ("ES256", "ES384", "EdDSA"):
     signer = Signer(alg, authority)
     jwt, cwt = publish(f"/{alg}.jwt", signer), publish(f"/{alg}.cwt", signer, cwt=True)
@@ -99,8 +99,8 @@ for alg in ("ES256", "ES384", "EdDSA"):
     did = "did:jwk:" + b64(signer.jwk.export_public())
     sd_jwt(f"valid {alg} did", signer, jwt, certified=False, iss=did)
     sd_jwt(f"forged {alg}", Signer(alg, authority), jwt, certified=False, iss=did)
-stranger = Signer("ES256")
-stranger.chain += authority.chain
+stranger = Signer("ES256", Signer("ES256", is_authority=True, name="Root"))
+stranger.chain[1:] = authority.chain
 sd_jwt("expired credential", signer, jwt, exp=1)
 sd_jwt("valid by the same authority", signer, publish("/sibling", Signer("ES256", authority)))
 sd_jwt("unknown signer", signer, publish("/stranger", stranger))
@@ -110,13 +110,13 @@ sd_jwt("unknown origin", signer, f"{unlisted}/unlisted")
 sd_jwt("unknown redirect", signer, f"{origin}/moved")
 
 # HAIP 1.0: no chain has the trust anchor. Names that begin with `unknown until` change with the file `anchor`.
-anchor, other = Signer("ES256", is_authority=True), Signer("ES256", is_authority=True)
+anchor, other = (Signer("ES256", is_authority=True, name="Root") for _ in range(2))
 pem = lambda signer: x509.load_der_x509_certificate(signer.chain.pop()).public_bytes(serialization.Encoding.PEM)
 anchors = pem(anchor) + pem(other)
-issuer, middle = Signer("ES256", anchor), Signer("ES256", anchor, is_authority=True)
+issuer, middle = Signer("ES256", anchor), Signer("ES256", anchor, is_authority=True, name="Middle")
 sd_jwt("unknown until revoked", issuer, publish("/haip", Signer("ES256", anchor)), 1)
 sd_jwt("unknown until valid", issuer, publish("/deep", Signer("ES256", middle)))
-sd_jwt("unknown below a leaf", issuer, publish("/leaf", Signer("ES256", Signer("ES256", anchor))))
+sd_jwt("unknown below a leaf", issuer, publish("/leaf", Signer("ES256", Signer("ES256", anchor, name="Leaf"))))
 sd_jwt("unknown below another anchor", issuer, publish("/foreign", Signer("ES256", other)))
 sd_jwt("revoked by a packed list", issuer, publish("/packed", issuer), 1)
 plain = lists["/packed"]
