@@ -76,9 +76,11 @@ async fn two_devices_share_rotating_refresh_tokens_and_log_in_when_the_grant_end
     assert_eq!(renew(&tablet).await, (1, json!("needs_login")));
     assert_eq!(control("events").await, json!(["invalid_grant"]));
     assert_eq!(credential(&tablet).await, last);
-    assert_eq!(receive_after_login(&tablet, &["--again"]).await["name"], "pid");
+    // The claim `edition` differs, so the login does not prove the same subject.
+    assert_eq!(receive_after_login(&tablet, &["--again"]).await["name"], "pid (2)");
     assert_eq!(control("events").await, login("edition 6"));
-    assert_ne!(credential(&tablet).await, last);
+    assert_eq!(credential(&tablet).await, last);
+    tablet.run(&["delete", "pid"]).await.succeeded();
 
     // A pre-authorized code gives a refresh token, too.
     let offer = control("offer").await;
