@@ -96,6 +96,24 @@ fn garbage_goes_before_a_compaction_has_found_it_and_growth_copies_no_body() {
 }
 
 #[test]
+fn files_that_wait_for_their_deletion_do_not_widen_a_pass() {
+    let scratch = directory();
+    let engine = RocksEngine::open(scratch.path(), Memory::default()).unwrap();
+    write(&engine, 0..1_000, 1);
+    write(&engine, 100..1_000, 1);
+    engine.compact(Column::State, &[], &[0xff]).unwrap();
+    let before = blob_files(scratch.path());
+    fs::write(scratch.path().join("000001.blob"), []).unwrap();
+    fs::write(scratch.path().join("000002.blob"), []).unwrap();
+
+    engine.use_blob_files(u64::MAX).unwrap();
+
+    block_until(|| !before[0].exists(), || "the garbage stays".to_owned());
+    drop(engine);
+    assert!(before[1].exists(), "a file without garbage was copied");
+}
+
+#[test]
 fn the_size_of_a_group_with_many_wallets_counts_their_bodies() {
     let (mut replica, phone) = (Replica::on_disk(GROUP), device("phone"));
     replica.engine.use_blob_files(u64::MAX).unwrap();

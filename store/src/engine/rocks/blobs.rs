@@ -45,6 +45,19 @@ impl Usage {
     }
 }
 
+/// Number and size of each blob file in use, the oldest first. RocksDB's C interface lists them only in this text. The
+/// directory also has files that wait for their deletion.
+pub(super) fn files(db: &DB) -> Result<Vec<(u64, u64)>, Fault> {
+    let text = db.property_value_cf(handle(db, Column::State)?, properties::SSTABLES);
+    let text = text.map_err(|cause| disk_fault("list", Column::State, cause))?.unwrap_or_default();
+    let describe = |line: &str| {
+        let field =
+            |name: &str| line.split(' ').skip_while(|word| *word != name).nth(1)?.parse().ok();
+        field("blob_file_number:").zip(field("total_blob_bytes:"))
+    };
+    Ok(text.lines().filter_map(describe).collect())
+}
+
 /// Lets flushes and compactions write blob files, until the database closes. Compactions also copy the live values out
 /// of so many of the oldest files.
 pub(super) fn enable(db: &DB, oldest_files: usize) -> Result<(), Fault> {

@@ -6,25 +6,27 @@
 //!
 //! Less garbage costs more writes, because the oldest files then have more live values.
 
-use std::fs;
-
 use rocksdb::{BottommostLevelCompaction, CompactOptions, DB};
 
 use super::blobs::{self, Usage};
+use super::options::COMPACTION_BYTES;
 use super::{END, handle, tables};
 use crate::engine::{Column, successor};
 use crate::fault::Fault;
 
 /// Possible garbage, in percent of the live data, at which a pass begins.
-const LIMIT_PERCENT: u64 = 35;
+const LIMIT_PERCENT: u64 = 48;
+/// The lowest limit, for a disk that has less free space than garbage. Pushes could stop there before the usual limit.
+const SCARCE_PERCENT: u64 = 20;
 /// With less known garbage than this, the state may only have grown. The pass then copies no values.
 const KNOWN_PERCENT: u64 = 15;
 /// Size of the files that a pass empties, in percent of the live data. The disk has their live values twice until it ends.
-const PASS_PERCENT: u64 = 22;
+const PASS_PERCENT: u64 = 36;
 /// Less garbage is not worth a pass.
 const GARBAGE_BYTES_MIN: u64 = 4 << 20;
-/// Bytes of tables in one step of a pass. A shutdown waits for the step.
-const STEP_BYTES: usize = 256 << 20;
+/// Bytes of tables in one step of a pass. A smaller step would not rewrite less, because a new table can span as many.
+/// A shutdown waits for the step.
+const STEP_BYTES: usize = COMPACTION_BYTES as usize;
 
 pub(super) struct Collector {
     /// The least bytes that have counted as live in blob files since the last pass.
@@ -50,12 +52,13 @@ impl Collector {
         let usage = Usage::of(db)?;
         self.live_bytes = self.live_bytes.min(usage.live_blob_bytes());
         // A step has its tables twice, and a failed compaction would stop the node.
-        let room = (free_bytes / 2).saturating_sub(usage.table_bytes.min(STEP_BYTES as u64));
+        let room = free_bytes.saturating_sub(usage.table_bytes.min(COMPACTION_BYTES)) / 2;
         if room == 0 {
             self.pass = None;
-        } else if self.pass.is_none() {
-            self.pass = bytes_to_empty(usage, self.live_bytes, room)
-                .and_then(|bytes| Pass::new(db, bytes, room));
+        } else if self.pass.is_none()
+            && let Some(bytes) = bytes_to_empty(usage, self.live_bytes, room)
+        {
+            self.pass = Pass::new(blobs::files(db)?, bytes, room);
         }
         if let Some(pass) = &mut self.pass {
             pass.step(db)?;
@@ -70,7 +73,8 @@ impl Collector {
 /// The size of the files that a pass should empty, or `None` if no pass is due.
 fn bytes_to_empty(usage: Usage, live_bytes: u64, room: u64) -> Option<u64> {
     let share = |percent: u64| (live_bytes + usage.table_bytes) * percent / 100;
-    if usage.blob_bytes - live_bytes < share(LIMIT_PERCENT).max(GARBAGE_BYTES_MIN) {
+    let limit = room.saturating_mul(2).clamp(share(SCARCE_PERCENT), share(LIMIT_PERCENT));
+    if usage.blob_bytes - live_bytes < limit.max(GARBAGE_BYTES_MIN) {
         return None;
     }
     if usage.garbage_bytes <= share(KNOWN_PERCENT) {
@@ -83,9 +87,9 @@ fn bytes_to_empty(usage: Usage, live_bytes: u64, room: u64) -> Option<u64> {
 
 impl Pass {
     /// Unless `bytes` is 0, it empties at least one file. `None` if that one exceeds the `room`.
-    fn new(db: &DB, mut bytes: u64, room: u64) -> Option<Self> {
+    fn new(files: Vec<(u64, u64)>, mut bytes: u64, room: u64) -> Option<Self> {
         let mut last_file = None;
-        for (number, size) in blob_files(db) {
+        for (number, size) in files {
             if bytes == 0 || last_file.is_some() && size > bytes {
                 break;
             }
@@ -99,7 +103,8 @@ impl Pass {
 
     fn step(&mut self, db: &DB) -> Result<(), Fault> {
         let end = end_of_step(db, &self.next_key)?;
-        let oldest = blob_files(db).partition_point(|(number, _)| Some(*number) <= self.last_file);
+        let oldest =
+            blobs::files(db)?.partition_point(|(number, _)| Some(*number) <= self.last_file);
         let mut options = CompactOptions::default();
         if oldest > 0 {
             options.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
@@ -134,27 +139,17 @@ fn end_of_step(db: &DB, from: &[u8]) -> Result<Vec<u8>, Fault> {
     Ok(END.to_vec())
 }
 
-/// Number and size of each blob file, the oldest first. RocksDB's C interface does not list them.
-fn blob_files(db: &DB) -> Vec<(u64, u64)> {
-    let describe = |file: fs::DirEntry| {
-        let number = file.file_name().to_str()?.strip_suffix(".blob")?.parse().ok()?;
-        Some((number, file.metadata().ok()?.len()))
-    };
-    let mut files = Vec::from_iter(
-        fs::read_dir(db.path()).into_iter().flatten().flatten().filter_map(describe),
-    );
-    files.sort_unstable();
-    files
-}
-
 #[test]
 fn a_pass_follows_the_possible_garbage_the_known_garbage_and_the_free_disk() {
     for (possible_gib, known_gib, room_gib, expected) in [
-        (34, 34, 500, None),
-        (35, 15, 500, Some(0)),
-        (35, 16, 500, Some(22 << 30)),
-        (35, 35, 5, Some(5 << 30)),
-        (35, 35, 2, None),
+        (47, 47, 500, None),
+        (48, 15, 500, Some(0)),
+        (48, 16, 500, Some(36 << 30)),
+        (48, 48, 5, Some(5 << 30)),
+        (48, 48, 2, None),
+        (25, 25, 13, None),
+        (26, 26, 12, Some(12 << 30)),
+        (19, 19, 5, None),
     ] {
         let (garbage_bytes, blob_bytes) = (known_gib << 30, (90 + possible_gib) << 30);
         let usage = Usage { table_bytes: 10 << 30, blob_files: 1_000, blob_bytes, garbage_bytes };

@@ -29,6 +29,10 @@ impl Default for Memory {
 
 /// Maximum size of one file of RocksDB's info log, in bytes.
 const INFO_LOG_BYTES: usize = 8 << 20;
+/// Bytes of the state's tables that one compaction rewrites. The disk has them twice until it ends.
+pub(super) const COMPACTION_BYTES: u64 = 1 << 30;
+/// Flushes of the log that wait for their purge without a compaction.
+const LOG_FILES: i32 = 32;
 /// Length of the start that the keys of one wallet in one table share, in bytes: see [`crate::keys`].
 const FILTERED_PREFIX: usize = 47;
 
@@ -185,17 +189,26 @@ fn of_column(column: Column, memory: Memory, cache: &Cache) -> Options {
             options.set_memtable_prefix_bloom_ratio(0.01);
             // A scan of a wallet's records then skips the files without them.
             options.set_prefix_extractor(SliceTransform::create_fixed_prefix(FILTERED_PREFIX));
-            // New files have rows of all slots, so merging them rewrites most of the state. Twice as many as by
+            // New files have rows of all slots, so merging them rewrites a whole level. Three times as many as by
             // default are merged at once.
-            options.set_level_zero_file_num_compaction_trigger(8);
+            options.set_level_zero_file_num_compaction_trigger(12);
+            // The upper levels can then hold the new rows until `super::collector` rewrites the last level anyway.
+            options.set_max_bytes_for_level_multiplier(4.0);
+            options.set_max_compaction_bytes(COMPACTION_BYTES);
             // `super::blobs` turns these files on. Smaller values are cheaper to compact than to read separately.
             options.set_min_blob_size(2 << 10);
             options.set_blob_file_size(memory.write_buffer as u64);
             // A slot that has moved away leaves a run of deletions. Its bodies count as garbage only after a compaction.
             options.add_compact_on_deletion_collector_factory(1024, 768, 0.0);
         }
-        // A flush leaves out the entries that were purged in the buffer, which are nearly all.
-        Column::Log => {}
+        // A flush leaves out the entries that were purged in the buffer, which are nearly all. Those that are kept
+        // for an absent node stay in the files of their flushes, unless these become too many to search.
+        Column::Log => {
+            options.set_level_zero_file_num_compaction_trigger(LOG_FILES);
+            options.set_level_zero_slowdown_writes_trigger(2 * LOG_FILES);
+            options.set_level_zero_stop_writes_trigger(3 * LOG_FILES);
+            options.set_max_bytes_for_level_base(LOG_FILES as u64 * memory.write_buffer as u64);
+        }
         // Few keys. Every reader looks up the incarnation of its group, which most groups do not have.
         Column::Meta => {
             table.set_bloom_filter(10.0, false);
