@@ -20,7 +20,7 @@ use crate::log::watermarks::{DurableWatermarks, Watermark};
 use crate::raft_types::{LogId, Vote};
 use crate::wire::{Format, decode};
 
-/// Bytes of entries cached per group. Followers that lag less than this are served without disk reads.
+/// Bytes of entries cached by groups 0 and 1. Followers that lag less than this are served without disk reads.
 pub(super) const CACHE_BYTES: usize = 2 << 20;
 /// Bytes of entries cached by all wallet groups together.
 const ALL_CACHES_BYTES: usize = 8 << 20;
@@ -80,10 +80,11 @@ pub(crate) struct SharedLog {
 }
 
 impl SharedLog {
-    /// Reduces the cache to its share among this many groups.
+    /// Gives a wallet group's cache its share among this many groups.
     pub(crate) fn share_cache(&self, groups: u32) {
-        self.cache.lock().limit_bytes =
-            (ALL_CACHES_BYTES / groups.max(1) as usize).min(CACHE_BYTES);
+        if self.group.holds_wallets() {
+            self.cache.lock().limit_bytes = ALL_CACHES_BYTES / groups.max(1) as usize;
+        }
     }
 
     /// The last entry.

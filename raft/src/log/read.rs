@@ -142,7 +142,7 @@ pub(super) fn disk_entries(
                     return ControlFlow::Break(());
                 }
                 entries.push(entry);
-                ControlFlow::Continue(())
+                if bytes < limit_bytes { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
             }
             Err(error) => {
                 failed = Some(error);

@@ -6,10 +6,11 @@
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use rustix::fs::statvfs;
-use store::engine::Direction;
+use store::engine::{Direction, KeyRange};
 use store::formats::VOLUME_LEVEL;
 use store::keys::Prefix;
 use store::{Column, Engine, Fault, Reader};
@@ -69,34 +70,52 @@ async fn follow_deleted_ranges(node: Arc<Inner>) {
 }
 
 fn free_deleted_ranges(node: &Inner, mut pinned: Pinned) -> Result<Pinned, Fault> {
-    let (engine, budget) = (&*node.env.engine, node.env.config.maintenance.log_bytes);
-    let size = |column, from: &[u8], to: &[u8]| engine.snapshot().size(column, from, to);
+    let engine = &*node.env.engine;
+    let mut free = |column, ranges: &[KeyRange], bytes_min: u64| -> Result<(), Fault> {
+        let Some(first) = ranges.first() else { return Ok(()) };
+        let bytes = size(engine, column, ranges)?;
+        let left = pinned.entry((column, first.start.clone())).or_default();
+        *left = bytes.min(*left);
+        if bytes > bytes_min.max(2 * *left) {
+            for range in ranges.iter().take_while(|_| !node.env.tasks.stopping.is_cancelled()) {
+                // The ranges share files, so one compaction can free several.
+                if size(engine, column, [range])? > bytes_min / ranges.len() as u64 / 4 {
+                    engine.compact(column, &range.start, &range.end)?;
+                }
+            }
+            *left = size(engine, column, ranges)?;
+        }
+        Ok(())
+    };
+    let (mut purged, mut kept) = (Vec::new(), Vec::new());
     for (&id, group) in node.groups.all().iter() {
         let current = Reader::open(engine, id)?.prefix();
-        let first = Prefix { incarnation: 0, ..current };
-        let kept = keys::entry(id, group.report().now().purged.map_or(0, |last| last.index + 1));
-        // A compaction may copy the entries that stay.
-        let log_bytes_min = budget.max(size(Column::Log, &kept, &keys::entries_end(id))?);
-        for (column, from, to, bytes_min) in [
-            (Column::State, first.range().0, current.range().0, 0),
-            (
-                Column::State,
-                current.range().1,
-                end_of_abandoned(engine, current),
-                ABANDONED_BYTES_MIN,
-            ),
-            (Column::Log, keys::entry(id, 0), kept, log_bytes_min),
-        ] {
-            let (bytes, left) =
-                (size(column, &from, &to)?, pinned.entry((column, from.clone())).or_default());
-            *left = bytes.min(*left);
-            if bytes > bytes_min.max(2 * *left) && !node.env.tasks.stopping.is_cancelled() {
-                engine.compact(column, &from, &to)?;
-                *left = size(column, &from, &to)?;
-            }
-        }
+        let replaced = Prefix { incarnation: 0, ..current }.range().0..current.range().0;
+        free(Column::State, &[replaced], 0)?;
+        let abandoned = current.range().1..end_of_abandoned(engine, current);
+        free(Column::State, &[abandoned], ABANDONED_BYTES_MIN)?;
+        let start = group.report().now().purged.map_or(0, |last| last.index + 1);
+        purged.push(keys::entry(id, 0)..keys::entry(id, start));
+        kept.push(keys::entry(id, start)..keys::entries_end(id));
     }
+    let room = node.health.room.load(Ordering::Relaxed);
+    let bytes_min = purged_bytes_min(size(engine, Column::Log, &kept)?, room);
+    free(Column::Log, &purged, bytes_min.max(node.env.config.maintenance.log_bytes))?;
     Ok(pinned)
+}
+
+/// A compaction copies the entries that are kept. So while the disk has room, it waits until few of them are left.
+fn purged_bytes_min(kept_bytes: u64, room: u64) -> u64 {
+    (room / 8).clamp(kept_bytes, kept_bytes.saturating_mul(16))
+}
+
+fn size<'a>(
+    engine: &dyn Engine,
+    column: Column,
+    ranges: impl IntoIterator<Item = &'a KeyRange>,
+) -> Result<u64, Fault> {
+    let view = engine.snapshot();
+    ranges.into_iter().map(|range| view.size(column, &range.start, &range.end)).sum()
 }
 
 /// Snapshots arrive in later incarnations. Those before the first one with a row were abandoned.

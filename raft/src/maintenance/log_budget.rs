@@ -1,7 +1,7 @@
 //! The log budget: purges the Raft logs of all groups by their size.
 //!
 //! openraft purges a log by its number of entries, which may have megabytes each. Above the budget, this task flushes
-//! the state, which openraft calls a snapshot, and purges the largest logs down to an eighth of the budget. Then it
+//! the state, which openraft calls a snapshot, and purges the largest logs down to a small part of it. Then it
 //! flushes the log. By default the budget fits into the engine's write buffer, so a purged entry has been written only
 //! to the write-ahead log, whose files that flush deletes.
 //!
@@ -34,6 +34,8 @@ const INTERVAL: Duration = Duration::from_millis(250);
 const ASK: Duration = Duration::from_secs(1);
 /// Time limit for a snapshot and its purge, which are delayed while the state is being sent. The next check tries again.
 const PURGE: Duration = Duration::from_secs(10);
+/// The part of the budget that a purge keeps although all replicas have it. The next flush writes it a second time.
+const KEPT_PART: u64 = 64;
 /// Groups that are purged concurrently. They share flushes.
 const AT_ONCE: usize = 8;
 /// The log that is kept beside a smaller state: seven minutes of 500 pushes per second, with 5 KB each.
@@ -64,7 +66,7 @@ impl LogBudget {
         if sizes.iter().sum::<u64>() <= budget {
             return;
         }
-        let share = fair_share(sizes, budget / 8);
+        let share = fair_share(sizes.clone(), budget / KEPT_PART);
         let large: Vec<_> = groups.values().filter(|group| group.log.bytes() > 2 * share).collect();
         let mut ends = join_all(large.iter().map(|group| self.first_needed(group, share))).await;
         let excess: u64 =
@@ -84,6 +86,8 @@ impl LogBudget {
             if !away.is_subset(&self.given_up) {
                 return self.given_up.extend(away);
             }
+            // Replicas that keep up still lack the latest entries.
+            let share = fair_share(sizes, budget / 2);
             ends = large.iter().map(|group| first_to_keep(group, share)).collect();
         }
         let purges: Vec<_> = large.iter().zip(ends).map(|(group, end)| purge(group, end)).collect();

@@ -97,12 +97,14 @@ impl Groups {
     ) -> Result<Result<SystemReply, Rejection>, ClusterError> {
         let until = Instant::now() + TIMEOUT;
         let after = self.requests(group, until).await.map_err(ClusterError::Unavailable)?;
-        let command = Box::new(command);
-        let at_present = || Command::System(operation.admin_request(after), command.clone());
-        level::check_command(&self.env, &at_present()).map_err(ClusterError::Refused)?;
+        let mut command = Command::System(operation.admin_request(after), Box::new(command));
+        level::check_command(&self.env, &command).map_err(ClusterError::Refused)?;
         let mut last = None;
         loop {
-            let proposed = at_present().encode();
+            if let Command::System(request, _) = &mut command {
+                *request = operation.admin_request(after);
+            }
+            let proposed = command.encode();
             let proposed = proposed.map_err(|error| ClusterError::Refused(error.to_string()))?;
             let to = self.next_node(group, last);
             match self.propose_to(to, group, proposed.into()).await {

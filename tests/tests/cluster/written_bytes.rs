@@ -1,25 +1,43 @@
 //! The bytes that a node writes to its disk, and those that stay there.
 
-use tests::{ClusterPlan, GROUP, admin, damage::blob_files, eventually, push_record};
+use tests::{ClusterPlan, GROUP, TestCluster, admin, damage::blob_files, eventually, push_record};
 
 /// Each push replaces the same record, so flushes of the state write next to nothing.
-#[tokio::test(flavor = "multi_thread")]
-async fn most_log_entries_are_written_only_to_the_write_ahead_log() {
+async fn writes_of_each_entry(cluster: &TestCluster) -> f64 {
     const PUSHES: usize = 1_000;
     const PADDED_BYTES: usize = 128 << 10;
-    let plan = ClusterPlan::of(1).setting("memory.write_buffer_mib", 96);
-    let cluster = plan.setting("raft.log_mib", 32).start().await;
     let (mut wallet, _) = cluster.create_wallet("phone").await;
-
     for number in 0..PUSHES {
         push_record(&mut wallet, "scan", vec![number as u8; PADDED_BYTES - 500]).await;
     }
+    // The count of a leader includes the entries that it has sent.
+    let written = cluster.nodes().iter().filter_map(|node| {
+        let counters = std::fs::read_to_string(format!("/proc/{}/io", node.pid()?)).ok()?;
+        counters.lines().find_map(|line| line.strip_prefix("wchar: "))?.parse::<u64>().ok()
+    });
+    written.min().unwrap() as f64 / (PUSHES * PADDED_BYTES) as f64
+}
 
-    let pid = cluster.nodes()[0].pid().unwrap();
-    let counters = std::fs::read_to_string(format!("/proc/{pid}/io")).unwrap();
-    let written = counters.lines().find_map(|line| line.strip_prefix("wchar: ")).unwrap();
-    let times = written.parse::<f64>().unwrap() / (PUSHES * PADDED_BYTES) as f64;
+#[tokio::test(flavor = "multi_thread")]
+async fn most_log_entries_are_written_only_to_the_write_ahead_log() {
+    let plan = ClusterPlan::of(1).setting("memory.write_buffer_mib", 96);
+    let cluster = plan.setting("raft.log_mib", 32).start().await;
+
+    let times = writes_of_each_entry(&cluster).await;
+
     assert!((1.0..1.3).contains(&times), "each entry was written {times} times");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn entries_that_are_kept_for_an_absent_node_are_flushed_but_not_compacted() {
+    let plan = ClusterPlan::of(3).fixed_groups(1).setting("memory.write_buffer_mib", 8);
+    let mut cluster = plan.start().await;
+    cluster.await_equal_state().await;
+    cluster.stop_node(2).await;
+
+    let times = writes_of_each_entry(&cluster).await;
+
+    assert!((1.8..2.3).contains(&times), "each entry was written {times} times");
 }
 
 #[tokio::test(flavor = "multi_thread")]
