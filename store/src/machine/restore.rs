@@ -131,11 +131,10 @@ pub(super) fn rows(view: &mut View<'_>, backup: [u8; 32], first: u64, bytes: &[u
             refuse!("malformed", "{kind} cannot be decoded: {error}");
         }
     }
-    for row in rows {
-        // The backup may be of a cluster that was restored itself.
-        restore.min_memberships += u64::from(matches!(row.key, Key::MinMembership(_)));
-        view.put_encoded(&row.key, row.row.1, row.hash);
-    }
+    // The backup may be of a cluster that was restored itself.
+    restore.min_memberships +=
+        rows.iter().filter(|row| matches!(row.key, Key::MinMembership(_))).count() as u64;
+    view.put_sorted(&rows)?;
     view.put(&Key::Restore, &restore);
     Ok(progress(&restore))
 }

@@ -14,9 +14,10 @@ use types::ids::{GroupId, Slot};
 use super::row_cache::RowCache;
 use crate::codec;
 use crate::digest::{PairHash, StateDigest};
-use crate::engine::{Batch, Column, Direction, EngineView};
+use crate::engine::{Batch, Column, Direction, EngineView, successor};
 use crate::fault::Fault;
 use crate::keys::{Key, Prefix, bare};
+use crate::snapshot::incoming::IncomingRow;
 
 /// Reads that see the batch being built, and writes that go into it.
 pub(super) struct View<'a> {
@@ -37,6 +38,7 @@ struct Change {
 }
 
 /// The engine's value, as far as the writer of a row knows it. Ignored if the row was read.
+#[derive(Clone, Copy)]
 enum Before {
     /// Nothing, so [`View::finish`] reads the value for the digest.
     Unread,
@@ -128,6 +130,21 @@ impl<'a> View<'a> {
     /// Writes a row that is already encoded, and whose share of the digest is known.
     pub(super) fn put_encoded(&mut self, key: &Key, value: &[u8], hash: PairHash) {
         self.write(key, Before::Unread, Some(value.to_vec()), Some(hash));
+    }
+
+    /// As [`View::put_encoded`] for ascending rows. If their range is empty, one scan replaces a read for each.
+    pub(super) fn put_sorted(&mut self, rows: &[IncomingRow<'_>]) -> Result<(), Fault> {
+        let Some((first, last)) = rows.first().zip(rows.last()) else { return Ok(()) };
+        let (from, to) = (self.prefix.with(first.row.0), successor(&self.prefix.with(last.row.0)));
+        let mut before = Before::Absent;
+        self.engine.scan(Column::State, &from, &to, Direction::Forward, &mut |_, _| {
+            before = Before::Unread;
+            ControlFlow::Break(())
+        })?;
+        for row in rows {
+            self.write(&row.key, before, Some(row.row.1.to_vec()), Some(row.hash));
+        }
+        Ok(())
     }
 
     /// Writes a row that this batch has read or that never existed, which saves a read for the digest.

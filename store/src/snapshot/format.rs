@@ -150,7 +150,7 @@ fn read_position(reader: &mut Reader<'_>) -> Result<Option<Position>, FormatErro
 }
 
 /// Reads rows to the end; there is at least one.
-pub(crate) fn read_rows(mut reader: Reader<'_>) -> Result<Vec<Row<'_>>, FormatError> {
+pub fn read_rows(mut reader: Reader<'_>) -> Result<Vec<Row<'_>>, FormatError> {
     let mut rows = Vec::new();
     while rows.is_empty() || reader.remaining() > 0 {
         let length = reader.u8("key length")?;

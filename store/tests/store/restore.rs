@@ -144,6 +144,19 @@ fn rows_come_in_steps_that_may_be_repeated_and_split_anywhere() {
 }
 
 #[test]
+fn a_restored_row_that_replaces_another_keeps_the_digest_right() {
+    let (source, _, rows) = backup();
+    let mut replica = Replica::fresh(GROUP);
+    replica.admin(begin());
+    // These write the rows of the journal and of locators, which the backup has too.
+    assert_eq!(code(replica.admin(send_deltas(deltas_since(&source, &Rows::new())))), "");
+
+    assert_eq!(code(replica.admin(send(&rows, 0))), "");
+
+    replica.check();
+}
+
+#[test]
 fn a_group_is_closed_until_its_restore_is_finished() {
     let (_, draft, rows) = backup();
     let mut replica = Replica::fresh(GROUP);
