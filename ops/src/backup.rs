@@ -35,6 +35,7 @@ mod signatures;
 mod take;
 #[cfg(test)]
 mod tests;
+mod upload;
 
 pub use archive::Archive;
 pub(crate) use archive::Put;

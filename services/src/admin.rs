@@ -41,6 +41,7 @@ mod readiness;
 pub(crate) mod record;
 mod recoverable;
 pub(crate) mod report;
+mod row_order;
 mod schedule;
 mod slots;
 mod support;
@@ -48,6 +49,7 @@ mod switches;
 mod unlock;
 
 use approvals::Approvals;
+use row_order::RowOrder;
 
 /// Concurrent exports per node. Each one pins the state and reads the whole group.
 const EXPORTS: usize = 2;
@@ -71,6 +73,7 @@ pub struct AdminService {
     /// One unlock at a time, because opening a key needs much memory.
     unlocking: Semaphore,
     exporting: Arc<Semaphore>,
+    row_order: RowOrder,
     approvals: Approvals,
 }
 
@@ -97,6 +100,7 @@ impl AdminService {
             batches: Mutex::default(),
             unlocking: Semaphore::new(1),
             exporting: Arc::new(Semaphore::new(EXPORTS)),
+            row_order: RowOrder::default(),
             approvals: Approvals::default(),
         }
     }

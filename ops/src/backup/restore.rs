@@ -9,30 +9,24 @@
 use futures::future::{FutureExt, LocalBoxFuture};
 use futures::{StreamExt, TryStreamExt, stream};
 use proto::admin::restore_request::Step;
-use proto::admin::{
-    RestoreBegin, RestoreFacts, RestoreFinish, RestoreReply, RestoreRequest, RestoreRows,
-    RestoreSlots,
-};
+use proto::admin::{RestoreBegin, RestoreFacts, RestoreFinish, RestoreSlots};
 use store::StateDigest;
-use store::backup::{BackupRefused, GroupBackup, GroupExport, KeyUse, chunk};
+use store::backup::{BackupRefused, GroupBackup, GroupExport, KeyUse};
 use store::rows::SlotMapRow;
-use tokio::sync::mpsc;
 use types::GroupId;
 
 use super::archive::Archive;
-use super::chunks::{PARALLEL_GROUPS, check, chunks};
+use super::chunks::{PARALLEL_GROUPS, check};
 use super::error::{BackupError, Damage, Result};
 use super::journal::{JournalReach, VerifiedJournal};
 use super::keys::{self, KeySource};
 use super::manifests::{Backup, manifest_file, time_text};
-use super::shape::ClusterShape;
+use super::shape::{ClusterShape, leader_first};
 use super::signatures::Trust;
 use super::take::ExportFrames;
+use super::upload::{REQUEST_BYTES, Upload};
 use super::{Phase, Progress, Report};
-use crate::cluster::nodes::{Nodes, new_request_id};
-
-/// Size of a request with rows or membership deltas, in bytes.
-const REQUEST_BYTES: usize = 1 << 20;
+use crate::cluster::nodes::Nodes;
 
 /// The journal for a restore.
 pub enum Journal {
@@ -146,25 +140,26 @@ impl<'a> VerifiedBackup<'a> {
         groups: &[&GroupBackup],
         report: Report<'_>,
     ) -> Result<RestoreReport> {
-        let restoring = Restoring { verified: self, nodes, report };
+        let upload = |group| Upload { nodes, group, id: self.id };
         let wallet_groups = self.backup.manifest.wallet_groups;
         if target.needs_slots {
             let owners = self.slots.owners().flat_map(|(_, owner)| (owner.0 as u16).to_be_bytes());
             let slots = RestoreSlots { wallet_groups, owners: owners.collect() };
-            restoring.step(GroupId::SYSTEM, Step::Slots(slots)).await?;
+            upload(GroupId::SYSTEM).step(Step::Slots(slots)).await?;
         }
         for group in groups {
-            restoring.step(group.meta.group, Step::Begin(RestoreBegin {})).await?;
+            upload(group.meta.group).step(Step::Begin(RestoreBegin {})).await?;
         }
         report(Progress::Pass(groups.iter().map(|group| group.bytes()).sum()));
-        let is_new = stream::iter(groups.iter().map(|group| restoring.restore_group(group)))
-            .buffer_unordered(PARALLEL_GROUPS)
-            .try_collect::<Vec<bool>>()
-            .await?;
+        let is_new =
+            stream::iter(groups.iter().map(|group| self.restore_group(nodes, group, report)))
+                .buffer_unordered(PARALLEL_GROUPS)
+                .try_collect::<Vec<bool>>()
+                .await?;
         for group in target.surplus {
             let empty =
                 RestoreFinish { rows: 0, digest: StateDigest::default().to_bytes().to_vec() };
-            restoring.step(group, Step::Finish(empty)).await?;
+            upload(group).step(Step::Finish(empty)).await?;
         }
         if let earlier @ 1.. = is_new.iter().filter(|is_new| !**is_new).count() {
             report(Progress::Note(format!(
@@ -178,6 +173,42 @@ impl<'a> VerifiedBackup<'a> {
             keys: 0,
             journal: self.journal.as_ref().map(|journal| journal.reach),
         })
+    }
+
+    /// Returns false if an earlier run has finished the group.
+    async fn restore_group(
+        &self,
+        nodes: &Nodes,
+        backup: &GroupBackup,
+        report: Report<'_>,
+    ) -> Result<bool> {
+        let group = backup.meta.group;
+        report(Progress::Group(Phase::Restore, group));
+        let upload = Upload { nodes: &leader_first(nodes, group).await?, group, id: self.id };
+        let begun = upload.step(Step::Begin(RestoreBegin {})).await?;
+        if begun.finished {
+            report(Progress::Skipped(backup.bytes()));
+            return Ok(false);
+        }
+        let groups = restored_groups(self.backup).count().min(PARALLEL_GROUPS);
+        let rows = upload.rows(self.archive, backup, begun.rows, groups, report).await?;
+        if rows != backup.summary.restored_rows {
+            let damage = Damage::rows(group, &BackupRefused::Count);
+            return Err(BackupError::damaged(&manifest_file(&self.backup.name), damage));
+        }
+        if let Some(journal) = &self.journal {
+            for facts in batches(journal.deltas(self.trust, &self.slots, group).await?) {
+                upload.step(Step::Facts(RestoreFacts { facts })).await?;
+            }
+        }
+        let (rows, digest) = (backup.summary.restored_rows, backup.summary.restored.to_bytes());
+        let finish = RestoreFinish { rows, digest: digest.to_vec() };
+        if upload.step(Step::Finish(finish)).await?.lifted_own_bar {
+            let note = "the backup bars your own name; that bar is lifted, so that this cluster has an operator. If \
+                        the barred person's credentials are valid here, let another operator run `holdfast admin bar`";
+            report(Progress::Note(note.into()));
+        }
+        Ok(true)
     }
 
     /// Checks that the cluster has the same regions, and holds no other wallets.
@@ -273,106 +304,6 @@ pub(super) async fn read_export(
         report(Progress::Bytes(frame.len() as u64));
     }
     Ok((export, frames.endpoint))
-}
-
-/// A restore in progress.
-struct Restoring<'a> {
-    verified: &'a VerifiedBackup<'a>,
-    nodes: &'a Nodes,
-    report: Report<'a>,
-}
-
-impl Restoring<'_> {
-    async fn step(&self, group: GroupId, step: Step) -> Result<RestoreReply> {
-        let request = RestoreRequest {
-            group: group.0,
-            request_id: new_request_id(),
-            backup: self.verified.id.to_vec(),
-            step: Some(step),
-        };
-        let call = self
-            .nodes
-            .ask_patiently(request, async |mut node, request| node.restore(request).await);
-        Ok(call.await?)
-    }
-
-    /// Returns false if an earlier run has finished the group.
-    async fn restore_group(&self, backup: &GroupBackup) -> Result<bool> {
-        let group = backup.meta.group;
-        (self.report)(Progress::Group(Phase::Restore, group));
-        let begun = self.step(group, Step::Begin(RestoreBegin {})).await?;
-        if begun.finished {
-            (self.report)(Progress::Skipped(backup.bytes()));
-            return Ok(false);
-        }
-        self.send_rows(backup, begun.rows).await?;
-        if let Some(journal) = &self.verified.journal {
-            for facts in
-                batches(journal.deltas(self.verified.trust, &self.verified.slots, group).await?)
-            {
-                self.step(group, Step::Facts(RestoreFacts { facts })).await?;
-            }
-        }
-        let (rows, digest) = (backup.summary.restored_rows, backup.summary.restored.to_bytes());
-        let finish = RestoreFinish { rows, digest: digest.to_vec() };
-        if self.step(group, Step::Finish(finish)).await?.lifted_own_bar {
-            let note = "the backup bars your own name; that bar is lifted, so that this cluster has an operator. If \
-                        the barred person's credentials are valid here, let another operator run `holdfast admin bar`";
-            (self.report)(Progress::Note(note.into()));
-        }
-        Ok(true)
-    }
-
-    /// Sends the group's rows, without the first `present`, which the cluster already has.
-    async fn send_rows(&self, backup: &GroupBackup, present: u64) -> Result<()> {
-        let (batches, mut ready) = mpsc::channel(1);
-        let send = async {
-            while let Some(rows) = ready.recv().await {
-                self.step(backup.meta.group, Step::Rows(rows)).await?;
-            }
-            Ok(())
-        };
-        tokio::try_join!(self.read_rows(backup, present, batches), send).map(drop)
-    }
-
-    /// Reads the next batch while the cluster stores the last one. The receiver outlives this call.
-    async fn read_rows(
-        &self,
-        backup: &GroupBackup,
-        present: u64,
-        batches: mpsc::Sender<RestoreRows>,
-    ) -> Result<()> {
-        let group = backup.meta.group;
-        let mut chunks = chunks(self.verified.archive, backup);
-        let (mut first, mut next, mut rows) = (present, 0, Vec::new());
-        while let Some((file, bytes)) = chunks.try_next().await? {
-            let keyed = chunk::read_keyed(&bytes);
-            for (key, row) in keyed.map_err(|error| BackupError::damaged(&file, error))? {
-                if !key.is_restored() {
-                    continue;
-                }
-                next += 1;
-                if next > present {
-                    chunk::push_row(&mut rows, row);
-                }
-                if rows.len() >= REQUEST_BYTES {
-                    let _ =
-                        batches.send(RestoreRows { first, rows: std::mem::take(&mut rows) }).await;
-                    first = next;
-                }
-            }
-            let event = if next > present { Progress::Bytes } else { Progress::Skipped };
-            (self.report)(event(bytes.len() as u64));
-        }
-        if !rows.is_empty() {
-            let _ = batches.send(RestoreRows { first, rows }).await;
-        }
-        if next == backup.summary.restored_rows {
-            return Ok(());
-        }
-        let manifest = manifest_file(&self.verified.backup.name);
-        Err(BackupError::damaged(&manifest, Damage::rows(group, &BackupRefused::Count)))
-    }
 }
 
 /// Splits membership deltas into requests of about [`REQUEST_BYTES`].

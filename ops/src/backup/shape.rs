@@ -1,10 +1,10 @@
-//! Requests about the cluster as a whole: its identity, groups and format level.
+//! Requests about the cluster as a whole: its identity, groups, leaders and format level.
 
 use proto::admin::{StatusReply, StatusRequest};
 use types::{ClusterId, GroupId};
 
 use super::error::{BackupError, Result};
-use crate::cluster::nodes::Nodes;
+use crate::cluster::nodes::{Nodes, in_service};
 
 /// Identity and number of groups of a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,10 +27,7 @@ impl ClusterShape {
 
     /// Asks the cluster.
     pub(super) async fn of(nodes: &Nodes) -> Result<ClusterShape> {
-        let request = StatusRequest { local: true };
-        let status: StatusReply = nodes
-            .ask_patiently(request, async |mut node, request| node.status(request).await)
-            .await?;
+        let status = local_status(nodes).await?;
         let mut groups: Vec<u32> = status.groups.iter().map(|group| group.id).collect();
         groups.sort_unstable();
         groups.dedup();
@@ -45,6 +42,21 @@ impl ClusterShape {
             _ => Err(no_cluster()),
         }
     }
+}
+
+/// The same nodes with new connections, beginning with the group's leader. The others would forward each request to it.
+pub(super) async fn leader_first(nodes: &Nodes, group: GroupId) -> Result<Nodes> {
+    let status = local_status(nodes).await?;
+    let name = status.groups.iter().find(|found| found.id == group.0).map(|found| &found.leader);
+    let leader = in_service(&status.nodes).find(|node| Some(&node.name) == name);
+    let mut endpoints = nodes.endpoints().to_vec();
+    endpoints.sort_by_key(|endpoint| leader.is_none_or(|leader| leader.endpoint != *endpoint));
+    Ok(nodes.at(endpoints))
+}
+
+async fn local_status(nodes: &Nodes) -> Result<StatusReply> {
+    let request = StatusRequest { local: true };
+    Ok(nodes.ask_patiently(request, async |mut node, request| node.status(request).await).await?)
 }
 
 pub(super) fn no_cluster() -> BackupError {

@@ -5,17 +5,14 @@ use super::link::Link;
 use bytes::Bytes;
 use crypto::dpop::Login;
 use node::error::{FileError, with_causes};
-use proto::v1::{ProviderReply, ProviderRequest, accounts_client::AccountsClient};
-use proto::{
-    admin::{
-        BootstrapReply, BootstrapRequest, HoldFormatLevelRequest, MoveSlotRequest, Node,
-        RoleRequest, StatusReply, StatusRequest, admin_client::AdminClient,
-    },
-    convert::detail_of,
+use proto::admin::{
+    BootstrapReply, BootstrapRequest, HoldFormatLevelRequest, MoveSlotRequest, Node, RoleRequest,
+    StatusReply, StatusRequest, admin_client::AdminClient,
 };
+use proto::v1::{ProviderReply, ProviderRequest, accounts_client::AccountsClient};
 use rustls::ClientConfig;
 use std::{
-    collections::HashMap,
+    collections::{HashMap, HashSet},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::{Duration, Instant},
 };
@@ -23,6 +20,10 @@ use store::rows::{RoleRow, Switch};
 use store::snapshot::format::FRAME_MAX;
 use tonic::{Code, Response, Status, transport::Channel};
 use tower::ServiceExt;
+
+mod error;
+
+pub use error::RequestError;
 
 /// How long [`Nodes::ask_patiently`] repeats a request. An election takes less.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -33,59 +34,13 @@ const PAUSE: Duration = Duration::from_millis(200);
 /// Largest file that [`Nodes::get`] accepts, in bytes.
 const FILE_MAX: usize = 64 << 20;
 
-/// Why a request failed.
-#[derive(Debug, thiserror::Error)]
-pub enum RequestError {
-    /// No node could be reached.
-    #[error(transparent)]
-    Connect(#[from] ConnectError),
-    /// A node refused the request or did not answer.
-    #[error("{endpoint}: {}", status.message())]
-    Status {
-        /// The node's endpoint.
-        endpoint: String,
-        /// The gRPC status.
-        status: Box<Status>,
-    },
-}
-
-impl RequestError {
-    pub(crate) fn code(&self) -> Option<Code> {
-        match self {
-            RequestError::Connect(_) => None,
-            RequestError::Status { status, .. } => Some(status.code()),
-        }
-    }
-
-    /// Whether the node did not answer, so that another one may.
-    fn is_unanswered(&self) -> bool {
-        matches!(self.code(), None | Some(Code::Unavailable | Code::Unknown))
-    }
-
-    /// Whether a retry, on this or another node, may succeed.
-    pub fn is_transient(&self) -> bool {
-        use Code::{Cancelled, DeadlineExceeded, ResourceExhausted, Unavailable, Unknown};
-        let codes = [Cancelled, DeadlineExceeded, ResourceExhausted, Unavailable, Unknown];
-        match self {
-            RequestError::Connect(error) => matches!(error, ConnectError::Unreachable { .. }),
-            RequestError::Status { status, .. } => {
-                codes.contains(&status.code()) && !self.is_restoring()
-            }
-        }
-    }
-
-    /// Whether the node refused because a restore into the group is in progress.
-    pub(crate) fn is_restoring(&self) -> bool {
-        let RequestError::Status { status, .. } = self else { return false };
-        detail_of(status).is_some_and(|detail| detail.code == "restoring")
-    }
-}
-
 /// Public endpoints of one cluster, with the operator's TLS configuration.
 pub struct Nodes {
     endpoints: Vec<String>,
     transport: Transport,
     channels: Mutex<HashMap<String, Link>>,
+    /// Endpoints whose last connection attempt has failed. Another one can take seconds.
+    unreachable: Mutex<HashSet<String>>,
 }
 
 #[derive(Clone)]
@@ -102,7 +57,7 @@ impl Nodes {
     }
 
     fn over(transport: Transport, endpoints: Vec<String>) -> Nodes {
-        Nodes { endpoints, transport, channels: Mutex::default() }
+        Nodes { endpoints, transport, channels: Mutex::default(), unreachable: Mutex::default() }
     }
 
     /// As [`Nodes::new`], for a caller with an access token.
@@ -217,14 +172,16 @@ impl Nodes {
         }
     }
 
-    /// Tries the endpoints in order while `tries_next` accepts the error.
+    /// Tries the endpoints in order, unreachable ones last, while `tries_next` accepts the error.
     async fn first_answer<Reply>(
         &self,
         tries_next: fn(&RequestError) -> bool,
         ask: impl AsyncFn(&str) -> Result<Reply, RequestError>,
     ) -> Result<Reply, RequestError> {
         let mut last = no_endpoint();
-        for endpoint in &self.endpoints {
+        let mut endpoints = Vec::from_iter(&self.endpoints);
+        endpoints.sort_by_cached_key(|endpoint| self.unreachable().contains(*endpoint));
+        for endpoint in endpoints {
             match ask(endpoint).await {
                 Err(error) if tries_next(&error) => {
                     // The reason of a node that has answered says more than a node that is down.
@@ -352,11 +309,20 @@ impl Nodes {
             (Some(cached), _) => return Ok(cached),
             (None, Transport::Local(channel)) => Link::new(channel.clone(), endpoint, None),
             (None, Transport::Tls(tls, login)) => {
-                Link::new(channel(endpoint, tls.clone()).await?, endpoint, login.clone())
+                let connected = channel(endpoint, tls.clone()).await;
+                match connected {
+                    Ok(_) => self.unreachable().remove(endpoint),
+                    Err(_) => self.unreachable().insert(endpoint.to_owned()),
+                };
+                Link::new(connected?, endpoint, login.clone())
             }
         };
         self.channels().insert(endpoint.to_owned(), channel.clone());
         Ok(channel)
+    }
+
+    fn unreachable(&self) -> MutexGuard<'_, HashSet<String>> {
+        self.unreachable.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn channels(&self) -> MutexGuard<'_, HashMap<String, Link>> {

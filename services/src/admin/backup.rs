@@ -6,14 +6,18 @@ use std::sync::Arc;
 
 use futures::future::try_join_all;
 use proto::admin::restore_request::Step;
-use proto::admin::{JournalReply, JournalRequest, RestoreReply, RestoreRequest, RestoreSlots};
+use proto::admin::{
+    JournalReply, JournalRequest, RestoreReply, RestoreRequest, RestoreRows, RestoreSlots,
+};
 use proto::peer::GroupPosition;
 use raft::OperationId;
 use store::command::{RestoredSlots, SystemCommand, SystemReply};
 use store::formats::{GROWTH_LEVEL, level_of};
 use store::rows::{Register, SlotMapRow};
+use store::snapshot::format::{FRAME_MAX, read_rows};
 use store::{MembershipDelta, SnapshotSource, StateDigest};
 use tokio::sync::OwnedSemaphorePermit;
+use types::layout::Reader;
 use types::{GroupId, Rejection, Slot};
 
 use super::{AdminService, EXPORTS};
@@ -104,11 +108,10 @@ impl AdminService {
                 self.admit_restore(group, backup).await?;
                 SystemCommand::BeginRestore { backup }
             }
-            Step::Rows(step) if step.rows.len() > ROWS_MAX + store::snapshot::format::FRAME_MAX => {
-                return Err(ServiceError::TooLarge("send fewer rows in one step".to_owned()));
-            }
             Step::Rows(step) => {
-                SystemCommand::RestoreRows { backup, first: step.first, rows: step.rows }
+                return self
+                    .restore_rows(group, self.operation(operator, &request_id)?, backup, step)
+                    .await;
             }
             Step::Facts(step) if group == GroupId::PUBLIC => SystemCommand::RestoreRegisters {
                 backup,
@@ -134,12 +137,38 @@ impl AdminService {
         else {
             return Err(ServiceError::Broken);
         };
+        self.row_order.continue_at(group, rows);
         // A group that the backup lacks gets the backup's limits too.
         if is_surplus && group.holds_wallets() {
             let limits = SystemCommand::SetPolicy(self.cx.read(GroupId::PUBLIC).await?.policy()?);
             self.submit(group, operation.step("limits", 0), limits).await?;
         }
         Ok(RestoreReply { rows, finished, lifted_own_bar })
+    }
+
+    async fn restore_rows(
+        &self,
+        group: GroupId,
+        operation: OperationId,
+        backup: [u8; 32],
+        step: RestoreRows,
+    ) -> Result<RestoreReply> {
+        let RestoreRows { first, rows } = step;
+        if rows.len() > ROWS_MAX + FRAME_MAX {
+            return Err(ServiceError::TooLarge("send fewer rows in one step".to_owned()));
+        }
+        // The group refuses malformed rows.
+        let count = read_rows(Reader::new("rows", &rows)).map_or(0, |rows| rows.len() as u64);
+        let command = SystemCommand::RestoreRows { backup, first, rows };
+        self.cx.node.require_level(level_of(&command)).await?;
+        // Rows leave no receipt, so this replica need not be up to date.
+        let proposal = self.cx.node.submit(group, operation, command);
+        match self.row_order.propose(group, first..first.saturating_add(count), proposal).await?? {
+            SystemReply::Restored { rows, finished } => {
+                Ok(RestoreReply { rows, finished, lifted_own_bar: false })
+            }
+            _ => Err(ServiceError::Broken),
+        }
     }
 
     /// Gives a cluster without wallets the groups and slots of a backup. Group 0 changes last, so a caller that finds

@@ -2,8 +2,10 @@
 
 use crate::{bodies, create_clock, create_large_wallet, text};
 use client::Class;
-use std::process::Stdio;
-use tests::{ClusterPlan, TestCluster, Writers, eventually, push_record};
+use ops::cluster::{admin::operator_tls, nodes::Nodes};
+use proto::admin::StatusRequest;
+use std::{net::TcpListener, process::Stdio};
+use tests::{ClusterPlan, GROUP, TestCluster, Writers, eventually, push_record};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_backup_under_load_is_restored_although_the_restore_was_killed() {
@@ -54,6 +56,48 @@ async fn a_backup_under_load_is_restored_although_the_restore_was_killed() {
     // A device from before the loss goes on.
     phone.reconnect(target.settings()).unwrap();
     push_record(&mut phone, "after", "on the new cluster").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_outlasts_the_death_of_its_leader() {
+    let cluster = ClusterPlan::of(1).wallet_groups(1).start().await;
+    let (phone, code) = create_large_wallet(&cluster, 96).await;
+    cluster.back_up().await;
+    let mut target = ClusterPlan::of(3).wallet_groups(1).start_with_key_of(&cluster).await;
+    target.await_newest_level().await;
+    let (leader, archive, ca) = (target.leader().await, cluster.archive(), cluster.ca());
+    let restore =
+        ["restore", "--from", text(&archive), "--backup-ca", text(&ca), "--without-journal"];
+    let applied = async || target.status(leader).await.unwrap().groups[GROUP as usize].applied;
+    let before = applied().await;
+    let mut running = target.operator_command(&restore).stdout(Stdio::null()).spawn().unwrap();
+    eventually("some rows are restored", async || applied().await >= before + 5).await;
+
+    target.kill(leader);
+
+    assert!(running.try_wait().unwrap().is_none(), "the restore was over before the kill");
+    assert!(running.wait().unwrap().success());
+    target.start_node(leader).await;
+    target.await_equal_state().await;
+    assert_eq!(bodies(&target.add_device(&code, "tablet").await), bodies(&phone));
+}
+
+/// An attempt can take seconds, and a restore makes a request for each megabyte.
+#[tokio::test(flavor = "multi_thread")]
+async fn requests_do_not_begin_with_an_endpoint_that_was_unreachable() {
+    let cluster = ClusterPlan::of(1).start().await;
+    let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+    let mut endpoints = cluster.endpoints();
+    endpoints.insert(0, format!("https://{}", silent.local_addr().unwrap()));
+    let nodes = Nodes::new(endpoints, operator_tls(&cluster.operator()).unwrap());
+
+    for _ in 0..3 {
+        let request = StatusRequest { local: true };
+        nodes.ask(request, async |mut node, request| node.status(request).await).await.unwrap();
+    }
+
+    silent.set_nonblocking(true).unwrap();
+    assert_eq!(silent.incoming().map_while(Result::ok).count(), 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,0 +1,136 @@
+//! Sends the steps of a restore to one group.
+//!
+//! Several batches of rows are under way at once, so that network, disks and processors work at the same time. The
+//! group accepts them only in order. A node restores that order, but not across a failover, and older nodes never do.
+//! The group then refuses a batch that came early, and the sender repeats it after its predecessor.
+
+use std::time::Duration;
+
+use futures::stream::FuturesOrdered;
+use futures::{StreamExt, TryStreamExt};
+use proto::admin::restore_request::Step;
+use proto::admin::{RestoreReply, RestoreRequest, RestoreRows};
+use store::backup::{GroupBackup, chunk};
+use tokio::sync::mpsc;
+use tokio::time::Instant;
+use types::GroupId;
+
+use super::archive::Archive;
+use super::chunks::chunks;
+use super::error::{BackupError, Result};
+use super::{Progress, Report};
+use crate::cluster::nodes::{Nodes, new_request_id};
+
+/// Size of a request with rows or membership deltas, in bytes.
+pub(super) const REQUEST_BYTES: usize = 1 << 20;
+/// Batches of one group that are under way at once.
+const WINDOW: usize = 4;
+/// The same for all groups. A node admits 16 admin requests by default, and operators need some of them.
+const ALL_WINDOWS: usize = 8;
+/// Batches that are sent alone after one was early or slow.
+const ALONE: usize = 8;
+/// Batches that take longer would only wait for each other, and come near the time limit of a proposal.
+const SLOW: Duration = Duration::from_millis(500);
+
+pub(super) struct Upload<'a> {
+    pub(super) nodes: &'a Nodes,
+    pub(super) group: GroupId,
+    /// Names the restore on the nodes.
+    pub(super) id: [u8; 32],
+}
+
+impl Upload<'_> {
+    pub(super) async fn step(&self, step: Step) -> Result<RestoreReply> {
+        let request = RestoreRequest {
+            group: self.group.0,
+            request_id: new_request_id(),
+            backup: self.id.to_vec(),
+            step: Some(step),
+        };
+        let call = self
+            .nodes
+            .ask_patiently(request, async |mut node, request| node.restore(request).await);
+        Ok(call.await?)
+    }
+
+    /// Sends the group's rows, without the first `present`, which the cluster already has. Returns the number of all.
+    /// `groups` is the number of groups that upload at once.
+    pub(super) async fn rows(
+        &self,
+        archive: &Archive,
+        backup: &GroupBackup,
+        present: u64,
+        groups: usize,
+        report: Report<'_>,
+    ) -> Result<u64> {
+        let (batches, ready) = mpsc::channel(1);
+        let window = (ALL_WINDOWS / groups).min(WINDOW);
+        let send =
+            send_in_order(ready, window, async |rows| self.step(Step::Rows(rows)).await.map(drop));
+        Ok(tokio::try_join!(read_rows(archive, backup, present, batches, report), send)?.0)
+    }
+}
+
+async fn send_in_order<T: Clone>(
+    mut batches: mpsc::Receiver<T>,
+    window: usize,
+    send: impl AsyncFn(T) -> Result<()>,
+) -> Result<()> {
+    let (mut pending, mut alone, send) = (FuturesOrdered::new(), 1_usize, &send);
+    loop {
+        let window = if alone > 0 { 1 } else { window };
+        tokio::select! {
+            Some(batch) = batches.recv(), if pending.len() < window => {
+                let began = Instant::now();
+                pending.push_back(async move { (send(batch.clone()).await, batch, began.elapsed()) });
+            }
+            Some((sent, batch, took)) = pending.next() => match sent {
+                Ok(()) if took > SLOW => alone = ALONE,
+                Ok(()) => alone = alone.saturating_sub(1),
+                Err(BackupError::Request(error)) if error.has_code("restore_gap") => {
+                    alone = ALONE;
+                    send(batch).await?;
+                }
+                Err(error) => return Err(error),
+            },
+            else => return Ok(()),
+        }
+    }
+}
+
+/// The receiver of the batches outlives this call.
+async fn read_rows(
+    archive: &Archive,
+    backup: &GroupBackup,
+    present: u64,
+    batches: mpsc::Sender<RestoreRows>,
+    report: Report<'_>,
+) -> Result<u64> {
+    let mut chunks = chunks(archive, backup);
+    let (mut first, mut next, mut rows) = (present, 0, Vec::new());
+    while let Some((file, bytes)) = chunks.try_next().await? {
+        let keyed = chunk::read_keyed(&bytes);
+        for (key, row) in keyed.map_err(|error| BackupError::damaged(&file, error))? {
+            if !key.is_restored() {
+                continue;
+            }
+            next += 1;
+            if next > present {
+                chunk::push_row(&mut rows, row);
+            }
+            if rows.len() >= REQUEST_BYTES {
+                let _ = batches.send(RestoreRows { first, rows: std::mem::take(&mut rows) }).await;
+                first = next;
+            }
+        }
+        let event = if next > present { Progress::Bytes } else { Progress::Skipped };
+        report(event(bytes.len() as u64));
+    }
+    if !rows.is_empty() {
+        let _ = batches.send(RestoreRows { first, rows }).await;
+    }
+    Ok(next)
+}
+
+#[cfg(test)]
+mod tests;
