@@ -14,7 +14,7 @@ use crypto::{LocalKey, Secret32};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use sync::random::rng;
-use types::hash::tagged_16;
+use types::hash::{sha256, tagged_16};
 use types::ids::{BodyHash, HeadHash, RecordId, WalletId};
 use types::{Entries, Entry, Frontier, Membership, SignedHead, SignedLink};
 
@@ -99,6 +99,8 @@ struct Shared {
     edits: AtomicU64,
     /// The state that was last stored or loaded.
     current: Mutex<Option<Arc<Known>>>,
+    /// The hash of the state's row when it was last read, and its head.
+    last_state: Mutex<Option<([u8; 32], HeadHash)>>,
     overlays: Mutex<Vec<Weak<overlay::Overlay>>>,
 }
 
@@ -232,14 +234,31 @@ impl Local {
     }
 
     fn state(&self) -> Result<Option<State>> {
-        let row = self.tables.get(META, STATE_ROW, |row| self.cipher.open_row(STATE_ROW, row))?;
-        let parse = |row: Option<types::Secret>| ciborium::from_reader(row?.expose()).ok();
-        row.map(|row| parse(row).ok_or(LocalError::Damaged("the head"))).transpose()
+        self.tables.get(META, STATE_ROW, |row| self.open_state(row))?.transpose()
+    }
+
+    fn open_state(&self, row: &[u8]) -> Result<State> {
+        let opened = self.cipher.open_row(STATE_ROW, row);
+        opened
+            .and_then(|row| ciborium::from_reader(row.expose()).ok())
+            .ok_or(LocalError::Damaged("the head"))
+    }
+
+    /// Each step of a call asks for this, so an unchanged row is not decrypted again.
+    fn stored_head(&self) -> Result<Option<HeadHash>> {
+        let read = |row: &[u8]| {
+            let (row_hash, mut last) = (sha256([row]), self.shared.last_state.lock());
+            match *last {
+                Some((known, head)) if known == row_hash => Ok(head),
+                _ => Ok(last.insert((row_hash, self.open_state(row)?.head.hash())).1),
+            }
+        };
+        self.tables.get(META, STATE_ROW, read)?.transpose()
     }
 
     /// Like [`Local::known`], but loads the state only if another process has moved the head.
     pub(crate) fn current(&self) -> Result<Option<Arc<Known>>> {
-        let stored = self.state()?.map(|state| state.head.hash());
+        let stored = self.stored_head()?;
         let mut current = self.shared.current.lock();
         if current.as_ref().map(|known| known.head.hash()) != stored {
             *current = self.known()?.map(Arc::new);
