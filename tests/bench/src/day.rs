@@ -2,11 +2,13 @@
 //!
 //! Prints a table with a row for each step, and fails if a push has failed.
 
+pub(crate) mod growth;
 mod meter;
+mod restore;
+mod table;
 mod wallets;
 
-use std::fs::{self, File};
-use std::io::Write;
+use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -14,17 +16,18 @@ use anyhow::{Context, ensure};
 use ops::cluster::{Cluster, Scratch};
 use tokio::time::sleep;
 
-use crate::{holdfast::Holdfast, plan::Plan, text::number, workload::random_bytes};
-use meter::{Meter, Usage};
-use wallets::{Pushes, Wallets};
+use crate::{holdfast::Holdfast, plan::Plan};
+use meter::Meter;
+use restore::Backup;
+use table::{print_header, print_row};
+use wallets::Wallets;
 
 /// Time limit for one step.
 const WITHIN: Duration = Duration::from_secs(3_600);
-/// The node that is rebooted and replaced. Commands go to the first one.
+/// The node that is rebooted and replaced.
 const NODE: usize = 2;
 /// The lag, in entries, with which a replica has caught up.
 const CAUGHT_UP: u64 = 512;
-const MIB: f64 = (1 << 20) as f64;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct DayOptions {
@@ -91,11 +94,7 @@ pub(crate) async fn measure(
 
 impl Day<'_> {
     async fn run(mut self, count: u32) -> anyhow::Result<()> {
-        println!(
-            "\n| {count} wallets | s | written, MiB | peak memory, MiB | peak disk, MiB | snapshots | pushes/s | failed \
-             | p99, ms | KB per push | µs per push |\n|---|{}",
-            "---:|".repeat(10)
-        );
+        print_header(&format!("{count} wallets"));
         let wallets = Wallets::create(&self.system.cluster, count).await?;
         print_row("Fill", &self.meter.take(), None);
         let (steps, mut failed) = (&self.options.day_steps, 0);
@@ -106,6 +105,7 @@ impl Day<'_> {
             print_row(&format!("{step:?}"), &self.meter.take(), Some(&pushes));
             failed += pushes.failed;
         }
+        drop(wallets);
         if steps.contains(&Step::Restore) {
             self.perform(Step::Restore).await?;
         }
@@ -149,7 +149,11 @@ impl Day<'_> {
                 let groups = self.plan.wallet_groups.max(1) + 1;
                 self.admin("resize-groups", &[&groups.to_string(), "--wait"]).await?;
             }
-            Step::Restore => self.restore(&archive, &key).await?,
+            Step::Restore => {
+                let backup =
+                    Backup { archive: &archive, epoch_key: &key, bytes: self.backup_bytes };
+                restore::measure(&mut self.system, backup, self.plan).await?;
+            }
         }
         Ok(())
     }
@@ -178,64 +182,4 @@ impl Day<'_> {
             sleep(Duration::from_millis(250)).await;
         }
     }
-
-    async fn restore(&mut self, archive: &str, key: &str) -> anyhow::Result<()> {
-        let journal = format!("{archive}-journal");
-        self.admin("journal", &["--to", &journal]).await?;
-        self.system.cluster.kill_all()?;
-        let (scratch, program) = (Scratch::new("holdfast-bench")?, self.system.program.clone());
-        let copies = time_to_write(&scratch.path().join("copies"), 3 * self.backup_bytes)?;
-        let mut cluster = Cluster::create(&self.plan.cluster(&program, &scratch)?)?;
-        for n in 0..3 {
-            fs::remove_dir_all(self.system.cluster.nodes()[n].dir.join("data"))?;
-            fs::copy(key, cluster.nodes()[n].dir.join("epoch.key"))?;
-            cluster.start_node(n)?;
-            cluster.wait_answering(n, WITHIN).await?;
-        }
-        cluster.bootstrap(0, 0, false).await?;
-        cluster.wait_settled(WITHIN).await?;
-        let meter = Meter::start(&cluster);
-        let arguments = [
-            format!("--from={archive}"),
-            format!("--journal={journal}"),
-            format!("--backup-ca={}", self.system.cluster.ca().display()),
-        ];
-        let new = Holdfast { program, cluster, _scratch: scratch };
-        new.admin("restore", &arguments).await?;
-        print_row("Restore", &meter.take(), None);
-        let size = number(self.backup_bytes as f64 / MIB);
-        println!(
-            "\nThe backup has {size} MiB. The disk writes three copies of it in {copies:.1?}."
-        );
-        Ok(())
-    }
-}
-
-fn time_to_write(path: &Path, bytes: u64) -> anyhow::Result<Duration> {
-    let (mut file, block, began) = (File::create(path)?, random_bytes(1 << 20), Instant::now());
-    (0..bytes >> 20).try_for_each(|_| file.write_all(&block))?;
-    file.sync_all()?;
-    let took = began.elapsed();
-    fs::remove_file(path)?;
-    Ok(took)
-}
-
-fn print_row(step: &str, usage: &Usage, pushes: Option<&Pushes>) {
-    let seconds = usage.time.as_secs_f64();
-    let [written, memory, disk] = [usage.written_bytes, usage.memory_bytes, usage.disk_bytes]
-        .map(|bytes| number(bytes as f64 / MIB));
-    let of_pushes = pushes.map_or(["–"; 5].map(String::from), |pushes| {
-        let count = pushes.count.max(1) as f64;
-        [
-            number(count / seconds),
-            pushes.failed.to_string(),
-            pushes.p99.as_millis().to_string(),
-            number(usage.written_bytes as f64 / 1e3 / count),
-            number(usage.cpu.as_micros() as f64 / count),
-        ]
-    });
-    let (snapshots, of_pushes) = (usage.snapshots, of_pushes.join(" | "));
-    println!(
-        "| {step} | {seconds:.0} | {written} | {memory} | {disk} | {snapshots} | {of_pushes} |"
-    );
 }

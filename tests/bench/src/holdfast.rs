@@ -144,7 +144,7 @@ impl Holdfast {
     /// Runs `holdfast admin`, and returns its result.
     pub(crate) async fn admin(&self, verb: &str, arguments: &[String]) -> anyhow::Result<Value> {
         let (mut command, operator) = (Command::new(&self.program), self.cluster.operator());
-        command.args(["--json", "admin", "--endpoints", &self.cluster.nodes()[0].endpoint]);
+        command.args(["--json", "admin", "--endpoints", &self.cluster.endpoints().join(",")]);
         command.arg("--ca").arg(operator.ca).arg("--cert").arg(operator.cert);
         command.arg("--key").arg(operator.key).arg(verb).args(arguments);
         serde_json::from_slice(&run(&mut command).await?)
@@ -152,7 +152,7 @@ impl Holdfast {
     }
 
     /// The size of all rows, which is that of a backup.
-    async fn live_mib(&self) -> anyhow::Result<f64> {
+    pub(crate) async fn live_mib(&self) -> anyhow::Result<f64> {
         let archive = self.cluster.dir().join("archive");
         let taken = self.admin("backup", &[format!("--to={}", archive.display())]).await?;
         Ok(taken["written_bytes"].as_f64().context("the backup has no size")? / f64::from(1 << 20))

@@ -22,7 +22,7 @@ use std::{
 };
 
 /// The timers of a paused node expire, so elections may begin within this time after it continues.
-const ELECTIONS_WITHIN: Duration = Duration::from_secs(1);
+pub(crate) const ELECTIONS_WITHIN: Duration = Duration::from_secs(1);
 const WARM_UP: Duration = Duration::from_millis(300);
 
 /// Settings of the comparison.

@@ -13,16 +13,28 @@ use crate::disk::{disk_use, written_bytes};
 
 const INTERVAL: Duration = Duration::from_millis(250);
 
-/// Memory and disk are the peaks of the largest node. The other figures are sums over all nodes.
+/// Memory and disk are those of the largest node. The other figures are sums over all nodes.
 #[derive(Default)]
 pub(super) struct Usage {
     pub(super) time: Duration,
     pub(super) cpu: Duration,
     pub(super) written_bytes: u64,
+    /// The peak.
     pub(super) memory_bytes: u64,
-    pub(super) disk_bytes: u64,
+    /// Each sample.
+    disk_bytes: Vec<u64>,
     /// Copies of a group's whole state that nodes have begun to receive.
     pub(super) snapshots: usize,
+}
+
+impl Usage {
+    pub(super) fn peak_disk_bytes(&self) -> u64 {
+        self.disk_bytes.iter().copied().max().unwrap_or(0)
+    }
+
+    pub(super) fn mean_disk_bytes(&self) -> u64 {
+        self.disk_bytes.iter().sum::<u64>() / self.disk_bytes.len().max(1) as u64
+    }
 }
 
 pub(super) struct Meter(Arc<Mutex<Samples>>);
@@ -92,6 +104,6 @@ impl Samples {
             true
         });
         let disks = self.nodes.iter().flat_map(|(directory, _)| disk_use(directory));
-        usage.disk_bytes = disks.fold(usage.disk_bytes, u64::max);
+        usage.disk_bytes.extend(disks.max());
     }
 }

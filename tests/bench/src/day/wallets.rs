@@ -12,7 +12,7 @@ use tokio::time::{Instant, interval_at};
 
 use crate::{tasks::for_each, workload::random_bytes};
 
-const RECORDS: usize = 10;
+pub(super) const RECORDS: usize = 10;
 const RECORD_BYTES: usize = 5_000;
 const CLIENTS: u32 = 64;
 
@@ -26,12 +26,33 @@ pub(super) struct Pushes {
     pub(super) p99: Duration,
 }
 
+impl Pushes {
+    fn of(all: &[Option<Duration>]) -> Self {
+        let mut times = Vec::from_iter(all.iter().flatten().copied());
+        times.sort_unstable();
+        let p99 = times.get(times.len() * 99 / 100).copied().unwrap_or_default();
+        Pushes { count: times.len(), failed: all.len() - times.len(), p99 }
+    }
+}
+
 impl Wallets {
     pub(super) async fn create(cluster: &Cluster, count: u32) -> anyhow::Result<Self> {
         let client =
             Client::builder().endpoints(cluster.endpoints()).ca_file(cluster.ca())?.build()?;
         let create = |number| create(client.clone(), (count + number) / CLIENTS);
         Ok(Self(for_each(CLIENTS as usize, 0..CLIENTS, create).await?))
+    }
+
+    /// Makes so many pushes for each wallet, on average and without a pause.
+    pub(super) async fn push_each(&self, times: usize) -> anyhow::Result<Pushes> {
+        let client = |wallets: Arc<Vec<SharedWallet>>| async move {
+            let mut pushes = Vec::new();
+            for _ in 0..wallets.len() * times {
+                pushes.push(push_any(&wallets).await);
+            }
+            anyhow::Ok(pushes)
+        };
+        Ok(Pushes::of(&for_each(CLIENTS as usize, self.0.clone(), client).await?.concat()))
     }
 
     /// Pushes at up to `rate` per second until `work` ends.
@@ -62,10 +83,7 @@ impl Wallets {
         while let Some(pushes) = clients.join_next().await {
             all.extend(pushes?);
         }
-        let mut times = Vec::from_iter(all.iter().flatten().copied());
-        times.sort_unstable();
-        let p99 = times.get(times.len() * 99 / 100).copied().unwrap_or_default();
-        Ok((done, Pushes { count: times.len(), failed: all.len() - times.len(), p99 }))
+        Ok((done, Pushes::of(&all)))
     }
 }
 

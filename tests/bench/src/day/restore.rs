@@ -1,0 +1,79 @@
+//! Restores of the day's backup, each paired with the time that the disk alone needs for three copies.
+
+use std::fs::{self, File};
+use std::io::Write;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use ops::cluster::{Cluster, Scratch};
+
+use super::meter::Meter;
+use super::table::{mib, print_row};
+use crate::{holdfast::Holdfast, plan::Plan, workload::random_bytes};
+
+/// Time limit for the start of an empty cluster.
+const START: Duration = Duration::from_secs(60);
+
+pub(super) struct Backup<'a> {
+    pub(super) archive: &'a str,
+    pub(super) epoch_key: &'a str,
+    pub(super) bytes: u64,
+}
+
+/// Destroys the cluster, and restores it once in each round.
+pub(super) async fn measure(
+    lost: &mut Holdfast,
+    backup: Backup<'_>,
+    plan: &Plan,
+) -> anyhow::Result<()> {
+    let journal = format!("{}-journal", backup.archive);
+    lost.admin("journal", &[format!("--to={journal}")]).await?;
+    lost.cluster.kill_all()?;
+    for node in lost.cluster.nodes() {
+        fs::remove_dir_all(node.dir.join("data"))?;
+    }
+    let arguments = [
+        format!("--from={}", backup.archive),
+        format!("--journal={journal}"),
+        format!("--backup-ca={}", lost.cluster.ca().display()),
+    ];
+    let mut rounds = Vec::new();
+    for _ in 0..plan.rounds {
+        let new = start_empty(&lost.program, backup.epoch_key, plan).await?;
+        let copies = time_to_write(&new.cluster.dir().join("copies"), 3 * backup.bytes)?;
+        let meter = Meter::start(&new.cluster);
+        new.admin("restore", &arguments).await?;
+        let usage = meter.take();
+        print_row("Restore", &usage, None);
+        rounds.push(format!("{:.2} × {copies:.1?}", usage.time.div_duration_f64(copies)));
+    }
+    println!(
+        "\nThe backup has {} MiB. Relative to the disk's time for three copies, its restores take {}.",
+        mib(backup.bytes),
+        rounds.join(", ")
+    );
+    Ok(())
+}
+
+async fn start_empty(program: &Path, epoch_key: &str, plan: &Plan) -> anyhow::Result<Holdfast> {
+    let scratch = Scratch::new("holdfast-bench")?;
+    let mut cluster = Cluster::create(&plan.cluster(program, &scratch)?)?;
+    for n in 0..3 {
+        fs::copy(epoch_key, cluster.nodes()[n].dir.join("epoch.key"))?;
+        cluster.start_node(n)?;
+        cluster.wait_answering(n, START).await?;
+    }
+    cluster.bootstrap(0, 0, false).await?;
+    cluster.wait_settled(START).await?;
+    Ok(Holdfast { program: program.to_owned(), cluster, _scratch: scratch })
+}
+
+/// The file stays until the round ends, because freeing its blocks would keep the disk busy.
+fn time_to_write(path: &Path, bytes: u64) -> anyhow::Result<Duration> {
+    let (mut file, block) = (File::create(path)?, random_bytes(1 << 20));
+    rustix::fs::syncfs(&file)?;
+    let began = Instant::now();
+    (0..bytes >> 20).try_for_each(|_| file.write_all(&block))?;
+    file.sync_all()?;
+    Ok(began.elapsed())
+}
