@@ -53,7 +53,7 @@ fn fault_of_a_log_write(damaged: Column) -> Fault {
 
     let engine = open(directory.path()).unwrap();
     // Enough tables for a compaction, which may start before the last one is written.
-    let _ = (1..8).try_for_each(|round| write_table(&engine, round));
+    let _ = (1..32).try_for_each(|round| write_table(&engine, round));
     let begun = Instant::now();
     loop {
         if let Err(fault) = put(&engine, Column::Log, 255, b"entry") {
