@@ -119,8 +119,8 @@ pub trait Engine: EngineView {
     }
 
     /// Stores large values of `State` in blob files from now on. Call it at least once a second, with the free bytes of
-    /// the disk: it also collects their garbage, in steps that can take seconds.
-    fn use_blob_files(&self, _free_bytes: u64) -> Result<(), Fault> {
+    /// the disk and those at which pushes stop: it also collects their garbage, in steps that can take seconds.
+    fn use_blob_files(&self, _free_bytes: u64, _reserve_bytes: u64) -> Result<(), Fault> {
         Ok(())
     }
 

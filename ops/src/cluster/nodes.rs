@@ -89,7 +89,7 @@ impl Nodes {
         Nodes::over(self.transport.clone(), endpoints)
     }
 
-    /// The endpoints, in the order in which requests are tried.
+    /// The endpoints, in the caller's order.
     pub fn endpoints(&self) -> &[String] {
         &self.endpoints
     }

@@ -42,14 +42,16 @@ pub(super) fn start(node: &Arc<Inner>) {
 }
 
 async fn collect_blobs(node: Arc<Inner>) {
-    let (engine, directory) = (node.env.engine.clone(), node.env.config.directory.clone());
-    // A pass may use the reserve, because it frees more than it takes.
-    let free_bytes =
-        move || statvfs(&directory).map_or(0, |disk| disk.f_bavail.saturating_mul(disk.f_frsize));
-    if node.env.cluster.level() >= VOLUME_LEVEL
-        && let Ok(Err(fault)) =
-            run_blocking(true, move || engine.use_blob_files(free_bytes())).await
-    {
+    let uses_blob_files = node.env.cluster.level() >= VOLUME_LEVEL;
+    let collect = move || {
+        let config = &node.env.config;
+        let [free, total] = statvfs(&config.directory).map_or([0; 2], |disk| {
+            [disk.f_bavail, disk.f_blocks].map(|blocks| blocks.saturating_mul(disk.f_frsize))
+        });
+        // A pass may use the reserve, because it frees more than it takes.
+        node.env.engine.use_blob_files(free, config.maintenance.reserve(total))
+    };
+    if uses_blob_files && let Ok(Err(fault)) = run_blocking(true, collect).await {
         tracing::warn!(
             error = with_causes(&fault),
             "the garbage in blob files could not be collected"

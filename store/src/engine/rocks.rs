@@ -163,10 +163,12 @@ impl Engine for RocksEngine {
         Ok(())
     }
 
-    fn use_blob_files(&self, free_bytes: u64) -> Result<(), Fault> {
+    fn use_blob_files(&self, free_bytes: u64, reserve_bytes: u64) -> Result<(), Fault> {
         match &mut *self.collector.lock().unwrap_or_else(PoisonError::into_inner) {
-            Some(collector) => collector.step(&self.db, free_bytes),
-            none => none.insert(Collector::start(&self.db)?).step(&self.db, free_bytes),
+            Some(collector) => collector.step(&self.db, free_bytes, reserve_bytes),
+            none => {
+                none.insert(Collector::start(&self.db)?).step(&self.db, free_bytes, reserve_bytes)
+            }
         }
     }
 

@@ -16,7 +16,7 @@ use crate::support::replica::{GROUP, Replica, SMALL, directory};
 const BODY_BYTES: usize = 8 << 10;
 
 fn write(engine: &RocksEngine, keys: impl IntoIterator<Item = u16>, version: u8) {
-    engine.use_blob_files(u64::MAX).unwrap();
+    engine.use_blob_files(u64::MAX, 0).unwrap();
     write_as_before(engine, keys, version);
 }
 
@@ -70,7 +70,7 @@ fn steady_overwrites_keep_the_disk_below_one_and_a_half_times_the_data() {
         write(&engine, keys.by_ref().take(40), 1);
 
         let bodies = || bodies_on_disk(scratch.path());
-        let has_collected = || engine.use_blob_files(u64::MAX).is_ok() && bodies() < 9_000;
+        let has_collected = || engine.use_blob_files(u64::MAX, 0).is_ok() && bodies() < 9_000;
         block_until(has_collected, || format!("{} bodies are on disk", bodies()));
     }
 
@@ -85,11 +85,11 @@ fn garbage_goes_before_a_compaction_has_found_it_and_growth_copies_no_body() {
     write(&engine, 0..1_000, 1);
     let first = blob_files(scratch.path()).remove(0);
     write(&engine, 1_000..2_000, 2);
-    engine.use_blob_files(u64::MAX).unwrap();
+    engine.use_blob_files(u64::MAX, 0).unwrap();
     assert!(first.exists());
 
     write(&engine, 0..1_000, 2);
-    engine.use_blob_files(u64::MAX).unwrap();
+    engine.use_blob_files(u64::MAX, 0).unwrap();
 
     block_until(|| !first.exists(), || "the replaced bodies stay".to_owned());
     assert!(lost(&engine, 2_000, 2).is_empty());
@@ -106,7 +106,7 @@ fn files_that_wait_for_their_deletion_do_not_widen_a_pass() {
     fs::write(scratch.path().join("000001.blob"), []).unwrap();
     fs::write(scratch.path().join("000002.blob"), []).unwrap();
 
-    engine.use_blob_files(u64::MAX).unwrap();
+    engine.use_blob_files(u64::MAX, 0).unwrap();
 
     block_until(|| !before[0].exists(), || "the garbage stays".to_owned());
     drop(engine);
@@ -116,7 +116,7 @@ fn files_that_wait_for_their_deletion_do_not_widen_a_pass() {
 #[test]
 fn the_size_of_a_group_with_many_wallets_counts_their_bodies() {
     let (mut replica, phone) = (Replica::on_disk(GROUP), device("phone"));
-    replica.engine.use_blob_files(u64::MAX).unwrap();
+    replica.engine.use_blob_files(u64::MAX, 0).unwrap();
     replica.apply(&admin::bootstrap(Policy::default()));
     for number in 0..700 {
         let write = Edit::Write(record("scan"), vec![0; 16_000]);
@@ -140,11 +140,11 @@ fn the_collection_waits_while_the_disk_lacks_room_for_it() {
     let before = blob_files(scratch.path());
 
     for free_bytes in [0, 1 << 20] {
-        engine.use_blob_files(free_bytes).unwrap();
+        engine.use_blob_files(free_bytes, 0).unwrap();
         assert_eq!(blob_files(scratch.path()), before);
     }
 
-    engine.use_blob_files(64 << 20).unwrap();
+    engine.use_blob_files(64 << 20, 0).unwrap();
     block_until(|| !before[0].exists(), || "the garbage stays".to_owned());
 }
 
@@ -161,7 +161,7 @@ fn deleted_bodies_leave_an_idle_disk_also_behind_files_without_garbage() {
     engine.flush(Column::State).unwrap();
 
     let bodies = || bodies_on_disk(scratch.path());
-    let has_collected = || engine.use_blob_files(u64::MAX).is_ok() && bodies() < 1_550;
+    let has_collected = || engine.use_blob_files(u64::MAX, 0).is_ok() && bodies() < 1_550;
     block_until(has_collected, || format!("{} bodies are on disk", bodies()));
     assert!(lost(&engine, 1_000, 1).is_empty());
 }
@@ -233,7 +233,7 @@ fn damage_that_the_collection_meets_is_salvaged_as_that_of_the_state() {
         engine.write(batch, Durability::Buffered)
     };
 
-    engine.use_blob_files(u64::MAX).unwrap();
+    engine.use_blob_files(u64::MAX, 0).unwrap();
     block_until(|| append().is_err(), || "the damage was not met".to_owned());
 
     let fault = append().unwrap_err();
@@ -241,7 +241,7 @@ fn damage_that_the_collection_meets_is_salvaged_as_that_of_the_state() {
     drop(engine);
     drop(Salvage::open(&old, SMALL, &with_causes(&fault)).unwrap().copy_to(&new).unwrap());
     let engine = RocksEngine::open(&new, SMALL).unwrap();
-    engine.use_blob_files(u64::MAX).unwrap();
+    engine.use_blob_files(u64::MAX, 0).unwrap();
     block_until(|| !new.join(damaged.file_name().unwrap()).exists(), || "it stays".to_owned());
     assert_eq!(lost(&engine, 1_500, 1), [1]);
 }

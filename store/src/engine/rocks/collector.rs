@@ -24,9 +24,8 @@ const KNOWN_PERCENT: u64 = 15;
 const PASS_PERCENT: u64 = 36;
 /// Less garbage is not worth a pass.
 const GARBAGE_BYTES_MIN: u64 = 4 << 20;
-/// Bytes of tables in one step of a pass. A smaller step would not rewrite less, because a new table can span as many.
-/// A shutdown waits for the step.
-const STEP_BYTES: usize = COMPACTION_BYTES as usize;
+/// Bytes of tables in one step of a pass, on a disk that is nearly full. A shutdown waits for the step.
+const STEP_BYTES_MIN: u64 = 256 << 20;
 
 pub(super) struct Collector {
     /// The least bytes that have counted as live in blob files since the last pass.
@@ -48,20 +47,25 @@ impl Collector {
     }
 
     /// Takes one step, if a pass is running or due. The pass ends early if the disk fills up.
-    pub(super) fn step(&mut self, db: &DB, free_bytes: u64) -> Result<(), Fault> {
+    pub(super) fn step(
+        &mut self,
+        db: &DB,
+        free_bytes: u64,
+        reserve_bytes: u64,
+    ) -> Result<(), Fault> {
         let usage = Usage::of(db)?;
         self.live_bytes = self.live_bytes.min(usage.live_blob_bytes());
-        // A step has its tables twice, and a failed compaction would stop the node.
-        let room = free_bytes.saturating_sub(usage.table_bytes.min(COMPACTION_BYTES)) / 2;
+        let (step_bytes, room) = divide_disk(free_bytes, usage.table_bytes);
+        let push_room = free_bytes.saturating_sub(reserve_bytes);
         if room == 0 {
             self.pass = None;
         } else if self.pass.is_none()
-            && let Some(bytes) = bytes_to_empty(usage, self.live_bytes, room)
+            && let Some(bytes) = bytes_to_empty(usage, self.live_bytes, room, push_room)
         {
             self.pass = Pass::new(blobs::files(db)?, bytes, room);
         }
         if let Some(pass) = &mut self.pass {
-            pass.step(db)?;
+            pass.step(db, step_bytes)?;
             if pass.next_key == END {
                 *self = Self { live_bytes: Usage::of(db)?.live_blob_bytes(), pass: None };
             }
@@ -70,10 +74,17 @@ impl Collector {
     }
 }
 
-/// The size of the files that a pass should empty, or `None` if no pass is due.
-fn bytes_to_empty(usage: Usage, live_bytes: u64, room: u64) -> Option<u64> {
+/// The tables of a step, and the room for copied values. A step has its tables twice, and a failed compaction would
+/// stop the node. Large steps write less, because each also rewrites the tables that overlap its ends.
+fn divide_disk(free_bytes: u64, table_bytes: u64) -> (u64, u64) {
+    let step_bytes = (free_bytes / 8).clamp(STEP_BYTES_MIN, COMPACTION_BYTES);
+    (step_bytes, (free_bytes / 2).saturating_sub(table_bytes.min(step_bytes)))
+}
+
+/// The size of the files that a pass should empty, or `None` if no pass is due. Pushes stop after `push_room` bytes.
+fn bytes_to_empty(usage: Usage, live_bytes: u64, room: u64, push_room: u64) -> Option<u64> {
     let share = |percent: u64| (live_bytes + usage.table_bytes) * percent / 100;
-    let limit = room.saturating_mul(2).clamp(share(SCARCE_PERCENT), share(LIMIT_PERCENT));
+    let limit = push_room.clamp(share(SCARCE_PERCENT), share(LIMIT_PERCENT));
     if usage.blob_bytes - live_bytes < limit.max(GARBAGE_BYTES_MIN) {
         return None;
     }
@@ -101,8 +112,8 @@ impl Pass {
         Some(Pass { next_key: Vec::new(), last_file })
     }
 
-    fn step(&mut self, db: &DB) -> Result<(), Fault> {
-        let end = end_of_step(db, &self.next_key)?;
+    fn step(&mut self, db: &DB, bytes: u64) -> Result<(), Fault> {
+        let end = end_of_step(db, &self.next_key, bytes)?;
         let oldest =
             blobs::files(db)?.partition_point(|(number, _)| Some(*number) <= self.last_file);
         let mut options = CompactOptions::default();
@@ -124,15 +135,15 @@ impl Pass {
 }
 
 /// The last key of the tables that one step compacts.
-fn end_of_step(db: &DB, from: &[u8]) -> Result<Vec<u8>, Fault> {
+fn end_of_step(db: &DB, from: &[u8], step_bytes: u64) -> Result<Vec<u8>, Fault> {
     let ends =
         tables(db, Column::State)?.into_iter().filter_map(|file| Some((file.end_key?, file.size)));
     let mut ends = Vec::from_iter(ends.filter(|(key, _)| key[..] >= *from));
     ends.sort();
     let mut bytes = 0;
     for (key, size) in ends {
-        bytes += size;
-        if bytes >= STEP_BYTES {
+        bytes += size as u64;
+        if bytes >= step_bytes {
             return Ok(key);
         }
     }
@@ -141,18 +152,25 @@ fn end_of_step(db: &DB, from: &[u8]) -> Result<Vec<u8>, Fault> {
 
 #[test]
 fn a_pass_follows_the_possible_garbage_the_known_garbage_and_the_free_disk() {
-    for (possible_gib, known_gib, room_gib, expected) in [
-        (47, 47, 500, None),
-        (48, 15, 500, Some(0)),
-        (48, 16, 500, Some(36 << 30)),
-        (48, 48, 5, Some(5 << 30)),
-        (48, 48, 2, None),
-        (25, 25, 13, None),
-        (26, 26, 12, Some(12 << 30)),
-        (19, 19, 5, None),
+    for (possible_gib, known_gib, room_gib, push_room_gib, expected) in [
+        (47, 47, 500, 999, None),
+        (48, 15, 500, 999, Some(0)),
+        (48, 16, 500, 999, Some(36 << 30)),
+        (48, 48, 5, 9, Some(5 << 30)),
+        (48, 48, 2, 3, None),
+        (25, 25, 13, 26, None),
+        (26, 26, 12, 25, Some(12 << 30)),
+        (20, 20, 20, 8, Some(20 << 30)),
+        (19, 19, 5, 9, None),
     ] {
         let (garbage_bytes, blob_bytes) = (known_gib << 30, (90 + possible_gib) << 30);
         let usage = Usage { table_bytes: 10 << 30, blob_files: 1_000, blob_bytes, garbage_bytes };
-        assert_eq!(bytes_to_empty(usage, 90 << 30, room_gib << 30), expected);
+        assert_eq!(bytes_to_empty(usage, 90 << 30, room_gib << 30, push_room_gib << 30), expected);
     }
+}
+
+#[test]
+fn the_pass_of_a_large_node_continues_in_the_default_reserve() {
+    assert_eq!(divide_disk(1 << 30, 50 << 30), (256 << 20, 256 << 20));
+    assert_eq!(divide_disk(100 << 30, 50 << 30), (1 << 30, 49 << 30));
 }
