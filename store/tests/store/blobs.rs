@@ -30,6 +30,15 @@ fn write_as_before(engine: &RocksEngine, keys: impl IntoIterator<Item = u16>, ve
     engine.flush(Column::State).unwrap();
 }
 
+/// Two blob files, of which the first is mostly garbage.
+fn with_known_garbage(database: &Path) -> RocksEngine {
+    let engine = RocksEngine::open(database, Memory::default()).unwrap();
+    write(&engine, 0..1_000, 1);
+    write(&engine, 100..1_000, 1);
+    engine.compact(Column::State, &[], &[0xff]).unwrap();
+    engine
+}
+
 /// Oldest first.
 fn blob_files(database: &Path) -> Vec<PathBuf> {
     let files = fs::read_dir(database).unwrap().map(|file| file.unwrap().path());
@@ -98,10 +107,7 @@ fn garbage_goes_before_a_compaction_has_found_it_and_growth_copies_no_body() {
 #[test]
 fn files_that_wait_for_their_deletion_do_not_widen_a_pass() {
     let scratch = directory();
-    let engine = RocksEngine::open(scratch.path(), Memory::default()).unwrap();
-    write(&engine, 0..1_000, 1);
-    write(&engine, 100..1_000, 1);
-    engine.compact(Column::State, &[], &[0xff]).unwrap();
+    let engine = with_known_garbage(scratch.path());
     let before = blob_files(scratch.path());
     fs::write(scratch.path().join("000001.blob"), []).unwrap();
     fs::write(scratch.path().join("000002.blob"), []).unwrap();
@@ -133,10 +139,7 @@ fn the_size_of_a_group_with_many_wallets_counts_their_bodies() {
 #[test]
 fn the_collection_waits_while_the_disk_lacks_room_for_it() {
     let scratch = directory();
-    let engine = RocksEngine::open(scratch.path(), Memory::default()).unwrap();
-    write(&engine, 0..1_000, 1);
-    write(&engine, 100..1_000, 1);
-    engine.compact(Column::State, &[], &[0xff]).unwrap();
+    let engine = with_known_garbage(scratch.path());
     let before = blob_files(scratch.path());
 
     for free_bytes in [0, 1 << 20] {
