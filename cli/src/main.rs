@@ -16,7 +16,10 @@ mod trial;
 use clap::{Parser, Subcommand};
 use failure::Failure;
 use output::Output;
-use std::process::ExitCode;
+use std::{process::ExitCode, time::Duration};
+
+/// Time for the blocking work of a node that has shut down. A compaction can take minutes, and is safe to abandon.
+const BLOCKING_WORK: Duration = Duration::from_secs(2);
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -70,13 +73,14 @@ fn main() -> ExitCode {
 
 fn run(command: Command, output: &Output) -> Result<(), Failure> {
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
-    if matches!(command, Command::Node(_)) && std::env::var_os("TOKIO_WORKER_THREADS").is_none() {
+    let is_node = matches!(command, Command::Node(_));
+    if is_node && std::env::var_os("TOKIO_WORKER_THREADS").is_none() {
         // One processor is left for the threads that write the log and apply it.
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
         runtime.worker_threads(processors.max(2) - 1);
     }
     let runtime = runtime.enable_all().build()?;
-    runtime.block_on(async {
+    let outcome = runtime.block_on(async {
         match command {
             Command::Demo(args) => demo::run(args, output).await,
             Command::Dev(args) => command::dev::run(args, output).await,
@@ -89,5 +93,9 @@ fn run(command: Command, output: &Output) -> Result<(), Failure> {
             Command::Doctor(args) => command::admin::support::doctor(args, output).await,
             Command::Bench(args) => bench::run(args, output).await,
         }
-    })
+    });
+    if is_node {
+        runtime.shutdown_timeout(BLOCKING_WORK);
+    }
+    outcome
 }

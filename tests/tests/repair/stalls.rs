@@ -6,6 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 use testkit::stall::{Call, Stall};
+use tests::damage::blob_files;
 use tests::{ClusterPlan, TestCluster, Writers, binary, eventually, push_record, write_script};
 use tokio::time::timeout;
 
@@ -108,6 +109,44 @@ async fn the_watchdog_is_not_fed_while_the_disk_hangs() {
     assert!(fed < 200 && cluster.exit_code(0).is_none(), "{fed} messages");
     disk.release();
     socket.recv(&mut [0; 64]).expect("it is fed again");
+}
+
+/// Only the collector reads the oldest blob file.
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_shutdown_does_not_wait_for_a_collection_of_garbage() {
+    let plan = ClusterPlan::of(1).setting("memory.write_buffer_mib", 4);
+    let mut cluster = plan.setting("repair.scrub_s", 0).start().await;
+    let ((mut phone, code), body) = (cluster.create_wallet("phone").await, vec![7; 250 << 10]);
+    let (database, mut pushes) = (cluster.database(0), 0);
+    eventually("a blob file exists", async || {
+        pushes += 1;
+        push_record(&mut phone, &format!("kept {pushes}"), body.clone()).await;
+        !blob_files(&database).is_empty()
+    })
+    .await;
+    cluster.stop_node(0).await;
+    let oldest = Stall::new(&binary(), blob_files(&database).iter().min().unwrap()).unwrap();
+    cluster.install(0, oldest.program());
+    cluster.start_node(0).await;
+    oldest.hang(&[Call::Read]);
+    eventually("the collection hangs", async || {
+        pushes += 1;
+        for name in 0..8 {
+            push_record(&mut phone, &name.to_string(), vec![pushes as u8; body.len()]).await;
+        }
+        oldest.held() > 0
+    })
+    .await;
+
+    cluster.signal(0, Signal::TERM);
+
+    assert_eq!(cluster.await_exit(0).await.0, 0);
+    oldest.release();
+    cluster.start_node(0).await;
+    let tablet = cluster.add_device(&code, "tablet").await;
+    for name in ["kept 1", "7"] {
+        assert_eq!(tablet.get(name).unwrap(), phone.get(name).unwrap());
+    }
 }
 
 /// The second node is paused for as long, in the middle of a sync.
