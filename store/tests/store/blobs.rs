@@ -30,6 +30,12 @@ fn write_as_before(engine: &RocksEngine, keys: impl IntoIterator<Item = u16>, ve
     engine.flush(Column::State).unwrap();
 }
 
+fn delete(engine: &RocksEngine, keys: impl Iterator<Item = u16>) {
+    let mut batch = Batch::new();
+    keys.for_each(|key| batch.delete(Column::State, &key.to_be_bytes()));
+    engine.write(batch, Durability::Unlogged).unwrap();
+}
+
 /// Two blob files, of which the first is mostly garbage.
 fn with_known_garbage(database: &Path) -> RocksEngine {
     let engine = RocksEngine::open(database, Memory::default()).unwrap();
@@ -86,7 +92,7 @@ fn steady_overwrites_keep_the_disk_below_one_and_a_half_times_the_data() {
     assert!(lost(&engine, ROWS, 1).is_empty());
 }
 
-/// RocksDB's own compactions wait for eight flushes.
+/// RocksDB's own compactions wait for twelve flushes.
 #[test]
 fn garbage_goes_before_a_compaction_has_found_it_and_growth_copies_no_body() {
     let scratch = directory();
@@ -152,15 +158,47 @@ fn the_collection_waits_while_the_disk_lacks_room_for_it() {
 }
 
 #[test]
+fn a_disk_at_its_reserve_is_freed_of_garbage_that_is_a_tenth_of_the_data() {
+    const RESERVE_BYTES: u64 = 16 << 20;
+    for garbage in ["known", "from before a restart", "deleted in the write buffer"] {
+        let scratch = directory();
+        let mut engine = RocksEngine::open(scratch.path(), SMALL).unwrap();
+        (0..20).for_each(|first| write(&engine, (first..7_000).step_by(20), 1));
+        engine.compact(Column::State, &[], &[0xff]).unwrap();
+        match garbage {
+            "known" => {
+                write(&engine, 6_300..7_000, 1);
+                engine.compact(Column::State, &[], &[0xff]).unwrap();
+            }
+            "from before a restart" => {
+                write(&engine, 6_300..7_000, 1);
+                drop(engine);
+                engine = RocksEngine::open(scratch.path(), SMALL).unwrap();
+            }
+            _ => {
+                drop(engine);
+                engine = RocksEngine::open(scratch.path(), SMALL).unwrap();
+                delete(&engine, 6_300..7_000);
+            }
+        }
+
+        let bodies = || bodies_on_disk(scratch.path());
+        let expected = bodies() - 100;
+        let collect = || engine.use_blob_files(RESERVE_BYTES, RESERVE_BYTES).is_ok();
+        block_until(|| collect() && bodies() < expected, || format!("{garbage}: {}", bodies()));
+
+        assert!(lost(&engine, 6_300, 1).is_empty());
+    }
+}
+
+#[test]
 fn deleted_bodies_leave_an_idle_disk_also_behind_files_without_garbage() {
     let scratch = directory();
     let engine = RocksEngine::open(scratch.path(), SMALL).unwrap();
     write(&engine, 0..500, 1);
     (500..530).for_each(|first| write(&engine, (first..3_500).step_by(30), 1));
 
-    let mut batch = Batch::new();
-    (1_000..3_500_u16).for_each(|key| batch.delete(Column::State, &key.to_be_bytes()));
-    engine.write(batch, Durability::Unlogged).unwrap();
+    delete(&engine, 1_000..3_500);
     engine.flush(Column::State).unwrap();
 
     let bodies = || bodies_on_disk(scratch.path());

@@ -5,6 +5,11 @@
 //! limit it makes a *pass*: it compacts all tables, which also copies the live values out of the oldest blob files.
 //!
 //! Less garbage costs more writes, because the oldest files then have more live values.
+//!
+//! That estimate misses deletions, and the garbage from before a restart. While the disk is at its reserve, no push
+//! causes a compaction either, so passes *search* for such garbage.
+
+use std::time::{Duration, Instant};
 
 use rocksdb::{BottommostLevelCompaction, CompactOptions, DB};
 
@@ -17,23 +22,27 @@ use crate::fault::Fault;
 /// Possible garbage, in percent of the live data, at which a pass begins.
 const LIMIT_PERCENT: u64 = 48;
 /// The lowest limit, for a disk that has less free space than garbage. Pushes could stop there before the usual limit.
-const SCARCE_PERCENT: u64 = 20;
-/// With less known garbage than this, the state may only have grown. The pass then copies no values.
-const KNOWN_PERCENT: u64 = 15;
+const SCARCE_PERCENT: u64 = 5;
 /// Size of the files that a pass empties, in percent of the live data. The disk has their live values twice until it ends.
 const PASS_PERCENT: u64 = 36;
 /// Less garbage is not worth a pass.
 const GARBAGE_BYTES_MIN: u64 = 4 << 20;
-/// Bytes of tables in one step of a pass, on a disk that is nearly full. A shutdown waits for the step.
+/// Bytes of tables in one step of a pass, on a disk that is nearly full.
 const STEP_BYTES_MIN: u64 = 256 << 20;
+/// The shortest pause between a pass and the next search.
+const SEARCH_PAUSE: Duration = Duration::from_secs(5);
+/// That pause, relative to the duration of the pass.
+const SEARCH_PAUSE_FACTOR: u32 = 10;
 
 pub(super) struct Collector {
     /// The least bytes that have counted as live in blob files since the last pass.
     live_bytes: u64,
     pass: Option<Pass>,
+    next_search: Instant,
 }
 
 struct Pass {
+    began: Instant,
     next_key: Vec<u8>,
     /// The number of the newest blob file that it empties.
     last_file: Option<u64>,
@@ -43,7 +52,7 @@ impl Collector {
     /// Turns blob files on.
     pub(super) fn start(db: &DB) -> Result<Self, Fault> {
         blobs::enable(db, 0)?;
-        Ok(Self { live_bytes: u64::MAX, pass: None })
+        Ok(Self { live_bytes: u64::MAX, pass: None, next_search: Instant::now() })
     }
 
     /// Takes one step, if a pass is running or due. The pass ends early if the disk fills up.
@@ -55,19 +64,27 @@ impl Collector {
     ) -> Result<(), Fault> {
         let usage = Usage::of(db)?;
         self.live_bytes = self.live_bytes.min(usage.live_blob_bytes());
-        let (step_bytes, room) = divide_disk(free_bytes, usage.table_bytes);
+        let (step_bytes, room) =
+            divide_disk(free_bytes.saturating_sub(usage.buffered_bytes), usage.table_bytes);
         let push_room = free_bytes.saturating_sub(reserve_bytes);
         if room == 0 {
             self.pass = None;
-        } else if self.pass.is_none()
-            && let Some(bytes) = bytes_to_empty(usage, self.live_bytes, room, push_room)
-        {
-            self.pass = Pass::new(blobs::files(db)?, bytes, room);
+        } else if self.pass.is_none() {
+            if let Some(bytes) = bytes_to_empty(usage, self.live_bytes, room, push_room) {
+                self.pass = Pass::emptying(blobs::files(db)?, bytes, room);
+            }
+            // RocksDB allocates new files ahead, so a search in the rest of the reserve could fill the disk.
+            let is_at_reserve = (reserve_bytes / 2..=reserve_bytes).contains(&free_bytes);
+            if self.pass.is_none() && is_at_reserve && Instant::now() >= self.next_search {
+                self.pass = Some(Pass::new(None));
+            }
         }
         if let Some(pass) = &mut self.pass {
             pass.step(db, step_bytes)?;
             if pass.next_key == END {
-                *self = Self { live_bytes: Usage::of(db)?.live_blob_bytes(), pass: None };
+                let pause = SEARCH_PAUSE.max(SEARCH_PAUSE_FACTOR * pass.began.elapsed());
+                let live_bytes = Usage::of(db)?.live_blob_bytes();
+                *self = Self { live_bytes, pass: None, next_search: Instant::now() + pause };
             }
         }
         Ok(())
@@ -75,10 +92,10 @@ impl Collector {
 }
 
 /// The tables of a step, and the room for copied values. A step has its tables twice, and a failed compaction would
-/// stop the node. Large steps write less, because each also rewrites the tables that overlap its ends.
+/// stop the node. It also rewrites the tables that overlap its ends, so large steps write less.
 fn divide_disk(free_bytes: u64, table_bytes: u64) -> (u64, u64) {
     let step_bytes = (free_bytes / 8).clamp(STEP_BYTES_MIN, COMPACTION_BYTES);
-    (step_bytes, (free_bytes / 2).saturating_sub(table_bytes.min(step_bytes)))
+    (step_bytes, free_bytes.saturating_sub(table_bytes.min(2 * step_bytes)) / 2)
 }
 
 /// The size of the files that a pass should empty, or `None` if no pass is due. Pushes stop after `push_room` bytes.
@@ -88,17 +105,20 @@ fn bytes_to_empty(usage: Usage, live_bytes: u64, room: u64, push_room: u64) -> O
     if usage.blob_bytes - live_bytes < limit.max(GARBAGE_BYTES_MIN) {
         return None;
     }
-    if usage.garbage_bytes <= share(KNOWN_PERCENT) {
+    // With little known garbage, the state may only have grown. The pass then copies no values.
+    if usage.garbage_bytes < limit / 3 {
         return Some(0);
     }
-    // A small pass would mostly rewrite tables.
-    let wanted = share(PASS_PERCENT).max(1);
-    (room >= wanted.min(usage.table_bytes) / 4).then_some(wanted.min(room))
+    Some(share(PASS_PERCENT).max(1).min(room))
 }
 
 impl Pass {
+    fn new(last_file: Option<u64>) -> Self {
+        Pass { began: Instant::now(), next_key: Vec::new(), last_file }
+    }
+
     /// Unless `bytes` is 0, it empties at least one file. `None` if that one exceeds the `room`.
-    fn new(files: Vec<(u64, u64)>, mut bytes: u64, room: u64) -> Option<Self> {
+    fn emptying(files: Vec<(u64, u64)>, mut bytes: u64, room: u64) -> Option<Self> {
         let mut last_file = None;
         for (number, size) in files {
             if bytes == 0 || last_file.is_some() && size > bytes {
@@ -109,7 +129,7 @@ impl Pass {
             }
             (last_file, bytes) = (Some(number), bytes.saturating_sub(size));
         }
-        Some(Pass { next_key: Vec::new(), last_file })
+        Some(Pass::new(last_file))
     }
 
     fn step(&mut self, db: &DB, bytes: u64) -> Result<(), Fault> {
@@ -157,20 +177,22 @@ fn a_pass_follows_the_possible_garbage_the_known_garbage_and_the_free_disk() {
         (48, 15, 500, 999, Some(0)),
         (48, 16, 500, 999, Some(36 << 30)),
         (48, 48, 5, 9, Some(5 << 30)),
-        (48, 48, 2, 3, None),
+        (48, 48, 1, 0, Some(1 << 30)),
         (25, 25, 13, 26, None),
         (26, 26, 12, 25, Some(12 << 30)),
         (20, 20, 20, 8, Some(20 << 30)),
-        (19, 19, 5, 9, None),
+        (9, 3, 5, 9, Some(5 << 30)),
+        (4, 4, 1, 0, None),
     ] {
         let (garbage_bytes, blob_bytes) = (known_gib << 30, (90 + possible_gib) << 30);
-        let usage = Usage { table_bytes: 10 << 30, blob_files: 1_000, blob_bytes, garbage_bytes };
+        let usage = Usage { table_bytes: 10 << 30, blob_bytes, garbage_bytes, ..Usage::default() };
         assert_eq!(bytes_to_empty(usage, 90 << 30, room_gib << 30, push_room_gib << 30), expected);
     }
 }
 
 #[test]
-fn the_pass_of_a_large_node_continues_in_the_default_reserve() {
+fn passes_of_small_and_large_nodes_continue_in_the_default_reserve() {
+    assert_eq!(divide_disk(410 << 20, 256 << 20), (256 << 20, 77 << 20));
     assert_eq!(divide_disk(1 << 30, 50 << 30), (256 << 20, 256 << 20));
     assert_eq!(divide_disk(100 << 30, 50 << 30), (1 << 30, 49 << 30));
 }
