@@ -8,6 +8,8 @@ use crate::settings::Settings;
 /// The settings for which 0 means that they follow the machine.
 pub(super) const AUTOMATIC: [&str; 3] =
     ["memory.block_cache_mib", "memory.write_buffer_mib", "raft.log_mib"];
+/// Assumed for a file system that reports no size.
+const UNKNOWN_DISK_BYTES: u64 = 2 << 30;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Sizes {
@@ -25,7 +27,8 @@ impl Sizes {
         let memory = installed.min(memory_limit(Path::new("/sys/fs/cgroup"), &groups));
         // A node that has never run has no directory yet.
         let disk = settings.data_dir.ancestors().find_map(|path| rustix::fs::statvfs(path).ok());
-        let disk = disk.map_or(0, |disk| disk.f_blocks.saturating_mul(disk.f_frsize));
+        let disk = disk.map(|disk| disk.f_blocks.saturating_mul(disk.f_frsize));
+        let disk = disk.filter(|bytes| *bytes > 0).unwrap_or(UNKNOWN_DISK_BYTES);
         Self::new(settings, memory >> 20, disk >> 20)
     }
 
@@ -33,8 +36,9 @@ impl Sizes {
         let or = |setting, default| if setting == 0 { default } else { setting };
         // The operating system caches the files in the rest of the memory.
         let block_cache_mib = (memory_mib / 16).clamp(4, 48).max(memory_mib / 256);
-        // RocksDB reserves the size of a buffer on disk for each file of its write-ahead log.
-        let write_buffer_mib = (memory_mib / 64).min(disk_mib / 256).clamp(8, 96);
+        // RocksDB reserves the size of a buffer on disk for each file of its write-ahead log, and for each flush.
+        // Several of them must fit into the disk's reserve.
+        let write_buffer_mib = (memory_mib / 64).clamp(8, 96).min((disk_mib / 256).max(2));
         let write_buffer_mib = or(settings.memory.write_buffer_mib, write_buffer_mib);
         Self {
             block_cache_mib: or(settings.memory.block_cache_mib, block_cache_mib),
@@ -81,6 +85,7 @@ mod tests {
         assert_eq!(sizes(&settings, 2 << 10, 1 << 20), [48, 32, 21]);
         assert_eq!(sizes(&settings, 64 << 10, 1 << 20), [256, 96, 64]);
         assert_eq!(sizes(&settings, 64 << 10, 4 << 10), [256, 16, 10]);
+        assert_eq!(sizes(&settings, 64 << 10, 300), [256, 2, 8]);
 
         (settings.memory.block_cache_mib, settings.memory.write_buffer_mib) = (5, 300);
         assert_eq!(sizes(&settings, 256, 256), [5, 300, 200]);
