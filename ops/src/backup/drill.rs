@@ -21,7 +21,10 @@ use super::signatures::Trust;
 use super::{Phase, Progress, Report};
 use crate::cluster::admin::operator_tls;
 use crate::cluster::nodes::Nodes;
-use crate::cluster::{Cluster, ClusterError, Options, Scratch, operator};
+use crate::cluster::{Cluster, ClusterError, Options, operator};
+use directory::DrillDirectory;
+
+mod directory;
 
 /// Share of a disk that a drill leaves free. Kubernetes evicts pods below 15 %. On a disk that is fuller already, a
 /// drill takes a tenth of the free space.
@@ -65,8 +68,7 @@ pub fn drill<'a>(
     report: Report<'a>,
 ) -> LocalBoxFuture<'a, Result<DrillReport>> {
     async move {
-        let scratch =
-            || Scratch::new("holdfast-drill").map_err(|error| FileError::at("TMPDIR", error));
+        let scratch = || DrillDirectory::create().map_err(|error| FileError::at("TMPDIR", error));
         let groups = Vec::from_iter(restored_groups(backup));
         let room = room(scratch()?.path())?.min(archive.room(&std::env::temp_dir()));
         let turns = turns(&groups, room)?;
