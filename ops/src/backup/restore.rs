@@ -148,7 +148,13 @@ impl<'a> VerifiedBackup<'a> {
             upload(GroupId::SYSTEM).step(Step::Slots(slots)).await?;
         }
         for group in groups {
-            upload(group.meta.group).step(Step::Begin(RestoreBegin {})).await?;
+            let begun = upload(group.meta.group).step(Step::Begin(RestoreBegin {})).await;
+            if matches!(&begun, Err(BackupError::Request(error)) if error.has_code("not_empty")) {
+                let note = "an interrupted restore continues only with the same backup, and the same choice of \
+                            --journal or --without-journal";
+                report(Progress::Note(note.into()));
+            }
+            begun?;
         }
         report(Progress::Pass(groups.iter().map(|group| group.bytes()).sum()));
         let is_new =

@@ -132,6 +132,10 @@ impl AdminService {
             return refuse("no backup is restored yet; run `holdfast admin restore`");
         }
         if system.backup(false)?.is_none() {
+            let mut replicas = node.groups().into_iter().flat_map(|group| node.replica(group));
+            if replicas.any(|replica| matches!(replica.restoring(), Ok(true))) {
+                return refuse("the restore has not finished; if its command has ended, repeat it");
+            }
             return refuse("no backup was taken; run `holdfast admin backup schedule`");
         }
         if node.level() < RECOVERABLE_LEVEL {

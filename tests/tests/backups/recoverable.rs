@@ -2,7 +2,9 @@
 
 use crate::{admin, create_clock, rotate, text};
 use client::Class;
-use proto::admin::{JournalRequest, Promise, StatusReply};
+use proto::admin::{
+    JournalRequest, Promise, RestoreBegin, RestoreRequest, StatusReply, restore_request::Step,
+};
 use serde_json::Value;
 use std::{fs, path::Path};
 use tests::{ClusterPlan, GROUP, TestCluster, eventually, until};
@@ -39,6 +41,21 @@ fn files(dir: &Path, extension: &str) -> Vec<std::path::PathBuf> {
     let mut files = testkit::files_below(dir).unwrap_or_default();
     files.retain(|file| file.extension().is_some_and(|found| found == extension));
     files
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn status_and_another_restore_say_how_an_interrupted_restore_continues() {
+    let lost = TestCluster::start(1).await;
+    lost.create_wallet("phone").await;
+    lost.back_up().await;
+    let target = TestCluster::start_for_restore(&lost, 1).await;
+    let (step, id) = (Some(Step::Begin(RestoreBegin {})), vec![7; 32]);
+    let begin = RestoreRequest { group: GROUP, request_id: id.clone(), backup: id, step };
+
+    target.admin(0).await.restore(begin).await.unwrap();
+
+    assert_not_recoverable(&target, "the restore has not finished").await;
+    target.restore(&lost, "--without-journal").await.failed(1, "the same choice of --journal");
 }
 
 #[tokio::test(flavor = "multi_thread")]

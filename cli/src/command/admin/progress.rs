@@ -8,6 +8,8 @@ use std::time::Duration;
 
 /// Without a terminal, progress is printed at this interval.
 const LINE_EVERY_S: u64 = 30;
+/// A shorter time says too little about the rate.
+const ESTIMATE_AFTER: Duration = Duration::from_secs(5);
 
 /// Shows progress on standard error.
 pub(super) struct Bar<'a> {
@@ -73,7 +75,7 @@ impl<'a> Bar<'a> {
 
 /// The total may be an estimate, or 0 if there is none.
 fn outlook(done: u64, total: u64, elapsed: Duration) -> String {
-    if done == 0 || done >= total {
+    if done == 0 || done >= total || elapsed < ESTIMATE_AFTER {
         return String::new();
     }
     let share = done as f64 / total as f64;
@@ -87,4 +89,5 @@ fn the_remaining_time_follows_the_rate_so_far() {
     let after_a_minute = |(done, total)| outlook(done, total, Duration::from_secs(60));
     assert_eq!(after_a_minute((25, 100)), ", 25 % of this pass, about 3 minutes left");
     assert_eq!([(0, 100), (25, 0), (110, 100)].map(after_a_minute), [""; 3]);
+    assert_eq!(outlook(2, 100, Duration::from_millis(10)), "");
 }
