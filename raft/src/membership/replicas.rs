@@ -68,6 +68,7 @@ async fn follow_placement(node: &Inner, id: GroupId, own: NodeId) -> Outcome {
             .await?
             .is_none();
     if has_lost_its_state {
+        tracing::warn!(groups = ?[id], "fetching the state of groups from peers");
         node.repairs.fetch(&node.peers, id).await?;
         node.env.metrics.states_fetched.inc();
         groups.start(own, vec![id]).await?;

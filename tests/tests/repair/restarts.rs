@@ -18,6 +18,23 @@ async fn await_new_id(cluster: &TestCluster, asked: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_single_node_that_is_killed_after_a_purge_of_its_log_has_all_pushes() {
+    let plan = ClusterPlan::of(1).fixed_groups(1).setting("raft.snapshot_entries", 100);
+    let mut cluster = plan.with_metrics().start().await;
+    let writers = Writers::start_with(&cluster, 4, 100, 5).await;
+    eventually("the log is purged", async || {
+        cluster.metric(0, "holdfast_raft_purged_index").await > 150.0
+    })
+    .await;
+    let written = writers.stop().await;
+
+    cluster.kill(0);
+    cluster.start_node(0).await;
+
+    verify(&cluster, &written).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_node_that_returns_alone_after_a_kill_has_its_state() {
     let mut cluster = ClusterPlan::of(3).with_metrics().start().await;
     cluster.await_newest_level().await;
