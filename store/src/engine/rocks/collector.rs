@@ -95,7 +95,9 @@ impl Collector {
 /// stop the node. It also rewrites the tables that overlap its ends, so large steps write less.
 fn divide_disk(free_bytes: u64, table_bytes: u64) -> (u64, u64) {
     let step_bytes = (free_bytes / 8).clamp(STEP_BYTES_MIN, COMPACTION_BYTES);
-    (step_bytes, free_bytes.saturating_sub(table_bytes.min(2 * step_bytes)) / 2)
+    // RocksDB allocates more for a new table than it fills.
+    let rewritten_bytes = (table_bytes + table_bytes / 4).min(2 * step_bytes);
+    (step_bytes, free_bytes.saturating_sub(rewritten_bytes) / 2)
 }
 
 /// The size of the files that a pass should empty, or `None` if no pass is due. Pushes stop after `push_room` bytes.
@@ -192,7 +194,7 @@ fn a_pass_follows_the_possible_garbage_the_known_garbage_and_the_free_disk() {
 
 #[test]
 fn passes_of_small_and_large_nodes_continue_in_the_default_reserve() {
-    assert_eq!(divide_disk(410 << 20, 256 << 20), (256 << 20, 77 << 20));
+    assert_eq!(divide_disk(410 << 20, 256 << 20), (256 << 20, 45 << 20));
     assert_eq!(divide_disk(1 << 30, 50 << 30), (256 << 20, 256 << 20));
     assert_eq!(divide_disk(100 << 30, 50 << 30), (1 << 30, 49 << 30));
 }

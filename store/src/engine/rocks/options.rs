@@ -208,6 +208,8 @@ fn of_column(column: Column, memory: Memory, cache: &Cache) -> Options {
             options.set_level_zero_slowdown_writes_trigger(2 * LOG_FILES);
             options.set_level_zero_stop_writes_trigger(3 * LOG_FILES);
             options.set_max_bytes_for_level_base(LOG_FILES as u64 * memory.write_buffer as u64);
+            // A compaction allocates each file ahead. The default of 64 MiB exceeds the reserve of a small disk.
+            options.set_target_file_size_base(memory.write_buffer as u64);
         }
         // Few keys. Every reader looks up the incarnation of its group, which most groups do not have.
         Column::Meta => {
