@@ -8,8 +8,8 @@ use std::path::Path;
 use crate::cluster::Scratch;
 
 const PREFIX: &str = "holdfast-drill";
-/// A file that is locked while the drill runs.
-const LOCK: &str = "lock";
+/// A file that is locked while the drill runs. Its name tells the directory from those of other programs.
+const LOCK: &str = "removed-by-holdfast-when-unlocked";
 
 /// Dropping it removes the directory.
 pub(super) struct DrillDirectory {
@@ -52,11 +52,12 @@ fn remove_abandoned(user: u32) {
 #[test]
 fn only_the_directory_of_an_ended_drill_is_removed() {
     let [running, killed] = [(); 2].map(|()| DrillDirectory::create().unwrap());
-    let of_an_earlier_release = Scratch::new(PREFIX).unwrap();
+    let foreign = Scratch::new(PREFIX).unwrap();
+    fs::write(foreign.path().join("lock"), []).unwrap();
     killed._lock.unlock().unwrap();
 
     DrillDirectory::create().unwrap();
 
-    let paths = [running.path(), killed.path(), of_an_earlier_release.path()];
+    let paths = [running.path(), killed.path(), foreign.path()];
     assert_eq!(paths.map(Path::exists), [true, false, true]);
 }
