@@ -180,10 +180,9 @@ impl Nemesis {
         let Some(group) = leader.node().and_then(|node| node.inner.groups.get(WALLETS)) else {
             return;
         };
-        let (to, before) = (self.victim(), leader.leadership(WALLETS));
-        if to.id == leader.id {
-            return;
-        }
+        let mut targets = [self.victim()].into_iter().chain(self.machines.iter().cloned());
+        let Some(to) = targets.find(|to| to.id != leader.id) else { return };
+        let before = leader.leadership(WALLETS);
         self.stage.note(format_args!("n{} is to hand g{WALLETS} over to n{}", leader.id, to.id));
         let stage = self.stage.clone();
         tokio::spawn(async move {
