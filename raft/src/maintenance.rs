@@ -23,12 +23,11 @@ pub(crate) mod digests;
 pub(crate) mod fencing;
 mod garbage;
 mod log_budget;
-mod reserve;
+pub(crate) mod reserve;
 mod scrub;
 
-/// Starts all maintenance tasks, on a node that runs its groups.
+/// Starts the tasks of a node that runs its groups. [`reserve`] starts before them.
 pub(crate) fn start(node: &Arc<Inner>) {
-    reserve::start(node);
     node.health.start();
     log_budget::start(node);
     garbage::start(node);

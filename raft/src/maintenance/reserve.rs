@@ -30,15 +30,19 @@ impl MaintenanceConfig {
     }
 }
 
-pub(super) fn start(node: &Arc<Inner>) {
-    node.env.tasks.repeat(INTERVAL, node.clone(), |node| async move {
-        let Inner { env, health, .. } = &*node;
-        let directory = env.config.directory.clone();
-        let look = move || -> io::Result<_> { Ok(bytes(&statvfs(&directory)?)) };
-        if let Some((free, total)) = measure(env.engine.blocks(), look).await {
-            note(env, health, free, env.config.maintenance.reserve(total));
-        }
-    });
+/// Call it before the node answers peers. They would take a disk that is not measured yet for a full one.
+pub(crate) async fn start(node: &Arc<Inner>) {
+    check(node.clone()).await;
+    node.env.tasks.repeat(INTERVAL, node.clone(), check);
+}
+
+async fn check(node: Arc<Inner>) {
+    let Inner { env, health, .. } = &*node;
+    let directory = env.config.directory.clone();
+    let look = move || -> io::Result<_> { Ok(bytes(&statvfs(&directory)?)) };
+    if let Some((free, total)) = measure(env.engine.blocks(), look).await {
+        note(env, health, free, env.config.maintenance.reserve(total));
+    }
 }
 
 /// Returns free and total bytes, or `None` and a log line if that fails. The caller tries again: without further

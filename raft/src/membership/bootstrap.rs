@@ -325,13 +325,25 @@ pub(crate) mod tests {
         _directory: tempfile::TempDir,
     }
 
-    /// The groups `initialize` have their first membership.
-    pub(crate) async fn bootstrap_group_0(initialize: Vec<u32>) -> HalfBootstrapped {
+    async fn start_unassigned() -> (Node, tempfile::TempDir) {
         let directory = tempfile::tempdir().unwrap();
         let config = NodeConfig::test("node-1", "a", "127.0.0.1:1", directory.path());
         let (tls, engine) =
             (Certificate::authority("test CA").node("node-1", "a"), Arc::new(MemoryEngine::new()));
-        let node = Node::start(config, engine, tls, &mut Registry::default()).await.unwrap();
+        (Node::start(config, engine, tls, &mut Registry::default()).await.unwrap(), directory)
+    }
+
+    #[tokio::test]
+    async fn a_node_reports_its_room_before_it_runs_groups() {
+        let (node, _directory) = start_unassigned().await;
+
+        assert!(node.inner.health.report().has_room(1));
+        node.shutdown(Duration::ZERO).await;
+    }
+
+    /// The groups `initialize` have their first membership.
+    pub(crate) async fn bootstrap_group_0(initialize: Vec<u32>) -> HalfBootstrapped {
+        let (node, directory) = start_unassigned().await;
         let info = NodeInfo {
             incarnation: node.identity().incarnation,
             peer: node.config().peer.clone(),

@@ -19,6 +19,7 @@ use crate::force_quorum::record::{self, ForcedQuorum};
 use crate::log::open::{LogError, open_watermarks};
 use crate::log::watermarks::DurableWatermarks;
 use crate::log::writer::LogQueue;
+use crate::maintenance::reserve;
 use crate::membership::cluster_view::ClusterView;
 use crate::membership::discovery::Discovery;
 use crate::membership::registry::NodeRegistry;
@@ -76,6 +77,7 @@ impl Node {
                     node.env.metrics.gaps.set(node.env.engine.gaps().iter().len() as i64);
                 }
             });
+            reserve::start(&node.inner).await;
             let Err(error) = run(&node.inner).await else { return Ok(node) };
             node.shutdown(Duration::ZERO).await;
             let Env { config, fatal, .. } = &*node.inner.env;
