@@ -207,6 +207,30 @@ fn deleted_bodies_leave_an_idle_disk_also_behind_files_without_garbage() {
     assert!(lost(&engine, 1_000, 1).is_empty());
 }
 
+/// Each flush also has rows of all other slots, so its compaction would rewrite every table.
+#[test]
+fn slots_that_move_away_during_pushes_do_not_each_rewrite_the_tables() {
+    let scratch = directory();
+    let engine = RocksEngine::open(scratch.path(), Memory::default()).unwrap();
+    let mut batch = Batch::new();
+    (0..=u16::MAX).for_each(|key| batch.put(Column::State, &key.to_be_bytes(), &[1]));
+    engine.write(batch, Durability::Unlogged).unwrap();
+    engine.compact(Column::State, &[], &[0xff; 3]).unwrap();
+    let tables = || engine.files(Column::State).unwrap();
+    let table = tables().remove(0);
+    let move_away = |slot: u16| {
+        delete(&engine, 1_000 * slot..1_000 * (slot + 1));
+        write(&engine, [0, u16::MAX], 1);
+        scrub(&engine).unwrap();
+    };
+
+    (1..=5).for_each(move_away);
+    assert!(tables().contains(&table));
+
+    (6..=10).for_each(move_away);
+    assert!(!tables().contains(&table), "the deleted rows stay");
+}
+
 #[test]
 fn a_compaction_moves_earlier_bodies_out_of_the_tables_and_keeps_the_size() {
     let scratch = directory();

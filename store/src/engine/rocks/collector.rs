@@ -6,8 +6,9 @@
 //!
 //! Less garbage costs more writes, because the oldest files then have more live values.
 //!
-//! That estimate misses deletions, and the garbage from before a restart. While the disk is at its reserve, no push
-//! causes a compaction either, so passes *search* for such garbage.
+//! That estimate misses deletions, and the garbage from before a restart. So passes also *search* for garbage: after
+//! deletions, and while the disk is at its reserve, where no push causes a compaction. RocksDB's own trigger on
+//! deletions would rewrite all tables after each flush with a moved slot.
 
 use std::time::{Duration, Instant};
 
@@ -29,6 +30,14 @@ const PASS_PERCENT: u64 = 36;
 const GARBAGE_BYTES_MIN: u64 = 4 << 20;
 /// Bytes of tables in one step of a pass, on a disk that is nearly full.
 const STEP_BYTES_MIN: u64 = 256 << 20;
+/// Fewer deletions are not worth a search.
+const DELETIONS_MIN: u64 = 1_000;
+/// Deletions, in percent of the rows in tables, at which a search begins at once.
+const DELETED_PERCENT: u64 = 10;
+/// The longest wait of a smaller share. It may stand for most of the bytes.
+const DELETIONS_WAIT: Duration = Duration::from_secs(24 * 3_600);
+/// RocksDB's last level. It has deletions only while a reader needs the rows, and RocksDB removes them afterwards.
+const LAST_LEVEL: i32 = 6;
 /// The shortest pause between a pass and the next search.
 const SEARCH_PAUSE: Duration = Duration::from_secs(5);
 /// That pause, relative to the duration of the pass.
@@ -74,9 +83,11 @@ impl Collector {
                 self.pass = Pass::emptying(blobs::files(db)?, bytes, room);
             }
             // RocksDB allocates new files ahead, so a search in the rest of the reserve could fill the disk.
-            let is_at_reserve = (reserve_bytes / 2..=reserve_bytes).contains(&free_bytes);
-            if self.pass.is_none() && is_at_reserve && Instant::now() >= self.next_search {
-                self.pass = Some(Pass::new(None));
+            let may_search = free_bytes >= reserve_bytes / 2 && Instant::now() >= self.next_search;
+            if self.pass.is_none() && may_search {
+                let (deletions, waited) = (Deletions::of(db)?, self.next_search.elapsed());
+                let is_due = push_room == 0 || deletions.need_search(usage, push_room, waited);
+                self.pass = is_due.then(|| Pass::new(None));
             }
         }
         if let Some(pass) = &mut self.pass {
@@ -112,6 +123,31 @@ fn bytes_to_empty(usage: Usage, live_bytes: u64, room: u64, push_room: u64) -> O
         return Some(0);
     }
     Some(share(PASS_PERCENT).max(1).min(room))
+}
+
+/// The deletions that no compaction has merged with their rows.
+struct Deletions {
+    count: u64,
+    all_rows: u64,
+}
+
+impl Deletions {
+    /// RocksDB has the counts of all tables only while `max_open_files` is unlimited.
+    fn of(db: &DB) -> Result<Self, Fault> {
+        let tables = tables(db, Column::State)?;
+        let upper = tables.iter().filter(|table| table.level < LAST_LEVEL);
+        Ok(Deletions {
+            count: upper.map(|table| table.num_deletions).sum(),
+            all_rows: tables.iter().map(|table| table.num_entries).sum(),
+        })
+    }
+
+    fn need_search(&self, usage: Usage, push_room: u64, waited: Duration) -> bool {
+        let are_many = self.count >= self.all_rows * DELETED_PERCENT / 100;
+        // Slot moves would stop for lack of room before their deletions are many.
+        let lacks_room = push_room < (usage.table_bytes + usage.blob_bytes) * DELETED_PERCENT / 100;
+        self.count >= DELETIONS_MIN && (are_many || lacks_room || waited >= DELETIONS_WAIT)
+    }
 }
 
 impl Pass {
@@ -197,4 +233,20 @@ fn passes_of_small_and_large_nodes_continue_in_the_default_reserve() {
     assert_eq!(divide_disk(410 << 20, 256 << 20), (256 << 20, 45 << 20));
     assert_eq!(divide_disk(1 << 30, 50 << 30), (256 << 20, 256 << 20));
     assert_eq!(divide_disk(100 << 30, 50 << 30), (1 << 30, 49 << 30));
+}
+
+#[test]
+fn a_small_share_of_deletions_waits_for_a_day_unless_the_disk_lacks_room() {
+    let usage = Usage { table_bytes: 10 << 30, blob_bytes: 90 << 30, ..Usage::default() };
+    for (count, push_room_gib, hours, expected) in [
+        (99_999, 10, 23, false),
+        (100_000, 10, 0, true),
+        (1_000, 9, 0, true),
+        (1_000, 10, 24, true),
+        (999, 9, 24, false),
+    ] {
+        let deletions = Deletions { count, all_rows: 1_000_000 };
+        let waited = Duration::from_secs(hours * 3_600);
+        assert_eq!(deletions.need_search(usage, push_room_gib << 30, waited), expected, "{count}");
+    }
 }

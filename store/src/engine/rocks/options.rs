@@ -170,6 +170,8 @@ fn of_column(column: Column, memory: Memory, cache: &Cache) -> Options {
     let mut options = Options::default();
     options.set_write_buffer_size(memory.write_buffer);
     options.set_max_write_buffer_number(3);
+    // A compaction allocates each file ahead. The default of 64 MiB exceeds the reserve of a small disk.
+    options.set_target_file_size_base(memory.write_buffer.min(64 << 20) as u64);
     options.set_level_compaction_dynamic_level_bytes(true);
     // Damaged blocks must be detected during compaction.
     options.set_paranoid_checks(true);
@@ -198,8 +200,6 @@ fn of_column(column: Column, memory: Memory, cache: &Cache) -> Options {
             // `super::blobs` turns these files on. Smaller values are cheaper to compact than to read separately.
             options.set_min_blob_size(2 << 10);
             options.set_blob_file_size(memory.write_buffer as u64);
-            // A slot that has moved away leaves a run of deletions. Its bodies count as garbage only after a compaction.
-            options.add_compact_on_deletion_collector_factory(1024, 768, 0.0);
         }
         // A flush leaves out the entries that were purged in the buffer, which are nearly all. Those that are kept
         // for an absent node stay in the files of their flushes, unless these become too many to search.
@@ -208,8 +208,6 @@ fn of_column(column: Column, memory: Memory, cache: &Cache) -> Options {
             options.set_level_zero_slowdown_writes_trigger(2 * LOG_FILES);
             options.set_level_zero_stop_writes_trigger(3 * LOG_FILES);
             options.set_max_bytes_for_level_base(LOG_FILES as u64 * memory.write_buffer as u64);
-            // A compaction allocates each file ahead. The default of 64 MiB exceeds the reserve of a small disk.
-            options.set_target_file_size_base(memory.write_buffer as u64);
         }
         // Few keys. Every reader looks up the incarnation of its group, which most groups do not have.
         Column::Meta => {
