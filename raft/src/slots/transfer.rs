@@ -8,6 +8,7 @@ use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::try_join_all;
 use store::command::{Attempt, MoveStep, SystemCommand, SystemReply, TransferStep};
 use store::read::SlotCopy;
 use store::rows::{SlotMove, Stage};
@@ -28,8 +29,14 @@ use crate::wire::{decode, encode};
 
 /// The most rounds of copying before the slot is frozen, however fast it changes.
 const ROUNDS: usize = 8;
-/// Time for another node to read a slot.
+/// Bytes of rows in one log entry. Each entry waits for the one before.
+const BATCH_BYTES: usize = 1 << 20;
+/// Log entries that are proposed together to delete a large slot. Surplus ones do nothing.
+const DELETIONS: usize = 4;
+/// Time for another node to read a small slot.
 const READ_BACK: Duration = Duration::from_secs(20);
+/// Further time for each batch. With a fixed limit, the move of a large slot could begin again for ever.
+const READ_BACK_BATCH: Duration = Duration::from_millis(200);
 /// The answer of older programs to a request for a digest. They send no code, so this text is part of their protocol.
 const UNKNOWN_KIND: &str = "this node does not know the kind of request";
 
@@ -111,15 +118,15 @@ impl Transfer<'_> {
         }
         self.step(from, attempt, TransferStep::Freeze).await?;
         self.send(attempt, self.advance(copy).await?, &mut batch).await?;
-        self.verify().await?;
+        self.verify(READ_BACK + READ_BACK_BATCH * u32::try_from(batch)?).await?;
         self.step(from, attempt, TransferStep::Release).await
     }
 
     /// Compares the rows of the frozen slot with those in the target.
-    async fn verify(&self) -> Outcome {
+    async fn verify(&self, within: Duration) -> Outcome {
         let SlotMove { slot, from, to } = self.running;
         let source = sizes::digest(&self.groups.env, &self.group, slot);
-        let (source, copy) = tokio::join!(source, self.digest_of_copy());
+        let (source, copy) = tokio::join!(source, self.digest_of_copy(within));
         match (source?, copy?) {
             (source, Some(copy)) if source != copy => {
                 tracing::error!(%slot, %from, %to, "the copy of a slot differs: the source keeps the slot");
@@ -135,7 +142,7 @@ impl Transfer<'_> {
     }
 
     /// `None` if the target is remote, and its leader runs an older program.
-    async fn digest_of_copy(&self) -> Outcome<Option<StateDigest>> {
+    async fn digest_of_copy(&self, within: Duration) -> Outcome<Option<StateDigest>> {
         let (Groups { env, remote, peers, .. }, SlotMove { slot, to, .. }) =
             (self.groups, self.running);
         if let Some(target) = self.groups.local(to) {
@@ -143,7 +150,7 @@ impl Transfer<'_> {
         }
         let leader = remote.leader(to).await.ok_or("the target has no leader")?;
         let request = encode(&u64::from(slot.get()));
-        match peers.call(leader, to, ControlKind::SlotDigest, request, READ_BACK).await {
+        match peers.call(leader, to, ControlKind::SlotDigest, request, within).await {
             Err(CallError::Refused(reason)) if reason == UNKNOWN_KIND => Ok(None),
             reply => Ok(Some(decode(&reply?)?)),
         }
@@ -163,7 +170,8 @@ impl Transfer<'_> {
     ) -> Outcome<SlotCopy> {
         loop {
             let rows;
-            (rows, copy) = run_blocking(self.blocks(), move || (copy.next_batch(), copy)).await?;
+            (rows, copy) =
+                run_blocking(self.blocks(), move || (copy.next_batch(BATCH_BYTES), copy)).await?;
             let Some(rows) = rows? else { return Ok(copy) };
             self.step(self.running.to, attempt, TransferStep::Rows { batch: *batch, rows }).await?;
             *batch += 1;
@@ -172,7 +180,11 @@ impl Transfer<'_> {
 
     async fn step(&self, group: GroupId, attempt: Attempt, step: TransferStep) -> Outcome {
         let command = SystemCommand::Transfer(attempt, step);
-        while self.submit(group, command.clone()).await? == SystemReply::Unfinished {}
+        let submit = || self.submit(group, command.clone());
+        let mut replies = vec![submit().await?];
+        while replies.iter().all(|reply| *reply == SystemReply::Unfinished) {
+            replies = try_join_all((0..DELETIONS).map(|_| submit())).await?;
+        }
         Ok(())
     }
 

@@ -141,10 +141,10 @@ impl SlotCopy {
         Ok(())
     }
 
-    /// The next rows for [`crate::command::TransferStep::Rows`]; `None` after the last.
-    pub fn next_batch(&mut self) -> Result<Option<Vec<u8>>, Fault> {
+    /// The next rows for [`crate::command::TransferStep::Rows`], until they reach `bytes`; `None` after the last.
+    pub fn next_batch(&mut self, bytes: usize) -> Result<Option<Vec<u8>>, Fault> {
         let mut batch = Vec::new();
-        while batch.len() < FRAME_TARGET
+        while batch.len() < bytes
             && let Some(mut scan) = self.scans.pop_front()
         {
             if let Some(next) = self.compare(&scan, &mut batch)? {

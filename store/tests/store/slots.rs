@@ -86,7 +86,7 @@ impl Leader {
         let copy =
             self.copy.get_or_insert_with(|| SlotCopy::new(source.reader(), self.attempt.slot));
         loop {
-            if let Some(rows) = copy.next_batch().unwrap() {
+            if let Some(rows) = copy.next_batch(256 << 10).unwrap() {
                 self.batches += 1;
                 return TransferStep::Rows { batch: self.batches - 1, rows };
             }
