@@ -1,3 +1,6 @@
+use bytes::Bytes;
+use openraft::EntryPayload;
+
 use super::EntryCache;
 use crate::fixtures::{blank, id};
 use crate::raft_types::Entry;
@@ -32,6 +35,18 @@ fn a_write_from_before_a_truncation_counts_for_nothing() {
     tail.written(queued_in, 4);
     assert_eq!(tail.first_index(), 0);
     assert_eq!(tail.last(), Some(id(2, 2)));
+}
+
+#[test]
+fn a_small_entry_does_not_keep_the_buffer_in_which_it_arrived() {
+    let buffer = Bytes::from(vec![7; 1 << 20]);
+    let mut cache = EntryCache::new(None, None, usize::MAX);
+
+    cache.push(Entry { payload: EntryPayload::Normal(buffer.slice(..100).into()), ..blank(1, 0) });
+
+    assert!(buffer.is_unique());
+    let payload = cache.read(0, 1, usize::MAX).remove(0).payload;
+    assert!(matches!(payload, EntryPayload::Normal(command) if command.bytes == buffer[..100]));
 }
 
 #[test]
