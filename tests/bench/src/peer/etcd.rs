@@ -8,14 +8,15 @@ use prost::{Message, bytes::Bytes};
 use tonic::{Request, client::Grpc, codegen::http::uri::PathAndQuery, transport::Channel};
 use tonic_prost::ProstCodec;
 
-/// Without compaction, etcd keeps every replaced value, and a whole run would exceed its quota.
+/// Without compaction, etcd keeps every replaced value, and a whole run would exceed its quota. The election
+/// timeout is that of Vault, so that a stall of the shared disk deposes no leader.
 pub(super) fn arguments(node: &Node, all: &[Node]) -> String {
     let member = |node: &Node| format!("{}=https://{}", node.name, node.peer.address());
     let members = all.iter().map(member).collect::<Vec<_>>().join(",");
     let (name, url, peer, listen) =
         (node.name, node.url(), node.peer.address(), node.listen_peer());
     format!(
-        "--name {name} --initial-cluster {members} --data-dir data
+        "--name {name} --initial-cluster {members} --data-dir data --election-timeout 5000
          --logger zap --log-level warn --quota-backend-bytes 8589934592
          --auto-compaction-mode periodic --auto-compaction-retention 1m
          --listen-client-urls {url} --advertise-client-urls {url}

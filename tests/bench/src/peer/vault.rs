@@ -11,13 +11,15 @@ use reqwest::{Certificate, Client, RequestBuilder};
 use serde_json::{Value, json};
 
 /// Writes the configuration of a node, and returns its arguments.
+///
+/// Raft keeps its default timeouts. With those for production, the leader steps down when the shared cores are busy.
 pub(super) fn configure(node: &Node) -> anyhow::Result<String> {
     let config = json!({
         "api_addr": node.url(),
         "cluster_addr": format!("https://{}", node.peer.address()),
         "disable_mlock": true,
         "log_level": "warn",
-        "storage": { "raft": { "path": "data", "node_id": node.name, "performance_multiplier": "1" } },
+        "storage": { "raft": { "path": "data", "node_id": node.name } },
         "listener": [{ "tcp": {
             "address": node.public.address(),
             "cluster_address": node.listen_peer(),
