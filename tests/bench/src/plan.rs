@@ -15,7 +15,7 @@ pub(crate) struct Plan {
     #[arg(long, value_name = "B", default_value_t = 5_000, value_parser = clap::value_parser!(u32).range(1..=65_536))]
     pub(crate) size: u32,
     /// Number of wallet groups at bootstrap; 0 for the server's default.
-    #[arg(long, value_name = "N", default_value_t = 0, conflicts_with = "scale")]
+    #[arg(long, value_name = "N", default_value_t = 0)]
     pub(crate) wallet_groups: u32,
 }
 
