@@ -150,11 +150,11 @@ impl Leader<'_> {
         // A task that a former leader has left, or that has failed, is repeated.
         let is_unfinished = |task| row.run.as_ref().is_some_and(|(run, _)| run.task == task);
         let is_unrecorded = schedule.every_s > 0 && self.local.lacks_scheduled_backup();
-        if row.is_requested
+        let is_backup_due = row.is_requested
             || is_unrecorded
             || is_unfinished("backup")
-            || is_due(schedule, *last_ms, now_ms())
-        {
+            || is_due(schedule, *last_ms, now_ms());
+        if is_backup_due {
             self.run_task("backup", self.back_up(last_ms)).await?;
             // The end of a backup clears the request, so one that came meanwhile stays open instead.
             if !row.is_requested && self.row().is_requested {
@@ -165,11 +165,19 @@ impl Leader<'_> {
         let drilled = self.local.cluster_state().and_then(|state| state.backup(true).ok()?);
         let since_s = now_ms().abs_diff(drilled.map_or(0, |drill| drill.time_ms)) / 1000;
         let is_drill_due = *last_ms > 0 && (1..=since_s).contains(&schedule.drill_every_s);
-        if (is_unfinished("drill") || is_drill_due) && !self.local.is_paused() {
+        // Only right after a backup, so that a drill that gives no estimate is not repeated.
+        let needs_rate = is_backup_due && schedule.drill_every_s > 0 && self.lacks_estimate();
+        if (is_unfinished("drill") || is_drill_due || needs_rate) && !self.local.is_paused() {
             self.run_task("drill", self.drill()).await?;
             self.report(Change::Finish("drill".into())).await?;
         }
         Some(())
+    }
+
+    /// Whether no drill was large enough to tell how long the last backup takes to restore.
+    fn lacks_estimate(&self) -> bool {
+        let time = self.local.cluster_state().and_then(|state| state.restore_time().ok());
+        time.is_some_and(|time| time.backup_bytes > 0 && time.estimate().is_none())
     }
 
     async fn back_up(&self, last_ms: &mut u64) -> Result<()> {

@@ -100,3 +100,21 @@ async fn the_status_estimates_a_restore_from_the_last_drill() {
     cluster.back_up().await;
     assert_eq!(estimate().await, 0, "so small a drill says nothing about this backup");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_schedule_that_drilled_the_empty_cluster_drills_again_after_a_restore() {
+    let lost = ClusterPlan::of(1).start().await;
+    create_large_wallet(&lost, 2).await;
+    lost.back_up().await;
+    let cluster = ClusterPlan::of(1).with_archive().start_with_key_of(&lost).await;
+    admin(&cluster, "backup schedule --every 1000d --drill-every 7d").await.succeeded();
+    admin(&cluster, "status --wait drilled").await.succeeded();
+    let of_empty_cluster = cluster.status(0).await.unwrap().backup_verified;
+
+    cluster.restore(&lost, "--without-journal").await.succeeded();
+
+    let has_new_estimate = |status: &StatusReply| {
+        status.backup_verified != of_empty_cluster && status.restore_estimate_s > 0
+    };
+    cluster.await_status(0, "a drill of the restored wallets", has_new_estimate).await;
+}

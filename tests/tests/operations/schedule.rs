@@ -41,6 +41,8 @@ async fn the_schedule_outlives_its_leader_and_its_backups_restore_with_the_journ
     cluster.back_up().await;
     admin(&cluster, "backup schedule --every 1s --keep 2s --drill-every 1h").await.succeeded();
     cluster.await_status(0, "a drill", |status| status.backup_verified.is_some()).await;
+    // A backup that has doubled would get a drill, and then not expire.
+    admin(&cluster, "backup schedule --drill-every 0").await.succeeded();
     await_backup(&cluster, 0).await;
 
     let leader = cluster.leader_of(0).await;
