@@ -114,7 +114,8 @@ impl Node {
                     let mut metadata = env.cluster.metadata.subscribe();
                     let _ = timeout(WAIT, metadata.wait_for(|known| known.groups.target.is_none()))
                         .await;
-                    return Ok(Some("a resize is running".to_owned()));
+                    let progress = self.resize_progress().await;
+                    return Ok(Some(progress.unwrap_or_else(|| "a resize was running".to_owned())));
                 }
                 Some(running) => (known.moves.number, format!("slot {} is moving", running.slot)),
                 None => {

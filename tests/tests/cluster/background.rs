@@ -109,3 +109,16 @@ async fn a_new_node_gets_its_replicas_only_when_it_has_room() {
     disk.ballast().free().unwrap();
     cluster.await_status(0, "n2 has a replica", |status| replicas(status) == 2).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn commands_that_wait_for_a_paused_resize_name_the_pause() {
+    let cluster = ClusterPlan::of(1).fixed_groups(2).start().await;
+    admin(&cluster, "background pause").await.succeeded();
+
+    let resize = admin(&cluster, "resize-groups 1 --wait --deadline 3s").await;
+    let request = proto::admin::MoveSlotRequest { slot: 0, to: GROUP + 1 };
+    let moved = cluster.admin(0).await.move_slot(request).await.unwrap().into_inner();
+
+    assert!(moved.waiting.contains("background work is paused"), "{}", moved.waiting);
+    resize.failed(3, "background work is paused");
+}

@@ -101,7 +101,10 @@ async fn check_resize(
         (group.slots.len() as u64).saturating_sub(share.into())
     };
     bar.show_slots_left(reply.groups.iter().map(excess).sum());
-    let obstacle = "it continues; `holdfast admin slots` shows its progress";
+    let obstacle = match reply.progress.as_str() {
+        "" => "it continues; `holdfast admin slots` shows its progress",
+        progress => progress,
+    };
     Ok(reply.resizing_to.map_or(Ok(()), |_| Err(obstacle.to_owned())))
 }
 
