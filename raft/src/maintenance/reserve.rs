@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use rustix::fs::{StatVfs, statvfs};
+use tokio::time::sleep;
 
 use crate::config::MaintenanceConfig;
 use crate::disk::run_blocking;
@@ -14,8 +15,11 @@ use crate::node::Inner;
 use crate::node::env::Env;
 use crate::node::health::Health;
 
-/// Interval between checks of the free space.
-const INTERVAL: Duration = Duration::from_millis(500);
+/// Limits of the interval between checks of the free space.
+const INTERVAL_MIN: Duration = Duration::from_millis(20);
+const INTERVAL_MAX: Duration = Duration::from_millis(500);
+/// The highest rate at which a node is taken to fill its disk.
+const BYTES_PER_MS: u64 = 1 << 20;
 
 /// Free and total bytes of a file system. Some virtual file systems report more than a `u64` can hold.
 fn bytes(found: &StatVfs) -> (u64, u64) {
@@ -32,12 +36,27 @@ impl MaintenanceConfig {
 
 /// Call it before the node answers peers. They would take a disk that is not measured yet for a full one.
 pub(crate) async fn start(node: &Arc<Inner>) {
-    check(node.clone()).await;
-    node.env.tasks.repeat(INTERVAL, node.clone(), check);
+    check(node).await;
+    let own = node.clone();
+    node.env.tasks.spawn(async move {
+        loop {
+            sleep(interval(own.health.room.load(Ordering::Relaxed))).await;
+            check(&own).await;
+        }
+    });
 }
 
-async fn check(node: Arc<Inner>) {
-    let Inner { env, health, .. } = &*node;
+/// The next check comes before pushes can have used the `room` above the reserve.
+fn interval(room: u64) -> Duration {
+    match room {
+        // Pushes have stopped, or the disk cannot be measured.
+        0 => INTERVAL_MAX,
+        _ => Duration::from_millis(room / BYTES_PER_MS).clamp(INTERVAL_MIN, INTERVAL_MAX),
+    }
+}
+
+async fn check(node: &Inner) {
+    let Inner { env, health, .. } = node;
     let directory = env.config.directory.clone();
     let look = move || -> io::Result<_> { Ok(bytes(&statvfs(&directory)?)) };
     if let Some((free, total)) = measure(env.engine.blocks(), look).await {
@@ -90,6 +109,12 @@ mod tests {
         assert_eq!(maintenance.reserve(1 << 40), 1 << 30);
         assert_eq!(maintenance.reserve(100 << 20), 5 << 20);
         assert_eq!(MaintenanceConfig { reserve_bytes: 0, ..maintenance }.reserve(1 << 40), 0);
+    }
+
+    #[test]
+    fn checks_become_frequent_near_the_reserve() {
+        let rooms = [u64::MAX, 100 << 20, 1, 0];
+        assert_eq!(rooms.map(|room| interval(room).as_millis()), [500, 100, 20, 500]);
     }
 
     #[test]

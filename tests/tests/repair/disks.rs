@@ -142,6 +142,32 @@ async fn disks_below_their_reserve_refuse_pushes_but_not_revocations() {
     }
 }
 
+/// Garbage takes the disk to its reserve of 15 MiB many times. These pushes would fill that in under a second.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test"]
+async fn a_node_with_default_settings_outlasts_overwrites_on_a_small_disk() {
+    const RECORDS: usize = 32;
+    let mounts = Scratch::new("holdfast-test").unwrap();
+    let Some(disk) = available(SmallDisk::mount(mounts.path(), 300)) else { return };
+    disk.ballast().fill(215).unwrap();
+    let plan = ClusterPlan::of(1).setting("data_dir", tests::text(&disk.path().join("data")));
+    let mut cluster = plan.start().await;
+    let mut wallets = Vec::new();
+    for _ in 0..4 {
+        wallets.push(cluster.create_wallet("phone").await.0);
+    }
+
+    for number in 0..8 * RECORDS {
+        for wallet in &mut wallets {
+            let body = vec![(number / RECORDS) as u8; 250 << 10];
+            wallet.put(Record::new("opaque", (number % RECORDS).to_string(), body)).unwrap();
+            let pushed = wallet.push().await;
+            assert_eq!(cluster.exit_code(0), None, "{}", cluster.log(0));
+            pushed.unwrap();
+        }
+    }
+}
+
 /// On a full disk the process ends and says so. No acknowledged write is lost, and the node comes back when there
 /// is space.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
