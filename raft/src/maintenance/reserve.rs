@@ -36,32 +36,34 @@ impl MaintenanceConfig {
 
 /// Call it before the node answers peers. They would take a disk that is not measured yet for a full one.
 pub(crate) async fn start(node: &Arc<Inner>) {
-    check(node).await;
+    let mut pause = check(node).await;
     let own = node.clone();
     node.env.tasks.spawn(async move {
         loop {
-            sleep(interval(own.health.room.load(Ordering::Relaxed))).await;
-            check(&own).await;
+            sleep(pause).await;
+            pause = check(&own).await;
         }
     });
 }
 
-/// The next check comes before pushes can have used the `room` above the reserve.
+/// The time in which pushes could use the `room` above the reserve.
 fn interval(room: u64) -> Duration {
     match room {
-        // Pushes have stopped, or the disk cannot be measured.
+        // Pushes have stopped.
         0 => INTERVAL_MAX,
         _ => Duration::from_millis(room / BYTES_PER_MS).clamp(INTERVAL_MIN, INTERVAL_MAX),
     }
 }
 
-async fn check(node: &Inner) {
+/// Returns the time until the next check.
+async fn check(node: &Inner) -> Duration {
     let Inner { env, health, .. } = node;
     let directory = env.config.directory.clone();
     let look = move || -> io::Result<_> { Ok(bytes(&statvfs(&directory)?)) };
-    if let Some((free, total)) = measure(env.engine.blocks(), look).await {
-        note(env, health, free, env.config.maintenance.reserve(total));
-    }
+    let Some((free, total)) = measure(env.engine.blocks(), look).await else { return INTERVAL_MAX };
+    let reserve = env.config.maintenance.reserve(total);
+    note(env, health, free, reserve);
+    interval(free.saturating_sub(reserve))
 }
 
 /// Returns free and total bytes, or `None` and a log line if that fails. The caller tries again: without further

@@ -35,6 +35,7 @@ const PAUSE: Duration = Duration::from_millis(500);
 const GROWTH_MAX: u64 = 64;
 /// The most groups that a resize creates. Each takes memory and heartbeats, and none can be removed.
 const RESIZE_MAX: u32 = 256;
+const HELD: &str = "a backup holds the slots in place";
 
 impl Node {
     /// Begins to share the slots among so many wallet groups. It replaces a resize that is running.
@@ -79,10 +80,13 @@ impl Node {
             };
             let waiting = match timeout(PAUSE, check).await {
                 Ok(Err(reason)) => format!("; it waits: {reason}"),
+                _ if known.moves.held_ms.is_some() => format!("; it waits: {HELD}"),
                 _ => String::new(),
             };
+            let groups = if target == 1 { "group" } else { "groups" };
+            let slots = if left == 1 { "slot" } else { "slots" };
             Some(format!(
-                "the resize to {target} wallet groups has {left} slots left to move{waiting}"
+                "the resize to {target} wallet {groups} has {left} {slots} left to move{waiting}"
             ))
         })
     }
@@ -224,7 +228,7 @@ async fn step(node: &Inner, hold: &mut Hold) -> Result<(), Box<dyn Error + Send 
     };
     node.env.check_unpaused()?;
     if known.moves.held_ms.is_some_and(|held_ms| hold.lasts(held_ms)) {
-        return Err("a backup holds the slots in place".into());
+        return Err(HELD.into());
     }
     let operation = OperationId::of_node(&node.env, &[&rand::random::<[u8; 16]>()]);
     Ok(moves::begin(node, operation, known.moves.number + 1, slot, to).await??)

@@ -111,7 +111,7 @@ async fn a_new_node_gets_its_replicas_only_when_it_has_room() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn commands_that_wait_for_a_paused_resize_name_the_pause() {
+async fn commands_that_wait_for_a_resize_name_its_obstacle() {
     let cluster = ClusterPlan::of(1).fixed_groups(2).start().await;
     admin(&cluster, "background pause").await.succeeded();
 
@@ -121,4 +121,10 @@ async fn commands_that_wait_for_a_paused_resize_name_the_pause() {
 
     assert!(moved.waiting.contains("background work is paused"), "{}", moved.waiting);
     resize.failed(3, "background work is paused");
+
+    let hold = proto::admin::HoldSlotsRequest { release: false };
+    cluster.admin(0).await.hold_slots(hold).await.unwrap();
+    admin(&cluster, "background resume").await.succeeded();
+    let held = "1 wallet group has 2048 slots left to move; it waits: a backup holds the slots";
+    admin(&cluster, "resize-groups 1 --wait --deadline 3s").await.failed(3, held);
 }
