@@ -7,7 +7,7 @@ certManager: {enabled: true}
 service: {type: LoadBalancer, hosts: [wallets.example.org]}
 # For api.wallets.example.org, which leads to the same Service.
 publicCertificateSecret: wallets-public-tls
-# Size disks, cores and memory for your wallets: see docs/operating/capacity.md.
+# Size storage, drillVolume and resources for your wallets: see docs/operating/capacity.md.
 storage: {size: 1500Gi, className: ssd}
 drillVolume:
   ephemeral:
