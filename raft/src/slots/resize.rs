@@ -10,7 +10,7 @@
 
 use std::error::Error;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use futures::future::{BoxFuture, try_join_all};
 use store::command::GroupStep;
@@ -80,7 +80,7 @@ impl Node {
             };
             let waiting = match timeout(PAUSE, check).await {
                 Ok(Err(reason)) => format!("; it waits: {reason}"),
-                _ if known.moves.held_ms.is_some() => format!("; it waits: {HELD}"),
+                _ if known.moves.held_ms.is_some_and(is_recent) => format!("; it waits: {HELD}"),
                 _ => String::new(),
             };
             let groups = if target == 1 { "group" } else { "groups" };
@@ -194,6 +194,12 @@ async fn follow_target(node: Arc<Inner>) {
             let _ = timeout(PAUSE, metadata.changed()).await;
         }
     }
+}
+
+/// Whether a hold still counts by this node's clock. That of a killed backup stays in the state.
+fn is_recent(held_ms: u64) -> bool {
+    let now_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
+    now_ms.abs_diff(held_ms) < MovesRow::HOLD_MS
 }
 
 /// A backup's hold on the slots, and when this node first saw it. The clock that dated it may be wrong.
