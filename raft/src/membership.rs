@@ -26,4 +26,5 @@ pub(crate) mod replicas;
 pub(crate) mod request;
 pub(crate) mod rule;
 pub(crate) mod spread;
+pub(crate) mod succession;
 pub(crate) mod transfer;

@@ -19,7 +19,7 @@ use types::{GroupId, NodeId, NodeState};
 use crate::membership::announce::{announce_address, announce_level};
 use crate::membership::metadata::ClusterMetadata;
 use crate::membership::request::OperationId;
-use crate::membership::{rule, spread, transfer};
+use crate::membership::{rule, spread, succession, transfer};
 use crate::node::Inner;
 use crate::node::group::Group;
 use crate::node::status::GroupView;
@@ -140,9 +140,7 @@ async fn step(node: &Inner, group: &Group, metadata: &ClusterMetadata) -> Result
         plan_placements(node, metadata).await?;
     }
     let own = node.env.cluster.id();
-    if own.is_some_and(|own| !node.health.may_lead(own))
-        && let Some(to) = transfer::successor(&node.health, group)
-    {
+    if let Some(to) = succession::better_leader(node, group).await {
         return transfer::hand_over(&node.env, group, to, Instant::now() + STEP).await;
     }
     let (membership, at, view) = {
@@ -190,8 +188,9 @@ async fn step(node: &Inner, group: &Group, metadata: &ClusterMetadata) -> Result
             let stays = |id: &NodeId| {
                 wanted.contains(id) && view.lag.contains_key(id) && node.health.may_lead(*id)
             };
+            let staying = membership.voter_ids().map(NodeId).filter(stays).collect();
             if own.is_some_and(|own| !wanted.contains(&own))
-                && let Some(to) = membership.voter_ids().map(NodeId).find(stays)
+                && let Some(to) = succession::first_connected(node, staying).await
             {
                 return transfer::hand_over(&node.env, group, to, Instant::now() + STEP).await;
             }

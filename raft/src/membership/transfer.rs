@@ -12,7 +12,6 @@ use crate::membership::rule::is_majority;
 use crate::membership::spread;
 use crate::node::env::Env;
 use crate::node::group::Group;
-use crate::node::health::Health;
 use crate::node::status::GroupView;
 use crate::node::{Inner, Node};
 use crate::raft_types::Metrics;
@@ -132,21 +131,6 @@ impl Node {
             }
         })
     }
-}
-
-/// The voter that should replace this node as the group's leader: the one with the least lag. `None` if
-/// this node does not lead the group, or no other reachable voter may lead it.
-pub(crate) fn successor(health: &Health, group: &Group) -> Option<NodeId> {
-    if !group.raft.is_leader() {
-        return None;
-    }
-    let lag = GroupView::of(&group.report().now()).lag;
-    let own = group.report().now().id;
-    let others = group.raft.voter_ids().filter(|id| *id != own).map(NodeId);
-    // An election among slow disks may take long, and gains nothing.
-    let is_slow = health.report().disk.slow;
-    let others = others.filter(|id| health.may_lead(*id) && (!is_slow || health.is_prompt(*id)));
-    others.filter(|id| lag.contains_key(id)).min_by_key(|id| lag.get(id).copied())
 }
 
 /// Transfers a group's leadership to `to` and waits until this node no longer leads.

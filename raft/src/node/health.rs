@@ -40,6 +40,8 @@ pub(crate) struct Health {
     pub(crate) room: AtomicU64,
     pub(crate) divergence: Divergence,
     slow_checks: AtomicU32,
+    /// The result of the last exchange. Before the first, silence means nothing.
+    was_cut_off: AtomicBool,
     reports: Mutex<BTreeMap<NodeId, (Instant, NodeHealth)>>,
 }
 
@@ -59,6 +61,7 @@ impl Health {
             room: AtomicU64::new(0),
             is_low: AtomicBool::new(false),
             slow_checks: AtomicU32::new(0),
+            was_cut_off: AtomicBool::new(false),
             reports: Mutex::default(),
         })
     }
@@ -145,15 +148,31 @@ impl Health {
             || self.silent_for(id).is_some_and(|silent| silent < RECENT)
     }
 
-    /// Whether a node may lead: it is active, stores data, has not diverged, and its disk has space and is fast
-    /// enough. Goes by the last report; the caller checks that the node still answers.
+    /// Whether this node hears no majority of the cluster's nodes.
+    pub(crate) fn is_cut_off(&self) -> bool {
+        self.was_cut_off.load(Ordering::Relaxed) && !self.hears_majority()
+    }
+
+    fn hears_majority(&self) -> bool {
+        let others = self.peers.env.cluster.others();
+        2 * others.iter().filter(|node| self.hears(node.id)).count() >= others.len()
+    }
+
+    /// Whether a node is active, and [able to lead](Self::can_lead).
     pub(crate) fn may_lead(&self, id: NodeId) -> bool {
+        let node = self.peers.env.cluster.node(id);
+        node.is_some_and(|node| node.state == NodeState::Active) && self.can_lead(id)
+    }
+
+    /// Whether a node stores data, has not diverged, and its disk has space and is fast enough. Goes by the last
+    /// report; the caller checks that the node still answers.
+    pub(crate) fn can_lead(&self, id: NodeId) -> bool {
         let cluster = &self.peers.env.cluster;
         let report = match cluster.id() {
             Some(own) if own == id => self.report(),
             _ => self.reports.lock().get(&id).map_or_else(NodeHealth::default, |(_, said)| *said),
         };
-        let is_able = |node: NodeInfo| node.state == NodeState::Active && node.role == Role::Data;
+        let is_able = |node: NodeInfo| node.state.counts() && node.role == Role::Data;
         cluster.node(id).is_some_and(is_able)
             && !report.disk.low
             && !report.disk.slow
@@ -188,6 +207,7 @@ impl Health {
     async fn exchange(self: Arc<Self>) {
         let env = &self.peers.env;
         self.ask_all(INTERVAL).await;
+        self.was_cut_off.store(!self.hears_majority(), Ordering::Relaxed);
         let peers: Vec<Duration> = self
             .reports
             .lock()

@@ -23,7 +23,7 @@ use futures::FutureExt;
 use tokio::task::coop::unconstrained;
 
 use crate::membership::rule::is_majority;
-use crate::membership::transfer::successor;
+use crate::membership::succession::successor;
 use crate::node::group::Group;
 use crate::node::{Inner, slow_election};
 use crate::state_machine::Raft;

@@ -10,7 +10,8 @@ use crate::disk::run_blocking;
 use crate::error::with_causes;
 use crate::fatal::End;
 use crate::log::writer::Job;
-use crate::membership::transfer::{hand_over, majority_lost, successor};
+use crate::membership::succession::successor;
+use crate::membership::transfer::{hand_over, majority_lost};
 use crate::node::{Inner, Node};
 
 /// Time limit for the steps after the leadership transfers.

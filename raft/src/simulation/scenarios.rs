@@ -19,6 +19,7 @@ use super::run::{World, simulate};
 use crate::OperationId;
 use crate::raft_types::LeaderId;
 
+mod cut_off;
 mod deposers;
 mod elections;
 mod found;

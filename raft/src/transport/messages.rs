@@ -53,11 +53,13 @@ pub(crate) enum ControlKind {
     NodeHealth = 13,
     /// Asks for the digest of a slot's rows.
     SlotDigest = 14,
+    /// Asks whether the node is cut off from most of the cluster.
+    CutOff = 15,
 }
 
 impl ControlKind {
     /// All kinds, in the order of their numbers.
-    pub(crate) const ALL: [ControlKind; 14] = {
+    pub(crate) const ALL: [ControlKind; 15] = {
         use ControlKind::*;
         [
             Vote,
@@ -74,6 +76,7 @@ impl ControlKind {
             Size,
             NodeHealth,
             SlotDigest,
+            CutOff,
         ]
     };
 

@@ -150,6 +150,7 @@ async fn answer(node: &Inner, from: NodeId, request: ControlRequest) -> Result<B
         }
         ControlKind::Health => Ok(encode(&node.health.report().disk)),
         ControlKind::NodeHealth => Ok(encode(&node.health.report())),
+        ControlKind::CutOff => Ok(encode(&node.health.is_cut_off())),
         ControlKind::Checkpoints => Ok(encode(&group.state.checkpoints.lock().all())),
     }
 }
