@@ -4,6 +4,9 @@
 //! it, and so cannot forward requests. No election ends that. It therefore hands over to a *bridge*, a follower that is
 //! not cut off. A bridge that is being drained passes the group on.
 
+use std::time::Duration;
+
+use tokio::time::Instant;
 use types::{GroupId, NodeId};
 
 use crate::membership::rule::is_majority;
@@ -14,6 +17,9 @@ use crate::node::status::GroupView;
 use crate::transport::control::CallError;
 use crate::transport::messages::ControlKind;
 
+/// Pause before a leader that is still cut off tries a bridge again. A locked bridge hands the group back.
+const BRIDGE_PAUSE: Duration = Duration::from_secs(60);
+
 /// The voter that should replace this node as the group's leader: the one with the least lag. `None` if
 /// this node does not lead the group, or no other reachable voter may lead it.
 pub(crate) fn successor(health: &Health, group: &Group) -> Option<NodeId> {
@@ -22,40 +28,54 @@ pub(crate) fn successor(health: &Health, group: &Group) -> Option<NodeId> {
 
 /// The voter that should take over because this leader is cut off, or may not lead.
 pub(super) async fn better_leader(node: &Inner, group: &Group) -> Option<NodeId> {
-    let health = &node.health;
-    let is_fit = health.may_lead(node.env.cluster.id()?);
-    if health.is_cut_off() {
-        return bridge(node, group).await.or(successor(health, group).filter(|_| !is_fit));
+    let (health, own) = (&node.health, node.env.cluster.id()?);
+    let is_cut_off = health.is_cut_off();
+    if !is_cut_off {
+        *group.last_bridged.lock() = None;
+    } else if let Some(to) = bridge(node, group).await {
+        tracing::warn!(group = %group.id, %to, "handing over: most nodes do not reach this one");
+        *group.last_bridged.lock() = Some(Instant::now());
+        return Some(to);
     }
-    if is_fit {
+    if health.may_lead(own) {
         return None;
     }
     let mut fit = candidates(health, group);
     fit.retain(|id| health.may_lead(*id));
-    first_connected(node, fit).await
+    // A leader that is only draining serves better than a successor that is cut off.
+    let last_resort = fit.first().copied().filter(|_| is_cut_off || !health.can_lead(own));
+    first_connected(node, fit).await.or(last_resort)
 }
 
 async fn bridge(node: &Inner, group: &Group) -> Option<NodeId> {
     let members = group.report().now().membership_config.clone();
     // Without its quorum, the leader is replaced by an election.
-    if !is_majority(members.membership(), |id| node.health.hears(id)) {
+    let has_quorum = is_majority(members.membership(), |id| node.health.hears(id));
+    if !has_quorum || group.last_bridged.lock().is_some_and(|at| at.elapsed() < BRIDGE_PAUSE) {
         return None;
     }
-    let to = first_connected(node, candidates(&node.health, group)).await?;
-    tracing::warn!(group = %group.id, %to, "handing over: most nodes do not reach this one");
-    Some(to)
-}
-
-/// The first of these nodes that is not cut off. An older program refuses the question, and counts as connected.
-pub(super) async fn first_connected(node: &Inner, ids: Vec<NodeId>) -> Option<NodeId> {
-    let deadline = node.env.config.timing.election_max();
-    for id in ids {
-        let is_cut_off = node.peers.ask(id, GroupId::SYSTEM, ControlKind::CutOff, deadline).await;
-        if matches!(is_cut_off, Ok(false) | Err(CallError::Refused(_))) {
+    let view = GroupView::of(&group.report().now());
+    for id in candidates(&node.health, group) {
+        if view.has_caught_up(id) && matches!(is_connected(node, id).await, Ok(true)) {
             return Some(id);
         }
     }
     None
+}
+
+/// The first of these nodes that is connected, or runs an older program that refuses the question.
+pub(super) async fn first_connected(node: &Inner, ids: Vec<NodeId>) -> Option<NodeId> {
+    for id in ids {
+        if matches!(is_connected(node, id).await, Ok(true) | Err(CallError::Refused(_))) {
+            return Some(id);
+        }
+    }
+    None
+}
+
+async fn is_connected(node: &Inner, id: NodeId) -> Result<bool, CallError> {
+    let deadline = node.env.config.timing.election_max();
+    node.peers.ask(id, GroupId::SYSTEM, ControlKind::Connected, deadline).await
 }
 
 /// The other voters that answer this leader and can lead, those with the least lag first.

@@ -44,6 +44,8 @@ pub(crate) struct Group {
     pub(crate) last_heartbeat: Mutex<Option<Instant>>,
     /// When this node last had or asked for the leadership, while it should lead the group.
     pub(crate) last_led: Mutex<Option<Instant>>,
+    /// When this node, being cut off, last handed the group to a bridge.
+    pub(crate) last_bridged: Mutex<Option<Instant>>,
     /// Set while the replica neither serves nor leads: see [`crate::node::heartbeats`].
     pub(crate) withdrawn: Arc<AtomicBool>,
     /// Set when the replica leaves this node, before its state is deleted.
@@ -137,6 +139,7 @@ impl Group {
             installs: Installs::default(),
             last_heartbeat: Mutex::default(),
             last_led: Mutex::default(),
+            last_bridged: Mutex::default(),
             stopped: CancellationToken::new(),
             index,
             state,

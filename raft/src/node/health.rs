@@ -153,7 +153,7 @@ impl Health {
         self.was_cut_off.load(Ordering::Relaxed) && !self.hears_majority()
     }
 
-    fn hears_majority(&self) -> bool {
+    pub(crate) fn hears_majority(&self) -> bool {
         let others = self.peers.env.cluster.others();
         2 * others.iter().filter(|node| self.hears(node.id)).count() >= others.len()
     }

@@ -53,8 +53,8 @@ pub(crate) enum ControlKind {
     NodeHealth = 13,
     /// Asks for the digest of a slot's rows.
     SlotDigest = 14,
-    /// Asks whether the node is cut off from most of the cluster.
-    CutOff = 15,
+    /// Asks whether the node hears most of the cluster, and would accept a leadership.
+    Connected = 15,
 }
 
 impl ControlKind {
@@ -76,7 +76,7 @@ impl ControlKind {
             Size,
             NodeHealth,
             SlotDigest,
-            CutOff,
+            Connected,
         ]
     };
 

@@ -44,6 +44,20 @@ fn a_leader_that_reaches_only_one_node_hands_over_to_it() {
 }
 
 #[test]
+fn a_group_that_the_bridge_hands_back_does_not_move_back_and_forth() {
+    play(1..=2, 6, async |scenario| {
+        let (old, _, rest) = roles(scenario).await;
+        scenario.world.network.cut(CUT, &both(&[old.id], &rest));
+        scenario.elects_another(old.id).await;
+
+        scenario.leader().node().unwrap().transfer(WALLETS, NodeId(old.id)).await.unwrap();
+
+        assert_leadership_stays(scenario).await;
+        assert_eq!(scenario.leader().id, old.id);
+    });
+}
+
+#[test]
 fn a_draining_bridge_passes_the_group_on_and_leaves() {
     play(1..=3, 6, async |scenario| {
         let (old, bridge, rest) = roles(scenario).await;

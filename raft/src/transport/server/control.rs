@@ -150,7 +150,11 @@ async fn answer(node: &Inner, from: NodeId, request: ControlRequest) -> Result<B
         }
         ControlKind::Health => Ok(encode(&node.health.report().disk)),
         ControlKind::NodeHealth => Ok(encode(&node.health.report())),
-        ControlKind::CutOff => Ok(encode(&node.health.is_cut_off())),
+        ControlKind::Connected => {
+            let is_willing =
+                !node.abstention.is_active() && !node.env.tasks.draining.is_cancelled();
+            Ok(encode(&(is_willing && node.health.hears_majority())))
+        }
         ControlKind::Checkpoints => Ok(encode(&group.state.checkpoints.lock().all())),
     }
 }
