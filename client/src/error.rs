@@ -177,7 +177,9 @@ impl ClientError {
 
     /// Adds the way out to a refusal of the cluster.
     pub(crate) fn with_advice(mut self, advice: &str) -> Self {
-        if let ClientError::Refused(Refusal::Cluster { message, .. }) = &mut self {
+        if let ClientError::Refused(Refusal::Cluster { message, .. }) = &mut self
+            && !message.ends_with(advice)
+        {
             *message = format!("{message}; {advice}");
         }
         self

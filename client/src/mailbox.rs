@@ -46,11 +46,11 @@ impl Mailbox {
     }
 
     pub(crate) async fn open(
-        &mut self,
+        self,
         session: &Session,
         message: [u8; 32],
         by_digits: bool,
-    ) -> Result<()> {
+    ) -> crate::error::Result<Self> {
         let request = OpenMailboxRequest {
             mailbox: self.id.to_vec().into(),
             message: message.to_vec().into(),
@@ -58,8 +58,7 @@ impl Mailbox {
         };
         let Delivered {} =
             self.client.ask("/holdfast.v1.Approvals/Open", request, Some(session)).await?;
-        self.next = 1;
-        Ok(())
+        Ok(Self { next: 1, ..self })
     }
 
     pub(crate) async fn send(&mut self, message: Vec<u8>) -> Result<()> {

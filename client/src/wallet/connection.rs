@@ -3,6 +3,7 @@
 use crypto::{MemberKeys, Secret32, es256::SoftwareKey};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
+use prost::Message;
 use proto::v1;
 use sync::random::rng;
 use sync::verify::{Received, Tip};
@@ -11,7 +12,7 @@ use types::{SignedLink, prefer::Prefer};
 
 use super::Wallet;
 use super::heal::automatic::AutomaticHealing;
-use crate::client::{Client, Deadlines, route::Route};
+use crate::client::{Client, Deadlines, Reply, route::Route};
 use crate::error::{ClientError, Refusal, Result};
 use crate::fetch::first::open_and_pull;
 use crate::keys::Signer;
@@ -142,6 +143,36 @@ impl Wallet {
         let session = self.open_session(key).await?;
         self.connection.set_session(Some(session.clone()));
         Ok(session)
+    }
+
+    /// Calls with the current session, and once more with a new one if the node refuses it. The destruction of a key
+    /// epoch ends sessions early.
+    pub(super) async fn in_session<T>(
+        &mut self,
+        call: impl for<'a> Fn(&'a Client, &'a Session) -> BoxFuture<'a, Result<T>>,
+    ) -> Result<T> {
+        let mut may_retry = true;
+        loop {
+            let session = self.take_session().await?;
+            match call(&self.client, &session).await {
+                Err(error) if may_retry && error.is_unauthenticated() => {
+                    self.connection.set_session(None);
+                    may_retry = false;
+                }
+                outcome => return outcome,
+            }
+        }
+    }
+
+    pub(super) async fn ask<R: Reply + Message + Default + 'static>(
+        &mut self,
+        path: &'static str,
+        request: impl Message + Clone + 'static,
+    ) -> Result<R> {
+        self.in_session(move |client, session| {
+            Box::pin(client.ask(path, request.clone(), Some(session)))
+        })
+        .await
     }
 
     async fn open_session(&mut self, key: SoftwareKey) -> Result<Session> {

@@ -88,8 +88,7 @@ impl AuditTrail<'_> {
         path: &'static str,
         request: impl Message + Clone + 'static,
     ) -> Result<R> {
-        let session = self.wallet.take_session().await?;
-        let reply = self.wallet.client.ask(path, request, Some(&session)).await;
+        let reply = self.wallet.ask(path, request).await;
         reply.map_err(|error| self.wallet.explain_refusal(error))
     }
 }

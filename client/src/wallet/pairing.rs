@@ -70,21 +70,17 @@ impl Members<&mut Wallet> {
         match (PairingSecret::parse(invitation), PairingNumber::parse(invitation)) {
             (Ok(secret), _) => {
                 let pairing = secret.pairing();
-                let mut mailbox = Mailbox::new(&self.wallet.client, pairing.mailbox);
-                let session = self.wallet.take_session().await?;
-                let opened = mailbox.open(&session, rng().random(), false).await;
-                opened.inspect_err(|_| self.wallet.connection.set_session(None))?;
+                let mailbox = self.open_mailbox(pairing.mailbox, rng().random(), false).await?;
                 let channel = Channel::new(mailbox, pairing);
                 self.wallet.release_during(PairingRequest::receive(channel, None)).await?
             }
             (_, Ok(number)) => {
-                let session = self.wallet.take_session().await?;
-                let mut mailbox = Mailbox::new(&self.wallet.client, number.mailbox());
+                // An attempt without a session does not count.
+                self.wallet.take_session().await?;
                 self.count_digit_pairing()?;
-                let exchange = Exchange::new(&mut rng(), mailbox.id);
-                let opened =
-                    mailbox.open(&session, Exchange::commitment(&exchange.public()), true).await;
-                opened.inspect_err(|_| self.wallet.connection.set_session(None))?;
+                let exchange = Exchange::new(&mut rng(), number.mailbox());
+                let commitment = Exchange::commitment(&exchange.public());
+                let mut mailbox = self.open_mailbox(number.mailbox(), commitment, true).await?;
                 let request = async {
                     let other = mailbox.receive(DEVICE_STEP).await?;
                     mailbox.send(exchange.public()).await?;
@@ -95,6 +91,18 @@ impl Members<&mut Wallet> {
             }
             _ => Err(Usage::Code("compare it with the screen of the new device").into()),
         }
+    }
+
+    async fn open_mailbox(
+        &mut self,
+        id: [u8; 16],
+        message: [u8; 32],
+        by_digits: bool,
+    ) -> Result<Mailbox> {
+        let opened = self.wallet.in_session(move |client, session| {
+            Box::pin(Mailbox::new(client, id).open(session, message, by_digits))
+        });
+        Ok(opened.await.inspect_err(|_| self.wallet.connection.set_session(None))?)
     }
 
     /// Adds the device, after the user has confirmed it. Returns its id. Fails with [`AccessError::Declined`] if that

@@ -106,15 +106,13 @@ impl RecoverySecrets<'_> {
         })?;
         let handle = Handle::generate(&mut rng());
         let passphrase = handle.password(&Secret::new(passphrase.as_bytes().into()));
-        let session = self.wallet.take_session().await?;
         let (registration, first) = Registration::begin(&mut rng(), &passphrase)?;
-        let (client, session) = (&self.wallet.client, Some(&session));
         let first = request(&handle, first, &[]);
-        let reply: PassphraseReply = client.ask(BEGIN_REGISTRATION, first, session).await?;
+        let reply: PassphraseReply = self.wallet.ask(BEGIN_REGISTRATION, first).await?;
         let (member, last) =
             registration.finish(&mut rng(), &passphrase, &handle, &reply.message)?;
         let last = request(&handle, last, &reply.ticket);
-        let _: PassphraseReply = client.ask(FINISH_REGISTRATION, last, session).await?;
+        let _: PassphraseReply = self.wallet.ask(FINISH_REGISTRATION, last).await?;
         if let Err(error) = announce(&handle) {
             return Ok(Err(error));
         }

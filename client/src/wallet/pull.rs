@@ -132,23 +132,12 @@ impl Wallet {
         .await
     }
 
-    /// Reads with the current session, and once more with a new one if the node refuses it.
+    /// As [`Wallet::in_session`], and explains a refusal.
     async fn read_in_session<T>(
         &mut self,
         read: impl for<'a> Fn(&'a Client, &'a Session) -> BoxFuture<'a, Result<T>>,
     ) -> Result<T> {
-        let mut may_retry = true;
-        loop {
-            let session = self.take_session().await?;
-            match read(&self.client, &session).await {
-                Ok(answer) => return Ok(answer),
-                Err(error) if may_retry && error.is_unauthenticated() => {
-                    self.connection.set_session(None);
-                    may_retry = false;
-                }
-                Err(error) => return Err(self.explain_refusal(error)),
-            }
-        }
+        self.in_session(read).await.map_err(|error| self.explain_refusal(error))
     }
 
     pub(super) fn verify_and_store(&mut self, received: &Received) -> Result<PullReport> {
