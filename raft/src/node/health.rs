@@ -30,6 +30,8 @@ const SLOW_FLOOR: Duration = Duration::from_millis(50);
 const SLOW_TIMES: u32 = 8;
 /// Number of consecutive checks that must find a disk slow.
 const SLOW_CHECKS: u32 = 3;
+/// The same for a node that is cut off. The first check of a new cluster can come before the peers have joined.
+const CUT_OFF_CHECKS: u32 = 3;
 
 /// This node's own health, and the last reports of its peers.
 pub(crate) struct Health {
@@ -40,8 +42,8 @@ pub(crate) struct Health {
     pub(crate) room: AtomicU64,
     pub(crate) divergence: Divergence,
     slow_checks: AtomicU32,
-    /// The result of the last exchange. Before the first, silence means nothing.
-    was_cut_off: AtomicBool,
+    /// Consecutive exchanges in which no majority has answered.
+    cut_off_checks: AtomicU32,
     reports: Mutex<BTreeMap<NodeId, (Instant, NodeHealth)>>,
 }
 
@@ -61,7 +63,7 @@ impl Health {
             room: AtomicU64::new(0),
             is_low: AtomicBool::new(false),
             slow_checks: AtomicU32::new(0),
-            was_cut_off: AtomicBool::new(false),
+            cut_off_checks: AtomicU32::new(0),
             reports: Mutex::default(),
         })
     }
@@ -150,7 +152,7 @@ impl Health {
 
     /// Whether this node hears no majority of the cluster's nodes.
     pub(crate) fn is_cut_off(&self) -> bool {
-        self.was_cut_off.load(Ordering::Relaxed) && !self.hears_majority()
+        self.cut_off_checks.load(Ordering::Relaxed) >= CUT_OFF_CHECKS && !self.hears_majority()
     }
 
     pub(crate) fn hears_majority(&self) -> bool {
@@ -198,16 +200,21 @@ impl Health {
         }
     }
 
-    async fn ask_all(&self, deadline: Duration) {
+    /// Returns whether this node and those that have answered are a majority.
+    async fn ask_all(&self, deadline: Duration) -> bool {
         let others = self.peers.env.cluster.others();
-        join_all(others.iter().map(|node| self.ask(node.id, deadline))).await;
+        let answers = join_all(others.iter().map(|node| self.ask(node.id, deadline))).await;
+        2 * answers.into_iter().filter(|has_answered| *has_answered).count() >= others.len()
     }
 
     /// Asks all peers for their reports, and compares this node's disk with theirs.
     async fn exchange(self: Arc<Self>) {
         let env = &self.peers.env;
-        self.ask_all(INTERVAL).await;
-        self.was_cut_off.store(!self.hears_majority(), Ordering::Relaxed);
+        if self.ask_all(INTERVAL).await {
+            self.cut_off_checks.store(0, Ordering::Relaxed);
+        } else {
+            self.cut_off_checks.fetch_add(1, Ordering::Relaxed);
+        }
         let peers: Vec<Duration> = self
             .reports
             .lock()
