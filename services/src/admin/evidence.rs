@@ -141,7 +141,9 @@ impl Evidence {
         // If the leader was too busy to answer, the lag of all its followers is unknown.
         let leader_answered = group.replicas.iter().any(|replica| replica.lag.is_some());
         if self.is_local || leader_answered && lag.is_none() {
-            return lag;
+            // The lag includes entries that are still being written.
+            let uncommitted = group.last.unwrap_or(0).saturating_sub(group.committed.unwrap_or(0));
+            return Some(lag?.saturating_sub(uncommitted));
         }
         let state = self.described.get(&id)?.digests.iter().find(|of| of.group == group.group.0);
         Some(group.committed?.saturating_sub(state.map_or(0, |state| state.index)))

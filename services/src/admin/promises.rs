@@ -121,11 +121,11 @@ fn short_of_room(evidence: &Evidence) -> Option<String> {
     })
 }
 
-/// Describes the first voter of a group that could not replace another one now, if any.
+/// Describes a voter of a group that could not replace another one now, a silent one first.
 fn weakened(evidence: &Evidence, group: &GroupStatus) -> Option<String> {
     let (able, weak): (Vec<_>, Vec<_>) =
         voters(group).partition(|voter| evidence.behind(group, *voter) == Some(0));
-    let first = *weak.first()?;
+    let first = *weak.iter().min_by_key(|voter| evidence.behind(group, **voter).is_some())?;
     let majority = (weak.len() + able.len()) / 2 + 1;
     let effect = match able.len().saturating_sub(majority) {
         0 => "the loss of one more node stops writes".to_owned(),
@@ -134,6 +134,8 @@ fn weakened(evidence: &Evidence, group: &GroupStatus) -> Option<String> {
     let (name, behind) = (evidence.name(first), evidence.behind(group, first));
     let group = group.group;
     Some(match behind {
+        // So few voters survive no loss, even after they have caught up.
+        Some(_) if weak.len() + able.len() < 3 => return None,
         Some(lag) => format!(
             "node {name} is {lag} entries behind in group {group}: until it has caught up, {effect}"
         ),

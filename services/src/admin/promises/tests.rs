@@ -89,6 +89,8 @@ fn self_healing_names_the_voter_that_cannot_replace_another() {
         (&[ok, silent, ok], &stops),
         (&[ok, ok, ok, ok, silent], &["node n5", "survive the loss of 1 more"]),
         (&[ok, Some(2), ok], &["node n2 is 2 entries behind in group 2"]),
+        (&[ok, Some(2)], &["has 2 voters"]),
+        (&[Some(2), silent], &["node n2 does not answer"]),
         (&[ok, ok], &["has 2 voters", "stops writes", "admin join"]),
     ] {
         check(&evidence(lags), parts);
@@ -142,4 +144,17 @@ fn answers_to_this_node_count_while_the_leader_is_busy() {
     check(&busy, &[]);
     busy.described.remove(&NodeId(3));
     check(&busy, &["node n3 does not answer"]);
+}
+
+#[test]
+fn a_local_status_counts_only_committed_entries_as_missing() {
+    for (lags, parts) in [
+        (&[Some(1)][..], &["has 1 voters"][..]),
+        (&[Some(1); 3], &[]),
+        (&[Some(0), Some(1), Some(3)], &["node n3 is 2 entries behind"]),
+    ] {
+        let mut evidence = Evidence { is_local: true, ..evidence(lags) };
+        evidence.status.groups[0].last = Some(10);
+        check(&evidence, parts);
+    }
 }
