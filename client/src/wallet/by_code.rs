@@ -123,8 +123,16 @@ impl CodeReader {
         }
     }
 
-    async fn read_again(&self, session: Session, prefer: Prefer) -> Result<Opened> {
-        let received = self.pull(&session, prefer).await?;
+    async fn read_again(&self, mut session: Session, prefer: Prefer) -> Result<Opened> {
+        let received = match self.pull(&session, prefer).await {
+            // The destruction of a key epoch ends sessions early.
+            Err(error) if error.is_unauthenticated() => {
+                let key = SoftwareKey::generate(&mut rng());
+                session = self.client.open_session(&self.code, session.wallet, key).await?;
+                self.pull(&session, prefer).await?
+            }
+            received => received?,
+        };
         self.check_age(self.verify(session, received, None).await?)
     }
 

@@ -11,6 +11,7 @@ mod passphrase;
 mod passphrase_records;
 mod restored;
 mod resumption;
+mod sessions;
 mod slow_link;
 mod system;
 mod verification;
@@ -42,6 +43,13 @@ async fn restore(lost: &TestCluster, plan: ClusterPlan, has_journal: bool) -> Te
         false => target.restore(lost, "--without-journal").await.succeeded(),
     };
     target
+}
+
+/// Replaces and destroys the current key epoch, which ends all sessions.
+async fn end_sessions(cluster: &TestCluster, epoch: u32) {
+    tests::admin(cluster, "keys rotate").await.succeeded();
+    cluster.await_rewrap().await;
+    tests::two_operators(cluster, &format!("keys destroy {epoch}")).await.succeeded();
 }
 
 fn names(wallet: &Wallet) -> Vec<String> {

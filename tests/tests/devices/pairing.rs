@@ -1,6 +1,6 @@
 //! One device pairs another.
 
-use crate::{channel, names, restore, with_clock};
+use crate::{channel, end_sessions, names, restore, with_clock};
 use client::{
     AccessError, Class, Comparison, JoinOptions, Joining, Protection, Scope, Settings, Storage,
 };
@@ -196,17 +196,12 @@ async fn pairing_and_proofs_replace_a_session_whose_key_epoch_was_destroyed() {
     cluster.await_newest_level().await;
     let (mut phone, _) = cluster.create_wallet("phone").await;
     let action = phone.audit().history().await.unwrap().remove(0);
-    let end_sessions = async |epoch: u32| {
-        tests::admin(&cluster, "keys rotate").await.succeeded();
-        cluster.await_rewrap().await;
-        tests::two_operators(&cluster, &format!("keys destroy {epoch}")).await.succeeded();
-    };
 
-    end_sessions(1).await;
+    end_sessions(&cluster, 1).await;
     phone.audit().prove(&action).await.unwrap();
 
     for (epoch, by_digits) in [(2, false), (3, true)] {
-        end_sessions(epoch).await;
+        end_sessions(&cluster, epoch).await;
         let (mut joining, invitation) = begin(cluster.settings(), by_digits);
         let request = async { phone.members_mut().pairing_request(&invitation).await };
         tokio::try_join!(request, joining.connect()).unwrap();
