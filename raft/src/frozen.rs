@@ -33,7 +33,7 @@ use crate::raft_types::{
 use crate::repair::note::{self, Note, Task};
 use crate::state_machine::checkpoints::Checkpoints;
 use crate::transport::messages::{
-    ControlKind, DiskHealth, NodeHealth, decode_append, encode_append,
+    Candidacy, ControlKind, DiskHealth, NodeHealth, decode_append, encode_append,
 };
 use crate::wire::bounds::{ALLOWED, END};
 use crate::wire::{Format, decode, encode};
@@ -274,6 +274,12 @@ fn the_outbox_keeps_its_bytes() {
     let formats =
         [("key", outbox::key(7)), sample("leaf", Leaf { operation, text: "Unlock".to_owned() })];
     assert_frozen(include_str!("../tests/formats/v006_outbox.hex"), &formats);
+}
+
+#[test]
+fn a_candidacy_keeps_its_bytes() {
+    let candidacy = Candidacy { hears_majority: false, accepts_leadership: true };
+    assert_eq!(sample("candidacy", candidacy).1, [1, 0, 1]);
 }
 
 #[test]

@@ -19,6 +19,7 @@ use types::{GroupId, NodeId, NodeState};
 use crate::membership::announce::{announce_address, announce_level};
 use crate::membership::metadata::ClusterMetadata;
 use crate::membership::request::OperationId;
+use crate::membership::succession::Reach;
 use crate::membership::{rule, spread, succession, transfer};
 use crate::node::Inner;
 use crate::node::group::Group;
@@ -190,7 +191,7 @@ async fn step(node: &Inner, group: &Group, metadata: &ClusterMetadata) -> Result
             };
             let staying = membership.voter_ids().map(NodeId).filter(stays).collect();
             if own.is_some_and(|own| !wanted.contains(&own))
-                && let Some(to) = succession::first_connected(node, staying).await
+                && let Some(to) = succession::best_connected(node, staying, Reach::Unknown).await
             {
                 return transfer::hand_over(&node.env, group, to, Instant::now() + STEP).await;
             }

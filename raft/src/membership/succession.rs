@@ -4,21 +4,39 @@
 //! it, and so cannot forward requests. No election ends that. It therefore hands over to a *bridge*, a follower that is
 //! not cut off. A bridge that is being drained passes the group on.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use tokio::time::Instant;
-use types::{GroupId, NodeId};
+use types::{GroupId, NodeId, Role};
 
 use crate::membership::rule::is_majority;
-use crate::node::Inner;
 use crate::node::group::Group;
 use crate::node::health::Health;
 use crate::node::status::GroupView;
+use crate::node::{Inner, Node};
 use crate::transport::control::CallError;
-use crate::transport::messages::ControlKind;
+use crate::transport::messages::{Candidacy, ControlKind};
 
-/// Pause before a leader that is still cut off tries a bridge again. A locked bridge hands the group back.
+/// Pause before a leader that is still cut off tries a bridge again. A locked bridge may hand the group back.
 const BRIDGE_PAUSE: Duration = Duration::from_secs(60);
+
+/// Whether most nodes reach a candidate, the worst first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Reach {
+    CutOff,
+    /// An older program does not say.
+    Unknown,
+    Connected,
+}
+
+impl Node {
+    /// The best connected of these nodes that would accept a leadership.
+    pub fn best_connected(&self, ids: Vec<NodeId>) -> BoxFuture<'_, Option<NodeId>> {
+        Box::pin(best_connected(&self.inner, ids, Reach::CutOff))
+    }
+}
 
 /// The voter that should replace this node as the group's leader: the one with the least lag. `None` if
 /// this node does not lead the group, or no other reachable voter may lead it.
@@ -42,9 +60,11 @@ pub(super) async fn better_leader(node: &Inner, group: &Group) -> Option<NodeId>
     }
     let mut fit = candidates(health, group);
     fit.retain(|id| health.may_lead(*id));
-    // A leader that is only draining serves better than a successor that is cut off.
-    let last_resort = fit.first().copied().filter(|_| is_cut_off || !health.can_lead(own));
-    first_connected(node, fit).await.or(last_resort)
+    // A leader that is only draining or slow serves better than a successor that is cut off.
+    let report = health.report();
+    let is_data = node.env.cluster.node(own).is_some_and(|own| own.role == Role::Data);
+    let serves = is_data && !(is_cut_off || report.disk.low || report.stalled || report.diverged);
+    best_connected(node, fit, if serves { Reach::Unknown } else { Reach::CutOff }).await
 }
 
 async fn bridge(node: &Inner, group: &Group) -> Option<NodeId> {
@@ -55,27 +75,36 @@ async fn bridge(node: &Inner, group: &Group) -> Option<NodeId> {
         return None;
     }
     let view = GroupView::of(&group.report().now());
-    for id in candidates(&node.health, group) {
-        if view.has_caught_up(id) && matches!(is_connected(node, id).await, Ok(true)) {
-            return Some(id);
-        }
-    }
-    None
+    let mut level = candidates(&node.health, group);
+    level.retain(|id| view.has_caught_up(*id));
+    best_connected(node, level, Reach::Connected).await
 }
 
-/// The first of these nodes that is connected, or runs an older program that refuses the question.
-pub(super) async fn first_connected(node: &Inner, ids: Vec<NodeId>) -> Option<NodeId> {
+/// The first of these nodes with the best reach, if that is at least `least`.
+pub(super) async fn best_connected(node: &Inner, ids: Vec<NodeId>, least: Reach) -> Option<NodeId> {
+    let mut others = BTreeMap::new();
     for id in ids {
-        if matches!(is_connected(node, id).await, Ok(true) | Err(CallError::Refused(_))) {
-            return Some(id);
+        match reach(node, id).await {
+            Some(Reach::Connected) => return Some(id),
+            Some(reach) if reach >= least => {
+                others.entry(reach).or_insert(id);
+            }
+            _ => {}
         }
     }
-    None
+    others.into_values().next_back()
 }
 
-async fn is_connected(node: &Inner, id: NodeId) -> Result<bool, CallError> {
+/// `None` if the node is silent, or would refuse a leadership. A transfer to it would only stop writes.
+async fn reach(node: &Inner, id: NodeId) -> Option<Reach> {
     let deadline = node.env.config.timing.election_max();
-    node.peers.ask(id, GroupId::SYSTEM, ControlKind::Connected, deadline).await
+    match node.peers.ask(id, GroupId::SYSTEM, ControlKind::Connected, deadline).await {
+        Ok(Candidacy { accepts_leadership: false, .. }) => None,
+        Ok(Candidacy { hears_majority: true, .. }) => Some(Reach::Connected),
+        Ok(_) => Some(Reach::CutOff),
+        Err(CallError::Refused(_)) => Some(Reach::Unknown),
+        Err(_) => None,
+    }
 }
 
 /// The other voters that answer this leader and can lead, those with the least lag first.

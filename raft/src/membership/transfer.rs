@@ -121,7 +121,7 @@ impl Node {
                     .await;
                 if view.is_ok_and(|view| view.has_caught_up(own))
                     && !env.tasks.draining.is_cancelled()
-                    && !self.inner.health.is_cut_off()
+                    && self.inner.health.hears_majority()
                 {
                     let outcome = self.transfer(id, own).await;
                     if !matches!(outcome, Err(ClusterError::Refused(_))) {

@@ -55,6 +55,11 @@ fn is_slow(own: Duration, peers: &[Duration]) -> bool {
     own >= SLOW_FLOOR && middle.is_some_and(|middle| own >= *middle * SLOW_TIMES)
 }
 
+/// Whether the peers that have answered are a majority together with this node.
+fn completes_majority(answered: &[bool]) -> bool {
+    2 * answered.iter().filter(|has_answered| **has_answered).count() >= answered.len()
+}
+
 impl Health {
     pub(crate) fn new(peers: Arc<Peers>) -> Arc<Self> {
         Arc::new(Health {
@@ -157,7 +162,7 @@ impl Health {
 
     pub(crate) fn hears_majority(&self) -> bool {
         let others = self.peers.env.cluster.others();
-        2 * others.iter().filter(|node| self.hears(node.id)).count() >= others.len()
+        completes_majority(&Vec::from_iter(others.iter().map(|node| self.hears(node.id))))
     }
 
     /// Whether a node is active, and [able to lead](Self::can_lead).
@@ -204,7 +209,7 @@ impl Health {
     async fn ask_all(&self, deadline: Duration) -> bool {
         let others = self.peers.env.cluster.others();
         let answers = join_all(others.iter().map(|node| self.ask(node.id, deadline))).await;
-        2 * answers.into_iter().filter(|has_answered| *has_answered).count() >= others.len()
+        completes_majority(&answers)
     }
 
     /// Asks all peers for their reports, and compares this node's disk with theirs.

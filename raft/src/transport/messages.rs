@@ -116,6 +116,13 @@ impl NodeHealth {
     }
 }
 
+/// A node's answer to [`ControlKind::Connected`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Candidacy {
+    pub(crate) hears_majority: bool,
+    pub(crate) accepts_leadership: bool,
+}
+
 /// Defines the format of a message, by its fields or by an expression each for writing and reading.
 macro_rules! message {
     ($name:literal, $type:ty { $($field:ident),+ }) => {
@@ -284,6 +291,7 @@ message!("digest", StateDigest, |digest, writer| writer.bytes(digest.to_bytes())
     StateDigest::from_bytes(reader.fixed("digest")?)
 });
 message!("summary of a group", GroupSummary { view, membership, requests });
+message!("candidacy", Candidacy { hears_majority, accepts_leadership });
 message!("health", DiskHealth { low, slow, sync_us });
 message!("room", Option<u64>, |room, writer| writer.u64(room.unwrap_or(0)), |reader| Some(
     reader.u64("room")?

@@ -148,7 +148,10 @@ impl AdminService {
         let (unlocked, status) = tokio::join!(self.unlocked_peers(), node.status());
         for group in status.groups.iter().filter(|status| node.is_leader(status.group)) {
             let voters = group.replicas.iter().filter(|replica| replica.voter);
-            for to in voters.map(|voter| voter.node).filter(|voter| unlocked.contains(voter)) {
+            let mut able = Vec::from_iter(voters.map(|voter| voter.node));
+            able.retain(|voter| unlocked.contains(voter));
+            while let Some(to) = node.best_connected(able.clone()).await {
+                able.retain(|voter| *voter != to);
                 match node.transfer(group.group, to).await {
                     Ok(()) => {
                         tracing::info!(group = %group.group, %to, "this node is locked: another one leads now");

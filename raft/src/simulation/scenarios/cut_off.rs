@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use store::engine::memory::Crash;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use types::{GroupId, NodeId, NodeState};
 
 use super::{CUT, ELECTS, Machine, Scenario, WALLETS, play};
@@ -94,5 +94,57 @@ fn a_group_keeps_serving_when_most_other_nodes_are_down() {
         // The two nodes notice that at different times, which can cause one transfer.
         sleep(2 * ELECTS).await;
         assert_leadership_stays(scenario).await;
+    });
+}
+
+/// Slows the leader's disk until its node has noticed.
+async fn slow_down(scenario: &Scenario, leader: &Machine) {
+    leader.disk.slow("syncs slowed by a scenario", 150, 200);
+    while !leader.node().unwrap().inner.health.report().disk.slow {
+        scenario.pushes(1).await;
+    }
+}
+
+/// Pushes for a while, and fails if any push is refused or the leadership changes.
+async fn assert_keeps_serving(scenario: &Scenario, leader: &Arc<Machine>) {
+    let (before, began) = (leader.leadership(WALLETS), Instant::now());
+    while began.elapsed() < 3 * ELECTS {
+        assert!(scenario.clients.push_on(leader, &scenario.wallet).await);
+        sleep(Duration::from_millis(100)).await;
+    }
+    assert!(leader.node().unwrap().inner.health.report().disk.slow);
+    assert_eq!(leader.leadership(WALLETS), before);
+}
+
+#[test]
+fn a_slow_leader_stays_if_its_followers_are_cut_off_or_abstain() {
+    play(1..=2, 6, async |scenario| {
+        let (leader, follower, rest) = roles(scenario).await;
+        for id in &rest {
+            scenario.world.machines[*id as usize - 1].node().unwrap().abstain(true);
+        }
+        scenario.world.network.cut(CUT, &both(&[follower], &rest));
+        sleep(2 * ELECTS).await;
+
+        slow_down(scenario, &leader).await;
+
+        assert_keeps_serving(scenario, &leader).await;
+    });
+}
+
+#[test]
+fn a_connected_node_comes_before_one_that_is_cut_off_and_an_abstaining_one_never() {
+    play(1..=1, 6, async |scenario| {
+        let (leader, cut_off, rest) = roles(scenario).await;
+        let (abstaining, connected) = (rest[0], rest[1]);
+        scenario.world.machines[abstaining as usize - 1].node().unwrap().abstain(true);
+        scenario.world.network.cut(CUT, &both(&[cut_off], &rest));
+        sleep(2 * ELECTS).await;
+
+        let ids = [abstaining, cut_off, connected].map(NodeId);
+        for (count, best) in [(1, None), (2, Some(cut_off)), (3, Some(connected))] {
+            let chosen = leader.node().unwrap().best_connected(ids[..count].to_vec()).await;
+            assert_eq!(chosen, best.map(NodeId));
+        }
     });
 }

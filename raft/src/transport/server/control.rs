@@ -22,7 +22,7 @@ use crate::node::group::Group;
 use crate::node::status::GroupView;
 use crate::raft_types::{LogId, TypeConfig};
 use crate::slots::sizes;
-use crate::transport::messages::{ControlKind, decode_append};
+use crate::transport::messages::{Candidacy, ControlKind, decode_append};
 use crate::wire::{decode, encode};
 
 /// Concurrent requests per peer. Further ones wait in the connection.
@@ -150,11 +150,11 @@ async fn answer(node: &Inner, from: NodeId, request: ControlRequest) -> Result<B
         }
         ControlKind::Health => Ok(encode(&node.health.report().disk)),
         ControlKind::NodeHealth => Ok(encode(&node.health.report())),
-        ControlKind::Connected => {
-            let is_willing =
-                !node.abstention.is_active() && !node.env.tasks.draining.is_cancelled();
-            Ok(encode(&(is_willing && node.health.hears_majority())))
-        }
+        ControlKind::Connected => Ok(encode(&Candidacy {
+            hears_majority: node.health.hears_majority(),
+            accepts_leadership: !node.abstention.is_active()
+                && !node.env.tasks.draining.is_cancelled(),
+        })),
         ControlKind::Checkpoints => Ok(encode(&group.state.checkpoints.lock().all())),
     }
 }
