@@ -4,10 +4,16 @@
 #     deploy/container/build.sh [IMAGE]
 #
 # Without IMAGE it is holdfast:latest, and holdfast:VERSION, which the chart asks for.
-# HOLDFAST_PROGRAM names another program than target/dist/holdfast. Needs buildah.
+# HOLDFAST_PROGRAM names another program than target/dist/holdfast. SOURCE_DATE_EPOCH fixes the image's times.
+# Needs buildah.
 set -eu
+# The image's user must be able to read the files.
+umask 022
 here=$(cd "$(dirname "$0")" && pwd)
 program=${HOLDFAST_PROGRAM:-$here/../../target/dist/holdfast}
+banner=$("$program" --version)
+version=$(echo "$banner" | cut -d' ' -f2)
+commit=$(echo "$banner" | sed -n 's/.*(commit \([^,)]*\).*/\1/p')
 
 context=$(mktemp -d)
 trap 'rm -rf "$context"' EXIT
@@ -27,8 +33,6 @@ authorities=/etc/ssl/certs/ca-certificates.crt
 [ -s $authorities ] || { echo "$authorities is missing; install the package ca-certificates" >&2; exit 1; }
 install -D -m 0644 $authorities "$context/root$authorities"
 cp "$here/Containerfile" "$context/"
-if [ $# -gt 0 ]; then
-    buildah build --tag "$1" "$context"
-else
-    buildah build --tag holdfast --tag "holdfast:$("$program" --version | cut -d' ' -f2)" "$context"
-fi
+if [ $# -gt 0 ]; then set -- --tag "$1"; else set -- --tag holdfast --tag "holdfast:$version"; fi
+buildah build "$@" --build-arg "VERSION=$version" --build-arg "COMMIT=$commit" \
+    ${SOURCE_DATE_EPOCH:+--timestamp "$SOURCE_DATE_EPOCH"} "$context"

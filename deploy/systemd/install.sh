@@ -1,7 +1,7 @@
 #!/bin/sh
-# install.sh HOST DIR: installs a node on a machine by ssh, and starts it. Run it at the top of a checkout, after
-# `make release`. DIR is the node's directory from `holdfast cluster new` or `holdfast cluster add`.
-# A file holdfast.env beside DIR becomes the node's environment.
+# install.sh HOST DIR: installs a node on a machine by ssh, and starts it. Run it at the top of a release's archive,
+# or of a checkout after `make release-program`. DIR is the node's directory from `holdfast cluster new` or
+# `holdfast cluster add`. A file holdfast.env beside DIR becomes the node's environment.
 set -eu
 . "$(dirname "$0")/environment.sh"
 [ $# -eq 2 ] || { echo "usage: $0 HOST DIR" >&2 && exit 2; }

@@ -1,7 +1,7 @@
 # docs/operating/kubernetes.md explains the installation.
 
 image:
-  # Build it with deploy/container/build.sh, and push it to your registry.
+  # Push the image of `make release` to your registry.
   repository: holdfast
   # Default: the version of the chart's application.
   tag: ""

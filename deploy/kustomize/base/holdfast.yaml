@@ -1,4 +1,4 @@
-# Generated from the chart: HOLDFAST_BLESS=1 cargo test -p holdfast-tests --test operations -- --ignored
+# Generated from the chart: HOLDFAST_BLESS=1 cargo test -p holdfast-tests --test clusters operations:: -- --ignored
 ---
 # Source: holdfast/templates/network-policy.yaml
 apiVersion: networking.k8s.io/v1
@@ -201,7 +201,7 @@ spec:
               app.kubernetes.io/component: node
       containers:
         - name: holdfast
-          image: holdfast:0.1.0
+          image: holdfast:0.1.4
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -312,7 +312,7 @@ spec:
               app.kubernetes.io/component: node
       containers:
         - name: holdfast
-          image: holdfast:0.1.0
+          image: holdfast:0.1.4
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -423,7 +423,7 @@ spec:
               app.kubernetes.io/component: node
       containers:
         - name: holdfast
-          image: holdfast:0.1.0
+          image: holdfast:0.1.4
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -477,7 +477,7 @@ apiVersion: batch/v1
 kind: Job
 metadata:
   # A Job cannot be changed, so other values make a new one.
-  name: holdfast-form-afba4e17
+  name: holdfast-form-cf5d3aa7
   labels:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/instance: holdfast
@@ -501,7 +501,7 @@ spec:
       restartPolicy: Never
       containers:
         - name: form
-          image: holdfast:0.1.0
+          image: holdfast:0.1.4
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
