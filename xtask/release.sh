@@ -13,13 +13,15 @@ cd "$(dirname "$0")/.."
 . xtask/install.sh
 # shellcheck source=xtask/libclang.sh
 . xtask/libclang.sh
+# shellcheck source=xtask/release/lib.sh
+. xtask/release/lib.sh
 
-git diff --quiet HEAD || say "the release is built from the last commit, without the changes in this checkout"
+git diff --quiet HEAD || say "the program is built from the last commit, without the changes in this checkout"
 tool=$cache/cyclonedx
 [ -x "$tool/bin/cargo-cyclonedx" ] || cargo install --quiet --debug --locked --root "$tool" cargo-cyclonedx@0.5.10
 
-# A failed release must not leave the program of an earlier commit to be installed.
-rm -f "$out"/{holdfast,holdfast.cdx.json,SHA256SUMS}
+# A failed release must not leave the files of an earlier commit to be installed.
+rm -f "$out"/{holdfast,holdfast.cdx.json,holdfast-*.{tar,tar.gz,tgz},holdfast_*.whl,SHA256SUMS}
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 git archive --prefix=holdfast/ HEAD | tar -x -C "$work"
@@ -38,6 +40,7 @@ cd "$work/holdfast"
 cargo fetch --locked --target "$(rustc --print host-tuple)"
 "$tool/bin/cargo-cyclonedx" cyclonedx --quiet --format json --spec-version 1.5 --describe binaries --manifest-path cli/Cargo.toml
 cargo build --profile lto --locked --package holdfast-cli
+refuse_mistakes "$work/target/lto/holdfast"
 "$work/target/lto/holdfast" demo
 
 install "$work/target/lto/holdfast" "$out/"
