@@ -5,9 +5,10 @@ use crate::{
     output::Output,
     trial::{self, Trial},
 };
-use ops::cluster::{Cluster, Description, Options, Scratch};
+use ops::cluster::{Cluster, Description, Options, Scratch, plan::PUBLIC_PORT};
 use serde_json::json;
 use std::{
+    num::NonZeroU16,
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -28,6 +29,10 @@ pub(crate) struct DevArgs {
     /// TMPDIR, which is removed at the end.
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
+    /// Port of the first node of a new cluster. The other nodes follow in steps of 100. Free ports replace those that
+    /// are taken, and all of them with 0. Default: 7600, or 0 with --json, so that scripts can run side by side.
+    #[arg(long, value_name = "PORT")]
+    port: Option<u16>,
     /// Also run an issuer of made-up credentials, and a verifier that is its edge. Their files are in DIR/issuer. A
     /// restart keeps only the issuer's address: keys and tokens are new, and earlier credentials no longer verify.
     #[arg(long)]
@@ -65,7 +70,7 @@ pub(crate) async fn run(mut args: DevArgs, output: &Output) -> Result<(), Failur
     }
 
     let mut cluster = tokio::select! {
-        started = start(nodes, program, dir, &args) => started?,
+        started = start(nodes, program, dir, &args, output) => started?,
         _ = terminate.recv() => return Ok(()),
         _ = interrupt.recv() => return Ok(()),
     };
@@ -103,11 +108,14 @@ async fn start(
     program: PathBuf,
     dir: PathBuf,
     args: &DevArgs,
+    output: &Output,
 ) -> Result<Cluster, Failure> {
     if Description::exists(&dir) {
         return Ok(Cluster::reopen(&dir, program).await?);
     }
     let mut options = Options::dev(nodes, program, dir)?;
+    let port = args.port.unwrap_or(if output.is_json() { 0 } else { PUBLIC_PORT });
+    options.first_port = NonZeroU16::new(port);
     if !args.status_issuer.is_empty() {
         options.overrides.insert("status.issuers".into(), args.status_issuer.clone().into());
     }
@@ -117,7 +125,12 @@ async fn start(
     if let Some(probe_s) = args.probe_every {
         options.overrides.insert("status_page.probe_s".into(), probe_s.into());
     }
-    Ok(Cluster::start(&options).await?)
+    let cluster = Cluster::start(&options).await?;
+    let first = &cluster.endpoints()[0];
+    if port != 0 && !first.ends_with(&format!(":{port}")) {
+        output.warning(&format!("port {port} is taken, so the first node listens on {first}"));
+    }
+    Ok(cluster)
 }
 
 /// Prints the next steps. `urls` are those of the issuer and the verifier, whose directory is `files`.

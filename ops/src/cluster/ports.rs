@@ -7,10 +7,13 @@
 //!
 //! If nodes bound port 0 instead, another connection could take the port between a kill and the restart. Tested on
 //! Linux only.
+//!
+//! `SO_REUSEADDR` would also let two clusters reserve the same port. A reservation of an exact port therefore binds
+//! the UDP port of that number too, as a lock.
 
 use std::{
     io,
-    net::{IpAddr, SocketAddr},
+    net::{IpAddr, SocketAddr, UdpSocket},
 };
 use tokio::net::TcpSocket;
 
@@ -18,6 +21,7 @@ use tokio::net::TcpSocket;
 pub struct ReservedPort {
     address: SocketAddr,
     _held: TcpSocket,
+    _lock: Option<UdpSocket>,
 }
 
 impl ReservedPort {
@@ -32,15 +36,16 @@ impl ReservedPort {
     /// Reserves this address and port.
     ///
     /// # Errors
-    /// The port is in use.
+    /// The port is in use, or reserved.
     pub fn exactly(address: SocketAddr) -> io::Result<ReservedPort> {
+        let lock = (address.port() != 0).then(|| UdpSocket::bind(address)).transpose()?;
         let socket = match address {
             SocketAddr::V4(_) => TcpSocket::new_v4()?,
             SocketAddr::V6(_) => TcpSocket::new_v6()?,
         };
         socket.set_reuseaddr(true)?;
         socket.bind(address)?;
-        Ok(ReservedPort { address: socket.local_addr()?, _held: socket })
+        Ok(ReservedPort { address: socket.local_addr()?, _held: socket, _lock: lock })
     }
 
     /// The reserved address and port.

@@ -12,8 +12,9 @@ use futures::future::{BoxFuture, FutureExt};
 use node::{epoch_key, error::FileError};
 use proto::admin::BootstrapRequest;
 use std::{
-    io,
+    io, iter,
     net::{IpAddr, Ipv4Addr, SocketAddr},
+    num::NonZeroU16,
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -43,6 +44,9 @@ pub struct Options {
     pub aliases: Vec<String>,
     /// Whether the nodes outlive this process.
     pub detached: bool,
+    /// The public port that the first node tries. Each further node tries 100 more, and each peer port is one above
+    /// the public port. Free ports replace those that are taken, and all of them if this is `None`.
+    pub first_port: Option<NonZeroU16>,
 }
 
 impl Options {
@@ -71,6 +75,7 @@ impl Options {
             overrides: Overrides::new(),
             aliases: Vec::new(),
             detached: false,
+            first_port: None,
         })
     }
 }
@@ -89,7 +94,9 @@ impl Cluster {
     fn create_in(dir: &Path, options: &Options) -> Result<Cluster, ClusterError> {
         let authority = Authority::new(NAME)?;
         files::write_authority(dir, &authority, &options.aliases)?;
-        let ports = options.nodes.iter().map(reserve).collect::<Result<Vec<_>, _>>()?;
+        let mut wanted = iter::successors(options.first_port, |port| port.checked_add(100));
+        let ports = options.nodes.iter().map(|node| reserve(node, wanted.next()));
+        let ports = ports.collect::<Result<Vec<_>, _>>()?;
         let peers: Vec<_> = ports.iter().map(|[_, peer]| peer.address().to_string()).collect();
         let shared = Shared {
             dir,
@@ -207,11 +214,15 @@ impl Cluster {
     }
 }
 
-/// Reserves a public and a peer port on the node's host.
-fn reserve(node: &NodePlan) -> Result<[ReservedPort; 2], ClusterError> {
+/// Reserves a public and a peer port on the node's host: the wanted port and the next one, or else free ones.
+fn reserve(node: &NodePlan, wanted: Option<NonZeroU16>) -> Result<[ReservedPort; 2], ClusterError> {
     let host = node.host.parse().unwrap_or(IpAddr::V4(Ipv4Addr::LOCALHOST));
+    let exactly = |offset| {
+        let port = wanted?.checked_add(offset)?;
+        ReservedPort::exactly(SocketAddr::new(host, port.get())).ok()
+    };
     let any = || ReservedPort::any(host).map_err(|error| no_port(&node.host, &error));
-    Ok([any()?, any()?])
+    Ok([exactly(0).map_or_else(any, Ok)?, exactly(1).map_or_else(any, Ok)?])
 }
 
 fn known_node(node: &NodeDescription) -> Result<ClusterNode, ClusterError> {
@@ -236,6 +247,7 @@ fn known_node(node: &NodeDescription) -> Result<ClusterNode, ClusterError> {
 }
 
 fn no_port(host: &str, error: &io::Error) -> ClusterError {
-    let hint = "perhaps this cluster is still running, or a copy of it";
+    let hint =
+        "perhaps this cluster is still running, or another one on its ports; stop that first";
     ClusterError::Unavailable(format!("no port of {host} can be reserved: {error}; {hint}"))
 }

@@ -259,3 +259,27 @@ fn a_reserved_port_is_free_for_every_start_of_the_node() {
     let _listener = TcpListener::bind(reserved.address()).unwrap();
     assert!(ReservedPort::exactly(reserved.address()).is_err(), "the port is in use");
 }
+
+#[test]
+fn a_cluster_gets_the_wanted_ports_unless_they_are_in_use_or_reserved() {
+    // An address of loopback that no other test uses.
+    let host = format!("127.251.{}.{}", std::process::id() / 250 % 250, std::process::id() % 250);
+    let scratch = Scratch::new("holdfast-test").unwrap();
+    let create = |name: &str| {
+        let mut options = Options::dev(3, "holdfast".into(), scratch.path().join(name)).unwrap();
+        options.nodes.iter_mut().for_each(|node| node.host.clone_from(&host));
+        Cluster::create(&Options { first_port: 17_600.try_into().ok(), ..options }).unwrap()
+    };
+    let has_wanted_ports = |cluster: &Cluster| {
+        let addresses = cluster.nodes().iter().flat_map(|node| [&node.endpoint, &node.peer]);
+        let wanted = [":17600", ":17601", ":17700", ":17701", ":17800", ":17801"];
+        Vec::from_iter(addresses.zip(wanted).map(|(address, port)| address.ends_with(port)))
+    };
+    let _other_program = TcpListener::bind((host.as_str(), 17_701)).unwrap();
+
+    let first = create("first");
+    let second = create("second");
+
+    assert_eq!(has_wanted_ports(&first), [true, true, true, false, true, true]);
+    assert_eq!(has_wanted_ports(&second), [false; 6], "no node of the first cluster listens yet");
+}
