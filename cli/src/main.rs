@@ -12,6 +12,7 @@ mod login;
 mod output;
 mod passphrase;
 mod trial;
+mod version;
 
 use clap::{Parser, Subcommand};
 use failure::Failure;
@@ -28,7 +29,8 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 ///
 /// Exit codes: 0 done, 1 refused, 2 usage, 3 unavailable, 4 integrity violation detected.
 #[derive(Debug, Parser)]
-#[command(name = "holdfast", version, propagate_version = true, max_term_width = help::WIDTH_MAX)]
+#[command(name = "holdfast", max_term_width = help::WIDTH_MAX)]
+#[command(version = version::VERSION.as_str(), propagate_version = true)]
 struct Args {
     /// Write results as JSON, one object per line.
     #[arg(long, global = true)]
@@ -80,6 +82,12 @@ fn run(command: Command, output: &Output) -> Result<(), Failure> {
         runtime.worker_threads(processors.max(2) - 1);
     }
     let runtime = runtime.enable_all().build()?;
+    // Nodes and verifiers write this warning to their logs.
+    if matches!(command, Command::Demo(_) | Command::Dev(_) | Command::Bench(_))
+        && let Some(warning) = version::UNOPTIMISED
+    {
+        output.warning(warning);
+    }
     let outcome = runtime.block_on(async {
         match command {
             Command::Demo(args) => demo::run(args, output).await,

@@ -26,3 +26,5 @@ pub mod signals;
 mod support;
 pub mod telemetry;
 mod tls;
+
+pub use store::formats::LEVEL as FORMAT_LEVEL;

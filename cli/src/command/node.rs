@@ -1,6 +1,6 @@
 //! `holdfast node`: runs one node until a signal ends it.
 
-use crate::failure::Failure;
+use crate::{failure::Failure, version::UNOPTIMISED};
 use clap::ValueEnum;
 use node::{
     config::Config,
@@ -61,6 +61,9 @@ async fn serve(
     }
     name.clone_from(&config.identity.name);
     let telemetry = telemetry::init(&config)?;
+    if let Some(warning) = UNOPTIMISED {
+        tracing::warn!("{warning}");
+    }
     if args.with_parent {
         signals::end_with_parent();
     }

@@ -1,6 +1,6 @@
 //! `holdfast verifier`: runs a verifier until a signal ends it.
 
-use crate::{failure::Failure, output::Output};
+use crate::{failure::Failure, output::Output, version::UNOPTIMISED};
 use node::{
     run::open_files,
     sd_notify::{Notifier, READY, STOPPING},
@@ -52,6 +52,9 @@ pub(crate) async fn run(args: VerifierArgs, output: &Output) -> Result<(), Failu
 
     let mut running = verifier.start().await.map_err(unfit)?;
     signals.started();
+    if let Some(warning) = UNOPTIMISED {
+        tracing::warn!("{warning}");
+    }
     let notifier = Notifier::from_environment();
     notifier.send(READY);
     output.result(

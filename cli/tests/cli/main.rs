@@ -22,5 +22,6 @@ mod real_hosts;
 mod remedies;
 mod transfer;
 mod verifier;
+mod version;
 mod waiting;
 mod words;

@@ -225,8 +225,8 @@ async fn verify(
 async fn list(archive: &Archive, trust: &Trust, output: &Output) -> Result<(), Failure> {
     let listed = backup::list(archive, trust).await?;
     let mut text = format!(
-        "{:<30} {:>10} {:>12} {:>12}  {:<32}  KEY EPOCHS",
-        "BACKUP", "WALLETS", "ROWS", "SIZE", "CLUSTER"
+        "{:<30} {:>10} {:>12} {:>12}  {:<32}  {:<7}  KEY EPOCHS",
+        "BACKUP", "WALLETS", "ROWS", "SIZE", "CLUSTER", "VERSION"
     );
     let mut backups = Vec::new();
     let mut damaged = None;
@@ -234,11 +234,12 @@ async fn list(archive: &Archive, trust: &Trust, output: &Output) -> Result<(), F
         match manifest {
             Ok(manifest) => {
                 text += &format!(
-                    "\n{name:<30} {:>10} {:>12} {:>12}  {}  {}",
+                    "\n{name:<30} {:>10} {:>12} {:>12}  {}  {:<7}  {}",
                     manifest.wallets(),
                     rows(&manifest),
                     HumanBytes(manifest.bytes()).to_string(),
                     manifest.cluster,
+                    manifest.release.escape_debug().to_string(),
                     manifest.epochs.map_or("unknown".into(), |epochs| epochs.to_string()),
                 );
                 backups.push(json!({ "backup": name, "contents": contents(&manifest) }));
