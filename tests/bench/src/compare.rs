@@ -148,10 +148,9 @@ impl Compared {
         median(rounds.iter().filter_map(|round| self.of(round)))
     }
 
-    /// Median of the ratios of each round, ours divided by the peer's. Noise in a whole round cancels out.
-    pub(crate) fn ratio(&self, ours: &[Round], peer: &[Round]) -> Option<f64> {
-        let pairs = ours.iter().zip(peer);
-        median(pairs.filter_map(|(ours, peer)| Some(self.of(ours)? / self.of(peer)?)))
+    /// The ratio of each round, ours divided by the peer's. Noise in a whole round cancels out.
+    pub(crate) fn ratios(&self, ours: &[Round], peer: &[Round]) -> impl Iterator<Item = f64> {
+        ours.iter().zip(peer).filter_map(|(ours, peer)| Some(self.of(ours)? / self.of(peer)?))
     }
 }
 
@@ -171,12 +170,12 @@ impl Measured {
         [&self.holdfast, &self.etcd, &self.vault].map(|rounds| compared.median(rounds))
     }
 
-    /// All ratios by name. The names of those to Vault end in `_vault`.
+    /// The medians of all ratios, by name. The names of those to Vault end in `_vault`.
     pub(crate) fn ratios(&self) -> BTreeMap<String, f64> {
         let mut ratios = BTreeMap::new();
         for compared in &COMPARED {
             for (peer, suffix) in [(&self.etcd, ""), (&self.vault, "_vault")] {
-                let ratio = compared.ratio(&self.holdfast, peer);
+                let ratio = median(compared.ratios(&self.holdfast, peer));
                 ratios.extend(ratio.map(|ratio| (format!("{}{suffix}", compared.name), ratio)));
             }
         }
@@ -190,6 +189,17 @@ pub(crate) fn median(values: impl Iterator<Item = f64>) -> Option<f64> {
     values.sort_by(f64::total_cmp);
     let upper = *values.get(values.len() / 2)?;
     Some(if values.len() % 2 == 1 { upper } else { (values[values.len() / 2 - 1] + upper) / 2.0 })
+}
+
+/// The lowest and the highest ratio. Rounds differ too much for a single figure, or for more digits.
+pub(crate) fn range(ratios: impl Iterator<Item = f64>) -> String {
+    let mut ratios = Vec::from_iter(ratios);
+    ratios.sort_by(f64::total_cmp);
+    let (Some(lowest), Some(highest)) = (ratios.first(), ratios.last()) else {
+        return "–".into();
+    };
+    let [lowest, highest] = [lowest, highest].map(|ratio| format!("{ratio:.1}"));
+    if lowest == highest { lowest } else { format!("{lowest}–{highest}") }
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@
 //! checkpoints to a directory. A measurement fails unless the export keeps up with the pushes and verifies.
 
 use crate::{
-    compare::median,
+    compare::{median, range},
     holdfast::run,
     plan::Plan,
     text::{commit, machine, number},
@@ -79,12 +79,11 @@ impl Hardening {
         Ok(all)
     }
 
-    /// Median of the ratios of each round to the plain cluster.
-    fn ratio(&self, samples: &[Sample]) -> Option<f64> {
-        let pairs = samples.iter().zip(&self.plain);
-        median(pairs.filter_map(|(sample, plain)| {
+    /// The ratio of each round to the plain cluster.
+    fn ratios(&self, samples: &[Sample]) -> impl Iterator<Item = f64> {
+        samples.iter().zip(&self.plain).filter_map(|(sample, plain)| {
             Some(sample.figures.cpu_us_nodes? / plain.figures.cpu_us_nodes?)
-        }))
+        })
     }
 
     pub(crate) fn json(&self, plan: &Plan) -> Value {
@@ -98,7 +97,10 @@ impl Hardening {
                 "hardened": cpu_us(&self.hardened),
                 "receipts": cpu_us(&self.receipts),
             },
-            "ratios": { "hardened": self.ratio(&self.hardened), "receipts": self.ratio(&self.receipts) },
+            "ratios": {
+                "hardened": median(self.ratios(&self.hardened)),
+                "receipts": median(self.ratios(&self.receipts)),
+            },
             "rounds": self,
         })
     }
@@ -106,7 +108,7 @@ impl Hardening {
     pub(crate) fn markdown(&self) -> String {
         let row = |label: &str, samples: &[Sample]| {
             let cpu = cpu_us(samples).map_or("–".into(), number);
-            let ratio = self.ratio(samples).map_or("–".into(), |ratio| format!("{ratio:.2}"));
+            let ratio = range(self.ratios(samples));
             format!("| {label} | {cpu} | {ratio} |\n")
         };
         let hardened = format!("HSM, and an export with signed checkpoints every {EXPORT_S} s");
@@ -236,13 +238,13 @@ mod tests {
         let sample =
             |us| Sample { figures: round(us)["push_64"].figures.clone(), exported_leaves: 0 };
         let [plain, hardened, receipts] =
-            [[100.0, 300.0], [105.0, 315.0], [200.0, 600.0]].map(|us| us.map(sample).into());
+            [[100.0, 300.0], [150.0, 300.0], [200.0, 600.0]].map(|us| us.map(sample).into());
         let hardening = Hardening { plain, hardened, receipts };
 
         let table = hardening.markdown();
         let json = hardening.json(&Plan { rounds: 2, seconds: 5, size: 512, wallet_groups: 0 });
 
-        assert!(table.contains(" s | 210 | 1.05 |\n"), "{table}");
-        assert_eq!(json["ratios"], json!({ "hardened": 1.05, "receipts": 2.0 }));
+        assert!(table.contains(" s | 225 | 1.0–1.5 |\n"), "{table}");
+        assert_eq!(json["ratios"], json!({ "hardened": 1.25, "receipts": 2.0 }));
     }
 }

@@ -1,7 +1,7 @@
 //! Output: all figures as JSON, a Markdown table for docs/performance.md, and a plot.
 
 use crate::{
-    compare::{COMPARED, Measured},
+    compare::{COMPARED, Measured, range},
     embedding::Embedding,
     hardening::Hardening,
     holdfast::Alone,
@@ -69,23 +69,21 @@ impl Results {
             OffsetDateTime::now_utc().date(),
             commit(),
         );
-        let mut row = |label: &str, values: [Option<f64>; 3], ratios: [Option<f64>; 2]| {
+        let mut row = |label: &str, values: [Option<f64>; 3], ratios: [String; 2]| {
             let values = values.map(|value| value.map_or("–".into(), number));
-            let ratios =
-                ratios.map(|ratio| ratio.map_or("–".into(), |ratio| format!("{ratio:.2}")));
             // Writing to a string cannot fail.
             let _ = writeln!(text, "| {label} | {} | {} |", values.join(" | "), ratios.join(" | "));
         };
         for compared in &COMPARED {
             if let medians @ [Some(_), ..] = measured.medians(compared) {
                 let ratios = [&measured.etcd, &measured.vault]
-                    .map(|peer| compared.ratio(&measured.holdfast, peer));
+                    .map(|peer| range(compared.ratios(&measured.holdfast, peer)));
                 row(compared.label, medians, ratios);
             }
         }
         if let Some(alone) = &self.alone {
             for (label, value) in alone.rows() {
-                row(&label, [value, None, None], [None; 2]);
+                row(&label, [value, None, None], ["–"; 2].map(String::from));
             }
         }
         if let Some(hardening) = &self.hardening {
@@ -158,7 +156,7 @@ mod tests {
     fn the_table_and_the_plot_show_all_systems() {
         let (etcd, vault) = (vec![round(1_000.0)], vec![round(500.0)]);
         let results = results(Measured { etcd, vault, ..Measured::default() });
-        let row = "| pushes/s, 64 clients | 1,500 | 1,000 | 500 | 1.50 | 3.00 |\n";
+        let row = "| pushes/s, 64 clients | 1,500 | 1,000 | 500 | 1.5 | 3.0 |\n";
         assert!(results.markdown().contains(row), "{}", results.markdown());
         assert!(results.svg().contains("etcd 1,000</text>"), "{}", results.svg());
         assert!(results.svg().contains("Vault 500</text>"), "{}", results.svg());
