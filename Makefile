@@ -3,18 +3,18 @@
 
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
-WITH_CACHE := xtask/with-cache.sh
-CARGO := $(WITH_CACHE) cargo
 SKIPPED := $(if $(filter 1,$(ALLOW_SKIPPED)),--allow-skipped)
 TOOLS := "$${XDG_CACHE_HOME:-$$HOME/.cache}/holdfast/tools"
-# Always the whole workspace: another selection of packages has other features of the same dependencies, and
-# compiles them and everything above them again.
-TEST := HOLDFAST_WORKSPACE_IS_BUILT=1 $(CARGO) test --locked --profile ci --workspace --no-fail-fast
-OWN_TESTS := --include-ignored --skip system:: --skip platforms::
-LINTED := --locked --profile ci --workspace --all-features
+# The demo and all tests share this build. `--workspace` gives the program the features that it has in tests.
+SHARED := --locked --profile ci --workspace
+# The profiles in .config/nextest.toml select the tests. Nextest does not follow cargo's `include`.
+NEXTEST := PATH=$(TOOLS)/nextest/bin:"$$PATH" HOLDFAST_WORKSPACE_IS_BUILT=1 \
+    cargo-nextest nextest run --locked --cargo-profile ci --workspace --tests --config .cargo/local.toml \
+    $(if $(SKIPPED),--success-output immediate)
+# Tests of clusters often wait, so more tests run at a time than the machine has cores.
+THREADS ?= $(shell echo $$(($$(nproc) * 2)))
 # With two threads, cargo-deny 0.19 never ends its check of build scripts.
 DENY := RAYON_NUM_THREADS=8 $(TOOLS)/deny/bin/cargo-deny --locked check
-TOGETHER := $(MAKE) --no-print-directory --jobs 2 --keep-going
 # Cargo and rustdoc would take these flags for their own.
 unexport MAKEFLAGS MFLAGS
 COMMA := ,
@@ -22,106 +22,93 @@ SLICE := partition,kill,pause,power,clock,disk,corrupt,membership,transfer,starv
 NODES ?= 3,6
 export CARGO_TERM_COLOR ?= auto
 
-.PHONY: help compilers setup build demo test integration beside-integration unit jepsen-slice test-system package-tests \
-    server-tests test-platforms tools system-tools generators format lint clippy deny advisories fuzz jepsen mutants \
-    release reproduce fix bindings bench
+.PHONY: help demo build install test test-faults test-chaos test-system test-platforms lint format tidy \
+    lint-scripts deny clippy advisories fix fuzz jepsen mutants bench compilers setup nextest fault-tools system-tools
 
 help: ## lists the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
-compilers:
-	@bash xtask/setup.sh
+# The program
 
-setup: compilers ## libclang and RocksDB, once per machine
-	@$(WITH_CACHE) bash xtask/rocksdb.sh
+demo: setup ## shows on three processes that no data is lost with a leader
+	@[ -e target/ci/holdfast ] || echo "demo: the first build takes several minutes" >&2
+	cargo build $(SHARED) --bin holdfast
+	target/ci/holdfast demo $(ARGS)
 
-build: setup ## target/release/holdfast
-	@[ -e target/release/holdfast ] || echo "build: the first build takes several minutes" >&2
-	$(CARGO) build --release --locked --package holdfast-cli
+build: setup ## the optimised program, as target/release/holdfast
+	cargo build --release --locked --package holdfast-cli
 
-demo: build ## shows on three processes that no data is lost with a leader
-	target/release/holdfast demo $(ARGS)
+install: setup ## puts the optimised program on your PATH
+	cargo install --locked --path cli
 
-test: format ## format, lints, docs, the tests of our own code, and a slice of chaos
-	$(TOGETHER) setup tools lint
-	$(TEST) --test '*' --no-run
-	target/ci/xtask tidy
-	$(TOGETHER) integration beside-integration
+# Tests. ARGS go to nextest: `make test ARGS=backups::`.
 
-integration: setup tools
-	$(TEST) --test '*' -- $(OWN_TESTS)
+test: setup nextest ## the tests that need neither root nor other programs
+	$(NEXTEST) --test-threads $(THREADS) $(ARGS)
+	$(if $(ARGS),,cargo test $(SHARED) --quiet --doc)
 
-# Clusters often wait. The first test programs wait most, so chaos runs beside them. The rest takes the idle time.
-beside-integration: jepsen-slice
-	nice -n 19 env $(TEST) --quiet --lib --bins --no-run
-	nice $(TOGETHER) unit clippy
+test-faults: setup nextest fault-tools ## the tests with failing disks, networks and clocks; needs root
+	$(NEXTEST) --run-ignored only --profile faults $(ARGS)
 
-unit: setup tools
-	$(TEST) --quiet --lib --bins -- $(OWN_TESTS)
-	$(TEST) --quiet --doc
-
-test-system: setup tools deny ## cargo-deny, and the tests with third-party servers and toolchains; needs root and micromamba
-	$(TOGETHER) system-tools generators
-	$(TOGETHER) package-tests server-tests
-
-# The first kind mostly compiles, and the second mostly waits.
-PACKAGE_TESTS := python_ typescript::
-
-package-tests:
-	$(TEST) --tests -- --ignored $(PACKAGE_TESTS) --skip platforms::
-
-server-tests:
-	$(TEST) --tests -- --include-ignored system:: $(PACKAGE_TESTS:%=--skip %)
-
-test-platforms: setup system-tools ## backups on Ceph and Swift, the packages for phones, and the client with the newest dependencies and beside a released one; not in CI
-	@bash xtask/tools.sh platforms
-	$(TEST) --tests -- --ignored platforms::
-	bash client/bindings/native/check-phones.sh $(TOOLS)/phones holdfast-ffi
-
-system-tools:
-	@bash xtask/tools.sh system
-
-generators:
-	$(CARGO) build --locked --profile ci --package holdfast-bindings --features generators
-
-tools:
-	@bash xtask/tools.sh test
-
-format:
-	cargo fmt --all --check
-
-lint:
-	@bash xtask/tools.sh lint
-	$(TOOLS)/lint/venv/bin/ruff check --no-cache
-	$(TOOLS)/lint/venv/bin/ruff check --show-files | { grep -v '^$(CURDIR)/\(.*/\)\?tests/' || true; } | \
-	    xargs --no-run-if-empty $(TOOLS)/lint/venv/bin/mypy --strict --cache-dir /dev/null
-
-# With `--examples`, the docs use the dependencies that clippy has checked.
-clippy: setup ## only the lints of Rust and its docs
-	$(CARGO) clippy $(LINTED) --quiet --all-targets -- --deny warnings
-	RUSTDOCFLAGS="--deny warnings" $(CARGO) doc $(LINTED) --quiet --lib --examples --no-deps --document-private-items
-
-deny: ## checks licences, sources, versions and build scripts of the dependencies
-	@bash xtask/tools.sh deny
-	$(DENY) bans licenses sources
-
-advisories: ## checks the dependencies against the RustSec database; needs the internet
-	@bash xtask/tools.sh deny
-	$(DENY) advisories
-
-fuzz: setup ## an hour of fuzzing; SECONDS_EACH=N for another time for each target
-	@$(WITH_CACHE) bash xtask/fuzz.sh $(or $(SECONDS_EACH),225)
-
-jepsen-slice: setup tools # most nemeses for 15 s, with seeds whose faults leave time to work, and one lifecycle: about 5 minutes
-	$(TEST) --quiet --test '*' --no-run
+# Most nemeses run for 15 s, with seeds whose faults leave time to work.
+test-chaos: setup fault-tools ## five minutes of chaos; needs root
+	cargo build $(SHARED) --bin holdfast --bin jepsen
 	@rm -rf target/jepsen/slice
 	target/ci/jepsen campaign --workload register,once,watch,devices --nemesis $(SLICE) --seconds 15 --seed 2638 $(SKIPPED) --out target/jepsen/slice/faults
 	target/ci/jepsen campaign --workload register,once --nemesis hang,rot,snapshot --seconds 15 --seed 2638 $(SKIPPED) --out target/jepsen/slice/disks
 	target/ci/jepsen campaign --workload kv,control --nemesis kill --seconds 15 --seed 2638 $(SKIPPED) --out target/jepsen/slice/control
 	target/ci/jepsen campaign --workload lifecycle --nemesis kill --seconds 10 --seed 1 $(SKIPPED) --out target/jepsen/slice/lifecycle
 
-jepsen: build tools ## a campaign of chaos, about an hour; SEED=N, NODES=5 for other sizes than 3,6, MINUTES=N for each nemesis, JOBS=1 for one size at a time
-	$(CARGO) build --release --locked --package holdfast-jepsen
+test-system: setup nextest fault-tools system-tools ## the tests with third-party servers and toolchains; needs root and micromamba
+	$(NEXTEST) --run-ignored only --profile system --test-threads $(THREADS) $(ARGS)
+
+test-platforms: setup nextest system-tools ## backups on Ceph and Swift, the packages for phones, and the client with the newest dependencies and beside a released one; not in CI
+	@bash xtask/tools.sh platforms
+	$(NEXTEST) --run-ignored only --profile platforms $(ARGS)
+	bash client/bindings/native/check-phones.sh $(TOOLS)/phones holdfast-ffi
+
+# Checks of the sources
+
+lint: format tidy lint-scripts deny clippy ## all checks of the sources; needs micromamba
+
+format:
+	cargo fmt --all --check
+
+tidy: ## checks layers, import cycles, features, versions and the planted mistakes
+	cargo run --quiet --locked --profile ci --package holdfast-xtask -- tidy
+
+lint-scripts:
+	@bash xtask/tools.sh lint
+	$(TOOLS)/lint/venv/bin/ruff check --no-cache
+	$(TOOLS)/lint/venv/bin/ruff check --show-files | { grep -v '^$(CURDIR)/\(.*/\)\?tests/' || true; } | \
+	    xargs --no-run-if-empty $(TOOLS)/lint/venv/bin/mypy --strict --cache-dir /dev/null
+	$(TOOLS)/workflows/bin/shellcheck --external-sources .ci/run xtask/configure.sh xtask/release/*.sh
+	$(TOOLS)/workflows/bin/actionlint -shellcheck $(TOOLS)/workflows/bin/shellcheck
+
+deny: ## checks licences, sources, versions and build scripts of the dependencies
+	@bash xtask/tools.sh deny
+	$(DENY) bans licenses sources
+
+# With `--examples`, the docs use the dependencies that clippy has checked.
+clippy: setup ## only the lints of Rust and its docs
+	cargo clippy $(SHARED) --all-features --quiet --all-targets -- --deny warnings
+	RUSTDOCFLAGS="--deny warnings" cargo doc $(SHARED) --all-features --quiet --lib --examples --no-deps --document-private-items
+
+advisories: ## checks the dependencies against the RustSec database; needs the internet
+	@bash xtask/tools.sh deny
+	$(DENY) advisories
+
+fix: setup ## formats, and applies the suggestions of clippy
+	cargo fmt --all
+	cargo clippy $(SHARED) --all-features --all-targets --fix --allow-dirty
+
+# Long runs
+
+fuzz: setup ## an hour of fuzzing; SECONDS_EACH=N for another time for each target
+	@bash xtask/fuzz.sh $(or $(SECONDS_EACH),225)
+
+jepsen: build fault-tools ## a campaign of chaos, about an hour; SEED=N, NODES=5 for other sizes than 3,6, MINUTES=N for each nemesis, JOBS=1 for one size at a time
+	cargo build --release --locked --package holdfast-jepsen
 	$(MAKE) --no-print-directory --jobs $(or $(JOBS),2) --keep-going SEED=$(or $(SEED),$(shell date +%s)) \
 	    MINUTES=$(MINUTES) $(addprefix jepsen-on-,$(subst $(COMMA), ,$(NODES)))
 
@@ -129,25 +116,29 @@ jepsen-on-%:
 	target/release/jepsen campaign --minutes $(or $(MINUTES),$(if $(filter 3,$*),2,1)) --nodes $* --move-slots \
 	    --seed $(SEED) --runs-file target/jepsen/RUNS.md --out target/jepsen/$(shell date -u +%Y%m%d-%H%M%S)-$*
 
-mutants: setup tools ## shows that chaos and repair tests catch planted mistakes; MUTANTS="NAME NAME" for some
-	@$(WITH_CACHE) bash xtask/mutants.sh $(MUTANTS)
-
-release: compilers ## a reproducible binary of the last commit with its SBOM, in target/dist; runs the demo with it
-	@bash xtask/release.sh target/dist
-
-reproduce: release ## builds the release a second time, and compares
-	@bash xtask/release.sh target/dist-again
-	diff --recursive target/dist target/dist-again
-
-fix: setup ## formats, and applies the suggestions of clippy
-	cargo fmt --all
-	$(CARGO) clippy $(LINTED) --all-targets --fix --allow-dirty
-
-bindings: setup ## the packages for Python, Kotlin, Swift and TypeScript, in target/packages
-	$(CARGO) build --release --locked --package holdfast-ffi
-	for language in python kotlin swift typescript; do bash client/bindings/build.sh $$language target/release target/packages/$$language; done
+mutants: setup fault-tools ## shows that chaos and repair tests catch planted mistakes; MUTANTS="NAME NAME" for some
+	@bash xtask/mutants.sh $(MUTANTS)
 
 bench: setup ## compares Holdfast with etcd and Vault, and with itself under HSM and audit export; measures the SDK and the verifier; about an hour; ARGS="--seconds 3 --ratios-only" for a short run
 	@bash xtask/tools.sh bench
-	$(CARGO) build --release --locked --package holdfast-cli --package holdfast-bench
+	cargo build --release --locked --package holdfast-cli --package holdfast-bench
 	target/release/bench --etcd $(TOOLS)/etcd/usr/bin/etcd --vault $(TOOLS)/vault/bin/vault --sd-jwt $(TOOLS)/sd-jwt/verify.js $(ARGS)
+
+include xtask/release.mk
+
+# Tools
+
+compilers:
+	@bash xtask/setup.sh
+
+setup: compilers ## compiles RocksDB once per machine, and lets cargo use it in this checkout
+	@bash xtask/configure.sh
+
+nextest:
+	@bash xtask/tools.sh nextest
+
+fault-tools:
+	@bash xtask/tools.sh faults
+
+system-tools:
+	@bash xtask/tools.sh system

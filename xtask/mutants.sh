@@ -16,18 +16,19 @@ trap 'exit 130' INT TERM
 
 mkdir "$copy/tree"
 git ls-files -z | xargs -0 cp --no-dereference --parents -t "$copy/tree"
+cp .cargo/local.toml "$copy/tree/.cargo/"
 patch=$PWD/jepsen/mutants.patch
 export CARGO_TARGET_DIR=$PWD/target/mutants
 cd "$copy/tree"
-git apply "$patch"
+git apply --unidiff-zero --recount "$patch"
 say "building the product with all mistakes"
-cargo build --locked --profile ci --quiet --workspace --bins --test repair
+cargo build --locked --profile ci --quiet --workspace --bins --test clusters
 
 # Makes a run of the chaos harness, or runs a test, with a mistake or without. The output is in $copy/log.
 try() {
     local mistake=$1 code=0 workload nemesis seconds seed
     if [[ $2 == *::* ]]; then
-        HOLDFAST_MISTAKE=$mistake cargo test --locked --profile ci --quiet --workspace --test repair -- --include-ignored --exact "$2" >"$copy/log" 2>&1 &
+        HOLDFAST_MISTAKE=$mistake cargo test --locked --profile ci --quiet --workspace --test clusters -- --include-ignored --exact "repair::$2" >"$copy/log" 2>&1 &
     else
         read -r workload nemesis seconds seed <<<"$2"
         HOLDFAST_MISTAKE=$mistake "$CARGO_TARGET_DIR/ci/jepsen" run --program "$CARGO_TARGET_DIR/ci/holdfast" --nodes 3 \

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Compiles RocksDB into $ROCKSDB_LIB_DIR, once for all profiles and checkouts. `make setup` runs this.
 #
-# This is a shortcut for the demo and the tests. It takes the sources that Cargo.lock names, leaves out unused ones, and
-# compiles the rest in large parts. `make release` and plain cargo build the stock crate instead.
+# It takes the sources that Cargo.lock names, leaves out unused ones, and compiles the rest in large parts. That is
+# several times as fast as the stock crate, which `make release` builds, as does cargo without `make setup`.
 # After a change of this script or of the flags in .cargo/config.toml, remove that directory.
 set -euo pipefail
 cd "$(dirname "$0")/.."

@@ -1,12 +1,14 @@
 #!/usr/bin/env bash
 # Installs the tools of one kind of checks, unless they are there. It names each before it installs it.
 #
-#   xtask/tools.sh lint      ruff and mypy, into the user's cache
-#   xtask/tools.sh test      programs that inject faults, for `make test` and the chaos tests
+#   xtask/tools.sh lint      ruff, mypy, shellcheck and actionlint, into the user's cache
+#   xtask/tools.sh nextest   the test runner, unless it is on the path
+#   xtask/tools.sh faults    programs that inject faults, for `make test-faults` and the chaos tests
 #   xtask/tools.sh system    third-party servers, clients and toolchains, for `make test-system`
 #   xtask/tools.sh deny      cargo-deny
 #   xtask/tools.sh platforms Ceph, Swift and the toolchains for phones, for `make test-platforms`
 #   xtask/tools.sh python    the tools that pack the wheel and test it
+#   xtask/tools.sh release   buildah, npm and Helm
 #   xtask/tools.sh bench     etcd, Vault, SoftHSM2 and an SD-JWT library
 #
 # Servers are only unpacked into the cache, because Debian would start them. A missing tool fails this script, unless
@@ -76,6 +78,19 @@ from_conda() {
     micromamba create -q -y -p "$1" -c conda-forge --no-deps "${@:2}"
 }
 
+install_nextest() {
+    if command -v micromamba >/dev/null; then
+        from_conda "$1" cargo-nextest=0.9
+    else
+        say "compiling into $1, which takes some minutes: cargo-nextest"
+        CARGO_PROFILE_DEV_DEBUG=false cargo install --quiet --debug --locked --no-default-features --root "$1" cargo-nextest@0.9.143
+    fi
+}
+
+install_servers() {
+    from_conda "$1" kubernetes-client=1.34 kubernetes-helm=4.2 docker-compose=5.5 minio-server=2025.01 vault=2.0
+}
+
 install_clients() {
     from_pypi "$1" --requirement tests/interop/requirements.txt &&
         cp tests/interop/package.json tests/interop/package-lock.json "$1/" &&
@@ -89,11 +104,15 @@ install_sd_jwt() {
         (cd "$1" && npm ci --ignore-scripts --silent --no-audit --no-fund && npm run --silent build)
 }
 
-case "${1:?lint, test, system, deny, platforms, python or bench}" in
+case "${1:?a kind of tools; see the top of this file}" in
     lint)
         once "$tools/lint" from_pypi ruff==0.17.8 mypy==2.5.0
+        once "$tools/workflows" from_conda actionlint=1.7 shellcheck=0.11 gmp
         ;;
-    test)
+    nextest)
+        cargo nextest show-config version >/dev/null 2>&1 || once "$tools/nextest" install_nextest
+        ;;
+    faults)
         from_apt strace:strace ip:iproute2 nft:nftables mkfs.ext4:e2fsprogs unshare:util-linux mount:mount curl:curl \
             openssl:openssl script:bsdutils '/usr/lib/*/faketime/libfaketime.so.1:faketime'
         ;;
@@ -103,7 +122,7 @@ case "${1:?lint, test, system, deny, platforms, python or bench}" in
             /usr/share/gocode/src/golang.org/x/mod:golang-golang-x-mod-dev
         once "$tools/debian" unpack prometheus prometheus-alertmanager nginx
         once "$tools/postgres" unpack_postgres
-        once "$tools/conda" from_conda kubernetes-client=1.34 kubernetes-helm=4.2 docker-compose=5.5 minio-server=2025.01 vault=2.0
+        once "$tools/conda" install_servers
         once "$interop" install_clients
         ;;
     deny)
@@ -119,6 +138,10 @@ case "${1:?lint, test, system, deny, platforms, python or bench}" in
     python)
         once "$tools/python" from_pypi 'auditwheel>=6.4' patchelf wheel mypy==2.5.0 cryptography==50.0.2
         ;;
+    release)
+        from_apt buildah:buildah npm:npm
+        once "$tools/conda" install_servers
+        ;;
     bench)
         from_apt softhsm2-util:softhsm2 npm:npm
         once "$tools/etcd" unpack etcd-server
@@ -128,5 +151,5 @@ case "${1:?lint, test, system, deny, platforms, python or bench}" in
         done
         once "$tools/sd-jwt" install_sd_jwt
         ;;
-    *) fail "$1 is none of lint, test, system, deny, platforms, python and bench" ;;
+    *) fail "$1 is no kind of tools; see the top of $0" ;;
 esac

@@ -1,6 +1,6 @@
-//! Programs of released versions still compile. `xtask/freeze_api` has written one that uses the whole API.
+//! Programs of released versions still compile. `xtask/freeze_api` has written one for each, which uses its whole API.
 //!
-//! An error in that program is a break for users, such as a changed signature, a lost trait, or a new variant of an
+//! An error in such a program is a break for users, such as a changed signature, a lost trait, or a new variant of an
 //! exhaustive enum. Change the library, not the program.
 
 #![cfg(all(

@@ -228,7 +228,7 @@ mod tests {
     };
 
     #[test]
-    #[ignore = "make test"]
+    #[ignore = "make test-faults"]
     fn each_harm_takes_effect_until_it_is_healed() {
         let net = Net::start(2, false);
         if net.kind() == "loopback" {

@@ -5,7 +5,7 @@ use std::cell::RefCell;
 
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
 use store::{Command, Payload, Policy};
-use testkit::wallet::{Draft, Edit, device, record};
+use test_wallet::{Draft, Edit, device, record};
 
 /// The tests' builders of commands.
 #[allow(dead_code)]

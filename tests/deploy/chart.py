@@ -94,7 +94,7 @@ def wrong_values_are_refused():
 
 def the_kustomize_base_is_the_chart():
     base = REPOSITORY / "deploy/kustomize/base/holdfast.yaml"
-    expected = "# Generated from the chart: HOLDFAST_BLESS=1 cargo test -p holdfast-tests --test operations -- --ignored\n" + render()
+    expected = "# Generated from the chart: HOLDFAST_BLESS=1 cargo test -p holdfast-tests --test clusters operations:: -- --ignored\n" + render()
     if "HOLDFAST_BLESS" in os.environ:
         base.write_text(expected)
     assert base.read_text() == expected, "write it again with the command in its first line"

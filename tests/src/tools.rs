@@ -1,6 +1,6 @@
 //! The programs that `xtask/tools.sh system` installs into the user's cache.
 
-use crate::binary;
+use crate::{TestCluster, binary, run};
 use std::{
     env,
     path::{Path, PathBuf},
@@ -72,4 +72,13 @@ pub fn serve(command: Command, log: &Path) -> Child {
         .kill_on_drop(true)
         .spawn()
         .unwrap()
+}
+
+/// Checks a page of the first node for accessibility in Chromium, and writes `PAGE.png` to `directory`.
+pub async fn take_screenshot(cluster: &TestCluster, page: &str, directory: &Path) {
+    let Some(mut node) = tool("chromium").and(tool("node")) else { return };
+    node.arg(repository("tests/deploy/browser.js")).args([page, &cluster.endpoints()[0]]);
+    node.args([cluster.dir(), directory]);
+    let done = run(node).await;
+    assert!(done.code == 0, "{}", done.err);
 }

@@ -2,7 +2,7 @@
 
 In a checkout of the release:
 
-    RUSTC_BOOTSTRAP=1 RUSTDOCFLAGS='-Zunstable-options --output-format=json' cargo doc --package holdfast-client
+    RUSTC_BOOTSTRAP=1 RUSTDOCFLAGS='-Zunstable-options --output-format=json' cargo doc -p holdfast-client --all-features
     python3 xtask/freeze_api/main.py target/doc/{holdfast_*,tls}.json >client/tests/released/COMMIT.rs
 
 The program imports every path, calls every function, takes apart every struct and enum, implements every trait, and

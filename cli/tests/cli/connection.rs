@@ -144,7 +144,7 @@ fn a_command_that_waits_for_the_cluster_lets_others_change_the_profile() {
 
 /// Data left by a killed writer is readable without write permission and on a read-only mount.
 #[test]
-#[ignore = "make test"]
+#[ignore = "make test-faults"]
 fn a_profile_without_write_access_can_be_read() {
     let dev = Dev::start();
     let (device, _) = Device::create(&dev, "one");

@@ -183,7 +183,7 @@ fn an_export_writes_everything_it_can_and_can_be_repeated() {
 }
 
 #[test]
-#[ignore = "make test"]
+#[ignore = "make test-faults"]
 fn an_export_to_a_full_disk_succeeds_once_there_is_room() {
     // A separate file system, in a mount namespace that ends with the shell.
     let namespace = ["--user", "--map-root-user", "--mount", "sh", "-ec"];

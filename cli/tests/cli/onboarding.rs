@@ -92,7 +92,7 @@ fn a_wrong_ca_is_reported_at_once_with_both_names() {
 }
 
 #[test]
-#[ignore = "make test"]
+#[ignore = "make test-faults"]
 fn a_device_with_a_wrong_clock_reads_and_writes() {
     let Some(faketime) = testkit::libfaketime() else { return };
     let dev = Dev::start();

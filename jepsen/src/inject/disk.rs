@@ -193,7 +193,7 @@ mod tests {
     use super::*;
 
     #[test]
-    #[ignore = "make test"]
+    #[ignore = "make test-faults"]
     fn only_synced_files_survive_a_loss_of_power() {
         let directory = tempfile::tempdir().unwrap();
         let disk = LossyDisk::mount(&directory.path().join("disk"), 32);

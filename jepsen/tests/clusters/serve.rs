@@ -66,7 +66,7 @@ async fn push(wallet: &SharedWallet) {
 }
 
 #[tokio::test]
-#[ignore = "make test"]
+#[ignore = "make test-faults"]
 async fn outside_clients_reach_partitioned_nodes_and_an_interrupt_removes_the_cluster() {
     if testkit::available(Net::start(1, false).can_harm()).is_none() {
         return;

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use openraft::EntryPayload;
 use parking_lot::Mutex;
 use store::{Command, Reply};
-use testkit::wallet::{Draft, Edit, device, record};
+use test_wallet::{Draft, Edit, device, record};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use types::{HeadHash, WalletId};

@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use store::Policy;
+use test_wallet::Draft;
 use testkit::certificates::Certificate;
-use testkit::wallet::Draft;
 use tokio::time::{Instant, sleep};
 
 use super::client::{Clients, new_wallet};

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use store::command::SystemCommand;
 use store::{Command, Policy, Reply};
-use testkit::wallet::Draft;
+use test_wallet::Draft;
 use tokio::time::{Instant, sleep, timeout};
 use types::{GroupId, NodeId};
 

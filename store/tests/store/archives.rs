@@ -6,7 +6,7 @@ use store::backup::{GroupExport, KeyUse};
 use store::command::SystemCommand;
 use store::keys::Key;
 use store::rows::{ArchiveNote, BackupFacts, EpochRange, JournalFacts, JournalOffsets};
-use testkit::wallet::{Draft, Edit, device};
+use test_wallet::{Draft, Edit, device};
 use types::{GroupId, WrappedKey};
 
 use crate::support::custody::{DONE, erase, group_with_wallet, rewrap};

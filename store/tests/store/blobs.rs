@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 
 use store::engine::rocks::{Memory, RocksEngine, Salvage};
 use store::{Batch, Column, Damage, Durability, Engine, EngineView, Fault, Policy};
+use test_wallet::{Draft, Edit, device, record};
 use testkit::wait::block_until;
-use testkit::wallet::{Draft, Edit, device, record};
 use types::text::with_causes;
 
 use crate::salvage::{flip, salvaged, scrub};

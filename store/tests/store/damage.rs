@@ -10,7 +10,7 @@ use store::{
     Applied, Batch, Column, Command, Durability, Engine, Entry, Fault, Machine, Payload, Policy,
     Position, Reader, Reply,
 };
-use testkit::wallet::{Draft, device, locator, record};
+use test_wallet::{Draft, device, locator, record};
 
 use crate::support::admin::bootstrap;
 use crate::support::history::{Step, World, step};

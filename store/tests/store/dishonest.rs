@@ -3,7 +3,7 @@
 
 use store::command::{Base, Bootstrap, NewPlacement, Push, SystemCommand};
 use store::{Policy, Reply};
-use testkit::wallet::{Draft, Edit, device, member, record};
+use test_wallet::{Draft, Edit, device, member, record};
 use types::ciphertext::Ciphertext;
 use types::ids::{GroupId, HeadHash, LinkHash, NodeId};
 use types::member::MemberKind;

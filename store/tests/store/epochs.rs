@@ -3,7 +3,7 @@
 use store::Reply;
 use store::command::SystemCommand;
 use store::rows::{Register, Retention};
-use testkit::wallet::{Draft, Edit, device};
+use test_wallet::{Draft, Edit, device};
 use types::{Ciphertext, GroupId, RegisterId};
 
 use crate::restore::{begin, code, deltas_since, finish, restored, rows_of, send};

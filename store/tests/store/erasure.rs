@@ -6,7 +6,7 @@ use store::Reply;
 use store::command::SystemCommand;
 use store::engine::memory::Crash;
 use store::rows::ErasureRow;
-use testkit::wallet::{Draft, Edit, device, record};
+use test_wallet::{Draft, Edit, device, record};
 use types::{GroupId, Rejection, Slot, WalletId};
 
 use crate::restore::{begin, code, deltas_since, finish, restored, rows_of, send, send_deltas};

@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 use store::read::Changes;
 use store::{Reader, Reply};
-use testkit::wallet::locator;
+use test_wallet::locator;
 use types::ids::{GroupId, RecordId, WalletId};
 use types::rejection::Rejection;
 

@@ -4,7 +4,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use store::engine::memory::Crash;
 use store::{Command, Payload, Reply};
-use testkit::wallet::{Draft, device};
+use test_wallet::{Draft, device};
 
 use crate::support::history::{Step, World, step, write};
 use crate::support::replica::{GROUP, Replica};

@@ -6,7 +6,7 @@ use store::digest::PairHash;
 use store::engine::memory::Crash;
 use store::keys::{Key, bare};
 use store::{MembershipDelta, Policy, Reply, StateDigest};
-use testkit::wallet::{Draft, Edit, device, locator, member, record};
+use test_wallet::{Draft, Edit, device, locator, member, record};
 use types::ids::{GroupId, Slot};
 use types::member::{Member, MemberKind};
 use types::rejection::Rejection;

@@ -10,7 +10,7 @@ use store::keys::bare;
 use store::read::SlotCopy;
 use store::rows::{MovesRow, Stage};
 use store::{Command, Policy, Reply};
-use testkit::wallet::{Draft, device, locator, member};
+use test_wallet::{Draft, device, locator, member};
 use types::ids::{GroupId, Slot};
 use types::member::MemberKind;
 use types::rejection::Rejection;

@@ -184,7 +184,6 @@ impl Certificate {
     }
 
     /// TLS settings of a node of [`CLUSTER`] that has this authority.
-    #[cfg(feature = "peers")]
     pub fn node(&self, name: &str, dc: &str) -> net::PeerTls {
         let own = Subject::identity(&format!("spiffe://{CLUSTER}/node/{name}"), dc).signed_by(self);
         net::PeerTls::new(CLUSTER, self.chain(), own.chain(), own.key()).unwrap()

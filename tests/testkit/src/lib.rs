@@ -3,13 +3,10 @@
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
 pub mod certificates;
-#[cfg(feature = "forge")]
 pub mod forge;
 mod server;
 pub mod stall;
 pub mod wait;
-#[cfg(feature = "wallet")]
-pub mod wallet;
 
 pub use server::server;
 
@@ -29,7 +26,7 @@ pub fn skip(reason: impl Display) {
     let allowed = std::env::var_os("ALLOW_SKIPPED").is_some_and(|value| value == "1");
     assert!(
         allowed,
-        "this test cannot run here: {reason}. `make test` and `make test-system` install their tools; \
+        "this test cannot run here: {reason}. `make test-faults` and `make test-system` install their tools; \
          ALLOW_SKIPPED=1 skips such tests"
     );
     // The test harness captures the output of `println!`, but not this.

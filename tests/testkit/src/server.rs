@@ -12,7 +12,7 @@ pub fn server() -> PathBuf {
 fn build() -> Result<PathBuf, String> {
     let test = env::current_exe().unwrap();
     let directory = test.ancestors().nth(2).expect("TARGET/PROFILE/deps/TEST");
-    // The Makefile's `cargo test --workspace` has just built them, and its lints may hold cargo's lock now.
+    // The Makefile's test runner has just built them, and its lints may hold cargo's lock now.
     if env::var_os("HOLDFAST_WORKSPACE_IS_BUILT").is_some() {
         return Ok(directory.join("holdfast"));
     }
@@ -21,11 +21,10 @@ fn build() -> Result<PathBuf, String> {
         name => name,
     };
 
-    // Cargo builds each program for a test of its package. Unlike `cargo build`, this selection has the features of
-    // `cargo test`, so nothing is left to compile after that command.
+    // `--workspace` gives the programs the features that they have in tests, so both share all libraries.
     let mut cargo = Command::new(env!("CARGO"));
-    cargo.args(["test", "--quiet", "--no-run", "--workspace"]);
-    cargo.args(["--test=cli", "--test=command", "--test=data_keys"]);
+    cargo.args(["build", "--quiet", "--workspace"]);
+    cargo.args(["--bin=holdfast", "--bin=jepsen", "--bin=holdfast-backend"]);
     cargo.args(["--profile", profile, "--target-dir"]).arg(directory.parent().unwrap());
     cargo.current_dir(env!("CARGO_MANIFEST_DIR"));
     // These variables describe the package of the test. Build scripts that watch them would run again.

@@ -41,7 +41,7 @@ async fn clock_s(cluster: &TestCluster) -> u64 {
 /// Attack 96: the wall clock of the nodes jumps by hours and years, back and forth. No acknowledged write is lost,
 /// none takes effect twice, and authorized devices can still read.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "make test"]
+#[ignore = "make test-faults"]
 async fn jumps_of_a_wall_clock_lose_nothing() {
     let plan = ClusterPlan::of(3);
     let Some(clock) = testkit::available(Clock::right(plan.scratch().join("clock"))) else {

@@ -69,7 +69,7 @@ async fn a_node_is_idle_again_after_a_flood_of_frames() {
 /// Attack 41: ten thousand connections, half of them without a handshake, are held or rejected. Other addresses can
 /// still connect.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "make test"]
+#[ignore = "make test-faults"]
 async fn addresses_with_many_connections_do_not_block_others() {
     if !may_open_files() {
         return testkit::skip(format!("this user may not open {CONNECTIONS} files"));

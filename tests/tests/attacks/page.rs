@@ -9,7 +9,9 @@ fn every_attack_has_tests_that_exist() {
     let files = String::from_utf8(tracked.unwrap().stdout).unwrap();
     let sources = files.lines().filter_map(|file| fs::read_to_string(root.join(file)).ok());
     let sources: String = sources.collect();
-    let makefile = fs::read_to_string(root.join("Makefile")).unwrap();
+    let makefile = ["Makefile", "xtask/release.mk"]
+        .map(|file| fs::read_to_string(root.join(file)).unwrap())
+        .concat();
     let exists = |test: &str| match test.strip_prefix("make ") {
         Some(target) => makefile.contains(&format!("\n{target}:")),
         None => sources.contains(&format!("fn {test}(")),

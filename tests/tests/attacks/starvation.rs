@@ -65,7 +65,7 @@ impl Drop for ControlGroup {
 /// Attack 47: with 256 MiB a node refuses load instead of dying. Even if it is killed, no acknowledged write is
 /// lost.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "make test"]
+#[ignore = "make test-faults"]
 async fn nothing_acknowledged_is_lost_with_little_memory() {
     let Some(group) = ControlGroup::with_memory(256 << 20) else {
         return testkit::skip("this user cannot create a control group for memory");

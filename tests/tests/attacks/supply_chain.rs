@@ -21,7 +21,7 @@ fn only_listed_parts_of_the_sdk_are_features() {
     for package in packages() {
         let name = package["name"].as_str().unwrap();
         // These are tools for developers, and in no product.
-        if !["holdfast-bindings", "holdfast-fuzz", "holdfast-testkit"].contains(&name) {
+        if !["holdfast-bindings", "holdfast-fuzz"].contains(&name) {
             let features = package["features"].as_object().unwrap().keys();
             found.extend(features.filter(|it| *it != "default").map(|it| format!("{name}/{it}")));
         }

@@ -17,7 +17,7 @@ async fn openssl(to: &str, options: &[&str]) -> Option<String> {
 
 /// Attack 3: both ports accept TLS 1.3 only.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "make test"]
+#[ignore = "make test-faults"]
 async fn tls_before_1_3_is_refused() {
     let cluster = TestCluster::start(1).await;
     let public = http::address(&cluster.endpoints()[0]).to_string();

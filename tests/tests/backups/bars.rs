@@ -1,6 +1,6 @@
 //! The bars of staff survive the loss of their cluster.
 
-use crate::rescue::rescue;
+use crate::backups::rescue::rescue;
 use ops::cluster::operator;
 use tests::{TestCluster, admin, text};
 

@@ -1,12 +1,12 @@
 //! The journal outlives the certificates and the authority that have signed it.
 
-use crate::{admin, create_clock, text};
+use crate::backups::{admin, create_clock, text};
 use std::{fs, process::Stdio};
 use tests::{ClusterPlan, PATIENCE, TestCluster, eventually};
 use tokio::io::{AsyncBufReadExt, BufReader};
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "make test"]
+#[ignore = "make test-faults"]
 async fn a_writer_whose_certificate_has_expired_leaves_the_journal_intact() {
     let cluster = TestCluster::start(1).await;
     let Some(clock) = create_clock(cluster.scratch()) else {

@@ -1,13 +1,13 @@
 //! A drill stays within the room that its disk has, and scheduled work spares the node.
 
-use crate::{admin, create_large_wallet, text};
+use crate::backups::{admin, create_large_wallet, text};
 use jepsen::inject::disk::SmallDisk;
 use ops::cluster::Scratch;
 use proto::admin::StatusReply;
 use tests::{ClusterPlan, push_record, run};
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "make test"]
+#[ignore = "make test-faults"]
 async fn a_drill_takes_groups_in_turns_and_refuses_one_that_does_not_fit() {
     let mounts = Scratch::new("holdfast-test").unwrap();
     let Some(disk) = testkit::available(SmallDisk::mount(mounts.path(), 116)) else { return };
@@ -37,7 +37,7 @@ async fn a_drill_takes_groups_in_turns_and_refuses_one_that_does_not_fit() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "make test"]
+#[ignore = "make test-faults"]
 async fn a_scheduled_backup_spares_the_reserve_and_a_drill_waits_for_the_end_of_a_pause() {
     let mounts = Scratch::new("holdfast-test").unwrap();
     let Some(disk) = testkit::available(SmallDisk::mount(mounts.path(), 256)) else { return };

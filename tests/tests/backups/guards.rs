@@ -1,6 +1,6 @@
 //! Everything that destroys data for good needs two people.
 
-use crate::{admin, rotate, two_operators};
+use crate::backups::{admin, rotate, two_operators};
 use ops::cluster::{admin::operator_tls, nodes::Nodes};
 use proto::admin::EpochRequest;
 use serde_json::json;

@@ -1,6 +1,6 @@
 //! A backup names the key epochs that it needs, and counts only if its data keys open.
 
-use crate::{admin, rotate, text, two_operators};
+use crate::backups::{admin, rotate, text, two_operators};
 use ops::backup::{self, Archive, Phase, Progress, Signer, Trust};
 use ops::cluster::{admin::operator_tls, nodes::Nodes};
 use serde_json::json;

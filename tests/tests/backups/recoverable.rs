@@ -1,6 +1,6 @@
 //! G11: `recoverable` is true exactly while a restore keeps every change of members, and the journal stays small.
 
-use crate::{admin, create_clock, rotate, text};
+use crate::backups::{admin, create_clock, rotate, text};
 use client::Class;
 use proto::admin::{
     JournalRequest, Promise, RestoreBegin, RestoreRequest, StatusReply, restore_request::Step,
@@ -151,7 +151,7 @@ async fn journals_are_trimmed_and_a_new_archive_continues_the_newest_backup() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "make test"]
+#[ignore = "make test-faults"]
 async fn a_clock_that_is_ahead_once_deletes_no_backup_and_stops_no_schedule() {
     let plan = ClusterPlan::of(1);
     let Some(clock) = create_clock(plan.scratch()) else {

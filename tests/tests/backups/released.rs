@@ -220,7 +220,7 @@ async fn read(archive: &str) {
     fs::remove_dir_all(cluster.archive()).unwrap();
     let nodes = fs::read_dir(released.dir.join("unopened")).unwrap();
     let data = nodes.map(|node| node.unwrap().path().join("data")).filter(|data| data.exists());
-    crate::rescue::rescue(cluster, &Vec::from_iter(data), &[]).await.succeeded();
+    crate::backups::rescue::rescue(cluster, &Vec::from_iter(data), &[]).await.succeeded();
     let target = TestCluster::start_for_restore(cluster, 0).await;
     target.restore_with_journal(cluster, "").await.succeeded();
     released.check(&target.add_device(&released.code(), "new phone").await, &[]);

@@ -1,6 +1,6 @@
 //! Backups and journals from the directories of stopped nodes.
 
-use crate::{bodies, rotate};
+use crate::backups::{bodies, rotate};
 use client::{ClientError, Record, Refusal, Wallet};
 use std::{fs, path::Path, path::PathBuf, process::Command};
 use store::command::{SystemCommand, TransferStep};

@@ -1,6 +1,6 @@
 //! Restores on new clusters, with and without the journal.
 
-use crate::{bodies, create_clock, create_large_wallet, text};
+use crate::backups::{bodies, create_clock, create_large_wallet, text};
 use client::Class;
 use ops::cluster::{admin::operator_tls, nodes::Nodes};
 use proto::admin::StatusRequest;
@@ -160,7 +160,7 @@ async fn a_node_without_a_cluster_has_no_backup() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "make test"]
+#[ignore = "make test-faults"]
 async fn the_backup_of_a_restored_cluster_is_newer_than_one_with_a_wrong_date() {
     let lost = TestCluster::start(1).await;
     let Some(clock) = create_clock(lost.scratch()) else {

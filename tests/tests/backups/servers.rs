@@ -1,6 +1,6 @@
 //! Archives and the audit export on real Ceph, Swift and MinIO servers.
 
-use crate::{bodies, text};
+use crate::backups::{bodies, text};
 use std::process::Command;
 use tests::{ClusterPlan, Finished, TestCluster, binary, eventually, push_record, s3::S3, until};
 

@@ -1,6 +1,6 @@
 //! Backups and journals of clusters whose slots move.
 
-use crate::{bodies, create_large_wallet};
+use crate::backups::{bodies, create_large_wallet};
 use client::{ClientError, Record, Refusal};
 use ops::backup::{Archive, JournalWriter, Signer, Trust};
 use ops::cluster::{admin::operator_tls, nodes::Nodes};

@@ -1,7 +1,7 @@
 //! Attack 32: damaged, foreign and older backups, through the operator's commands. The tests of `ops` attack the
 //! archive alone, byte by byte.
 
-use crate::{bodies, create_large_wallet, text};
+use crate::backups::{bodies, create_large_wallet, text};
 use std::{
     collections::BTreeSet,
     fs,

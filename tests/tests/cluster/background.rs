@@ -1,6 +1,6 @@
 //! Background work waits for room, and for the end of a pause.
 
-use crate::{readiness::await_readyz, slots::add_photos};
+use crate::cluster::{readiness::await_readyz, slots::add_photos};
 use jepsen::inject::disk::SmallDisk;
 use serde_json::json;
 use std::fs;
@@ -20,7 +20,7 @@ async fn restart_with(cluster: &mut TestCluster, settings: &[(&str, &str, i64)])
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "make test"]
+#[ignore = "make test-faults"]
 async fn growth_moves_and_rewraps_wait_for_room() {
     let mounts = ops::cluster::Scratch::new("holdfast-test").unwrap();
     let Some(disk) = testkit::available(SmallDisk::mount(mounts.path(), 256)) else { return };
@@ -86,7 +86,7 @@ async fn a_pause_outlasts_a_power_loss_and_stops_a_resize_between_two_moves() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "make test"]
+#[ignore = "make test-faults"]
 async fn a_new_node_gets_its_replicas_only_when_it_has_room() {
     let mounts = ops::cluster::Scratch::new("holdfast-test").unwrap();
     let Some(disk) = testkit::available(SmallDisk::mount(mounts.path(), 256)) else { return };

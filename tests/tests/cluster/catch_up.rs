@@ -1,7 +1,7 @@
 //! A node that was away for longer than the log is kept catches up with a snapshot, even if it dies while it
 //! receives one.
 
-use crate::readiness::await_readyz;
+use crate::cluster::readiness::await_readyz;
 use ops::cluster::{admin::operator_tls, nodes::Nodes};
 use std::{
     io,

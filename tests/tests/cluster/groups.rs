@@ -43,7 +43,7 @@ async fn groups_are_added_and_merged_although_a_node_is_away_and_all_are_killed(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_default_cluster_has_one_group_until_a_sixth_node_joins() {
-    let mut cluster = crate::scale::plan(6, 0).setting("raft.group_mib", 16_384).create();
+    let mut cluster = crate::cluster::scale::plan(6, 0).setting("raft.group_mib", 16_384).create();
     cluster.form(&[0, 1, 2, 3, 4], 0).await;
     let writers = Writers::start(&cluster, 1, 100).await;
     writers.slow_down();
@@ -52,7 +52,7 @@ async fn a_default_cluster_has_one_group_until_a_sixth_node_joins() {
     cluster.join(5).await;
 
     cluster.await_slots(GROUP + 5, 3).await;
-    crate::scale::await_share(&cluster, 0..6, 3).await;
+    crate::cluster::scale::await_share(&cluster, 0..6, 3).await;
     admin(&cluster, "resize-groups 2").await.failed(1, "needs 6 wallet groups");
     tests::verify(&cluster, &writers.stop().await).await;
 }
@@ -61,7 +61,7 @@ async fn a_default_cluster_has_one_group_until_a_sixth_node_joins() {
 async fn a_cluster_adds_a_group_when_its_data_outgrows_the_others() {
     let mut cluster = ClusterPlan::of(1).setting("raft.group_mib", 1).start().await;
     let (mut phone, _) = cluster.create_wallet("phone").await;
-    crate::slots::add_photos(&mut phone, 6).await;
+    crate::cluster::slots::add_photos(&mut phone, 6).await;
 
     // Sizes count files only, which a stop writes.
     cluster.stop_node(0).await;

@@ -51,7 +51,7 @@ async fn a_witness_votes_but_is_not_ready_for_clients() {
 async fn nodes_stay_ready_while_one_wallet_group_has_a_majority() {
     let plan = ClusterPlan::in_dcs(&["a", "b", "c", "a", "b", "c"]).fixed_groups(2).with_metrics();
     let mut cluster = plan.setting("status_page.probe_s", 5).start().await;
-    crate::scale::await_share(&cluster, 0..6, 1).await;
+    crate::cluster::scale::await_share(&cluster, 0..6, 1).await;
     let groups = cluster.status(0).await.unwrap().groups;
     let nodes = |group: u32| {
         Vec::from_iter(

@@ -28,7 +28,7 @@ async fn await_end_of_move(cluster: &TestCluster, asked: usize) {
 async fn pushes_watches_and_recoveries_go_on_while_their_slots_move() {
     let cluster =
         ClusterPlan::in_dcs(&["a", "b", "c", "a", "b", "c"]).fixed_groups(2).start().await;
-    crate::scale::await_share(&cluster, 0..6, 1).await;
+    crate::cluster::scale::await_share(&cluster, 0..6, 1).await;
     let (mut phone, code) = cluster.create_wallet("phone").await;
     let (_watch, mut heads) = spawn_watch(cluster.add_device(&code, "tablet").await);
     let writers = Writers::start(&cluster, 2, 100).await;

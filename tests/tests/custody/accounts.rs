@@ -1,7 +1,7 @@
 //! Owners with an account at the identity provider, and registration.
 
-use crate::provider::{Provider, complete};
-use crate::{admin, assert_refused, lines, secret_file, wallet};
+use crate::custody::provider::{Provider, complete};
+use crate::custody::{admin, assert_refused, lines, secret_file, wallet};
 use client::{CreateOptions, Protection, Storage, Wallet};
 use tests::{ClusterPlan, TestCluster, push_record};
 
@@ -94,8 +94,9 @@ mod system {
         let stolen = stolen.into_shared();
         stolen.bind(&code, &provider.account(&cluster, "ada").await).await.unwrap();
         let link = tests::link::SlowLink::to(&cluster).await;
-        let login =
-            provider.log_in("holdfast-wallet", crate::provider::AUDIENCE, "ada", true).await;
+        let login = provider
+            .log_in("holdfast-wallet", crate::custody::provider::AUDIENCE, "ada", true)
+            .await;
         let ada = client::Client::from_settings(&link.settings).unwrap().account(login);
         let thief = async {
             let mut writes = 0_u32;

@@ -1,6 +1,6 @@
 //! One command ends the access of a member of staff.
 
-use crate::provider::code;
+use crate::custody::provider::code;
 use ops::cluster::admin::{connect, operator_tls};
 use ops::cluster::{nodes::Nodes, operator};
 use proto::admin::{BarRequest, IdentityRequest, JournalRequest, StatusRequest};

@@ -1,6 +1,6 @@
 //! A node with another key neither serves nor leads.
 
-use crate::{admin, await_epochs, restart};
+use crate::custody::{admin, await_epochs, restart};
 use ops::cluster::files::write_secret;
 use proto::admin::StatusReply;
 use std::fs;

@@ -1,6 +1,6 @@
 //! Erasure: its certificate, when it is final, and restores.
 
-use crate::{
+use crate::custody::{
     admin, assert_refused, await_epochs, lines, log_key, secret_file, text, two_operators,
     verify_text, wallet,
 };

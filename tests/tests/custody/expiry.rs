@@ -1,6 +1,6 @@
 //! Nodes report the ends of their credentials for other servers, in the metric of `HoldfastCertificateExpiring`.
 
-use crate::text;
+use crate::custody::text;
 use std::fs;
 use testkit::certificates::Subject;
 use tests::{ClusterPlan, free_port};
@@ -41,7 +41,7 @@ async fn a_node_refuses_an_end_that_is_no_date() {
         let mut cluster = ClusterPlan::of(1).create();
         let table =
             toml::Table::from_iter([("expires".into(), Vec::from_iter(entry.split(' ')).into())]);
-        crate::set_table(&cluster, "telemetry", Some(table));
+        crate::custody::set_table(&cluster, "telemetry", Some(table));
         let (code, log) = cluster.run_node(0).await;
         assert!(code == 2 && log.contains("NAME=YYYY-MM-DD"), "{entry}: {log}");
     }

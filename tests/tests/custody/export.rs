@@ -1,6 +1,6 @@
 //! The export of the audit log to a directory and to MinIO.
 
-use crate::{admin, audit, cli, holdfast, lines, log_key, text};
+use crate::custody::{admin, audit, cli, holdfast, lines, log_key, text};
 use std::{fs, process::Command};
 use tests::{ClusterPlan, Finished, GROUP, TestCluster, Writers, eventually, push_record, s3::S3};
 

@@ -1,7 +1,9 @@
 //! Key providers: SoftHSM2 and shares.
 
-use crate::token::{MODULE, PIN, Token};
-use crate::{admin, await_epochs, cli, restart, secret_file, set_table, text, two_operators};
+use crate::custody::token::{MODULE, PIN, Token};
+use crate::custody::{
+    admin, await_epochs, cli, restart, secret_file, set_table, text, two_operators,
+};
 use std::{fs, path::Path};
 use tests::{ClusterPlan, TestCluster, eventually, push_record};
 

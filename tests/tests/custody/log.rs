@@ -1,7 +1,7 @@
 //! The audit log as owners, auditors, cosigners and foreign programs see it.
 
-use crate::provider::{Provider, admin_as, complete};
-use crate::{admin, audit, cli, lines, log_key, text, verify_text, wallet};
+use crate::custody::provider::{Provider, admin_as, complete};
+use crate::custody::{admin, audit, cli, lines, log_key, text, verify_text, wallet};
 use proto::admin::StatusReply;
 use std::{collections::BTreeSet, fs, process::Command};
 use store::formats::AUDIT_LEVEL;
@@ -76,7 +76,7 @@ async fn a_request_that_cannot_wait_for_its_leaf_gets_it_after_a_crash() {
     cluster.admin(0).await.transfer(transfer).await.unwrap_err();
 
     for _ in 0..2 {
-        crate::restart(&mut cluster).await;
+        crate::custody::restart(&mut cluster).await;
         cluster.await_event(1, "operator admin: Transfer", 1).await;
     }
 }

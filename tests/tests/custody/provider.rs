@@ -1,6 +1,6 @@
 //! The identity provider of the tests, and requests with its tokens.
 
-use crate::{cli, holdfast, target};
+use crate::custody::{cli, holdfast, target};
 use client::{Account, Login, ProviderReply};
 use ops::cluster::{admin, ports::ReservedPort};
 use ops::login::{Flow, log_in};

@@ -1,7 +1,7 @@
 //! Roles, step-up authentication, and the second person.
 
-use crate::provider::{Provider, admin_as, call, code, complete};
-use crate::{admin, assert_refused, two_operators};
+use crate::custody::provider::{Provider, admin_as, call, code, complete};
+use crate::custody::{admin, assert_refused, two_operators};
 use client::Record;
 use services::methods::{METHODS, Method};
 use services::{Audit, Role, SecondPerson};
@@ -126,7 +126,7 @@ mod system {
             complete(&cluster, "admin login --browser --mfa", person).await.succeeded();
         }
         admin_as(&cluster, "ada", "keys rotate").await.succeeded();
-        crate::await_epochs(&cluster, &["unused", "current"]).await;
+        crate::custody::await_epochs(&cluster, &["unused", "current"]).await;
 
         let erase = format!("wallet erase {} --reason ticket-7", phone.id());
         for action in [

@@ -1,7 +1,7 @@
 //! Rotation under load, and two seals.
 
-use crate::token::{MODULE, Token};
-use crate::{admin, await_epochs, log_key, restart, set_table, two_operators};
+use crate::custody::token::{MODULE, Token};
+use crate::custody::{admin, await_epochs, log_key, restart, set_table, two_operators};
 use futures::future::join_all;
 use proto::admin::StatusReply;
 use std::{fs, path::Path};

@@ -1,7 +1,7 @@
 //! Who decides on the schedule of key epochs, and what keeps an erasure from being final.
 
-use crate::erasure::certified;
-use crate::{admin, await_epochs, restart, set_table, two_operators};
+use crate::custody::erasure::certified;
+use crate::custody::{admin, await_epochs, restart, set_table, two_operators};
 use proto::admin::StatusReply;
 use std::fs;
 use tests::{ClusterPlan, TestCluster, until};

@@ -1,9 +1,9 @@
 //! G4: no user data, and no key that opens it, is on a server: not in a file, a log, a trace or a snapshot, and not in
 //! the data that the database compresses.
 
-use crate::provider::{AUDIENCE, Provider, admin_as, call, complete, steal};
-use crate::token::{MODULE, PIN, Token};
-use crate::{admin, await_epochs, secret_file, text};
+use crate::custody::provider::{AUDIENCE, Provider, admin_as, call, complete, steal};
+use crate::custody::token::{MODULE, PIN, Token};
+use crate::custody::{admin, await_epochs, secret_file, text};
 use base64::{Engine as _, prelude::BASE64_STANDARD, prelude::BASE64_URL_SAFE_NO_PAD};
 use client::{Account, Login, Record};
 use sha2::{Digest, Sha256};

@@ -1,6 +1,6 @@
 //! A token of SoftHSM2 that all nodes of a cluster share.
 
-use crate::{secret_file, text};
+use crate::custody::{secret_file, text};
 use std::{
     fs,
     path::{Path, PathBuf},

@@ -1,6 +1,6 @@
 //! Devices return to a restored cluster what it has lost.
 
-use crate::{names, restore};
+use crate::devices::{names, restore};
 use client::{Class, Comparison, Healed, Record};
 use tests::{ClusterPlan, TestCluster, push_record};
 

@@ -1,6 +1,6 @@
 //! A node, the client's verification and a model of the rules agree on random sequences of signed links.
 
-use crate::channel;
+use crate::devices::channel;
 use crypto::opaque::{Handle, Registration, Verifier};
 use crypto::{MemberKeys, RecoveryCode, RevokerCode, SoftwareMember};
 use proto::v1::{self, pull_reply::Part, wallets_client::WalletsClient};

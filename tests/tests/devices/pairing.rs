@@ -1,6 +1,6 @@
 //! One device pairs another.
 
-use crate::{channel, end_sessions, names, restore, with_clock};
+use crate::devices::{channel, end_sessions, names, restore, with_clock};
 use client::{
     AccessError, Class, Comparison, JoinOptions, Joining, Protection, Scope, Settings, Storage,
 };
@@ -66,7 +66,7 @@ async fn pairing_works_once_across_nodes_and_a_failover() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "make test"]
+#[ignore = "make test-faults"]
 async fn pairings_expire_and_those_by_digits_are_limited() {
     let Some((plan, clock)) = with_clock(1) else { return };
     let cluster = plan.start().await;
@@ -158,7 +158,7 @@ async fn a_new_device_refuses_a_state_before_that_of_the_device_that_pairs_it() 
             inject(to, pairing.mailbox, number, read(from, pairing.mailbox, number).await).await;
         }
         let added = read(&cluster, pairing.mailbox, 4).await;
-        crate::links::copy_last_link(&code, &cluster, &copy).await;
+        crate::devices::links::copy_last_link(&code, &cluster, &copy).await;
         inject(&copy, pairing.mailbox, 4, added).await;
     };
     let approve = async {

@@ -1,6 +1,6 @@
 //! Recovery with a passphrase, and the limit on attempts.
 
-use crate::{channel, names, restore, with_clock};
+use crate::devices::{channel, names, restore, with_clock};
 use client::{AccessError, Handle, Keep, PassphraseAccess, RecoveryCode, Secret, Storage};
 use crypto::opaque::Attempt;
 use proto::convert::detail_of;
@@ -71,7 +71,7 @@ async fn the_newest_passphrase_recovers_the_wallet_and_revokes_its_devices() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "make test"]
+#[ignore = "make test-faults"]
 async fn the_limit_holds_on_every_node_after_a_failover_and_after_a_restore() {
     let (Some((plan, clock)), Some((target, its_clock))) = (with_clock(3), with_clock(1)) else {
         return;

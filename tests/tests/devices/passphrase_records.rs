@@ -1,6 +1,6 @@
 //! The record of a recovery passphrase goes with its member or wallet.
 
-use crate::restore;
+use crate::devices::restore;
 use client::{AccessError, Client, Handle, Wallet};
 use tests::{ClusterPlan, TestCluster, eventually, push_record, set_passphrase};
 

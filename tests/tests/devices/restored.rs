@@ -1,6 +1,6 @@
 //! Every member continues a wallet whose journal is newer than its backup, and devices then return their changes.
 
-use crate::{names, restore};
+use crate::devices::{names, restore};
 use client::{
     Class, Codes, CreateOptions, Healed, Keep, PassphraseAccess, Protection, Record, RecoveryCode,
     Revoker, RevokerCode, Sharing, Storage, SyncPolicy, Wallet,

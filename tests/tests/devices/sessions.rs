@@ -3,7 +3,7 @@
 use client::{Client, Keep, Storage};
 use tests::{TestCluster, push_record, recover_options};
 
-use crate::{end_sessions, names};
+use crate::devices::{end_sessions, names};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_planned_recovery_replaces_a_session_whose_key_epoch_was_destroyed() {

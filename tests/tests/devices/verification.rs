@@ -12,7 +12,7 @@ use sync::draft::{self, Chain, RecordChanges};
 use tests::{ClusterPlan, push_record, recover_options, set_passphrase};
 use types::RecordId;
 
-use crate::{channel, links::pull};
+use crate::devices::{channel, links::pull};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_load_skips_old_heads_and_proves_them_on_demand() {

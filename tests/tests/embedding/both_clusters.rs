@@ -1,6 +1,6 @@
 //! One suite for the cluster in memory and for real nodes: key-value calls, and all else that the former promises.
 
-use crate::{create, data_key};
+use crate::embedding::{create, data_key};
 use client::{
     AccessError, Client, ClientError, Event, JoinOptions, Keep, KeyValue, Page, Record,
     RecoveryCode, Scope, SharedWallet, Storage, WriteError, testing::Cluster,
@@ -22,7 +22,7 @@ macro_rules! suite {
         async fn real_nodes_pass_the_same_cases() {
             let cluster = TestCluster::start(3).await;
             cluster.await_newest_level().await;
-            $(Box::pin($case(Box::pin(User::new(crate::connect(&cluster))).await)).await;)*
+            $(Box::pin($case(Box::pin(User::new(crate::embedding::connect(&cluster))).await)).await;)*
         }
     };
 }

@@ -1,6 +1,6 @@
 //! Errors of the SDK suit an app, which has no command line.
 
-use crate::{connect, data_key};
+use crate::embedding::{connect, data_key};
 use client::{Storage, Violation};
 use tests::TestCluster;
 use types::FollowRefused;

@@ -8,7 +8,7 @@ use ops::cluster::Signal;
 use tests::{ClusterPlan, PATIENCE, TestCluster};
 use tokio::time::{sleep, timeout};
 
-use crate::{connect, create, data_key, read, write};
+use crate::embedding::{connect, create, data_key, read, write};
 
 async fn watch_online(wallet: &SharedWallet) -> Watch {
     let mut watch = wallet.watch();

@@ -15,7 +15,7 @@ use futures::future::{BoxFuture, pending};
 use sync::random::rng;
 use tests::{ClusterPlan, TestCluster, push_record};
 
-use crate::{connect, create, data_key, read, write};
+use crate::embedding::{connect, create, data_key, read, write};
 
 /// Keys behind asynchronous calls, which can stop answering.
 struct Remote {

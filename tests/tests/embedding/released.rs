@@ -2,7 +2,7 @@
 
 mod calls;
 
-use crate::{connect, create, data_key};
+use crate::embedding::{connect, create, data_key};
 use calls::{Device, READS, WRITES, only};
 use client::{RecoveryCode, Storage};
 use serde_json::json;

@@ -4,7 +4,7 @@ use client::{Client, ClientError, Protection, Record, Storage, TransactionError,
 use futures::future::join_all;
 use tests::{ClusterPlan, TestCluster};
 
-use crate::{connect, create, data_key, read, write};
+use crate::embedding::{connect, create, data_key, read, write};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_later_write_on_another_replica_wins_and_no_device_is_added() {

@@ -6,7 +6,7 @@ use client::{Deadlines, Event, Record, Storage, Watch};
 use futures::{StreamExt, future::join_all};
 use tests::{PATIENCE, TestCluster};
 
-use crate::{connect, create, data_key, write};
+use crate::embedding::{connect, create, data_key, write};
 
 async fn next(watch: &mut Watch) -> Event {
     tokio::time::timeout(PATIENCE, watch.next()).await.unwrap().unwrap().unwrap()

@@ -2,7 +2,7 @@
 //! and messages, settings, metrics.
 //!
 //! `tests/surface/` lists them, one per line. A test fails if a line is missing in the program: keep the old name as
-//! an alias. New names have to be listed: `HOLDFAST_BLESS=1 cargo test -p holdfast-tests --test interfaces` adds lines and
+//! an alias. New names have to be listed: `HOLDFAST_BLESS=1 cargo test -p holdfast-tests --test clusters interfaces::` adds lines and
 //! never removes one.
 
 use prost::Message;

@@ -4,7 +4,7 @@ mod presenting;
 mod receiving;
 mod updating;
 
-use crate::support::{World, query};
+use crate::lifecycle::support::{World, query};
 use issuer::Format;
 use ops::cluster::files::write_secret;
 use serde_json::Value;

@@ -18,7 +18,7 @@ use client::{
 use issuer::{DOC_TYPE, Flow, Format, OfferOptions, Settings, VCT};
 use tests::TestCluster;
 
-use crate::support::{ERIKA, Parties, World, log_in, query};
+use crate::lifecycle::support::{ERIKA, Parties, World, log_in, query};
 
 async fn new_wallet(cluster: &TestCluster) -> SharedWallet {
     cluster.create_wallet("phone").await.0.into_shared()

@@ -19,7 +19,7 @@ use proptest::strategy::ValueTree;
 use proptest::test_runner::TestRunner;
 use serde_json::json;
 
-use crate::support::{ERIKA, PASSING_FAULTS, World, answer, http, query};
+use crate::lifecycle::support::{ERIKA, PASSING_FAULTS, World, answer, http, query};
 
 const DEVICES: usize = 3;
 const COPIES: usize = 8;

@@ -109,7 +109,8 @@ impl Counterpart {
     /// Calls one of its controls.
     pub(crate) async fn call(&self, name: &str, arguments: Value) -> Value {
         let url = format!("{}/control/{name}", self.ready["url"].as_str().unwrap());
-        let request = crate::support::http().post(url).header("content-type", "application/json");
+        let request =
+            crate::lifecycle::support::http().post(url).header("content-type", "application/json");
         let answer = request.body(arguments.to_string()).send().await.unwrap();
         let answer = answer.text().await.unwrap();
         serde_json::from_str(&answer).unwrap_or_else(|_| panic!("{name} has failed: {answer}"))

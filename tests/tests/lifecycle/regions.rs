@@ -1,6 +1,6 @@
 //! Residency: the choice of a region, and the data centres that hold a wallet.
 
-use crate::processes::{Background, Profile, private_file};
+use crate::lifecycle::processes::{Background, Profile, private_file};
 use proto::admin::{Group, StatusReply};
 use serde_json::{Value, json};
 use std::{collections::BTreeSet, iter, net::TcpListener};

@@ -1,6 +1,6 @@
 //! The issuer for trials: what it refuses, its controls, and `holdfast dev --issuer`.
 
-use crate::support::{ERIKA, http};
+use crate::lifecycle::support::{ERIKA, http};
 use axum::body::{Body, to_bytes};
 use credentials::{Item, status::TrustAnchors};
 use crypto::{dpop, es256::SoftwareKey, jwk, jws};

@@ -1,6 +1,6 @@
 //! The commands of an owner whose records another device has replaced with unreadable ones.
 
-use crate::processes::{Profile, private_file};
+use crate::lifecycle::processes::{Profile, private_file};
 use jepsen::workload::sign_unreadable_records;
 use serde_json::json;
 use tests::{TestCluster, push_record, run, text};

@@ -13,7 +13,7 @@ use issuer::{Content, Format, OfferOptions, Settings};
 use serde_json::{Value, json};
 use tests::{ClusterPlan, PATIENCE};
 
-use crate::support::{ERIKA, World, query};
+use crate::lifecycle::support::{ERIKA, World, query};
 
 mod copies;
 mod policies;

@@ -1,9 +1,27 @@
-//! The pages whose addresses `holdfast dev` prints.
+//! `holdfast dev`: README's example, and the pages whose addresses it prints.
 
-use crate::{page::Block, site::Site};
+use crate::operating::{
+    page::{self, Block},
+    site::Site,
+};
 
 #[test]
-#[ignore = "make test"]
+fn the_example_of_the_readme_runs_as_it_is() {
+    const ENDPOINT: &str = "https://127.0.0.1:7600";
+    let mut site = Site::new();
+    let mut blocks = page::blocks("../../README.md#try-it").into_iter();
+
+    let started = site.run(&blocks.next().unwrap());
+
+    // Another test, or the developer's own cluster, may have the port.
+    let endpoint = started.split_whitespace().find(|word| word.starts_with("https://")).unwrap();
+    assert!(endpoint == ENDPOINT || started.contains("port 7600 is taken"), "{started}");
+    let devices = blocks.next().unwrap();
+    site.run(&Block { commands: devices.commands.replace(ENDPOINT, endpoint), ..devices });
+}
+
+#[test]
+#[ignore = "make test-faults"]
 fn dev_names_a_console_that_opens_and_a_status_page_that_measures() {
     let mut site = Site::new();
     let dev =

@@ -1,6 +1,6 @@
 //! The scripts of `deploy/systemd` stop before they do harm.
 
-use crate::{CREATE, page::Block, site::Site};
+use crate::operating::{CREATE, page::Block, site::Site};
 
 const RESTART: &str = "deploy/systemd/restart.sh 10.0.0.1=new-cluster/a 10.0.1.1=new-cluster/b";
 
@@ -9,7 +9,7 @@ fn refused(exit_code: i32, commands: &str, reason: &str) -> Block {
 }
 
 #[test]
-#[ignore = "make test"]
+#[ignore = "make test-faults"]
 fn mistakes_leave_the_other_nodes_running() {
     let mut site = Site::new();
     site.follow(&[CREATE]);
@@ -50,7 +50,7 @@ fn mistakes_leave_the_other_nodes_running() {
 }
 
 #[test]
-#[ignore = "make test"]
+#[ignore = "make test-faults"]
 fn an_upgrade_tries_the_new_program_and_keeps_the_old_one() {
     let mut site = Site::new();
     site.follow(&[CREATE]);

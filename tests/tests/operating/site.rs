@@ -7,7 +7,7 @@
 //! * Buckets are directories, unless the test brings a server.
 //! * Each block runs in its own `sh -eu`, in a directory that looks like a checkout. It inherits exported variables.
 
-use crate::page::{self, Block};
+use crate::operating::page::{self, Block};
 use std::{
     fs::{self, File},
     net::TcpListener,

@@ -1,6 +1,6 @@
 //! Checks of the pages that need no cluster.
 
-use crate::{CREATE, NOT_RUN, RUN, page, system};
+use crate::operating::{CREATE, NOT_RUN, RUN, page, system};
 use std::{collections::BTreeSet, fs, path::Path};
 use tests::tools::repository;
 

@@ -11,7 +11,7 @@ mod promtool;
 
 pub(crate) use promtool::Promtool;
 
-use crate::give_clock;
+use crate::operations::give_clock;
 use client::{Deadlines, Record, Wallet};
 use jepsen::inject::disk::SmallDisk;
 use ops::cluster::{Scratch, Signal, files::write_secret};

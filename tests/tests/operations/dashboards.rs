@@ -1,6 +1,6 @@
 //! The dashboards get data from a real Prometheus, and the index template for OpenSearch fits the logs.
 
-use crate::{free_port, http};
+use crate::operations::{free_port, http};
 use serde_json::{Value, json};
 use std::fs;
 use tests::{ClusterPlan, Writers, push_record, tools, until};

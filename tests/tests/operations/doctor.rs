@@ -1,6 +1,6 @@
 //! `holdfast doctor` finds each fault, names a remedy, and finds nothing in a healthy cluster.
 
-use crate::{give_clock, restart_behind};
+use crate::operations::{give_clock, restart_behind};
 use jepsen::inject::{
     calls::{Injected, SYNCS},
     disk::SmallDisk,
@@ -39,7 +39,7 @@ async fn await_problems(cluster: &TestCluster, expected: &[&str]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "make test"]
+#[ignore = "make test-faults"]
 async fn the_faults_of_a_cluster_are_found_also_without_a_quorum() {
     let mut cluster = ClusterPlan::of(3).start().await;
     await_problems(&cluster, &["cluster backup", "cluster drill", "cluster recoverable"]).await;
@@ -78,7 +78,7 @@ async fn the_faults_of_a_cluster_are_found_also_without_a_quorum() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "make test"]
+#[ignore = "make test-faults"]
 async fn a_machine_is_checked_while_its_node_is_down() {
     let mounts = Scratch::new("holdfast-test").unwrap();
     let Some(disk) = testkit::available(SmallDisk::mount(mounts.path(), 32)) else { return };

@@ -1,19 +1,14 @@
-//! Console and status page, by plain HTTP. The pages have no scripts, so a browser is needed only for screenshots.
+//! Console and status page, by plain HTTP. The pages have no scripts, so a browser is needed only for accessibility.
 
 use proto::admin::StatusReply;
 use std::fs;
 use tests::{ClusterPlan, TestCluster, Writers, http, run, tools, until, voters};
 
-/// With `HOLDFAST_BLESS=1`, checks a page of the first node for accessibility in Chromium, and puts its picture into the docs.
-async fn photograph(cluster: &TestCluster, picture: &str) {
-    if std::env::var_os("HOLDFAST_BLESS").is_none() {
-        return;
+/// With `HOLDFAST_BLESS=1`, checks a page for accessibility in a state that the manual's screenshots do not show.
+async fn check_accessibility(cluster: &TestCluster, page: &str) {
+    if std::env::var_os("HOLDFAST_BLESS").is_some() {
+        tools::take_screenshot(cluster, page, cluster.scratch()).await;
     }
-    let Some(mut node) = tools::tool("chromium").and(tools::tool("node")) else { return };
-    node.arg(tools::repository("tests/deploy/browser.js")).args([picture, &cluster.endpoints()[0]]);
-    node.args([cluster.dir(), &tools::repository("docs/operating/screenshots")]);
-    let done = run(node).await;
-    assert!(done.code == 0, "{}", done.err);
 }
 
 /// Opens a page of the console as the operator, or sends it a form, and checks that the answer has these texts.
@@ -40,7 +35,7 @@ async fn curl(cluster: &TestCluster, stem: &str, path: &str, options: &[&str]) -
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "make test"]
+#[ignore = "make test-faults"]
 async fn an_operator_transfers_joins_drains_and_backs_up_and_sees_a_lost_quorum() {
     let mut cluster = ClusterPlan::of(3).node("dc3").wallet_groups(2).with_archive().create();
     cluster.form(&[0, 1, 2], 2).await;
@@ -51,7 +46,6 @@ async fn an_operator_transfers_joins_drains_and_backs_up_and_sees_a_lost_quorum(
     cluster.await_status(0, "pushes are counted", has_pushes).await;
     let written = writers.stop().await;
 
-    photograph(&cluster, "console").await;
     let join = format!("node={}", cluster.nodes()[3].peer);
     for (path, form, texts) in [
         ("", None, &["Zero loss", "1 of 1 up", "/console/drain?node=n3"][..]),
@@ -78,11 +72,11 @@ async fn an_operator_transfers_joins_drains_and_backs_up_and_sees_a_lost_quorum(
         })
         .await;
     assert_page(&cluster, "", None, &["does not hold", "has no leader", "0 of 1 up"]).await;
-    photograph(&cluster, "console-phone").await;
+    check_accessibility(&cluster, "console").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "make test"]
+#[ignore = "make test-faults"]
 async fn only_an_operator_on_a_page_of_the_console_changes_anything() {
     let cluster = TestCluster::start(3).await;
     let own = format!("origin: {}", cluster.endpoints()[0]);
@@ -148,5 +142,5 @@ async fn the_status_page_shows_an_outage_keeps_it_and_reveals_nothing_else() {
     assert!(fs::exists(cluster.data(0).join("uptime.json")).unwrap());
     let page = await_page(&cluster, "Resolved after").await;
     assert!(page.contains("content-security-policy: default-src 'none'; style-src 'self';"));
-    photograph(&cluster, "status").await;
+    check_accessibility(&cluster, "status").await;
 }

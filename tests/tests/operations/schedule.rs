@@ -111,7 +111,7 @@ const FAULTS: [u16; 8] = [0, 200, 409, 200, 500, 200, 503, 200];
 
 /// Passes one request. Returns `None` if the connection breaks.
 async fn relay(mut client: TcpStream, server: SocketAddr, writes: &AtomicUsize) -> Option<()> {
-    let (head, body) = crate::read_request(&mut client).await?;
+    let (head, body) = crate::operations::read_request(&mut client).await?;
     let fault = if !head.starts_with("PUT") {
         200
     } else {
@@ -127,7 +127,7 @@ async fn relay(mut client: TcpStream, server: SocketAddr, writes: &AtomicUsize) 
     match fault {
         0 => Some(()),
         200 => client.write_all(&response).await.ok(),
-        _ => crate::respond(&mut client, fault, "").await,
+        _ => crate::operations::respond(&mut client, fault, "").await,
     }
 }
 

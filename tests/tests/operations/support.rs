@@ -1,6 +1,6 @@
 //! Reports for tickets: their content, and their way from a real Alertmanager to a ticket system.
 
-use crate::{free_port, http};
+use crate::operations::{free_port, http};
 use ops::cluster::files::write_secret;
 use serde_json::{Value, json};
 use std::{fs, path::Path, process::Command};
@@ -77,8 +77,8 @@ async fn receive(tickets: &TcpListener, status: u16) -> (String, Vec<u8>) {
     let accepted =
         tokio::time::timeout(tests::PATIENCE, tickets.accept()).await.expect("a request");
     let mut stream = accepted.unwrap().0;
-    let request = crate::read_request(&mut stream).await.unwrap();
-    crate::respond(&mut stream, status, r#"{"key":"OPS-7"}"#).await.unwrap();
+    let request = crate::operations::read_request(&mut stream).await.unwrap();
+    crate::operations::respond(&mut stream, status, r#"{"key":"OPS-7"}"#).await.unwrap();
     request
 }
 

@@ -1,7 +1,7 @@
 //! A verifier process under faults: its alerts, and a clock that jumps back.
 
-use crate::alerts::{Promtool, Recording, Samples, samples};
-use crate::{free_port, http};
+use crate::operations::alerts::{Promtool, Recording, Samples, samples};
+use crate::operations::{free_port, http};
 use issuer::{Authority, Content, Issuer, Server, VCT};
 use jepsen::inject::clock::Clock;
 use net::outbound::{self, Answer};
@@ -120,7 +120,7 @@ impl Edge {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "make test"]
+#[ignore = "make test-faults"]
 async fn a_clock_that_jumps_back_does_not_keep_a_list_fresh() {
     let directory = tempfile::tempdir().unwrap();
     let Some(clock) = testkit::available(Clock::right(directory.path().join("clock"))) else {

@@ -4,7 +4,7 @@ use std::net::TcpListener;
 use tests::{ClusterPlan, push_record};
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "make test"]
+#[ignore = "make test-faults"]
 async fn nodes_and_devices_talk_over_ipv6() {
     if TcpListener::bind("[::1]:0").is_err() {
         return testkit::skip("loopback has no IPv6 address");

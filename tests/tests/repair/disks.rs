@@ -17,7 +17,7 @@ fn inject(cluster: &TestCluster, node: usize, effect: &str) -> Option<Injected> 
 
 /// A failed sync ends the process with the reason. The others go on, and the node comes back with its disk.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-#[ignore = "make test"]
+#[ignore = "make test-faults"]
 async fn a_failed_sync_ends_the_process() {
     let mut cluster = TestCluster::start(3).await;
     let writers = Writers::start(&cluster, 2, 600).await;
@@ -37,7 +37,7 @@ async fn a_failed_sync_ends_the_process() {
 
 /// The syncs of a follower take a second each. Pushes do not wait for them.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-#[ignore = "make test"]
+#[ignore = "make test-faults"]
 async fn a_slow_disk_of_a_follower_does_not_slow_pushes() {
     let cluster = TestCluster::start(3).await;
     let (mut phone, _) = cluster.create_wallet("phone").await;
@@ -56,7 +56,7 @@ async fn a_slow_disk_of_a_follower_does_not_slow_pushes() {
 /// A leader whose syncs take far longer than those of its peers transfers leadership, and does not get it back
 /// while its disk is slow.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-#[ignore = "make test"]
+#[ignore = "make test-faults"]
 async fn a_leader_with_a_slow_disk_transfers_leadership() {
     let cluster = TestCluster::start(3).await;
     let writers = Writers::start(&cluster, 2, 600).await;
@@ -100,7 +100,7 @@ async fn start_on_small_disks(
 /// pushes are refused with a named error. Revocations pass, also from a device whose push was refused, and reads go
 /// on. With free space everything works again, without a restart.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-#[ignore = "make test"]
+#[ignore = "make test-faults"]
 async fn disks_below_their_reserve_refuse_pushes_but_not_revocations() {
     let mounts = Scratch::new("holdfast-test").unwrap();
     let Some((disks, cluster)) = start_on_small_disks(&mounts, &[0, 1, 2]).await else { return };
@@ -144,7 +144,7 @@ async fn disks_below_their_reserve_refuse_pushes_but_not_revocations() {
 
 /// Garbage takes the disk to its reserve of 15 MiB many times. These pushes would fill that in under a second.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "make test"]
+#[ignore = "make test-faults"]
 async fn a_node_with_default_settings_outlasts_overwrites_on_a_small_disk() {
     const RECORDS: usize = 32;
     let mounts = Scratch::new("holdfast-test").unwrap();
@@ -171,7 +171,7 @@ async fn a_node_with_default_settings_outlasts_overwrites_on_a_small_disk() {
 /// On a full disk the process ends and says so. No acknowledged write is lost, and the node comes back when there
 /// is space.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-#[ignore = "make test"]
+#[ignore = "make test-faults"]
 async fn a_full_disk_ends_the_process() {
     let mounts = Scratch::new("holdfast-test").unwrap();
     let Some((disks, mut cluster)) = start_on_small_disks(&mounts, &[2]).await else { return };
@@ -191,7 +191,7 @@ async fn a_full_disk_ends_the_process() {
 
 /// All nodes lose power at one moment, and with it all unsynced data. Every acknowledged write is still there.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-#[ignore = "make test"]
+#[ignore = "make test-faults"]
 async fn acknowledged_pushes_survive_the_loss_of_power_everywhere() {
     let mounts = Scratch::new("holdfast-test").unwrap();
     let (mut plan, mut disks) = (ClusterPlan::of(3), Vec::new());

@@ -201,7 +201,7 @@ async fn damaged_log_entries_on_all_nodes_cost_no_node_its_id() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-#[ignore = "make test"]
+#[ignore = "make test-faults"]
 async fn a_repair_that_lacks_room_begins_when_there_is_some() {
     let mounts = ops::cluster::Scratch::new("holdfast-test").unwrap();
     let Some(disk) = testkit::available(SmallDisk::mount(mounts.path(), 256)) else { return };

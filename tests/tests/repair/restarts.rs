@@ -129,7 +129,7 @@ async fn a_quiet_group_reports_different_digests_and_a_majority_decides() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-#[ignore = "make test"]
+#[ignore = "make test-faults"]
 async fn a_snapshot_waits_for_room_until_the_majority_needs_it() {
     let plan = ClusterPlan::of(3).setting("raft.snapshot_entries", 100).with_metrics();
     let mounts = ops::cluster::Scratch::new("holdfast-test").unwrap();

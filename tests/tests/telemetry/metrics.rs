@@ -15,7 +15,7 @@ use tests::{ClusterPlan, push_record, until};
 
 const INTRODUCTION: &str = "# Metrics
 
-<!-- Generated: HOLDFAST_BLESS=1 cargo test -p holdfast-tests --test telemetry -->
+<!-- Generated: HOLDFAST_BLESS=1 cargo test -p holdfast-tests --test clusters telemetry:: -->
 
 All metrics of a node, by the [guarantee](guarantees.md) that they measure. The format is Prometheus text 0.0.4, or
 OpenMetrics 1.0 if the client accepts it. [Monitoring](operating/monitoring.md#alerts) says how to read them.
@@ -99,8 +99,7 @@ fn the_page_describes_all_metrics() {
     if env::var_os("HOLDFAST_BLESS").is_some() {
         fs::write(&file, &expected).unwrap();
     }
-    let bless =
-        "run HOLDFAST_BLESS=1 cargo test -p holdfast-tests --test telemetry, then read the diff";
+    let bless = "run HOLDFAST_BLESS=1 cargo test -p holdfast-tests --test clusters telemetry::, then read the diff";
     assert_eq!(fs::read_to_string(file).unwrap_or_default(), expected, "{bless}");
 }
 

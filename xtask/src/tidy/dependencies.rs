@@ -1,11 +1,9 @@
 //! Checks that crates depend on lower layers only: the table of ARCHITECTURE.md against `cargo metadata`.
 
-use anyhow::{Context, Result};
 use serde_json::Value;
-use std::{path::Path, process::Command};
 
 /// Workspace crates that each crate may depend on, dev-dependencies included. `tests` may use every
-/// product crate, and the tests of all crates `testkit`.
+/// product crate.
 const MAY_USE: &[(&str, &str)] = &[
     ("types", ""),
     ("crypto", "types"),
@@ -39,9 +37,14 @@ const MAY_USE: &[(&str, &str)] = &[
         "types crypto proto net audit sync client store raft services api node ops cli jepsen testkit credentials issuer verifier",
     ),
     ("fuzz", "types crypto proto audit credentials client store raft kms services api node"),
-    ("testkit", "types crypto net store"),
+    ("testkit", "types crypto net"),
+    ("test-wallet", "types store"),
+    ("workspace-hack", "crypto proto tls"),
     ("xtask", ""),
 ];
+
+/// Every crate may have these as dev-dependencies.
+const FOR_TESTS: [&str; 3] = ["testkit", "test-wallet", "workspace-hack"];
 
 /// Libraries that only these crates may depend on, so that their types and risks do not spread.
 const CONFINED: [(&str, &[&str]); 8] = [
@@ -57,17 +60,8 @@ const CONFINED: [(&str, &[&str]); 8] = [
 
 const PREFIX: &str = "holdfast-";
 
-pub(super) fn check(root: &Path) -> Result<Vec<String>> {
-    let output = Command::new(env!("CARGO"))
-        .args(["metadata", "--format-version=1", "--no-deps", "--locked", "--offline"])
-        .current_dir(root)
-        .output()
-        .context("run cargo metadata")?;
-    let error = String::from_utf8_lossy(&output.stderr);
-    anyhow::ensure!(output.status.success(), "cargo metadata failed: {error}");
-    let metadata: Value = serde_json::from_slice(&output.stdout).context("read cargo metadata")?;
-    let packages = metadata["packages"].as_array().context("cargo metadata names no packages")?;
-    Ok(packages.iter().flat_map(package).collect())
+pub(super) fn check(packages: &[Value]) -> Vec<String> {
+    packages.iter().flat_map(package).collect()
 }
 
 fn package(package: &Value) -> Vec<String> {
@@ -88,7 +82,8 @@ fn package(package: &Value) -> Vec<String> {
         let used = dependency["name"].as_str().unwrap_or_default();
         let for_tests = dependency["kind"] == "dev";
         let is_allowed = |own: &str| {
-            allowed.split(' ').any(|allowed| allowed == own) || own == "testkit" && for_tests
+            allowed.split(' ').any(|allowed| allowed == own)
+                || for_tests && FOR_TESTS.contains(&own)
         };
         if used.strip_prefix(PREFIX).is_some_and(|own| !is_allowed(own)) {
             findings.push(format!("{name} uses {used}: dependencies point down only"));

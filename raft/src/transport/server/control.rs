@@ -198,7 +198,7 @@ mod tests {
 
     use super::*;
     use crate::membership::request::OperationId;
-    use testkit::wallet::{Draft, device};
+    use test_wallet::{Draft, device};
 
     #[test]
     fn nodes_propose_admin_commands_only() {

@@ -5,7 +5,7 @@ use store::command::SystemCommand;
 use store::formats::{AUDIT_LEVEL, FIRST_LEVEL, Levels, level_of};
 use store::keys::Key;
 use store::rows::Register;
-use testkit::wallet::{Draft, device};
+use test_wallet::{Draft, device};
 use types::{GroupId, Slot};
 
 use super::{Lines, check, independent, rows};

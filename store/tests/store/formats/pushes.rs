@@ -4,7 +4,7 @@ use store::command::Push;
 use store::formats::{CONTROL_LEVEL, Levels};
 use store::keys::Key;
 use store::{Command, Policy, Reply};
-use testkit::wallet::{Draft, Edit, device};
+use test_wallet::{Draft, Edit, device};
 use types::{Ciphertext, Frontier, HeadHash, tagged};
 
 use super::{apply, check, rows};

@@ -17,7 +17,7 @@ use store::command::{Push, SystemCommand};
 use store::engine::memory::Crash;
 use store::read::Changes;
 use store::{Policy, Reply};
-use testkit::wallet::{Draft, Edit, locator, member, record};
+use test_wallet::{Draft, Edit, locator, member, record};
 use types::ids::{HeadHash, RecordId, Slot, WalletId};
 use types::member::{Member, MemberKind};
 

@@ -4,7 +4,7 @@ use store::audit::AuditRecord;
 use store::command::{Rewrap, SystemCommand, SystemReply, WalletStep};
 use store::rows::RoleRow;
 use store::{AuditLeaf, Caller, Command, Reply};
-use testkit::wallet::{Draft, Edit, device, record};
+use test_wallet::{Draft, Edit, device, record};
 use types::{Ciphertext, WalletId, WrappedKey};
 
 use super::replica::{GROUP, Replica};

@@ -9,7 +9,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use store::command::{Command, Push};
 use store::{Policy, Reply};
-use testkit::wallet::{Draft, Edit, device, member, record};
+use test_wallet::{Draft, Edit, device, member, record};
 use types::head::SignedHead;
 use types::ids::{RecordId, WalletId};
 use types::member::{Member, MemberKind};

@@ -14,7 +14,7 @@ use store::{
     Column, Command, Engine, EngineView, Entry, Machine, Payload, Policy, Position, Reader, Reply,
     StateDigest,
 };
-use testkit::wallet::{Draft, Edit, device, record};
+use test_wallet::{Draft, Edit, device, record};
 use types::ids::GroupId;
 
 use super::admin;

@@ -1,8 +1,8 @@
 //! A bearer token belongs to the first key that uses it: also under kills, on a new node, and after a restore.
 
 use super::products::{Product, recipe};
-use crate::provider::{admin_as, call, code, send, steal};
-use crate::{cli, target};
+use crate::custody::provider::{admin_as, call, code, send, steal};
+use crate::custody::{cli, target};
 use client::{Login, ProviderReply};
 use jepsen::inject::clock::Clock;
 use ops::login::{Flow, request_token};

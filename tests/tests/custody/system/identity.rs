@@ -1,7 +1,9 @@
 //! Logins, and the checks of access tokens and their proofs.
 
-use crate::provider::{AUDIENCE, Provider, admin_as, call, code, complete, proof, send, steal};
-use crate::{admin, cli, secret_file};
+use crate::custody::provider::{
+    AUDIENCE, Provider, admin_as, call, code, complete, proof, send, steal,
+};
+use crate::custody::{admin, cli, secret_file};
 use client::Login;
 use serde_json::json;
 use std::os::unix::fs::PermissionsExt;

@@ -1,7 +1,7 @@
 //! The recipes of docs/operating/access.md, each against an imitation of its product.
 
-use crate::provider::{admin_as, complete_with};
-use crate::{cli, secret_file, target};
+use crate::custody::provider::{admin_as, complete_with};
+use crate::custody::{cli, secret_file, target};
 use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD};
 use ops::cluster::ports::ReservedPort;
 use serde_json::json;

@@ -1,7 +1,7 @@
 //! The transit engine of a real Vault: keys, tokens and logins.
 
-use crate::hsm::{await_failure, rotate_and_destroy};
-use crate::serve;
+use crate::custody::hsm::{await_failure, rotate_and_destroy};
+use crate::custody::serve;
 use axum::{Router, http::Uri, response::Redirect};
 use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD};
 use serde_json::{Value, json};

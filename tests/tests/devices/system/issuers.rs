@@ -54,7 +54,7 @@ async fn the_status_comes_through_the_cache_and_is_verified() {
         wallet.credentials_mut().refresh_status().await.unwrap();
     }
 
-    for name in crate::names(&wallet) {
+    for name in crate::devices::names(&wallet) {
         let check = check(&wallet, &name);
         assert!(name.starts_with(&check.status.to_string()), "{name}: {check:?}");
         let is_unknown = check.status == Status::Unknown;
@@ -71,7 +71,7 @@ async fn the_status_comes_through_the_cache_and_is_verified() {
 
     wallet.credentials_mut().set_trust_anchors(&anchors).unwrap();
     wallet.credentials_mut().refresh_status().await.unwrap();
-    for name in crate::names(&wallet) {
+    for name in crate::devices::names(&wallet) {
         let status = check(&wallet, &name).status.to_string();
         assert!(name.trim_start_matches("unknown until ").starts_with(&status), "{name}: {status}");
     }

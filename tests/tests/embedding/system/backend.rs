@@ -2,7 +2,7 @@
 
 mod users;
 
-use crate::connect;
+use crate::embedding::connect;
 use client::{Protection, RecoveryCode, SavedState};
 use futures::future::join_all;
 use ops::cluster::ports::ReservedPort;

@@ -1,6 +1,6 @@
 //! A device whose keys never leave SoftHSM2.
 
-use crate::connect;
+use crate::embedding::connect;
 use client::{
     Class, Client, CreateOptions, CryptoError, CryptoRng, JoinOptions, Member, MemberKeys,
     Protection, PublicKey, Record, Scope, Secret32, SharedWallet, Storage, Transaction,
@@ -176,7 +176,7 @@ fn record(name: &str, body: &str) -> Record {
 async fn a_device_in_a_token_syncs_pairs_and_outlasts_an_outage() {
     if env::var_os(CHILD).is_none() {
         return run_with_token(
-            "system::hsm::a_device_in_a_token_syncs_pairs_and_outlasts_an_outage",
+            "embedding::system::hsm::a_device_in_a_token_syncs_pairs_and_outlasts_an_outage",
         )
         .await;
     }

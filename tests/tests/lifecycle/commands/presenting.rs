@@ -1,7 +1,7 @@
 //! `present` and `transactions`.
 
 use super::{Device, Running, lines};
-use crate::support::{ERIKA, World, query};
+use crate::lifecycle::support::{ERIKA, World, query};
 use issuer::{Format, OfferOptions, Settings};
 use serde_json::{Value, json};
 use std::{collections::BTreeSet, io::ErrorKind, net::TcpListener, process::Command};

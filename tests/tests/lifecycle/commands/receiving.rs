@@ -1,7 +1,7 @@
 //! `receive`, and received credentials in `list` and `get`.
 
 use super::Device;
-use crate::support::{ERIKA, World, http, log_in};
+use crate::lifecycle::support::{ERIKA, World, http, log_in};
 use issuer::{Flow, Format, OfferOptions};
 use serde_json::json;
 
@@ -116,7 +116,8 @@ async fn a_program_attests_the_keys_and_signs_with_them() {
 
     phone.json(&["renew", "--attester", program]).await;
 
-    let asked = world.verifier.ask(&crate::support::query(Format::SdJwt, &["given_name"])).await;
+    let asked =
+        world.verifier.ask(&crate::lifecycle::support::query(Format::SdJwt, &["given_name"])).await;
     phone
         .json(&["present", &asked.link, "--yes", "--allow-untrusted", "--attester", program])
         .await;

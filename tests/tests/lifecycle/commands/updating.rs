@@ -1,7 +1,7 @@
 //! `renew`, and the updates of `watch` and `lost`.
 
 use super::{Device, lines};
-use crate::support::{ERIKA, World, query};
+use crate::lifecycle::support::{ERIKA, World, query};
 use issuer::{Format, Issuer, OfferOptions, Settings};
 use serde_json::json;
 

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use sync::random::rng;
 
 use super::{assert_fails, assert_presents, assert_renewed, new_wallet, receive};
-use crate::support::{World, log_in, query};
+use crate::lifecycle::support::{World, log_in, query};
 
 type Answer<T> = BoxFuture<'static, Result<T, String>>;
 

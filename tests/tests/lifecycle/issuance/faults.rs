@@ -9,7 +9,7 @@ use serde_json::json;
 
 use super::scene::Scene;
 use super::{assert_fails, assert_presents, assert_renewed, new_wallet, receive};
-use crate::support::{ERIKA, PASSING_FAULTS, World, answer, refusal};
+use crate::lifecycle::support::{ERIKA, PASSING_FAULTS, World, answer, refusal};
 
 const NAME: &str = "Specimen PID";
 

@@ -11,7 +11,7 @@ use tests::TestCluster;
 
 use super::scene::{ISSUER, SERVER, Scene, URL};
 use super::{assert_fails, assert_presents, assert_renewed, new_wallet};
-use crate::support::World;
+use crate::lifecycle::support::World;
 
 const PID: &str = "/credential_configurations_supported/pid-sd-jwt";
 const LOOPBACK: &str = "http://127.0.0.1:9/x";

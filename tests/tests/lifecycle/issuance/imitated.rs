@@ -17,7 +17,7 @@ use sync::random::rng;
 use super::attested::Hardware;
 use super::scene::{ISSUER, SERVER, Scene};
 use super::{assert_fails, assert_presents, assert_renewed, new_wallet, receive};
-use crate::support::{ERIKA, World, answer, log_in, query, refusal};
+use crate::lifecycle::support::{ERIKA, World, answer, log_in, query, refusal};
 
 const SHOP: &str = "https://shop.example/answer";
 

@@ -10,7 +10,7 @@ use issuer::{Issuer, OfferOptions};
 use serde_json::Value;
 
 use super::receive;
-use crate::support::InMemory;
+use crate::lifecycle::support::InMemory;
 
 pub(super) const URL: &str = "https://issuer.example/tenant";
 pub(super) const ISSUER: &str = "/openid-credential-issuer";

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::scene::Scene;
 use super::{assert_presents, assert_renewed, new_wallet, receive};
-use crate::support::{ERIKA, World, answer};
+use crate::lifecycle::support::{ERIKA, World, answer};
 
 fn about(name: &str) -> OfferOptions {
     OfferOptions { claims: Some(json!({ "given_name": name })), ..OfferOptions::default() }

@@ -1,7 +1,7 @@
 //! Credo as issuer, verifier and wallet, against the program `holdfast`.
 
-use crate::processes::{Background, Counterpart, Profile, private_file};
-use crate::support::{self, Parties, Verifier};
+use crate::lifecycle::processes::{Background, Counterpart, Profile, private_file};
+use crate::lifecycle::support::{self, Parties, Verifier};
 use issuer::{Authority, Format, OfferOptions};
 use serde_json::{Value, json};
 use std::{process::Command, sync::LazyLock};

@@ -1,6 +1,6 @@
 //! Logins and renewals at `oidc-provider`, which ends a grant if one of its refresh tokens is used twice.
 
-use crate::processes::{Background, Counterpart, Profile, private_file};
+use crate::lifecycle::processes::{Background, Counterpart, Profile, private_file};
 use futures::future::select_all;
 use issuer::Authority;
 use serde_json::{Value, json};

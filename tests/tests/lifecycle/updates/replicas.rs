@@ -122,7 +122,7 @@ async fn without_the_cluster_a_replica_spends_neither_an_offer_nor_a_copy() {
 
 /// An issuer with which each request cuts a client off from its cluster.
 struct Outage {
-    issuer: crate::support::InMemory,
+    issuer: crate::lifecycle::support::InMemory,
     client: Client,
     nowhere: client::Settings,
 }
@@ -148,7 +148,7 @@ async fn a_dropped_replica_stores_a_credential_once_the_cluster_is_back() {
     let overall = Duration::from_secs(2);
     wallet.set_deadlines(Deadlines { overall, ..Deadlines::default() }).unwrap();
     let outage = Arc::new(Outage {
-        issuer: crate::support::InMemory(world.issuer.router()),
+        issuer: crate::lifecycle::support::InMemory(world.issuer.router()),
         client: client.clone(),
         nowhere: world.cluster.settings_for(&[format!("https://{}", port.address())]),
     });

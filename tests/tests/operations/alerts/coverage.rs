@@ -1,7 +1,7 @@
 //! Every alert fires in a test: each scenario must fire exactly the alerts of its row, and the rows have all alerts.
 
 use super::{Promtool, half_dead, rules};
-use crate::{alerts, verifier};
+use crate::operations::{alerts, verifier};
 use std::collections::BTreeSet;
 
 macro_rules! scenarios {

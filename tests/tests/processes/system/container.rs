@@ -1,7 +1,7 @@
 //! The image of a node: it builds, contains only what it needs, and runs a node as an unprivileged user, which reaches
 //! every kind of outside server.
 
-use crate::outside::{self, Outside};
+use crate::processes::outside::{self, Outside};
 use ops::cluster::files::write_secret;
 use rustix::process::{Pid, Signal, kill_process};
 use std::{fs, os::unix::fs::MetadataExt, path::Path, process::Command};

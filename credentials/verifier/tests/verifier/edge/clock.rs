@@ -9,7 +9,7 @@ use super::versions::{FAR, trusted_list, trusting};
 const OFFSET_FILE: &str = "FAKETIME_TIMESTAMP_FILE";
 
 #[tokio::test]
-#[ignore = "make test"]
+#[ignore = "make test-faults"]
 async fn a_clock_that_jumps_back_makes_no_stale_list_fresh() {
     let Some(file) = env::var_os(OFFSET_FILE) else {
         let Some(library) = testkit::libfaketime() else { return };

@@ -1,7 +1,7 @@
 //! The example back end keeps its users apart, and erases those who have left.
 
 use super::{code_of, expect, start, store, stored};
-use crate::{connect, create};
+use crate::embedding::{connect, create};
 use aws_lc_rs::encoding::{AsDer, Pkcs8V1Der, PublicKeyX509Der};
 use aws_lc_rs::rsa::{KeySize, PrivateDecryptingKey};
 use client::Storage;

@@ -1,20 +1,17 @@
-//! Grows a cluster from three nodes and one wallet group to nine nodes and 64 groups. The argument is the `holdfast`
-//! that the nodes run.
+//! Grows a cluster from three nodes and one wallet group to nine nodes and 64 groups.
 //!
 //! Devices push all the time, and one node after the other is killed. In the end, every acknowledged push must be
 //! there, the export of the audit log must verify, and backups from before and after must restore with the journal.
 
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::print_stdout, reason = "tests")]
-
 use ops::audit::{Source, verify};
 use serde_json::Value;
-use std::time::Instant;
+use std::{path::PathBuf, time::Instant};
 use tests::{ClusterPlan, TestCluster, Writers, admin, text, until};
 
 #[tokio::main]
-async fn main() {
+pub(crate) async fn run(program: PathBuf) {
     let mut plan = ClusterPlan::in_dcs(&["a", "b", "c"].repeat(3)).with_archive();
-    plan.options.program = std::env::args().nth(1).expect("a program").into();
+    plan.options.program = program;
     let export = plan.scratch().join("export");
     let mut cluster =
         plan.setting("audit.export_to", text(&export)).setting("audit.export_s", 10).create();

@@ -1,13 +1,11 @@
-//! Writes an archive for `tests/released`. The arguments are the `holdfast` that the nodes run, and the file.
+//! Writes an archive for `tests/released`.
 //!
 //! It has six nodes that lack groups, and a wallet that uses everything that the program can do.
-
-#![allow(clippy::unwrap_used, clippy::expect_used, reason = "tests")]
 
 use client::{Keep, Storage, Wallet};
 use serde_json::json;
 use sha2::{Digest, Sha256};
-use std::{env, fs, process::Command};
+use std::{fs, path::PathBuf, process::Command};
 use store::formats::{
     AUDIT_LEVEL, CONTROL_LEVEL, MOVE_LEVEL, REGISTER_LEVEL, SCHEDULE_LEVEL, VOLUME_LEVEL,
 };
@@ -15,11 +13,10 @@ use tests::{ClusterPlan, admin, push_record, recover_options, set_passphrase};
 
 #[tokio::main]
 #[allow(deprecated, reason = "covers the calls of released programs")]
-async fn main() {
-    let [program, archive] = [1, 2].map(|at| env::args().nth(at).expect("a program and a file"));
+pub(crate) async fn run(program: PathBuf, archive: String) {
     let mut plan = ClusterPlan::in_dcs(&["a", "b", "c", "a", "b", "c"]).wallet_groups(2);
     let dir = plan.scratch().to_owned();
-    (plan.options.dir, plan.options.program) = (dir.join("D"), (&program).into());
+    (plan.options.dir, plan.options.program) = (dir.join("D"), program.clone());
     // Older programs have no such setting.
     let help =
         |command: &[&str]| Command::new(&program).args(command).arg("--help").output().unwrap();

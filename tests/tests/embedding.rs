@@ -1,7 +1,5 @@
 //! The SDK inside back ends and apps, on real clusters.
 
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
-
 mod both_clusters;
 mod errors;
 mod failover;

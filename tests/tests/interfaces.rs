@@ -2,7 +2,5 @@
 //!
 //! `xtask/tools.sh system` installs the third-party programs, and names their place in `HOLDFAST_INTEROP`.
 
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
-
 mod compatibility;
 mod system;

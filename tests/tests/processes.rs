@@ -1,7 +1,5 @@
 //! G9, G10: a node process: signals, certificates, status, and its life under systemd and in a container.
 
-#![allow(clippy::unwrap_used, clippy::expect_used, reason = "tests")]
-
 mod certificates;
 mod ipv6;
 mod outside;

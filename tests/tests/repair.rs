@@ -1,7 +1,5 @@
 //! G1, G9, G10: damaged files, failing disks, and the repair of replicas without an operator.
 
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
-
 mod damage;
 mod disks;
 mod gaps;

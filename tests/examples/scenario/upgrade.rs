@@ -1,16 +1,13 @@
-//! Upgrades three nodes under load, from the `holdfast` of an earlier format level, which is the argument.
+//! Upgrades three nodes under load, from the `holdfast` of an earlier release.
 //!
 //! Building that program takes too long for every run of the tests.
-
-#![allow(clippy::unwrap_used, clippy::expect_used, reason = "tests")]
 
 use std::path::PathBuf;
 use store::formats::{REGISTER_LEVEL, SCHEDULE_LEVEL};
 use tests::{ClusterPlan, Writers, binary};
 
 #[tokio::main]
-async fn main() {
-    let earlier = PathBuf::from(std::env::args().nth(1).expect("the earlier program"));
+pub(crate) async fn run(earlier: PathBuf) {
     let mut plan = ClusterPlan::of(3).wallet_groups(2).setting("raft.snapshot_entries", 100);
     plan.options.program = earlier.clone();
     let mut cluster = plan.start().await;

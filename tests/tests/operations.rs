@@ -1,7 +1,5 @@
 //! What operators run beside a cluster: deployments, monitoring, pages, scheduled backups, doctor and reports.
 
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
-
 mod alerts;
 mod dashboards;
 mod doctor;

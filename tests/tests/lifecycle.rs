@@ -1,7 +1,5 @@
 //! The life of a credential: issuance, renewal, presentation and verification.
 
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
-
 mod commands;
 mod issuance;
 mod model;

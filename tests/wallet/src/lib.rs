@@ -1,8 +1,9 @@
 //! Wallets as a client and the leader see them, as a series of states.
 //!
-//! Signatures are zeros, because `store` and `raft` check none.
+//! Signatures are zeros, because `store` and `raft` check none. This crate stands apart from `testkit`, so that the
+//! tests of the client need no RocksDB.
 
-#![allow(missing_docs, reason = "tests")]
+#![allow(missing_docs, clippy::unwrap_used, reason = "tests")]
 
 use store::{AuditLeaf, command::*};
 use types::ciphertext::Ciphertext;

@@ -1,7 +1,5 @@
 //! G1, G2, G3, G5, G9, G10: clusters under load lose nodes, change their members and formats, and lose a data centre.
 
-#![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
-
 mod background;
 mod catch_up;
 mod data_centres;

@@ -1,7 +1,5 @@
 //! G4, G6, G7: who may do what, where the keys are, and the audit log. Every other party is a real program.
 
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
-
 mod accounts;
 mod bars;
 mod commitment;

@@ -1,9 +1,7 @@
 //! Runs the commands of the tutorial, `docs/operating` and the runbooks against real nodes.
 //!
 //! `page.rs` says how a page is read, and `site.rs` what stands in for its machines. Procedures that need `curl` or
-//! `openssl` run only in `make test`.
-
-#![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
+//! `openssl` run only in `make test-faults`.
 
 mod dev;
 mod page;
@@ -36,18 +34,18 @@ macro_rules! procedures {
 }
 
 procedures! {
-    #[ignore = "make test"]
+    #[ignore = "make test-faults"]
     tutorial: ["../tutorial.md"],
     join_and_replace: [
         CREATE, AUTHORITY, WALLET,
         "nodes.md#add-a-machine", "nodes.md#replace-a-machine", "nodes.md#remove-a-lost-machine",
         "nodes.md#attest-the-wipe",
     ],
-    #[ignore = "make test"]
+    #[ignore = "make test-faults"]
     restart_and_upgrade: [CREATE, WALLET, "nodes.md#rolling-restart", "nodes.md#upgrade"],
-    #[ignore = "make test"]
+    #[ignore = "make test-faults"]
     addresses_and_drain: [CREATE, WALLET, "nodes.md#change-addresses", "nodes.md#drain-without-a-replacement"],
-    #[ignore = "make test"]
+    #[ignore = "make test-faults"]
     certificate_renewal: [CREATE, AUTHORITY, "network.md"],
     capacity: [CREATE, WALLET, "capacity.md"],
     scheduled_backups: [CREATE, WALLET, "backups.md#schedule", "backups.md#drills", "backups.md#restore"],
@@ -55,11 +53,11 @@ procedures! {
     two_data_centres: ["failures.md"],
     unlock: ["keys.md#unlock"],
     rotation_and_erasure: [CREATE, AUTHORITY, WALLET, "keys.md#rotation", "keys.md#erasure"],
-    #[ignore = "make test"]
+    #[ignore = "make test-faults"]
     audit: [CREATE, WALLET, "audit.md"],
-    #[ignore = "make test"]
+    #[ignore = "make test-faults"]
     monitoring: [CREATE, WALLET, "monitoring.md"],
-    #[ignore = "make test"]
+    #[ignore = "make test-faults"]
     verifier_and_runbooks: [CREATE, WALLET, "verifier.md", "../runbooks.md"],
 }
 

@@ -1,7 +1,5 @@
 //! Pairing, recovery passphrases, healing, large records and status lists on real clusters.
 
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
-
 mod balancer;
 mod connections;
 mod healing;

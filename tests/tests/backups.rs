@@ -1,7 +1,5 @@
 //! G4, G7, G8, G10, G11: backups and their journal, in directories and buckets, and data of released versions.
 
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
-
 mod bars;
 mod bucket;
 mod certificates;

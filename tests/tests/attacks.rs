@@ -2,8 +2,6 @@
 //!
 //! `docs/internals/attacks.md` explains the numbers.
 
-#![allow(clippy::unwrap_used, reason = "tests")]
-
 mod certificates;
 mod clocks;
 mod floods;

@@ -1,8 +1,6 @@
 //! Measures the time without writes after each fault of a leader: three nodes with default settings.
 //!
-//! The arguments are the program `holdfast` and the number of samples for each fault. A cut needs root.
-
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::print_stdout, reason = "tests")]
+//! A cut needs root.
 
 use client::{Settings, Wallet};
 use jepsen::{
@@ -14,6 +12,7 @@ use ops::cluster::{Options, Scratch, Signal};
 use proto::admin::TransferRequest;
 use std::{
     path::PathBuf,
+    process::Command,
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -42,11 +41,9 @@ const FAULTS: [(&str, Fault); 7] = [
     ("planned transfer of leadership", Fault::Transfer),
 ];
 
-fn main() {
-    let mut arguments = std::env::args().skip(1);
-    let program = std::fs::canonicalize(arguments.next().expect("the program")).unwrap();
-    let samples: usize =
-        arguments.next().map_or(5, |text| text.parse::<usize>().expect("a number")).max(1);
+pub(crate) fn run(program: PathBuf, samples: usize) {
+    // The version says whether the program is optimised.
+    assert!(Command::new(&program).arg("--version").status().unwrap().success());
     let net = Arc::new(Net::start(3, false));
     let run =
         || tokio::runtime::Runtime::new().unwrap().block_on(measure(net.clone(), program, samples));

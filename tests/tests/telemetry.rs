@@ -1,0 +1,5 @@
+//! Logs, metrics and traces of nodes.
+
+mod logs;
+mod metrics;
+mod traces;
