@@ -10,7 +10,7 @@ mod changes;
 mod target;
 mod workloads;
 
-use crate::{failure::Failure, output::Output};
+use crate::{failure::Failure, output::Output, version};
 use clap::Subcommand;
 use ops::load::Figures;
 use serde::Serialize;
@@ -129,6 +129,7 @@ async fn measure(
     output: &Output,
 ) -> Result<(), Failure> {
     let target = Target::open(&options, output).await?;
+    version::warn_if_unoptimised(output);
     let name = format!("{workload:?}").to_lowercase();
     let operation = workload.operation(&options);
     let BenchOptions { clients, seconds, rate, size, records, stored, wallets, .. } = options;

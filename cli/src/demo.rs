@@ -11,7 +11,7 @@ mod lifecycle;
 mod loss;
 mod stage;
 
-use crate::{failure::Failure, output::Output};
+use crate::{failure::Failure, output::Output, version};
 use cluster::Demo;
 use stage::Stage;
 use tokio::signal::unix::{SignalKind, signal};
@@ -34,6 +34,7 @@ pub(crate) async fn run(args: DemoArgs, output: &Output) -> Result<(), Failure> 
         _ = interrupt.recv() => Err(Failure::refused("interrupted by Ctrl-C")),
     };
     let kept = shown.inspect_err(|failure| stage.failed(failure))?.close()?;
+    version::warn_if_unoptimised(output);
     stage.succeeded(kept.as_ref());
     Ok(())
 }

@@ -82,12 +82,6 @@ fn run(command: Command, output: &Output) -> Result<(), Failure> {
         runtime.worker_threads(processors.max(2) - 1);
     }
     let runtime = runtime.enable_all().build()?;
-    // Nodes and verifiers write this warning to their logs.
-    if matches!(command, Command::Demo(_) | Command::Dev(_) | Command::Bench(_))
-        && let Some(warning) = version::UNOPTIMISED
-    {
-        output.warning(warning);
-    }
     let outcome = runtime.block_on(async {
         match command {
             Command::Demo(args) => demo::run(args, output).await,

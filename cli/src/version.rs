@@ -1,5 +1,6 @@
 //! The version of this program, and whether it is optimised.
 
+use crate::output::Output;
 use std::sync::LazyLock;
 
 /// The warning that an unoptimised build gives when it serves or measures.
@@ -21,3 +22,10 @@ pub(crate) static VERSION: LazyLock<String> = LazyLock::new(|| {
         if UNOPTIMISED.is_some() { ", unoptimised" } else { "" },
     )
 });
+
+/// Prints [`UNOPTIMISED`]. Nodes and verifiers write it to their logs instead.
+pub(crate) fn warn_if_unoptimised(output: &Output) {
+    if let Some(warning) = UNOPTIMISED {
+        output.warning(warning);
+    }
+}

@@ -4,6 +4,7 @@ use crate::{
     failure::Failure,
     output::Output,
     trial::{self, Trial},
+    version,
 };
 use ops::cluster::{Cluster, Description, Options, Scratch, plan::PUBLIC_PORT};
 use serde_json::json;
@@ -80,6 +81,7 @@ pub(crate) async fn run(mut args: DevArgs, output: &Output) -> Result<(), Failur
     };
     let parties = trial.as_ref().zip(verifier.as_ref());
     let urls = parties.map(|(trial, verifier)| (trial.issuer.url(), verifier.url()));
+    version::warn_if_unoptimised(output);
     show(&cluster.description(), urls, &files, output);
 
     let mut ended = Vec::new();
