@@ -7,16 +7,17 @@ use anyhow::Result;
 use serde_json::Value;
 use std::{collections::BTreeSet, path::Path};
 
+/// Without a target, cargo would merge a library with its copy for macros.
+const TREE: &str =
+    "tree --locked --target=host-tuple --color=never --prefix=depth --format=:{p}[{f}]";
+
 /// Each library of a build with its features, once alone and once for each library that uses it. The user tells the
 /// copy for macros from the copy for programs.
 type Uses = BTreeSet<(String, Option<String>)>;
 
 pub(super) fn check(root: &Path, packages: &[Value]) -> Result<Vec<String>> {
     let tree = |selection: &str| {
-        let arguments = format!(
-            "tree --locked --color=never --prefix=depth --format=:{{p}}[{{f}}] {selection}"
-        );
-        run(root, env!("CARGO"), &arguments).map(|tree| uses(&tree))
+        run(root, env!("CARGO"), &format!("{TREE} {selection}")).map(|tree| uses(&tree))
     };
     let tested = packages.iter().filter(|package| has_tests(package));
     // This program runs before the workspace is built, and must compile quickly.
