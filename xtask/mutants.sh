@@ -9,6 +9,10 @@ cd "$(dirname "$0")/.."
 
 say() { printf 'mutants: %s\n' "$*" >&2; }
 
+for name in "$@"; do
+    grep -qF "| $name |" jepsen/mutants.patch || { say "$name is not in the table of jepsen/mutants.patch"; exit 2; }
+done
+
 copy=$(mktemp -d)
 child=
 trap '[ -z "$child" ] || kill "$child" 2>/dev/null || true; rm -rf "$copy"' EXIT
