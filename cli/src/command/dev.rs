@@ -30,7 +30,7 @@ pub(crate) struct DevArgs {
     /// TMPDIR, which is removed at the end.
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
-    /// Port of the first node of a new cluster. The other nodes follow in steps of 100. Free ports replace those that
+    /// Port of the first node of a new cluster. The other nodes follow in steps of two. Free ports replace those that
     /// are taken, and all of them with 0. Default: 7600, or 0 with --json, so that scripts can run side by side.
     #[arg(long, value_name = "PORT")]
     port: Option<u16>,
@@ -113,6 +113,9 @@ async fn start(
     output: &Output,
 ) -> Result<Cluster, Failure> {
     if Description::exists(&dir) {
+        if args.port.is_some() {
+            output.warning("--port applies only to a new cluster; this one keeps the ports that its devices know");
+        }
         return Ok(Cluster::reopen(&dir, program).await?);
     }
     let mut options = Options::dev(nodes, program, dir)?;

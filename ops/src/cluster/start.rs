@@ -44,8 +44,8 @@ pub struct Options {
     pub aliases: Vec<String>,
     /// Whether the nodes outlive this process.
     pub detached: bool,
-    /// The public port that the first node tries. Each further node tries 100 more, and each peer port is one above
-    /// the public port. Free ports replace those that are taken, and all of them if this is `None`.
+    /// The nodes try consecutive ports from this one on: each a public port, then a peer port. Free ports replace those
+    /// that are taken, and all of them if this is `None`.
     pub first_port: Option<NonZeroU16>,
 }
 
@@ -94,7 +94,7 @@ impl Cluster {
     fn create_in(dir: &Path, options: &Options) -> Result<Cluster, ClusterError> {
         let authority = Authority::new(NAME)?;
         files::write_authority(dir, &authority, &options.aliases)?;
-        let mut wanted = iter::successors(options.first_port, |port| port.checked_add(100));
+        let mut wanted = iter::successors(options.first_port, |port| port.checked_add(2));
         let ports = options.nodes.iter().map(|node| reserve(node, wanted.next()));
         let ports = ports.collect::<Result<Vec<_>, _>>()?;
         let peers: Vec<_> = ports.iter().map(|[_, peer]| peer.address().to_string()).collect();

@@ -272,10 +272,10 @@ fn a_cluster_gets_the_wanted_ports_unless_they_are_in_use_or_reserved() {
     };
     let has_wanted_ports = |cluster: &Cluster| {
         let addresses = cluster.nodes().iter().flat_map(|node| [&node.endpoint, &node.peer]);
-        let wanted = [":17600", ":17601", ":17700", ":17701", ":17800", ":17801"];
+        let wanted = [":17600", ":17601", ":17602", ":17603", ":17604", ":17605"];
         Vec::from_iter(addresses.zip(wanted).map(|(address, port)| address.ends_with(port)))
     };
-    let _other_program = TcpListener::bind((host.as_str(), 17_701)).unwrap();
+    let _other_program = TcpListener::bind((host.as_str(), 17_603)).unwrap();
 
     let first = create("first");
     let second = create("second");
