@@ -63,7 +63,8 @@ pub(crate) struct Keys {
 
 impl Keys {
     pub(crate) fn new(cx: Arc<Context>, rotation: Rotation) -> Self {
-        cx.keyring.doubt_epochs(cx.own_id().is_some());
+        // A stored list may be old, and so may the lists that an empty node gets while it catches up.
+        cx.keyring.doubt_epochs(true);
         Self {
             cx,
             rotation,
