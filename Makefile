@@ -12,7 +12,7 @@ NEXTEST := PATH=$(TOOLS)/nextest/bin:"$$PATH" HOLDFAST_WORKSPACE_IS_BUILT=1 \
     cargo-nextest nextest run --locked --cargo-profile ci --workspace --tests --config .cargo/local.toml \
     $(if $(SKIPPED),--success-output immediate)
 # Tests of clusters often wait, so more tests run at a time than the machine has cores.
-THREADS ?= $(shell echo $$(($$(nproc) * 2)))
+THREADS ?= $(shell echo $$(($$(nproc) * 3 / 2)))
 # With two threads, cargo-deny 0.19 never ends its check of build scripts.
 DENY := RAYON_NUM_THREADS=8 $(TOOLS)/deny/bin/cargo-deny --locked check
 # Cargo and rustdoc would take these flags for their own.
