@@ -16,3 +16,11 @@ mod of_510913a {
 
     include!("released/510913a.rs");
 }
+
+#[cfg(feature = "testing")]
+#[allow(warnings, clippy::all, reason = "generated, and never run")]
+mod of_0eb9ab1 {
+    use holdfast_client as client;
+
+    include!("released/0eb9ab1.rs");
+}

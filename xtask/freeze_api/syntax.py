@@ -7,6 +7,7 @@ from crates import Crate, Json, unwrap
 # The client's libraries export most items at their root. These are elsewhere.
 EXPORTS = {
     "futures_core::future::BoxFuture": "futures::future::BoxFuture",
+    "futures_core::stream::BoxStream": "futures::stream::BoxStream",
     "getrandom::sys_rng::SysRng": "rand::rngs::SysRng",
     "prost::encoding::DecodeContext": "prost::encoding::DecodeContext",
     "prost::encoding::wire_type::WireType": "prost::encoding::WireType",
