@@ -25,11 +25,12 @@ from_conda() {
     export PATH="$prefix/bin:$PATH" CONDA_PREFIX="$prefix"
 }
 
-# With the caller's Rust, also after from_conda has put another on the path.
+# With the caller's Rust, also after from_conda has put another on the path. The generators share few libraries with
+# the workspace, so they are built once for all checkouts.
 callers_path=$PATH
 run_generator() {
     PATH=$callers_path cargo run --quiet --locked --profile ci --package holdfast-bindings --features generators \
-        --target-dir "$build/.." -- "$@"
+        --target-dir "$cache/generators" -- "$@"
 }
 
 generate() {
