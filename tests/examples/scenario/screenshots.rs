@@ -11,6 +11,7 @@ pub(crate) async fn run(program: PathBuf, minutes: u64) {
     let cluster = plan.setting("backup.journal_to", text(&journal)).start().await;
     let writers = Writers::start_with(&cluster, 1, 5_000, 10).await;
     writers.slow_down();
+    admin(&cluster, "backup schedule").await.succeeded();
 
     // The charts have one bar for each minute.
     tokio::time::sleep(Duration::from_mins(minutes)).await;
