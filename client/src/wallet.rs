@@ -19,107 +19,54 @@ use crate::keys::{KeyFile, Protection, Signer};
 use crate::local::{Known, Local};
 use crate::place::{Place, Storage};
 
-mod aliases;
-mod ancestry;
+mod api;
+mod audit;
+mod compat;
 #[cfg(feature = "credentials")]
-mod batches;
-mod bound;
-mod by_code;
-mod codes;
-mod commit;
-mod compare;
-mod connection;
-mod create;
-mod deletions;
-mod devices;
-#[cfg(feature = "credentials")]
-mod export;
-#[cfg(feature = "credentials")]
-mod files;
-mod handles;
-mod head;
+mod credentials;
+mod exchange;
 mod heal;
-mod history;
-mod index;
-mod join;
-mod keep;
-mod lost;
-#[cfg(feature = "credentials")]
-mod migration;
-mod open;
-mod ownership;
-mod pairing;
-#[cfg(feature = "passphrase")]
-mod passphrase;
-#[cfg(feature = "credentials")]
-mod presentations;
-mod pull;
-mod push;
-mod quota;
+mod lifecycle;
+mod members;
 mod records;
-mod recover;
-#[cfg(any(target_family = "wasm", test))]
-mod released_js;
-mod remedy;
-mod replica;
-mod residency;
-mod restored;
-mod revoked_ahead;
-mod revoker;
-mod rotation;
-mod saved;
-mod sent;
-mod shared;
-mod sharing;
-mod snapshot;
-#[cfg(feature = "credentials")]
-mod status;
-mod steps;
-#[cfg(feature = "credentials")]
-mod succession;
-#[cfg(feature = "credentials")]
-mod survey;
-mod unreadable;
-mod vacancy;
-mod watch;
-mod whole;
+mod recovery;
 
 #[cfg(feature = "credentials")]
-pub use batches::BatchInfo;
-pub use codes::{Authority, Codes};
-pub use compare::Comparison;
-pub use create::{CreateOptions, NewWallet};
-pub use devices::Device;
+pub use self::credentials::batches::BatchInfo;
 #[cfg(feature = "credentials")]
-pub use export::Imported;
-pub use handles::{AuditTrail, Members, Ownership, RecoverySecrets};
+pub use self::credentials::export::Imported;
 #[cfg(feature = "credentials")]
-pub use handles::{Credentials, Transfer};
+pub use self::credentials::presentations::{LogEntry, Logged, Outcome};
+#[cfg(feature = "credentials")]
+pub(crate) use self::credentials::survey::{Due, Held, Survey};
+pub use api::handles::{AuditTrail, Members, Ownership, RecoverySecrets};
+#[cfg(feature = "credentials")]
+pub use api::handles::{Credentials, Transfer};
+pub use api::shared::{Batch, Doubt, Event, SharedWallet, Transaction, TransactionError, Watch};
+pub use api::snapshot::Snapshot;
+pub use audit::compare::Comparison;
+pub use audit::history::Action;
+pub use audit::residency::Residency;
+pub use exchange::pull::PullReport;
+pub use exchange::quota::{OverQuota, PartialPush, PushReport};
 pub use heal::Healed;
-pub use history::Action;
-pub use join::{JoinOptions, Joining};
-pub use keep::Keep;
-pub use lost::Exposure;
-pub use pairing::PairingRequest;
+pub use lifecycle::create::{CreateOptions, NewWallet};
+pub use lifecycle::saved::SavedState;
+pub use members::devices::Device;
+pub use members::join::{JoinOptions, Joining};
+pub use members::lost::Exposure;
+pub use members::pairing::PairingRequest;
+pub use records::unreadable::Unreadable;
+pub use recovery::codes::{Authority, Codes};
+pub use recovery::keep::Keep;
 #[cfg(feature = "passphrase")]
-pub use passphrase::{PassphraseAccess, propose_passphrase};
-#[cfg(feature = "credentials")]
-pub use presentations::{LogEntry, Logged, Outcome};
-pub use pull::PullReport;
-pub use quota::{OverQuota, PartialPush, PushReport};
-pub use recover::{Freshness, RecoverOptions, Recovery, RecoveryReport};
-pub use residency::Residency;
-pub use revoker::Revoker;
-pub use saved::SavedState;
-pub use shared::{Batch, Doubt, Event, SharedWallet, Transaction, TransactionError, Watch};
-pub use snapshot::Snapshot;
-#[cfg(feature = "credentials")]
-pub(crate) use survey::{Due, Held, Survey};
-pub use unreadable::Unreadable;
+pub use recovery::passphrase::{PassphraseAccess, propose_passphrase};
+pub use recovery::recover::{Freshness, RecoverOptions, Recovery, RecoveryReport};
+pub use recovery::revoker::Revoker;
 
-use connection::Connection;
-use open::{Env, Loaded};
-use steps::Steps;
+use api::steps::Steps;
+use exchange::connection::Connection;
+use lifecycle::open::{Env, Loaded};
 
 /// The records of the transaction log are named `PAGES/DEVICE/NUMBER`.
 const PAGES: &str = "holdfast/presentations";
@@ -131,10 +78,10 @@ pub struct Wallet {
     // The device and its local state, which all views share.
     member: Signer,
     key_file: Arc<KeyFile>,
-    key: Arc<Mutex<Option<commit::CachedKey>>>,
+    key: Arc<Mutex<Option<exchange::commit::CachedKey>>>,
     place: Place,
     local: Local,
-    index: Arc<Mutex<Option<index::Index>>>,
+    index: Arc<Mutex<Option<records::index::Index>>>,
     steps: Steps,
 
     connection: Arc<Connection>,

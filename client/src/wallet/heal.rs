@@ -17,15 +17,16 @@ use types::limits::BETWEEN_MAX;
 use types::{Commit, FollowRefused, HeadHash, LinkPayload, RecordHeader, SignedLink};
 
 use super::Wallet;
-use super::restored::{continue_pull, last_passphrase, send_continuation};
 use crate::error::{ClientError, Refusal, Result, Unavailable, Usage, Violation};
 use crate::fetch::FOR_HISTORY;
 use crate::retry::backoff;
 use crate::runtime::sleep;
+use crate::wallet::heal::restored::{continue_pull, last_passphrase, send_continuation};
 
 pub(super) mod automatic;
 mod merge;
 mod progress;
+pub(super) mod restored;
 mod send;
 
 /// Time for sending a whole wallet: the longest that nodes allow by default.

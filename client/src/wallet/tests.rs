@@ -353,7 +353,7 @@ async fn an_encrypted_profile_opens_with_its_passphrase_only() {
 
     let open = |passphrase: Option<&Secret>| {
         let place = Place::Directory(Directory::open(&dir, false).unwrap());
-        Wallet::open_in(Env { place, ..env(&fake) }, &open::by_passphrase(passphrase))
+        Wallet::open_in(Env { place, ..env(&fake) }, &lifecycle::open::by_passphrase(passphrase))
     };
     let wrong = passphrase("correct house");
     assert_error!(open(Some(&wrong)), ClientError::Refused(Refusal::WrongPassphrase));

@@ -34,8 +34,8 @@ use crate::error::{ClientError, Result, Violation};
 use crate::fetch::{FOR_HISTORY, Held};
 use crate::local::{Change, Changes, Fresh, LocalChange};
 use crate::wallet::Wallet;
-use crate::wallet::head::gone;
-use crate::wallet::records::is_private;
+use crate::wallet::exchange::head::gone;
+use crate::wallet::records::edit::is_private;
 
 /// The records that the cluster has changed since the last common head, by its own word.
 struct Since {

@@ -1,0 +1,334 @@
+//! The handle of a wallet, which many tasks use at once.
+//!
+//! Each call gets its own view of the wallet and runs in [steps](super::steps), so it excludes no other call while it
+//! waits. Two queues only save requests: reads share a pull, and commits of records go one after the other, because the
+//! cluster accepts one for each head.
+
+use std::collections::HashMap;
+use std::fmt;
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, Weak};
+
+use parking_lot::Mutex;
+use tokio::sync::watch::{Receiver, Sender};
+use tokio::sync::{Mutex as Queue, MutexGuard as Turn};
+use types::{MemberId, WalletId};
+
+use super::steps::Steps;
+use crate::deadline::Deadline;
+use crate::error::{ClientError, Result, Usage};
+use crate::local::Local;
+use crate::place::waiting::when_free_blocking;
+use crate::wallet::exchange::connection::Connection;
+use crate::wallet::{PartialPush, PullReport, PushReport, SavedState, Wallet};
+
+mod methods;
+mod open;
+mod outcome;
+mod pulls;
+mod transaction;
+mod watch;
+
+pub use methods::Batch;
+pub use outcome::{Doubt, TransactionError};
+pub use transaction::Transaction;
+pub use watch::{Event, Watch};
+
+const CLOSED: Usage = Usage::Invalid("the wallet is closed: open it again");
+const EARLIER_CALL: &str = "an earlier call of this wallet is still in progress";
+
+/// An open wallet. Clones are cheap, and all use the same state and the connections of one [`crate::Client`].
+///
+/// Methods that are not `async` send no request. Local changes are in the storage when their call returns, and
+/// [`push`](Self::push) sends them. Every call can fail with [`crate::LocalError`] if the storage does.
+///
+/// While it is idle or waits for the network, other processes can use its directory. If one of them holds it, a call
+/// waits for five seconds at most, and one that is not `async` blocks its thread meanwhile.
+#[derive(Clone)]
+pub struct SharedWallet(Arc<Shared>);
+
+struct Shared {
+    id: WalletId,
+    device: MemberId,
+    /// Locked only to take a view. `None` after [`SharedWallet::close`].
+    core: Mutex<Option<Wallet>>,
+    connection: Arc<Connection>,
+    /// Has a receiver for each call in progress.
+    is_closed: Sender<bool>,
+    pulls: pulls::Pulls,
+    commits: Queue<()>,
+    /// News of the task that serves all watches. Each runtime has its own, because another one may be idle.
+    feeds: Mutex<HashMap<crate::runtime::Id, Weak<watch::Feed>>>,
+    /// Whether that task gives stray files new records. A watch with reports leaves that to a call that can tell the user.
+    refiles: Arc<AtomicBool>,
+}
+
+/// A call in progress.
+struct Call {
+    steps: Steps,
+    local: Local,
+    is_closed: Receiver<bool>,
+}
+
+impl Call {
+    /// Runs `work` in steps, and waits until the storage has its changes.
+    fn run<T, E: From<ClientError>>(
+        &self,
+        work: impl Future<Output = Result<T, E>>,
+    ) -> impl Future<Output = Result<T, E>> {
+        let work = self.steps.drive(work);
+        async move {
+            let result = work.await;
+            let flushed = self.local.flush().await.map_err(ClientError::from);
+            result.and_then(|value| flushed.map(|()| value).map_err(E::from))
+        }
+    }
+}
+
+impl Wallet {
+    /// Turns this wallet into a handle that tasks can share.
+    pub fn into_shared(mut self) -> SharedWallet {
+        (self.is_shared, self.shares, self.known) = (true, false, None);
+        self.steps.run(|| self.place.set_on_demand(true));
+        SharedWallet(Arc::new(Shared {
+            id: self.id(),
+            device: self.device(),
+            connection: self.connection.clone(),
+            core: Mutex::new(Some(self)),
+            is_closed: Sender::new(false),
+            pulls: pulls::Pulls::default(),
+            commits: Queue::new(()),
+            feeds: Mutex::default(),
+            refiles: Arc::default(),
+        }))
+    }
+
+    /// Gives device-bound files the records that a merge has taken from them.
+    fn refile(&mut self) -> Result<()> {
+        #[cfg(feature = "credentials")]
+        self.credentials_mut().refile_kept()?;
+        Ok(())
+    }
+}
+
+impl SharedWallet {
+    /// The wallet's id.
+    pub fn id(&self) -> WalletId {
+        self.0.id
+    }
+
+    /// This device's member id.
+    pub fn device(&self) -> MemberId {
+        self.0.device
+    }
+
+    /// Sends all local changes, in several commits if necessary, and merges them with those of other devices.
+    ///
+    /// # Errors
+    /// [`crate::Unavailable`] at the deadline: accepted commits stay, and the next push sends the rest, with one
+    /// effect. [`crate::Refusal::Cluster`] with `quota_full` and the amount to delete if the wallet would exceed a
+    /// limit. Otherwise like [`pull`](Self::pull).
+    pub async fn push(&self) -> Result<PushReport> {
+        self.call_in_turn(async |wallet| {
+            wallet.refile()?;
+            wallet.push().await
+        })
+        .await
+    }
+
+    /// Like [`push`](Self::push), but a failure reports which changes were sent and which were not.
+    pub async fn push_or_explain(&self) -> Result<PushReport, Box<PartialPush>> {
+        let pushed = self.call_in_turn(async |wallet| Ok(wallet.push_or_explain().await)).await;
+        pushed.unwrap_or_else(|error| {
+            let report = PushReport::default();
+            let explained = self.inspect_core(|wallet| {
+                Ok::<_, ClientError>(wallet.partial_push(report.clone(), error.duplicate()))
+            });
+            let (report, unsent) =
+                explained.map_or((report, Vec::new()), |push| (push.report, push.unsent));
+            Err(Box::new(PartialPush { report, unsent, over: None, error }))
+        })
+    }
+
+    /// Like [`push`](Self::push), but never merges: it fails with the code `conflict` if the cluster has a newer head
+    /// than the local copy. The refused commit has no effect, now or later.
+    pub async fn push_unmerged(&self) -> Result<PushReport> {
+        self.call_in_turn(async |wallet| wallet.push_unmerged().await).await
+    }
+
+    /// Like [`push`](Self::push), for the records with these names only.
+    #[cfg(feature = "credentials")]
+    pub(crate) async fn push_only(&self, names: Vec<String>) -> Result<()> {
+        self.call_in_turn(async move |wallet| wallet.push_only(names).await).await
+    }
+
+    /// Fetches the changes of other devices, and verifies them before storing them.
+    ///
+    /// Fails with [`ClientError::Integrity`] if the data is invalid, [`crate::Unavailable`] if no node answers in time,
+    /// or [`crate::Refusal::NotActive`] if this device was revoked.
+    pub async fn pull(&self) -> Result<PullReport> {
+        Ok(self.pull_then(Wallet::refile).await?.0)
+    }
+
+    /// Like [`pull`](Self::pull), and also returns the device-bound files that got new records.
+    #[cfg(feature = "credentials")]
+    pub async fn pull_and_refile(&self) -> Result<(PullReport, Vec<crate::credential::Refiled>)> {
+        self.pull_then(|wallet| wallet.credentials_mut().refile_kept()).await
+    }
+
+    async fn pull_then<T>(&self, then: fn(&mut Wallet) -> Result<T>) -> Result<(PullReport, T)> {
+        let (call, mut wallet) = self.begin()?;
+        let pull = call.run(async {
+            wallet.resume().await?;
+            let before = wallet.shared_known()?;
+            let own = self.catch_up(&mut wallet).await?;
+            wallet.retry_after_rotation(Some(&before)).await;
+            wallet.complete_heads().await;
+            wallet.resume().await?;
+            let report = match own {
+                Some(report) if report.seq == wallet.known()?.head.head().seq => report,
+                // Another call has pulled for this one, or a later step has stored more.
+                _ => wallet.changes_since(&before)?,
+            };
+            wallet.update_kept_file();
+            Ok((PullReport { merged: wallet.local.take_merged()?, ..report }, then(&mut wallet)?))
+        });
+        self.deadline().scope(pull).await
+    }
+
+    /// Makes sure that this handle has the head of a state that another replica has saved, and pulls if it is behind.
+    /// Also takes over a newer protection, so that [`SharedWallet::save`] does not return to the old one.
+    ///
+    /// Fails with [`ClientError::Integrity`] if the cluster's history lacks that head, and with [`Usage::Invalid`] for
+    /// the state of another device; otherwise like [`pull`](Self::pull).
+    pub async fn require(&self, saved: &SavedState) -> Result<()> {
+        self.call(async |wallet| wallet.require(saved).await).await
+    }
+
+    /// Waits until a [`Store`](crate::store::Store) that writes asynchronously has all changes.
+    pub async fn flush(&self) -> Result<()> {
+        let (call, _) = self.begin()?;
+        Ok(call.local.flush().await?)
+    }
+
+    /// Ends all watches, waits for the calls in progress, wipes the keys and closes the storage. All later calls of all
+    /// clones fail. Changes that were not pushed stay in the storage.
+    ///
+    /// Fails if the store cannot write them, or if a call lasts beyond the overall deadline. Call it again then.
+    pub async fn close(&self) -> Result<()> {
+        self.0.is_closed.send_replace(true);
+        if self.0.is_closed.receiver_count() > 0 {
+            self.deadline().wait(EARLIER_CALL, self.0.is_closed.closed()).await?;
+        }
+        let open = self.0.core.lock().as_ref().map(Wallet::view);
+        if let Some(wallet) = open {
+            wallet.steps.drive(wallet.local.flush()).await?;
+            wallet.place.release();
+        }
+        *self.0.core.lock() = None;
+        self.0.connection.set_session(None);
+        Ok(())
+    }
+
+    pub(crate) fn is_closed(&self) -> bool {
+        *self.0.is_closed.borrow()
+    }
+
+    /// The deadline of a call that begins now.
+    pub(crate) fn deadline(&self) -> Deadline {
+        self.0.connection.client.borrow().deadline()
+    }
+
+    /// Begins a call. Its view has no head until it [resumes](Wallet::resume).
+    fn begin(&self) -> Result<(Call, Wallet)> {
+        let is_closed = self.0.is_closed.subscribe();
+        let view = self.0.core.lock().as_ref().map(Wallet::view);
+        let mut wallet = view.filter(|_| !self.is_closed()).ok_or(CLOSED)?;
+        wallet.client = self.0.connection.client.borrow().clone();
+        Ok((Call { steps: wallet.steps.clone(), local: wallet.local.clone(), is_closed }, wallet))
+    }
+
+    /// Runs one step on this thread.
+    pub(crate) fn inspect_core<T, E: From<ClientError>>(
+        &self,
+        step: impl FnOnce(&mut Wallet) -> Result<T, E>,
+    ) -> Result<T, E> {
+        let (call, mut wallet) = self.begin()?;
+        let _hold = wallet.place.hold();
+        when_free_blocking(|| wallet.place.take_back())?;
+        call.steps.run(|| {
+            wallet.reload()?;
+            step(&mut wallet)
+        })
+    }
+
+    /// Runs one step, and waits until the storage has its changes.
+    pub(crate) async fn edit<T, E: From<ClientError>>(
+        &self,
+        step: impl FnOnce(&mut Wallet) -> Result<T, E>,
+    ) -> Result<T, E> {
+        let (call, mut wallet) = self.begin()?;
+        call.run(async {
+            wallet.resume().await?;
+            step(&mut wallet)
+        })
+        .await
+    }
+
+    /// Runs `work` in steps, within one deadline.
+    pub(crate) async fn call<T, E: From<ClientError>>(
+        &self,
+        work: impl AsyncFnOnce(&mut Wallet) -> Result<T, E>,
+    ) -> Result<T, E> {
+        self.deadline().scope(self.call_unbounded(work)).await
+    }
+
+    /// Runs `work` in steps. Each request has its own deadline.
+    pub(crate) async fn call_unbounded<T, E: From<ClientError>>(
+        &self,
+        work: impl AsyncFnOnce(&mut Wallet) -> Result<T, E>,
+    ) -> Result<T, E> {
+        let (call, mut wallet) = self.begin()?;
+        call.run(async {
+            wallet.resume().await?;
+            work(&mut wallet).await
+        })
+        .await
+    }
+
+    async fn call_in_turn<T>(&self, work: impl AsyncFnOnce(&mut Wallet) -> Result<T>) -> Result<T> {
+        let deadline = self.deadline();
+        let _turn = self.await_turn(deadline).await?;
+        deadline.scope(self.call_unbounded(work)).await
+    }
+
+    /// Waits for earlier commits of records. Changes of members never wait, and go first.
+    pub(in crate::wallet) async fn await_turn(&self, deadline: Deadline) -> Result<Turn<'_, ()>> {
+        let turn = async {
+            let turn = self.0.commits.lock().await;
+            self.0.connection.member_changes.closed().await;
+            turn
+        };
+        deadline.wait(EARLIER_CALL, turn).await
+    }
+
+    /// Waits for a pull that begins after this call. Returns its report if this call made it.
+    async fn catch_up(&self, wallet: &mut Wallet) -> Result<Option<PullReport>> {
+        let pull = self.0.pulls.join(self.deadline(), wallet.client.deadlines.attempt / 2).await?;
+        wallet.resume().await?;
+        let Some(pull) = pull else { return Ok(None) };
+        let received = wallet.fetch(false).await?;
+        let report = wallet.store(received).await?;
+        pull.succeed();
+        Ok(Some(report))
+    }
+}
+
+impl fmt::Debug for SharedWallet {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "SharedWallet({})", self.id())
+    }
+}
+
+#[cfg(test)]
+mod tests;

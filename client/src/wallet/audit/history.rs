@@ -1,0 +1,94 @@
+//! The wallet's part of the audit log: who did what, proofs of that, and receipts of pushes.
+//!
+//! Proofs and receipts are texts that `holdfast audit verify-receipt` checks offline.
+
+use prost::Message;
+use proto::v1;
+
+use crate::client::Reply;
+use crate::error::Result;
+use crate::fetch::FOR_HISTORY;
+use crate::wallet::api::handles::AuditTrail;
+
+/// One action on a wallet, as the cluster has recorded it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Action {
+    /// The token of its leaf in the audit log, in hex.
+    pub id: String,
+    /// Sequence number of the head that it made or found.
+    pub seq: u64,
+    /// By the cluster's clock, in Unix milliseconds.
+    pub time_ms: u64,
+    /// `member` and its id in hex, `account`, `stranger`, or the name of staff.
+    pub actor: String,
+    /// In words.
+    pub action: String,
+    /// Whether its head is one that this device has verified. If not, the device must pull, or the cluster has
+    /// another history.
+    pub is_known: bool,
+}
+
+impl AuditTrail<'_> {
+    /// Pulls, and lists all actions on this wallet, oldest first.
+    pub async fn history(&mut self) -> Result<Vec<Action>> {
+        self.wallet.refresh().await?;
+        let last = self.wallet.known()?.head.head().seq;
+        let mut actions = Vec::new();
+        let (mut from, mut may_learn) = (0, true);
+        let line = |text: String| text.replace(char::is_control, " ");
+        while from <= last {
+            let request =
+                v1::HistoryRequest { wallet: self.wallet.id().as_bytes().to_vec().into(), from };
+            let page: v1::HistoryReply =
+                self.ask_in_session("/holdfast.v1.Audit/History", request).await?;
+            let Some(end) = page.actions.last().map(|action| action.seq).filter(|end| *end >= from)
+            else {
+                break;
+            };
+            for v1::Action { id, seq, head, time_ms, actor, action } in
+                page.actions.into_iter().filter(|action| action.seq <= last)
+            {
+                if may_learn && seq > 0 && self.wallet.local.find_head(seq)?.is_none() {
+                    Box::pin(self.wallet.learn_heads(FOR_HISTORY)).await?;
+                    may_learn = false;
+                }
+                let known = self.wallet.local.find_head(seq)?;
+                let is_known = known.is_some_and(|known| known.as_bytes() == &head[..]);
+                let (id, actor, action) = (hex::encode(id), line(actor), line(action));
+                actions.push(Action { id, seq, time_ms, actor, action, is_known });
+            }
+            from = end.saturating_add(1);
+        }
+        Ok(actions)
+    }
+
+    /// Returns the proof that an action is in the audit log. It reveals this action and no other.
+    pub async fn prove(&mut self, action: &Action) -> Result<String> {
+        let request = v1::ProveRequest {
+            wallet: self.wallet.id().as_bytes().to_vec().into(),
+            seq: action.seq,
+            id: hex::decode(&action.id).unwrap_or_default().into(),
+        };
+        Ok(self.ask_in_session::<v1::SignedText>("/holdfast.v1.Audit/Prove", request).await?.text)
+    }
+
+    /// Asks for a signed receipt with every further commit.
+    pub fn request_receipts(&mut self) {
+        self.wallet.connection.receipts.lock().get_or_insert_default();
+    }
+
+    /// Returns the receipts since the last call, oldest first.
+    pub fn take_receipts(&mut self) -> Vec<String> {
+        self.wallet.connection.receipts.lock().as_mut().map(std::mem::take).unwrap_or_default()
+    }
+
+    pub(in crate::wallet) async fn ask_in_session<R: Reply + Message + Default + 'static>(
+        &mut self,
+        path: &'static str,
+        request: impl Message + Clone + 'static,
+    ) -> Result<R> {
+        let reply = self.wallet.ask(path, request).await;
+        reply.map_err(|error| self.wallet.explain_refusal(error))
+    }
+}

@@ -1,0 +1,176 @@
+//! Keeps the deletions of transactions final. [`sync::deletions`] has the rules.
+
+use std::collections::BTreeMap;
+
+use crypto::WalletKey;
+use sync::deletions::{Deletion, Deletions, LISTED_MAX, LISTED_MIN, forget, list, listed};
+use sync::draft::RecordChanges;
+use sync::record::{DATA_MAX, NAME_MAX, Record};
+use types::{Entries, MemberKind, RecordId, Secret};
+
+use crate::error::{Result, Usage};
+use crate::local::{AtHead, Fresh};
+use crate::wallet::Wallet;
+
+/// Note with id and version of the records that are set aside here, and have their old name in the cluster.
+const REVIVED: &str = "revived";
+const TOO_LARGE: Usage = Usage::Invalid(
+    "a transaction writes at most 1,023 records with 3.75 MiB in all, or one larger record: split it",
+);
+
+impl Wallet {
+    /// Encrypts the changes of a transaction's overlay, with the list of its deletions. Without `may_grow`, that list
+    /// keeps its length, so that a full wallet can delete.
+    pub(in crate::wallet) fn encrypt_transaction(
+        &mut self,
+        key: &WalletKey,
+        may_grow: bool,
+    ) -> Result<RecordChanges> {
+        self.list_deletions(may_grow)?;
+        let (ids, known) = (self.push_order()?, self.known()?);
+        let mut changes = self.local.encrypt_changes(&ids, Some(known), key)?;
+        if changes.count() < ids.len() {
+            return Err(TOO_LARGE.into());
+        }
+        // Earlier versions then see the new names too.
+        for (id, _) in self.revived(&known.entries)? {
+            let id = RecordId::from_bytes(id);
+            if may_grow
+                && !ids.contains(&id)
+                && let Some((_, data)) = self.local.data_at_head(&id)?
+                && !data.is_empty()
+                && changes.has_room(data.len())
+            {
+                changes.add(&id, Some(data), Some(known), key)?;
+            }
+        }
+        Ok(changes)
+    }
+
+    /// Whether [`Wallet::encrypt_transaction`] may write less without `may_grow`.
+    pub(in crate::wallet) fn may_write_less(&self) -> Result<bool> {
+        let deletes = self.local.change_infos()?.iter().any(|change| change.is_deletion);
+        Ok(deletes || !self.revived(&self.known()?.entries)?.is_empty())
+    }
+
+    /// Also writes the device's record if nothing changes. Without a record that is encrypted again, two replicas would
+    /// build the same commit within one second, and both would see it succeed.
+    fn list_deletions(&mut self, may_grow: bool) -> Result<()> {
+        // An earlier attempt may have listed them.
+        for id in self.local.named(&Record::of_device(&self.device(), "").name)? {
+            self.local.set_change(&id, None)?;
+        }
+        let (changes, mut deleted) = (self.local.change_infos()?, Vec::new());
+        for change in changes.iter().filter(|change| change.is_deletion) {
+            if let Some(AtHead { version, record: Some(record) }) =
+                self.local.at_head(&change.id)?
+            {
+                // An earlier version may still have a record that is set aside under its former name.
+                let names = [Some(&record.name), record.fields.get(Record::FIELD_ASIDE_FROM)];
+                deleted.extend(
+                    names.into_iter().flatten().map(|name| Deletion::new(name, change.id, version)),
+                );
+            }
+        }
+        if deleted.is_empty() && changes.iter().any(|change| !change.is_deletion) {
+            return Ok(());
+        }
+        let (known, mut device) = (self.known()?, self.device_record()?);
+        let devices = known
+            .membership
+            .active_members()
+            .filter(|state| state.member.kind() == MemberKind::Device);
+        // Only devices of earlier versions need a long list.
+        let room = match devices.count() {
+            _ if !may_grow => listed(&device).len(),
+            1 => LISTED_MIN,
+            _ => LISTED_MAX,
+        };
+        list(&mut device, &deleted, known.head.head().seq + 1, room, &known.entries);
+        self.put_any(device)
+    }
+
+    /// Lists the deletions of a `lost` history from after head `seq`, and the `repeated` ones, as a local change. The
+    /// merge alone drops a list that both histories have changed.
+    pub(in crate::wallet) fn list_lost_deletions(
+        &mut self,
+        lost: &Deletions,
+        seq: u64,
+        repeated: &[Deletion],
+    ) -> Result<()> {
+        let (known, mut merged) = (self.known()?, Deletions::default());
+        for state in known.membership.members() {
+            if let Some(device) = self.find_record(&Record::of_device(&state.id, "").name)? {
+                merged.add(&device);
+            }
+        }
+        let missing = [&lost.without(&merged), repeated].concat();
+        let (mut device, next) = (self.device_record()?, known.head.head().seq + 1);
+        if lost.has_forgotten_since(seq) {
+            forget(&mut device, next);
+        } else if missing.is_empty() {
+            return Ok(());
+        }
+        list(&mut device, &missing, next, LISTED_MAX, &known.entries);
+        self.put_any(device)
+    }
+
+    /// The record with the name of this device.
+    pub(in crate::wallet) fn device_record(&self) -> Result<Record> {
+        let unnamed = Record::of_device(&self.device(), "");
+        Ok(self.find_record(&unnamed.name)?.unwrap_or(unnamed))
+    }
+
+    /// The deletions that the stored and the `pulled` records list.
+    pub(in crate::wallet) fn deletions(
+        &self,
+        pulled: &BTreeMap<RecordId, AtHead>,
+    ) -> Result<Deletions> {
+        let mut deletions = Deletions::default();
+        for state in self.known.iter().flat_map(|known| known.membership.members()) {
+            // A damaged record is reported where it is read, and must not stop a pull.
+            for id in self.local.named(&Record::of_device(&state.id, "").name)? {
+                if let Ok(Some(AtHead { record: Some(device), .. })) = self.local.at_head(&id) {
+                    deletions.add(&device);
+                }
+            }
+        }
+        let records = pulled.values().filter_map(|at_head| at_head.record.as_ref());
+        records.filter(|record| record.is_reserved()).for_each(|record| deletions.add(record));
+        Ok(deletions)
+    }
+
+    /// Renames the pulled records that an earlier version has brought back. Returns their former names.
+    pub(in crate::wallet) fn set_revived_aside(
+        &self,
+        deletions: &mut Deletions,
+        entries: &Entries,
+        fresh: &mut [Fresh],
+        pulled: &mut BTreeMap<RecordId, AtHead>,
+    ) -> Result<Vec<String>> {
+        let (mut names, mut revived) = (Vec::new(), Vec::new());
+        for Fresh { entry, data } in fresh {
+            if data.len() + 2 * NAME_MAX <= DATA_MAX
+                && let Some(AtHead { record: Some(record), .. }) = pulled.get_mut(&entry.id)
+                && let Some(name) = deletions.set_aside(&entry.id, record, entries)
+            {
+                *data = Secret::new(record.encode().to_vec());
+                names.push(name);
+                revived.push((*entry.id.as_bytes(), entry.version));
+            }
+        }
+        if !revived.is_empty() {
+            revived.extend(self.revived(entries)?);
+            revived.sort_unstable();
+            revived.dedup();
+            self.local.set_note(REVIVED, &revived)?;
+        }
+        Ok(names)
+    }
+
+    fn revived(&self, entries: &Entries) -> Result<Vec<([u8; 16], u64)>> {
+        let mut revived: Vec<([u8; 16], u64)> = self.local.note(REVIVED)?.unwrap_or_default();
+        revived.retain(|(id, version)| entries.version(&RecordId::from_bytes(*id)) == *version);
+        Ok(revived)
+    }
+}

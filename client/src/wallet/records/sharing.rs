@@ -1,0 +1,104 @@
+//! Sync policies of records, and the scope of this device.
+//!
+//! Of a record outside its scope, a device keeps version, hash and blinded name. That suffices to verify every root.
+
+use std::collections::BTreeSet;
+
+use crypto::typed;
+use types::RecordId;
+
+use super::edit::check_unreserved;
+use crate::error::Result;
+use crate::local::{Change, LocalChange};
+use crate::naming::with_remark;
+use crate::wallet::Wallet;
+use crate::{Scope, Sharing, SyncPolicy, Usage};
+
+const SCOPE_ROW: &str = "scope";
+
+impl Wallet {
+    /// Sets where a record is stored. This device keeps it in any case. The next push tells the others.
+    ///
+    /// Fails with [`Usage::Record`] for `device-only` if the credential is bound to another device.
+    pub fn share(&mut self, name: &str, sharing: Sharing) -> Result<()> {
+        check_unreserved(name)?;
+        let mut record = self.get(name)?;
+        if sharing.policy == SyncPolicy::DeviceOnly && self.is_bound_elsewhere(&record)? {
+            let problem = "is bound to another device; set `device-only` there, or delete it here";
+            return Err(Usage::Record { name: record.name, problem }.into());
+        }
+        record.sharing = sharing;
+        self.replace_record(self.find(&record.name)?, record)
+    }
+
+    /// The records that this device stores.
+    pub fn scope(&self) -> Result<Scope> {
+        Ok(self
+            .local
+            .row(SCOPE_ROW)?
+            .and_then(|row| Scope::named(str::from_utf8(&row).ok()?))
+            .unwrap_or_default())
+    }
+
+    /// Changes the scope: fetches the records within it, and drops the others unless they have local changes.
+    pub async fn set_scope(&mut self, scope: Scope) -> Result<()> {
+        self.finish_revocation().await?;
+        let whole = self.read_whole().await?.verified;
+        self.batch(|wallet| {
+            wallet.note_scope(scope)?;
+            wallet.advance(whole).map(drop)
+        })?
+    }
+
+    pub(in crate::wallet) fn note_scope(&self, scope: Scope) -> Result<()> {
+        Ok(self.local.set_row(SCOPE_ROW, Some(scope.name().as_bytes()))?)
+    }
+
+    /// Ids of the records outside the scope. This device knows neither their names nor their content.
+    pub fn omitted(&self) -> Result<BTreeSet<RecordId>> {
+        let ids = self.known()?.entries.iter().map(|entry| entry.id);
+        // A damaged record is reported where it is read.
+        Ok(ids.filter(|id| self.local.is_omitted(id).unwrap_or(false)).collect())
+    }
+
+    /// Whether a record outside the scope has this name.
+    pub(in crate::wallet) fn is_elsewhere(&self, name: &str) -> Result<bool> {
+        #[cfg(any(target_family = "wasm", test))]
+        if self.was_omitted_in_js(name)? {
+            return Ok(true);
+        }
+        for name in typed::spellings(name) {
+            for id in self.local.named(&name)? {
+                if self.local.is_omitted(&id)? {
+                    return Ok(true);
+                }
+            }
+        }
+        Ok(false)
+    }
+
+    /// Renames the records for this device only whose names other devices have taken.
+    pub(in crate::wallet) fn rename_private(&self, taken: &[String]) -> Result<()> {
+        let taken: BTreeSet<_> = taken.iter().map(|name| typed::composed(name)).collect();
+        let is_taken = |name: &str| taken.contains(&typed::composed(name));
+        for id in self.local.private_ids()? {
+            if let Some(mut record) = self.local.record(&id)?.and_then(|info| info.record)
+                && is_taken(&record.name)
+            {
+                let before = record.name.clone();
+                let file = self.local.device_file(&record.name)?;
+                while is_taken(&record.name) || self.find(&record.name)?.is_some() {
+                    record.name = with_remark(&record.name, "this device");
+                }
+                let name = record.name.clone();
+                let change = LocalChange { base: 0, change: Change::Put(record) };
+                self.local.set_change_and_file(
+                    (&id, Some(&change)),
+                    (&name, file.as_ref().map(|file| file.expose())),
+                )?;
+                self.local.set_device_file(&before, None)?;
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,84 @@
+//! Revoker code: revokes a lost device when no other device is available. A revoker has no decryption key: it sees
+//! the member list and signs the revocation. The next device that pushes changes the wallet key.
+
+use crypto::RevokerCode;
+use futures::future::BoxFuture;
+use types::{MemberId, Membership, WalletId};
+
+use super::by_code::CodeReader;
+use crate::client::Client;
+use crate::error::Result;
+use crate::fetch::FOR_REMEDY;
+use crate::settings::Settings;
+use crate::wallet::{Device, Env, Wallet};
+
+/// A wallet opened with its revoker code.
+pub struct Revoker {
+    /// In memory, with the code as its member and without records.
+    wallet: Wallet,
+    members: Membership,
+}
+
+impl Client {
+    /// Finds the wallet of a revoker code and verifies its membership chain from the genesis on. After a restore,
+    /// also commits the journal's links. Fails like [`crate::Recovery::run`].
+    pub async fn revoker(&self, code: &RevokerCode) -> Result<Revoker> {
+        Box::pin(Revoker::open_in(Env::of(self), code)).await
+    }
+}
+
+impl Revoker {
+    /// [`Client::revoker`] over new connections.
+    pub fn open(settings: Settings, code: &RevokerCode) -> BoxFuture<'_, Result<Self>> {
+        Box::pin(async move { Self::open_in(Env::new(settings)?, code).await })
+    }
+
+    pub(crate) async fn open_in(env: Env, code: &RevokerCode) -> Result<Self> {
+        let reader =
+            CodeReader { client: env.client, code: code.member_keys().into(), oldest: None };
+        let brief = FOR_REMEDY.brief();
+        let opening = async { reader.commit(reader.open(None, brief).await?, brief).await };
+        let opened = reader.client.deadline().scope(opening).await?;
+        let mut wallet = reader.as_member(&opened);
+        if opened.received.lacks_records() {
+            *wallet.connection.listed.lock() = Some(opened.ahead());
+        } else {
+            wallet.advance(reader.decrypt(&opened).await?)?;
+        }
+        Ok(Self { wallet, members: opened.tip.membership })
+    }
+
+    /// The wallet's id.
+    pub fn wallet(&self) -> WalletId {
+        self.wallet.id()
+    }
+
+    /// Lists all current and former members in the order in which they were added. Names are encrypted and therefore
+    /// `None`.
+    pub fn devices(&self) -> Vec<Device> {
+        self.members.members().iter().map(|state| Device::new(state, None, false)).collect()
+    }
+
+    /// Revokes a device. Once this returns, every node refuses it. After an unknown outcome, call it again: it has
+    /// one effect.
+    ///
+    /// Fails with [`crate::Refusal::NotActive`] if the member is not active, or [`crate::Refusal::Link`] if it is no
+    /// device.
+    pub fn revoke(&mut self, device: MemberId) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move { self.revoke_and_report(device).await.map(drop) })
+    }
+
+    /// Like [`Revoker::revoke`]. Returns `false` if the revocation of another call or member came first.
+    pub fn revoke_and_report(&mut self, device: MemberId) -> BoxFuture<'_, Result<bool>> {
+        Box::pin(async move {
+            let was_active = self.members.active(&device).is_some();
+            let (is_own, ahead) =
+                self.wallet.members_mut().revoke_member(device, was_active).await?;
+            self.members = match ahead {
+                Some(members) => members,
+                None => self.wallet.known()?.membership.clone(),
+            };
+            Ok(is_own)
+        })
+    }
+}
