@@ -9,6 +9,7 @@
 
 use std::error::Error;
 use std::sync::Arc;
+use std::time::Duration;
 use std::{io, iter};
 
 use hyper_util::rt::TokioIo;
@@ -19,10 +20,12 @@ use rustls::{CertificateError, ClientConfig, ConfigBuilder, OtherError, RootCert
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsConnector, client::TlsStream};
 
+mod addresses;
 mod authority;
 mod system;
 mod verifier;
 
+pub use addresses::connect_any;
 use verifier::Verifier;
 
 /// An open connection, or the reason why there is none, as the connectors of tonic return it.
@@ -118,9 +121,19 @@ fn for_http2(mut config: ClientConfig) -> Arc<ClientConfig> {
 
 /// Connects to the host and port of `uri` directly, without a proxy.
 pub async fn connect(uri: http::Uri, config: Arc<ClientConfig>) -> Connected {
+    connect_within(uri, config, Duration::MAX).await
+}
+
+/// Like [`connect`], with the `limit` of [`connect_any`].
+pub async fn connect_within(
+    uri: http::Uri,
+    config: Arc<ClientConfig>,
+    limit: Duration,
+) -> Connected {
     let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
-    let tcp = TcpStream::connect((host, uri.port_u16().unwrap_or_default())).await?;
-    handshake(tcp, host, config).await
+    let name = host.to_owned();
+    let greet = move |tcp| async move { handshake(tcp, &name, config).await };
+    connect_any((host, uri.port_u16().unwrap_or_default()), limit, greet).await
 }
 
 /// Starts TLS on a connection that leads to `host`.
