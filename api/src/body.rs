@@ -24,13 +24,13 @@ pub(crate) async fn collect(body: Body, bytes_max: usize) -> Result<Bytes, Statu
     match Limited::new(body, bytes_max).collect().await {
         Ok(body) => Ok(body.to_bytes()),
         Err(error) if error.is::<LengthLimitError>() => Err(too_large(bytes_max).into()),
-        Err(error) => {
-            let status =
-                causes(error.as_ref()).find_map(|error| error.downcast_ref::<Status>().cloned());
-            let ended = || ServiceError::Malformed(format!("the body broke off: {error}")).into();
-            Err(status.unwrap_or_else(ended))
-        }
+        Err(error) => Err(read_error(&error)),
     }
+}
+
+pub(crate) fn read_error(error: &BoxError) -> Status {
+    let status = causes(error.as_ref()).find_map(|error| error.downcast_ref::<Status>().cloned());
+    status.unwrap_or_else(|| ServiceError::Malformed(format!("the body broke off: {error}")).into())
 }
 
 pub(crate) fn too_large(bytes_max: usize) -> ServiceError {

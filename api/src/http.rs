@@ -17,6 +17,7 @@ use http::header::{ALLOW, CONTENT_LENGTH, CONTENT_TYPE, HOST};
 use http::{HeaderMap, HeaderValue, StatusCode};
 use services::admission::limits::{MESSAGE_MAX, SMALL_MESSAGE_MAX};
 use services::error::{Code, ServiceError};
+use services::methods::Priority;
 use tokio::time::{Instant, timeout_at};
 use tracing::Instrument;
 
@@ -24,6 +25,7 @@ use self::problem::Problem;
 use self::routes::Form;
 use self::schema::{Bound, SchemaError};
 use crate::body::{collect, too_large};
+use crate::grpc::deadline::preferred_wait;
 use crate::grpc::gate::{self, RequestGate, RequestInfo};
 use crate::grpc::trace::incoming;
 
@@ -134,18 +136,22 @@ impl RouteHandler {
         let method = self.bound.method;
         let info = RequestInfo {
             proof_target: (request.method().to_string(), proof_uri(&request)),
-            timeout: request::timeout(request.headers())?,
+            timeout: preferred_wait(request.headers())?,
             memory_factor: JSON_MEMORY_FACTOR,
         };
-        let (_permit, deadline, request) = self.gate.admit(method, &info, request, began).await?;
+        let (_permit, mut deadline, mut request) =
+            self.gate.admit(method, &info, request, began).await?;
+        self.check_headers(request.headers())?;
+        if method.priority == Priority::Write {
+            let upload = self.gate.upload(&info, BODY_MAX);
+            *request.body_mut() = upload.receive(&mut request, &mut deadline).await?.into();
+        }
         let answer = timeout_at(deadline.due, self.call(path, request)).await;
         answer.unwrap_or_else(|_| Err(gate::late(method).into()))
     }
 
-    async fn call(&self, path: RawPathParams, request: Request) -> Result<Response, Problem> {
-        let (parts, body) = request.into_parts();
-        let (Bound { route, input, output, .. }, headers) = (&self.bound, &parts.headers);
-        if route.has_body() && !request::is_json(headers) {
+    fn check_headers(&self, headers: &HeaderMap) -> Result<(), Problem> {
+        if self.bound.route.has_body() && !request::is_json(headers) {
             let problem =
                 Problem::from(ServiceError::malformed("send the body as application/json"));
             return Err(problem.with_status(StatusCode::UNSUPPORTED_MEDIA_TYPE));
@@ -158,6 +164,12 @@ impl RouteHandler {
         {
             return Err(too_large(BODY_MAX).into());
         }
+        Ok(())
+    }
+
+    async fn call(&self, path: RawPathParams, request: Request) -> Result<Response, Problem> {
+        let (parts, body) = request.into_parts();
+        let (Bound { route, input, output, .. }, headers) = (&self.bound, &parts.headers);
         let body = collect(body, BODY_MAX).await?;
         let path: Vec<_> =
             path.iter().map(|(name, text)| (name.to_owned(), text.to_owned())).collect();

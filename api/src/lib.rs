@@ -16,6 +16,7 @@ mod http;
 mod recheck;
 mod record;
 mod service;
+mod upload;
 
 pub use cors::allow_origins;
 pub use service::Service;

@@ -49,6 +49,8 @@ const PROBES_PER_ADDRESS: usize = 16;
 pub struct Permits {
     requests: Pool,
     request_bytes: Arc<Pool>,
+    slow_uploads: Pool,
+    slow_upload_bytes: Pool,
     by_address: KeyedPool<IpAddr>,
     reserved_requests: Arc<Reserve>,
     reserved_pulls: PullReserve,
@@ -191,6 +193,8 @@ impl Permits {
         Self {
             requests: Pool::new("requests", limits.requests),
             request_bytes: Arc::new(Pool::new("bytes of requests", limits.request_bytes)),
+            slow_uploads: Pool::new("slow uploads", limits.requests.div_ceil(4)),
+            slow_upload_bytes: Pool::new("bytes of slow uploads", limits.request_bytes / 2),
             by_address: KeyedPool::new("requests of one address", limits.requests_per_address),
             reserved_requests: Arc::new(Reserve::new(limits.requests / 16)),
             reserved_pulls: PullReserve::new(limits.pulls.div_ceil(4)),
@@ -216,6 +220,13 @@ impl Permits {
                 frames_kib.clamp(LARGE_FRAMES_KIB as usize, Semaphore::MAX_PERMITS),
             )),
         }
+    }
+
+    /// Lets an upload that holds so much memory continue beyond its deadline. Such uploads get a quarter of the
+    /// requests and half of their memory, so slow senders leave room for all others.
+    pub fn slow_upload(&self, bytes: usize) -> Result<[Permit; 2]> {
+        let place = self.slow_uploads.take(Priority::Urgent, 1)?;
+        Ok([place, self.slow_upload_bytes.take(Priority::Urgent, bytes)?])
     }
 
     /// Admits a client's request. Each byte of its body counts `memory_factor` times.

@@ -3,29 +3,26 @@
 //! A part of two bytes needs more than thirty bytes of memory once it is decoded. The limit on received bytes does
 //! not cover that.
 
-use axum::body::Body;
-use axum::extract::Request;
 use services::admission::limits::{COMMIT_PARTS_MAX, HEALING_MAX, MESSAGE_MAX};
 use services::error::ServiceError;
-use tonic::Status;
-
-use crate::body::collect;
 
 /// Length of the prefix of a message: compression flag and message length (gRPC over HTTP/2).
 const PREFIX: usize = 5;
 /// Field numbers: the commit in a request, and the links in a commit.
 const PATH: [u64; 2] = [1, 3];
 
-/// Reads the whole message, and rejects it if it is too large or has more parts than a commit can have.
-pub(super) async fn check(request: Request) -> Result<Request, Status> {
-    let (head, body) = request.into_parts();
-    let bytes_max = if head.uri.path() == super::forward::HEAL { HEALING_MAX } else { MESSAGE_MAX };
-    let body = collect(body, PREFIX + bytes_max).await?;
+/// The largest body of the method with this path.
+pub(super) fn bytes_max(path: &str) -> usize {
+    PREFIX + if path == super::forward::HEAL { HEALING_MAX } else { MESSAGE_MAX }
+}
+
+/// Rejects a body that has more parts than a commit can have.
+pub(super) fn check(body: &[u8]) -> Result<(), ServiceError> {
     if count_fields(body.get(PREFIX..).unwrap_or_default(), &PATH) > COMMIT_PARTS_MAX {
         let problem = format!("a commit has at most {COMMIT_PARTS_MAX} parts");
-        return Err(ServiceError::TooLarge(problem).into());
+        return Err(ServiceError::TooLarge(problem));
     }
-    Ok(Request::from_parts(head, Body::from(body)))
+    Ok(())
 }
 
 /// Counts the fields of a protobuf message, and of the nested messages along `path`. Counting ends at invalid

@@ -15,6 +15,25 @@ pub(crate) struct Deadline {
 }
 
 impl Deadline {
+    pub(crate) fn new(
+        began: Instant,
+        timeout: Option<Duration>,
+        default: Duration,
+        max: Duration,
+    ) -> Self {
+        Self { began, due: began + timeout.unwrap_or(default).min(max), timeout }
+    }
+
+    /// The same time once more from now, within the client's timeout.
+    pub(crate) fn begun_again(self) -> Self {
+        Self { due: self.at_most(self.due + self.began.elapsed()), ..self }
+    }
+
+    /// The earlier of `due` and the client's timeout.
+    pub(crate) fn at_most(self, due: Instant) -> Instant {
+        self.of_endless_stream().map_or(due, |timeout| timeout.min(due))
+    }
+
     pub(super) fn left(self) -> Duration {
         self.due.saturating_duration_since(Instant::now())
     }
@@ -56,6 +75,18 @@ pub(super) fn grpc_timeout(headers: &HeaderMap) -> Result<Option<Duration>> {
             "grpc-timeout must be 1 to 8 digits and one of H M S m u n",
         )),
     }
+}
+
+/// Parses `prefer: wait=SECONDS` (RFC 7240, section 4.3). By HTTP it is the client's timeout. By gRPC it limits the
+/// time of a commit after its upload.
+pub(crate) fn preferred_wait(headers: &HeaderMap) -> Result<Option<Duration>> {
+    let preferences = headers.get_all("prefer").iter().filter_map(|value| value.to_str().ok());
+    let mut preferences = preferences.flat_map(|value| value.split(','));
+    let wait = preferences.find_map(|preference| preference.trim().strip_prefix("wait="));
+    let Some(wait) = wait else { return Ok(None) };
+    let seconds: Option<u32> = wait.parse().ok().filter(|_| !wait.starts_with('+'));
+    let invalid = || ServiceError::malformed("prefer: wait must be whole seconds");
+    Ok(Some(Duration::from_secs(seconds.ok_or_else(invalid)?.into())))
 }
 
 #[cfg(test)]

@@ -32,6 +32,7 @@ use super::grant::{Grant, OPEN_HEADER};
 use super::trace::incoming;
 use super::{Handlers, commit_size};
 use crate::body;
+use crate::upload::Upload;
 
 /// Copies of a message in memory: as received, decoded, and encoded again if forwarded.
 const GRPC_MEMORY_FACTOR: usize = 3;
@@ -99,14 +100,16 @@ impl RequestGate {
             timeout: grpc_timeout(request.headers())?,
             memory_factor: GRPC_MEMORY_FACTOR,
         };
-        let (permit, deadline, request) = self.admit(method, &info, request, began).await?;
+        let (permit, mut deadline, mut request) = self.admit(method, &info, request, began).await?;
         let grant = request.extensions().get::<Grant>().cloned();
-        let response = timeout_at(deadline.due, async {
-            let is_commit = method.priority == Priority::Write;
-            let request = if is_commit { commit_size::check(request).await? } else { request };
-            Ok::<_, Status>(next.run(request).await)
-        });
-        let mut response = response.await.unwrap_or_else(|_| Err(late(method).into()))?;
+        if method.priority == Priority::Write {
+            let upload = self.upload(&info, commit_size::bytes_max(method.path));
+            let body = upload.receive(&mut request, &mut deadline).await?;
+            commit_size::check(&body)?;
+            *request.body_mut() = body.into();
+        }
+        let mut response =
+            timeout_at(deadline.due, next.run(request)).await.map_err(|_| late(method))?;
         if method.is_probe {
             // The stream of a probe has no session to end it, so it holds its permit until its end.
             return Ok(response.map(|body| {
@@ -128,6 +131,11 @@ impl RequestGate {
                 Ok(response)
             }
         }
+    }
+
+    pub(crate) fn upload(&self, info: &RequestInfo, bytes_max: usize) -> Upload<'_> {
+        let Services { limits, permits, .. } = &*self.handlers;
+        Upload { limits, permits, bytes_max, memory_factor: info.memory_factor }
     }
 
     /// Counts a response of either protocol. Errors caused by the client count against its address.
@@ -209,8 +217,7 @@ impl RequestGate {
             Access::Operator => (limits.admin_deadline, limits.admin_deadline_max),
             _ => (limits.deadline, limits.deadline_max),
         };
-        let due = began + info.timeout.unwrap_or(default).min(max);
-        let deadline = Deadline { began, due, timeout: info.timeout };
+        let deadline = Deadline::new(began, info.timeout, default, max);
         if method.access == Access::Session {
             let (headers, (verb, uri)) = (request.headers(), &info.proof_target);
             let binding = request.extensions().get::<ChannelBinding>().copied();
@@ -222,7 +229,8 @@ impl RequestGate {
                 let session = Box::pin(sessions.admit_device(opening.as_bytes(), binding)).await?;
                 Ok((session, binding.map(|binding| Grant::Session(session.into(), binding))))
             };
-            let (session, grant) = timeout_at(due, checked).await.map_err(|_| NO_ANSWER)??;
+            let (session, grant) =
+                timeout_at(deadline.due, checked).await.map_err(|_| NO_ANSWER)??;
             if let Some(grant) = grant {
                 request.extensions_mut().insert(grant);
             }

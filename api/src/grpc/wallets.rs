@@ -165,7 +165,7 @@ impl Handlers {
     ) -> Reply<Frames<PullReply>> {
         let permit = self.permits.stream(&self.permits.watches, &session)?;
         // Each pull of a watch builds on the records of the last one.
-        prefer.is_brief = false;
+        (prefer.is_brief, prefer.resume) = (false, None);
         let (watch, first) = self.wallets.watch(session, request).await?;
         let held = permit.and(StreamCount::new(&self.cx.metrics.watches));
         let until = deadline.of_endless_stream();

@@ -39,7 +39,7 @@ pub fn request(data: &[u8]) {
         .zip(path.split('/'))
         .map(|(name, text)| (name.to_owned(), text.to_owned()))
         .collect();
-    let _ = request::timeout(&headers);
+    let _ = crate::grpc::deadline::preferred_wait(&headers);
     let _ = request::is_json(&headers);
     let read = request::read(bound.route, &bound.input, &path, query, &headers, rest);
     if let Ok(message) = read {

@@ -4,7 +4,6 @@
 //! two values of which the first or the last one wins.
 
 use std::fmt;
-use std::time::Duration;
 
 use http::HeaderMap;
 use http::header::CONTENT_TYPE;
@@ -158,17 +157,6 @@ impl fmt::Display for Cursor {
         let head = json::base64url(self.head.as_bytes());
         write!(formatter, "{}.{head}.{}", self.seq, self.links)
     }
-}
-
-/// The client's timeout, from `prefer: wait=SECONDS` (RFC 7240, section 4.3).
-pub(super) fn timeout(headers: &HeaderMap) -> Result<Option<Duration>> {
-    let preferences = headers.get_all("prefer").iter().filter_map(|value| value.to_str().ok());
-    let mut preferences = preferences.flat_map(|value| value.split(','));
-    let wait = preferences.find_map(|preference| preference.trim().strip_prefix("wait="));
-    let Some(wait) = wait else { return Ok(None) };
-    let seconds: Option<u32> = wait.parse().ok().filter(|_| !wait.starts_with('+'));
-    let invalid = || ServiceError::malformed("prefer: wait must be whole seconds");
-    Ok(Some(Duration::from_secs(seconds.ok_or_else(invalid)?.into())))
 }
 
 /// Whether the body is declared as JSON, which an HTML form cannot send.

@@ -25,6 +25,8 @@ pub const RECORD_ENVELOPE_MAX: usize = RECORD_MAX + Envelope::OVERHEAD;
 
 /// Maximum bytes of links, signatures and envelopes in a push (9 MiB). Healing commits are exempt.
 pub const PUSH_MAX: usize = 9 << 20;
+/// The slowest upload that clients and nodes wait for, in bytes per second.
+pub const UPLOAD_RATE_MIN: u32 = 2 << 10;
 /// Maximum number of written and removed records in a push. Healing commits are exempt.
 pub const PUSH_RECORDS_MAX: usize = 1024;
 /// Maximum number of links in a push, more than devices can add to a wallet: after a restore, one push brings all

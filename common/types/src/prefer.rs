@@ -4,6 +4,7 @@
 
 use std::fmt;
 
+use crate::ids::{HeadHash, RecordId};
 use crate::outline::Outline;
 
 /// Maximum size of all records in a brief pull, in bytes.
@@ -19,6 +20,47 @@ pub struct Prefer {
     pub wanted_head: u64,
     /// Asks for no records at all if they exceed [`BRIEF_BYTES`]. A listing of links may begin with the head's last one.
     pub is_brief: bool,
+    /// The point at which an earlier response to the same request broke off.
+    pub resume: Option<Resume>,
+}
+
+/// The point at which a pull broke off. Envelopes arrive in the order of their ids, so the client has all before it.
+///
+/// If such a record has not changed since, the node sends a continuation in place of its envelope:
+/// `00 ‖ id 16 ‖ the bytes that the client lacks`. No envelope begins with a zero.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Resume {
+    /// Sequence number of the head of the broken pull.
+    pub seq: u64,
+    /// Hash of that head.
+    pub head: HeadHash,
+    /// The last record that has begun to arrive.
+    pub record: RecordId,
+    /// The bytes of its envelope that have arrived.
+    pub bytes: usize,
+}
+
+impl Resume {
+    /// Encodes a continuation.
+    pub fn continuation(record: &RecordId, rest: &[u8]) -> Vec<u8> {
+        [&[0][..], record.as_bytes(), rest].concat()
+    }
+
+    /// Splits a continuation into record and rest. Returns `None` for an envelope.
+    pub fn split_continuation(frame: &[u8]) -> Option<(RecordId, &[u8])> {
+        let (id, rest) = frame.strip_prefix(&[0])?.split_first_chunk()?;
+        Some((RecordId::from_bytes(*id), rest))
+    }
+
+    fn parse(text: &str) -> Option<Self> {
+        let mut parts = text.splitn(4, '.');
+        Some(Self {
+            seq: parts.next()?.parse().ok()?,
+            head: parts.next()?.parse().ok()?,
+            record: parts.next()?.parse().ok()?,
+            bytes: parts.next()?.parse().ok()?,
+        })
+    }
 }
 
 impl Prefer {
@@ -27,7 +69,7 @@ impl Prefer {
 
     /// Asks for the hashes of so many heads.
     pub const fn recent(heads: u64) -> Self {
-        Self { recent_heads: Some(heads), wanted_head: 0, is_brief: false }
+        Self { recent_heads: Some(heads), wanted_head: 0, is_brief: false, resume: None }
     }
 
     /// Sets [`Prefer::wanted_head`].
@@ -49,6 +91,7 @@ impl Prefer {
             match preference.split_once('=') {
                 Some(("recent-heads", count)) => prefer.recent_heads = count.parse().ok(),
                 Some(("wanted-head", seq)) => prefer.wanted_head = seq.parse().unwrap_or(0),
+                Some(("resume", point)) => prefer.resume = Resume::parse(point),
                 _ => prefer.is_brief |= preference == "brief",
             }
         }
@@ -75,7 +118,32 @@ impl fmt::Display for Prefer {
             self.recent_heads.map(|count| format!("recent-heads={count}")),
             (self.wanted_head != 0).then(|| format!("wanted-head={}", self.wanted_head)),
             self.is_brief.then(|| "brief".to_owned()),
+            self.resume
+                .map(|it| format!("resume={}.{}.{}.{}", it.seq, it.head, it.record, it.bytes)),
         ];
         f.write_str(&preferences.into_iter().flatten().collect::<Vec<_>>().join(", "))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn the_layouts_of_a_resumed_pull_are_frozen(seq: u64, bytes: usize, rest: Vec<u8>) {
+            let (head, record) = (HeadHash::from_bytes([1; 32]), RecordId::from_bytes([2; 16]));
+            let resume = Some(Resume { seq, head, record, bytes });
+            let prefer = Prefer { resume, ..Prefer::default() };
+            let header = format!("resume={seq}.{}.{}.{bytes}", "01".repeat(32), "02".repeat(16));
+            prop_assert_eq!(Prefer::parse(&header), prefer);
+            prop_assert_eq!(prefer.to_string(), header);
+
+            let frame = [&[0][..], &[2; 16], &rest].concat();
+            prop_assert_eq!(Resume::split_continuation(&frame), Some((record, &rest[..])));
+            prop_assert_eq!(Resume::continuation(&record, &rest), frame);
+        }
     }
 }

@@ -49,15 +49,15 @@ pub struct RequestLimits {
     pub watches_per_wallet: usize,
     /// Bytes of stream frames that are ready and that clients have not taken.
     pub stream_bytes: usize,
-    /// Deadline of a request without a timeout.
+    /// Deadline of a request without a timeout. An upload that keeps moving postpones it.
     pub deadline: Duration,
-    /// Longest deadline of a request.
+    /// Longest deadline of a request, apart from such an upload.
     pub deadline_max: Duration,
     /// Deadline of an operator's request without a timeout.
     pub admin_deadline: Duration,
     /// Longest deadline of an operator's request, which may wait for a node to drain.
     pub admin_deadline_max: Duration,
-    /// Longest duration of a pull.
+    /// Longest duration of a pull, which pins a state. A full wallet needs 45 minutes at 200 kbit/s.
     pub pull_max: Duration,
     /// Longest time that a client may leave a frame of a stream untaken.
     pub stall_max: Duration,
@@ -98,7 +98,7 @@ impl Default for RequestLimits {
             deadline_max: Duration::from_secs(60),
             admin_deadline: Duration::from_secs(60),
             admin_deadline_max: Duration::from_secs(600),
-            pull_max: Duration::from_secs(300),
+            pull_max: Duration::from_secs(3600),
             stall_max: Duration::from_secs(20),
             recovery: Rate { burst: 50, every: Duration::from_millis(100) },
             recovery_per_locator: Rate { burst: 5, every: Duration::from_secs(10) },

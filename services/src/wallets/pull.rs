@@ -14,7 +14,7 @@ use store::Reader;
 use store::formats::is_large;
 use store::read::Changes;
 use store::rows::LinkRow;
-use types::prefer::Prefer;
+use types::prefer::{Prefer, Resume};
 use types::{Entry, HeadHash, MemberId, RecordId, Rejection, SignedHead, WalletId};
 
 use super::Wallets;
@@ -50,6 +50,8 @@ pub struct Pull {
     /// The state of the client once it has this pull.
     pub(super) shown: Held,
     steps: VecDeque<Step>,
+    /// Set if the client has a part of an earlier pull of this history.
+    resume: Option<Resume>,
     /// Whether the next batch is a record above 256 KiB, which needs more memory.
     pub is_at_large_record: bool,
     /// Whether it is brief, or a listing of links. The owner's remedies need only those.
@@ -136,6 +138,7 @@ impl Wallets {
             cipher,
             shown,
             steps: steps.into(),
+            resume: None,
             is_at_large_record: false,
             is_remedy: true,
         })
@@ -157,6 +160,7 @@ impl Wallets {
             cipher,
             shown,
             steps: VecDeque::new(),
+            resume: None,
             is_at_large_record: false,
             is_remedy: false,
         };
@@ -280,6 +284,15 @@ impl Pull {
         Ok(parts)
     }
 
+    /// The point at which the earlier pull broke off, if it had reached the present version of this record.
+    fn resume_of(&self, id: RecordId) -> Result<Option<Resume>> {
+        let Some(resume) = self.resume.filter(|resume| id <= resume.record) else {
+            return Ok(None);
+        };
+        let row = self.reader.entry(self.shown.wallet, id)?;
+        Ok(row.is_some_and(|row| row.seq <= resume.seq).then_some(resume))
+    }
+
     /// Does one piece of a step, and puts the rest back.
     fn do_step(&mut self, step: Step) -> Result<Option<Part>> {
         let wallet = self.shown.wallet;
@@ -307,6 +320,11 @@ impl Pull {
             }
             Step::Envelopes(mut changed) => {
                 let Some((id, version)) = changed.pop_front() else { return Ok(None) };
+                let resume = self.resume_of(id)?;
+                if resume.is_some_and(|resume| id < resume.record) {
+                    self.steps.push_front(Step::Envelopes(changed));
+                    return Ok(Some(Part::Envelope(Resume::continuation(&id, &[]).into())));
+                }
                 let stored = self.reader.body(wallet, id)?.ok_or_else(|| missing("a body"))?;
                 self.is_at_large_record =
                     is_large(stored.as_bytes().len()) && !self.is_at_large_record;
@@ -316,7 +334,10 @@ impl Pull {
                     self.steps.push_front(Step::Envelopes(changed));
                     return Ok(None);
                 }
-                let envelope = self.cipher.open_record(&id, version, &stored)?;
+                let mut envelope = self.cipher.open_record(&id, version, &stored)?;
+                if let Some(rest) = resume.and_then(|resume| envelope.get(resume.bytes..)) {
+                    envelope = Resume::continuation(&id, rest);
+                }
                 self.steps.push_front(Step::Envelopes(changed));
                 Ok(Some(Part::Envelope(envelope.into())))
             }

@@ -3,6 +3,7 @@ use http::HeaderValue;
 use proto::v1::PullRequest;
 
 use super::*;
+use crate::grpc::deadline::preferred_wait;
 use crate::http::schema::{Bound, bind_all};
 
 const WALLET: &str = "AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQE";
@@ -121,10 +122,10 @@ fn only_one_json_type_without_another_charset_is_accepted() {
 
 #[test]
 fn the_timeout_is_in_whole_seconds() {
-    assert_eq!(timeout(&HeaderMap::new()).unwrap(), None);
+    assert_eq!(preferred_wait(&HeaderMap::new()).unwrap(), None);
     let five = headers(&[("prefer", "respond-async, wait=5")]);
-    assert_eq!(timeout(&five).unwrap(), Some(Duration::from_secs(5)));
+    assert_eq!(preferred_wait(&five).unwrap(), Some(std::time::Duration::from_secs(5)));
     for wait in ["wait=", "wait=-1", "wait=+1", "wait=1.5", "wait=99999999999"] {
-        assert!(timeout(&headers(&[("prefer", wait)])).is_err(), "{wait}");
+        assert!(preferred_wait(&headers(&[("prefer", wait)])).is_err(), "{wait}");
     }
 }

@@ -1,4 +1,5 @@
-//! Shortens a pull as its client prefers: an outline for a long history, and no records if they are large.
+//! Shortens a pull as its client prefers: an outline for a long history, no records if they are large, and no bytes
+//! that a broken pull has brought.
 
 use proto::v1::pull_reply::Part;
 use types::Rejection;
@@ -18,6 +19,10 @@ impl Wallets {
         let is_light = pull.rows_left() <= LIGHT_ROWS;
         let shorten = move || {
             pull.outline_history(prefer)?;
+            if let Some(resume) = prefer.resume {
+                let head = pull.reader.head_hash(pull.shown.wallet, resume.seq)?;
+                pull.resume = head.is_some_and(|head| head.hash == resume.head).then_some(resume);
+            }
             if prefer.is_brief && pull.has_large_records()? {
                 pull.leave_out_records();
             }
