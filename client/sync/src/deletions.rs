@@ -135,7 +135,12 @@ impl Deletions {
 
     /// Whether the deletion of this very record is listed, not only that of a namesake.
     pub fn lists(&self, name: &str, id: &RecordId) -> bool {
-        self.by_name.get(&digest(name)).is_some_and(|all| all.iter().any(|it| it.id == *id))
+        self.ids(name).any(|listed| listed == *id)
+    }
+
+    /// The listed records that had this name.
+    pub(crate) fn ids(&self, name: &str) -> impl Iterator<Item = RecordId> {
+        self.by_name.get(&digest(name)).into_iter().flatten().map(|deletion| deletion.id)
     }
 
     /// The deletions that `other` does not list.

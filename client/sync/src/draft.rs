@@ -17,6 +17,9 @@ use crate::verify::Tip;
 /// Bytes of records in a commit, unless it has only one. With its links, it fits the 4 MiB of format level 1.
 const RECORDS_ROOM: usize = 3840 << 10;
 
+/// Bytes of records with which a series of commits begins. A broken link loses no more than that.
+pub const COMMIT_BYTES: usize = 264 << 10;
+
 /// The membership chain with new links at its end.
 pub struct Chain {
     pub membership: Membership,
@@ -161,9 +164,15 @@ pub struct RecordChanges {
 impl RecordChanges {
     /// Whether one push has room for another change with so many bytes.
     pub fn has_room(&self, bytes: usize) -> bool {
+        self.fits(bytes, RECORDS_ROOM)
+    }
+
+    /// Like [`RecordChanges::has_room`], for a commit of at most `room` bytes.
+    pub fn fits(&self, bytes: usize, room: usize) -> bool {
         let size = Envelope::OVERHEAD + padded_size(bytes).unwrap_or(bytes);
         self.count() == 0
-            || (self.count() < limits::PUSH_RECORDS_MAX && self.bytes + size <= RECORDS_ROOM)
+            || (self.count() < limits::PUSH_RECORDS_MAX
+                && self.bytes + size <= room.min(RECORDS_ROOM))
     }
 
     /// Encrypts the next version of a record. Without data, removes it.
@@ -185,6 +194,11 @@ impl RecordChanges {
         self.bytes += envelope.len();
         self.written.push((Fresh { entry, data }, envelope.into()));
         Ok(())
+    }
+
+    /// The entry that a written record will have.
+    pub(crate) fn entry(&self, id: &RecordId) -> Option<types::Entry> {
+        self.written.iter().map(|(fresh, _)| fresh.entry).rfind(|entry| entry.id == *id)
     }
 
     /// Number of records that are written or removed.

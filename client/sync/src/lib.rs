@@ -9,6 +9,7 @@ pub mod change;
 pub mod deletions;
 pub mod draft;
 pub mod error;
+pub mod fork;
 pub mod keyring;
 pub mod known;
 pub mod merge;

@@ -162,10 +162,9 @@ impl<E> Merge<'_, E> {
 
     /// Derives an unused record name from `name`.
     fn free_name(&self, name: &str) -> Result<String, E> {
-        let stem: String = name.chars().take(200).collect();
         let mut number = 1_u32;
         loop {
-            let free = format!("{stem} (conflict {number})");
+            let free = conflict_name(name, number);
             let is_put = |change: &LocalChange| matches!(&change.change, Change::Put(record) if record.name == free);
             let mut changes = self.changes.values().chain(self.waiting.values());
             if self.heads.named(&free)?.is_empty() && !changes.any(is_put) {
@@ -192,23 +191,16 @@ impl<E> Merge<'_, E> {
             let other = others.find_map(|other| self.current(other).transpose());
             let Some((other, version, theirs)) = other.transpose()? else { continue };
             self.changes.remove(&id);
-            let mut merged = theirs.clone();
-            for conflict in &mine.conflicts {
-                push_new(&mut merged.conflicts, conflict.clone());
-            }
             mine.name.clone_from(&theirs.name);
-            if mine.has_same_value(&theirs) {
-                // A policy that only one side has set is no conflict.
-                merged.merge_sharing(&Sharing::default(), &mine.sharing);
-            } else {
-                push_new(&mut merged.conflicts, Conflict::of_record(0, &mine, self.origin));
-            }
-            let is_set_aside = merged.conflicts != theirs.conflicts;
-            if is_set_aside && !is_small(&merged) {
-                self.put_separately(&id, 0, mine)?;
-            } else if merged != theirs {
-                self.report.set_aside.extend(is_set_aside.then(|| merged.name.clone()));
-                self.put(other, version, merged);
+            match join(&theirs, &mine, self.origin) {
+                None => self.put_separately(&id, 0, mine)?,
+                Some(merged) if merged == theirs => {}
+                Some(merged) => {
+                    self.report
+                        .set_aside
+                        .extend((merged.conflicts != theirs.conflicts).then_some(mine.name));
+                    self.put(other, version, merged);
+                }
             }
         }
         Ok(())
@@ -224,6 +216,25 @@ impl<E> Merge<'_, E> {
             None => self.heads.after(&id)?.and_then(|now| Some((id, now.version, now.record?))),
         })
     }
+}
+
+/// Keeps two values of one name that have no known ancestor. `theirs` stays current. Returns `None` if `mine` needs a
+/// separate record.
+pub(crate) fn join(theirs: &Record, mine: &Record, origin: ConflictOrigin) -> Option<Record> {
+    let mut joined = theirs.clone();
+    joined.conflicts = merged_conflicts(None, mine, theirs);
+    if mine.has_same_value(theirs) {
+        // A policy that only one side has set is no conflict.
+        joined.merge_sharing(&Sharing::default(), &mine.sharing);
+    } else {
+        push_new(&mut joined.conflicts, Conflict::of_record(0, mine, origin));
+    }
+    (joined.conflicts == theirs.conflicts || is_small(&joined)).then_some(joined)
+}
+
+/// The name of a separate record with a conflicting value.
+pub(crate) fn conflict_name(name: &str, number: u32) -> String {
+    format!("{} (conflict {number})", String::from_iter(name.chars().take(200)))
 }
 
 /// Merges conflicts as a set: removes those that either side resolved, keeps those that either side added.
