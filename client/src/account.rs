@@ -126,7 +126,7 @@ impl Account {
                     .map_err(|error| Status::internal(error.to_string()))?;
                 let request = with_proof(message.clone(), &login.token, &proof)
                     .ok_or_else(|| Status::unauthenticated("the access token is damaged"))?;
-                Ok(unary(client.methods.channel(node), path, request, client.deadlines.attempt))
+                Ok(unary(client.methods.channel(node), path, request))
             };
             Box::pin(async move {
                 let first = send(None)?.await;
@@ -138,6 +138,6 @@ impl Account {
                 }
             })
         };
-        self.client.call(self.client.deadlines, None, attempt).await
+        self.client.call(None, attempt).await
     }
 }

@@ -4,55 +4,56 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
-use futures::FutureExt;
 use parking_lot::Mutex;
 use prost::Message;
-use proto::{
-    convert::{detail_of, quota_of},
-    v1,
-};
+use proto::{convert::detail_of, v1};
 use tonic::{Request, Status};
 use types::ids::WalletId;
 
 use crate::clock;
 use crate::deadline::Deadline;
 use crate::endpoint::NodeIndex;
-use crate::error::{ClientError, Result, Unavailable, Usage};
+use crate::error::{ClientError, Result};
+use crate::fetch::broken::BrokenPulls;
 use crate::methods::{Attempt, Methods, grpc};
 use crate::nodes::Nodes;
-use crate::retry::{Failure, backoff, never_connected, setup_error};
-use crate::runtime::{Instant, sleep, timeout};
+use crate::progress::{Progress, Transfers};
+use crate::retry::Failure;
 use crate::session::Session;
 use crate::settings::{Settings, SettingsCell};
 use crate::transport::{Channel, Transport};
 
+mod call;
 mod challenge;
+pub(crate) mod commit;
 pub(crate) mod route;
 
-/// A slow link carries a push of this size in about a second, so a longer silence points to the node.
-const SMALL_PUSH_BYTES: usize = 64 << 10;
-/// If the end of its call leaves an attempt less time than this, its timeout says nothing about the node.
-const FAIR_ATTEMPT: Duration = Duration::from_millis(500);
-
-/// Timeouts of a client. Every call ends within `overall`.
+/// Timeouts of a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Deadlines {
-    /// Limit for the TCP and TLS handshake.
+    /// Limit for each step of a handshake: lookup, TCP, proxy and TLS. It grows after repeated timeouts.
     pub connect: Duration,
-    /// Limit for one response of one node, and for the gap between two frames of a stream. The first attempt of a small
-    /// push gets three fifths of it, if `overall` leaves time for a whole second attempt.
+    /// Limit for the silence of a node. It grows once all nodes have exceeded it. The first attempt of a small push gets
+    /// three fifths of it, if `overall` leaves time for a whole second attempt.
     pub attempt: Duration,
-    /// Limit for a call, including its wait for other calls, all its steps and all retries.
+    /// Limit for a call, including its wait for other calls, all its steps and all retries. The default is
+    /// [`Deadlines::UNTIL_STALLED`].
     pub overall: Duration,
+}
+
+impl Deadlines {
+    /// As `overall`: a call continues while its transfers move, and ends after 30 s without progress. One more
+    /// nanosecond tells this value from a caller's own 30 s.
+    pub const UNTIL_STALLED: Duration = Duration::new(30, 1);
 }
 
 impl Default for Deadlines {
     fn default() -> Self {
-        let [connect, attempt, overall] = [2, 5, 30].map(Duration::from_secs);
-        Self { connect, attempt, overall }
+        let [connect, attempt] = [2, 5].map(Duration::from_secs);
+        Self { connect, attempt, overall: Self::UNTIL_STALLED }
     }
 }
 
@@ -72,6 +73,8 @@ pub(crate) enum Retries {
     UntilDeadline,
     /// The same, but a refusal does not settle an earlier attempt whose response was lost: the outcome stays unknown.
     KeepingDoubt,
+    /// Also at the first attempt whose response is lost, for callers that would rather send less.
+    UntilDoubt,
     /// After one attempt at each node, for callers that have their own pauses.
     EachNodeOnce,
 }
@@ -107,6 +110,8 @@ struct State {
     challenges_until_s: AtomicU64,
     /// Clock offset of each node that rejected the date of a proof, relative to this device.
     clock_offsets_s: Mutex<BTreeMap<NodeIndex, i64>>,
+    transfers: Arc<Transfers>,
+    broken_pulls: BrokenPulls,
 }
 
 impl Client {
@@ -117,7 +122,7 @@ impl Client {
         transport: Option<Arc<dyn Transport>>,
     ) -> Self {
         let nodes = Arc::new(Nodes::new(channels, deadlines.attempt));
-        let methods = Methods { nodes, attempt: deadlines.attempt };
+        let methods = Methods { nodes };
         let state = State {
             settings: SettingsCell::new(settings),
             transport,
@@ -125,6 +130,8 @@ impl Client {
             has_route: AtomicBool::new(false),
             challenges_until_s: AtomicU64::new(0),
             clock_offsets_s: Mutex::default(),
+            transfers: Arc::default(),
+            broken_pulls: BrokenPulls::default(),
         };
         Self { methods, deadlines, retries: Retries::UntilDeadline, state: Arc::new(state) }
     }
@@ -143,15 +150,31 @@ impl Client {
 
     /// The deadline of a call that begins now, or that of the surrounding call.
     pub(crate) fn deadline(&self) -> Deadline {
-        Deadline::after(self.deadlines.overall)
+        match self.deadlines.overall {
+            limit @ Deadlines::UNTIL_STALLED => Deadline::without_progress(limit),
+            limit => Deadline::after(limit),
+        }
+    }
+
+    /// The long uploads and downloads of all wallets of this client, also those of a recovery or a load. Ask a few
+    /// times a second to show them.
+    pub fn progress(&self) -> Vec<Progress> {
+        self.transfers().moved_within(Duration::MAX)
+    }
+
+    pub(crate) fn transfers(&self) -> &Arc<Transfers> {
+        &self.state.transfers
+    }
+
+    pub(crate) fn broken_pulls(&self) -> &BrokenPulls {
+        &self.state.broken_pulls
     }
 
     /// Returns a client with the same connections and other deadlines. The limit for connecting stays as it is.
     #[must_use]
     pub fn with_deadlines(&self, deadlines: Deadlines) -> Self {
         let deadlines = Deadlines { connect: self.deadlines.connect, ..deadlines };
-        let methods = Methods { attempt: deadlines.attempt, ..self.methods.clone() };
-        Self { methods, deadlines, ..self.clone() }
+        Self { deadlines, ..self.clone() }
     }
 
     pub(crate) fn with_retries(&self, retries: Retries) -> Self {
@@ -215,43 +238,6 @@ impl Client {
         true
     }
 
-    /// Sends a commit, with a registration token if it creates the wallet. Retries have one effect.
-    pub(crate) async fn push(
-        &self,
-        wallet: &WalletId,
-        commit: &v1::Commit,
-        registration_token: Option<&str>,
-    ) -> Result<(), CallError> {
-        // The cluster replaces a frozen leader long before an attempt ends. A slow leader gets its time at the retry.
-        let Deadlines { attempt, overall, .. } = self.deadlines;
-        let is_brief = commit.encoded_len() <= SMALL_PUSH_BYTES && attempt <= overall / 2;
-        let mut first_limit = is_brief.then_some(attempt / 5 * 3);
-        let push = self.call_in_detail(self.deadlines, Some(wallet), |node| {
-            let token = registration_token.map(str::to_owned);
-            let reply = self.methods.push(node, commit.clone(), token);
-            let Some(limit) = first_limit.take() else { return reply };
-            Box::pin(async move {
-                let reply = timeout(limit, reply).await;
-                reply.ok_or_else(|| Status::deadline_exceeded(Failure::timeout().why))?
-            })
-        });
-        push.await.map(drop)
-    }
-
-    /// Sends a commit, and returns its receipt. Retries have one effect.
-    pub(crate) async fn push_for_receipt(
-        &self,
-        commit: &v1::Commit,
-    ) -> Result<Option<String>, CallError> {
-        let attempt = |node| -> Attempt<v1::PushReply> {
-            let request =
-                Request::new(v1::PushRequest { commit: Some(commit.clone()), receipt: true });
-            let channel = self.methods.channel(node);
-            Box::pin(unary(channel, "/holdfast.v1.Wallets/Push", request, self.deadlines.attempt))
-        };
-        Ok(self.call_in_detail(self.deadlines, None, attempt).await?.receipt)
-    }
-
     /// Calls a method that may be repeated, with a session if it needs one.
     pub(crate) async fn ask<R: Reply + Message + Default + 'static>(
         &self,
@@ -267,106 +253,9 @@ impl Client {
                 None => Ok(Request::new(message.clone())),
             };
             let channel = self.methods.channel(node);
-            let limit = self.deadlines.attempt;
-            Box::pin(async move { unary(channel, path, request?, limit).await })
+            Box::pin(async move { unary(channel, path, request?).await })
         };
-        self.call(self.deadlines, None, attempt).await
-    }
-
-    /// Tries nodes until one succeeds or refuses for good, or the overall deadline passes.
-    pub(crate) async fn call<T: Reply>(
-        &self,
-        deadlines: Deadlines,
-        wallet: Option<&WalletId>,
-        attempt: impl FnMut(NodeIndex) -> Attempt<T>,
-    ) -> Result<T> {
-        self.call_in_detail(deadlines, wallet, attempt).await.map_err(|failed| failed.error)
-    }
-
-    async fn call_in_detail<T: Reply>(
-        &self,
-        Deadlines { attempt: per_attempt, overall, .. }: Deadlines,
-        wallet: Option<&WalletId>,
-        mut attempt: impl FnMut(NodeIndex) -> Attempt<T>,
-    ) -> Result<T, CallError> {
-        let (nodes, started, deadline) = (self.nodes(), Instant::now(), Deadline::after(overall));
-        // A request that is not sent leaves no doubt.
-        if deadline.has_passed() && !overall.is_zero() {
-            return Err(deadline.not_done("earlier steps of the call used up its time").into());
-        }
-        let is_read = wallet.is_some() && !T::CHANGES_WALLET;
-        let mut node = nodes.first(wallet);
-        let mut last = None;
-        let mut in_doubt = false;
-        let mut failures = 0;
-        let mut corrected_dates = 0;
-        let mut unreachable = Unreachable::default();
-        loop {
-            let limit = per_attempt.min(deadline.left());
-            let answer = match is_read {
-                true => nodes.monitor_read(node, attempt(node)).left_future(),
-                false => nodes.monitor(node, attempt(node)).right_future(),
-            };
-            let failure = match timeout(limit, Box::pin(answer)).await {
-                Some(Ok(answer)) => {
-                    self.state.answered.store(true, Ordering::Relaxed);
-                    nodes.answered(node, wallet, answer.leader());
-                    return Ok(answer);
-                }
-                Some(Err(status)) if self.correct_date(node, &status, &mut corrected_dates) => {
-                    continue;
-                }
-                Some(Err(status)) => {
-                    unreachable.note(node, &status);
-                    if let Some((node, problem)) = unreachable.setup_error(nodes.count())
-                        && !self.state.answered.load(Ordering::Relaxed)
-                    {
-                        let endpoint = nodes.url(node);
-                        let problem = problem.to_string();
-                        return Err(Usage::Connection { endpoint, problem }.into());
-                    }
-                    match Failure::of(&status).map_err(ClientError::from) {
-                        Err(refusal)
-                            if in_doubt
-                                && self.retries == Retries::KeepingDoubt
-                                && !refusal.is_conflict() =>
-                        {
-                            let (seconds, last) =
-                                (started.elapsed().as_secs(), refusal.to_string());
-                            return Err(Unavailable::Unknown { seconds, last }.into());
-                        }
-                        Err(error) => return Err(CallError { error, quota: quota_of(&status) }),
-                        Ok(failure) => failure,
-                    }
-                }
-                None if limit < self.deadlines.attempt.min(FAIR_ATTEMPT) => {
-                    in_doubt |= T::CHANGES_WALLET;
-                    break;
-                }
-                None => Failure::timeout(),
-            };
-            in_doubt |= T::CHANGES_WALLET && failure.in_doubt;
-            failures += 1;
-            node = self.fail_over(node, wallet, &failure);
-            last = Some(failure.why);
-            // Try each other node once without a pause: this node may be the only one that is down.
-            let tried_all = failures as usize >= nodes.count();
-            let pause = if tried_all { backoff(failures) } else { Duration::ZERO };
-            let pause = failure.wait.max(pause);
-            let is_last = tried_all && self.retries == Retries::EachNodeOnce;
-            if is_last || pause >= deadline.left() {
-                break;
-            }
-            sleep(pause).await;
-            if deadline.has_passed() {
-                break;
-            }
-        }
-        let last = last.unwrap_or_else(|| Failure::timeout().why);
-        match in_doubt {
-            true => Err(Unavailable::Unknown { seconds: deadline.seconds(), last }.into()),
-            false => Err(deadline.not_done(last).into()),
-        }
+        self.call(None, attempt).await
     }
 }
 
@@ -375,33 +264,8 @@ pub(crate) async fn unary<R: Message + Default + 'static>(
     channel: Option<Channel>,
     path: &'static str,
     request: Request<impl Message + 'static>,
-    timeout: Duration,
 ) -> Result<R, Status> {
-    let channel = channel.ok_or_else(grpc::retired)?;
-    Ok(grpc::unary(channel, path, request, timeout).await?.into_inner())
-}
-
-/// Connection failures of one call, to decide whether a retry can succeed.
-#[derive(Default)]
-struct Unreachable {
-    /// Nodes without a connection, and the setup errors that caused it.
-    nodes: BTreeMap<NodeIndex, Option<String>>,
-    /// Whether any node was connected to. That node is worth a retry.
-    connected: bool,
-}
-
-impl Unreachable {
-    fn note(&mut self, node: NodeIndex, status: &Status) {
-        let setup_error = setup_error(status);
-        self.connected |= setup_error.is_none() && !never_connected(status);
-        self.nodes.insert(node, setup_error);
-    }
-
-    /// Returns a node and its setup error if none of the `count` nodes can be reached until a setting changes.
-    fn setup_error(&self, count: usize) -> Option<(NodeIndex, &String)> {
-        let mut nodes = self.nodes.iter().filter(|_| !self.connected && self.nodes.len() == count);
-        nodes.find_map(|(node, error)| Some((*node, error.as_ref()?)))
-    }
+    Ok(grpc::unary(channel, path, request).await?.into_inner())
 }
 
 /// Response to a call.

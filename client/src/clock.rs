@@ -8,7 +8,11 @@ use crate::runtime::{SystemTime, UNIX_EPOCH};
 
 /// Unix time in seconds; 0 before 1970.
 pub(crate) fn now_s() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs())
+    now_ms() / 1000
+}
+
+pub(crate) fn now_ms() -> u64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as u64)
 }
 
 /// Returns how many seconds the node's clock is ahead of this one, from the `Date` header of its response. `None`

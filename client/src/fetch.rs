@@ -2,26 +2,29 @@
 
 use std::time::Duration;
 
-use futures::{StreamExt, TryStreamExt};
+use futures::{StreamExt, TryStreamExt, future::OptionFuture};
 use proto::v1;
 use tonic::{Request, Status};
 use types::{HeadHash, SignedLink, WalletId};
 use types::{limits::BETWEEN_MAX, prefer::Prefer};
 
-use crate::client::{Client, Deadlines, Reply};
+use crate::client::{Client, Reply};
+use crate::deadline::Deadline;
 use crate::endpoint::NodeIndex;
 use crate::error::Result;
 use crate::local::Known;
 use crate::methods::{Frames, LINKS, Read, grpc};
 use crate::retry::Failure;
-use crate::runtime::timeout;
 use crate::session::Session;
 use sync::verify::Received;
 
 mod assembler;
+pub(crate) mod broken;
+mod download;
 pub(crate) mod first;
 
-use assembler::{Assembler, LINKS_MAX, limit};
+use assembler::{LINKS_MAX, limit};
+use download::Download;
 
 /// Maximum silence on a watch stream. A longer silence means that the connection is broken.
 const WATCH_SILENCE: Duration = Duration::from_secs(120);
@@ -77,38 +80,31 @@ pub(crate) async fn pull(
     request: &v1::PullRequest,
     prefer: Prefer,
 ) -> Result<Received> {
-    let Deadlines { attempt, overall, .. } = client.deadlines;
-    // Each frame has its own deadline, so a large wallet can take as long as the call.
-    let deadlines = Deadlines { attempt: overall, ..client.deadlines };
-    let pull = client.call(deadlines, Some(&session.wallet), |node| {
-        let frames = begin_pull(client.clone(), node, session.clone(), request.clone(), prefer);
-        Box::pin(async move {
-            let mut frames = within(attempt, frames).await??;
-            receive(&mut frames, attempt).await
-        })
+    let pull = client.call(Some(&session.wallet), |node| {
+        Box::pin(pull_from(client.clone(), node, session.clone(), request.clone(), prefer))
     });
     pull.await?
 }
 
-async fn begin_pull(
+async fn pull_from(
     client: Client,
     node: NodeIndex,
     session: Session,
     request: v1::PullRequest,
     prefer: Prefer,
-) -> Result<Frames, Status> {
-    let (path, offset_s) = (Read::Pull.path(), client.clock_offset_s(node));
-    let bound = client.methods.channel(node).and_then(|it| Some((it.binding(Duration::MAX)?, it)));
-    let Some((binding, channel)) = bound else {
-        let request = preferring(session.authorize(path, request, offset_s)?, prefer);
-        return client.methods.read(node, Read::Pull, request).await;
-    };
-    let binding = binding.await?;
-    let request = preferring(session.authorize_on(Some(binding), path, request, offset_s)?, prefer);
+) -> Result<Result<Received>, Status> {
+    let (path, channel) =
+        (Read::Pull.path(), client.methods.channel(node).ok_or_else(grpc::retired)?);
+    let binding = OptionFuture::from(channel.binding(Duration::MAX)).await.transpose()?;
+    Deadline::note_life();
+    let request = session.authorize_on(binding, path, request, client.clock_offset_s(node))?;
+    let (mut download, request) = Download::begin(&client, session.wallet, request, prefer);
     let reply =
         grpc::stream(channel, path, request).await.inspect_err(|_| session.forget_pass())?;
-    session.keep_pass(binding, reply.metadata());
-    Ok(reply.into_inner())
+    if let Some(binding) = binding {
+        session.keep_pass(binding, reply.metadata());
+    }
+    download.receive(&mut reply.into_inner()).await
 }
 
 /// Fetches the links from number `from` on, unverified. After a restore they may reach beyond the head.
@@ -119,16 +115,14 @@ pub(crate) async fn links(
     prefer: Prefer,
 ) -> Result<Vec<SignedLink>> {
     let request = v1::LinksRequest { wallet: session.wallet.as_bytes().to_vec().into(), from };
-    let Deadlines { attempt, overall, .. } = client.deadlines;
-    let deadlines = Deadlines { attempt: overall, ..client.deadlines };
-    let links = client.call(deadlines, Some(&session.wallet), |node| {
+    let links = client.call(Some(&session.wallet), |node| {
         let offset_s = client.clock_offset_s(node);
         let request = session.authorize(LINKS, request.clone(), offset_s);
         let frames = request.map(|request| client.methods.links(node, preferring(request, prefer)));
         Box::pin(async move {
-            let mut frames = within(attempt, frames?).await??;
+            let mut frames = frames?.await?;
             let mut links = Vec::new();
-            while let Some(frame) = within(attempt, frames.next()).await? {
+            while let Some(frame) = frames.next().await {
                 if let Err(error) = add_link(&mut links, &frame?) {
                     return Ok(Err(error));
                 }
@@ -150,7 +144,7 @@ pub(crate) async fn watch(
     client: &Client,
     session: &Session,
     request: v1::PullRequest,
-) -> Result<Frames, Status> {
+) -> Result<Changes, Status> {
     let node = client.node_for(&session.wallet);
     let own = client.clone();
     let reconnect = move |status: &Status| {
@@ -162,38 +156,39 @@ pub(crate) async fn watch(
     loop {
         let offset_s = client.clock_offset_s(node);
         let request = session.authorize(Read::Watch.path(), request.clone(), offset_s)?;
-        let frames = client.methods.read(node, Read::Watch, preferring(request, FOR_DEVICE));
+        let (download, request) = Download::begin(client, session.wallet, request, FOR_DEVICE);
+        let frames = client.methods.read(node, Read::Watch, request);
         let frames = client.nodes().monitor_read(node, frames);
         match within(client.deadlines.attempt, frames).await.inspect_err(&reconnect)? {
             Err(status) if client.correct_date(node, &status, &mut corrected_dates) => {}
             opened => {
                 let frames =
                     client.nodes().monitor_stream(node, opened.inspect_err(&reconnect)?)?;
-                return Ok(frames.inspect_err(reconnect).boxed());
+                return Ok(Changes {
+                    frames: frames.inspect_err(reconnect).boxed(),
+                    download: download.into(),
+                });
             }
         }
     }
 }
 
-/// Waits for the next complete pull of a watch stream.
-pub(crate) async fn next(frames: &mut Frames) -> Result<Result<Received>, Status> {
-    receive(frames, WATCH_SILENCE).await
+/// The stream of a watch.
+pub(crate) struct Changes {
+    frames: Frames,
+    download: Box<Download>,
 }
 
-/// Receives frames up to the end of a pull. The inner error concerns the data, and a retry would not change it.
-async fn receive(frames: &mut Frames, silence: Duration) -> Result<Result<Received>, Status> {
-    let mut assembler = Assembler::default();
-    loop {
-        let frame = within(silence, frames.next()).await?;
-        let frame = frame.ok_or_else(|| Status::unavailable("the response ended early"))??;
-        if let Some(received) = assembler.add(frame).transpose() {
-            return Ok(received);
-        }
+impl Changes {
+    /// Waits for the next complete pull.
+    pub(crate) async fn next(&mut self) -> Result<Result<Received>, Status> {
+        within(WATCH_SILENCE, self.download.receive(&mut self.frames)).await?
     }
 }
 
-async fn within<T>(limit: Duration, answer: impl Future<Output = T>) -> Result<T, Status> {
-    timeout(limit, answer).await.ok_or_else(|| Status::deadline_exceeded("no answer in time"))
+async fn within<T>(silence: Duration, answer: impl Future<Output = T>) -> Result<T, Status> {
+    let answer = Deadline::of_silence(silence).run(answer).await;
+    answer.ok_or_else(|| Status::deadline_exceeded(Failure::timeout().why))
 }
 
 impl Reply for Result<Vec<SignedLink>> {}

@@ -92,6 +92,7 @@ mod openid;
 mod place;
 #[cfg(feature = "directory")]
 mod profile;
+mod progress;
 mod region;
 mod retry;
 mod runtime;
@@ -141,6 +142,7 @@ pub use place::Storage;
 /// Former name of [`Storage`].
 #[doc(hidden)]
 pub use place::Storage as Place;
+pub use progress::Progress;
 pub use proto::v1::ProviderReply;
 pub use rand::CryptoRng;
 pub use region::{Region, RegionError, Regions};

@@ -1,14 +1,12 @@
 //! Requests from a client to a single node, each for one attempt.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures::future::{BoxFuture, FutureExt, TryFutureExt, ready};
 use futures::stream::BoxStream;
 use prost::Message;
 use proto::v1;
 use tonic::{Request, Response, Status};
-use tracing::Instrument;
 use types::ChallengeUse;
 
 use crate::endpoint::NodeIndex;
@@ -48,34 +46,9 @@ impl Read {
 #[derive(Clone)]
 pub(crate) struct Methods {
     pub(crate) nodes: Arc<Nodes>,
-    /// Deadline that the client sends with a unary request.
-    pub(crate) attempt: Duration,
 }
 
 impl Methods {
-    /// Sends a commit. The first one of a wallet creates it and comes with a registration token, empty if the cluster
-    /// needs none.
-    pub(crate) fn push(
-        &self,
-        node: NodeIndex,
-        commit: v1::Commit,
-        registration_token: Option<String>,
-    ) -> Attempt<v1::PushReply> {
-        let commit = Some(commit);
-        let reply = match registration_token {
-            None => self.unary(
-                node,
-                "/holdfast.v1.Wallets/Push",
-                v1::PushRequest { commit, receipt: false },
-            ),
-            Some(registration_token) => {
-                let request = v1::CreateRequest { commit, registration_token };
-                self.unary(node, "/holdfast.v1.Wallets/Create", request)
-            }
-        };
-        reply.map_ok(Response::into_inner).boxed()
-    }
-
     /// The connection, for the services beside the wallet methods. `None` if the node has left the settings.
     pub(crate) fn channel(&self, node: NodeIndex) -> Option<Channel> {
         self.nodes.channel(node)
@@ -134,10 +107,7 @@ impl Methods {
         path: &'static str,
         message: impl Message + 'static,
     ) -> Attempt<Response<R>> {
-        let Some(channel) = self.channel(node) else { return ready(Err(grpc::retired())).boxed() };
-        let mut request = Request::new(message);
-        let span = grpc::traced(path, &mut request);
-        grpc::unary(channel, path, request, self.attempt).instrument(span).boxed()
+        grpc::unary(self.channel(node), path, Request::new(message)).boxed()
     }
 
     fn stream<R: Message + Default + 'static>(

@@ -3,6 +3,7 @@
 //! | outcome | retry of the same request | error at the deadline |
 //! |---|---|---|
 //! | refused for good | never | the refusal |
+//! | refused by a proxy or firewall | once at each other node | `Usage::Connection` |
 //! | not done | yes, at the named leader or another node | `NotDone` |
 //! | unknown: response lost | yes, identical bytes and request id | `Unknown` for a push, `NotDone` for a read |
 //!
@@ -12,6 +13,7 @@ use std::error::Error;
 use std::iter;
 use std::time::Duration;
 
+use http::StatusCode;
 use proto::convert::detail_of;
 use proto::v1::error_detail::Retry;
 use rand::RngExt;
@@ -20,6 +22,7 @@ use tonic::{Code, Status};
 use types::ids::HeadHash;
 pub(crate) use types::text::printable;
 
+use crate::deadline::Deadline;
 use crate::error::{Found, Refusal, unauthenticated};
 
 /// Error codes that reject the session, challenge or proof. A new one may be accepted.
@@ -32,6 +35,73 @@ const FIRST_WAIT: Duration = Duration::from_millis(20);
 const LONGEST_WAIT: Duration = Duration::from_millis(100);
 /// Maximum wait that a server can request.
 const WAIT_MAX: Duration = Duration::from_secs(5);
+
+/// So many failures in a row take longer than an election.
+const OUTAGE_FAILURES: u32 = 30;
+/// The longest pause between two rounds of attempts during an outage.
+const OUTAGE_WAIT_MAX: Duration = Duration::from_secs(3);
+
+/// A proxy, firewall or login page has refused a request, which therefore has not reached the cluster.
+#[derive(Debug, thiserror::Error)]
+#[error("a proxy or firewall refuses the request with HTTP status {status}; {advice}")]
+pub(crate) struct Blocked {
+    status: StatusCode,
+    advice: &'static str,
+}
+
+impl Blocked {
+    /// `None` if the same request may pass in a moment. A balancer answers 404 while it has no route.
+    pub(crate) fn by(status: StatusCode) -> Option<Self> {
+        let advice = match status.as_u16() {
+            404 | 408 | 421 | 425 | 429 | 499 => return None,
+            407 => "check the user and password in HTTPS_PROXY",
+            300..400 | 511 => "log in to this network, or check the endpoint",
+            400..500 => "use another network, or ask its operator to allow this endpoint",
+            _ => return None,
+        };
+        Some(Self { status, advice })
+    }
+
+    pub(crate) fn is_behind(status: &Status) -> bool {
+        causes(status).any(|cause| cause.is::<Self>())
+    }
+}
+
+/// The error for a response that is not gRPC, and so does not come from a node.
+pub(crate) fn status_of_http(status: StatusCode) -> Status {
+    let unsent = |cause| Status::from_error(tonic::ConnectError(cause).into());
+    match Blocked::by(status) {
+        Some(blocked) => unsent(blocked.into()),
+        None if matches!(status.as_u16(), 404 | 429) => unsent(ProxyAnswer(status).into()),
+        None => Status::unavailable(ProxyAnswer(status).to_string()),
+    }
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("a proxy answers with HTTP status {0}")]
+struct ProxyAnswer(StatusCode);
+
+/// Whether a proxy has answered a request without passing it on.
+pub(crate) fn is_from_proxy(status: &Status) -> bool {
+    causes(status).any(|cause| cause.is::<Blocked>() || cause.is::<ProxyAnswer>())
+}
+
+/// Ends retries that move bytes, and so prolong the deadline of their call, but achieve nothing.
+#[derive(Default)]
+pub(crate) struct Setbacks {
+    pub(crate) count: u32,
+    /// Runs from the first one.
+    patience: Option<Deadline>,
+}
+
+impl Setbacks {
+    /// Counts one. Returns whether there were several, for longer than `patience`.
+    pub(crate) fn add(&mut self, patience: Duration) -> bool {
+        self.count += 1;
+        self.patience.get_or_insert_with(|| Deadline::detached(patience)).has_passed()
+            && self.count >= 3
+    }
+}
 
 /// A failed attempt that can be repeated.
 #[derive(Debug, Default)]
@@ -118,6 +188,9 @@ pub(crate) fn never_connected(status: &Status) -> bool {
 
 /// Describes a failure to connect that lasts until a setting changes.
 pub(crate) fn setup_error(status: &Status) -> Option<String> {
+    if Blocked::is_behind(status) {
+        return Some(printable(&with_causes(status)));
+    }
     #[cfg(not(target_family = "wasm"))]
     return tls::SetupError::behind(status).map(ToString::to_string);
     #[cfg(target_family = "wasm")]
@@ -129,6 +202,12 @@ pub(crate) fn setup_error(status: &Status) -> Option<String> {
 pub(crate) fn backoff(failures: u32) -> Duration {
     let doubled = FIRST_WAIT.saturating_mul(1 << failures.saturating_sub(1).min(16));
     doubled.min(LONGEST_WAIT).mul_f64(rng().random_range(0.5..=1.0))
+}
+
+/// The pause after a round in which each node has failed. It grows once an election cannot be the cause.
+pub(crate) fn outage_backoff(failures: u32) -> Duration {
+    let grown = LONGEST_WAIT.saturating_mul(2 * failures.saturating_sub(OUTAGE_FAILURES));
+    grown.min(OUTAGE_WAIT_MAX).mul_f64(rng().random_range(0.5..=1.0))
 }
 
 #[cfg(test)]

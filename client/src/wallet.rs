@@ -3,14 +3,13 @@
 //! `put`, `delete`, `get` and `list` work offline, and changes are on disk when the call returns. A process that is
 //! killed at any moment loses no change and applies none twice.
 //!
-//! [`Wallet`] is the core, and each file below adds one feature to it. It is a view of the local copy and of the
+//! [`Wallet`] is the core, and each folder below adds one topic to it. It is a view of the local copy and of the
 //! connection. Callers use [`SharedWallet`], which gives each call its own view.
 
 use std::fmt;
 use std::sync::Arc;
 
 use crypto::MemberKeys;
-use parking_lot::Mutex;
 use types::ids::{HeadHash, MemberId, WalletId};
 
 use crate::client::Client;
@@ -78,13 +77,16 @@ pub struct Wallet {
     // The device and its local state, which all views share.
     member: Signer,
     key_file: Arc<KeyFile>,
-    key: Arc<Mutex<Option<exchange::commit::CachedKey>>>,
     place: Place,
     local: Local,
-    index: Arc<Mutex<Option<records::index::Index>>>,
     steps: Steps,
 
+    // The state of the topics, which is private to each.
     connection: Arc<Connection>,
+    exchange: exchange::State,
+    members: members::State,
+    records: records::State,
+    healing: heal::automatic::AutomaticHealing,
 
     // The state of this view.
     /// The client of the connection when the call began.
@@ -93,16 +95,12 @@ pub struct Wallet {
     known: Option<Arc<Known>>,
     /// The recovery code, which reads the wallet until this device is a member.
     code: Option<Signer>,
-    /// The limit for which the cluster refused the last commit, if it named one.
-    exceeded_quota: Option<proto::v1::QuotaDetail>,
     /// Whether it belongs to a [`SharedWallet`], and so runs in steps.
     is_shared: bool,
     /// Whether an unshared wallet releases its directory while it watches or pairs.
     shares: bool,
     /// Whether the recovery of this process has continued a restored wallet.
     was_restored: bool,
-    /// Whether it heals for another call. Its own pulls must not begin a further healing.
-    is_healing: bool,
 }
 
 impl fmt::Debug for Wallet {
@@ -138,20 +136,20 @@ impl Wallet {
         Self {
             member,
             key_file,
-            key: Arc::default(),
+            members: Default::default(),
+            healing: Default::default(),
             steps: Steps::new(place.clone()),
             place,
             local,
-            index: Arc::default(),
+            records: Default::default(),
             connection: Arc::new(Connection::new(client.clone())),
             client,
             known: None,
             code: None,
-            exceeded_quota: None,
+            exchange: Default::default(),
             is_shared: false,
             shares: false,
             was_restored: false,
-            is_healing: false,
         }
     }
 
@@ -164,16 +162,17 @@ impl Wallet {
         Self {
             member: self.member.clone(),
             key_file: self.key_file.clone(),
-            key: self.key.clone(),
+            members: self.members.clone(),
+            healing: self.healing.clone(),
             place: self.place.clone(),
             local: self.local.clone(),
-            index: self.index.clone(),
+            records: self.records.clone(),
             steps: self.steps.clone(),
             connection: self.connection.clone(),
             client: self.client.clone(),
             known: self.known.clone(),
             code: self.code.clone(),
-            exceeded_quota: None,
+            exchange: Default::default(),
             ..*self
         }
     }

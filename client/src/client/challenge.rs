@@ -9,15 +9,16 @@ use tonic::Response;
 use types::ids::{ClusterId, WalletId};
 use types::{Challenge, ChallengeUse, Suite, challenge::CHALLENGE_TAG};
 
-use super::{Client, Deadlines, Reply};
+use super::{Client, Reply};
+use crate::deadline::Deadline;
 use crate::error::{ClientError, Refusal, Result, Unavailable};
 use crate::keys::Signer;
-use crate::retry::backoff;
-use crate::runtime::sleep;
+use crate::retry::{backoff, outage_backoff};
+use crate::runtime::{Instant, sleep};
 use crate::session::Session;
 
-/// A challenge is valid once, at the node that issued it. If that node does not accept the answer within this time,
-/// the client requests another challenge.
+/// A challenge is valid once, at the node that issued it. If that node does not accept the answer within this time
+/// and a round trip, the client requests another challenge.
 const ANSWER_FOR: Duration = Duration::from_secs(1);
 
 impl Client {
@@ -47,11 +48,13 @@ impl Client {
         let deadline = self.deadline();
         let mut failures = 0;
         loop {
+            let began = Instant::now();
             let request = deadline.scope(answer_challenge(self, member, wallet, &key)).await?;
-            let once = Deadlines { overall: ANSWER_FOR, ..self.deadlines };
             let opened =
-                self.call(once, wallet.as_ref(), |node| self.methods.open(node, request.clone()));
-            let last = match deadline.scope(opened).await {
+                self.call(wallet.as_ref(), |node| self.methods.open(node, request.clone()));
+            // A challenge has taken at least one round trip.
+            let limit = ANSWER_FOR + began.elapsed().min(self.deadlines.attempt);
+            let last = match Deadline::after(limit.min(deadline.left())).scope(opened).await {
                 Ok(reply) => return Ok(Session::from_reply(&reply, &key)),
                 Err(ClientError::Unavailable(Unavailable::NotDone { last, .. })) => last,
                 Err(ClientError::Unavailable(error)) => error.to_string(),
@@ -64,7 +67,7 @@ impl Client {
                 }
             };
             failures += 1;
-            let pause = backoff(failures);
+            let pause = backoff(failures).max(outage_backoff(failures));
             if pause >= deadline.left() {
                 return Err(deadline.not_done(last));
             }
@@ -83,8 +86,7 @@ async fn answer_challenge(
     let locator = member.member().locator();
     let usage = if locator.is_some() { ChallengeUse::Recovery } else { ChallengeUse::Session };
     // With the wallet, the call goes to the node that will receive the answer, so that no node has to forward it.
-    let challenge = client
-        .call(client.deadlines, wallet.as_ref(), |node| client.methods.challenge(node, usage));
+    let challenge = client.call(wallet.as_ref(), |node| client.methods.challenge(node, usage));
     let v1::ChallengeReply { nonce, cluster, expires } = challenge.await?;
     let unusable = || Refusal::Cluster {
         code: "challenge".to_owned(),

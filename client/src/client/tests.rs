@@ -1,6 +1,7 @@
 use super::*;
-use crate::error::ClientError;
+use crate::error::{ClientError, Unavailable};
 use crate::fake::Fault;
+use crate::runtime::Instant;
 use crate::wallet::tests::{assert_error, create, push, record};
 
 #[tokio::test]

@@ -38,6 +38,10 @@ pub(crate) struct Assembler {
 }
 
 impl Assembler {
+    pub(super) fn into_incomplete(self) -> Option<Received> {
+        self.received
+    }
+
     /// Adds a frame. Returns the complete pull with its last frame.
     pub(crate) fn add(&mut self, frame: PullReply) -> Result<Option<Received>> {
         let part = frame.part.ok_or(Violation::Malformed("an empty frame"))?;

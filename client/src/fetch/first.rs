@@ -13,7 +13,7 @@ use tonic::{Request, Status};
 use types::prefer::Prefer;
 use types::{Challenge, ChallengeUse, ClusterId, Suite, WalletId};
 
-use super::{preferring, receive, within};
+use super::{download::Download, within};
 use crate::client::{Client, Reply};
 use crate::endpoint::NodeIndex;
 use crate::error::{ClientError, Result};
@@ -62,16 +62,16 @@ pub(crate) async fn open_and_pull(
     signed.extend(device.signature(TAG, &signed, deadline.left()).await?.signature);
 
     let pull = async {
-        let mut request = preferring(Request::new(request), prefer);
+        let (mut download, mut request) =
+            Download::begin(client, wallet, Request::new(request), prefer);
         request.metadata_mut().insert("holdfast-open", sensitive(&hex::encode(signed))?);
-        let reply =
-            within(attempt, grpc::stream(channel.clone(), Read::Pull.path(), request)).await??;
+        let reply = grpc::stream(channel.clone(), Read::Pull.path(), request).await?;
         let session = Session::from_headers(reply.metadata(), wallet, key)?;
         session.keep_pass(binding, reply.metadata());
-        Ok((session, receive(&mut reply.into_inner(), attempt).await?))
+        Ok((session, download.receive(&mut reply.into_inner()).await?))
     };
     let pull = client.nodes().monitor_read(node, Box::pin(pull));
-    let status = match within(deadline.left(), pull).await {
+    let status = match deadline.scope(within(attempt, pull)).await {
         Ok(Ok((session, received))) => {
             client.nodes().answered(node, Some(&wallet), received.leader());
             return Ok((session, Some(received?)));
@@ -104,7 +104,7 @@ pub(crate) async fn open_and_pull(
 }
 
 async fn connect(client: &Client, wallet: &WalletId) -> Result<Connected> {
-    let connected = client.call(client.deadlines, Some(wallet), |node| {
+    let connected = client.call(Some(wallet), |node| {
         let channel = client.methods.channel(node);
         Box::pin(async move {
             let unbound = || Status::unavailable("the transport has no binding for this node");

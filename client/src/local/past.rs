@@ -1,18 +1,14 @@
-//! The past of records on this device: digests of their last values, and the names of removed ones.
+//! The past of records on this device: the arrival of their values, and the names of removed ones.
 //!
-//! The digests tell which side of a fork has changed a record. The names tell what a lost device may still have. Both
-//! are bounded, and both are missing for changes that an earlier version stored.
+//! An arrival tells whether a write precedes a fork. The names tell what a lost device may still have. Both are missing
+//! for changes that an earlier version stored.
 
 use types::hash::tagged_16;
-use types::ids::RecordId;
 use types::limits::TOMBSTONES;
+use types::{Entry, HeadHash, RecordId, SignedHead};
 
-use super::{Fresh, Local, LocalError, META, REMOVED, Result, VALUES, table::Batch};
+use super::{Local, LocalError, META, REMOVED, Result, VALUES, table::Batch};
 
-/// Number of values per record.
-const VALUES_MAX: usize = 8;
-/// Length of a value in a row: sequence number and digest.
-const VALUE_LEN: usize = 24;
 /// Row of `meta` with the number of all removals.
 const REMOVALS_ROW: &str = "removals";
 
@@ -25,63 +21,53 @@ pub(crate) struct Removed {
     pub(crate) name: Option<String>,
 }
 
-/// The last values of a record, oldest first, each with the head at which this device first had it.
-pub(crate) struct Values(Vec<(u64, [u8; 16])>);
-
-impl Values {
-    /// The digests of the value at head `seq`, as far as this device saw it, and of all later ones.
-    pub(crate) fn since(&self, seq: u64) -> impl Iterator<Item = &[u8; 16]> {
-        let first = self.0.iter().rposition(|(since, _)| *since <= seq).unwrap_or(0);
-        self.0[first..].iter().map(|(_, digest)| digest)
-    }
-
-    /// Whether this device had the record at head `seq`, or cannot tell.
-    pub(crate) fn may_predate(&self, seq: u64) -> bool {
-        self.0.len() == VALUES_MAX || self.0.first().is_none_or(|(since, _)| *since <= seq)
-    }
-
-    /// Whether the record has had this value, and no other, since head `seq`.
-    pub(crate) fn is_unchanged(&self, digest: &[u8; 16], seq: u64) -> bool {
-        self.0.last().is_some_and(|(since, last)| *since <= seq && last == digest)
-    }
+/// A row of `values`: `seq u64 ‖ time_ms u64 ‖ digest 16`. The rows of earlier versions have other lengths.
+pub(super) struct Arrival {
+    /// The head at which this device first had the write.
+    seq: u64,
+    /// When it first had the value, which may be that of an earlier write.
+    pub(super) time_ms: u64,
+    digest: [u8; 16],
 }
 
 impl Local {
-    /// Digest of an encoded record. It is keyed, because it is stored in clear.
-    pub(crate) fn digest(&self, id: &RecordId, data: &[u8]) -> [u8; 16] {
-        tagged_16("holdfast/1 value", &[self.name_key.expose(), id.as_bytes(), data])
-    }
-
-    pub(crate) fn values(&self, id: &RecordId) -> Result<Values> {
-        let parse = |value: &[u8; VALUE_LEN]| {
-            let (seq, digest) = value.split_first_chunk()?;
-            Some((u64::from_be_bytes(*seq), digest.try_into().ok()?))
+    pub(super) fn arrival(&self, id: &RecordId) -> Result<Option<Arrival>> {
+        let parse = |row: &[u8]| {
+            let (seq, rest) = row.split_first_chunk()?;
+            let (time_ms, digest) = rest.split_first_chunk()?;
+            let [seq, time_ms] = [*seq, *time_ms].map(u64::from_be_bytes);
+            Some(Arrival { seq, time_ms, digest: digest.try_into().ok()? })
         };
-        let read = |row: &[u8]| row.as_chunks().0.iter().filter_map(parse).collect();
-        Ok(Values(self.tables.get(VALUES, id.as_bytes(), read)?.unwrap_or_default()))
+        Ok(self.tables.get(VALUES, id.as_bytes(), parse)?.flatten())
     }
 
-    /// The row of `values` for a record that arrives with head `seq`; `None` if it stays as it is. With `is_first`,
-    /// the row forgets earlier values.
-    pub(super) fn values_row(
+    pub(super) fn write_arrival(
         &self,
-        Fresh { entry, data }: &Fresh,
-        seq: u64,
-        is_first: bool,
-    ) -> Result<Option<Vec<u8>>> {
-        if data.is_empty() {
-            return Ok(is_first.then(Vec::new));
-        }
-        let is_new = is_first || entry.version == 1;
-        let mut values = if is_new { Vec::new() } else { self.values(&entry.id)?.0 };
-        let digest = self.digest(&entry.id, data.expose());
-        if values.last().is_some_and(|(_, last)| *last == digest) {
-            return Ok(None);
-        }
-        values.push((seq, digest));
-        let kept = values.iter().skip(values.len().saturating_sub(VALUES_MAX));
-        let bytes = kept.flat_map(|(seq, digest)| seq.to_be_bytes().into_iter().chain(*digest));
-        Ok(Some(bytes.collect()))
+        batch: &mut Batch,
+        entry: &Entry,
+        head: &SignedHead,
+        time_ms: u64,
+    ) {
+        let digest = self.arrival_digest(entry, head.hash());
+        let row = [&head.head().seq.to_be_bytes()[..], &time_ms.to_be_bytes(), &digest].concat();
+        batch.insert(VALUES, entry.id.as_bytes(), row.as_slice());
+    }
+
+    /// Whether this device had a write at a head of another history. `head_at` gives the heads of that history.
+    pub(crate) fn had_at(
+        &self,
+        entry: &Entry,
+        head_at: impl Fn(u64) -> Option<HeadHash>,
+    ) -> Result<bool> {
+        let is_of = |it: Arrival| {
+            head_at(it.seq).is_some_and(|head| self.arrival_digest(entry, head) == it.digest)
+        };
+        Ok(self.arrival(&entry.id)?.is_some_and(is_of))
+    }
+
+    /// It is keyed, because it is stored in clear.
+    fn arrival_digest(&self, entry: &Entry, head: HeadHash) -> [u8; 16] {
+        tagged_16("holdfast/1 arrival", &[self.name_key.expose(), &entry.encode(), head.as_bytes()])
     }
 
     /// The last removed records, in no particular order.

@@ -69,17 +69,18 @@ impl Local {
         self.ids_in(PRIVATE)
     }
 
-    /// Encrypts local changes in the given order, as far as they fit into one push.
+    /// Encrypts local changes in the given order, as far as they fit into one push of at most `room` bytes.
     pub(crate) fn encrypt_changes(
         &self,
         ids: &[RecordId],
         known: Option<&Known>,
         key: &WalletKey,
+        room: usize,
     ) -> crate::error::Result<RecordChanges> {
         let mut changes = RecordChanges::default();
         for id in ids {
             let data = self.changed_data(id)?;
-            if !changes.has_room(data.as_ref().map_or(0, Secret::len)) {
+            if !changes.fits(data.as_ref().map_or(0, Secret::len), room) {
                 break;
             }
             changes.add(id, data, known, key)?;
@@ -159,17 +160,22 @@ impl Local {
 
     /// Describes all local changes, ordered by id, without decrypting them.
     pub(crate) fn change_infos(&self) -> Result<Vec<ChangeInfo>> {
+        Ok(self.sized_changes()?.into_iter().map(|(info, _)| info).collect())
+    }
+
+    /// Like [`Local::change_infos`], with the size of each envelope.
+    pub(crate) fn sized_changes(&self) -> Result<Vec<(ChangeInfo, usize)>> {
         let store = &self.tables;
         let mut infos = Vec::new();
         store.scan(WORK, &[], |id, row| {
             let (base, encrypted) = parse_change(row).ok_or(DAMAGED_CHANGE)?;
             let growth = encrypted.map_or(0, |encrypted| self.cipher.counted_size(encrypted));
             let (id, is_deletion) = (RecordId::from_bytes(*id), encrypted.is_none());
-            infos.push(ChangeInfo { id, base, is_deletion, growth });
+            infos.push((ChangeInfo { id, base, is_deletion, growth }, growth as usize));
             Ok(())
         })?;
-        infos.sort_unstable_by_key(|info| info.id);
-        for info in infos.iter_mut().filter(|info| info.base != 0) {
+        infos.sort_unstable_by_key(|(info, _)| info.id);
+        for (info, _) in infos.iter_mut().filter(|(info, _)| info.base != 0) {
             let size = |encrypted: &[u8]| self.cipher.counted_size(encrypted);
             info.growth -= store.get(BASE, info.id.as_bytes(), size)?.unwrap_or(0);
         }

@@ -5,8 +5,9 @@ use types::{SignedLink, outline};
 
 use super::{
     BASE, ChangeUpdates, ENTRIES, Fresh, HEADS, Known, LINKS, Local, META, NAMES, PENDING,
-    REVOCATION, Result, STATE_ROW, State, VALUES, WORK, link_row, past::Removed,
+    REVOCATION, Result, STATE_ROW, State, WORK, link_row, past::Removed, table::Batch,
 };
+use crate::clock;
 
 /// All changes of one update.
 pub(crate) struct Update<'a> {
@@ -48,12 +49,10 @@ impl Local {
             removed.push(Removed { id: *id, links, name: record.map(|record| record.name) });
         }
         let removals = (!removed.is_empty()).then(|| self.removals()).transpose()?;
-        // A whole history replaces the one in which this device saw earlier values.
+        // A whole history replaces the one that this device had.
         let is_whole = !update.head_hashes.is_empty() && update.links.len() == links as usize;
         let heads = || outline::heads(update.head_hashes, last);
         let stale = self.stale_heads(is_whole, heads().count() < update.head_hashes.len())?;
-        let values = update.fresh.iter().map(|fresh| self.values_row(fresh, last, is_whole));
-        let values = values.collect::<Result<Vec<_>>>()?;
         let state = State { head: update.known.head, frontier: update.known.frontier.clone() };
         let mut bytes = Vec::new();
         ciborium::into_writer(&state, &mut bytes).expect("a Vec accepts any length");
@@ -74,15 +73,13 @@ impl Local {
             for (seq, hash) in heads() {
                 batch.insert(HEADS, seq, hash.as_bytes());
             }
-            for (Fresh { entry, data }, values) in update.fresh.iter().zip(&values) {
+            self.note_arrivals(batch, update)?;
+            for Fresh { entry, data } in update.fresh {
                 let (id, encoded) = (&entry.id, entry.encode());
                 let row = encoded.last_chunk::<40>().expect("an entry has 56 bytes");
                 batch.insert(ENTRIES, id.as_bytes(), row);
                 let encrypted = self.cipher.encrypt(id, entry.version, data.expose())?;
                 batch.insert(BASE, id.as_bytes(), &*encrypted);
-                if let Some(values) = values {
-                    batch.insert(VALUES, id.as_bytes(), values.as_slice());
-                }
             }
             for row in update.name_rows {
                 batch.insert(NAMES, row, &[]);
@@ -102,5 +99,23 @@ impl Local {
             }
             Ok(())
         })
+    }
+
+    fn note_arrivals(&self, batch: &mut Batch, update: &Update<'_>) -> Result<()> {
+        let (before, now_ms) = (self.current()?, clock::now_ms());
+        for Fresh { entry, data } in update.fresh {
+            let mut time_ms = now_ms;
+            match before.as_ref().and_then(|before| before.entries.get(&entry.id)) {
+                Some(held) if held == entry => continue,
+                // A damaged value must not stop its replacement.
+                Some(_) if matches!(self.data_at_head(&entry.id), Ok(Some((_, held))) if held.expose() == data.expose()) =>
+                {
+                    time_ms = self.arrival(&entry.id)?.map_or(0, |arrival| arrival.time_ms);
+                }
+                _ => {}
+            }
+            self.write_arrival(batch, entry, &update.known.head, time_ms);
+        }
+        Ok(())
     }
 }

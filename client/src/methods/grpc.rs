@@ -5,14 +5,22 @@ use std::time::Duration;
 use futures::{FutureExt, StreamExt, future::BoxFuture, stream::BoxStream};
 use http::uri::PathAndQuery;
 use prost::Message;
+use proto::convert::detail_of;
 use tonic::{Request, Response, Status};
 use tonic_prost::ProstCodec;
 use tracing::{Instrument, Span};
 
+use crate::deadline::Deadline;
+use crate::retry::{Failure, is_from_proxy};
 use crate::transport::Channel;
+
+mod upload;
 
 /// Maximum response size: a frame with the largest record.
 const RESPONSE_MAX: usize = types::limits::PUSH_MAX;
+
+/// Nodes reduce longer timeouts to this.
+const TIMEOUT_MAX: Duration = Duration::from_secs(24 * 3600);
 
 pub(crate) type Messages<R> = BoxStream<'static, Result<R, Status>>;
 
@@ -21,8 +29,42 @@ pub(crate) fn retired() -> Status {
     Status::from_error(tonic::ConnectError("the client's settings have changed".into()).into())
 }
 
-/// One attempt at a method.
+/// One attempt at a method. The node gets as much time as the attempt may be silent.
 pub(crate) async fn unary<R: Message + Default + 'static>(
+    channel: Option<Channel>,
+    path: &'static str,
+    mut request: Request<impl Message + 'static>,
+) -> Result<Response<R>, Status> {
+    let (channel, span) = (channel.ok_or_else(retired)?, traced(path, &mut request));
+    let silence = Deadline::silence_max().unwrap_or(TIMEOUT_MAX).min(TIMEOUT_MAX);
+    match request.get_ref().encoded_len() > upload::FIRST_PIECE_BYTES {
+        true => {
+            Box::pin(upload::send_paced(channel, path, request, silence)).instrument(span).await
+        }
+        false => send(channel, path, request, silence).instrument(span).await,
+    }
+}
+
+/// Asks whether a node is ready. Returns `None` without an answer.
+pub(crate) async fn probe(channel: Channel, timeout: Duration) -> Option<bool> {
+    const NOT_SERVING: i32 = 2;
+    let request = Request::new(());
+    let is_ready = if cfg!(target_family = "wasm") {
+        // gRPC-Web has no health service.
+        send::<()>(channel, "/holdfast.v1.Accounts/Provider", request, timeout).await.map(|_| true)
+    } else {
+        // prost reads a message whose only field is a number as that number.
+        let reply = send::<i32>(channel, "/grpc.health.v1.Health/Check", request, timeout);
+        reply.await.map(|reply| reply.into_inner() != NOT_SERVING)
+    };
+    // A refusal is an answer, also that of a proxy which passes only the methods of wallets.
+    let is_refusal = |status: &Status| {
+        detail_of(status).is_some() || Failure::of(status).is_err() || is_from_proxy(status)
+    };
+    is_ready.map_or_else(|status| is_refusal(&status).then_some(true), Some)
+}
+
+async fn send<R: Message + Default + 'static>(
     channel: Channel,
     path: &'static str,
     mut request: Request<impl Message + 'static>,
@@ -54,7 +96,7 @@ fn grpc(channel: Channel) -> tonic::client::Grpc<Channel> {
 /// Creates the span of one attempt and injects its context into the request, so that the node continues the trace.
 /// Spans contain the method name only.
 #[cfg(feature = "tracing")]
-pub(super) fn traced<T>(path: &'static str, request: &mut Request<T>) -> Span {
+fn traced<T>(path: &'static str, request: &mut Request<T>) -> Span {
     let method = path.trim_start_matches("/holdfast.v1.");
     let span = tracing::info_span!(
         target: proto::trace::TARGET, "attempt", otel.name = method, otel.kind = "client", rpc.system = "grpc"
@@ -64,6 +106,6 @@ pub(super) fn traced<T>(path: &'static str, request: &mut Request<T>) -> Span {
 }
 
 #[cfg(not(feature = "tracing"))]
-pub(super) fn traced<T>(_: &'static str, _: &mut Request<T>) -> Span {
+fn traced<T>(_: &'static str, _: &mut Request<T>) -> Span {
     Span::none()
 }

@@ -11,14 +11,12 @@ use std::time::Duration;
 
 use futures::future::{Either, FutureExt, select, select_all};
 use parking_lot::Mutex;
-use proto::convert::detail_of;
 use tokio::sync::watch;
-use tonic::{Request, Status};
+use tonic::Status;
 
 use crate::deadline::Deadline;
 use crate::endpoint::NodeIndex;
 use crate::methods::grpc;
-use crate::retry::Failure;
 use crate::runtime::{sleep, spawn_if_running, timeout};
 use crate::transport::Channel;
 
@@ -145,28 +143,11 @@ impl Node {
     }
 
     async fn probe(&self) -> Health {
-        const NOT_SERVING: i32 = 2;
         // The check ends first, and so tells silence from a failure.
-        let limit = self.patience.saturating_add(HEAD_START);
-        let (channel, request) = (self.channel.clone(), Request::new(()));
-        let is_ready = if cfg!(target_family = "wasm") {
-            // gRPC-Web has no health service.
-            let reply =
-                grpc::unary::<()>(channel, "/holdfast.v1.Accounts/Provider", request, limit);
-            reply.await.map(|_| true)
-        } else {
-            // prost reads a message whose only field is a number as that number.
-            let reply = grpc::unary::<i32>(channel, "/grpc.health.v1.Health/Check", request, limit);
-            reply.await.map(|reply| reply.into_inner() != NOT_SERVING)
-        };
-        match is_ready {
-            Ok(true) => Health::Ready,
-            Ok(false) => Health::Unready,
-            // A refusal is an answer.
-            Err(status) if detail_of(&status).is_some() || Failure::of(&status).is_err() => {
-                Health::Ready
-            }
-            Err(_) => Health::Unreachable,
+        match grpc::probe(self.channel.clone(), self.patience.saturating_add(HEAD_START)).await {
+            Some(true) => Health::Ready,
+            Some(false) => Health::Unready,
+            None => Health::Unreachable,
         }
     }
 

@@ -66,7 +66,7 @@ async fn send(mut request: Request<Bytes>, limit: usize) -> Answer {
     let config = CONFIG.get_or_init(tls::web_config).clone();
     let config = config.ok_or("the system has no root certificates; set SSL_CERT_FILE")?;
     let route = Route::to(&endpoint, endpoint.to_string().parse()?, &from_environment());
-    exchange(route.connect(config).await?, request, limit).await
+    exchange(route.connect(config, std::time::Duration::MAX).await?, request, limit).await
 }
 
 async fn exchange(

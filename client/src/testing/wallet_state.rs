@@ -89,6 +89,9 @@ impl WalletState {
         let bytes: usize = bodies.clone().map(|(_, envelope)| envelope.len()).sum();
         let shape = prefer.outline(request.seq, head.head().seq);
         let shortened = shape.and_then(|shape| outline::shorten(&self.hashes, &shape));
+        // A healing commit has only named such a head.
+        let was_lost = (1..head.head().seq).contains(&request.seq)
+            && self.heads.binary_search_by_key(&request.seq, |it| it.head().seq).is_err();
         let contents = PullContents {
             head,
             unchanged: head.hash().as_bytes()[..] == request.head[..],
@@ -97,7 +100,7 @@ impl WalletState {
             head_hashes: shortened
                 .unwrap_or_else(|| self.hashes.iter().skip(held).copied().collect()),
             removed: removed.map(|(_, id)| *id).collect(),
-            entries: all_entries.then(|| self.entries.iter().copied().collect()),
+            entries: (all_entries || was_lost).then(|| self.entries.iter().copied().collect()),
             envelopes: bodies.map(|(_, envelope)| envelope.clone()).collect(),
         };
         if prefer.is_brief && bytes as u64 > BRIEF_BYTES {

@@ -3,6 +3,7 @@
 use std::error::Error;
 use std::io::{self, IoSlice};
 use std::pin::Pin;
+use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
@@ -33,6 +34,8 @@ struct Connector {
     route: Route,
     config: Arc<ClientConfig>,
     timeout: Duration,
+    /// Handshakes in a row that have run out of time.
+    timeouts: Arc<AtomicU32>,
     /// The stream owns its binding, so this is empty once the stream is closed.
     last: Arc<Mutex<Weak<Binding>>>,
 }
@@ -49,7 +52,8 @@ impl Connection {
         config: Arc<ClientConfig>,
         timeout: Duration,
     ) -> Self {
-        let connector = Connector { route, config, timeout, last: Arc::default() };
+        let connector =
+            Connector { route, config, timeout, timeouts: Arc::default(), last: Arc::default() };
         let channel = endpoint.connect_with_connector_lazy(connector.clone());
         Self { endpoint, current: Mutex::new((channel, connector)), connecting: ().into() }
     }
@@ -86,9 +90,20 @@ impl Connection {
         }
     }
 
+    pub(crate) fn step_limit(&self) -> Duration {
+        self.current.lock().1.step_limit()
+    }
+
     pub(crate) fn open_binding(&self, age_max: Duration) -> Option<[u8; 32]> {
         let binding = self.current.lock().1.last.lock().upgrade()?;
         (binding.since.elapsed() <= age_max).then_some(binding.value)
+    }
+}
+
+impl Connector {
+    /// The limit for each step of the next handshake. It doubles after two timeouts in a row, and again after four.
+    fn step_limit(&self) -> Duration {
+        self.timeout.saturating_mul(1 << (self.timeouts.load(Relaxed) / 2).min(2))
     }
 }
 
@@ -102,10 +117,18 @@ impl tower::Service<Uri> for Connector {
     }
 
     fn call(&mut self, _: Uri) -> Self::Future {
-        let Self { route, config, timeout, last } = self.clone();
+        let (Self { route, config, timeout, timeouts, last }, limit) =
+            (self.clone(), self.step_limit());
         Box::pin(async move {
             // Time out here, to tell a connect timeout from the timeout of a request that was already sent.
-            let stream = tokio::time::timeout(timeout, route.connect(config)).await??.into_inner();
+            let began = Instant::now();
+            let stream = route.connect(config, limit).await;
+            if began.elapsed() < timeout {
+                timeouts.store(0, Relaxed);
+            } else if stream.is_err() {
+                timeouts.fetch_add(1, Relaxed);
+            }
+            let stream = stream?.into_inner();
             let label = b"EXPORTER-Channel-Binding";
             let value = stream.get_ref().1.export_keying_material([0; 32], label, None)?;
             let binding = Arc::new(Binding { value, since: Instant::now() });

@@ -1,17 +1,21 @@
 //! Connections to a node, direct or through an HTTP proxy.
 
-use std::{env, error::Error, sync::Arc};
+use std::{env, error::Error, sync::Arc, time::Duration};
 
-use hyper_util::client::legacy::connect::proxy::Tunnel;
+use http::{HeaderValue, StatusCode};
 use hyper_util::client::proxy::matcher::{Intercept, Matcher};
-use hyper_util::rt::TokioIo;
 use rustls::ClientConfig;
 use tls::{Connected, SetupError};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
+use tokio::time::timeout;
 use tonic::transport::Uri;
-use tower::ServiceExt;
 
 use crate::endpoint::Endpoint;
+use crate::retry::Blocked;
+
+/// Maximum size of the answer to `CONNECT`.
+const ANSWER_BYTES_MAX: usize = 16 << 10;
 
 /// Reads the proxy settings from `HTTPS_PROXY` and `NO_PROXY`. Lower-case names take precedence, as in curl.
 pub(crate) fn from_environment() -> Matcher {
@@ -51,9 +55,11 @@ impl Route {
         self.proxy.is_some()
     }
 
-    /// Opens a TLS connection to the node.
-    pub(crate) async fn connect(self, config: Arc<ClientConfig>) -> Connected {
-        let Some(proxy) = self.proxy else { return tls::connect(self.origin, config).await };
+    /// Opens a TLS connection to the node. `limit` applies to each step.
+    pub(crate) async fn connect(self, config: Arc<ClientConfig>, limit: Duration) -> Connected {
+        let Some(proxy) = self.proxy else {
+            return tls::connect_within(self.origin, config, limit).await;
+        };
         let uri = proxy.uri().clone();
         if uri.scheme_str() != Some("http") {
             return Err(SetupError(format!(
@@ -62,18 +68,39 @@ impl Route {
             ))
             .into());
         }
-        let mut tunnel = Tunnel::new(uri.clone(), tower::service_fn(connect_to_proxy));
-        if let Some(password) = proxy.basic_auth() {
-            tunnel = tunnel.with_auth(password.clone());
-        }
-        match tunnel.oneshot(self.origin).await {
-            Ok(stream) => tls::handshake(stream.into_inner(), &self.host, config).await,
-            Err(error) => Err(ProxyError { proxy: uri, source: error.into() }.into()),
+        let address = (uri.host().unwrap_or_default(), uri.port_u16().unwrap_or(80));
+        let tunnel = async {
+            let stream = tls::connect_any(address, limit, |stream| async { Ok(stream) }).await?;
+            timeout(limit, open_tunnel(stream, &self.origin, proxy.basic_auth())).await?
+        };
+        match tunnel.await {
+            Ok(stream) => timeout(limit, tls::handshake(stream, &self.host, config)).await?,
+            Err(source) => Err(ProxyError { proxy: uri, source }.into()),
         }
     }
 }
 
-async fn connect_to_proxy(proxy: Uri) -> std::io::Result<TokioIo<TcpStream>> {
-    let host = proxy.host().unwrap_or_default().trim_matches(['[', ']']);
-    TcpStream::connect((host, proxy.port_u16().unwrap_or(80))).await.map(TokioIo::new)
+/// Sends `CONNECT`. The tunnel of hyper-util hides the status, which tells a refusal from an outage.
+async fn open_tunnel(
+    mut stream: TcpStream,
+    origin: &Uri,
+    password: Option<&HeaderValue>,
+) -> Result<TcpStream, Box<dyn Error + Send + Sync>> {
+    let target = origin.authority().ok_or("the endpoint has no host")?;
+    let mut request = format!("CONNECT {target} HTTP/1.1\r\nHost: {target}\r\n");
+    if let Some(password) = password {
+        request += &format!("Proxy-Authorization: {}\r\n", password.to_str()?);
+    }
+    stream.write_all((request + "\r\n").as_bytes()).await?;
+    let mut answer = Vec::new();
+    while !answer.ends_with(b"\r\n\r\n") && answer.len() < ANSWER_BYTES_MAX {
+        answer.push(stream.read_u8().await?);
+    }
+    let status = answer.split(u8::is_ascii_whitespace).nth(1).unwrap_or_default();
+    let status = StatusCode::from_bytes(status)?;
+    match Blocked::by(status) {
+        Some(blocked) => Err(blocked.into()),
+        None if status.is_success() => Ok(stream),
+        None => Err(format!("it answers with HTTP status {status}").into()),
+    }
 }

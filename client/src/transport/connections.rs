@@ -16,6 +16,7 @@ use tonic::{Status, body::Body};
 use tower::{Service, ServiceExt};
 
 use super::{Transport, WATCH};
+use crate::deadline::Deadline;
 use crate::endpoint::Endpoint;
 use crate::runtime::timeout;
 use crate::tls::{self, Trust};
@@ -88,7 +89,7 @@ impl Transport for Connections {
                 return Ok(binding);
             }
             // The handshake outlives a caller with a short timeout, and serves the next. It may wait for an earlier one.
-            let limit = this.connect.saturating_mul(2);
+            let limit = connection.tls.step_limit().saturating_mul(2);
             let handshake = async move { timeout(limit, connection.tls.binding(age_max)).await };
             tokio::spawn(handshake).await.ok().flatten().unwrap_or_else(|| {
                 Err(Status::from_error(tonic::ConnectError("no connection in time".into()).into()))
@@ -114,8 +115,17 @@ impl Transport for Connections {
     ) -> BoxFuture<'static, Result<Response<Body>, Status>> {
         let (connection, open) =
             (self.choose(node, request.uri().path() == WATCH), self.open.clone());
+        let is_closed = |it: &Arc<Connection>| {
+            !it.is_for_watches && it.tls.open_binding(Duration::MAX).is_none()
+        };
+        let handshake =
+            connection.as_ref().is_ok_and(is_closed).then(|| self.binding(node, Duration::MAX));
         Box::pin(async move {
             let connection = connection?;
+            if let Some(handshake) = handshake.flatten() {
+                handshake.await?;
+                Deadline::note_life();
+            }
             let mut channel = connection.tls.channel();
             if let Err(error) = channel.ready().await {
                 // The runtime of this connection has ended. The next attempt opens another.

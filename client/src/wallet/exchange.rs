@@ -8,5 +8,13 @@ pub(super) mod pull;
 mod push;
 pub(super) mod quota;
 mod sent;
+pub(super) mod submit;
 pub(super) mod watch;
 pub(super) mod whole;
+
+/// The state of one view that only this topic uses.
+#[derive(Default)]
+pub(super) struct State {
+    /// The limit for which the cluster refused the last commit, if it named one.
+    exceeded_quota: Option<proto::v1::QuotaDetail>,
+}

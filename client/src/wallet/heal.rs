@@ -7,9 +7,8 @@
 //! newest head should heal.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
-use proto::v1::{HealRequest, PushReply};
+use crypto::WalletKey;
 use sync::draft::{Chain, RecordChanges};
 use sync::placeholder::may_be_record;
 use sync::verify::Received;
@@ -17,22 +16,16 @@ use types::limits::BETWEEN_MAX;
 use types::{Commit, FollowRefused, HeadHash, LinkPayload, RecordHeader, SignedLink};
 
 use super::Wallet;
-use crate::error::{ClientError, Refusal, Result, Unavailable, Usage, Violation};
+use crate::client::commit::Method;
+use crate::error::{ClientError, Refusal, Result, Usage, Violation};
 use crate::fetch::FOR_HISTORY;
-use crate::retry::backoff;
-use crate::runtime::sleep;
-use crate::wallet::heal::restored::{continue_pull, last_passphrase, send_continuation};
+use crate::wallet::exchange::submit::{Outcome, Policy, Submission};
+use crate::wallet::heal::restored::{continue_pull, last_passphrase};
 
 pub(super) mod automatic;
 mod merge;
-mod progress;
 pub(super) mod restored;
-mod send;
 
-/// Time for sending a whole wallet: the longest that nodes allow by default.
-const SENDING: Duration = Duration::from_secs(60);
-/// Attempts while other members change the wallet.
-const ATTEMPTS: u32 = 20;
 const HEADS_MISSING: Usage = Usage::Invalid(
     "this device cannot return all lost heads: heal from the device that wrote them, or heal the wallet with a merge",
 );
@@ -55,9 +48,11 @@ impl Wallet {
     /// of both histories instead. That still fails if the two have different changes of the members, or if the other
     /// one lacks a revocation.
     pub async fn heal(&mut self, registration_token: &str, merges_fork: bool) -> Result<Healed> {
-        for attempt in 1..=ATTEMPTS {
+        let mut submission = Submission::new(&self.client, Policy::MERGING);
+        loop {
             let lost = self.lost_passphrase()?;
-            let healed = Box::pin(self.try_heal(registration_token, merges_fork)).await;
+            let healed =
+                submission.scope(self.try_heal(registration_token, merges_fork, &submission)).await;
             // Such an attempt has returned no link.
             if let Err(ClientError::Refused(_) | ClientError::Usage(_)) = healed {
                 self.set_lost_passphrase(lost)?;
@@ -65,13 +60,17 @@ impl Wallet {
             if let Some(healed) = healed? {
                 return Ok(healed);
             }
-            sleep(backoff(attempt)).await;
+            submission.retry()?;
         }
-        Err(Unavailable::Contended { attempts: ATTEMPTS }.into())
     }
 
     /// Returns `None` if the cluster's head has moved, so that the caller starts again.
-    async fn try_heal(&mut self, token: &str, merges_fork: bool) -> Result<Option<Healed>> {
+    async fn try_heal(
+        &mut self,
+        token: &str,
+        merges_fork: bool,
+        submission: &Submission,
+    ) -> Result<Option<Healed>> {
         self.reload()?;
         let own = self.known()?.head;
         let (stored, is_member) =
@@ -121,46 +120,37 @@ impl Wallet {
                 // No device need store all lost records. Then each returns its own.
                 Err(ClientError::Usage(_)) if merges_fork => {}
                 commit => {
-                    return self.send_healing(commit?, token, stored.is_none(), is_member).await;
+                    let method = Method::Heal { token, is_whole: stored.is_none() };
+                    return self.send_healing(commit?, method, is_member, submission).await;
                 }
             }
         }
         let uncovered = links.split_off(covered);
         if let (Some(stored), true) = (&stored, uncovered.is_empty()) {
-            return Box::pin(self.merge_fork(stored)).await;
+            return Box::pin(self.merge_fork(stored, submission)).await;
         }
-        let mut next = continue_pull(self.id(), stored.as_ref(), uncovered, &self.member)?;
-        self.sign(&mut next).await?;
-        let sent = send_continuation(&self.client, &next, token).await;
-        sent.map(|()| None).map_err(|error| self.explain_refusal(error))
+        let next = continue_pull(self.id(), stored.as_ref(), uncovered, &self.member)?;
+        self.send_continuation(next, token).await.map(|()| None)
     }
 
     async fn send_healing(
         &mut self,
         mut commit: Commit,
-        token: &str,
-        whole: bool,
+        method: Method<'_>,
         is_member: bool,
+        submission: &Submission,
     ) -> Result<Option<Healed>> {
-        self.sign(&mut commit).await?;
-        let request = HealRequest {
-            commit: Some((&commit).into()),
-            registration_token: token.to_owned(),
-            whole,
-        };
-        let mut client = self.client.clone();
-        (client.deadlines.attempt, client.deadlines.overall) = (SENDING, 2 * SENDING);
-        match client.ask::<PushReply>("/holdfast.v1.Healing/Heal", request, None).await {
-            Ok(_) => {
+        match self.submit(&mut commit, method, submission).await? {
+            Outcome::Accepted => {
                 self.refresh().await.map_err(ClientError::after_commit)?;
                 Ok(Some(Healed::Returned(commit.envelopes.len())))
             }
-            Err(error) if error.is_conflict() && is_member => Ok(None),
-            Err(error) if error.is_conflict() => Err(error.with_advice(
+            Outcome::Overtaken(error) if error.is_conflict() && is_member => Ok(None),
+            Outcome::Overtaken(error) if error.is_conflict() => Err(error.with_advice(
                 "the servers do not know this device: heal the wallet with a merge on an older \
                  one first, or save this device's records with an export of the wallet",
             )),
-            Err(error) => Err(self.explain_refusal(error)),
+            failed => failed.into_result().map(|()| None),
         }
     }
 
@@ -174,11 +164,7 @@ impl Wallet {
         let known = self.known()?;
         let (own_links, later) = links.split_at(known.membership.links() as usize);
         let mut chain = Chain::with_links(Some(known), later.to_vec())?;
-        self.repeat_revocations(&mut chain)?;
-        let key = match self.newest_key(links)? {
-            Some(key) if !chain.membership.rotation_due() => key,
-            before => chain.rotate(&self.member, before.as_ref())?,
-        };
+        let key = self.key_after(&mut chain, links)?;
         let mut changes = RecordChanges::default();
         let mut entries = BTreeMap::new();
         for envelope in stored.iter().flat_map(|stored| &stored.envelopes) {
@@ -211,6 +197,15 @@ impl Wallet {
             removed: entries.into_keys().collect(),
             ..commit
         })
+    }
+
+    /// The wallet key after all these `links`. Changes it first if that is due, or if it does not open.
+    fn key_after(&self, chain: &mut Chain, links: &[SignedLink]) -> Result<WalletKey> {
+        self.repeat_revocations(chain)?;
+        match self.newest_key(links)? {
+            Some(key) if !chain.membership.rotation_due() => Ok(key),
+            before => Ok(chain.rotate(&self.member, before.as_ref())?),
+        }
     }
 
     /// The hashes of the heads after `seq`, as far back as this device has them and a commit can carry them.

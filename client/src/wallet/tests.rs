@@ -29,6 +29,7 @@ mod abandoned;
 mod control;
 mod convergence;
 mod deletions;
+mod forks;
 mod formats;
 mod hostile;
 pub(super) mod kill;

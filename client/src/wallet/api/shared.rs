@@ -6,8 +6,10 @@
 
 use std::collections::HashMap;
 use std::fmt;
+use std::pin::pin;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::watch::{Receiver, Sender};
@@ -19,7 +21,10 @@ use crate::deadline::Deadline;
 use crate::error::{ClientError, Result, Usage};
 use crate::local::Local;
 use crate::place::waiting::when_free_blocking;
+use crate::progress::Progress;
+use crate::runtime::timeout;
 use crate::wallet::exchange::connection::Connection;
+use crate::wallet::heal::automatic::AutomaticHealing;
 use crate::wallet::{PartialPush, PullReport, PushReport, SavedState, Wallet};
 
 mod methods;
@@ -53,6 +58,7 @@ struct Shared {
     /// Locked only to take a view. `None` after [`SharedWallet::close`].
     core: Mutex<Option<Wallet>>,
     connection: Arc<Connection>,
+    healing: AutomaticHealing,
     /// Has a receiver for each call in progress.
     is_closed: Sender<bool>,
     pulls: pulls::Pulls,
@@ -94,6 +100,7 @@ impl Wallet {
             id: self.id(),
             device: self.device(),
             connection: self.connection.clone(),
+            healing: self.healing.clone(),
             core: Mutex::new(Some(self)),
             is_closed: Sender::new(false),
             pulls: pulls::Pulls::default(),
@@ -218,7 +225,7 @@ impl SharedWallet {
     pub async fn close(&self) -> Result<()> {
         self.0.is_closed.send_replace(true);
         if self.0.is_closed.receiver_count() > 0 {
-            self.deadline().wait(EARLIER_CALL, self.0.is_closed.closed()).await?;
+            self.wait_for_others(&self.deadline(), self.0.is_closed.closed()).await?;
         }
         let open = self.0.core.lock().as_ref().map(Wallet::view);
         if let Some(wallet) = open {
@@ -298,23 +305,56 @@ impl SharedWallet {
 
     async fn call_in_turn<T>(&self, work: impl AsyncFnOnce(&mut Wallet) -> Result<T>) -> Result<T> {
         let deadline = self.deadline();
-        let _turn = self.await_turn(deadline).await?;
+        let _turn = self.await_turn(&deadline).await?;
         deadline.scope(self.call_unbounded(work)).await
     }
 
     /// Waits for earlier commits of records. Changes of members never wait, and go first.
-    pub(in crate::wallet) async fn await_turn(&self, deadline: Deadline) -> Result<Turn<'_, ()>> {
+    pub(in crate::wallet) async fn await_turn(&self, deadline: &Deadline) -> Result<Turn<'_, ()>> {
         let turn = async {
             let turn = self.0.commits.lock().await;
             self.0.connection.member_changes.closed().await;
             turn
         };
-        deadline.wait(EARLIER_CALL, turn).await
+        self.wait_for_others(deadline, turn).await
+    }
+
+    /// Waits for other calls of this wallet. Their progress counts for this call too.
+    async fn wait_for_others<T>(
+        &self,
+        deadline: &Deadline,
+        ended: impl Future<Output = T>,
+    ) -> Result<T> {
+        const INTERVAL: Duration = Duration::from_secs(1);
+        let mut ended = pin!(ended);
+        let waiting = deadline.scope(async {
+            loop {
+                match timeout(INTERVAL, ended.as_mut()).await {
+                    Some(value) => return value,
+                    None if self.moved_within(INTERVAL).is_empty() => {}
+                    None => Deadline::note_progress(),
+                }
+            }
+        });
+        deadline.wait(EARLIER_CALL, waiting).await
+    }
+
+    /// The long uploads and downloads of this wallet. Ask a few times a second to show them.
+    pub fn progress(&self) -> Vec<Progress> {
+        self.moved_within(Duration::MAX)
+    }
+
+    fn moved_within(&self, time: Duration) -> Vec<Progress> {
+        let mut all = self.0.connection.client.borrow().transfers().moved_within(time);
+        all.retain(|progress| progress.wallet == self.id());
+        all
     }
 
     /// Waits for a pull that begins after this call. Returns its report if this call made it.
     async fn catch_up(&self, wallet: &mut Wallet) -> Result<Option<PullReport>> {
-        let pull = self.0.pulls.join(self.deadline(), wallet.client.deadlines.attempt / 2).await?;
+        let patience = wallet.client.deadlines.attempt / 2;
+        let is_downloading = || self.moved_within(patience).iter().any(|it| !it.is_upload);
+        let pull = self.0.pulls.join(patience, is_downloading).await?;
         wallet.resume().await?;
         let Some(pull) = pull else { return Ok(None) };
         let received = wallet.fetch(false).await?;

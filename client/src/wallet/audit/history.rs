@@ -75,12 +75,12 @@ impl AuditTrail<'_> {
 
     /// Asks for a signed receipt with every further commit.
     pub fn request_receipts(&mut self) {
-        self.wallet.connection.receipts.lock().get_or_insert_default();
+        self.wallet.connection.request_receipts();
     }
 
     /// Returns the receipts since the last call, oldest first.
     pub fn take_receipts(&mut self) -> Vec<String> {
-        self.wallet.connection.receipts.lock().as_mut().map(std::mem::take).unwrap_or_default()
+        self.wallet.connection.take_receipts()
     }
 
     pub(in crate::wallet) async fn ask_in_session<R: Reply + Message + Default + 'static>(

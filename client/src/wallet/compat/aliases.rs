@@ -314,7 +314,7 @@ impl SharedWallet {
         &self,
         call: impl AsyncFnOnce(&mut Wallet) -> Result<T, E>,
     ) -> Result<T, E> {
-        let _turn = self.await_turn(self.deadline()).await?;
+        let _turn = self.await_turn(&self.deadline()).await?;
         self.call_unbounded(call).await
     }
 }

@@ -5,11 +5,7 @@
 //! records and still accepts revocations. It is stored next to that commit and sent first. Both follow the same head,
 //! so the cluster accepts at most one of them, and the other one is built again on top of it.
 
-use std::sync::Arc;
-use std::time::Duration;
-
 use bytes::Bytes;
-use crypto::WalletKey;
 use prost::Message;
 use proto::v1;
 use sync::draft::{self, Chain, Draft, RecordChanges};
@@ -20,39 +16,34 @@ use types::ids::RecordId;
 use types::{Commit, LinkPayload, MemberKind, SignedLink, accept};
 
 use super::sent::SentRecords;
+use super::submit::{Outcome, Policy, Submission};
+use crate::client::{Retries, commit::Method};
 use crate::clock;
-use crate::error::{ClientError, Result, Unavailable};
+use crate::error::{ClientError, Result};
 use crate::local::{Changes, Fresh, Known, LocalError, PENDING, REVOCATION, Update};
-use crate::retry::backoff;
-use crate::runtime::{Instant, sleep};
+use crate::progress::Meter;
 use crate::wallet::Wallet;
 
-/// Maximum idle time of a decrypted wallet key in memory.
-const KEY_IDLE: Duration = Duration::from_secs(5 * 60);
 const DAMAGED: LocalError = LocalError::Damaged("the commit in progress");
-
-/// A decrypted wallet key, wiped from memory when dropped.
-pub(in crate::wallet) struct CachedKey {
-    key: Arc<WalletKey>,
-    used: Instant,
-}
 
 /// A commit whose outcome is not known yet.
 pub(in crate::wallet) struct Pending {
     pub(in crate::wallet) commit: Commit,
-    /// The commit as it is stored and sent.
-    message: v1::Commit,
     /// The local state after acceptance. `None` if the commit was loaded from the local copy.
     after: Option<(Known, Vec<Fresh>)>,
     /// [`Wallet::edits`] when the commit was built.
     edits: Option<u64>,
+    /// The progress of the push to which it belongs.
+    pub(super) meter: Option<Meter>,
+    /// Whether its push sends smaller commits instead, once a response is lost.
+    pub(super) is_divisible: bool,
 }
 
 impl Pending {
     fn parse(bytes: &[u8]) -> Result<Self, LocalError> {
         let message = v1::Commit::decode(bytes).map_err(|_| DAMAGED)?;
         let commit = Commit::try_from(&message).map_err(|_| DAMAGED)?;
-        Ok(Self { commit, message, after: None, edits: None })
+        Ok(Self { commit, after: None, edits: None, meter: None, is_divisible: false })
     }
 
     /// Whether the commit revokes a member and changes no record. Such a commit is sent before record commits.
@@ -113,11 +104,6 @@ impl Wallet {
         Ok(draft::commit(self.known.as_deref(), chain, changes, &self.member, clock::now_s())?)
     }
 
-    /// Adds the signatures of an outside key to a commit. Returns whether it lacked any.
-    pub(in crate::wallet) async fn sign(&self, commit: &mut Commit) -> Result<bool> {
-        Ok(self.member.complete(commit, self.client.deadline().left()).await?)
-    }
-
     /// Asks an outside key for the agreements that open the wallet key: at the known head, after the commit in
     /// progress, and after the `further` links.
     pub(in crate::wallet) async fn prepare_keys(&self, further: &[SignedLink]) -> Result<()> {
@@ -137,9 +123,13 @@ impl Wallet {
         changes: RecordChanges,
     ) -> Result<Pending> {
         let Draft { commit, after, fresh } = self.sign_commit(chain, changes)?;
-        let message = v1::Commit::from(&commit);
-        let pending =
-            Pending { commit, message, after: Some((after, fresh)), edits: Some(self.edits()) };
+        let pending = Pending {
+            commit,
+            after: Some((after, fresh)),
+            edits: Some(self.edits()),
+            meter: None,
+            is_divisible: false,
+        };
         if pending.ends_with_its_call() {
             return Ok(pending);
         }
@@ -151,7 +141,7 @@ impl Wallet {
         {
             return Ok(pending);
         }
-        self.local.set_row(row, Some(&pending.message.encode_to_vec()))?;
+        self.local.set_row(row, Some(&v1::Commit::from(&pending.commit).encode_to_vec()))?;
         // Also within a batch: it is on disk before it is sent.
         self.local.sync()?;
         Ok(pending)
@@ -172,31 +162,31 @@ impl Wallet {
 
     /// Sends the commits of `next` until the cluster accepts one, and returns it. Returns `None` once `next` does.
     ///
-    /// If another device changed the head first, merges its changes and calls `next` again. With `merges` unset,
+    /// If another device changed the head first, merges its changes and calls `next` again. With [`Policy::IMMEDIATE`],
     /// removes the commit instead and returns the conflict. After an unknown outcome the next call sends the same
     /// bytes.
     pub(in crate::wallet) async fn commit(
         &mut self,
-        merges: bool,
+        policy: Policy,
         mut next: impl FnMut(&mut Self) -> Result<Option<Pending>>,
     ) -> Result<Option<Commit>> {
-        let (mut deadline, mut precedence, mut attempts) = (None, None, 0);
+        let (mut submission, mut precedence) = (None, None);
         loop {
             self.prepare_draft().await?;
             let Some(mut pending) = next(self)? else { return Ok(None) };
             if !pending.commit.links.is_empty() {
                 precedence.get_or_insert_with(|| self.connection.member_changes.subscribe());
             }
-            let deadline = *deadline.get_or_insert_with(|| self.client.deadline());
-            let attempt = deadline.scope(self.attempt(&mut pending, merges)).await;
-            if attempt.map_err(|error| error.after_conflicts(attempts))? {
+            let submission =
+                submission.get_or_insert_with(|| Submission::new(&self.client, policy));
+            submission.meter = pending.meter.take();
+            submission.policy.retries =
+                if pending.is_divisible { Retries::UntilDoubt } else { policy.retries };
+            let attempt = submission.scope(self.attempt(&mut pending, submission)).await;
+            if attempt.map_err(|error| submission.explain(error))? {
                 return Ok(Some(pending.commit));
             }
-            attempts += 1;
-            sleep(backoff(attempts).min(deadline.left())).await;
-            if deadline.has_passed() {
-                return Err(Unavailable::Contended { attempts }.into());
-            }
+            submission.retry()?;
         }
     }
 
@@ -213,18 +203,27 @@ impl Wallet {
     }
 
     /// Returns `false` if the commit must be built again.
-    async fn attempt(&mut self, pending: &mut Pending, merges: bool) -> Result<bool> {
-        match self.send(pending, "").await {
-            Ok(()) => Ok(true),
-            // The next attempt conflicts with the head that this adds.
-            Err(error) if error.is_behind_journal() && self.commit_journal().await? => Ok(false),
-            Err(error) if error.is_not_found() && merges && self.heal_if_allowed().await? => {
+    async fn attempt(&mut self, pending: &mut Pending, submission: &Submission) -> Result<bool> {
+        let merges = submission.policy.merges();
+        match self.send(pending, "", submission).await? {
+            Outcome::Accepted => Ok(true),
+            Outcome::Refused(error)
+                if error.is_not_found() && merges && self.heal_if_allowed().await? =>
+            {
                 Ok(false)
             }
-            Err(error) if !error.is_conflict() => Err(error),
-            Err(conflict) if !merges => self.forget(pending).and(Err(conflict)),
-            Err(_) => {
-                self.refresh().await?;
+            Outcome::Refused(error) | Outcome::Unknown(error) => Err(error),
+            Outcome::Overtaken(error) if !merges => {
+                self.forget(pending)?;
+                // The next attempt conflicts with the head that this adds.
+                if error.is_behind_journal() && self.commit_journal().await? {
+                    Ok(false)
+                } else {
+                    Err(error)
+                }
+            }
+            Outcome::Overtaken(error) => {
+                self.pull_winner(error).await?;
                 // Another call may have sent the same commit. The pull has settled its records, but not its links.
                 let Commit { head, links, .. } = &pending.commit;
                 Ok(!links.is_empty()
@@ -236,7 +235,7 @@ impl Wallet {
     /// Completes a revocation that was started earlier. Leaves a record commit in progress alone, because it must not
     /// delay the next revocation.
     pub(in crate::wallet) async fn finish_revocation(&mut self) -> Result<()> {
-        match self.commit(true, |wallet| wallet.pending_revocation()).await {
+        match self.commit(Policy::MERGING, |wallet| wallet.pending_revocation()).await {
             // A refused revocation can no longer be accepted, but the next one can.
             Ok(_) | Err(ClientError::Refused(_)) => Ok(()),
             Err(error) => Err(error),
@@ -250,20 +249,18 @@ impl Wallet {
         &mut self,
         pending: &mut Pending,
         token: &str,
-    ) -> Result<()> {
-        let creates_wallet = pending.commit.head.head().seq == 1;
-        let token = creates_wallet.then_some(token);
-        if self.sign(&mut pending.commit).await? {
-            pending.message = (&pending.commit).into();
-        }
+        submission: &Submission,
+    ) -> Result<Outcome> {
+        let method = if pending.commit.head.head().seq == 1 {
+            Method::Create { token }
+        } else {
+            Method::Push
+        };
         self.local.flush().await?;
-        match self.push_commit(&self.client.clone(), &pending.message, token).await {
-            Ok(()) => {}
-            Err(error @ ClientError::Refused(_)) if !error.is_conflict() => {
-                self.forget(pending)?;
-                return Err(self.explain_refusal(error));
-            }
-            Err(error) => return Err(error),
+        match self.submit(&mut pending.commit, method, submission).await? {
+            Outcome::Accepted => {}
+            refused @ Outcome::Refused(_) => return self.forget(pending).map(|()| refused),
+            open => return Ok(open),
         }
         // If the head has moved, another call has stored the commit.
         if self.reload()? {
@@ -279,7 +276,25 @@ impl Wallet {
             self.connection.set_session(None);
             let _ = self.take_session().await;
         }
-        Ok(())
+        Ok(Outcome::Accepted)
+    }
+
+    /// Stores an accepted commit like one of another device, so that changes which wait for a push are merged with it.
+    pub(in crate::wallet) fn store_accepted(
+        &mut self,
+        Draft { commit, after, fresh }: Draft,
+    ) -> Result<()> {
+        let Commit { head, links, removed, .. } = commit;
+        // An outside key signs after the commit is built.
+        let known = Known { head, ..after };
+        self.advance_or_skip(Verified {
+            known,
+            links,
+            head_hashes: vec![head.hash()],
+            fresh,
+            removed,
+        })?;
+        self.reload().map(drop)
     }
 
     /// Whether the user has dropped the changes of a commit since it was built.
@@ -376,29 +391,6 @@ impl Wallet {
         };
         let fresh: Option<_> = records.iter().zip(&commit.envelopes).map(decrypt).collect();
         Ok(fresh.ok_or(DAMAGED)?)
-    }
-
-    /// Returns the current wallet key and keeps it in memory for further pushes.
-    pub(in crate::wallet) fn wallet_key(&mut self) -> Result<Arc<WalletKey>> {
-        let generation = self.known()?.membership.generation();
-        let is_current = |cached: &CachedKey| {
-            cached.key.generation() == generation && cached.used.elapsed() < KEY_IDLE
-        };
-        let cached = self.key.lock().take();
-        let key = match cached.filter(is_current) {
-            Some(cached) => cached.key,
-            None => {
-                let links = self.links()?;
-                let keyring = Keyring::open(self.reader(), self.local.wallet(), &links, u32::MAX)?;
-                Arc::new(keyring.newest().ok_or(LocalError::Damaged("the links"))?)
-            }
-        };
-        *self.key.lock() = Some(CachedKey { key: key.clone(), used: Instant::now() });
-        Ok(key)
-    }
-
-    pub(in crate::wallet) fn forget_key(&self) {
-        *self.key.lock() = None;
     }
 }
 

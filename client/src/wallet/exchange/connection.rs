@@ -6,9 +6,9 @@ use parking_lot::Mutex;
 use prost::Message;
 use proto::v1;
 use sync::random::rng;
-use sync::verify::{Received, Tip};
+use sync::verify::Received;
 use tokio::sync::watch;
-use types::{SignedLink, prefer::Prefer};
+use types::prefer::Prefer;
 
 use crate::client::{Client, Deadlines, Reply, route::Route};
 use crate::error::{ClientError, Refusal, Result};
@@ -18,19 +18,11 @@ use crate::place::waiting::when_free;
 use crate::session::{Session, export::ExportedSession};
 use crate::settings::Settings;
 use crate::wallet::Wallet;
-use crate::wallet::heal::automatic::AutomaticHealing;
 
 /// Note that the cluster has called the wallet erased.
 pub(in crate::wallet) const ERASED_NOTE: &str = "erased";
 /// Note with the [`Route`].
 const ROUTE_NOTE: &str = "route";
-
-/// A verified head that the local copy does not have, with all its links.
-#[derive(Clone)]
-pub(in crate::wallet) struct Ahead {
-    pub(in crate::wallet) tip: Tip,
-    pub(in crate::wallet) links: Vec<SignedLink>,
-}
 
 /// All views of a wallet share this. It has no records and no keys of the wallet.
 pub(in crate::wallet) struct Connection {
@@ -40,26 +32,23 @@ pub(in crate::wallet) struct Connection {
     /// Settings that the profile stores once they have reached the cluster.
     unsaved: Mutex<Option<Settings>>,
     /// Receipts that the caller has not taken yet; `None` if none are requested.
-    pub(in crate::wallet) receipts: Mutex<Option<Vec<String>>>,
+    pub(super) receipts: Mutex<Option<Vec<String>>>,
     /// Has a receiver for each change of members that is being sent. Further commits of records wait for those.
     pub(in crate::wallet) member_changes: watch::Sender<()>,
-    /// The head of the last listing of devices, so that the revocation which follows downloads no link again.
-    pub(in crate::wallet) listed: Mutex<Option<Ahead>>,
-    pub(in crate::wallet) healing: Mutex<AutomaticHealing>,
 }
 
 impl Connection {
     pub(in crate::wallet) fn new(client: Client) -> Self {
-        let (session, unsaved, receipts, member_changes, listed, healing) = Default::default();
-        Self {
-            client: watch::Sender::new(client),
-            session,
-            unsaved,
-            receipts,
-            member_changes,
-            listed,
-            healing,
-        }
+        let (session, unsaved, receipts, member_changes) = Default::default();
+        Self { client: watch::Sender::new(client), session, unsaved, receipts, member_changes }
+    }
+
+    pub(in crate::wallet) fn request_receipts(&self) {
+        self.receipts.lock().get_or_insert_default();
+    }
+
+    pub(in crate::wallet) fn take_receipts(&self) -> Vec<String> {
+        self.receipts.lock().as_mut().map(std::mem::take).unwrap_or_default()
     }
 
     fn session(&self) -> Option<Session> {
@@ -91,6 +80,11 @@ impl Wallet {
         self.connection.set_session(None);
         self.set_client(client);
         Ok(())
+    }
+
+    /// Whether the settings are new, and have not reached the cluster yet.
+    pub(super) fn has_untried_settings(&self) -> bool {
+        self.connection.unsaved.lock().is_some()
     }
 
     fn set_client(&mut self, client: Client) {
@@ -208,28 +202,6 @@ impl Wallet {
         self.note_session(&session).await?;
         self.connection.set_session(Some(session));
         Ok(received)
-    }
-
-    /// Sends a commit, and keeps its receipt if one was requested.
-    pub(in crate::wallet) async fn push_commit(
-        &mut self,
-        client: &Client,
-        commit: &v1::Commit,
-        registration_token: Option<&str>,
-    ) -> Result<()> {
-        self.load_route();
-        let needs_receipt =
-            registration_token.is_none() && self.connection.receipts.lock().is_some();
-        let sent = match needs_receipt {
-            true => client.push_for_receipt(commit).await,
-            false => client.push(&self.id(), commit, registration_token).await.map(|()| None),
-        };
-        self.exceeded_quota = sent.as_ref().err().and_then(|failed| failed.quota.clone());
-        if let Some(receipt) = sent.map_err(|failed| failed.error)? {
-            self.connection.receipts.lock().get_or_insert_default().push(receipt);
-        }
-        self.note_answer().await;
-        Ok(())
     }
 
     pub(super) fn load_route(&self) {

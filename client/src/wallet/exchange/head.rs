@@ -51,7 +51,7 @@ impl Wallet {
     pub(super) fn set_known(&mut self, known: Known) {
         if self.known.as_ref().is_some_and(|before| before.head.hash() == known.head.hash()) {
             // Other records of the same head are readable now.
-            *self.index.lock() = None;
+            self.records.forget_index();
         }
         let known = Arc::new(known);
         self.local.set_current(known.clone());

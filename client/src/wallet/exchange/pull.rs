@@ -158,22 +158,13 @@ impl Wallet {
         let verified = verified.map_err(|error| self.explain_refusal(error.into()))?;
         self.check_revocations(&verified.known)?;
         let report = self.advance_or_skip(verified)?;
-        self.connection.healing.lock().note_head(report.seq);
+        self.healing.note_head(report.seq);
         Ok(report)
     }
 
     /// Stores a verified pull, merges local changes, and settles the commit in progress. The merge results stay
     /// stored until they are reported.
     pub(in crate::wallet) fn advance(&mut self, verified: Verified) -> Result<PullReport> {
-        self.advance_deleting(verified, &[])
-    }
-
-    /// Like [`Wallet::advance`]. The local deletions of the `repeated` records win over edits.
-    pub(in crate::wallet) fn advance_deleting(
-        &mut self,
-        verified: Verified,
-        repeated: &[RecordId],
-    ) -> Result<PullReport> {
         let Verified { known, links, head_hashes, mut fresh, removed } = verified;
         let pending = self.pending_records()?.map(|pending| pending.commit);
         let seq = known.head.head().seq;
@@ -205,7 +196,6 @@ impl Wallet {
             fresh: pulled,
             entries: &known.entries,
             deletions,
-            repeated,
             seq_before: before.map_or(0, |before| before.head.head().seq),
         };
         let origin = ConflictOrigin { device: self.member.id(), time_s: clock::now_s() };
@@ -282,7 +272,6 @@ struct PulledHeads<'a> {
     fresh: BTreeMap<RecordId, AtHead>,
     entries: &'a Entries,
     deletions: Deletions,
-    repeated: &'a [RecordId],
     seq_before: u64,
 }
 
@@ -308,10 +297,6 @@ impl Heads<crate::ClientError> for PulledHeads<'_> {
 
     fn is_deletion_final(&self, name: &str) -> bool {
         self.deletions.is_final(name, self.seq_before)
-    }
-
-    fn is_deletion_repeated(&self, id: &RecordId) -> bool {
-        self.repeated.contains(id)
     }
 
     fn named(&self, name: &str) -> Result<Vec<RecordId>> {

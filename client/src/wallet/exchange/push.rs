@@ -1,23 +1,47 @@
 //! Push: turns local changes into commits and sends them.
+//!
+//! Small records go first. Commits grow on a fast link, and shrink after a failure. A large commit whose outcome is
+//! unknown is not uploaded again: an empty commit on the same head settles its fate.
+
+use std::time::Duration;
 
 use crypto::MemberKeys;
 use futures::future::BoxFuture;
-use sync::draft::{Chain, RecordChanges};
-use types::ids::{HeadHash, RecordId};
+use sync::draft::{COMMIT_BYTES, Chain, RecordChanges};
+use types::{Commit, HeadHash, RecordId};
 
 use super::commit::Pending;
-use crate::error::{ClientError, Refusal, Result};
+use super::submit::{Outcome, Policy, Submission};
+use crate::client::commit::Method;
+use crate::error::{ClientError, Refusal, Result, Unavailable};
 use crate::local::Known;
+use crate::progress::Meter;
+use crate::runtime::Instant;
 use crate::wallet::{PAGES, PartialPush, PushReport, Wallet};
 
-/// Local changes that a push has not put into a commit yet.
-#[derive(Default)]
-struct Unsent {
-    ids: Vec<RecordId>,
+/// A commit of this size is neither divided nor replaced.
+const SMALL_BYTES: usize = 40 << 10;
+/// After a commit that took less time, the next one may be larger.
+const QUICK: Duration = Duration::from_secs(1);
+
+/// The state of one push.
+struct Push {
+    policy: Policy,
     /// Names of the records to send; `None` for all.
     only: Option<Vec<String>>,
-    /// The head on which the next commit is based, and the count of edits. A merge or an edit may change the list.
+    /// Local changes that are not in a commit yet.
+    unsent: Vec<RecordId>,
+    /// The head on which the next commit is based, and the count of edits. A merge or an edit may change `unsent`.
     since: Option<(HeadHash, u64)>,
+    /// Bytes of records in the next commit.
+    room: usize,
+    /// The size of the last commit, if it is not accepted and could be smaller.
+    divisible: Option<usize>,
+    /// Whether a stored commit is one that has failed. Otherwise another process is sending it.
+    replaces_stored: bool,
+    /// The stored commit that an empty one is to replace.
+    replaced: Option<Commit>,
+    meter: Option<Meter>,
 }
 
 impl Wallet {
@@ -32,7 +56,7 @@ impl Wallet {
     pub fn push(&mut self) -> BoxFuture<'_, Result<PushReport>> {
         Box::pin(async move {
             let mut report = PushReport::default();
-            let sent = self.send_changes(&mut report, true, None).await;
+            let sent = self.send_changes(&mut report, Policy::MERGING, None).await;
             sent.map_err(|error| self.explain_quota(error).0)?;
             report.merged = self.local.take_merged()?;
             Ok(report)
@@ -44,7 +68,7 @@ impl Wallet {
     pub fn push_or_explain(&mut self) -> BoxFuture<'_, Result<PushReport, Box<PartialPush>>> {
         Box::pin(async move {
             let mut report = PushReport::default();
-            let sent = self.send_changes(&mut report, true, None).await;
+            let sent = self.send_changes(&mut report, Policy::MERGING, None).await;
             let merged = self.local.take_merged().map(|merged| report.merged = merged);
             match sent.and(merged.map_err(ClientError::from)) {
                 Ok(()) => Ok(report),
@@ -61,7 +85,7 @@ impl Wallet {
     pub fn push_unmerged(&mut self) -> BoxFuture<'_, Result<PushReport>> {
         Box::pin(async move {
             let mut report = PushReport::default();
-            self.send_changes(&mut report, false, None).await?;
+            self.send_changes(&mut report, Policy::IMMEDIATE, None).await?;
             Ok(report)
         })
     }
@@ -69,9 +93,9 @@ impl Wallet {
     /// Like [`Wallet::push`], for the records with these names only.
     #[cfg(feature = "credentials")]
     pub(crate) fn push_only(&mut self, names: Vec<String>) -> BoxFuture<'_, Result<()>> {
-        Box::pin(
-            async move { self.send_changes(&mut PushReport::default(), true, Some(names)).await },
-        )
+        Box::pin(async move {
+            self.send_changes(&mut PushReport::default(), Policy::MERGING, Some(names)).await
+        })
     }
 
     /// Drops all local changes that were not pushed, also received credentials. The transaction log stays, because it
@@ -84,49 +108,64 @@ impl Wallet {
         Ok(self.local.discard(is_log)?)
     }
 
-    /// Sends a commit that has no local changes, and pulls it. Builds it again after a conflict.
+    /// Sends a commit that has no local changes. Builds it again after a conflict.
     ///
     /// It is not stored before. If its response is lost, the next pull brings it like that of another device.
     pub(in crate::wallet) async fn commit_directly(
         &mut self,
         build: impl Fn(&Known) -> Result<(Chain, RecordChanges)>,
     ) -> Result<()> {
-        const ATTEMPTS: u32 = 20;
         let _precedence = self.connection.member_changes.subscribe();
-        for _ in 0..ATTEMPTS {
+        let mut submission = Submission::new(&self.client, Policy::MERGING);
+        loop {
             self.resume().await?;
             let (chain, changes) = build(self.known()?)?;
-            let mut commit = self.sign_commit(chain, changes)?.commit;
-            self.sign(&mut commit).await?;
-            let sent = self.client.push(&self.id(), &(&commit).into(), None).await;
-            match sent.map_err(|failed| failed.error) {
-                Ok(()) => return self.refresh().await.map_err(ClientError::after_commit),
-                Err(error) if error.is_conflict() => self.refresh().await?,
-                Err(error) if error.is_behind_journal() && self.commit_journal().await? => {
-                    self.refresh().await?
-                }
-                Err(error) => return Err(self.explain_refusal(error)),
+            let mut draft = self.sign_commit(chain, changes)?;
+            match self.submit(&mut draft.commit, Method::Push, &submission).await? {
+                Outcome::Accepted => return self.store_accepted(draft),
+                Outcome::Overtaken(error) => self.pull_winner(error).await?,
+                Outcome::Refused(error) | Outcome::Unknown(error) => return Err(error),
             }
+            submission.retry()?;
         }
-        Err(crate::Unavailable::Contended { attempts: ATTEMPTS }.into())
     }
 
     /// Sends commits until the head contains every local change, and counts the accepted ones.
     async fn send_changes(
         &mut self,
         report: &mut PushReport,
-        merges: bool,
+        policy: Policy,
         only: Option<Vec<String>>,
     ) -> Result<()> {
-        let mut unsent = Unsent { only, ..Unsent::default() };
-        let mut next = |wallet: &mut Self| match wallet.pending()? {
-            None => wallet.draft_records(&mut unsent),
-            pending => Ok(pending),
-        };
-        while let Some(commit) = self.commit(merges, &mut next).await? {
-            report.commits += 1;
-            report.written += commit.envelopes.len();
-            report.removed += commit.removed.len();
+        let mut push = Push::new(policy, only);
+        loop {
+            let began = Instant::now();
+            let sent = self.commit(policy, |wallet| wallet.next_commit(&mut push)).await;
+            let is_accepted = |it: &mut Commit| {
+                self.local.head_hash(it.head.head().seq).ok() == Some(it.head.hash())
+            };
+            if let Some(commit) = push.replaced.take_if(is_accepted) {
+                push.count(&commit, report);
+            }
+            let commit = match sent {
+                Ok(Some(commit)) => commit,
+                Ok(None) => break,
+                Err(ClientError::Unavailable(Unavailable::Unknown { .. }))
+                    if push.divisible.is_some() && !self.client.deadline().has_passed() =>
+                {
+                    push.replaces_stored = true;
+                    continue;
+                }
+                Err(error) if push.replaced.is_some() || report.commits > 0 => {
+                    return Err(error.after_commit());
+                }
+                Err(error) => return Err(error),
+            };
+            (push.divisible, push.replaced) = (None, None);
+            push.count(&commit, report);
+            if began.elapsed() < QUICK {
+                push.room = push.room.max(record_bytes(&commit) * 2);
+            }
             if self.local.change_count()? > 0 {
                 // The cluster gives turns to members, so it cannot put one call of a device before another.
                 let ended = self.connection.member_changes.closed();
@@ -141,10 +180,26 @@ impl Wallet {
         Ok(())
     }
 
-    /// Builds the next commit of local changes. `None` if the head contains them all.
-    fn draft_records(&mut self, unsent: &mut Unsent) -> Result<Option<Pending>> {
+    /// Returns `None` if the head contains all local changes.
+    fn next_commit(&mut self, push: &mut Push) -> Result<Option<Pending>> {
+        if let Some(bytes) = push.divisible.take() {
+            push.room = bytes / 2;
+        }
+        let replaces = std::mem::take(&mut push.replaces_stored);
+        match self.pending()? {
+            Some(stored) if replaces && record_bytes(&stored.commit) > SMALL_BYTES => {
+                push.replaced = Some(stored.commit);
+                let mut chain = Chain::of(self.known()?);
+                self.current_key(&mut chain)?;
+                self.draft(chain, RecordChanges::default()).map(Some)
+            }
+            Some(stored) => Ok(Some(stored)),
+            None => self.draft_records(push),
+        }
+    }
+
+    fn draft_records(&mut self, push: &mut Push) -> Result<Option<Pending>> {
         let known = self.known()?;
-        let since = Some((known.head.hash(), self.edits()));
         let membership = &known.membership;
         if membership.erased() {
             return Err(Refusal::Erased.into());
@@ -152,30 +207,77 @@ impl Wallet {
         if membership.active(&self.member.id()).is_none() {
             return Err(Refusal::NotActive(self.member.id()).into());
         }
-        if unsent.ids.is_empty() || unsent.since != since {
-            unsent.ids = self.push_order()?;
-            if let Some(names) = &unsent.only {
-                let named = names
-                    .iter()
-                    .map(|name| self.local.named(name))
-                    .collect::<Result<Vec<_>, _>>()?
-                    .concat();
-                unsent.ids.retain(|id| named.contains(id));
-            }
+        if push.unsent.is_empty() || push.since != Some((known.head.hash(), self.edits())) {
+            self.list_unsent(push)?;
         }
-        let rotates = membership.rotation_due();
-        if unsent.ids.is_empty() && !rotates {
+        if push.unsent.is_empty() && !membership.rotation_due() {
             return Ok(None);
         }
         let mut chain = Chain::of(known);
         let key = self.current_key(&mut chain)?;
-        let known = self.known.as_deref();
-        let changes = self.local.encrypt_changes(&unsent.ids, known, &key)?;
-        unsent.ids.drain(..changes.count());
-        let pending = self.draft(chain, changes)?;
-        unsent.since = Some((pending.commit.head.hash(), self.edits()));
+        let changes =
+            self.local.encrypt_changes(&push.unsent, self.known.as_deref(), &key, push.room)?;
+        let has_several = push.unsent.drain(..changes.count()).count() > 1;
+        let mut pending = self.draft(chain, changes)?;
+        let bytes = record_bytes(&pending.commit);
+        push.since = Some((pending.commit.head.hash(), self.edits()));
+        push.divisible =
+            (has_several && bytes > SMALL_BYTES && push.policy.merges()).then_some(bytes);
+        (pending.meter, pending.is_divisible) = (push.meter.clone(), push.divisible.is_some());
         Ok(Some(pending))
     }
+
+    fn list_unsent(&self, push: &mut Push) -> Result<()> {
+        let mut changes = self.ordered_changes()?;
+        if let Some(names) = &push.only {
+            let named = names
+                .iter()
+                .map(|name| self.local.named(name))
+                .collect::<Result<Vec<_>, _>>()?
+                .concat();
+            changes.retain(|(id, _)| named.contains(id));
+        }
+        push.unsent = changes.iter().map(|(id, _)| *id).collect();
+        let sent = push.meter.take().map_or(0, |meter| meter.earlier);
+        let total = sent + changes.iter().map(|(_, bytes)| bytes).sum::<usize>();
+        let meter = push.meter.insert(self.client.transfers().upload(self.id(), total));
+        meter.earlier = sent;
+        meter.set(0);
+        Ok(())
+    }
+}
+
+impl Push {
+    fn new(policy: Policy, only: Option<Vec<String>>) -> Self {
+        // A caller that wants no merge relies on one commit, as far as the cluster allows.
+        let room = if policy.merges() { COMMIT_BYTES } else { usize::MAX };
+        let (unsent, since, divisible, replaced, meter) = Default::default();
+        Self {
+            policy,
+            only,
+            unsent,
+            since,
+            room,
+            divisible,
+            replaces_stored: policy.merges(),
+            replaced,
+            meter,
+        }
+    }
+
+    fn count(&mut self, commit: &Commit, report: &mut PushReport) {
+        report.commits += 1;
+        report.written += commit.envelopes.len();
+        report.removed += commit.removed.len();
+        if let Some(meter) = &mut self.meter {
+            meter.earlier += record_bytes(commit);
+            meter.set(0);
+        }
+    }
+}
+
+fn record_bytes(commit: &Commit) -> usize {
+    commit.envelopes.iter().map(|envelope| envelope.len()).sum()
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! The results of a push. If it exceeds a limit of the wallet: which changes do not fit, and how much
 //! the user must delete.
 //!
-//! Changes are pushed in order of growth, deletions first and new values last. A push therefore exceeds a limit only
+//! Changes are pushed in this order: deletions, records that shrink, and then the others by size. A push therefore exceeds a limit only
 //! if all changes together do, and the amount in [`OverQuota`] is sufficient.
 
 use std::fmt;
@@ -105,7 +105,7 @@ impl Wallet {
     /// Calculates by how much the pending changes exceed the limit that the cluster named. `None` if it named no
     /// limit, or one that deletions do not help with.
     fn over_quota(&self) -> Result<Option<OverQuota>> {
-        let Some(quota) = &self.exceeded_quota else { return Ok(None) };
+        let Some(quota) = &self.exchange.exceeded_quota else { return Ok(None) };
         let changes = self.local.change_infos()?;
         let (unit, total) = match quota.unit.as_str() {
             "bytes" => {
@@ -130,12 +130,19 @@ impl Wallet {
 
     /// Returns the ids of all records with a local change, in push order.
     pub(in crate::wallet) fn push_order(&self) -> Result<Vec<RecordId>> {
-        let mut changes = self.local.change_infos()?;
+        Ok(self.ordered_changes()?.into_iter().map(|(id, _)| id).collect())
+    }
+
+    /// Like [`Wallet::push_order`], with the size of each envelope.
+    pub(super) fn ordered_changes(&self) -> Result<Vec<(RecordId, usize)>> {
+        let mut changes = self.local.sized_changes()?;
         // These records were deleted while their first commit was on its way, and the cluster has refused it.
-        for change in changes.extract_if(.., |change| change.is_deletion && change.base == 0) {
+        for (change, _) in
+            changes.extract_if(.., |(change, _)| change.is_deletion && change.base == 0)
+        {
             self.local.set_change(&change.id, None)?;
         }
-        changes.sort_by_key(|change| (!change.is_deletion, change.growth));
-        Ok(changes.into_iter().map(|change| change.id).collect())
+        changes.sort_by_key(|(change, bytes)| (!change.is_deletion, change.growth.min(0), *bytes));
+        Ok(changes.into_iter().map(|(change, bytes)| (change.id, bytes)).collect())
     }
 }

@@ -13,10 +13,9 @@ use tokio::sync::watch;
 use tonic::Status;
 
 use crate::client::{Client, Retries};
-use crate::error::{Class, ClientError, Result, Unavailable};
+use crate::error::{Class, ClientError, Result, Unavailable, Usage};
 use crate::fetch::{self, Held};
 use crate::local::{Known, MergeReport};
-use crate::methods::Frames;
 use crate::retry::{Failure, backoff};
 use crate::runtime::{Instant, sleep};
 use crate::wallet::{PullReport, Wallet};
@@ -34,7 +33,7 @@ pub(in crate::wallet) enum Progress {
 }
 
 impl Progress {
-    /// A failure of the storage or the keys, which needs the user.
+    /// A failure of the storage, the keys or the network path, which needs the user.
     pub(in crate::wallet) fn local_failure(&self) -> Option<ClientError> {
         let Self::Offline(error) = self else { return None };
         let is_remote = matches!(**error, ClientError::Unavailable(_) | ClientError::Refused(_));
@@ -49,7 +48,7 @@ pub(in crate::wallet) enum Source {
     Pull,
     NewStream,
     Stream {
-        frames: Frames,
+        frames: fetch::Changes,
         held: Held,
         is_live: bool,
     },
@@ -62,6 +61,8 @@ pub(in crate::wallet) struct Follower {
     /// Pulls since a stream last delivered a frame.
     pulls: u32,
     failing_since: Option<Instant>,
+    /// Failures in a row that a proxy, a firewall or a login page has caused.
+    blocked: u32,
 }
 
 impl Follower {
@@ -69,15 +70,15 @@ impl Follower {
         let mut clients = wallet.connection.client.subscribe();
         let mut wallet = wallet.view();
         wallet.client = clients.borrow_and_update().with_retries(Retries::EachNodeOnce);
-        Self { wallet, clients, source, pulls: 0, failing_since: None }
+        Self { wallet, clients, source, pulls: 0, failing_since: None, blocked: 0 }
     }
 
     /// Waits for news. Fails only if a retry cannot succeed.
     pub(in crate::wallet) async fn next(&mut self) -> Result<Progress> {
         loop {
             let mut clients = self.clients.clone();
-            let next_pull_heals = !matches!(self.source, Source::Pull)
-                && self.wallet.connection.healing.lock().registration_token.is_some();
+            let next_pull_heals =
+                !matches!(self.source, Source::Pull) && self.wallet.healing.is_allowed();
             let round = match select(pin!(clients.changed()), Box::pin(self.round())).await {
                 Either::Left(_) => None,
                 Either::Right((round, _)) => Some(round),
@@ -86,13 +87,18 @@ impl Follower {
                 None => *self = Self::new(&self.wallet, Source::NewStream),
                 Some(Ok(None)) => {}
                 Some(Ok(Some(stored))) => {
-                    self.failing_since = None;
+                    (self.failing_since, self.blocked) = (None, 0);
                     return Ok(stored);
                 }
                 Some(Err(error))
                     if next_pull_heals && matches!(error.code(), "rollback" | "not_found") => {}
+                Some(Err(error)) if is_blocked(&error) && self.wallet.has_untried_settings() => {
+                    return Err(error);
+                }
                 Some(Err(error)) if !is_passing(&error) => return Err(error),
                 Some(Err(error)) => {
+                    self.blocked =
+                        if is_blocked(&error) { self.blocked.saturating_add(1) } else { 0 };
                     let since = self.failing_since.get_or_insert_with(Instant::now);
                     if since.elapsed() >= OFFLINE_AFTER {
                         return Ok(Progress::Offline(Arc::new(error)));
@@ -113,7 +119,7 @@ impl Follower {
             }
             Source::NewStream => return self.open_stream().await,
             Source::Stream { mut frames, held, is_live } => {
-                let received = match fetch::next(&mut frames).await {
+                let received = match frames.next().await {
                     Ok(received) => received?,
                     Err(status) => return self.broken(&status),
                 };
@@ -138,7 +144,10 @@ impl Follower {
             // Up to half a second between polls. Up to five seconds between failures, so that thousands of watches do
             // not flood a cluster that returns.
             let factor_max = if self.failing_since.is_some() { 50 } else { 5 };
-            sleep(backoff(failures) * failures.clamp(1, factor_max)).await;
+            let pause = backoff(failures) * failures.clamp(1, factor_max);
+            // A proxy may lock an account after many wrong passwords.
+            let blocked = Duration::from_secs(self.blocked.min(30).into());
+            sleep(pause.max(blocked)).await;
         }
         self.wallet.resume().await?;
         let held = Held::of(self.wallet.known()?);
@@ -190,7 +199,14 @@ impl Wallet {
 
 /// Whether a watch outlasts this error.
 pub(in crate::wallet) fn is_passing(error: &ClientError) -> bool {
-    error.class() == Class::Unavailable || error.is_unauthenticated()
+    error.class() == Class::Unavailable || error.is_unauthenticated() || is_blocked(error)
+}
+
+/// Whether the network keeps the device from the cluster. A phone may be in another network a minute later.
+fn is_blocked(error: &ClientError) -> bool {
+    // The codes of nodes are in lower case. These come from a proxy that speaks gRPC.
+    matches!(error, ClientError::Usage(Usage::Connection { .. }))
+        || matches!(error.code(), "PermissionDenied" | "Unimplemented")
 }
 
 /// The message of a call also names its deadline, which a watch does not have.

@@ -1,15 +1,15 @@
 //! Sends the commits that continue a restored wallet. [`sync::restored`] explains them.
 
 use crypto::MemberKeys;
-use proto::v1::{HealRequest, PushReply};
 use sync::restored::{continuation, continuation_of_tip};
 use sync::verify::{Received, authenticate, verify_tip};
 use types::{Commit, LinkPayload, MemberKind, SignedLink, WalletId};
 
-use crate::client::Client;
+use crate::client::commit::Method;
 use crate::clock;
 use crate::error::Result;
 use crate::wallet::Wallet;
+use crate::wallet::exchange::submit::{Policy, Submission};
 
 /// Note with the number of the link that added the lost recovery passphrase.
 const LOST_PASSPHRASE: &str = "lost passphrase";
@@ -37,24 +37,24 @@ pub(in crate::wallet) fn continue_pull(
     Ok(continuation(known.as_ref(), links, signer, clock::now_s())?)
 }
 
-/// Sends a continuation. Also succeeds if another member has moved the head first, so the caller pulls next.
-pub(in crate::wallet) async fn send_continuation(
-    client: &Client,
-    commit: &Commit,
-    registration_token: &str,
-) -> Result<()> {
-    let registration_token = registration_token.to_owned();
-    let request = HealRequest { commit: Some(commit.into()), registration_token, whole: false };
-    let sent = client.ask::<PushReply>("/holdfast.v1.Healing/Heal", request, None).await;
-    sent.map(drop).or_else(|error| match error.refusal_code() {
-        Some("conflict" | "exists") => Ok(()),
-        // No genesis follows the first head of another member.
-        Some("link_refused") if commit.head.head().seq == 1 => Ok(()),
-        _ => Err(error),
-    })
-}
-
 impl Wallet {
+    /// Sends a continuation. Also succeeds if another member has moved the head first, so the caller pulls next.
+    pub(in crate::wallet) async fn send_continuation(
+        &mut self,
+        mut commit: Commit,
+        token: &str,
+    ) -> Result<()> {
+        let submission = Submission::new(&self.client, Policy::IMMEDIATE);
+        let sent =
+            self.submit(&mut commit, Method::Heal { token, is_whole: false }, &submission).await?;
+        sent.into_result().or_else(|error| match error.refusal_code() {
+            Some("conflict" | "exists") => Ok(()),
+            // No genesis follows the first head of another member.
+            Some("link_refused") if commit.head.head().seq == 1 => Ok(()),
+            _ => Err(error),
+        })
+    }
+
     /// Whether the recovery that returned this wallet found it restored from a backup. Devices that were in use since
     /// may have later changes, which [`Wallet::heal`] returns.
     pub fn was_restored(&self) -> bool {
@@ -87,9 +87,7 @@ impl Wallet {
         if links.is_empty() {
             return Ok(false);
         }
-        let mut commit = continuation(self.known.as_deref(), links, self.reader(), clock::now_s())?;
-        self.sign(&mut commit).await?;
-        let sent = send_continuation(&self.client, &commit, "").await;
-        sent.map(|()| true).map_err(|error| self.explain_refusal(error))
+        let commit = continuation(self.known.as_deref(), links, self.reader(), clock::now_s())?;
+        self.send_continuation(commit, "").await.map(|()| true)
     }
 }

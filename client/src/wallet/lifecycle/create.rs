@@ -19,6 +19,7 @@ use crate::error::{ClientError, Refusal, Result, Unavailable};
 use crate::keys::Keys;
 use crate::local::PENDING;
 use crate::place::CODES;
+use crate::wallet::exchange::submit::{Outcome, Policy, Submission};
 use crate::wallet::{Codes, Env, Loaded, Protection, SavedState, SharedWallet, Storage, Wallet};
 
 /// Options for a new wallet.
@@ -155,12 +156,13 @@ impl Wallet {
         Box::pin(self.steps.clone().drive_setup(async move {
             let Some(mut pending) = self.pending()? else { return Err(self.taken()) };
             self.prepare_keys(&[]).await?;
-            let sent = self.send(&mut pending, &options.registration_token).await;
+            let submission = Submission::new(&self.client, Policy::IMMEDIATE);
+            let sent = self.send(&mut pending, &options.registration_token, &submission).await;
             if self.local.row(PENDING)?.is_none() {
                 // The cluster has confirmed the wallet or refused it for good.
                 self.place.remove_codes()?;
             }
-            match sent {
+            match sent.and_then(Outcome::into_result) {
                 Err(error) if error.is_conflict() => {
                     return Err(Unavailable::Contended { attempts: 1 }.into());
                 }
@@ -225,7 +227,8 @@ impl Wallet {
         wallet.members_mut().name_this_device(&options.device_name)?;
         let lines = codes.to_lines();
         wallet.place.write(CODES, &wallet.local.cipher.encrypt_row(CODES, lines.expose())?)?;
-        let changes = wallet.local.encrypt_changes(&wallet.push_order()?, None, &key)?;
+        let changes =
+            wallet.local.encrypt_changes(&wallet.push_order()?, None, &key, usize::MAX)?;
         let first = wallet.draft(chain, changes)?.commit;
         if wallet.member.is_outside() {
             wallet.steps.clone().drive_setup(wallet.prepare_keys(&[])).await?;

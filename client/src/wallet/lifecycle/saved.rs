@@ -26,7 +26,7 @@ use crate::fetch::FOR_LOAD;
 use crate::keys::{KeyFile, Keys, Protection};
 use crate::local::Local;
 use crate::place::{KEYS, Place};
-use crate::wallet::heal::restored::{continue_pull, send_continuation};
+use crate::wallet::heal::restored::continue_pull;
 use crate::wallet::{Env, Wallet};
 
 const MAGIC: &[u8] = b"HFss";
@@ -332,9 +332,8 @@ impl Wallet {
             // Only the journal of a restored cluster knows the wallet.
             Err(error) if error.is_not_found() => {
                 let links = self.fetch_links(0).await?;
-                let mut first = continue_pull(self.id(), None, links, &self.member)?;
-                self.sign(&mut first).await?;
-                send_continuation(&self.client, &first, "").await?;
+                let first = continue_pull(self.id(), None, links, &self.member)?;
+                self.send_continuation(first, "").await?;
                 self.fetch_whole(prefer).await?
             }
             received => received?,

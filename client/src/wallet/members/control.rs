@@ -11,21 +11,33 @@ use sync::verify::{Received, Tip, verify_tip};
 use types::{Entries, HeadHash, Membership, SignedLink};
 
 use super::revoked_ahead::check_extends;
+use crate::client::commit::Method;
 use crate::clock;
-use crate::error::{ClientError, Refusal, Result, Unavailable};
+use crate::error::{ClientError, Refusal, Result};
 use crate::fetch::{FOR_REMEDY, Held};
 use crate::local::Known;
 use crate::wallet::Wallet;
 use crate::wallet::exchange::commit::Pending;
-use crate::wallet::exchange::connection::Ahead;
-use crate::wallet::heal::restored::send_continuation;
+use crate::wallet::exchange::submit::{Policy, Submission};
 
 /// Appends the links of a remedy, or none if it has taken effect. Gets all links before them. Returns a key if
 /// the commit may also carry local changes.
 pub(in crate::wallet) type Build<'a> =
     &'a (dyn Fn(&Wallet, &mut Chain, &[SignedLink]) -> Result<Option<WalletKey>> + Sync);
 
+/// A verified head that the local copy does not have, with all its links.
+#[derive(Clone)]
+pub(in crate::wallet) struct Ahead {
+    pub(in crate::wallet) tip: Tip,
+    pub(in crate::wallet) links: Vec<SignedLink>,
+}
+
 impl Wallet {
+    /// Lets the next control operation begin at the head of a listing.
+    pub(in crate::wallet) fn note_listed(&self, ahead: Option<Ahead>) {
+        *self.members.listed.lock() = ahead;
+    }
+
     /// Commits a remedy. If the local copy lacks that commit, returns the members after it.
     pub(in crate::wallet) async fn remedy(
         &mut self,
@@ -51,14 +63,15 @@ impl Wallet {
         build: Build<'_>,
     ) -> Result<Option<Membership>> {
         let _precedence = self.connection.member_changes.subscribe();
-        let (deadline, mut attempts, mut has_journal) = (self.client.deadline(), 0, false);
+        let (mut submission, mut has_journal) =
+            (Submission::new(&self.client, Policy::IMMEDIATE), false);
         loop {
             let base = self.base(ahead.as_ref())?;
             let sent = match &ahead {
-                Some(ahead) => Box::pin(self.send_ahead(ahead, build)).await.map(Some),
-                None => {
-                    Box::pin(self.commit(false, |it| it.draft_remedy(build))).await.map(|_| None)
-                }
+                Some(ahead) => Box::pin(self.send_ahead(ahead, build, &submission)).await.map(Some),
+                None => Box::pin(self.commit(Policy::IMMEDIATE, |it| it.draft_remedy(build)))
+                    .await
+                    .map(|_| None),
             };
             let Err(error) = sent else { return sent };
             let next = if self.may_have_lost(&error) {
@@ -68,15 +81,13 @@ impl Wallet {
                 has_journal = true;
                 Box::pin(self.pull_members_briefly(ahead.as_ref())).await?
             } else {
-                return Err(error.after_conflicts(attempts));
+                return Err(submission.explain(error));
             };
             ahead = next;
-            attempts += 1;
             if self.base(ahead.as_ref())? == base && !error.is_conflict() {
                 return Err(error);
-            } else if deadline.has_passed() {
-                return Err(Unavailable::Contended { attempts }.into());
             }
+            submission.retry()?;
         }
     }
 
@@ -85,7 +96,7 @@ impl Wallet {
         &mut self,
         stored: fn(&Self) -> Result<Option<Pending>>,
     ) -> Result<()> {
-        match self.commit(false, |wallet| stored(wallet)).await {
+        match self.commit(Policy::IMMEDIATE, |wallet| stored(wallet)).await {
             Ok(_) | Err(ClientError::Refused(_)) => Ok(()),
             Err(error) => Err(error),
         }
@@ -131,7 +142,7 @@ impl Wallet {
 
     /// Returns `None` if there was no listing, or if the local copy or a restore has made it useless.
     async fn pull_after_listing(&mut self) -> Option<Ahead> {
-        let listed = self.connection.listed.lock().take()?;
+        let listed = self.members.listed.lock().take()?;
         if let Some(known) = &self.known
             && (known.head.head().seq >= listed.tip.head.head().seq
                 || check_extends(&listed.links, &known.membership).is_err())
@@ -191,10 +202,8 @@ impl Wallet {
         if links.is_empty() {
             return Ok(false);
         }
-        let mut commit = continuation_of_tip(tip, links, self.reader(), clock::now_s())?;
-        self.sign(&mut commit).await?;
-        let sent = send_continuation(&self.client, &commit, "").await;
-        sent.map(|()| true).map_err(|error| self.explain_refusal(error))
+        let commit = continuation_of_tip(tip, links, self.reader(), clock::now_s())?;
+        self.send_continuation(commit, "").await.map(|()| true)
     }
 
     fn draft_remedy(&mut self, build: Build<'_>) -> Result<Option<Pending>> {
@@ -202,16 +211,24 @@ impl Wallet {
         let links = self.links()?;
         let changes = match build(self, &mut chain, &links)? {
             _ if chain.is_unchanged() => return Ok(None),
-            Some(key) => {
-                self.local.encrypt_changes(&self.push_order()?, self.known.as_deref(), &key)?
-            }
+            Some(key) => self.local.encrypt_changes(
+                &self.push_order()?,
+                self.known.as_deref(),
+                &key,
+                usize::MAX,
+            )?,
             None => RecordChanges::default(),
         };
         self.draft(chain, changes).map(Some)
     }
 
     /// The commit is not stored. If its response is lost, the next call finds its effect, or builds another one.
-    async fn send_ahead(&mut self, ahead: &Ahead, build: Build<'_>) -> Result<Membership> {
+    async fn send_ahead(
+        &mut self,
+        ahead: &Ahead,
+        build: Build<'_>,
+        submission: &Submission,
+    ) -> Result<Membership> {
         let mut chain = Chain::of_tip(&ahead.tip);
         build(self, &mut chain, &ahead.links)?;
         let members = chain.membership.clone();
@@ -220,12 +237,8 @@ impl Wallet {
             return Ok(members);
         }
         let mut commit = commit_links(&ahead.tip, chain, &self.member, clock::now_s())?;
-        self.sign(&mut commit).await?;
         self.local.flush().await?;
-        match self.push_commit(&self.client.clone(), &(&commit).into(), None).await {
-            Err(error) if !error.is_conflict() => return Err(self.explain_refusal(error)),
-            sent => sent?,
-        }
+        self.submit(&mut commit, Method::Push, submission).await?.into_result()?;
         self.note_revocations(commit.head.head().seq, &members)?;
         self.local.flush().await?;
         Ok(members)

@@ -180,7 +180,7 @@ impl Wallet {
         let ahead = Box::pin(self.pull_members_briefly(None)).await?;
         let members = self.members_at(ahead.as_ref())?.members();
         let devices = members.iter().map(|state| self.members().describe(state)).collect();
-        *self.connection.listed.lock() = ahead;
+        self.note_listed(ahead);
         devices
     }
 }

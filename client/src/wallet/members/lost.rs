@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
 
-use sync::draft::{Chain, RecordChanges};
+use sync::draft::{COMMIT_BYTES, Chain, RecordChanges};
 use sync::keyring::Keyring;
 use sync::placeholder::may_be_record;
 use sync::record::RESERVED_PREFIX;
@@ -132,7 +132,9 @@ impl Wallet {
                 let mut changes = RecordChanges::default();
                 // A record that has changed meanwhile has the new key already.
                 for Fresh { entry, data } in &left {
-                    if known.entries.get(&entry.id) == Some(entry) && changes.has_room(data.len()) {
+                    if known.entries.get(&entry.id) == Some(entry)
+                        && changes.fits(data.len(), COMMIT_BYTES)
+                    {
                         let data = Secret::new(data.expose().to_vec());
                         changes.add(&entry.id, Some(data), Some(known), &key)?;
                     }

@@ -11,6 +11,7 @@ use crate::error::{Refusal, Result};
 use crate::wallet::Wallet;
 use crate::wallet::api::handles::Ownership;
 use crate::wallet::exchange::connection::ERASED_NOTE;
+use crate::wallet::exchange::submit::Policy;
 
 impl Ownership<'_> {
     /// Lets an account revoke the devices of this wallet and erase it, in place of an earlier account.
@@ -84,6 +85,6 @@ impl Ownership<'_> {
             change(&mut chain, wallet)?;
             wallet.draft(chain, RecordChanges::default()).map(Some)
         };
-        self.wallet.commit(true, next).await.map(drop)
+        self.wallet.commit(Policy::MERGING, next).await.map(drop)
     }
 }

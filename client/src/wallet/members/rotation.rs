@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use crypto::{MemberKeys, WalletKey};
 use sync::draft::{Chain, RecordChanges};
@@ -10,12 +11,46 @@ use sync::verify::Received;
 use types::{Envelope, SignedLink};
 
 use crate::error::{ClientError, Result};
+use crate::local::LocalError;
+use crate::runtime::Instant;
 use crate::wallet::Wallet;
+use crate::wallet::exchange::submit::Policy;
 
 /// Maximum number of old grants that an outside key opens for one pull.
 const OLD_GRANTS_MAX: usize = 48;
+/// Maximum idle time of a decrypted wallet key in memory.
+const KEY_IDLE: Duration = Duration::from_secs(5 * 60);
+
+/// A decrypted wallet key, wiped from memory when dropped.
+pub(super) struct CachedKey {
+    key: Arc<WalletKey>,
+    used: Instant,
+}
 
 impl Wallet {
+    /// Returns the current wallet key and keeps it in memory for further pushes.
+    pub(in crate::wallet) fn wallet_key(&mut self) -> Result<Arc<WalletKey>> {
+        let generation = self.known()?.membership.generation();
+        let is_current = |cached: &CachedKey| {
+            cached.key.generation() == generation && cached.used.elapsed() < KEY_IDLE
+        };
+        let cached = self.members.key.lock().take();
+        let key = match cached.filter(is_current) {
+            Some(cached) => cached.key,
+            None => {
+                let links = self.links()?;
+                let keyring = Keyring::open(self.reader(), self.local.wallet(), &links, u32::MAX)?;
+                Arc::new(keyring.newest().ok_or(LocalError::Damaged("the links"))?)
+            }
+        };
+        *self.members.key.lock() = Some(CachedKey { key: key.clone(), used: Instant::now() });
+        Ok(key)
+    }
+
+    pub(in crate::wallet) fn forget_key(&self) {
+        *self.members.key.lock() = None;
+    }
+
     /// The key of the last generation in `links`. `None` if its grant does not open.
     pub(in crate::wallet) fn newest_key(&self, links: &[SignedLink]) -> Result<Option<WalletKey>> {
         Ok(Keyring::readable(self.reader(), self.id(), links, u32::MAX)?.newest())
@@ -47,7 +82,7 @@ impl Wallet {
                 pending => Ok(pending),
             }
         };
-        while self.commit(true, next).await?.is_some() {}
+        while self.commit(Policy::MERGING, next).await?.is_some() {}
         self.wallet_key()
     }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crypto::WalletKey;
-use sync::deletions::{Deletion, Deletions, LISTED_MAX, LISTED_MIN, forget, list, listed};
+use sync::deletions::{Deletion, Deletions, LISTED_MAX, LISTED_MIN, list, listed};
 use sync::draft::RecordChanges;
 use sync::record::{DATA_MAX, NAME_MAX, Record};
 use types::{Entries, MemberKind, RecordId, Secret};
@@ -28,7 +28,7 @@ impl Wallet {
     ) -> Result<RecordChanges> {
         self.list_deletions(may_grow)?;
         let (ids, known) = (self.push_order()?, self.known()?);
-        let mut changes = self.local.encrypt_changes(&ids, Some(known), key)?;
+        let mut changes = self.local.encrypt_changes(&ids, Some(known), key, usize::MAX)?;
         if changes.count() < ids.len() {
             return Err(TOO_LARGE.into());
         }
@@ -87,31 +87,6 @@ impl Wallet {
             _ => LISTED_MAX,
         };
         list(&mut device, &deleted, known.head.head().seq + 1, room, &known.entries);
-        self.put_any(device)
-    }
-
-    /// Lists the deletions of a `lost` history from after head `seq`, and the `repeated` ones, as a local change. The
-    /// merge alone drops a list that both histories have changed.
-    pub(in crate::wallet) fn list_lost_deletions(
-        &mut self,
-        lost: &Deletions,
-        seq: u64,
-        repeated: &[Deletion],
-    ) -> Result<()> {
-        let (known, mut merged) = (self.known()?, Deletions::default());
-        for state in known.membership.members() {
-            if let Some(device) = self.find_record(&Record::of_device(&state.id, "").name)? {
-                merged.add(&device);
-            }
-        }
-        let missing = [&lost.without(&merged), repeated].concat();
-        let (mut device, next) = (self.device_record()?, known.head.head().seq + 1);
-        if lost.has_forgotten_since(seq) {
-            forget(&mut device, next);
-        } else if missing.is_empty() {
-            return Ok(());
-        }
-        list(&mut device, &missing, next, LISTED_MAX, &known.entries);
         self.put_any(device)
     }
 

@@ -32,7 +32,7 @@ impl Wallet {
         limit: usize,
     ) -> Result<Vec<RecordInfo>> {
         let (prefix, after) = (typed::composed(prefix), after.map(typed::composed));
-        let mut cached = self.index.lock();
+        let mut cached = self.records.index.lock();
         let index = self.updated(cached.take().unwrap_or_default())?;
         let index = cached.insert(index);
 
@@ -51,7 +51,7 @@ impl Wallet {
 
     /// Keeps an existing index at the known head. After a failure, the next listing builds it again.
     pub(in crate::wallet) fn update_index(&self) {
-        let mut cached = self.index.lock();
+        let mut cached = self.records.index.lock();
         *cached = cached.take().and_then(|index| self.updated(index).ok());
     }
 

@@ -132,7 +132,7 @@ impl Wallet {
         }
         self.set_scope(self.scope()?).await?;
         // Names have changed without a new head.
-        *self.index.lock() = None;
+        self.records.forget_index();
         Ok(())
     }
 

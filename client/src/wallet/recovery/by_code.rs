@@ -18,8 +18,8 @@ use crate::session::Session;
 use crate::wallet::api::steps::run_blocking;
 use crate::wallet::audit::compare::HeadCode;
 use crate::wallet::exchange::ancestry::head_in;
-use crate::wallet::exchange::connection::Ahead;
-use crate::wallet::heal::restored::{continue_pull, send_continuation};
+use crate::wallet::heal::restored::continue_pull;
+use crate::wallet::members::control::Ahead;
 use crate::wallet::{Env, Wallet};
 
 /// Reads wallets as a code.
@@ -76,7 +76,7 @@ impl CodeReader {
     /// Returns a state that the cluster has. After a restore, commits the journal's links first.
     pub(in crate::wallet) async fn commit(&self, opened: Opened, prefer: Prefer) -> Result<Opened> {
         let Some(continuation) = &opened.continuation else { return Ok(opened) };
-        send_continuation(&self.client, continuation, "").await?;
+        Box::pin(self.as_member(&opened).send_continuation(continuation.clone(), "")).await?;
         self.read_again(opened.session, prefer).await
     }
 

@@ -11,6 +11,7 @@ use types::{MemberId, MemberKind, MemberState, Secret};
 
 use crate::error::{Refusal, Result};
 use crate::wallet::api::handles::{Members, RecoverySecrets};
+use crate::wallet::exchange::submit::Policy;
 use crate::wallet::{Device, Keep, Wallet};
 
 /// Codes that the user must write down now. The SDK deletes them once the cluster has confirmed the wallet.
@@ -122,7 +123,7 @@ impl RecoverySecrets<'_> {
                 chain.rotate(&wallet.member, Some(&key))?;
                 wallet.draft(chain, RecordChanges::default()).map(Some)
             };
-            self.wallet.commit(true, next).await?;
+            self.wallet.commit(Policy::MERGING, next).await?;
             self.wallet.mend_keys().await;
             Ok(())
         })

@@ -26,8 +26,8 @@ use crate::fetch::FOR_REMEDY;
 use crate::keys::{Keys, Signer};
 use crate::settings::Settings;
 use crate::wallet::audit::compare::HeadCode;
-use crate::wallet::exchange::connection::Ahead;
 use crate::wallet::lifecycle::vacancy::Vacancy;
+use crate::wallet::members::control::Ahead;
 use crate::wallet::{Device, Env, Keep, Loaded, Protection, Storage, Wallet};
 
 mod device;

@@ -41,7 +41,7 @@ impl Revoker {
         let opened = reader.client.deadline().scope(opening).await?;
         let mut wallet = reader.as_member(&opened);
         if opened.received.lacks_records() {
-            *wallet.connection.listed.lock() = Some(opened.ahead());
+            wallet.note_listed(Some(opened.ahead()));
         } else {
             wallet.advance(reader.decrypt(&opened).await?)?;
         }

@@ -189,7 +189,7 @@ async fn a_missing_link_is_refused() {
 /// Pushes the tablet's changes on top of `known`, without validation by the cluster.
 fn force_push(fake: &Fake, tablet: &mut Wallet, known: &Known, key: &WalletKey) {
     let ids = tablet.push_order().unwrap();
-    let changes = tablet.local.encrypt_changes(&ids, Some(known), key).unwrap();
+    let changes = tablet.local.encrypt_changes(&ids, Some(known), key, usize::MAX).unwrap();
     let chain = Chain::of(known);
     let draft = draft::commit(Some(known), chain, changes, &tablet.member, 0).unwrap();
     fake.force(&draft.commit);

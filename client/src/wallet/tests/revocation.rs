@@ -3,7 +3,6 @@
 
 use std::sync::Mutex;
 
-use futures::FutureExt;
 use prost::Message;
 use proto::v1;
 use types::LinkPayload;
@@ -76,13 +75,14 @@ async fn a_push_that_arrives_late_has_one_effect() {
         let mut tablet = second(&fake, &code).await;
         push_in_doubt(&fake, &mut phone, Earlier::Refused).await;
         let late = v1::Commit::decode(&*phone.local.row(PENDING).unwrap().unwrap()).unwrap();
+        let late = types::Commit::try_from(&late).unwrap();
         let arriving = Mutex::new(before_revocation.then_some(late.clone()));
         let cluster = fake.clone();
         fake.hook(move |when| {
             let late = if when == "before" { arriving.lock().unwrap().take() } else { None };
             if let Some(late) = late {
                 cluster.fill_disks(false);
-                cluster.client().methods.push(0, late, None).now_or_never().unwrap().unwrap();
+                assert!(cluster.offer(&late));
                 cluster.fill_disks(true);
             }
         });
@@ -90,7 +90,7 @@ async fn a_push_that_arrives_late_has_one_effect() {
         assert!(tablet.pull().await.is_err());
         if !before_revocation {
             fake.fill_disks(false);
-            fake.client().methods.push(0, late, None).await.unwrap_err();
+            assert!(!fake.offer(&late));
         }
         let why = format!("arrives before the revocation: {before_revocation}");
         assert_one_effect(&fake, &mut phone, &why).await;

@@ -353,13 +353,12 @@ impl SharedWallet {
     /// Lets pulls, pushes, transactions and watches of this handle [`heal`](Self::heal) a restored cluster, and then
     /// continue. They never merge, so they can still fail with a fork. Watches report [`Event::Healed`](crate::Event).
     pub fn heal_automatically(&self, registration_token: &str) {
-        self.0.connection.healing.lock().registration_token =
-            Some(registration_token.to_owned().into());
+        self.0.healing.allow(registration_token);
     }
 
     /// How often the cluster had lost changes and has got them back, since [`Self::heal_automatically`].
     pub fn healings(&self) -> u64 {
-        self.0.connection.healing.lock().count
+        self.0.healing.count()
     }
 
     /// Asks for a signed receipt with every further commit.

@@ -31,11 +31,11 @@ pub(super) struct Pull<'a> {
 
 impl Pulls {
     /// Returns `None` once another read has pulled for this one. Others wait for the returned pull with this
-    /// `patience`.
+    /// `patience`, and beyond it while `is_downloading`.
     pub(super) async fn join(
         &self,
-        deadline: Deadline,
         patience: Duration,
+        is_downloading: impl Fn() -> bool,
     ) -> Result<Option<Pull<'_>>> {
         let mut changes = self.0.subscribe();
         let earlier = changes.borrow().begun;
@@ -44,8 +44,11 @@ impl Pulls {
             // The beginning of a pull wakes no read.
             self.0.send_if_modified(|state| {
                 if state.done <= earlier {
-                    wait = state.stalls.map_or(Duration::ZERO, Deadline::left);
-                    if wait.is_zero() {
+                    wait = state.stalls.as_ref().map_or(Duration::ZERO, Deadline::left);
+                    if wait.is_zero() && state.stalls.is_some() && is_downloading() {
+                        Deadline::note_progress();
+                        wait = patience;
+                    } else if wait.is_zero() {
                         (state.begun, state.stalls) =
                             (state.begun + 1, Some(Deadline::detached(patience)));
                         pull = Some(Pull { pulls: self, number: state.begun });
@@ -57,7 +60,9 @@ impl Pulls {
                 return Ok(pull);
             }
             let changed = timeout(wait, changes.changed());
-            deadline.wait("an earlier pull of this wallet has no answer yet", changed).await?;
+            Deadline::after(Duration::MAX)
+                .wait("an earlier pull of this wallet has no answer yet", changed)
+                .await?;
         }
     }
 }

@@ -10,19 +10,17 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use sync::draft::{Chain, Draft};
-use sync::verify::Verified;
 use types::FollowRefused;
 
 use super::outcome::{Doubt, TransactionError};
 use super::{Call, SharedWallet};
-use crate::client::Retries;
-use crate::deadline::Deadline;
+use crate::client::commit::Method;
 use crate::error::{ClientError, Refusal, Result, Unavailable, Usage, Violation};
 use crate::place::{Hold, Place};
-use crate::retry::backoff;
-use crate::runtime::{sleep, timeout};
+use crate::runtime::timeout;
 use crate::wallet::Wallet;
 use crate::wallet::api::steps::Steps;
+use crate::wallet::exchange::submit::{Outcome, Policy, Submission};
 use crate::wallet::records::edit::{check_unreserved, is_private};
 use crate::{Record, RecordInfo};
 
@@ -208,7 +206,8 @@ impl SharedWallet {
         mut function: impl FnMut(Transaction) -> F,
     ) -> Result<Result<T, TransactionError<E>>> {
         let steps = &call.steps;
-        let (deadline, mut turn, mut attempts) = (self.deadline(), None, 0);
+        let (deadline, mut turn) = (self.deadline(), None);
+        let mut submission = Submission::new(&wallet.client, Policy::TRANSACTION);
         steps.drive(self.catch_up(&mut wallet)).await?;
         loop {
             let result = {
@@ -224,19 +223,16 @@ impl SharedWallet {
                 Err(error) => return Ok(Err(TransactionError::Aborted(error))),
             };
             if turn.is_none() {
-                turn = Some(self.await_turn(deadline).await?);
+                turn = Some(self.await_turn(&deadline).await?);
             }
             let sent = match resolves {
                 true => steps.drive(wallet.commit_and_resolve(changed)).await,
                 false => steps.drive(wallet.commit_overlay(changed)).await,
             };
-            match sent.map_err(|error| error.after_conflicts(attempts))? {
+            match sent.map_err(|error| submission.explain(error))? {
                 Sent::Committed => return Ok(Ok(value)),
                 Sent::Unknown(doubt) => return Ok(Err(TransactionError::Unknown(doubt))),
-                Sent::Overtaken => attempts += 1,
-            }
-            if deadline.has_passed() {
-                return Err(Unavailable::Contended { attempts }.into());
+                Sent::Overtaken => submission.retry()?,
             }
         }
     }
@@ -294,7 +290,7 @@ impl Wallet {
         Ok((Transaction(Arc::new(Some(self.overlay()).into())), self.place.hold()))
     }
 
-    pub(in crate::wallet) fn overlay(&self) -> Self {
+    fn overlay(&self) -> Self {
         // A transaction that outlives its wallet must not keep the directory.
         let mut view = self.view();
         (view.place, view.steps) = (Place::Memory, Steps::new(Place::Memory));
@@ -304,7 +300,7 @@ impl Wallet {
 
     /// Like [`Wallet::commit_overlay`], and keeps half of the time for resolving an unknown outcome.
     async fn commit_and_resolve(&mut self, changed: Wallet) -> Result<Sent> {
-        let half = Deadline::after(self.client.deadline().left() / 2);
+        let half = self.client.deadline().half();
         let sent = match half.scope(self.commit_overlay(changed.view())).await {
             Err(ClientError::Unavailable(Unavailable::NotDone { .. })) => {
                 self.commit_overlay(changed).await?
@@ -341,54 +337,39 @@ impl Wallet {
         if self.known()?.head.hash() != changed.known()?.head.hash() {
             return Ok(Sent::Overtaken);
         }
-        let Draft { mut commit, mut after, fresh } = self.draft_overlay(changed, may_grow)?;
-        self.begin_deleting(&commit)?;
-        self.sign(&mut commit).await?;
-        let (seq, head) = (commit.head.head().seq, commit.head.hash());
+        let mut draft = self.draft_overlay(changed, may_grow)?;
+        self.begin_deleting(&draft.commit)?;
+        let (seq, head) = (draft.commit.head.head().seq, draft.commit.head.hash());
         let doubt = Doubt { wallet: self.id(), seq, head };
-        let client = self.client.with_retries(Retries::KeepingDoubt);
-        match self.push_commit(&client, &(&commit).into(), None).await {
-            Ok(()) => {}
-            Err(ClientError::Unavailable(Unavailable::Unknown { .. })) => {
-                return Ok(Sent::Unknown(doubt));
+        let submission = Submission::new(&self.client, Policy::TRANSACTION);
+        match self.submit(&mut draft.commit, Method::Push, &submission).await? {
+            Outcome::Accepted => {
+                match self.store_accepted(draft) {
+                    Ok(()) => self.update_kept_file(),
+                    Err(error) => {
+                        tracing::warn!(%error, "the local copy lacks a transaction until the next pull")
+                    }
+                }
+                Ok(Sent::Committed)
             }
+            Outcome::Unknown(_) => Ok(Sent::Unknown(doubt)),
+            Outcome::Refused(error) => Err(error),
             // An attempt whose response was lost may have caused the conflict.
-            Err(error) if error.is_conflict() => {
-                // A pause that grew would favour the replica that has just won.
-                sleep(backoff(1) / 2).await;
-                let found = self.refresh().await.ok().and_then(|()| self.local.head_hash(seq).ok());
-                return Ok(match found {
+            Outcome::Overtaken(error) if error.is_conflict() => {
+                Ok(match self.refresh().await.ok().and_then(|()| self.local.head_hash(seq).ok()) {
                     Some(found) if found == head => Sent::Committed,
                     Some(_) => Sent::Overtaken,
                     None => Sent::Unknown(doubt),
-                });
+                })
             }
-            Err(error) if error.is_behind_journal() => {
-                let is_continued = self.commit_journal().await;
-                let not_done = |cause: ClientError| Unavailable::NotDone {
-                    seconds: 0,
-                    last: cause.to_string(),
-                };
-                return if is_continued.map_err(not_done)? {
-                    self.refresh().await.map(|()| Sent::Overtaken)
-                } else {
-                    Err(error)
-                };
-            }
-            Err(error) => return Err(self.explain_refusal(error)),
+            Outcome::Overtaken(error) => match self.pull_winner(error).await {
+                // That doubt concerns the journal's links, and not the transaction.
+                Err(ClientError::Unavailable(Unavailable::Unknown { seconds, last })) => {
+                    Err(Unavailable::NotDone { seconds, last }.into())
+                }
+                pulled => pulled.map(|()| Sent::Overtaken),
+            },
         }
-        after.head = commit.head;
-        let (links, removed) = (commit.links, commit.removed);
-        if let Err(error) = self.store_own(Verified {
-            known: after,
-            links,
-            head_hashes: vec![head],
-            fresh,
-            removed,
-        }) {
-            tracing::warn!(%error, "the local copy lacks a transaction until the next pull");
-        }
-        Ok(Sent::Committed)
     }
 
     fn draft_overlay(&mut self, mut changed: Wallet, may_grow: bool) -> Result<Draft> {
@@ -399,12 +380,5 @@ impl Wallet {
         let key = self.current_key(&mut chain)?;
         let changes = changed.encrypt_transaction(&key, may_grow)?;
         self.sign_commit(chain, changes)
-    }
-
-    /// Stores a commit like one of another device, so that changes which wait for a push are merged with it.
-    fn store_own(&mut self, own: Verified) -> Result<()> {
-        self.advance_or_skip(own)?;
-        self.update_kept_file();
-        Ok(())
     }
 }

@@ -98,7 +98,7 @@ impl SharedWallet {
             if repeats && is_new && was_online == Some(true) {
                 was_online = None;
             }
-            let is_healed = healings < wallet.connection.healing.lock().count;
+            let is_healed = healings < wallet.healing.count();
             let event = match (wallet.event_since(seen)?, progress) {
                 (None, _) if is_healed => {
                     healings += 1;

@@ -33,7 +33,10 @@ async fn a_push_reads_each_change_only_when_it_builds_its_commit() {
 
     let partial = open(&fake, &profile).unwrap().push_or_explain().await.unwrap_err();
     assert!(matches!(partial.error, ClientError::Local(LocalError::Damaged("a change"))));
-    assert_eq!(partial.report.commits, 2, "40 records of 256 KiB need three commits of 4 MiB");
+    assert!(
+        partial.report.written >= 25,
+        "only the last commit, of at most 15 records, is missing"
+    );
 }
 
 #[tokio::test]

@@ -13,7 +13,7 @@ use crate::local::PENDING;
 use crate::wallet::api::steps::TAKEN_OVER;
 use crate::wallet::audit::compare::HeadCode;
 use crate::wallet::exchange::ancestry::head_in;
-use crate::wallet::exchange::connection::Ahead;
+use crate::wallet::members::control::Ahead;
 use crate::wallet::members::revoked_ahead::check_extends;
 use crate::wallet::{Env, Keep, Loaded, Protection, Storage, Wallet};
 

@@ -1,0 +1,198 @@
+//! The retries of one request: tries nodes until one answers or refuses for good, or the deadline passes.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use futures::FutureExt;
+use proto::convert::quota_of;
+use tonic::Status;
+use types::WalletId;
+
+use super::{CallError, Client, Reply, Retries};
+use crate::deadline::Deadline;
+use crate::endpoint::NodeIndex;
+use crate::error::{ClientError, Result, Unavailable, Usage};
+use crate::methods::Attempt;
+use crate::retry::{
+    Blocked, Failure, Setbacks, backoff, never_connected, outage_backoff, setup_error,
+};
+use crate::runtime::{Instant, sleep};
+
+/// If the end of its call leaves an attempt less time than this, its timeout says nothing about the node.
+const FAIR_ATTEMPT: Duration = Duration::from_millis(500);
+
+impl Client {
+    pub(crate) async fn call<T: Reply>(
+        &self,
+        wallet: Option<&WalletId>,
+        attempt: impl FnMut(NodeIndex) -> Attempt<T>,
+    ) -> Result<T> {
+        self.call_in_detail(self.deadlines.attempt, wallet, attempt)
+            .await
+            .map_err(|failed| failed.error)
+    }
+
+    /// `silence` is the limit of the first attempt.
+    pub(super) async fn call_in_detail<T: Reply>(
+        &self,
+        silence: Duration,
+        wallet: Option<&WalletId>,
+        attempt: impl FnMut(NodeIndex) -> Attempt<T>,
+    ) -> Result<T, CallError> {
+        let deadline = self.deadline();
+        // A request that is not sent leaves no doubt.
+        if deadline.has_passed() && !self.deadlines.overall.is_zero() {
+            return Err(deadline.not_done("earlier steps of the call used up its time").into());
+        }
+        let call = Call {
+            client: self,
+            wallet,
+            started: Instant::now(),
+            deadline: deadline.clone(),
+            in_doubt: false,
+            failures: Setbacks::default(),
+            resumptions: 0,
+            unreachable: Unreachable::default(),
+        };
+        deadline.scope(call.run(silence, attempt)).await
+    }
+}
+
+struct Call<'a> {
+    client: &'a Client,
+    wallet: Option<&'a WalletId>,
+    started: Instant,
+    deadline: Deadline,
+    /// Whether an attempt may have changed the wallet.
+    in_doubt: bool,
+    /// Those since a broken pull last got further, and how often it had done so.
+    failures: Setbacks,
+    resumptions: u32,
+    unreachable: Unreachable,
+}
+
+impl Call<'_> {
+    async fn run<T: Reply>(
+        mut self,
+        mut silence: Duration,
+        mut attempt: impl FnMut(NodeIndex) -> Attempt<T>,
+    ) -> Result<T, CallError> {
+        let (client, nodes, wallet) = (self.client, self.client.nodes(), self.wallet);
+        let mut node = nodes.first(wallet);
+        let (mut last, mut corrected_dates, mut timeouts) = (None, 0, 0);
+        loop {
+            let is_fair = self.deadline.left() >= client.deadlines.attempt.min(FAIR_ATTEMPT);
+            let answer = match wallet.is_some() && !T::CHANGES_WALLET {
+                true => nodes.monitor_read(node, attempt(node)).left_future(),
+                false => nodes.monitor(node, attempt(node)).right_future(),
+            };
+            let limit = Deadline::of_silence(silence);
+            let failure = match limit.run(Box::pin(answer)).await {
+                Some(Ok(answer)) => {
+                    client.state.answered.store(true, Ordering::Relaxed);
+                    nodes.answered(node, wallet, answer.leader());
+                    return Ok(answer);
+                }
+                Some(Err(status)) if client.correct_date(node, &status, &mut corrected_dates) => {
+                    continue;
+                }
+                Some(Err(status)) => self.classify(node, &status)?,
+                None if is_fair => Failure::timeout(),
+                None => {
+                    self.in_doubt |= T::CHANGES_WALLET;
+                    break;
+                }
+            };
+            // If all nodes are silent, the link may be the slow part.
+            timeouts += usize::from(limit.has_passed());
+            silence = client
+                .deadlines
+                .attempt
+                .saturating_mul(1 << (timeouts / nodes.count().max(2)).min(2));
+            self.in_doubt |= T::CHANGES_WALLET && failure.in_doubt;
+            node = client.fail_over(node, wallet, &failure);
+            let pause = self.pause_after(&failure);
+            last = Some(failure.why);
+            let Some(pause) = pause else { break };
+            sleep(pause).await;
+            if self.deadline.has_passed() {
+                break;
+            }
+        }
+        let last = last.unwrap_or_else(|| Failure::timeout().why);
+        match self.in_doubt {
+            true => Err(Unavailable::Unknown { seconds: self.deadline.seconds(), last }.into()),
+            false => Err(self.deadline.not_done(last).into()),
+        }
+    }
+
+    /// Fails if no retry can succeed.
+    #[expect(clippy::result_large_err, reason = "the call returns this error")]
+    fn classify(&mut self, node: NodeIndex, status: &Status) -> Result<Failure, CallError> {
+        let nodes = self.client.nodes();
+        // Once a node has answered, the settings are valid, and a wrong certificate may pass.
+        let is_final =
+            Blocked::is_behind(status) || !self.client.state.answered.load(Ordering::Relaxed);
+        self.unreachable.note(node, status, is_final);
+        let (error, keeps_doubt) = match self.unreachable.setup_error(nodes.count()) {
+            Some((node, problem)) => (
+                Usage::Connection { endpoint: nodes.url(node), problem: problem.clone() }.into(),
+                true,
+            ),
+            None => match Failure::of(status) {
+                Ok(failure) => return Ok(failure),
+                Err(refusal) => {
+                    (ClientError::from(refusal), self.client.retries == Retries::KeepingDoubt)
+                }
+            },
+        };
+        if self.in_doubt && keeps_doubt && !error.is_conflict() {
+            let (seconds, last) = (self.started.elapsed().as_secs(), error.to_string());
+            return Err(Unavailable::Unknown { seconds, last }.into());
+        }
+        Err(CallError { error, quota: quota_of(status) })
+    }
+
+    /// Counts a failure. Returns `None` if it was the last one.
+    fn pause_after(&mut self, failure: &Failure) -> Option<Duration> {
+        let resumptions =
+            self.wallet.map_or(0, |wallet| self.client.broken_pulls().resumptions(wallet));
+        if std::mem::replace(&mut self.resumptions, resumptions) < resumptions {
+            self.failures = Setbacks::default();
+        }
+        let is_stuck = self.failures.add(self.client.deadlines.overall);
+        let (failures, nodes) = (self.failures.count, self.client.nodes().count() as u32);
+        // Try each other node once without a pause: this node may be the only one that is down.
+        let tried_all = failures >= nodes;
+        let mut pause = if tried_all { backoff(failures).max(failure.wait) } else { failure.wait };
+        if failures.is_multiple_of(nodes) && !failure.keeps_connection {
+            pause = pause.max(outage_backoff(failures).min(self.deadline.left() * 3 / 4));
+        }
+        let is_last = match self.client.retries {
+            Retries::EachNodeOnce => tried_all,
+            Retries::UntilDoubt => self.in_doubt,
+            Retries::UntilDeadline | Retries::KeepingDoubt => false,
+        };
+        (!is_stuck && !is_last && pause < self.deadline.left()).then_some(pause)
+    }
+}
+
+/// The nodes that the last attempts of a call have not reached, each with its setup error if it has one.
+#[derive(Default)]
+struct Unreachable(BTreeMap<NodeIndex, Option<String>>);
+
+impl Unreachable {
+    fn note(&mut self, node: NodeIndex, status: &Status, is_final: bool) {
+        match setup_error(status) {
+            None if !never_connected(status) => self.0.remove(&node),
+            error => self.0.insert(node, error.filter(|_| is_final)),
+        };
+    }
+
+    /// Returns a node and its setup error if none of the `count` nodes can be reached until a setting changes.
+    fn setup_error(&self, count: usize) -> Option<(NodeIndex, &String)> {
+        let mut nodes = self.0.iter().filter(|_| self.0.len() == count);
+        nodes.find_map(|(node, error)| Some((*node, error.as_ref()?)))
+    }
+}
