@@ -9,8 +9,12 @@ use serde_json::json;
 use std::{
     fmt::Display,
     io::{self, IsTerminal, Write},
+    sync::atomic::{AtomicBool, Ordering},
     time::Duration,
 };
+
+/// Whether the terminal shows a status line, which other output must erase first.
+static HAS_STATUS_LINE: AtomicBool = AtomicBool::new(false);
 
 /// The output format.
 #[derive(Clone, Copy, Debug)]
@@ -47,6 +51,7 @@ impl Output {
 
     /// Writes a line of text in every format.
     pub(crate) fn line(&self, text: impl Display) {
+        self.status_line(None);
         exit_if_closed(writeln!(io::stdout().lock(), "{text}"));
     }
 
@@ -65,8 +70,17 @@ impl Output {
         exit_if_closed(out.write_all(bytes).and_then(|()| out.flush()));
     }
 
+    /// Replaces or erases the last line of a terminal.
+    pub(crate) fn status_line(&self, text: Option<String>) {
+        let text = text.filter(|_| self.is_terminal());
+        if HAS_STATUS_LINE.swap(text.is_some(), Ordering::Relaxed) || text.is_some() {
+            let _ = write!(io::stderr().lock(), "\r\x1b[K{}", text.unwrap_or_default());
+        }
+    }
+
     /// Writes a note to standard error.
     pub(crate) fn note(&self, text: impl Display) {
+        self.status_line(None);
         // If standard error is closed, the note is lost.
         let _ = writeln!(io::stderr().lock(), "{text}");
     }

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -110,6 +110,8 @@ struct State {
     challenges_until_s: AtomicU64,
     /// Clock offset of each node that rejected the date of a proof, relative to this device.
     clock_offsets_s: Mutex<BTreeMap<NodeIndex, i64>>,
+    /// The Unix time by the node that served the last pull; 0 before.
+    node_time_s: AtomicU64,
     transfers: Arc<Transfers>,
     broken_pulls: BrokenPulls,
 }
@@ -130,6 +132,7 @@ impl Client {
             has_route: AtomicBool::new(false),
             challenges_until_s: AtomicU64::new(0),
             clock_offsets_s: Mutex::default(),
+            node_time_s: AtomicU64::new(0),
             transfers: Arc::default(),
             broken_pulls: BrokenPulls::default(),
         };
@@ -189,6 +192,15 @@ impl Client {
     /// Clock offset of a node relative to this device, if the node has rejected the date of a proof.
     pub(crate) fn clock_offset_s(&self, node: NodeIndex) -> Option<i64> {
         self.state.clock_offsets_s.lock().get(&node).copied()
+    }
+
+    pub(crate) fn note_date(&self, headers: &tonic::metadata::MetadataMap) {
+        let time_s = clock::now_s().saturating_add_signed(clock::offset_s(headers).unwrap_or(0));
+        self.state.node_time_s.store(time_s, Ordering::Relaxed);
+    }
+
+    pub(crate) fn node_time_ms(&self) -> u64 {
+        self.state.node_time_s.load(Ordering::Relaxed).saturating_mul(1000)
     }
 
     pub(crate) fn nodes(&self) -> &Nodes {

@@ -101,6 +101,7 @@ async fn pull_from(
     let (mut download, request) = Download::begin(&client, session.wallet, request, prefer);
     let reply =
         grpc::stream(channel, path, request).await.inspect_err(|_| session.forget_pass())?;
+    client.note_date(reply.metadata());
     if let Some(binding) = binding {
         session.keep_pass(binding, reply.metadata());
     }

@@ -19,6 +19,7 @@
 //! | read and write values in the cluster | [`SharedWallet::key_value`] |
 //! | change several [`Record`]s at once | [`SharedWallet::update`] |
 //! | work offline, and synchronize later | [`SharedWallet::put`], [`SharedWallet::push`], [`SharedWallet::pull`] |
+//! | get a replaced or deleted value back | [`SharedWallet::replaced`], [`SharedWallet::undo`] |
 //! | follow other devices | [`SharedWallet::watch`] |
 //! | receive, renew and present credentials | [`SharedWallet::holder`] |
 //! | add and remove devices | [`SharedWallet::pair`], [`SharedWallet::revoke`] |
@@ -164,7 +165,7 @@ pub use wallet::{
     RecoveryReport, RecoverySecrets, Revoker, SavedState, SharedWallet, Summary, Transaction,
     TransactionError, Unreadable, Wallet, Watch,
 };
-pub use wallet::{Batch, Snapshot};
+pub use wallet::{Batch, DeviceChanges, Replaced, Snapshot};
 #[cfg(feature = "credentials")]
 pub use wallet::{BatchInfo, Credentials, Imported, LogEntry, Logged, Outcome, Transfer};
 #[cfg(feature = "passphrase")]

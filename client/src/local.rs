@@ -27,6 +27,7 @@ mod meta;
 mod overlay;
 mod past;
 mod records;
+pub(crate) mod replaced;
 mod spellings;
 mod table;
 mod update;
@@ -89,6 +90,7 @@ pub(crate) struct Local {
     /// Key that blinds names in the index.
     name_key: Arc<Secret32>,
     defers_syncs: bool,
+    is_overlay: bool,
     shared: Arc<Shared>,
 }
 
@@ -146,7 +148,14 @@ impl Local {
     }
 
     fn new(tables: Tables, cipher: Arc<Cipher>, name_key: Arc<Secret32>) -> Self {
-        Self { tables, cipher, name_key, defers_syncs: false, shared: Arc::default() }
+        Self {
+            tables,
+            cipher,
+            name_key,
+            defers_syncs: false,
+            is_overlay: false,
+            shared: Arc::default(),
+        }
     }
 
     /// Returns bytes that no other copy has, not even one of the same wallet.
@@ -291,6 +300,11 @@ impl Local {
         })?;
         links.sort_unstable_by_key(|link| link.link().n);
         Ok(links)
+    }
+
+    /// Like [`Local::blind`], in hex, and the same for all spellings.
+    pub(crate) fn blinded(&self, name: &str) -> String {
+        hex::encode(self.blind(&crypto::typed::composed(name)))
     }
 
     /// Blinds a name for the index, which can then be searched but not read.

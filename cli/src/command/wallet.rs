@@ -18,6 +18,7 @@ mod migration;
 mod new_code;
 mod pairing;
 mod present;
+mod progress;
 mod receive;
 mod records;
 mod recover;
@@ -27,6 +28,7 @@ mod session;
 mod set_passphrase;
 mod sync;
 mod transactions;
+mod undo;
 mod unreadable;
 
 use crate::{failure::Failure, output::Output};
@@ -85,6 +87,8 @@ enum WalletCommand {
     Delete(records::NameArgs),
     /// Resolve the conflicts of a record: keep its value, or take one that was set aside.
     Settle(records::SettleArgs),
+    /// List, restore or purge the values that were replaced or deleted in the last 30 days.
+    Undo(undo::UndoArgs),
     /// Send the changes of this device.
     Push {
         /// Write the cluster's signed receipt for the last commit to this new file.
@@ -97,7 +101,7 @@ enum WalletCommand {
     Watch(sync::WatchArgs),
     /// List all active and revoked members of the wallet.
     Devices,
-    /// Lock a lost device out, change the wallet key, renew credentials, and show what the device could read.
+    /// Lock a lost device out, change the wallet key, renew credentials, and show what the device could read and has changed.
     #[command(visible_alias = "lost")]
     Revoke(devices::RevokeArgs),
     /// Encrypt all records with the current wallet key.
@@ -143,21 +147,30 @@ enum WalletCommand {
 }
 
 pub(crate) async fn run(args: WalletArgs, output: &Output) -> Result<(), Failure> {
-    let profile = args.profile;
-    match args.command {
-        WalletCommand::Create(args) => create::run(&profile, args, output).await,
-        WalletCommand::Info(args) => info::run(&profile, &args, output).await,
-        WalletCommand::Receive(args) => receive::run(&profile, &args, output).await,
-        WalletCommand::Present(args) => present::run(&profile, &args, output).await,
+    let command = Box::pin(run_command(args.command, &args.profile, output));
+    args.profile.progress.show_during(command, output).await
+}
+
+async fn run_command(
+    command: WalletCommand,
+    profile: &ProfileArgs,
+    output: &Output,
+) -> Result<(), Failure> {
+    match command {
+        WalletCommand::Create(args) => create::run(profile, args, output).await,
+        WalletCommand::Info(args) => info::run(profile, &args, output).await,
+        WalletCommand::Receive(args) => receive::run(profile, &args, output).await,
+        WalletCommand::Present(args) => present::run(profile, &args, output).await,
         WalletCommand::Renew { name, holder } => {
-            renew::run(&profile, name.as_deref(), &holder, output).await
+            renew::run(profile, name.as_deref(), &holder, output).await
         }
         WalletCommand::Transactions => transactions::run(&profile.open_to_read()?, output),
         WalletCommand::Put(args) => profile.change(records::put, &args, output).await,
-        WalletCommand::Get(args) => records::get(&profile, &args, output),
+        WalletCommand::Get(args) => records::get(profile, &args, output),
         WalletCommand::List => list::run(&profile.open_to_read()?, output),
         WalletCommand::Delete(args) => profile.change(records::delete, &args, output).await,
         WalletCommand::Settle(args) => profile.change(records::settle, &args, output).await,
+        WalletCommand::Undo(args) => profile.change(undo::run, &args, output).await,
         WalletCommand::Status { trust_anchors } => {
             list::refresh(&profile.open()?, trust_anchors.as_deref(), output).await
         }
@@ -165,11 +178,11 @@ pub(crate) async fn run(args: WalletArgs, output: &Output) -> Result<(), Failure
         WalletCommand::Policy(args) => profile.change(edit::policy, &args, output).await,
         WalletCommand::Scope(args) => edit::scope(&profile.open()?, &args, output).await,
         WalletCommand::Reencrypt => devices::reencrypt(&profile.open()?, output).await,
-        WalletCommand::Join(args) => pairing::join(&profile, args, output).await,
+        WalletCommand::Join(args) => pairing::join(profile, args, output).await,
         WalletCommand::Pair(args) => pairing::pair(&profile.open()?, &args, output).await,
-        WalletCommand::SetPassphrase(args) => set_passphrase::run(&profile, &args, output).await,
-        WalletCommand::NewCode(args) => new_code::run(&profile, &args, output).await,
-        WalletCommand::Compare(args) => history::compare(&profile, &args, output).await,
+        WalletCommand::SetPassphrase(args) => set_passphrase::run(profile, &args, output).await,
+        WalletCommand::NewCode(args) => new_code::run(profile, &args, output).await,
+        WalletCommand::Compare(args) => history::compare(profile, &args, output).await,
         WalletCommand::Heal(args) => history::heal(&profile.open()?, args, output).await,
         WalletCommand::Unreadable(args) => profile.change(unreadable::run, &args, output).await,
         WalletCommand::ExportWallet(args) => {
@@ -181,16 +194,16 @@ pub(crate) async fn run(args: WalletArgs, output: &Output) -> Result<(), Failure
             sync::push_with_receipt(&profile.open()?, &file, output).await
         }
         WalletCommand::History => history::list(&profile.open()?, output).await,
-        WalletCommand::Account(args) => account::run(&profile, args, output).await,
+        WalletCommand::Account(args) => account::run(profile, args, output).await,
         WalletCommand::Erase(args) => erase::run(&profile.open()?, &args, output).await,
-        WalletCommand::Certificate(args) => erase::certificate(&profile, &args, output).await,
+        WalletCommand::Certificate(args) => erase::certificate(profile, &args, output).await,
         WalletCommand::Pull => sync::pull(&profile.open()?, output).await,
-        WalletCommand::Watch(args) => sync::watch(&profile, args, output).await,
+        WalletCommand::Watch(args) => sync::watch(profile, args, output).await,
         WalletCommand::Devices => devices::list(&profile.open_to_read()?, output),
-        WalletCommand::Revoke(args) => devices::revoke(&profile, args, output).await,
-        WalletCommand::AddDevice(args) => recover::add_device(&profile, args, output).await,
-        WalletCommand::Recover(args) => recover::run(&profile, args, output).await,
-        WalletCommand::Session(args) => session::run(&profile, args, output).await,
+        WalletCommand::Revoke(args) => devices::revoke(profile, args, output).await,
+        WalletCommand::AddDevice(args) => recover::add_device(profile, args, output).await,
+        WalletCommand::Recover(args) => recover::run(profile, args, output).await,
+        WalletCommand::Session(args) => session::run(profile, args, output).await,
         WalletCommand::Import(args) => profile.change(import::run, &args, output).await,
         WalletCommand::Export(args) => export::run(&profile.open_to_read()?, &args, output),
     }

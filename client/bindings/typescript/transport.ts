@@ -72,6 +72,8 @@ async function* exchangePlain(url: string, request: RequestInit): AsyncGenerator
 async function* exchange(url: string, request: RequestInit): AsyncGenerator<string | Uint8Array, undefined> {
   const { status, headers, body } = await send("node", url, request);
   const isComplete = headers.has("grpc-status");
+  // The client tells the refusal of a proxy from its outage.
+  if (!isComplete && status >= 300) return void (yield `status: ${status}`);
   if (!isComplete && !headers.get("content-type")?.startsWith(CONTENT_TYPE)) {
     throw new Error(`the answer has HTTP status ${status} and is not gRPC-Web; check the endpoint and its proxy`);
   }

@@ -67,6 +67,7 @@ pub(crate) async fn open_and_pull(
         request.metadata_mut().insert("holdfast-open", sensitive(&hex::encode(signed))?);
         let reply = grpc::stream(channel.clone(), Read::Pull.path(), request).await?;
         let session = Session::from_headers(reply.metadata(), wallet, key)?;
+        client.note_date(reply.metadata());
         session.keep_pass(binding, reply.metadata());
         Ok((session, download.receive(&mut reply.into_inner()).await?))
     };

@@ -68,7 +68,12 @@ impl Local {
         })
     }
 
-    fn write_file(&self, batch: &mut Batch, name: &str, file: Option<&[u8]>) -> Result<()> {
+    pub(super) fn write_file(
+        &self,
+        batch: &mut Batch,
+        name: &str,
+        file: Option<&[u8]>,
+    ) -> Result<()> {
         let key = self.blind(name);
         match file {
             None => {

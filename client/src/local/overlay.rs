@@ -37,7 +37,10 @@ impl Local {
         let mut overlays = self.shared.overlays.lock();
         overlays.retain(|overlay| overlay.strong_count() > 0);
         overlays.push(Arc::downgrade(&overlay));
-        Self::new(Tables(overlay), self.cipher.clone(), self.name_key.clone())
+        Self {
+            is_overlay: true,
+            ..Self::new(Tables(overlay), self.cipher.clone(), self.name_key.clone())
+        }
     }
 
     /// Gives all overlays the values that these changes will replace.

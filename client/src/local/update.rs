@@ -1,11 +1,14 @@
 //! Atomic update of the local copy: applies a verified pull or an accepted commit in one transaction.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use types::ids::{HeadHash, RecordId};
 use types::{SignedLink, outline};
 
 use super::{
     BASE, ChangeUpdates, ENTRIES, Fresh, HEADS, Known, LINKS, Local, META, NAMES, PENDING,
-    REVOCATION, Result, STATE_ROW, State, WORK, link_row, past::Removed, table::Batch,
+    REVOCATION, Result, STATE_ROW, State, WORK, link_row, past::Removed, replaced::Cause,
+    table::Batch,
 };
 use crate::clock;
 
@@ -73,6 +76,7 @@ impl Local {
             for (seq, hash) in heads() {
                 batch.insert(HEADS, seq, hash.as_bytes());
             }
+            self.keep_ended_values(batch, update)?;
             self.note_arrivals(batch, update)?;
             for Fresh { entry, data } in update.fresh {
                 let (id, encoded) = (&entry.id, entry.encode());
@@ -99,6 +103,30 @@ impl Local {
             }
             Ok(())
         })
+    }
+
+    fn keep_ended_values(&self, batch: &mut Batch, update: &Update<'_>) -> Result<()> {
+        // Without a new head, only the scope changes.
+        let Some(before) = self.current()?.filter(|_| !update.head_hashes.is_empty()) else {
+            return Ok(());
+        };
+        let ended = update.changes.iter().filter(|(_, change)| change.is_none());
+        let ended = BTreeSet::from_iter(ended.map(|(id, _)| *id));
+        let written = update.fresh.iter().map(|fresh| (fresh.entry.id, Some(fresh.data.expose())));
+        let mut next = BTreeMap::new();
+        for (id, data) in written.chain(update.removed.iter().map(|id| (*id, None))) {
+            // A local change that goes on hides the new value.
+            if ended.contains(&id) || self.tables.get(WORK, id.as_bytes(), |_| ())?.is_none() {
+                next.insert(id, data);
+            }
+        }
+        let head = update.known.head.head();
+        let signer = (head.prev == before.head.hash()).then_some(*head.signer.as_bytes());
+        self.keep_overwritten(
+            batch,
+            &next,
+            Cause::Commits { after: before.head.head().seq, until: head.seq, signer },
+        )
     }
 
     fn note_arrivals(&self, batch: &mut Batch, update: &Update<'_>) -> Result<()> {

@@ -9,7 +9,9 @@ pub(super) mod deletions;
 pub(super) mod edit;
 pub(super) mod index;
 mod sharing;
+pub(super) mod undo;
 pub(super) mod unreadable;
+mod withdrawal;
 
 /// The state that only this topic uses. All views share it.
 #[derive(Clone, Default)]

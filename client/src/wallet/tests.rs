@@ -42,6 +42,7 @@ mod rogue;
 mod self_healing;
 mod setup;
 mod sharing;
+mod undo;
 
 /// Dependencies of a wallet on the fake cluster.
 pub(super) fn env(fake: &Fake) -> Env {

@@ -1,14 +1,16 @@
 //! Opens the wallet profile and selects its cluster.
 
+use super::progress::ProgressLine;
 use super::region::{self, Label, RegionArgs};
 use crate::{failure::Failure, output::Output, passphrase};
 use client::{
-    ClientError, ProfileError, Protection, Region, Secret, Settings, SharedWallet, Snapshot,
-    Storage, WalletId,
+    Client, ClientError, Deadlines, ProfileError, Protection, Region, Secret, Settings,
+    SharedWallet, Snapshot, Storage, WalletId,
 };
 use std::{
     path::{Path, PathBuf},
     sync::OnceLock,
+    time::Duration,
 };
 
 /// Where the wallet is, and how it is reached.
@@ -33,11 +35,16 @@ pub(crate) struct ProfileArgs {
     /// Read the profile passphrase, which protects the device keys, from this file (mode 0600), not from the terminal.
     #[arg(long, global = true, value_name = "FILE")]
     passphrase_file: Option<PathBuf>,
+    /// Give up on the cluster after this time, such as 90s or 5m. Default: after 30 s without progress.
+    #[arg(long, global = true, value_name = "TIME", value_parser = humantime::parse_duration)]
+    deadline: Option<Duration>,
     #[command(flatten)]
     regions: RegionArgs,
     /// The profile passphrase, so that a command that opens the wallet twice asks once.
     #[arg(skip)]
     passphrase: OnceLock<Secret>,
+    #[arg(skip)]
+    pub(super) progress: ProgressLine,
 }
 
 /// How the keys of a new device rest.
@@ -71,7 +78,28 @@ impl ProfileArgs {
             let settings = self.settings(Some(&wallet.settings()?))?;
             wallet.try_settings(settings)?;
         }
+        wallet.set_deadlines(self.deadlines())?;
+        let followed = wallet.clone();
+        self.progress.follow(move || followed.progress());
         Ok(wallet)
+    }
+
+    /// Connects to the cluster, for a command that has no wallet yet.
+    pub(super) fn connect(&self) -> Result<Client, Failure> {
+        let client = Client::builder()
+            .settings(&self.settings(None)?)
+            .deadlines(self.deadlines())
+            .build()?;
+        let followed = client.clone();
+        self.progress.follow(move || followed.progress());
+        Ok(client)
+    }
+
+    fn deadlines(&self) -> Deadlines {
+        Deadlines {
+            overall: self.deadline.unwrap_or(Deadlines::UNTIL_STALLED),
+            ..Deadlines::default()
+        }
     }
 
     /// Runs a command that changes records, and keeps the Migration Object current.

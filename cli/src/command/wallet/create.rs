@@ -3,8 +3,7 @@
 use super::{ProfileArgs, access::ProtectionArgs, region::Label};
 use crate::{failure::Failure, output::Output};
 use client::{
-    Client, ClientError, Codes, CreateOptions, NewWallet, ProfileError, RecoveryCode, Refusal,
-    Usage,
+    ClientError, Codes, CreateOptions, NewWallet, ProfileError, RecoveryCode, Refusal, Usage,
 };
 use node::files::{decode, read_secret};
 use serde_json::json;
@@ -44,7 +43,7 @@ pub(super) async fn run(
         registration_token: registration_token(args.registration_token_file)?,
     };
     let asked = Kinds { recovery: options.recovery_code, revoker: options.revoker };
-    let cluster = Client::from_settings(&profile.settings(None)?)?;
+    let cluster = profile.connect()?;
     let new = cluster.new_wallet(profile.location()?, options).await;
     let new = new.map_err(|error| match is_locked(&error) {
         true => Failure::from(error).context(LOCKED),

@@ -7,9 +7,7 @@ use super::{
     sync::aside::Aside,
 };
 use crate::{failure::Failure, output::Output, passphrase};
-use client::{
-    ClientError, Device, Exposure, Keep, Refusal, Revoker, RevokerCode, SharedWallet, Snapshot,
-};
+use client::{ClientError, Device, Exposure, Keep, Refusal, RevokerCode, SharedWallet, Snapshot};
 use serde_json::{Value, json};
 use std::path::PathBuf;
 use types::{MemberId, MemberKind};
@@ -47,7 +45,9 @@ pub(super) fn list(wallet: &Snapshot, output: &Output) -> Result<(), Failure> {
             value
         };
         let devices: Vec<Value> = devices.iter().map(with_conflicts).collect();
-        output.value(&json!({ "wallet": wallet.id().to_string(), "devices": devices }));
+        if output.is_json() {
+            output.value(&json!({ "wallet": wallet.id().to_string(), "devices": devices }));
+        }
         return Ok(());
     }
     for device in &devices {
@@ -66,7 +66,7 @@ pub(super) async fn revoke(
     if args.by_code {
         let text = passphrase::code(args.code_file.as_deref(), "Revoker code: ")?;
         let code = RevokerCode::parse(text.as_str()).map_err(Failure::usage)?;
-        let mut revoker = Revoker::open(profile.settings(None)?, &code).await?;
+        let mut revoker = profile.connect()?.revoker(&code).await?;
         let id = find(&revoker.devices(), &args.device)?;
         let changed = revoker.revoke_and_report(id).await?;
         let outcome = match changed {
@@ -93,11 +93,20 @@ pub(super) async fn revoke(
         }
         false => format!("nothing changed: {device} is revoked already"),
     };
-    let text = format!("{outcome}.\n{}", exposure_text(&exposure, &paired));
-    output.result(text, &json!({
+    output.text(format!("{outcome}.\n{}", exposure_text(&exposure, &paired)));
+    let changes = match wallet.revoked_by(id)? {
+        Some(_) => super::undo::report(&wallet, id, output).await.ok(),
+        None => None,
+    };
+    if changes.is_none() {
+        output.warning(
+            "its changes are not known yet; after `pull`, `undo` lists the earlier values",
+        );
+    }
+    output.value(&json!({
         "revoked": id.to_string(), "could_read": exposure.records, "deleted": exposure.deleted,
         "further_records": exposure.further_records, "bound_elsewhere": exposure.bound_elsewhere,
-        "approved": paired, "issuers": exposure.issuers, "changed": changed,
+        "approved": paired, "issuers": exposure.issuers, "changed": changed, "changes": changes,
     }));
     if wallet.revoked_by(id)?.is_none() {
         output.warning(
@@ -209,7 +218,6 @@ pub(super) const NAMES: &str =
 const REVOKED: &str = "is revoked: the servers refuse it from now on";
 
 pub(super) async fn reencrypt(wallet: &SharedWallet, output: &Output) -> Result<(), Failure> {
-    super::sync::allow_whole_wallet(wallet).await?;
     let records = wallet.reencrypt().await?;
     output.result(format!("{records} records are encrypted again; the keys of revoked devices open none on the servers"), &json!({ "resealed": records }));
     Ok(())

@@ -72,7 +72,6 @@ pub(super) async fn heal(
     args: HealArgs,
     output: &Output,
 ) -> Result<(), Failure> {
-    sync::allow_whole_wallet(wallet).await?;
     let healed = wallet.heal(&registration_token(args.registration_token_file)?, args.merge).await;
     if let (true, Err(ClientError::Integrity(Violation::Follow(FollowRefused::Fork)))) =
         (args.merge, &healed)

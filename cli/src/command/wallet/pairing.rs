@@ -2,7 +2,7 @@
 
 use super::{ProfileArgs, access::ProtectionArgs, edit::parse_scope, records::count};
 use crate::{failure::Failure, output::Output, passphrase};
-use client::{AccessError, JoinOptions, Joining, Scope, SharedWallet};
+use client::{AccessError, JoinOptions, Scope, SharedWallet};
 use qrcode::{QrCode, render::unicode::Dense1x2};
 use serde_json::json;
 use std::{io, path::PathBuf, thread, time::Duration};
@@ -47,7 +47,7 @@ pub(super) async fn join(
     args: JoinArgs,
     output: &Output,
 ) -> Result<(), Failure> {
-    let settings = profile.settings(None)?;
+    let cluster = profile.connect()?;
     let protection = profile.protection(&args.protection)?;
     let options = JoinOptions {
         device_name: args.name,
@@ -55,7 +55,7 @@ pub(super) async fn join(
         scope: args.scope,
         by_digits: args.no_camera,
     };
-    let mut joining = Joining::begin(profile.location()?, settings, options)?;
+    let mut joining = cluster.join(profile.location()?, options)?;
     let code = joining.invitation();
     let fingerprint = joining.fingerprint();
     if !args.no_camera && !output.is_json() {

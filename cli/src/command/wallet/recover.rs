@@ -5,15 +5,11 @@ use super::devices::{self, KeepArg, described};
 use super::new_code::{self, OwnerSecret};
 use super::{ProfileArgs, access::ProtectionArgs};
 use crate::{failure::Failure, output::Output, passphrase};
-use client::{
-    AccessError, Class, Client, Deadlines, Device, Keep, RecoverOptions, Recovery, RecoveryReport,
-    SharedWallet,
-};
+use client::{AccessError, Device, Keep, RecoverOptions, Recovery, RecoveryReport, SharedWallet};
 use serde_json::json;
 use std::{
     io::{self, IsTerminal},
     path::PathBuf,
-    time::Duration,
 };
 use types::{MemberKind, WalletId};
 
@@ -70,26 +66,15 @@ pub(super) struct RecoverArgs {
     recovery_passphrase_file: Option<PathBuf>,
 }
 
-/// The oldest acceptable version of the wallet, and the time to get it.
+/// The oldest acceptable version of the wallet.
 #[derive(Debug, clap::Args)]
 struct LimitArgs {
     /// A code that `compare` has shown. Refuse a wallet that is older, or has another history.
     #[arg(long, value_name = "CODE")]
     at_least: Option<String>,
-    /// How long it may take, such as 90s or 5m. Raise it for a large wallet over a slow link.
-    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = humantime::parse_duration)]
-    deadline: Duration,
 }
 
 impl LimitArgs {
-    fn connect(&self, profile: &ProfileArgs) -> Result<Client, Failure> {
-        let usual = Deadlines::default();
-        // Each record must arrive within the time of one attempt.
-        let attempt = usual.attempt.max(self.deadline / 6);
-        let deadlines = Deadlines { attempt, overall: self.deadline, ..usual };
-        Ok(Client::builder().settings(&profile.settings(None)?).deadlines(deadlines).build()?)
-    }
-
     fn apply_to(&self, recovery: Recovery) -> Result<Recovery, Failure> {
         let Some(code) = &self.at_least else { return Ok(recovery) };
         recovery.at_least(code).map_err(|error| Failure::from(error).context("--at-least"))
@@ -97,9 +82,6 @@ impl LimitArgs {
 
     /// The usual advice is for a device that has seen the missing version.
     fn explain(&self, error: AccessError) -> Failure {
-        if error.class() == Class::Unavailable {
-            return Failure::from(error).advise("over a slow link, raise --deadline");
-        }
         let advice = match error.code() {
             _ if self.at_least.is_none() => return error.into(),
             "rollback" => "If a backup was restored, run `heal` on a device that has that version",
@@ -139,7 +121,7 @@ pub(super) async fn add_device(
         keep: Keep::All,
         wallet: args.wallet,
     };
-    let recovery = args.limits.connect(profile)?.recovery(profile.location()?, &code);
+    let recovery = profile.connect()?.recovery(profile.location()?, &code);
     let recovery = args.limits.apply_to(recovery)?;
     let (wallet, report) =
         recovery.open(options).await.map_err(|error| hint(args.limits.explain(error)))?;
@@ -164,7 +146,7 @@ pub(super) async fn run(
         wallet: args.wallet,
     };
     let location = profile.location()?;
-    let cluster = args.limits.connect(profile)?;
+    let cluster = profile.connect()?;
     let secret = typed.open(&cluster).await.map_err(&hint)?;
     let recovery = match &secret {
         OwnerSecret::Code(code) => cluster.recovery(location, code),

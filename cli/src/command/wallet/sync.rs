@@ -10,11 +10,8 @@ use super::{
 };
 use crate::{failure::Failure, output::Output};
 use aside::Aside;
-use client::{
-    ClientError, Deadlines, MergeReport, PartialPush, PullReport, PushReport, SharedWallet,
-    credential::BATCH_KIND,
-};
-use futures::TryStreamExt;
+use client::{MergeReport, PullReport, PushReport, SharedWallet, credential::BATCH_KIND};
+use futures::{FutureExt, StreamExt};
 use ops::cluster::files::write_secret;
 use serde_json::{Value, json};
 use std::{path::Path, time::Duration};
@@ -33,17 +30,9 @@ pub(super) struct WatchArgs {
     delay: Option<Duration>,
 }
 
-/// Gives further calls the time to fetch and send all records over a slow link, if a node answers at all.
-pub(super) async fn allow_whole_wallet(wallet: &SharedWallet) -> Result<(), ClientError> {
-    if let Err(offline @ ClientError::Unavailable(_)) = wallet.session().await {
-        return Err(offline);
-    }
-    wallet.set_deadlines(Deadlines { overall: Duration::from_secs(300), ..Deadlines::default() })
-}
-
 pub(super) async fn push(wallet: &SharedWallet, output: &Output) -> Result<(), Failure> {
     refile(wallet, output).await?;
-    let pushed = push_all(|| wallet.push_or_explain()).await;
+    let pushed = wallet.push_or_explain().await;
     super::migration::update(wallet, output).await;
     let partial = match pushed {
         Ok(report) => return show_pushed(wallet, &report, &[], &Value::Null, output),
@@ -58,35 +47,6 @@ pub(super) async fn push(wallet: &SharedWallet, output: &Output) -> Result<(), F
         show_pushed(wallet, report, &partial.unsent, &over.into(), output)?;
     }
     Err(partial.error.into())
-}
-
-/// Pushes again after a deadline if commits got through, because a large push over a slow link may need several.
-async fn push_all<F>(mut push: impl FnMut() -> F) -> Result<PushReport, Box<PartialPush>>
-where
-    F: Future<Output = Result<PushReport, Box<PartialPush>>>,
-{
-    let mut total = PushReport::default();
-    loop {
-        let partial = match push().await {
-            Ok(report) => return Ok(sum(total, report)),
-            Err(partial) => *partial,
-        };
-        let has_progressed = partial.report.commits > 0;
-        total = sum(total, partial.report);
-        if !has_progressed || !matches!(partial.error, ClientError::Unavailable(_)) {
-            return Err(Box::new(PartialPush { report: total, ..partial }));
-        }
-    }
-}
-
-fn sum(earlier: PushReport, mut later: PushReport) -> PushReport {
-    later.commits += earlier.commits;
-    later.written += earlier.written;
-    later.removed += earlier.removed;
-    later.merged.set_aside.extend(earlier.merged.set_aside);
-    later.merged.survived.extend(earlier.merged.survived);
-    later.merged.kept.extend(earlier.merged.kept);
-    later
 }
 
 pub(super) async fn push_with_receipt(
@@ -170,7 +130,8 @@ pub(super) async fn watch(
     options.delay = args.delay.unwrap_or(options.delay);
     let wallet = &profile.open()?;
     let mut holder = Some(wallet.holder(options)?);
-    let mut reports = wallet.watch_reports();
+    let mut reports = Box::pin(wallet.watch_reports().peekable());
+    let mut obstacle = String::new();
     output.text(format!("watching wallet {}; Ctrl-C ends it", wallet.id()));
     let follow = async {
         let mut has_received = wallet.inspect(batches::has_any)?;
@@ -178,7 +139,24 @@ pub(super) async fn watch(
             if let Some(holder) = holder.take_if(|_| has_received) {
                 tokio::spawn(renew::follow(holder, *output));
             }
-            let Some(report) = reports.try_next().await? else { return Ok::<_, Failure>(()) };
+            let report = match reports.next().await {
+                Some(Ok(report)) => report,
+                // The stream ends at once after an error that lasts.
+                Some(Err(error))
+                    if matches!(reports.as_mut().peek().now_or_never(), Some(None)) =>
+                {
+                    return Err(error.into());
+                }
+                Some(Err(error)) => {
+                    let message = Failure::from(error).message();
+                    if std::mem::replace(&mut obstacle, message.clone()) != message {
+                        output.warning(&format!("{message}; the watch keeps trying"));
+                    }
+                    continue;
+                }
+                None => return Ok::<_, Failure>(()),
+            };
+            obstacle.clear();
             show_pulled(wallet, &report, output)?;
             let mut changed = report.changed.iter().filter_map(|name| wallet.get(name).ok());
             has_received = has_received || changed.any(|record| record.kind == BATCH_KIND);
@@ -232,27 +210,4 @@ fn merged_text(report: &MergeReport, aside: &[Aside]) -> String {
 
 fn merged_json(report: &MergeReport) -> Value {
     json!({ "set_aside": report.set_aside, "survived": report.survived, "kept": report.kept })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use client::Unavailable;
-    use std::future::ready;
-
-    #[tokio::test]
-    async fn a_push_outlasts_its_deadline_only_while_commits_get_through() {
-        let report = |commits| PushReport { commits, ..PushReport::default() };
-        let late = |commits| {
-            let error = Unavailable::NotDone { seconds: 30, last: String::new() }.into();
-            Box::new(PartialPush { report: report(commits), unsent: Vec::new(), over: None, error })
-        };
-
-        for (second, expected) in [(3, Ok(6)), (0, Err(2))] {
-            let mut answers = [Err(late(2)), Err(late(second)), Ok(report(1))].into_iter();
-            let pushed = push_all(|| ready(answers.next().unwrap())).await;
-            let commits = pushed.map(|all| all.commits).map_err(|part| part.report.commits);
-            assert_eq!(commits, expected);
-        }
-    }
 }

@@ -22,7 +22,18 @@ pub struct Settings {
     pub ca_pem: Option<String>,
 }
 
-/// Limits for a connection, one request, and a call with all its retries. A missing one has its default.
+/// The state of a long upload or download.
+#[cfg_attr(not(target_family = "wasm"), derive(uniffi::Record))]
+pub struct TransferProgress {
+    pub wallet: String,
+    pub is_upload: bool,
+    pub done_bytes: u64,
+    /// Unknown for a download.
+    pub total_bytes: Option<u64>,
+}
+
+/// Limits for a handshake, for the silence of a node, and for a call with all its retries. A missing one has its
+/// default. Without `overall_ms`, a call continues while its transfers move.
 #[cfg_attr(not(target_family = "wasm"), derive(uniffi::Record))]
 pub struct Deadlines {
     #[cfg_attr(not(target_family = "wasm"), uniffi(default = None))]
@@ -73,6 +84,11 @@ impl Cluster {
     /// Changes the endpoints and the CA for all wallets of this cluster, also for their running calls and watches.
     pub fn set_settings(&self, settings: Settings) -> Result<(), SdkError> {
         Ok(self.0.set_settings(&settings.into())?)
+    }
+
+    /// The long uploads and downloads of all wallets, also of a recovery. Ask a few times a second to show them.
+    pub fn progress(&self) -> Vec<TransferProgress> {
+        self.0.progress().into_iter().map(Into::into).collect()
     }
 
     /// The same connections, with other deadlines.
@@ -201,6 +217,11 @@ impl SharedWallet {
         on_runtime!(self, |wallet| wallet.try_settings(settings.into())?)
     }
 
+    /// The long uploads and downloads of this wallet. Ask a few times a second to show them.
+    pub fn progress(&self) -> Vec<TransferProgress> {
+        self.0.progress().into_iter().map(Into::into).collect()
+    }
+
     pub async fn set_deadlines(&self, deadlines: Deadlines) -> Result<(), SdkError> {
         on_runtime!(self, |wallet| wallet.set_deadlines(deadlines.into())?)
     }
@@ -231,5 +252,13 @@ impl From<Deadlines> for client::Deadlines {
             attempt: or(attempt_ms, attempt),
             overall: or(overall_ms, overall),
         }
+    }
+}
+
+impl From<client::Progress> for TransferProgress {
+    fn from(
+        client::Progress { wallet, is_upload, bytes, total_bytes, .. }: client::Progress,
+    ) -> Self {
+        Self { wallet: wallet.to_string(), is_upload, done_bytes: bytes, total_bytes }
     }
 }

@@ -38,6 +38,7 @@ pub mod storage;
 pub mod synchronization;
 pub mod transaction;
 pub mod transfer;
+pub mod undo;
 pub mod unreadable;
 pub mod updates;
 pub mod wallet;

@@ -86,6 +86,7 @@ impl Transport for Fetch {
             });
             let mut response = Response::new(Body::new(StreamBody::new(SendWrapper::new(frames))));
             *response.headers_mut() = headers.unwrap_or_default();
+            *response.status_mut() = take_status(response.headers_mut()).unwrap_or_default();
             Ok(response)
         }))
     }
@@ -117,12 +118,15 @@ impl Http for Fetch {
                     }
                 }
             }
-            let status = response.headers_mut().remove("status");
-            let status = status.and_then(|status| status.as_bytes().try_into().ok());
+            let status = take_status(response.headers_mut());
             *response.status_mut() = status.ok_or("the answer has no valid status")?;
             Ok(response.map(|()| body.into()))
         }))
     }
+}
+
+fn take_status(headers: &mut HeaderMap) -> Option<http::StatusCode> {
+    headers.remove("status")?.as_bytes().try_into().ok()
 }
 
 fn header_lines(headers: &HeaderMap) -> Vec<String> {

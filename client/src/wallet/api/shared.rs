@@ -197,7 +197,7 @@ impl SharedWallet {
                 // Another call has pulled for this one, or a later step has stored more.
                 _ => wallet.changes_since(&before)?,
             };
-            wallet.update_kept_file();
+            wallet.finish_sync();
             Ok((PullReport { merged: wallet.local.take_merged()?, ..report }, then(&mut wallet)?))
         });
         self.deadline().scope(pull).await

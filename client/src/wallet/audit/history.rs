@@ -2,8 +2,11 @@
 //!
 //! Proofs and receipts are texts that `holdfast audit verify-receipt` checks offline.
 
+use std::collections::BTreeMap;
+
 use prost::Message;
 use proto::v1;
+use types::MemberId;
 
 use crate::client::Reply;
 use crate::error::Result;
@@ -38,16 +41,9 @@ impl AuditTrail<'_> {
         let (mut from, mut may_learn) = (0, true);
         let line = |text: String| text.replace(char::is_control, " ");
         while from <= last {
-            let request =
-                v1::HistoryRequest { wallet: self.wallet.id().as_bytes().to_vec().into(), from };
-            let page: v1::HistoryReply =
-                self.ask_in_session("/holdfast.v1.Audit/History", request).await?;
-            let Some(end) = page.actions.last().map(|action| action.seq).filter(|end| *end >= from)
-            else {
-                break;
-            };
+            let page = self.next_actions(&mut from).await?;
             for v1::Action { id, seq, head, time_ms, actor, action } in
-                page.actions.into_iter().filter(|action| action.seq <= last)
+                page.into_iter().filter(|action| action.seq <= last)
             {
                 if may_learn && seq > 0 && self.wallet.local.find_head(seq)?.is_none() {
                     Box::pin(self.wallet.learn_heads(FOR_HISTORY)).await?;
@@ -58,9 +54,40 @@ impl AuditTrail<'_> {
                 let (id, actor, action) = (hex::encode(id), line(actor), line(action));
                 actions.push(Action { id, seq, time_ms, actor, action, is_known });
             }
-            from = end.saturating_add(1);
         }
         Ok(actions)
+    }
+
+    /// The signers of the heads from number `from` on, by the word of the cluster. Older nodes name none.
+    pub(in crate::wallet) async fn signers(
+        &mut self,
+        mut from: u64,
+    ) -> Result<BTreeMap<u64, MemberId>> {
+        let (last, mut signers) = (self.wallet.known()?.head.head().seq, BTreeMap::new());
+        while from <= last {
+            let actions = match self.next_actions(&mut from).await {
+                Err(error) if error.code().eq_ignore_ascii_case("unimplemented") => break,
+                actions => actions?,
+            };
+            for v1::Action { seq, actor, .. } in actions {
+                // The commit of a head comes first. Later actions have only found that head.
+                if let Some(Ok(member)) = actor.strip_prefix("member ").map(str::parse) {
+                    signers.entry(seq).or_insert(member);
+                }
+            }
+        }
+        Ok(signers)
+    }
+
+    /// Fetches a page of actions, and moves `from` beyond it.
+    async fn next_actions(&mut self, from: &mut u64) -> Result<Vec<v1::Action>> {
+        let request =
+            v1::HistoryRequest { wallet: self.wallet.id().as_bytes().to_vec().into(), from: *from };
+        let page: v1::HistoryReply =
+            self.ask_in_session("/holdfast.v1.Audit/History", request).await?;
+        let end = page.actions.last().map(|action| action.seq).filter(|end| end >= from);
+        *from = end.map_or(u64::MAX, |end| end.saturating_add(1));
+        Ok(if end.is_some() { page.actions } else { Vec::new() })
     }
 
     /// Returns the proof that an action is in the audit log. It reveals this action and no other.

@@ -257,6 +257,7 @@ impl Wallet {
         }
         if matches!(error, ClientError::Refused(Refusal::Erased)) {
             let _ = self.local.set_note(ERASED_NOTE, &true);
+            let _ = self.purge(None);
         }
         error
     }

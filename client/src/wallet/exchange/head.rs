@@ -101,7 +101,7 @@ impl Wallet {
     /// Like [`Wallet::store`]. Reports all merges since the last report.
     pub(super) async fn store_pull(&mut self, received: Received) -> Result<PullReport> {
         let report = self.store(received).await?;
-        self.update_kept_file();
+        self.finish_sync();
         Ok(PullReport { merged: self.local.take_merged()?, ..report })
     }
 

@@ -227,6 +227,7 @@ impl Wallet {
         let name_rows: Vec<_> = heads.fresh.iter().filter_map(name_row).flatten().collect();
         changed.retain(|name| !name.starts_with(RESERVED_PREFIX));
         changed.sort_unstable();
+        self.note_withdrawals(&known, &fresh, &heads.fresh)?;
         self.rename_private(&changed)?;
         // Store the results before the update. After a kill between the two, the next pull repeats the merge.
         self.local.note_merged(&merged)?;

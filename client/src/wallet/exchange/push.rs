@@ -176,7 +176,7 @@ impl Wallet {
             }
         }
         report.seq = self.known()?.head.head().seq;
-        self.update_kept_file();
+        self.finish_sync();
         Ok(())
     }
 

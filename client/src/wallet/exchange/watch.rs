@@ -132,7 +132,7 @@ impl Follower {
                 is_live
             }
         };
-        self.wallet.update_kept_file();
+        self.wallet.finish_sync();
         // Keep no wallet key in memory during the wait, which can be long.
         self.wallet.forget_key();
         Ok(Some(Progress::Stored { is_live }))

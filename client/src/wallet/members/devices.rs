@@ -15,6 +15,7 @@ use sync::record::Record;
 use types::{LinkPayload, MemberKind, MemberState, Membership, SignedLink, ids::MemberId};
 use unicode_normalization::UnicodeNormalization;
 
+use crate::deadline::Deadline;
 use crate::error::{ClientError, Refusal, Result, Usage};
 use crate::wallet::api::handles::Members;
 use crate::wallet::{SharedWallet, Wallet};
@@ -124,8 +125,10 @@ impl Members<&mut Wallet> {
             }
             let was_active = self.wallet.known()?.membership.active(&device).is_some();
             let (is_own, ahead) = self.revoke_member(device, was_active).await?;
+            // A thief's records must not keep the owner waiting for the result.
+            let limit = Deadline::after(self.wallet.client.deadlines.overall);
             if let Some(members) = ahead
-                && let Err(error) = self.wallet.catch_up(&members).await
+                && let Err(error) = limit.scope(self.wallet.catch_up(&members)).await
             {
                 if matches!(error, ClientError::Integrity(_)) {
                     return Err(error);

@@ -55,7 +55,7 @@ impl Ownership<'_> {
         if self.wallet.remedy(&build).await?.is_some() {
             self.wallet.local.set_note(ERASED_NOTE, &true)?;
         }
-        Ok(())
+        self.wallet.purge(None).map(drop)
     }
 
     /// The revoker on paper is from the genesis. All later ones belong to accounts.

@@ -25,8 +25,12 @@ impl Wallet {
         Ok(record.policy == REISSUE && !is_here)
     }
 
-    /// Updates the Migration Object that this device keeps. A missing drive must not stop the synchronization.
-    pub(in crate::wallet) fn update_kept_file(&mut self) {
+    /// Purges replaced values, and updates the Migration Object that this device keeps. A failure of either must not stop
+    /// the synchronization.
+    pub(in crate::wallet) fn finish_sync(&mut self) {
+        if let Err(error) = self.purge_due() {
+            tracing::warn!(%error, "replaced values stay until the next pull");
+        }
         #[cfg(all(feature = "credentials", feature = "directory"))]
         if let Err(error) = self.transfer_mut().update_migration_file() {
             tracing::warn!(%error, "the Migration Object is out of date");

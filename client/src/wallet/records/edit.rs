@@ -65,8 +65,12 @@ impl Wallet {
                 if present.record.as_ref().is_some_and(is_private) != is_private(&record) =>
             {
                 return self.batch(|wallet| {
+                    let deletion = wallet.deletion(&present)?;
+                    if deletion.is_some() {
+                        wallet.announce_withdrawal(&present.id)?;
+                    }
                     wallet.replace_record(None, record)?;
-                    Ok(wallet.local.set_change(&present.id, wallet.deletion(&present)?.as_ref())?)
+                    Ok(wallet.local.set_change(&present.id, deletion.as_ref())?)
                 })?;
             }
             Some(present) => Some((present.id, present.version)),
@@ -81,7 +85,11 @@ impl Wallet {
         };
         let seq = self.known.as_ref().map_or(0, |known| known.head.head().seq);
         let (id, base) = place.unwrap_or_else(|| (record_id::new_after(seq), 0));
-        Ok(self.local.set_change(&id, Some(&LocalChange { base, change: Change::Put(record) }))?)
+        Ok(self.local.edit_record(
+            &id,
+            Some(&LocalChange { base, change: Change::Put(record) }),
+            None,
+        )?)
     }
 
     /// The change that deletes a record. `None` if the cluster cannot have it.
@@ -133,7 +141,7 @@ impl Wallet {
         #[cfg(feature = "credentials")]
         found.record.iter().try_for_each(|record| self.prepare_deletion(record))?;
         let change = self.deletion(&found)?;
-        Ok(self.local.set_change_and_file((&found.id, change.as_ref()), (name, None))?)
+        Ok(self.local.edit_record(&found.id, change.as_ref(), Some(name))?)
     }
 
     /// Resolves the conflicts of a record. `None` keeps the current value; `Some(n)` replaces it with the `n`th
@@ -162,7 +170,7 @@ impl Wallet {
         #[cfg(feature = "credentials")]
         self.separate_others(&present, &settled)?;
         let change = LocalChange { base: version, change: Change::Put(settled) };
-        Ok(self.local.set_change(&id, Some(&change))?)
+        Ok(self.local.edit_record(&id, Some(&change), None)?)
     }
 
     /// Makes several changes, and syncs them to disk together at the end. They are on disk when this returns. A process

@@ -46,7 +46,8 @@ impl Wallet {
         let whole = self.read_whole().await?.verified;
         self.batch(|wallet| {
             wallet.note_scope(scope)?;
-            wallet.advance(whole).map(drop)
+            wallet.advance(whole)?;
+            wallet.purge_outside_scope()
         })?
     }
 

@@ -210,7 +210,10 @@ impl Wallet {
     }
 
     /// The members that wrote records, by the word of the cluster. Older nodes name none.
-    async fn ask_writers(&mut self, ids: &[RecordId]) -> Result<BTreeMap<RecordId, MemberId>> {
+    pub(super) async fn ask_writers(
+        &mut self,
+        ids: &[RecordId],
+    ) -> Result<BTreeMap<RecordId, MemberId>> {
         let mut writers = BTreeMap::new();
         for ids in ids.chunks(WRITERS_MAX) {
             let request = v1::WritersRequest {

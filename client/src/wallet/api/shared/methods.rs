@@ -24,8 +24,8 @@ use crate::wallet::{
     Residency, SavedState, Snapshot, Summary, Unreadable,
 };
 use crate::{
-    Account, Deadlines, ExportedSession, MemberId, Protection, Record, RecordId, RecordInfo,
-    RecoveryCode, Scope, Settings, Sharing,
+    Account, Deadlines, DeviceChanges, ExportedSession, MemberId, Protection, Record, RecordId,
+    RecordInfo, RecoveryCode, Replaced, Scope, Settings, Sharing,
 };
 
 /// The local copy during [`SharedWallet::batch`].
@@ -118,6 +118,10 @@ reads! { wallet:
     pub fn omitted() -> Result<BTreeSet<RecordId>> => wallet.omitted();
     /// The records and the key grant that are set aside, because a member has signed them and they do not open here.
     pub fn unreadable() -> Result<Vec<Unreadable>> => wallet.unreadable();
+    /// The values that were replaced or deleted on this device within 30 days, newest first.
+    pub fn replaced() -> Result<Vec<Replaced>> => wallet.replaced();
+    /// One of those values. Fails with [`crate::Refusal::NoSuchRecord`].
+    pub fn replaced_value(number: u64) -> Result<Record> => wallet.replaced_value(number);
     /// Where the wallet is stored.
     pub fn residency() -> Result<Residency> => wallet.residency();
     /// A code for the head of this device: its number, the beginning of its hash, and check digits.
@@ -175,6 +179,11 @@ changes! { wallet:
     pub fn delete_unreadable(id: RecordId) -> Result<()> => wallet.delete_unreadable(id);
     /// Drops the conflicts of a record. `None` keeps its value; `Some(n)` takes the `n`th conflicting one, from 1.
     pub fn settle(name: &str, take: Option<usize>) -> Result<()> => wallet.settle(name, take);
+    /// Writes a [replaced](SharedWallet::replaced) value again, and returns the name of its record. The present value
+    /// is kept in turn.
+    pub fn undo(number: u64) -> Result<String> => wallet.undo(number);
+    /// Removes the replaced values of one record from this device, or all of them. Returns their number.
+    pub fn purge(name: Option<&str>) -> Result<usize> => wallet.purge(name);
     /// Sets where a record is stored. This device keeps it in any case.
     pub fn share(name: &str, sharing: Sharing) -> Result<()> => wallet.share(name, sharing);
     /// Drops all changes that were not pushed, except the transaction log. A push that was sent may still take effect.
@@ -226,6 +235,8 @@ changes! { wallet:
 }
 
 calls! { wallet:
+    /// Pulls, and reports the changes of a device that have arrived here since this Unix time.
+    pub fn changes_by(device: MemberId, since_s: u64) -> Result<DeviceChanges> => wallet.changes_by(device, since_s);
     /// Pulls from one node, which may be up to a second behind the cluster. Suitable for display.
     pub fn pull_at_least() -> Result<PullReport> => wallet.pull_at_least();
     /// Fetches the records within a scope, and drops the others unless they have local changes.

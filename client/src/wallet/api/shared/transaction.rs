@@ -345,7 +345,7 @@ impl Wallet {
         match self.submit(&mut draft.commit, Method::Push, &submission).await? {
             Outcome::Accepted => {
                 match self.store_accepted(draft) {
-                    Ok(()) => self.update_kept_file(),
+                    Ok(()) => self.finish_sync(),
                     Err(error) => {
                         tracing::warn!(%error, "the local copy lacks a transaction until the next pull")
                     }

@@ -3,9 +3,10 @@ use std::path::Path;
 use redb::{Database, ReadableTable, TableDefinition};
 
 use crate::error::ClientError;
+use crate::fake::Fault;
 use crate::local::LocalError;
 use crate::wallet::Wallet;
-use crate::wallet::tests::{copy_profile, create_on_disk, open, record};
+use crate::wallet::tests::{copy_profile, create, create_on_disk, open, push, record};
 
 const WORK: TableDefinition<'_, &[u8; 16], &[u8]> = TableDefinition::new("work");
 
@@ -59,4 +60,43 @@ async fn a_batch_is_on_disk_when_it_returns() {
     copy_profile(&profile, &after, &[]);
     assert!(open(&fake, &during).unwrap().list().unwrap().is_empty(), "the outer batch syncs");
     assert_eq!(open(&fake, &after).unwrap().list().unwrap().len(), 20, "a failure undoes nothing");
+}
+
+#[tokio::test]
+async fn a_large_commit_that_is_stuck_holds_back_no_later_change() {
+    for fault in [Fault::LoseRequest, Fault::LoseResponse] {
+        let (fake, mut wallet, _) = create().await;
+        wallet.put(record("scan", &"x".repeat(300_000))).unwrap();
+        fake.fail_always(&fault);
+        wallet.push().await.unwrap_err();
+        fake.set_faults([]);
+        let mut earlier = fake.pushed();
+        wallet.delete("scan").unwrap();
+
+        push(&mut wallet, "note", "small").await;
+
+        let (later, (_, stuck)) = (fake.pushed().split_off(earlier.len()), earlier.pop().unwrap());
+        assert!(later.iter().all(|(_, head)| *head != stuck), "it is not uploaded again");
+        assert_eq!(
+            fake.wallet(&wallet.id()).entries.len(),
+            2,
+            "the note and the name of the device"
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_push_sends_smaller_commits_after_a_failure_and_each_record_once() {
+    for (fault, commits_min) in [(Fault::LoseRequest, 3), (Fault::LoseResponse, 1)] {
+        let (fake, mut wallet, _) = create().await;
+        (0..20).for_each(|number| {
+            wallet.put(record(&number.to_string(), &"x".repeat(5_000))).unwrap()
+        });
+        fake.set_faults([fault]);
+
+        let report = wallet.push().await.unwrap();
+
+        assert!(report.commits >= commits_min && report.written == 20, "{report:?}");
+        assert!(fake.wallet(&wallet.id()).entries.iter().all(|entry| entry.version == 1));
+    }
 }

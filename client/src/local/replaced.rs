@@ -1,0 +1,306 @@
+//! Values that were replaced or deleted. They are kept in the transaction that removes them from the wallet.
+//!
+//! At the limit, values go that were current for less than a day, and among equals the newest first. A flood of writes
+//! therefore displaces its own values, and none from before it.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+use sync::record::Record;
+use types::hash::sha256;
+use types::{MemberId, RecordId, Secret};
+
+use super::table::{Batch, Table};
+use super::{Change, Local, LocalChange, LocalError, META, Result};
+use crate::clock;
+use crate::naming::REISSUE;
+
+const LABELS: Table<u64, &[u8]> = Table::new("replaced");
+const VALUES: Table<u64, &[u8]> = Table::new("replaced values");
+/// Row of `meta` with the [`Totals`].
+const TOTALS_ROW: &str = "replaced";
+
+const DAY_MS: u64 = 24 * 3_600_000;
+const KEPT_MS: u64 = 30 * DAY_MS;
+/// At the limit, a quarter is freed. The rest still holds a full wallet.
+const BYTES_MAX: u64 = 128 << 20;
+/// A back end has thousands of wallets in memory.
+const BYTES_MAX_IN_MEMORY: u64 = 1 << 20;
+/// The size that a label counts for.
+const LABEL_BYTES: u64 = 3 << 10;
+
+/// The description of a kept value, stored as JSON.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Label {
+    pub(crate) name: String,
+    pub(crate) is_deleted: bool,
+    /// When this device first had the value, and when it last had it.
+    pub(crate) since_ms: u64,
+    pub(crate) until_ms: u64,
+    pub(crate) cause: Cause,
+    bytes: u64,
+}
+
+/// The change that has ended a value.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(crate) enum Cause {
+    LocalEdit,
+    /// One of the commits after the first head and up to the second. The signer is known if it is only one.
+    Commits {
+        after: u64,
+        until: u64,
+        signer: Option<[u8; 16]>,
+    },
+}
+
+impl Label {
+    pub(crate) fn is_expired(&self, now_ms: u64) -> bool {
+        now_ms.saturating_sub(self.until_ms) >= KEPT_MS
+    }
+}
+
+impl Cause {
+    pub(crate) fn author(self, own: MemberId) -> Option<MemberId> {
+        match self {
+            Self::LocalEdit => Some(own),
+            Self::Commits { signer, .. } => signer.map(MemberId::from_bytes),
+        }
+    }
+}
+
+/// Spares most writes a scan of the labels.
+#[derive(Default, Serialize, Deserialize)]
+struct Totals {
+    last_number: u64,
+    bytes: u64,
+    oldest_ms: Option<u64>,
+}
+
+impl Totals {
+    fn add(&mut self, label: &Label) {
+        self.bytes = self.bytes.saturating_add(label.bytes);
+        self.oldest_ms = Some(self.oldest_ms.unwrap_or(u64::MAX).min(label.until_ms));
+    }
+}
+
+impl Local {
+    /// The kept values by their numbers, which grow. It leaves out those with a damaged label.
+    pub(crate) fn replaced(&self) -> Result<BTreeMap<u64, Label>> {
+        Ok(self
+            .labels()?
+            .into_iter()
+            .filter_map(|(number, label)| Some((number, label?)))
+            .collect())
+    }
+
+    fn labels(&self) -> Result<BTreeMap<u64, Option<Label>>> {
+        let mut labels = BTreeMap::new();
+        self.tables.scan(LABELS, &[], |number, row| {
+            labels.insert(number, self.open_label(number, row));
+            Ok(())
+        })?;
+        Ok(labels)
+    }
+
+    fn open_label(&self, number: u64, row: &[u8]) -> Option<Label> {
+        serde_json::from_slice(self.cipher.open_row(&row_name(LABELS, number), row)?.expose()).ok()
+    }
+
+    pub(crate) fn replaced_value(&self, number: u64) -> Result<Option<(Label, Record)>> {
+        let Some(label) = self.tables.get(LABELS, number, |row| self.open_label(number, row))?
+        else {
+            return Ok(None);
+        };
+        let data = self
+            .tables
+            .get(VALUES, number, |row| self.cipher.open_row(&row_name(VALUES, number), row))?;
+        let record = data.flatten().and_then(|data| Record::decode(data.expose()).ok());
+        label.zip(record).map(Some).ok_or(LocalError::Damaged("a replaced value"))
+    }
+
+    /// Removes the kept values that `goes` selects, and returns their number.
+    pub(crate) fn purge_replaced(&self, goes: impl Fn(u64, &Label) -> bool) -> Result<usize> {
+        let mut labels = self.labels()?;
+        let gone = labels.extract_if(.., |number, label| {
+            label.as_ref().is_none_or(|label| goes(*number, label))
+        });
+        let gone = Vec::from_iter(gone.map(|(number, _)| number));
+        let mut totals = Totals { last_number: self.totals()?.last_number, ..Totals::default() };
+        labels.values().flatten().for_each(|label| totals.add(label));
+        if !gone.is_empty() {
+            self.write(|batch| {
+                gone.iter().for_each(|number| remove(batch, *number));
+                write_totals(batch, &totals)
+            })?;
+        }
+        Ok(gone.len())
+    }
+
+    pub(crate) fn purge_expired(&self, now_ms: u64) -> Result<()> {
+        // An hour late, so that a steady writer does not scan the labels with each call.
+        let is_due = |oldest_ms| now_ms.saturating_sub(oldest_ms) >= KEPT_MS + DAY_MS / 24;
+        if self.totals()?.oldest_ms.is_some_and(is_due) {
+            self.purge_replaced(|_, label| label.is_expired(now_ms))?;
+        }
+        Ok(())
+    }
+
+    /// Stores a change of the user, and keeps the value that it ends. A deletion includes the device-bound file of
+    /// the `deleted` name.
+    pub(crate) fn edit_record(
+        &self,
+        id: &RecordId,
+        change: Option<&LocalChange>,
+        deleted: Option<&str>,
+    ) -> Result<()> {
+        let next = change
+            .and_then(|it| if let Change::Put(record) = &it.change { Some(record) } else { None });
+        self.edit(|batch| {
+            // The commit of a transaction keeps its values.
+            if !self.is_overlay {
+                self.keep(batch, Vec::from_iter(self.ended_value(id, next, Cause::LocalEdit)?))?;
+            }
+            self.write_change(batch, id, change)?;
+            deleted.map_or(Ok(()), |name| self.write_file(batch, name, None))
+        })
+    }
+
+    /// Keeps the values that commits end. `next` has the new data of the records, or `None` after a deletion.
+    pub(super) fn keep_overwritten(
+        &self,
+        batch: &mut Batch,
+        next: &BTreeMap<RecordId, Option<&[u8]>>,
+        cause: Cause,
+    ) -> Result<()> {
+        let mut ended = Vec::new();
+        for (id, data) in next {
+            let record = data.and_then(|data| Record::decode(data).ok());
+            if let Some((label, value)) = self.ended_value(id, record.as_ref(), cause)? {
+                ended.push((Label { is_deleted: data.is_none(), ..label }, value));
+            }
+        }
+        if ended.iter().any(|(label, _)| label.is_deleted) {
+            // The merge of a fork returns records under new ids.
+            let staying = BTreeSet::from_iter(next.values().flatten().map(|data| sha256([*data])));
+            ended.retain(|(_, value)| !staying.contains(&sha256([value.expose()])));
+        }
+        self.keep(batch, ended)
+    }
+
+    /// The present value of a record, if the owner may want it back once it has the `next` one.
+    fn ended_value(
+        &self,
+        id: &RecordId,
+        next: Option<&Record>,
+        cause: Cause,
+    ) -> Result<Option<(Label, Secret)>> {
+        let (record, is_changed) = match self.record(id) {
+            Ok(Some(super::RecordInfo { record: Some(record), changed, .. })) => (record, changed),
+            // A damaged value must not stop its replacement.
+            Ok(_) | Err(LocalError::Damaged(_)) => return Ok(None),
+            Err(error) => return Err(error),
+        };
+        if !is_worth_keeping(&record, next) {
+            return Ok(None);
+        }
+        let (until_ms, data) = (clock::now_ms(), Secret::new(record.encode().to_vec()));
+        let since_ms = match self.arrival(id)? {
+            _ if is_changed => until_ms,
+            arrival => arrival.map_or(0, |arrival| arrival.time_ms),
+        };
+        let bytes =
+            LABEL_BYTES + types::padding::padded_size(data.len()).unwrap_or(data.len()) as u64;
+        let label = Label {
+            name: record.name,
+            is_deleted: next.is_none(),
+            since_ms,
+            until_ms,
+            cause,
+            bytes,
+        };
+        Ok(Some((label, data)))
+    }
+
+    fn keep(&self, batch: &mut Batch, ended: Vec<(Label, Secret)>) -> Result<()> {
+        if ended.is_empty() {
+            return Ok(());
+        }
+        let mut totals = self.totals()?;
+        let mut new = BTreeMap::new();
+        for (label, data) in ended {
+            totals.add(&label);
+            totals.last_number = totals.last_number.saturating_add(1);
+            new.insert(totals.last_number, (label, data));
+        }
+        let limit = if self.cipher.key.is_some() { BYTES_MAX } else { BYTES_MAX_IN_MEMORY };
+        if totals.bytes > limit {
+            let mut all = Vec::from_iter(self.replaced()?);
+            all.extend(new.iter().map(|(number, (label, _))| (*number, label.clone())));
+            let now_ms = clock::now_ms();
+            all.sort_by_key(|(number, label)| {
+                let has_lasted = label.until_ms.saturating_sub(label.since_ms) >= DAY_MS;
+                (label.is_expired(now_ms), Reverse(has_lasted), label.since_ms, *number)
+            });
+            (totals.bytes, totals.oldest_ms) = (0, None);
+            for (number, label) in all {
+                if totals.bytes + label.bytes <= limit / 4 * 3 {
+                    totals.add(&label);
+                } else if new.remove(&number).is_none() {
+                    remove(batch, number);
+                }
+            }
+        }
+        for (number, (label, data)) in new {
+            let label = Secret::new(serde_json::to_vec(&label).map_err(std::io::Error::from)?);
+            batch.insert(
+                LABELS,
+                number,
+                &*self.cipher.encrypt_row(&row_name(LABELS, number), label.expose())?,
+            );
+            batch.insert(
+                VALUES,
+                number,
+                &*self.cipher.encrypt_row(&row_name(VALUES, number), data.expose())?,
+            );
+        }
+        write_totals(batch, &totals)
+    }
+
+    /// Computes them again if their row is damaged.
+    fn totals(&self) -> Result<Totals> {
+        let Some(row) = self.row(TOTALS_ROW)? else { return Ok(Totals::default()) };
+        serde_json::from_slice(&row).or_else(|_| {
+            let labels = self.labels()?;
+            let mut totals = Totals {
+                last_number: labels.keys().copied().max().unwrap_or(0),
+                ..Totals::default()
+            };
+            labels.values().flatten().for_each(|label| totals.add(label));
+            Ok(totals)
+        })
+    }
+}
+
+/// The record of a device-bound credential is useless without its file, which no other device can remove.
+fn is_worth_keeping(record: &Record, next: Option<&Record>) -> bool {
+    let stays_in = |next: &Record| {
+        (&record.kind, &record.body, &record.fields) == (&next.kind, &next.body, &next.fields)
+            && record.conflicts.iter().all(|conflict| next.conflicts.contains(conflict))
+    };
+    !record.is_reserved() && record.policy != REISSUE && !next.is_some_and(stays_in)
+}
+
+fn row_name(table: Table<u64, &[u8]>, number: u64) -> String {
+    format!("{} {number}", table.name)
+}
+
+fn remove(batch: &mut Batch, number: u64) {
+    batch.remove(LABELS, number);
+    batch.remove(VALUES, number);
+}
+
+fn write_totals(batch: &mut Batch, totals: &Totals) -> Result<()> {
+    batch.insert(META, TOTALS_ROW, &serde_json::to_vec(totals).map_err(std::io::Error::from)?);
+    Ok(())
+}

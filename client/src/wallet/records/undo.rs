@@ -1,0 +1,171 @@
+//! Undo: lists, restores and purges the values that were replaced or deleted on this device.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use sync::record::Record;
+use types::MemberId;
+
+use crate::clock;
+use crate::error::{Refusal, Result};
+use crate::local::replaced::{Cause, Label};
+use crate::wallet::Wallet;
+
+/// A value that a record had on this device within the last 30 days.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Replaced {
+    /// Names the value on this device. Later values have higher numbers.
+    pub number: u64,
+    /// Name of the record.
+    pub name: String,
+    /// Whether the record was deleted, and not overwritten.
+    pub is_deleted: bool,
+    /// When the change reached this device, in Unix seconds.
+    pub time_s: u64,
+    /// The member that made the change. `None` if it arrived together with other commits.
+    pub by: Option<MemberId>,
+}
+
+/// The changes of one device, such as a lost one.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct DeviceChanges {
+    /// For each record that it may have changed last, the value before its changes.
+    pub replaced: Vec<Replaced>,
+    /// Names of the other records whose present value it wrote.
+    pub written: Vec<String>,
+}
+
+impl Wallet {
+    /// See [`crate::SharedWallet::replaced`].
+    pub(in crate::wallet) fn replaced(&self) -> Result<Vec<Replaced>> {
+        Ok(self
+            .kept()?
+            .into_iter()
+            .rev()
+            .map(|(number, label)| self.describe_replaced(number, label))
+            .collect())
+    }
+
+    fn kept(&self) -> Result<BTreeMap<u64, Label>> {
+        let (mut kept, is_available) = (self.local.replaced()?, self.is_available()?);
+        kept.retain(|_, label| is_available(label));
+        Ok(kept)
+    }
+
+    fn is_available(&self) -> Result<impl Fn(&Label) -> bool> {
+        let (is_withdrawn, now_ms) = (self.is_withdrawn()?, clock::now_ms());
+        Ok(move |label: &Label| !label.is_expired(now_ms) && !is_withdrawn(&label.name))
+    }
+
+    fn describe_replaced(
+        &self,
+        number: u64,
+        Label { name, is_deleted, until_ms, cause, .. }: Label,
+    ) -> Replaced {
+        Replaced {
+            number,
+            name,
+            is_deleted,
+            time_s: until_ms / 1000,
+            by: cause.author(self.device()),
+        }
+    }
+
+    /// See [`crate::SharedWallet::replaced_value`].
+    pub(in crate::wallet) fn replaced_value(&self, number: u64) -> Result<Record> {
+        match self.local.replaced_value(number)? {
+            Some((label, record)) if self.is_available()?(&label) => Ok(record),
+            _ => Err(Refusal::NoSuchRecord(format!("replaced value {number}")).into()),
+        }
+    }
+
+    /// See [`crate::SharedWallet::undo`].
+    pub(in crate::wallet) fn undo(&mut self, number: u64) -> Result<String> {
+        let mut record = self.replaced_value(number)?;
+        // The present record stays where its policy has put it.
+        while self.is_elsewhere(&record.name)? {
+            record.name = crate::naming::with_remark(&record.name, "restored");
+        }
+        let present = self.find(&record.name)?;
+        if let Some(present) = present.as_ref().and_then(|present| present.record.as_ref()) {
+            (record.name, record.sharing) = (present.name.clone(), present.sharing.clone());
+        }
+        let name = record.name.clone();
+        self.batch(|wallet| {
+            wallet.replace_record(present, record)?;
+            wallet.drop_unreadable(&name).map(|_| name)
+        })?
+    }
+
+    /// See [`crate::SharedWallet::purge`].
+    pub(in crate::wallet) fn purge(&self, name: Option<&str>) -> Result<usize> {
+        let name = name.map(crypto::typed::composed);
+        let is_chosen = |label: &Label| {
+            name.as_ref().is_none_or(|name| *name == crypto::typed::composed(&label.name))
+        };
+        Ok(self.local.purge_replaced(|_, label| is_chosen(label))?)
+    }
+
+    /// Removes the values that this device must no longer keep. One wrong clock alone removes none.
+    pub(super) fn purge_due(&self) -> Result<()> {
+        self.purge_withdrawn()?;
+        Ok(self.local.purge_expired(clock::now_ms().min(self.client.node_time_ms()))?)
+    }
+
+    /// See [`crate::SharedWallet::changes_by`].
+    pub(in crate::wallet) async fn changes_by(
+        &mut self,
+        device: MemberId,
+        since_s: u64,
+    ) -> Result<DeviceChanges> {
+        self.refresh().await?;
+        let mut kept = self.kept()?;
+        kept.retain(|_, label| label.until_ms / 1000 >= since_s);
+        let unsigned = kept.values().filter_map(|label| match label.cause {
+            Cause::Commits { after, signer: None, .. } => Some(after + 1),
+            _ => None,
+        });
+        let signers = self.audit().signers(unsigned.min().unwrap_or(u64::MAX)).await?;
+        let ids = Vec::from_iter(self.known()?.entries.iter().map(|entry| entry.id));
+        let mut writers = BTreeMap::new();
+        for (id, writer) in self.ask_writers(&ids).await? {
+            let record = self.local.at_head(&id)?.and_then(|found| found.record);
+            writers
+                .extend(record.filter(|it| !it.is_reserved()).map(|record| (record.name, writer)));
+        }
+
+        let (mut replaced, mut settled) = (BTreeMap::new(), BTreeSet::new());
+        for (number, label) in kept.into_iter().rev() {
+            let authors = match label.cause {
+                Cause::Commits { after, until, signer: None } => {
+                    BTreeSet::from_iter((after + 1..=until).map(|seq| signers.get(&seq).copied()))
+                }
+                cause => [cause.author(self.device())].into(),
+            };
+            // A deleted record that the owner has restored has ended no value.
+            let is_back = label.is_deleted
+                && self.find_record(&label.name)?.is_some_and(|it| {
+                    self.replaced_value(number)
+                        .is_ok_and(|kept| kept.fields == it.fields && kept.body == it.body)
+                });
+            if is_back || !authors.iter().any(|author| author.is_none_or(|author| author == device))
+            {
+                settled.insert(label.name);
+            } else if !settled.contains(&label.name) {
+                let by = authors.first().copied().flatten().filter(|_| authors.len() == 1);
+                replaced.insert(
+                    label.name.clone(),
+                    Replaced { by, ..self.describe_replaced(number, label) },
+                );
+            }
+        }
+        writers.retain(|name, writer| {
+            *writer == device && !replaced.contains_key(name) && !settled.contains(name)
+        });
+        Ok(DeviceChanges {
+            replaced: replaced.into_values().collect(),
+            written: writers.into_keys().collect(),
+        })
+    }
+}

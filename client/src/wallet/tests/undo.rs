@@ -1,0 +1,171 @@
+//! Replaced and deleted values stay on a device, until the owner or a policy removes them.
+
+use super::rogue::patient;
+use super::{create, create_on_disk, open, push, record, second};
+use crate::fake::{Fake, Fault};
+use crate::{RecoveryCode, Scope, SharedWallet, Sharing, SyncPolicy};
+
+/// A tablet and a phone with the records `card` and `licence`.
+async fn scene() -> (Fake, SharedWallet, SharedWallet, RecoveryCode) {
+    let (fake, mut tablet, code) = create().await;
+    push(&mut tablet, "card", "good").await;
+    push(&mut tablet, "licence", "good").await;
+    let [tablet, phone] = [tablet, second(&fake, &code).await].map(|mut wallet| {
+        wallet.set_deadlines(patient(&fake).deadlines).unwrap();
+        wallet.into_shared()
+    });
+    tablet.pull().await.unwrap();
+    (fake, tablet, phone, code)
+}
+
+/// The stored values as `name=value`, sorted, also those that a listing hides.
+fn kept(wallet: &SharedWallet) -> Vec<String> {
+    let local = wallet.inspect_core(|it| crate::error::Result::<_>::Ok(it.local.clone())).unwrap();
+    let values = local
+        .replaced()
+        .unwrap()
+        .into_keys()
+        .map(|it| local.replaced_value(it).unwrap().unwrap().1);
+    let mut lines = Vec::from_iter(
+        values.map(|it| format!("{}={}", it.name, String::from_utf8_lossy(&it.body))),
+    );
+    lines.sort();
+    lines
+}
+
+async fn undo_device(wallet: &SharedWallet, device: &SharedWallet) -> Vec<String> {
+    let mut names = Vec::new();
+    for value in wallet.changes_by(device.device(), 0).await.unwrap().replaced {
+        names.push(wallet.undo(value.number).await.unwrap());
+    }
+    names
+}
+
+#[tokio::test]
+async fn the_owner_undoes_the_changes_of_a_thief() {
+    for deed in ["edits", "transactions", "device-only"] {
+        let (_fake, tablet, phone, _) = scene().await;
+        phone.put(record("card", "junk")).await.unwrap();
+        let private = Sharing { policy: SyncPolicy::DeviceOnly, ..Sharing::default() };
+        match deed {
+            "edits" => phone.delete("licence").await.unwrap(),
+            "transactions" => phone.update(|tx| tx.delete("licence").map(drop)).await.unwrap(),
+            _ => phone.share("licence", private).await.unwrap(),
+        }
+        phone.push().await.unwrap();
+        tablet.revoke(phone.device()).await.unwrap();
+        tablet.pull().await.unwrap();
+
+        assert_eq!(undo_device(&tablet, &phone).await, ["card", "licence"], "{deed}");
+        tablet.push().await.unwrap();
+
+        let records = tablet.update(|tx| tx.list()).await.unwrap();
+        assert_eq!(records, [record("card", "good"), record("licence", "good")]);
+        assert!(undo_device(&tablet, &phone).await.is_empty(), "a second undo changes nothing");
+    }
+}
+
+#[tokio::test]
+async fn a_flood_displaces_no_value_from_before_it() {
+    let (_fake, tablet, phone, _) = scene().await;
+    let flood = async |name: &str| {
+        for number in 0..30 {
+            phone.key_value().put(name, format!("{number:50000}")).await.unwrap();
+            tablet.pull().await.unwrap();
+        }
+    };
+
+    flood("card").await;
+    flood("junk").await;
+    flood("licence").await;
+
+    let kept = kept(&tablet);
+    assert!(kept.concat().len() < 1 << 20);
+    assert!(["card=good", "licence=good"].iter().all(|good| kept.iter().any(|it| it == good)));
+    undo_device(&tablet, &phone).await;
+    assert_eq!(tablet.get("card").unwrap(), record("card", "good"));
+}
+
+#[tokio::test]
+async fn each_own_value_is_kept_once_encrypted_and_across_a_restart() {
+    let (fake, _home, profile, mut wallet) = create_on_disk().await;
+    push(&mut wallet, "diary", "pushed").await;
+    wallet.put(record("diary", "never pushed")).unwrap();
+    wallet.delete("diary").unwrap();
+    wallet.push().await.unwrap();
+    drop(wallet);
+
+    let file = std::fs::read(profile.join("local.redb")).unwrap();
+    assert!(!file.windows(5).any(|bytes| bytes == b"diary"));
+    let wallet = open(&fake, &profile).unwrap();
+    let values = wallet
+        .replaced()
+        .unwrap()
+        .into_iter()
+        .map(|it| (wallet.replaced_value(it.number).unwrap(), it.is_deleted));
+    assert_eq!(
+        Vec::from_iter(values),
+        [(record("diary", "never pushed"), true), (record("diary", "pushed"), false)]
+    );
+}
+
+#[tokio::test]
+async fn a_value_is_kept_although_its_push_lost_its_response() {
+    let (fake, tablet, phone, _) = scene().await;
+    tablet.set_deadlines(fake.client().deadlines).unwrap();
+    tablet.put(record("card", "better")).await.unwrap();
+    fake.fail_always(&Fault::LoseResponse);
+    tablet.push().await.unwrap_err();
+    fake.set_faults([]);
+    phone.update(|tx| tx.delete("card")).await.unwrap();
+
+    tablet.pull().await.unwrap();
+
+    assert_eq!(kept(&tablet), ["card=better", "card=good"]);
+}
+
+#[tokio::test]
+async fn kept_values_go_with_their_record_or_their_time() {
+    const DAY_MS: u64 = 24 * 3_600_000;
+    for (event, left) in [
+        ("29 days", 2),
+        ("31 days", 0),
+        ("purge", 1),
+        ("device-only", 1),
+        ("backup-only", 1),
+        ("scope", 0),
+        ("own erasure", 0),
+        ("erasure", 0),
+    ] {
+        let (_fake, tablet, phone, code) = scene().await;
+        tablet.set_scope(Scope::Synced).await.unwrap();
+        phone.update(|tx| tx.put(record("card", "new")).and(tx.delete("licence"))).await.unwrap();
+        tablet.pull().await.unwrap();
+        let after_days = |days: u64| {
+            let now_ms = crate::clock::now_ms() + days * DAY_MS;
+            tablet
+                .inspect_core(|it| it.local.purge_expired(now_ms).map_err(crate::ClientError::from))
+                .unwrap();
+        };
+
+        match event {
+            "29 days" => after_days(29),
+            "31 days" => after_days(31),
+            "purge" => assert_eq!(tablet.purge(Some("card")).await.unwrap(), 1),
+            "scope" => tablet.set_scope(Scope::Marked).await.unwrap(),
+            "own erasure" => tablet.erase(&code).await.unwrap(),
+            "erasure" => {
+                phone.erase(&code).await.unwrap();
+                assert_eq!(tablet.pull().await.unwrap_err().code(), "erased");
+            }
+            policy => {
+                let policy = SyncPolicy::named(policy).unwrap();
+                phone.share("card", Sharing { policy, ..Sharing::default() }).await.unwrap();
+                phone.push().await.unwrap();
+                tablet.pull().await.unwrap();
+            }
+        }
+
+        assert_eq!(kept(&tablet), ["card=good", "licence=good"][2 - left..], "{event}");
+    }
+}
