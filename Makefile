@@ -56,7 +56,7 @@ test-chaos: setup fault-tools ## five minutes of chaos; needs root
 	@rm -rf target/jepsen/slice
 	target/ci/jepsen campaign --workload register,once,watch,devices --nemesis $(SLICE) --seconds 15 --seed 2638 $(SKIPPED) --out target/jepsen/slice/faults
 	target/ci/jepsen campaign --workload register,once --nemesis hang,rot,snapshot --seconds 15 --seed 2638 $(SKIPPED) --out target/jepsen/slice/disks
-	target/ci/jepsen campaign --workload kv,control --nemesis kill --seconds 15 --seed 2638 $(SKIPPED) --out target/jepsen/slice/control
+	target/ci/jepsen campaign --workload kv,control,mobile --nemesis kill --seconds 15 --seed 2638 $(SKIPPED) --out target/jepsen/slice/control
 	target/ci/jepsen campaign --workload lifecycle --nemesis kill --seconds 10 --seed 1 $(SKIPPED) --out target/jepsen/slice/lifecycle
 
 test-system: setup nextest fault-tools system-tools ## the tests with third-party servers and toolchains; needs root and micromamba

@@ -48,11 +48,12 @@ pub(crate) struct RunArgs {
     #[arg(long, value_name = "X", default_value_t = 1)]
     pub(crate) seed: u64,
     /// An existing cluster to use instead of a new one: the directory of `holdfast dev --dir`, or the
-    /// `cluster.json` in it. No faults are injected, and `control` and `lifecycle` are left out.
+    /// `cluster.json` in it. No faults are injected, and `control`, `lifecycle` and `mobile` are left out.
     #[arg(long, value_name = "CONFIG")]
     pub(crate) against: Option<PathBuf>,
     /// Endpoints of a deployment to use instead of a new cluster, with commas between them. It needs no operator's
-    /// keys. No faults are injected, `control` and `lifecycle` are left out, and the run erases its wallets.
+    /// keys. No faults are injected, `control`, `lifecycle` and `mobile` are left out, and the run erases its
+    /// wallets.
     #[arg(long, value_name = "URLS", value_delimiter = ',', conflicts_with_all = ["against", "move_slots", "nodes"])]
     pub(crate) endpoints: Vec<String>,
     /// The CA certificate of that deployment; otherwise the system's roots.

@@ -15,6 +15,7 @@ mod integrity;
 mod kv;
 mod lifecycle;
 mod liveness;
+mod mobile;
 mod nemesis;
 mod once;
 mod register;
@@ -44,7 +45,7 @@ pub struct Check {
 type Checker = fn(&History) -> Verdict;
 
 /// Names and functions of the checkers: first one for each workload, then those of the run as a whole.
-const CHECKERS: [(&str, Checker); 14] = [
+const CHECKERS: [(&str, Checker); 15] = [
     ("register", register::check),
     ("once", once::check),
     ("watch", watch::check),
@@ -52,6 +53,7 @@ const CHECKERS: [(&str, Checker); 14] = [
     ("control", control::check),
     ("lifecycle", lifecycle::check),
     ("kv", kv::check),
+    ("mobile", mobile::check),
     ("coverage", coverage::check),
     ("healing", healing::check),
     ("integrity", integrity::check),
@@ -61,7 +63,7 @@ const CHECKERS: [(&str, Checker); 14] = [
     ("truth", truth::check),
 ];
 /// Number of workloads in [`CHECKERS`].
-const WORKLOADS: usize = 7;
+const WORKLOADS: usize = 8;
 
 /// Judges a whole history. Workloads without any event are left out, and so is `truth` without probes. A history of
 /// another service has only `kv`, and no event `run` that names it. Only that checker judges it.

@@ -86,11 +86,11 @@ fn run_once(args: RunArgs) -> Result<Verdict, Box<dyn Error>> {
     let mut options =
         Options { nemesis: args.nemesis, ..options(args.common, against, args.seed, size)? };
     if options.against.is_some() {
-        options
-            .workloads
-            .retain(|workload| !matches!(workload, Workload::Control | Workload::Lifecycle));
+        options.workloads.retain(|workload| {
+            !matches!(workload, Workload::Control | Workload::Lifecycle | Workload::Mobile)
+        });
         if options.workloads.is_empty() {
-            return Err("`lifecycle` destroys its cluster, and `control` changes its limits: remove --against or --endpoints".into());
+            return Err("`lifecycle` destroys its cluster, `control` changes its limits, and `mobile` needs its own certificates: remove --against or --endpoints".into());
         }
     }
     let result = run::run(&options, &stop::by_signal()?)?;

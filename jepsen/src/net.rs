@@ -6,6 +6,7 @@
 //! Only open files of this process keep the namespaces, so they disappear with it, however it ends.
 
 pub(crate) mod balancer;
+pub mod link;
 mod namespace;
 pub(crate) mod probe;
 pub mod relay;

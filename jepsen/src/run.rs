@@ -166,7 +166,7 @@ async fn start(options: &Options, net: Arc<Net>) -> Result<TestCluster, HarnessE
     let (program, dir) = (options.program.clone(), options.out.join("cluster"));
     let mut cluster = layout(options.nodes, options.wallet_groups(), program, dir)?;
     cluster.overrides.extend(options.nemesis.settings());
-    if options.nemesis == Nemesis::Balancer {
+    if options.nemesis == Nemesis::Balancer || options.workloads.contains(&Workload::Mobile) {
         cluster.aliases.push(Ipv4Addr::LOCALHOST.to_string());
     }
     if options.workloads.contains(&Workload::Lifecycle) {

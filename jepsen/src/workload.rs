@@ -8,6 +8,7 @@ mod devices;
 pub(crate) mod erase;
 mod kv;
 pub(crate) mod lifecycle;
+mod mobile;
 mod once;
 mod patience;
 pub(crate) mod probes;
@@ -76,6 +77,8 @@ pub enum Workload {
     Control,
     /// Devices, keys, backups and machines come and go. Then the cluster is destroyed, and restored.
     Lifecycle,
+    /// Large records cross slow and breaking links: each push, pull and recovery succeeds.
+    Mobile,
 }
 
 /// Result of the tasks of a workload. The error is a request that failed although the cluster had healed.
@@ -104,6 +107,9 @@ impl Workload {
                 (Workload::Devices, 0..2) => running.spawn(devices::run(context, number)),
                 (Workload::Kv, 0) => running.spawn(kv::run(context)),
                 (Workload::Control, 0) => running.spawn(control::run(context)),
+                (Workload::Mobile, case) if case < mobile::CASES.len() => {
+                    running.spawn(mobile::run(context, case))
+                }
                 _ => break,
             };
         }

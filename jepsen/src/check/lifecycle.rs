@@ -17,14 +17,13 @@ use serde::Deserialize;
 use std::collections::BTreeSet;
 
 /// The steps that must succeed at the first attempt.
-const STEPS: [&str; 11] = [
+const STEPS: [&str; 10] = [
     "schedule",
     "foreign-key",
     "replace",
     "clock-ahead",
     "last-backup",
     "lead",
-    "pull",
     "last-bar",
     "recoverable",
     "restore",

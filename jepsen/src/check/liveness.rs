@@ -2,13 +2,15 @@
 //!
 //! `service` is satisfied by any write to a group, and looks at one set of faults at a time. This checker also finds a
 //! single client that stays with a bad node, a wallet that is stuck in a move, and an outage that outlasts its fault.
+//!
+//! The calls of `mobile` are long and retry by themselves. With a healthy majority, each must succeed within a minute.
 
 use super::{
     findings::Findings,
     harm::{SECOND_NS, stretches, was_starved},
 };
 use crate::{
-    history::{History, Operation, Type},
+    history::{History, Operation, Phase, Type},
     verdict::Verdict,
 };
 use std::collections::BTreeMap;
@@ -17,6 +19,8 @@ use std::collections::BTreeMap;
 const BOUND_NS: u64 = 10 * SECOND_NS;
 /// After a longer pause, clients had stopped trying.
 const PAUSE_NS: u64 = SECOND_NS;
+/// The bytes of a transfer need up to 7 s, and a broken connection or a failover repeats some of them.
+const TRANSFER_BOUND_NS: u64 = 60 * SECOND_NS;
 
 pub(super) fn check(history: &History) -> Verdict {
     let mut wallets: BTreeMap<(&str, &str), Vec<Operation<'_>>> = BTreeMap::new();
@@ -48,7 +52,27 @@ pub(super) fn check(history: &History) -> Verdict {
             }
         }
     }
+    check_transfers(history, &healthy, &mut findings);
     findings.verdict()
+}
+
+fn check_transfers(history: &History, healthy: &[(u64, u64)], findings: &mut Findings) {
+    let faults_end = history.reached(Phase::Heal).map(|(_, time)| time);
+    for operation in history.operations().filter(|it| it.invoke.workload == "mobile") {
+        let Some((begun, ended)) = operation.times() else { continue };
+        let is_stuck = |&(from, to): &(u64, u64)| {
+            // The last transfers continue after the faults.
+            let to = if Some(to) == faults_end { ended } else { to.min(ended) };
+            let has_failed = operation.outcome() != Type::Ok && from <= begun && to == ended;
+            has_failed || to.saturating_sub(from.max(begun)) > TRANSFER_BOUND_NS
+        };
+        if healthy.iter().any(is_stuck) && !was_starved(history, begun, ended) {
+            let (key, op, lines) = (&operation.invoke.key, &operation.invoke.op, operation.lines());
+            findings.fail(format!(
+                "{key}: stuck: `{op}` of {lines} fails or is too slow, in spite of a healthy majority"
+            ));
+        }
+    }
 }
 
 /// The longest periods with a healthy majority.
@@ -129,6 +153,26 @@ mod tests {
             for key in keys.repeat(2) {
                 story.of(key).begin(1, op, "").later(3 * SECOND).end(1, Type::Fail, "");
             }
+            expect(&check(&story.history()), expected);
+        }
+    }
+
+    #[test]
+    fn a_transfer_must_succeed_within_a_minute_if_a_majority_is_healthy() {
+        for (killed, seconds, outcome, expected) in [
+            (&["n1"][..], 50, Type::Ok, "pass"),
+            (&["n1"], 70, Type::Ok, "fail: stuck: `push`"),
+            (&["n1"], 5, Type::Info, "fail: stuck: `push`"),
+            (&["n1", "n2"], 70, Type::Info, "pass"),
+        ] {
+            let mut story = HistoryBuilder::new("mobile");
+            story.nemesis("run", json!({"nodes": ["n1", "n2", "n3"]})).begin(1, "push", "");
+            story.nemesis(
+                "kill",
+                json!({"phase": "start", "state": "installed", "targets": killed}),
+            );
+            story.nemesis("heal", json!({"phase": "heal", "state": "installed"}));
+            story.later(seconds * SECOND).end(1, outcome, "");
             expect(&check(&story.history()), expected);
         }
     }

@@ -42,7 +42,7 @@ fn right() -> Vec<Line> {
     ];
     lines.extend(["rotate", "destroy", "move", "join", "remove"].map(|op| step(op, Value::Null)));
     lines.push(ok("", "", "healed", Value::Null));
-    lines.extend(["replace", "clock-ahead", "lead", "pull"].map(|op| step(op, Value::Null)));
+    lines.extend(["replace", "clock-ahead", "lead"].map(|op| step(op, Value::Null)));
     lines.extend([
         step("last-backup", json!({"spans": true, "destroyed": false})),
         ok("late join", CLUSTER, "join", Value::Null),

@@ -45,7 +45,8 @@ const LAST_CHANGES: [(&[Change], First); 7] = {
         (&[Push, Lose, Add, Passphrase, Push], First::Heal),
         (&[Push, Erase], First::Recover),
         (&[Passphrase, LoseAll, Push], First::Recover),
-        (&[Push, Push], First::Recover),
+        // Random devices push, so they end with different lost values of a record.
+        (&[Add, Add, Push, Push, Push, Push, Push, Push], First::Recover),
         (&[Push, Lose], First::Heal),
         (&[Push, Lose], First::Recover),
     ]
@@ -74,17 +75,9 @@ impl Lifecycle {
         while chosen.len() < LAST_CHANGES.len() {
             chosen.push(Owner::create(self).await?);
         }
-        for (owner, (changes, first)) in chosen.iter_mut().zip(LAST_CHANGES) {
+        for (owner, (changes, _)) in chosen.iter_mut().zip(LAST_CHANGES) {
             for change in changes {
                 owner.change(self, *change).await?;
-            }
-            // Two devices with different lost values would have a real conflict in their merges.
-            if first == First::Recover && !owner.is_erased {
-                for device in &owner.devices {
-                    let pull =
-                        until(async || Ok(device.wallet.pull().await.map(|_| Value::Null)?));
-                    self.step("pull", pull).await?;
-                }
             }
         }
         Some(())
