@@ -5,7 +5,7 @@ mod device;
 mod reader;
 
 use crate::{
-    delay::{Proxy, ROUND_TRIP},
+    delay::Proxy,
     holdfast::Holdfast,
     plan::Plan,
     system::{FILL_AT_ONCE, READY_WITHIN, Step, System, until_ok},
@@ -181,7 +181,7 @@ impl System for Fleet {
             let cluster = &mut self.system.cluster;
             cluster.kill_all()?;
             for node in cluster.nodes() {
-                let proxy = Proxy::start(node.peer.parse()?, ROUND_TRIP).await?;
+                let proxy = Proxy::start(node.peer.parse()?).await?;
                 let config = fs::read_to_string(&node.config)?;
                 fs::write(&node.config, move_listener(&config, &node.peer, proxy.target())?)?;
                 self.proxies.push(proxy);

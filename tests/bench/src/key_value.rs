@@ -8,21 +8,21 @@ use crate::{
     workload::random_bytes,
 };
 use anyhow::{Context, ensure};
-use client::{Client, CreateOptions, KeyValue, Protection, Record, SharedWallet, Storage};
+use client::{
+    Client, CreateOptions, KeyValue, Protection, Record, Settings, SharedWallet, Storage,
+};
 use futures::future::join_all;
+use jepsen::net::link::{LinkShape, ShapedLink};
 use ops::cluster::{Cluster, Options, Scratch, Signal, group_of};
 use ops::load::{self, Load};
 use serde::Serialize;
 use serde_json::{Value, json};
 use std::{
+    fs,
     path::Path,
     time::{Duration, Instant},
 };
-use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt, copy},
-    net::{TcpListener, TcpStream},
-    time::{sleep, timeout},
-};
+use tokio::time::{sleep, timeout};
 
 const RECORDS: [usize; 2] = [500, 5_000];
 const RECORD_BYTES: usize = 2_000;
@@ -163,31 +163,12 @@ impl Read {
 
 /// Loads a wallet through a relay, and returns the bytes that the node has sent.
 async fn count_load(cluster: &Cluster, wallet: &SharedWallet) -> anyhow::Result<usize> {
-    let mut node = TcpStream::connect(cluster.endpoints()[0].replace("https://", "")).await?;
-    let listener = TcpListener::bind((node.peer_addr()?.ip(), 0)).await?;
-    let client = Client::builder().endpoint(format!("https://{}", listener.local_addr()?));
-    let (client, saved) = (client.ca_file(cluster.ca())?.build()?, wallet.save()?);
-    let mut bytes = 0;
-    let relay = async {
-        let (mut caller, _) = listener.accept().await?;
-        let (mut requests, mut to_caller) = caller.split();
-        let (mut responses, mut to_node) = node.split();
-        let count = async {
-            let mut buffer = [0; 4096];
-            while let length @ 1.. = responses.read(&mut buffer).await? {
-                bytes += length;
-                to_caller.write_all(&buffer[..length]).await?;
-            }
-            std::io::Result::Ok(())
-        };
-        tokio::try_join!(copy(&mut requests, &mut to_node), count)
-    };
-    let protection = Protection::FileMode;
-    tokio::select! {
-        loaded = client.load(&saved, &protection) => drop(loaded?),
-        ended = relay => anyhow::bail!("the relay has ended before the load: {ended:?}"),
-    }
-    Ok(bytes)
+    let mut link = ShapedLink::new(LinkShape::default());
+    let (endpoints, ca_pem) =
+        (cluster.endpoints()[..1].to_vec(), fs::read_to_string(cluster.ca())?);
+    let client = Client::from_settings(&link.route(Settings { endpoints, ca_pem }).await?)?;
+    client.load(&wallet.save()?, &Protection::FileMode).await?;
+    Ok(link.downloaded_bytes())
 }
 
 async fn freeze_leader(cluster: &mut Cluster, client: &Client) -> anyhow::Result<Option<f64>> {

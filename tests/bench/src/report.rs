@@ -8,6 +8,7 @@ use crate::{
     key_value::KeyValueFigures,
     plan::Plan,
     presentations::Presentations,
+    slow_links::SlowLinks,
     text::{commit, machine, number},
     workload::Spread,
 };
@@ -30,6 +31,8 @@ pub(crate) struct Results {
     pub(crate) key_value: Option<KeyValueFigures>,
     /// The speed of verification, unless it was left out.
     pub(crate) credentials: Option<Presentations>,
+    /// The transfers over slow links, unless they were left out.
+    pub(crate) slow_links: Option<SlowLinks>,
 }
 
 impl Results {
@@ -51,6 +54,7 @@ impl Results {
             "embedding": self.embedding.as_ref().map(|embedding| embedding.json(&self.plan)),
             "key_value": self.key_value.as_ref().map(|figures| figures.json(&self.plan)),
             "credentials": self.credentials.as_ref().map(|figures| figures.json(&self.plan)),
+            "slow_links": self.slow_links.as_ref().map(SlowLinks::json),
         })
     }
 
@@ -97,6 +101,9 @@ impl Results {
         }
         if let Some(credentials) = &self.credentials {
             text = text + "\n" + &credentials.markdown();
+        }
+        if let Some(slow_links) = &self.slow_links {
+            text = text + "\n" + &slow_links.markdown();
         }
         text + "\n![Holdfast, etcd and Vault](../tests/bench/results.svg)\n"
     }
@@ -149,6 +156,7 @@ mod tests {
             embedding: None,
             key_value: None,
             credentials: None,
+            slow_links: None,
         }
     }
 

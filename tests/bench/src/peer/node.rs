@@ -1,6 +1,6 @@
 //! Files, ports and process of one node of etcd or Vault.
 
-use crate::delay::{Proxy, ROUND_TRIP};
+use crate::delay::Proxy;
 use anyhow::Context;
 use ops::cluster::{
     authority::Authority,
@@ -70,7 +70,7 @@ impl Node {
     /// Ends the process, and gives its peer address to a proxy.
     pub(super) async fn insert_proxy(&mut self) -> anyhow::Result<()> {
         self.kill();
-        self.proxy = Some(Proxy::start(self.peer.address(), ROUND_TRIP).await?);
+        self.proxy = Some(Proxy::start(self.peer.address()).await?);
         Ok(())
     }
 
