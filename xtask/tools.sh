@@ -114,7 +114,8 @@ case "${1:?a kind of tools; see the top of this file}" in
         ;;
     faults)
         from_apt strace:strace ip:iproute2 nft:nftables mkfs.ext4:e2fsprogs unshare:util-linux mount:mount curl:curl \
-            openssl:openssl script:bsdutils '/usr/lib/*/faketime/libfaketime.so.1:faketime'
+            openssl:openssl script:bsdutils '/usr/lib/*/faketime/libfaketime.so.1:faketime' \
+            '/usr/lib/*/libnss_wrapper.so:libnss-wrapper'
         ;;
     system)
         from_apt systemd-analyze:systemd buildah:buildah softhsm2-util:softhsm2 pkcs11-tool:opensc npm:npm chromium:chromium \

@@ -139,11 +139,11 @@ impl RouteHandler {
             timeout: preferred_wait(request.headers())?,
             memory_factor: JSON_MEMORY_FACTOR,
         };
-        let (_permit, mut deadline, mut request) =
+        let (permit, mut deadline, mut request) =
             self.gate.admit(method, &info, request, began).await?;
         self.check_headers(request.headers())?;
         if method.priority == Priority::Write {
-            let upload = self.gate.upload(&info, BODY_MAX);
+            let upload = self.gate.upload(&info, &permit, BODY_MAX);
             *request.body_mut() = upload.receive(&mut request, &mut deadline).await?.into();
         }
         let answer = timeout_at(deadline.due, self.call(path, request)).await;

@@ -11,7 +11,7 @@ use axum::extract::Request;
 use bytes::Bytes;
 use futures::StreamExt;
 use services::RequestLimits;
-use services::admission::Permits;
+use services::admission::{ByteBudget, Permits};
 use services::error::ServiceError;
 use tokio::time::{Instant, timeout_at};
 use tonic::Status;
@@ -20,10 +20,16 @@ use types::limits::UPLOAD_RATE_MIN;
 use crate::body::{read_error, too_large};
 use crate::grpc::deadline::{Deadline, preferred_wait};
 
+pub(crate) mod partial;
+
+use partial::{PartialBody, PartialUploads};
+
 /// The limits of one upload.
 pub(crate) struct Upload<'a> {
     pub(crate) limits: &'a RequestLimits,
     pub(crate) permits: &'a Permits,
+    pub(crate) partial: &'a PartialUploads,
+    pub(crate) budget: &'a ByteBudget,
     pub(crate) bytes_max: usize,
     /// Bytes of memory that each byte of the body needs.
     pub(crate) memory_factor: usize,
@@ -36,7 +42,11 @@ impl Upload<'_> {
         request: &mut Request,
         deadline: &mut Deadline,
     ) -> Result<Bytes, Status> {
-        let body = self.read(std::mem::take(request.body_mut()), *deadline).await?;
+        let start = self.partial.open(request.headers())?;
+        if start.len() > 0 {
+            self.budget.take(start.len())?;
+        }
+        let body = self.read(start, std::mem::take(request.body_mut()), *deadline).await?;
         *deadline = deadline.begun_again();
         if let Some(wait) = preferred_wait(request.headers())? {
             deadline.due = deadline.due.min(Instant::now() + wait);
@@ -45,17 +55,24 @@ impl Upload<'_> {
         Ok(body.into())
     }
 
-    async fn read(&self, body: Body, deadline: Deadline) -> Result<Vec<u8>, Status> {
-        let (mut chunks, mut received) = (body.into_data_stream(), Vec::new());
+    async fn read(
+        &self,
+        received: PartialBody<'_>,
+        body: Body,
+        deadline: Deadline,
+    ) -> Result<Vec<u8>, Status> {
+        let mut chunks = body.into_data_stream();
         let (mut due, mut slow_permit) = (deadline.due, None);
         loop {
             let next = timeout_at(deadline.at_most(due), chunks.next()).await;
-            let Some(chunk) = next.map_err(|_| ServiceError::Unknown)? else { return Ok(received) };
+            let Some(chunk) = next.map_err(|_| ServiceError::Unknown)? else {
+                return Ok(received.complete()?);
+            };
             let chunk = chunk.map_err(|error| read_error(&BoxError::from(error)))?;
             if received.len() + chunk.len() > self.bytes_max {
                 return Err(too_large(self.bytes_max).into());
             }
-            received.extend_from_slice(&chunk);
+            received.append(&chunk)?;
 
             let (now, earned) =
                 (Instant::now(), Duration::from_secs(chunk.len() as u64) / UPLOAD_RATE_MIN);
@@ -92,7 +109,9 @@ mod tests {
         });
         let (limits, began) = (&RequestLimits::default(), Instant::now());
         let mut deadline = Deadline::new(began, timeout, limits.deadline, limits.deadline_max);
-        let upload = Upload { limits, permits, bytes_max: usize::MAX, memory_factor: 1 };
+        let (partial, budget) = (&PartialUploads::new(0), &permits.forwarded_body(1));
+        let upload =
+            Upload { limits, permits, partial, budget, bytes_max: usize::MAX, memory_factor: 1 };
         let answer = match upload
             .receive(&mut Request::new(Body::from_stream(chunks)), &mut deadline)
             .await

@@ -34,7 +34,7 @@ pub(crate) mod route;
 /// Timeouts of a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Deadlines {
-    /// Limit for each step of a handshake: lookup, TCP, proxy and TLS. It grows after repeated timeouts.
+    /// Limit for each step of a handshake: lookup, TCP, proxy and TLS. It grows after a timeout.
     pub connect: Duration,
     /// Limit for the silence of a node. It grows once all nodes have exceeded it. The first attempt of a small push gets
     /// three fifths of it, if `overall` leaves time for a whole second attempt.

@@ -46,6 +46,7 @@ struct Script {
     faults: VecDeque<Fault>,
     disks_full: bool,
     is_down: bool,
+    proxy_status: Option<u16>,
     hook: Option<Hook>,
     before_pull: Option<Box<dyn Fn() + Send>>,
     pushed: Vec<(NodeIndex, HeadHash)>,
@@ -87,6 +88,11 @@ impl Fake {
     pub(crate) fn go_down(&self) {
         self.script.lock().is_down = true;
         self.end_streams();
+    }
+
+    /// Lets a proxy answer all requests with this HTTP status.
+    pub(crate) fn intercept(&self, status: Option<u16>) {
+        self.script.lock().proxy_status = status;
     }
 
     /// Breaks the stream of every watch after its first pull, as in a network that blocks streams.
@@ -194,6 +200,9 @@ impl Fake {
     async fn serve(self, node: NodeIndex, request: http::Request<Body>) -> Answer {
         let call = Call::read(request).await?;
         *self.script.lock().calls.entry(call.method().to_owned()).or_default() += 1;
+        if let Some(status) = self.script.lock().proxy_status {
+            return Ok(http::Response::builder().status(status).body(Body::empty()).unwrap());
+        }
         let is_down = self.script.lock().is_down;
         match call.method() {
             "Wallets/Create" | "Wallets/Push" => self.push(node, &call).await,

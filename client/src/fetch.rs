@@ -159,7 +159,7 @@ pub(crate) async fn watch(
         let request = session.authorize(Read::Watch.path(), request.clone(), offset_s)?;
         let (download, request) = Download::begin(client, session.wallet, request, FOR_DEVICE);
         let frames = client.methods.read(node, Read::Watch, request);
-        let frames = client.nodes().monitor_read(node, frames);
+        let frames = client.nodes().monitor_read(node, 0, frames);
         match within(client.deadlines.attempt, frames).await.inspect_err(&reconnect)? {
             Err(status) if client.correct_date(node, &status, &mut corrected_dates) => {}
             opened => {

@@ -43,13 +43,15 @@ const OUTAGE_WAIT_MAX: Duration = Duration::from_secs(3);
 
 /// A proxy, firewall or login page has refused a request, which therefore has not reached the cluster.
 #[derive(Debug, thiserror::Error)]
-#[error("a proxy or firewall refuses the request with HTTP status {status}; {advice}")]
+#[error("{} with HTTP status {status}; {advice}", Self::TEXT)]
 pub(crate) struct Blocked {
     status: StatusCode,
     advice: &'static str,
 }
 
 impl Blocked {
+    pub(crate) const TEXT: &str = "a proxy or firewall refuses the request";
+
     /// `None` if the same request may pass in a moment. A balancer answers 404 while it has no route.
     pub(crate) fn by(status: StatusCode) -> Option<Self> {
         let advice = match status.as_u16() {
@@ -115,6 +117,8 @@ pub(crate) struct Failure {
     pub(crate) in_doubt: bool,
     /// Whether the node works, and only asks the client to wait.
     pub(crate) keeps_connection: bool,
+    /// Whether the connection broke during the request.
+    pub(crate) is_of_connection: bool,
 }
 
 impl Failure {
@@ -136,7 +140,14 @@ impl Failure {
         };
         let wait = Duration::from_millis(detail.retry_after_ms.into()).min(WAIT_MAX);
         let keeps_connection = WAIT_CODES.contains(&detail.code.as_str());
-        Ok(Self { why: message, leader: detail.leader, wait, in_doubt, keeps_connection })
+        Ok(Self {
+            why: message,
+            leader: detail.leader,
+            wait,
+            in_doubt,
+            keeps_connection,
+            is_of_connection: false,
+        })
     }
 
     /// Classifies an error from the connection, a proxy or tonic.
@@ -155,7 +166,7 @@ impl Failure {
                 let code = format!("{:?}", status.code());
                 Err(Refusal::Cluster { code, message: why, found: None })
             }
-            _ => Ok(Self { why, in_doubt: true, ..Self::default() }),
+            _ => Ok(Self { why, in_doubt: true, is_of_connection: true, ..Self::default() }),
         }
     }
 

@@ -32,6 +32,10 @@ struct State {
     bytes: [AtomicUsize; 2],
     /// 0 for no limit.
     bytes_per_s: AtomicU32,
+    /// The bytes in one direction after which a connection breaks. 0 for no limit.
+    bytes_max: AtomicUsize,
+    /// The round trip outside of a measurement.
+    round_trip_ms: AtomicU32,
     /// For the device and the node: the longest chain of crossings that has led there.
     crossings: [AtomicU32; 2],
 }
@@ -58,6 +62,20 @@ impl SlowLink {
         self.state.bytes_per_s.store(bytes_per_s, SeqCst);
     }
 
+    /// Breaks each connection once it has carried so many bytes in one direction.
+    pub fn break_after(&self, bytes: usize) {
+        self.state.bytes_max.store(bytes, SeqCst);
+    }
+
+    pub fn delay(&self, round_trip_ms: u32) {
+        self.state.round_trip_ms.store(round_trip_ms, SeqCst);
+    }
+
+    /// The bytes that the device has sent so far.
+    pub fn uploaded(&self) -> usize {
+        self.state.bytes[0].load(SeqCst)
+    }
+
     /// The bytes that the node has sent so far.
     pub fn downloaded(&self) -> usize {
         self.state.bytes[1].load(SeqCst)
@@ -75,7 +93,11 @@ impl SlowLink {
 
 impl State {
     fn round_trip(&self) -> Duration {
-        if self.is_slow.load(SeqCst) { ROUND_TRIP } else { Duration::ZERO }
+        if self.is_slow.load(SeqCst) {
+            ROUND_TRIP
+        } else {
+            Duration::from_millis(self.round_trip_ms.load(SeqCst).into())
+        }
     }
 
     async fn connect(self: Arc<Self>, device: TcpStream, node: SocketAddr) {
@@ -93,8 +115,12 @@ impl State {
     async fn carry(&self, side: usize, mut from: OwnedReadHalf, mut to: OwnedWriteHalf) {
         let (sender, mut in_flight) = mpsc::unbounded_channel::<(Instant, u32, Vec<u8>)>();
         let read = async move {
-            let mut buffer = vec![0; 1 << 16];
+            let (mut buffer, mut carried) = (vec![0; 1 << 14], 0);
             while let Ok(length @ 1..) = from.read(&mut buffer).await {
+                carried += length;
+                if (1..carried).contains(&self.bytes_max.load(SeqCst)) {
+                    return;
+                }
                 self.bytes[side].fetch_add(length, SeqCst);
                 let due = Instant::now() + self.round_trip() / 2;
                 let crossings = self.crossings[side].load(SeqCst) + 1;

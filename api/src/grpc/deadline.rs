@@ -80,13 +80,16 @@ pub(super) fn grpc_timeout(headers: &HeaderMap) -> Result<Option<Duration>> {
 /// Parses `prefer: wait=SECONDS` (RFC 7240, section 4.3). By HTTP it is the client's timeout. By gRPC it limits the
 /// time of a commit after its upload.
 pub(crate) fn preferred_wait(headers: &HeaderMap) -> Result<Option<Duration>> {
-    let preferences = headers.get_all("prefer").iter().filter_map(|value| value.to_str().ok());
-    let mut preferences = preferences.flat_map(|value| value.split(','));
-    let wait = preferences.find_map(|preference| preference.trim().strip_prefix("wait="));
-    let Some(wait) = wait else { return Ok(None) };
+    let Some(wait) = preference(headers, "wait=") else { return Ok(None) };
     let seconds: Option<u32> = wait.parse().ok().filter(|_| !wait.starts_with('+'));
     let invalid = || ServiceError::malformed("prefer: wait must be whole seconds");
     Ok(Some(Duration::from_secs(seconds.ok_or_else(invalid)?.into())))
+}
+
+/// The rest of the preference that begins with `prefix`.
+pub(crate) fn preference<'a>(headers: &'a HeaderMap, prefix: &str) -> Option<&'a str> {
+    let values = headers.get_all("prefer").iter().filter_map(|value| value.to_str().ok());
+    values.flat_map(|value| value.split(',')).find_map(|it| it.trim().strip_prefix(prefix))
 }
 
 #[cfg(test)]

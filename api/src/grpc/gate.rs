@@ -32,7 +32,7 @@ use super::grant::{Grant, OPEN_HEADER};
 use super::trace::incoming;
 use super::{Handlers, commit_size};
 use crate::body;
-use crate::upload::Upload;
+use crate::upload::{Upload, partial::PartialUploads};
 
 /// Copies of a message in memory: as received, decoded, and encoded again if forwarded.
 const GRPC_MEMORY_FACTOR: usize = 3;
@@ -57,11 +57,16 @@ pub(crate) struct RequestGate {
 
     /// Errors that clients caused, by address.
     errors: KeyedRate<IpAddr>,
+    partial_uploads: PartialUploads,
 }
 
 impl RequestGate {
     pub(crate) fn new(handlers: Handlers) -> Self {
-        Self { errors: KeyedRate::new(ALL_ERRORS, handlers.limits.refusals_per_address), handlers }
+        Self {
+            errors: KeyedRate::new(ALL_ERRORS, handlers.limits.refusals_per_address),
+            partial_uploads: PartialUploads::new(handlers.limits.request_bytes / 4),
+            handlers,
+        }
     }
 
     /// Middleware for gRPC: passes a request to its handler, or rejects it.
@@ -75,8 +80,12 @@ impl RequestGate {
         let method = Method::of(request.uri().path());
         let span =
             method.map_or_else(Span::none, |method| incoming("grpc", method, request.headers()));
+        let received = gate.partial_uploads.received(request.headers());
         let response = gate.serve(method, request, next, began).instrument(span.clone()).await;
-        let response = response.unwrap_or_else(Status::into_http);
+        let mut response = response.unwrap_or_else(Status::into_http);
+        if let Some(received) = received {
+            response.headers_mut().insert("holdfast-received", received.into());
+        }
         let code = match Status::from_header_map(response.headers()) {
             Some(status) if status.code() != Grpc::Ok => detail_of(&status)
                 .map_or_else(|| format!("{:?}", status.code()), |detail| detail.code),
@@ -103,7 +112,7 @@ impl RequestGate {
         let (permit, mut deadline, mut request) = self.admit(method, &info, request, began).await?;
         let grant = request.extensions().get::<Grant>().cloned();
         if method.priority == Priority::Write {
-            let upload = self.upload(&info, commit_size::bytes_max(method.path));
+            let upload = self.upload(&info, &permit, commit_size::bytes_max(method.path));
             let body = upload.receive(&mut request, &mut deadline).await?;
             commit_size::check(&body)?;
             *request.body_mut() = body.into();
@@ -133,9 +142,15 @@ impl RequestGate {
         }
     }
 
-    pub(crate) fn upload(&self, info: &RequestInfo, bytes_max: usize) -> Upload<'_> {
+    pub(crate) fn upload<'a>(
+        &'a self,
+        info: &RequestInfo,
+        permit: &'a RequestPermit,
+        bytes_max: usize,
+    ) -> Upload<'a> {
         let Services { limits, permits, .. } = &*self.handlers;
-        Upload { limits, permits, bytes_max, memory_factor: info.memory_factor }
+        let (partial, budget) = (&self.partial_uploads, &permit.bytes);
+        Upload { limits, permits, partial, budget, bytes_max, memory_factor: info.memory_factor }
     }
 
     /// Counts a response of either protocol. Errors caused by the client count against its address.

@@ -21,6 +21,8 @@ use crate::runtime::{Instant, sleep};
 
 /// If the end of its call leaves an attempt less time than this, its timeout says nothing about the node.
 const FAIR_ATTEMPT: Duration = Duration::from_millis(500);
+/// An attempt that fails after this time has probably waited for the network.
+const SLOW: Duration = Duration::from_secs(1);
 
 impl Client {
     pub(crate) async fn call<T: Reply>(
@@ -28,16 +30,18 @@ impl Client {
         wallet: Option<&WalletId>,
         attempt: impl FnMut(NodeIndex) -> Attempt<T>,
     ) -> Result<T> {
-        self.call_in_detail(self.deadlines.attempt, wallet, attempt)
+        let kept = || wallet.map_or(0, |wallet| self.broken_pulls().resumptions(wallet));
+        self.call_in_detail(self.deadlines.attempt, wallet, &kept, attempt)
             .await
             .map_err(|failed| failed.error)
     }
 
-    /// `silence` is the limit of the first attempt.
+    /// `silence` is the limit of the first attempt. `kept` grows if a failed attempt has got further than all before it.
     pub(super) async fn call_in_detail<T: Reply>(
         &self,
         silence: Duration,
         wallet: Option<&WalletId>,
+        kept: &(dyn Fn() -> usize + Sync),
         attempt: impl FnMut(NodeIndex) -> Attempt<T>,
     ) -> Result<T, CallError> {
         let deadline = self.deadline();
@@ -52,7 +56,7 @@ impl Client {
             deadline: deadline.clone(),
             in_doubt: false,
             failures: Setbacks::default(),
-            resumptions: 0,
+            kept,
             unreachable: Unreachable::default(),
         };
         deadline.scope(call.run(silence, attempt)).await
@@ -66,9 +70,9 @@ struct Call<'a> {
     deadline: Deadline,
     /// Whether an attempt may have changed the wallet.
     in_doubt: bool,
-    /// Those since a broken pull last got further, and how often it had done so.
+    /// Those since the transfer last got further.
     failures: Setbacks,
-    resumptions: u32,
+    kept: &'a (dyn Fn() -> usize + Sync),
     unreachable: Unreachable,
 }
 
@@ -80,11 +84,12 @@ impl Call<'_> {
     ) -> Result<T, CallError> {
         let (client, nodes, wallet) = (self.client, self.client.nodes(), self.wallet);
         let mut node = nodes.first(wallet);
-        let (mut last, mut corrected_dates, mut timeouts) = (None, 0, 0);
+        let (mut last, mut corrected_dates, mut timeouts, mut slow_failures) = (None, 0, 0, 0);
         loop {
+            let (began, kept) = (Instant::now(), (self.kept)());
             let is_fair = self.deadline.left() >= client.deadlines.attempt.min(FAIR_ATTEMPT);
             let answer = match wallet.is_some() && !T::CHANGES_WALLET {
-                true => nodes.monitor_read(node, attempt(node)).left_future(),
+                true => nodes.monitor_read(node, slow_failures, attempt(node)).left_future(),
                 false => nodes.monitor(node, attempt(node)).right_future(),
             };
             let limit = Deadline::of_silence(silence);
@@ -111,7 +116,19 @@ impl Call<'_> {
                 .attempt
                 .saturating_mul(1 << (timeouts / nodes.count().max(2)).min(2));
             self.in_doubt |= T::CHANGES_WALLET && failure.in_doubt;
-            node = client.fail_over(node, wallet, &failure);
+            slow_failures += u32::from(began.elapsed() >= SLOW);
+            let has_advanced = (self.kept)() > kept;
+            if has_advanced {
+                self.failures = Setbacks::default();
+            }
+            // If only the connection broke, this node has the start of an upload.
+            if !(T::CHANGES_WALLET
+                && has_advanced
+                && failure.is_of_connection
+                && !limit.has_passed())
+            {
+                node = client.fail_over(node, wallet, &failure);
+            }
             let pause = self.pause_after(&failure);
             last = Some(failure.why);
             let Some(pause) = pause else { break };
@@ -156,11 +173,6 @@ impl Call<'_> {
 
     /// Counts a failure. Returns `None` if it was the last one.
     fn pause_after(&mut self, failure: &Failure) -> Option<Duration> {
-        let resumptions =
-            self.wallet.map_or(0, |wallet| self.client.broken_pulls().resumptions(wallet));
-        if std::mem::replace(&mut self.resumptions, resumptions) < resumptions {
-            self.failures = Setbacks::default();
-        }
         let is_stuck = self.failures.add(self.client.deadlines.overall);
         let (failures, nodes) = (self.failures.count, self.client.nodes().count() as u32);
         // Try each other node once without a pause: this node may be the only one that is down.

@@ -1,11 +1,14 @@
 //! The requests that carry a commit. The hash of its head is the request id, so retries have one effect.
 
+use std::sync::Arc;
+
 use prost::Message;
 use proto::v1;
 use tonic::Request;
 use types::{Commit, WalletId};
 
 use super::{CallError, Client, Deadlines, unary};
+use crate::methods::grpc::upload::Resumable;
 use crate::progress::Meter;
 
 /// The cluster stores a commit of this size at once, so a longer silence points to the node.
@@ -58,9 +61,11 @@ impl Client {
         let silence =
             if bytes <= SMALL_BYTES && attempt <= overall / 2 { attempt / 5 * 3 } else { attempt };
         let meter = meter.unwrap_or_else(|| self.transfers().upload(wallet, bytes));
-        let reply = self.call_in_detail::<v1::PushReply>(silence, Some(&wallet), |node| {
+        let upload = Arc::new(Resumable::new(meter));
+        let kept = || upload.furthest();
+        let reply = self.call_in_detail::<v1::PushReply>(silence, Some(&wallet), &kept, |node| {
             let mut request = Request::new(message.clone());
-            request.extensions_mut().insert(meter.clone());
+            request.extensions_mut().insert(upload.clone());
             Box::pin(unary(self.methods.channel(node), path, request))
         });
         Ok(reply.await?.receipt)

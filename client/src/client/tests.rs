@@ -1,4 +1,7 @@
+use futures::StreamExt;
+
 use super::*;
+use crate::Event;
 use crate::error::{ClientError, Unavailable};
 use crate::fake::Fault;
 use crate::runtime::Instant;
@@ -63,4 +66,36 @@ async fn a_push_after_the_deadline_of_its_call_is_not_sent() {
 
     assert_error!(late, ClientError::Unavailable(Unavailable::NotDone { .. }));
     assert_eq!(fake.pushed().len(), 1, "only the creation");
+}
+
+#[tokio::test]
+async fn only_the_refusal_of_a_proxy_ends_a_push_at_once() {
+    for (status, code) in
+        [(403, "usage"), (302, "usage"), (429, "unavailable"), (502, "unknown_outcome")]
+    {
+        let (fake, mut wallet, _) = create().await;
+        wallet.put(record("licence", "one")).unwrap();
+        fake.intercept(Some(status));
+
+        let error = wallet.push().await.unwrap_err();
+
+        assert_eq!((error.code(), fake.calls("Wallets/Push") == 3), (code, code == "usage"));
+        assert!(error.to_string().contains(&format!("HTTP status {status}")), "{error}");
+        fake.intercept(None);
+        assert_eq!(wallet.push().await.unwrap().written, 1);
+    }
+}
+
+#[tokio::test]
+async fn a_watch_outlasts_a_firewall() {
+    let (fake, wallet, _) = create().await;
+    fake.intercept(Some(403));
+    let mut watch = wallet.into_shared().watch();
+
+    assert!(
+        matches!(watch.next().await, Some(Ok(Event::Offline(reason))) if reason.contains("403"))
+    );
+    fake.intercept(None);
+
+    assert_eq!(watch.next().await.unwrap().unwrap(), Event::Online);
 }

@@ -23,7 +23,7 @@ pub(super) struct BrokenPull {
     /// The last one may be incomplete.
     pub(super) envelopes: BTreeMap<RecordId, Vec<u8>>,
     /// How often a node has continued it.
-    pub(super) resumptions: u32,
+    pub(super) resumptions: usize,
 }
 
 impl Default for BrokenPulls {
@@ -34,7 +34,7 @@ impl Default for BrokenPulls {
 
 impl BrokenPulls {
     /// A number that grows while the retries of a pull get further.
-    pub(crate) fn resumptions(&self, wallet: &WalletId) -> u32 {
+    pub(crate) fn resumptions(&self, wallet: &WalletId) -> usize {
         self.0.lock().peek(wallet).map_or(0, |broken| broken.resumptions)
     }
 }

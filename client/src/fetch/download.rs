@@ -144,7 +144,7 @@ impl Download {
         let resume =
             Resume { seq: head.head().seq, head: head.hash(), record: *record, bytes: last.len() };
         let resumptions =
-            self.earlier.as_ref().map_or(0, |it| it.resumptions) + u32::from(self.is_resumed);
+            self.earlier.as_ref().map_or(0, |it| it.resumptions) + usize::from(self.is_resumed);
         Some(BrokenPull { held_seq: self.held_seq, resume, envelopes, resumptions })
     }
 }

@@ -71,7 +71,7 @@ pub(crate) async fn open_and_pull(
         session.keep_pass(binding, reply.metadata());
         Ok((session, download.receive(&mut reply.into_inner()).await?))
     };
-    let pull = client.nodes().monitor_read(node, Box::pin(pull));
+    let pull = client.nodes().monitor_read(node, 0, Box::pin(pull));
     let status = match deadline.scope(within(attempt, pull)).await {
         Ok(Ok((session, received))) => {
             client.nodes().answered(node, Some(&wallet), received.leader());

@@ -6,7 +6,7 @@ use futures::{FutureExt, StreamExt, future::BoxFuture, stream::BoxStream};
 use http::uri::PathAndQuery;
 use prost::Message;
 use proto::convert::detail_of;
-use tonic::{Request, Response, Status};
+use tonic::{Request, Response, Status, metadata::MetadataMap};
 use tonic_prost::ProstCodec;
 use tracing::{Instrument, Span};
 
@@ -14,7 +14,7 @@ use crate::deadline::Deadline;
 use crate::retry::{Failure, is_from_proxy};
 use crate::transport::Channel;
 
-mod upload;
+pub(crate) mod upload;
 
 /// Maximum response size: a frame with the largest record.
 const RESPONSE_MAX: usize = types::limits::PUSH_MAX;
@@ -37,7 +37,7 @@ pub(crate) async fn unary<R: Message + Default + 'static>(
 ) -> Result<Response<R>, Status> {
     let (channel, span) = (channel.ok_or_else(retired)?, traced(path, &mut request));
     let silence = Deadline::silence_max().unwrap_or(TIMEOUT_MAX).min(TIMEOUT_MAX);
-    match request.get_ref().encoded_len() > upload::FIRST_PIECE_BYTES {
+    match request.get_ref().encoded_len() > upload::FRAME_BYTES {
         true => {
             Box::pin(upload::send_paced(channel, path, request, silence)).instrument(span).await
         }
@@ -46,22 +46,33 @@ pub(crate) async fn unary<R: Message + Default + 'static>(
 }
 
 /// Asks whether a node is ready. Returns `None` without an answer.
-pub(crate) async fn probe(channel: Channel, timeout: Duration) -> Option<bool> {
+pub(crate) async fn probe(
+    channel: Channel,
+    request: Request<()>,
+    timeout: Duration,
+) -> Option<(bool, MetadataMap)> {
     const NOT_SERVING: i32 = 2;
-    let request = Request::new(());
-    let is_ready = if cfg!(target_family = "wasm") {
+    let reply = if cfg!(target_family = "wasm") {
         // gRPC-Web has no health service.
-        send::<()>(channel, "/holdfast.v1.Accounts/Provider", request, timeout).await.map(|_| true)
+        let reply = send::<()>(channel, "/holdfast.v1.Accounts/Provider", request, timeout);
+        reply.await.map(|reply| reply.map(|()| true))
     } else {
         // prost reads a message whose only field is a number as that number.
         let reply = send::<i32>(channel, "/grpc.health.v1.Health/Check", request, timeout);
-        reply.await.map(|reply| reply.into_inner() != NOT_SERVING)
+        reply.await.map(|reply| reply.map(|state| state != NOT_SERVING))
     };
-    // A refusal is an answer, also that of a proxy which passes only the methods of wallets.
-    let is_refusal = |status: &Status| {
-        detail_of(status).is_some() || Failure::of(status).is_err() || is_from_proxy(status)
-    };
-    is_ready.map_or_else(|status| is_refusal(&status).then_some(true), Some)
+    match reply.map(Response::into_parts) {
+        Ok((headers, is_ready, _)) => Some((is_ready, headers)),
+        // A refusal is an answer, also that of a proxy which passes only the methods of wallets.
+        Err(status)
+            if detail_of(&status).is_some()
+                || Failure::of(&status).is_err()
+                || is_from_proxy(&status) =>
+        {
+            Some((true, status.metadata().clone()))
+        }
+        Err(_) => None,
+    }
 }
 
 async fn send<R: Message + Default + 'static>(

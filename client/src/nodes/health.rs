@@ -12,7 +12,7 @@ use std::time::Duration;
 use futures::future::{Either, FutureExt, select, select_all};
 use parking_lot::Mutex;
 use tokio::sync::watch;
-use tonic::Status;
+use tonic::{Request, Status};
 
 use crate::deadline::Deadline;
 use crate::endpoint::NodeIndex;
@@ -129,6 +129,13 @@ impl Node {
     /// The endpoint may be a load balancer, or only the connection may be dead. The old one serves until the new one is
     /// open.
     async fn answer_on_new_connection(&self) -> Health {
+        // If the first probe still waits for a handshake, its head start begins after that.
+        if let Some(mut open) = self.channel.binding(Duration::MAX)
+            && (&mut open).now_or_never().is_none()
+            && open.await.is_ok()
+        {
+            sleep(HEAD_START).await;
+        }
         loop {
             if let Some(connecting) = self.channel.binding(HEAD_START)
                 && connecting.await.is_ok()
@@ -144,9 +151,10 @@ impl Node {
 
     async fn probe(&self) -> Health {
         // The check ends first, and so tells silence from a failure.
-        match grpc::probe(self.channel.clone(), self.patience.saturating_add(HEAD_START)).await {
-            Some(true) => Health::Ready,
-            Some(false) => Health::Unready,
+        let limit = self.patience.saturating_add(HEAD_START);
+        match grpc::probe(self.channel.clone(), Request::new(()), limit).await {
+            Some((true, _)) => Health::Ready,
+            Some((false, _)) => Health::Unready,
             None => Health::Unreachable,
         }
     }

@@ -29,9 +29,12 @@ impl Nodes {
 
     /// Like [`Nodes::monitor`], for a small request that is safe to repeat. Also checks a silent node, and fails once
     /// the client leaves the node. An upload is silent too, so it does not qualify.
+    ///
+    /// The wait doubles with each of the call's `slow_failures`, because one frame takes seconds on a narrow link.
     pub(crate) async fn monitor_read<T>(
         &self,
         index: NodeIndex,
+        slow_failures: u32,
         attempt: impl Future<Output = Result<T, Status>>,
     ) -> Result<T, Status> {
         let node = self.table.lock().get(index).cloned().ok_or_else(retired)?;
@@ -40,7 +43,7 @@ impl Nodes {
         let mut ended = select(attempt, interruption);
         loop {
             let frames = node.channel.frames_received();
-            match timeout(SILENCE, &mut ended).await {
+            match timeout(SILENCE * (1 << slow_failures.min(4)), &mut ended).await {
                 Some(Either::Left((answer, _))) => return answer,
                 Some(Either::Right((status, _))) => return Err(status),
                 None if node.channel.frames_received() == frames => self.suspect(index),

@@ -127,7 +127,7 @@ async fn reads_and_watches_in_progress_leave_a_frozen_node() {
     let (client, network) = connect(Health::Unreachable, 1);
     let mut watch = watch(&client, 0);
 
-    let read = client.nodes().monitor_read::<()>(0, pending());
+    let read = client.nodes().monitor_read::<()>(0, 0, pending());
 
     timeout(Duration::from_secs(30), read).await.unwrap().unwrap_err();
     watch.next().await.unwrap().unwrap_err();

@@ -60,3 +60,10 @@ fn text_of_the_server_is_safe_to_print() {
     assert_eq!(printable("a\u{1b}[31mb\nc\u{202e}d"), "a [31mb c d");
     assert_eq!(printable(&"x".repeat(10_000)).len(), 300);
 }
+
+#[test]
+fn retries_slow_down_after_the_time_of_an_election() {
+    let waited =
+        |failures| (1..=failures).map(|it| backoff(it).max(outage_backoff(it))).sum::<Duration>();
+    assert!(waited(30) < Duration::from_secs(3) && waited(60) > Duration::from_secs(30));
+}

@@ -101,9 +101,9 @@ impl Connection {
 }
 
 impl Connector {
-    /// The limit for each step of the next handshake. It doubles after two timeouts in a row, and again after four.
+    /// The limit for each step of the next handshake. It doubles after each of two timeouts.
     fn step_limit(&self) -> Duration {
-        self.timeout.saturating_mul(1 << (self.timeouts.load(Relaxed) / 2).min(2))
+        self.timeout.saturating_mul(1 << self.timeouts.load(Relaxed).min(2))
     }
 }
 

@@ -10,11 +10,12 @@ use serde_json::Value;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 /// Each link, with the number and the size of its wallet's records.
-pub(super) const CASES: [(LinkShape, usize, usize); 3] = [
+pub(super) const CASES: [(LinkShape, usize, usize); 4] = [
     (LinkShape { kbit_per_s: 300, round_trip_ms: 300, lifetime_ms: None }, 1, 250_000),
     (LinkShape { kbit_per_s: 1_000, round_trip_ms: 600, lifetime_ms: None }, 1, 750_000),
     // A connection carries less than a whole pull, and less than a commit of the usual size.
     (LinkShape { kbit_per_s: 500, round_trip_ms: 100, lifetime_ms: Some(4_000) }, 10, 30_000),
+    (LinkShape { kbit_per_s: 500, round_trip_ms: 100, lifetime_ms: Some(4_000) }, 1, 250_000),
 ];
 /// Each round adds a device, and a wallet may have only so many.
 const ROUNDS_MAX: usize = 5;

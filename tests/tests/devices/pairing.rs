@@ -207,3 +207,20 @@ async fn pairing_and_proofs_replace_a_session_whose_key_epoch_was_destroyed() {
         tokio::try_join!(request, joining.connect()).unwrap();
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pairing_a_revocation_and_a_new_encryption_each_return_a_receipt() {
+    let cluster = TestCluster::start(1).await;
+    cluster.await_newest_level().await;
+    let phone = cluster.create_wallet("phone").await.0.into_shared();
+    phone.request_receipts().unwrap();
+    let (mut joining, invitation) = begin(cluster.settings(), false);
+    let (request, _) =
+        tokio::try_join!(phone.pairing_request(&invitation), joining.connect()).unwrap();
+
+    let (tablet, _) = tokio::try_join!(phone.pair(request), joining.finish()).unwrap();
+    phone.revoke(tablet).await.unwrap();
+    phone.reencrypt().await.unwrap();
+
+    assert_eq!(phone.take_receipts().unwrap().len(), 3);
+}

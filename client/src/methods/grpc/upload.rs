@@ -5,19 +5,25 @@
 //! piece has arrived. A piece takes about a third of the allowed silence, which also keeps the queue short for other
 //! calls. On a fast link, one piece soon covers a whole request, and no probe is sent.
 //!
-//! A transport such as `fetch` takes the body at once. Its probes only show that the node is alive.
+//! A transport such as `fetch` takes the body at once. Its probes show that the node is alive.
+//!
+//! The node keeps the start of a commit whose connection broke. Its answer to a probe says how much it has, and the next
+//! attempt sends only the rest.
 
 use std::pin::pin;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use futures::future::{Either, select};
 use futures::{StreamExt, TryStreamExt, stream};
 use http_body::Frame;
 use http_body_util::{BodyExt, StreamBody};
 use prost::Message;
+use proto::convert::detail_of;
+use rand::RngExt;
+use sync::random::rng;
 use tokio::sync::watch;
 use tonic::{Request, Response, Status, body::Body};
 use types::limits::{PUSH_MAX, UPLOAD_RATE_MIN};
@@ -30,13 +36,46 @@ use crate::retry::Failure;
 use crate::runtime::{Instant, sleep, timeout};
 use crate::transport::{Channel, WrapBody};
 
-/// For a link whose speed is unknown. It is also the size of the frames.
-pub(super) const FIRST_PIECE_BYTES: usize = 16 << 10;
+/// A request that fits into one frame is sent as it is.
+pub(super) const FRAME_BYTES: usize = 16 << 10;
+/// For a link whose speed is unknown.
+const FIRST_PIECE_BYTES: usize = 8 << 10;
 const PIECE_BYTES_MIN: usize = 4 << 10;
 /// The time in which a probe gets onto the connection, ahead of the next piece.
 const PROBE_LEAD: Duration = Duration::from_millis(5);
 /// For so many bytes, a node gets the time of one more attempt to store them.
 const STORED_BYTES: usize = 4 << 20;
+
+/// The attempts at one commit share this, as an extension of their requests.
+pub(crate) struct Resumable {
+    id: OnceLock<u128>,
+    meter: Meter,
+    /// Whether the last attempt ended without an answer of its node.
+    was_interrupted: AtomicBool,
+    furthest: AtomicUsize,
+}
+
+impl Resumable {
+    pub(crate) fn new(meter: Meter) -> Self {
+        Self { id: OnceLock::new(), meter, was_interrupted: false.into(), furthest: 0.into() }
+    }
+
+    /// The most bytes that a node has had.
+    pub(crate) fn furthest(&self) -> usize {
+        self.furthest.load(Relaxed)
+    }
+
+    fn name_in<T>(&self, request: &mut Request<T>, offset: usize) {
+        prefer(request, &format!("upload={:x}.{offset}", self.id.get_or_init(|| rng().random())));
+    }
+}
+
+/// Adds to one header, because a transport may keep only one value.
+fn prefer<T>(request: &mut Request<T>, preference: &str) {
+    let earlier = request.metadata().get(Prefer::HEADER).and_then(|it| it.to_str().ok());
+    let value = earlier.map_or(preference.to_owned(), |earlier| format!("{earlier}, {preference}"));
+    request.metadata_mut().insert(Prefer::HEADER, value.parse().expect("preferences are ASCII"));
+}
 
 /// The state that the body of the request shares with its sender.
 struct Flow {
@@ -54,41 +93,53 @@ pub(super) async fn send_paced<R: Message + Default + 'static>(
     let size = request.get_ref().encoded_len();
     let storing = silence * (1 + size / STORED_BYTES) as u32;
     let longest = storing + Duration::from_secs(size as u64) / UPLOAD_RATE_MIN;
-    let wait = format!("wait={}", storing.as_millis().div_ceil(1000));
-    request.metadata_mut().insert(Prefer::HEADER, wait.parse().expect("digits are ASCII"));
+    prefer(&mut request, &format!("wait={}", storing.as_millis().div_ceil(1000)));
 
     let flow = Arc::new(Flow { released: watch::Sender::new(Some(0)), taken: 0.into() });
-    let (meter, shared) = (request.extensions_mut().remove(), flow.clone());
-    let is_streamed = channel.binding(Duration::MAX).is_some();
-    if is_streamed {
-        request.extensions_mut().insert(WrapBody(Arc::new(move |body| shared.clone().pace(body))));
+    let resumable = request.extensions_mut().remove();
+    let upload = Upload { channel: channel.clone(), flow: flow.clone(), resumable, size, silence };
+    if let Some(resumable) = &upload.resumable {
+        if resumable.was_interrupted.swap(true, Relaxed) {
+            flow.taken.store(upload.probe(0).await, Relaxed);
+        }
+        resumable.name_in(&mut request, flow.taken.load(Relaxed));
+        resumable.meter.set(flow.taken.load(Relaxed));
     }
-    let upload = Upload { channel: channel.clone(), flow, meter, size, silence };
-    let following = pin!(timeout(longest, upload.follow(is_streamed)));
-    match select(pin!(send(channel, path, request, longest)), following).await {
-        Either::Left((reply, _)) => reply,
-        Either::Right(_) => Err(Status::deadline_exceeded(Failure::timeout().why)),
+    request.extensions_mut().insert(WrapBody(Arc::new(move |body| flow.clone().pace(body))));
+    let following = pin!(timeout(longest, upload.follow()));
+    let reply = match select(following, pin!(send(channel, path, request, longest))).await {
+        Either::Left(_) => Err(Status::deadline_exceeded(Failure::timeout().why)),
+        Either::Right((reply, _)) => reply,
+    };
+    // A proxy may send probe and request to different nodes, so the attempt after a refusal sends all bytes.
+    if let (Some(resumable), Err(status)) = (&upload.resumable, &reply) {
+        resumable.was_interrupted.store(detail_of(status).is_none(), Relaxed);
     }
+    reply
 }
 
 struct Upload {
     channel: Channel,
     flow: Arc<Flow>,
-    meter: Option<Meter>,
+    resumable: Option<Arc<Resumable>>,
     size: usize,
     silence: Duration,
 }
 
 impl Upload {
-    /// Never ends.
-    async fn follow(&self, is_streamed: bool) {
-        self.meter.iter().for_each(|meter| meter.set(0));
-        if is_streamed {
-            self.release_pieces().await;
+    /// Ends only if the node answers probes, and says that the body has stopped arriving.
+    async fn follow(&self) {
+        match self.channel.binding(Duration::MAX).is_some() {
+            true => self.release_pieces().await,
+            false => self.release(self.size),
         }
-        loop {
+        let (mut last, mut moved) = (0, Instant::now());
+        while moved.elapsed() < self.silence * 2 {
             sleep(self.silence / 5).await;
-            self.confirm().await;
+            let received = self.probe(0).await;
+            if received == 0 || received != last {
+                (last, moved) = (received, Instant::now());
+            }
         }
     }
 
@@ -97,31 +148,32 @@ impl Upload {
             0 => FIRST_PIECE_BYTES,
             known => known,
         };
-        let (mut arrived, mut fastest) = (0, Duration::MAX);
-        if piece >= self.size {
+        let start = self.flow.taken.load(Relaxed);
+        let (mut arrived, mut fastest) = (start, Duration::MAX);
+        if start + piece >= self.size {
             return self.release(piece);
         }
         while arrived < self.size {
-            let (began, mut confirmed) = (Instant::now(), pin!(self.confirm()));
-            let early = timeout(PROBE_LEAD, confirmed.as_mut()).await;
+            let (began, sent) = (Instant::now(), self.flow.taken.load(Relaxed));
+            let mut probe = pin!(self.probe(sent));
+            let is_answered = timeout(PROBE_LEAD, probe.as_mut()).await.is_some();
             self.release(piece);
-            let now = match early {
-                Some(now) => now,
-                None => confirmed.await,
-            };
+            if !is_answered {
+                probe.await;
+            }
             fastest = fastest.min(began.elapsed());
-            if now > arrived {
+            if sent > arrived {
                 // A piece that takes less than a round trip leaves the link idle.
                 let wanted = (fastest * 2).clamp(self.silence * 3 / 10, self.silence / 2);
-                let fitting = (now - arrived) as f64 * wanted.div_duration_f64(began.elapsed());
+                let fitting = (sent - arrived) as f64 * wanted.div_duration_f64(began.elapsed());
                 piece =
-                    (fitting as usize).clamp(piece / 2, piece * 2).clamp(PIECE_BYTES_MIN, PUSH_MAX);
+                    (fitting as usize).clamp(piece / 4, piece * 4).clamp(PIECE_BYTES_MIN, PUSH_MAX);
                 self.channel.piece_bytes.store(piece, Relaxed);
-            } else if arrived > 0 {
+            } else if arrived > start {
                 // The node's flow control holds the body back.
                 sleep(PROBE_LEAD * 10).await;
             }
-            arrived = now;
+            arrived = sent;
         }
     }
 
@@ -130,14 +182,22 @@ impl Upload {
         self.flow.released.send_replace(Some(if end < self.size { end } else { usize::MAX }));
     }
 
-    /// Waits for the answer to a probe. Returns the bytes that were sent before it.
-    async fn confirm(&self) -> usize {
-        let taken = self.flow.taken.load(Relaxed);
-        if probe(self.channel.clone(), self.silence).await.is_some() {
-            Deadline::note_progress();
-            self.meter.iter().for_each(|meter| meter.set(taken));
+    /// Sends a probe behind so many bytes, as far as that is known. Returns the bytes that the node says it has.
+    async fn probe(&self, behind: usize) -> usize {
+        let mut request = Request::new(());
+        self.resumable.iter().for_each(|resumable| resumable.name_in(&mut request, 0));
+        let Some((_, headers)) = probe(self.channel.clone(), request, self.silence).await else {
+            return 0;
+        };
+        Deadline::note_progress();
+        let received =
+            headers.get("holdfast-received").and_then(|it| it.to_str().ok()?.parse().ok());
+        let received = received.unwrap_or(0).min(self.size);
+        if let Some(resumable) = self.resumable.as_ref().filter(|_| received.max(behind) > 0) {
+            resumable.furthest.fetch_max(received, Relaxed);
+            resumable.meter.set(received.max(behind));
         }
-        taken
+        received
     }
 }
 
@@ -150,7 +210,11 @@ impl Drop for Upload {
 
 impl Flow {
     fn pace(self: Arc<Self>, body: Body) -> Body {
-        let split = move |message: Bytes| {
+        let mut at_node = self.taken.load(Relaxed);
+        let split = move |mut message: Bytes| {
+            let skipped = at_node.min(message.len());
+            message.advance(skipped);
+            at_node -= skipped;
             stream::try_unfold((self.clone(), message), |(flow, mut rest)| async move {
                 Ok::<_, Status>(
                     flow.take(&mut rest).await?.map(|bytes| (Frame::data(bytes), (flow, rest))),
@@ -171,7 +235,7 @@ impl Flow {
             .ok()
             .and_then(|end| *end)
             .ok_or_else(|| Status::cancelled("the attempt has ended"))?;
-        let bytes = rest.split_to(rest.len().min(end - taken).min(FIRST_PIECE_BYTES));
+        let bytes = rest.split_to(rest.len().min(end - taken).min(FRAME_BYTES));
         self.taken.fetch_add(bytes.len(), Relaxed);
         Ok(Some(bytes))
     }

@@ -146,7 +146,10 @@ async fn the_first_profile_format_opens_and_is_still_written() {
     // The first version ignores this row. Opening its profile adds it.
     let mut expected = Vec::from_iter(FROZEN.lines().map(parse));
     expected.push(Line { table: "meta".into(), key: b"spellings".into(), bytes: Vec::new() });
-    assert_eq!([shape(&dump(&new)), shape(&dump(&old))], [shape(&expected), shape(&expected)]);
+    assert_eq!(shape(&dump(&old)), shape(&expected));
+    // It also ignores the totals of the replaced values.
+    expected.push(Line { table: "meta".into(), key: b"replaced".into(), bytes: vec![0; 56] });
+    assert_eq!(shape(&dump(&new)), shape(&expected));
     let tables: BTreeSet<_> = frozen.iter().map(|line| line.table.as_str()).collect();
     let all = ["base", "entries", "file", "heads", "here", "links", "meta", "names", "work"];
     assert!(tables.into_iter().eq(all), "something in every table");
