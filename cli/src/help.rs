@@ -17,7 +17,7 @@ const WALLET: &[Group] = &[
     ("Set up a wallet", &["create", "info", "account", "session"]),
     ("Use credentials", &["receive", "import", "present", "status", "renew", "transactions"]),
     ("Manage records", &["list", "get", "put", "set", "delete", "export", "policy", "scope"]),
-    ("Sync with other devices", &["push", "pull", "watch", "settle"]),
+    ("Sync with other devices", &["push", "pull", "watch", "settle", "undo"]),
     ("Add and revoke devices", &["devices", "join", "pair", "add-device", "revoke", "reencrypt"]),
     ("Recover after a loss", &["recover", "set-passphrase", "new-code"]),
     ("Check and repair what the servers hold", &["history", "compare", "heal", "unreadable"]),

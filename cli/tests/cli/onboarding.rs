@@ -138,7 +138,11 @@ fn tunnel(mut client: TcpStream, notes: &Mutex<Vec<String>>) {
     }
     let target = head.split(' ').nth(1).unwrap();
     let port: u16 = target.rsplit(':').next().unwrap().parse().unwrap();
-    notes.lock().unwrap().push(head);
+    notes.lock().unwrap().push(head.clone());
+    // ada:secret
+    if !head.contains("YWRhOnNlY3JldA==") {
+        return client.write_all(b"HTTP/1.1 407 Proxy Authentication Required\r\n\r\n").unwrap();
+    }
     let mut node = TcpStream::connect(("127.0.0.1", port)).unwrap();
     client.write_all(b"HTTP/1.1 200 OK\r\n\r\n").unwrap();
     let (mut from_node, mut to_client) = (node.try_clone().unwrap(), client);
@@ -193,5 +197,27 @@ fn a_wallet_reaches_its_cluster_through_a_proxy() {
     assert_eq!(seen.lock().unwrap().len(), heads.len());
     let unsupported = [("HTTPS_PROXY", &*format!("socks5://127.0.0.1:{port}"))];
     let pull = [&wallet[..], &[&named, "pull"]].concat();
-    holdfast_with(&unsupported, pull).fails(2, &["HTTPS_PROXY"]);
+    holdfast_with(&unsupported, &pull).fails(2, &["HTTPS_PROXY"]);
+
+    let wrong = [("HTTPS_PROXY", &*format!("http://ada:outdated@127.0.0.1:{port}"))];
+    assert!(!holdfast_with(&wrong, pull).fails(2, &["407", "password"]).err.contains("outdated"));
+    assert_eq!(seen.lock().unwrap().len(), heads.len() + 1, "a wrong password is sent once");
+}
+
+#[test]
+#[ignore = "make test-faults"]
+fn one_working_address_suffices() {
+    let dev = Dev::start();
+    let (phone, _) = Device::create(&dev, "phone");
+    let port = dev.reach()[1].rsplit(':').next().unwrap().to_owned();
+    // They complete the handshake of TCP, and never answer.
+    let _silent = [2, 3].map(|last| TcpListener::bind(format!("127.0.0.{last}:{port}")).unwrap());
+    let hosts =
+        dev.file("hosts", "127.0.0.2 localhost\n127.0.0.3 localhost\n127.0.0.1 localhost\n");
+    let resolver = [("LD_PRELOAD", "libnss_wrapper.so"), ("NSS_WRAPPER_HOSTS", &hosts)];
+
+    let endpoint = format!("https://localhost:{port}");
+    let pull = ["wallet", "--profile", &phone.profile, "--endpoints", &endpoint, "pull"];
+
+    assert_eq!(holdfast_with(&resolver, pull).done().err, "");
 }

@@ -123,3 +123,33 @@ fn a_recovery_takes_a_deadline() {
         within("5m").done();
     }
 }
+
+#[test]
+fn lost_shows_the_changes_of_a_thief_and_undo_reverts_only_those() {
+    let dev = Dev::start();
+    let (tablet, code) = Device::create(&dev, "tablet");
+    for name in ["card", "licence", "note"] {
+        tablet.push(name, "good");
+    }
+    let [phone, laptop] = ["phone", "laptop"].map(|name| Device::add(&dev, name, &code));
+    tablet.run(&["pull"]).done();
+    phone.push("card", "junk");
+    laptop.push("note", "better");
+    phone.run(&["delete", "licence"]).done();
+    phone.push("planted", "junk");
+
+    let shown =
+        ["card: replaced by phone", "licence: deleted by", "undo --device", "values of: planted"];
+    tablet.text(&["lost", "phone"]).done().shows(&shown);
+    tablet.run(&["undo", "--device", "phone"]).done();
+    tablet.run(&["push"]).done();
+
+    laptop.run(&["pull"]).done();
+    let contents = ["card", "licence", "note"].map(|name| laptop.content(name));
+    assert_eq!(contents, [&b"good"[..], b"good", b"better"]);
+    let last = tablet.run(&["undo"]).done().json()["replaced"][0]["number"].to_string();
+    tablet.run(&["undo", &last]).done();
+    assert_eq!(tablet.content("card"), b"junk");
+    tablet.run(&["undo", "--purge"]).done();
+    tablet.run(&["undo", &last]).fails(1, &["keeps no value"]);
+}

@@ -25,6 +25,16 @@ class KeyValue(Test):
         self.assertNotIn("secret", str(entry) + str(self.replica.list("")))
         self.assertEqual([self.replica.delete("a"), self.store.get("a"), self.store.delete("a")], [True, None, False])
 
+    def test_a_deleted_value_is_restored_and_purged(self):
+        self.store.put("a", b"good")
+        self.store.delete("a")
+
+        [kept] = self.wallet.replaced()
+        self.assertEqual((kept.is_deleted, self.wallet.undo(kept.number)), (True, "a"))
+        self.wallet.push()
+
+        self.assertEqual((self.replica.get("a").value, self.wallet.purge(None)), (b"good", 1))
+
     def test_a_swap_needs_the_present_version(self):
         first = self.store.put_if("a", b"1", None)
         second = self.replica.put_if("a", b"2", first)

@@ -45,9 +45,7 @@ pub(super) fn list(wallet: &Snapshot, output: &Output) -> Result<(), Failure> {
             value
         };
         let devices: Vec<Value> = devices.iter().map(with_conflicts).collect();
-        if output.is_json() {
-            output.value(&json!({ "wallet": wallet.id().to_string(), "devices": devices }));
-        }
+        output.value(&json!({ "wallet": wallet.id().to_string(), "devices": devices }));
         return Ok(());
     }
     for device in &devices {
@@ -103,11 +101,13 @@ pub(super) async fn revoke(
             "its changes are not known yet; after `pull`, `undo` lists the earlier values",
         );
     }
-    output.value(&json!({
-        "revoked": id.to_string(), "could_read": exposure.records, "deleted": exposure.deleted,
-        "further_records": exposure.further_records, "bound_elsewhere": exposure.bound_elsewhere,
-        "approved": paired, "issuers": exposure.issuers, "changed": changed, "changes": changes,
-    }));
+    if output.is_json() {
+        output.value(&json!({
+            "revoked": id.to_string(), "could_read": exposure.records, "deleted": exposure.deleted,
+            "further_records": exposure.further_records, "bound_elsewhere": exposure.bound_elsewhere,
+            "approved": paired, "issuers": exposure.issuers, "changed": changed, "changes": changes,
+        }));
+    }
     if wallet.revoked_by(id)?.is_none() {
         output.warning(
             "the latest changes did not arrive, so it may have more records and paired devices; run `pull`",
@@ -189,7 +189,7 @@ fn exposure_text(exposure: &Exposure, paired: &[String]) -> String {
         }
     };
     let mut text = format!("A person who can unlock it may still read: {readable}");
-    text += "\nIt may also have earlier values, its own device-only records, records that it had not pushed or that a restore has lost, and records that were deleted since it last synced";
+    text += "\nIt may also have earlier values, records deleted within 30 days, its own device-only records, records that it had not pushed or that a restore has lost, and records that were deleted since it last synced";
     // All names: `list` does not show those of deleted records and devices, and the command cannot be repeated.
     if !deleted.is_empty() {
         text += &format!(", such as: {}", all_names(deleted));

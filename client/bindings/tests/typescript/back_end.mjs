@@ -33,6 +33,34 @@ test("another replica reads each write at once", async () => {
   await assert.rejects(store.put("a", "text"), TypeError);
 });
 
+test("a deleted value is restored and purged", async () => {
+  const [wallet] = await create();
+  await wallet.keyValue().put("a", bytes("good"));
+  await wallet.keyValue().delete("a");
+
+  assert.equal(await wallet.undo(wallet.replaced()[0].number), "a");
+  await wallet.push();
+
+  assert.deepEqual([(await wallet.keyValue().get("a")).value, await wallet.purge("a")], [bytes("good"), 1]);
+});
+
+test("an upload outlasts the limit of silence, and a firewall ends a call", async () => {
+  const [wallet] = await create();
+  const uploads = [];
+  globalThis.fetch = async (url, request) => {
+    if (url.endsWith("/Push")) {
+      await new Promise((arrive) => setTimeout(arrive, 7000));
+      uploads.push(wallet.progress().map((one) => one.isUpload));
+    }
+    return realFetch(url, request);
+  };
+  await wallet.keyValue().put("scan", new Uint8Array(200_000));
+  assert.deepEqual(uploads, [[true]]);
+
+  globalThis.fetch = async () => new Response("<html>", { status: 403 });
+  await assert.rejects(wallet.pull(), { code: "usage", message: /HTTP status 403/ });
+});
+
 test("a swap needs the present version", async () => {
   const [store, replica] = await replicas();
   const first = await store.putIf("a", bytes("1"), undefined);
