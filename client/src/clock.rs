@@ -18,9 +18,13 @@ pub(crate) fn now_ms() -> u64 {
 /// Returns how many seconds the node's clock is ahead of this one, from the `Date` header of its response. `None`
 /// without a valid date.
 pub(crate) fn offset_s(headers: &MetadataMap) -> Option<i64> {
+    Some(date_s(headers.as_ref())?.saturating_sub_unsigned(now_s()))
+}
+
+/// The `Date` header in Unix seconds.
+pub(crate) fn date_s(headers: &http::HeaderMap) -> Option<i64> {
     let date = headers.get("date")?.to_str().ok()?;
-    let date = OffsetDateTime::parse(date, &Rfc2822).ok()?;
-    Some(date.unix_timestamp().saturating_sub_unsigned(now_s()))
+    Some(OffsetDateTime::parse(date, &Rfc2822).ok()?.unix_timestamp())
 }
 
 #[cfg(test)]

@@ -152,7 +152,7 @@ pub use settings::Settings;
 pub use store::LocalError;
 pub use sync::record::{Conflict, DATA_MAX, NAME_MAX, Record, RecordError};
 pub use sync::sharing::{Scope, Sharing, SyncPolicy};
-pub use transport::Transport;
+pub use transport::{Transport, note_received};
 pub use types::{HeadHash, Member, MemberId, MemberKind, PublicKey, RecordId, Secret, WalletId};
 /// Former name of [`PairingRequest`].
 #[doc(hidden)]

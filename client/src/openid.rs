@@ -7,6 +7,7 @@
 //! Not supported: signed metadata, proofs other than `jwt` with ES256, and notifications.
 
 mod agent;
+mod clocks;
 mod encryption;
 mod error;
 mod grant;
@@ -35,3 +36,6 @@ pub(crate) use remedy::Remedy;
 pub use replay::replay_issuance;
 pub use web::Http;
 pub(crate) use web::{check_link, form, get, post_form, success};
+
+#[cfg(test)]
+mod tests;

@@ -153,7 +153,7 @@ impl tower::Service<Request<Body>> for Channel {
 }
 
 /// Adds to the bytes that a response has brought, and tells the deadlines of its call.
-pub(crate) fn note_received(received: &mut usize, bytes: usize) {
+pub fn note_received(received: &mut usize, bytes: usize) {
     let before = std::mem::replace(received, received.saturating_add(bytes));
     match *received {
         RESPONSE_BYTES_MAX.. => {}

@@ -12,21 +12,28 @@ use http::{Method, Request, Response, Uri};
 use serde_json::Value;
 use sync::random::rng;
 
+use super::clocks::Clocks;
 use super::error::{HolderError, Result};
 use super::keys::{Attester, Key, attester_failed};
 use super::web::{self, Http, check_link, header, success, unreachable};
-use crate::runtime;
+use crate::clock::now_s;
+use crate::deadline::Deadline;
 
-/// Time limit of an ordinary request.
+/// The silence after which an ordinary request fails.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 /// Largest offer, token response or nonce response, in bytes.
 pub(super) const MESSAGE_MAX: usize = 128 << 10;
 const REDIRECTS_MAX: usize = 3;
+/// The silence after which a request for the time fails.
+const CLOCK_TIMEOUT: Duration = Duration::from_secs(5);
+/// Buffers hide the progress of an upload, so a request also gets the time that its body needs at this rate.
+const UPLOAD_BYTES_PER_S: u64 = 4000;
 
 #[derive(Clone)]
 pub(crate) struct Agent {
     http: Arc<dyn Http>,
     attester: Option<Arc<dyn Attester>>,
+    clocks: Arc<Clocks>,
 }
 
 impl Agent {
@@ -38,7 +45,7 @@ impl Agent {
         #[cfg(not(target_family = "wasm"))]
         let http = http.or(Some(Arc::new(super::native::Native)));
         let missing = || HolderError::Usage("WebAssembly has no sockets; set `http`".into());
-        Ok(Self { http: http.ok_or_else(missing)?, attester })
+        Ok(Self { http: http.ok_or_else(missing)?, attester, clocks: Arc::default() })
     }
 
     pub(crate) fn has_attester(&self) -> bool {
@@ -51,7 +58,19 @@ impl Agent {
         self.attester.as_deref().ok_or_else(|| HolderError::Usage(missing.into()))
     }
 
+    /// Unix time by the clock of the party at `url`, or else by that of this device. Unless a recent answer has told it,
+    /// asks with OPTIONS, which changes nothing and is never cached.
+    pub(crate) async fn time_at(&self, url: &str) -> u64 {
+        let Ok(request) = Request::options(url).body(Bytes::new()) else { return now_s() };
+        if self.clocks.offset_s(request.uri()).is_none() {
+            let _ = Box::pin(self.fetch(request.clone(), MESSAGE_MAX, CLOCK_TIMEOUT)).await;
+        }
+        now_s().saturating_add_signed(self.clocks.offset_s(request.uri()).unwrap_or(0))
+    }
+
     /// Returns an answer of any status, with at most `limit` bytes before and after gzip. Follows the redirects of GET.
+    ///
+    /// Fails after `timeout` of silence, or if the answer only trickles for twice as long.
     pub(crate) async fn fetch(
         &self,
         mut request: Request<Bytes>,
@@ -60,11 +79,14 @@ impl Agent {
     ) -> Result<Response<Bytes>> {
         let first = request.uri().to_string();
         check_link("", &first)?;
+        let timeout =
+            timeout + Duration::from_secs(request.body().len() as u64 / UPLOAD_BYTES_PER_S);
         let exchanges = async {
             for _ in 0..=REDIRECTS_MAX {
-                let url = request.uri().to_string();
+                let (url, sent_s) = (request.uri().to_string(), now_s());
                 let response = self.http.send(request.clone(), limit).await;
-                let response = response.map_err(|reason| unreachable(&url, &reason))?;
+                let response = response.map_err(|reason| web::unanswered(&url, &reason))?;
+                self.clocks.note(&request, sent_s, response.headers());
                 let is_redirect = request.method() == Method::GET
                     && matches!(response.status().as_u16(), 301..=303 | 307 | 308);
                 let Some(location) = header(&response, "location").filter(|_| is_redirect) else {
@@ -76,8 +98,14 @@ impl Agent {
             }
             Err(unreachable(&first, &format!("it redirects more than {REDIRECTS_MAX} times")))
         };
-        let late = || Err(unreachable(&first, &format!("{} s have passed", timeout.as_secs())));
-        runtime::timeout(timeout, exchanges).await.unwrap_or_else(late)
+        let late = || {
+            Err(unreachable(
+                &first,
+                &format!("{} s have passed without progress", timeout.as_secs()),
+            ))
+        };
+        let exchanges = async { Deadline::of_silence(timeout).run(exchanges).await };
+        Deadline::without_progress(2 * timeout).scope(exchanges).await.unwrap_or_else(late)
     }
 
     /// Returns the JSON object of a 2xx answer. `what` names it in errors.

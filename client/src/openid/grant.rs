@@ -221,12 +221,13 @@ impl Agent {
         pairs.extend(Some(("client_id", grant.client_id())).filter(|(_, id)| !id.is_empty()));
         let mut request = post_form(url, form(&pairs))?;
         let Some(attestation) = attestation else { return Ok(request) };
+        let time_s = self.time_at(url).await;
         let mut claims = json!({
             "iss": grant.client_id,
             "aud": metadata.server_id(),
             "jti": Token::random(),
-            "iat": now_s(),
-            "exp": now_s() + PROOF_LIFETIME_S,
+            "iat": time_s,
+            "exp": time_s + PROOF_LIFETIME_S,
         });
         if metadata.server["challenge_endpoint"].is_string() {
             let request =
@@ -252,9 +253,10 @@ impl Agent {
     ) -> Result<Option<Bytes>, RequestError> {
         let url = request.uri().to_string();
         if let Some(key) = key {
+            let time_s = self.time_at(&url).await;
             let target = crypto::dpop::Request { method: "POST", uri: &url, token };
             let (key, nonce) = (key.software().map_err(HolderError::from)?, nonce.as_deref());
-            let proof = crypto::dpop::build_with_nonce(&mut rng(), &key, &target, nonce, now_s())
+            let proof = crypto::dpop::build_with_nonce(&mut rng(), &key, &target, nonce, time_s)
                 .map_err(HolderError::from)?;
             set_secret(&mut request, "dpop", &proof)?;
         }

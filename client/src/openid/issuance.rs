@@ -179,7 +179,7 @@ impl Agent {
         } else {
             ((0..count).map(|_| Key::generate()).collect(), count)
         };
-        claims["iat"] = now_s().into();
+        claims["iat"] = self.issuer_time(metadata).await.into();
         let mut proofs = Vec::new();
         for key in &keys[..signers] {
             if header["kid"].is_null() {
@@ -188,6 +188,11 @@ impl Agent {
             proofs.push(self.sign_jwt(key, header.clone(), &claims).await?);
         }
         Ok((keys, proofs))
+    }
+
+    /// Unix time by the issuer's clock.
+    pub(crate) async fn issuer_time(&self, metadata: &Metadata) -> u64 {
+        self.time_at(metadata.issuer_endpoint("credential_endpoint").unwrap_or_default()).await
     }
 
     /// Asks for a deferred batch. It may be deferred again.

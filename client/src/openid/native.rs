@@ -6,6 +6,7 @@
 use std::error::Error;
 use std::pin::pin;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::{BoxFuture, Either, select};
@@ -15,12 +16,13 @@ use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use rustls::ClientConfig;
-use tokio::net::TcpStream;
 use types::text::with_causes;
 
 use super::web::{Http, too_large};
+use crate::deadline::Deadline;
 use crate::endpoint::Endpoint;
 use crate::tls::proxy::{Route, from_environment};
+use crate::transport::note_received;
 
 type Answer = Result<Response<Bytes>, Box<dyn Error + Send + Sync>>;
 
@@ -60,13 +62,15 @@ async fn send(mut request: Request<Bytes>, limit: usize) -> Answer {
     }
 
     if is_plain {
-        let stream = TcpStream::connect((endpoint.host(), port)).await?;
+        let stream =
+            tls::connect_any((endpoint.host(), port), Duration::MAX, |stream| async { Ok(stream) })
+                .await?;
         return exchange(TokioIo::new(stream), request, limit).await;
     }
     let config = CONFIG.get_or_init(tls::web_config).clone();
     let config = config.ok_or("the system has no root certificates; set SSL_CERT_FILE")?;
     let route = Route::to(&endpoint, endpoint.to_string().parse()?, &from_environment());
-    exchange(route.connect(config, std::time::Duration::MAX).await?, request, limit).await
+    exchange(route.connect(config, Duration::MAX).await?, request, limit).await
 }
 
 async fn exchange(
@@ -74,11 +78,18 @@ async fn exchange(
     request: Request<Bytes>,
     limit: usize,
 ) -> Answer {
+    Deadline::note_life();
     let (mut sender, connection) = http1::handshake(stream).await?;
     let answer = pin!(async move {
         let (head, body) = sender.send_request(request.map(Full::new)).await?.into_parts();
-        let body = Limited::new(body, limit).collect().await?;
-        Answer::Ok(Response::from_parts(head, body.to_bytes()))
+        Deadline::note_life();
+        let (mut body, mut bytes) = (Limited::new(body, limit), Vec::new());
+        while let Some(frame) = body.frame().await {
+            let piece = frame?.into_data().unwrap_or_default();
+            note_received(&mut bytes.len(), piece.len());
+            bytes.extend_from_slice(&piece);
+        }
+        Answer::Ok(Response::from_parts(head, bytes.into()))
     });
     match select(answer, Box::pin(connection)).await {
         Either::Left((answer, _)) => answer,

@@ -9,6 +9,7 @@ use serde_json::{Map, Value};
 use types::text::printable;
 
 use super::error::{HolderError, Result, invalid};
+use crate::retry::Blocked;
 
 pub(super) const JSON: &str = "application/json";
 /// Longest error code of another party, in bytes.
@@ -18,6 +19,9 @@ const CODE_MAX: usize = 64;
 pub trait Http: Send + Sync {
     /// Sends the request once, without cookies, and follows no redirect. Returns an answer of any status. Fails if
     /// there is no complete answer, or if its body has more than `limit` bytes. The caller drops the future to cancel.
+    ///
+    /// Call [`note_received`](crate::note_received) in the future for each piece of the body. Otherwise a slow download
+    /// counts as silence.
     fn send(
         &self,
         request: Request<Bytes>,
@@ -44,6 +48,14 @@ pub(super) fn host_of(url: &str) -> String {
 
 pub(super) fn unreachable(url: &str, reason: &str) -> HolderError {
     HolderError::Unreachable { host: host_of(url), reason: printable(reason) }
+}
+
+/// The error for a failure of [`Http::send`]. A request that a proxy has refused has not left, and would fail again.
+pub(super) fn unanswered(url: &str, reason: &str) -> HolderError {
+    match reason.contains(Blocked::TEXT) {
+        true => HolderError::Usage(format!("cannot reach {}: {}", host_of(url), printable(reason))),
+        false => unreachable(url, reason),
+    }
 }
 
 pub(super) fn too_large(limit: usize) -> String {

@@ -110,6 +110,7 @@ impl Http for Fetch {
             while let Some(frame) = call.next().await.map_err(|error| error.message().to_owned())? {
                 match frame.into_data() {
                     Ok(piece) if body.len() + piece.len() <= limit => {
+                        client::note_received(&mut body.len(), piece.len());
                         body.extend_from_slice(&piece)
                     }
                     Ok(_) => return Err(format!("the answer has more than {limit} bytes")),
