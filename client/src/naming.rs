@@ -7,6 +7,8 @@
 
 /// Policy of credentials that the issuer must issue again for each device.
 pub const REISSUE: &str = "re-issue";
+/// Kind of the records of received credentials.
+pub(crate) const BATCH_KIND: &str = "credential-batch";
 
 /// Field with the issuer.
 pub const FIELD_ISSUER: &str = "issuer";

@@ -96,6 +96,15 @@ impl Access {
         self.count_change();
     }
 
+    /// Keeps a refresh token that may be spent only for its revocation. The new id keeps that from other batches.
+    pub(crate) fn retire(&mut self) {
+        let old = std::mem::replace(self, Self::new(self.grant.clone(), self.receiver.clone()));
+        self.inherit(&old, old.loss.clone());
+        if old.grant.has_refresh_token() || old.ended.is_some() {
+            self.end("an undo has restored it without its refresh token".into());
+        }
+    }
+
     pub(crate) fn set_lease(&mut self, lease: Option<Lease>) {
         self.lease = lease;
         self.count_change();

@@ -25,7 +25,7 @@ use super::subject;
 use crate::openid::{Copy, Deferred, Offered, ReusePolicy, Source};
 
 /// Kind of the records of received credentials.
-pub const KIND: &str = "credential-batch";
+pub const KIND: &str = crate::naming::BATCH_KIND;
 const VERSION: u8 = 1;
 /// The version with a [`DataSet`]. A program that knows none would renew the batch with another person's claims.
 const DATA_SET_VERSION: u8 = 2;
@@ -92,7 +92,7 @@ pub(crate) struct Content {
 }
 
 /// The copies of one response.
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Issue {
     pub(crate) id: String,
     pub(crate) copies: Vec<Copy>,
@@ -110,7 +110,7 @@ pub(crate) struct Issue {
 }
 
 /// The active devices of a wallet after a number of membership links.
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Holders {
     pub(crate) wallet: String,
     pub(crate) links: u32,
@@ -170,6 +170,27 @@ impl Batch {
         .then_some(batch)
     }
 
+    /// The batch in the body of a record.
+    pub(crate) fn of(record: &Record) -> Option<Self> {
+        (record.kind == KIND).then(|| Self::read(&record.body))?
+    }
+
+    /// The body of a lease record. No version of the program finds its empty issue due, or exposed to a revoked device.
+    pub(crate) fn only_access(&self, wallet: String) -> Self {
+        let holders = Holders { wallet, links: u32::MAX, devices: Vec::new() };
+        let issue = Some(Issue { holders, ..Issue::default() });
+        Self {
+            holdfast_batch: VERSION,
+            id: self.access.id.clone(),
+            source: Source { configuration: String::new(), ..self.source.clone() },
+            content: Content { issue, ..Content::default() },
+            replaces: Vec::new(),
+            may_replace: Vec::new(),
+            data_set: None,
+            ..self.clone()
+        }
+    }
+
     pub(crate) fn encode(&self) -> Vec<u8> {
         serde_json::to_vec(self).expect("all keys are texts")
     }
@@ -181,15 +202,49 @@ impl Batch {
         if has_access {
             self.access = other.access.clone();
         }
-        // Two calls can ask for the first copies at once, and the issuer may refuse the second.
-        let rank = |content: &Content| {
-            (content.issue.is_some(), content.version, content.deferred.is_some())
-        };
-        let has_content = other.id == self.id && rank(&other.content) > rank(&self.content);
+        let has_content = self.lacks_content_of(other);
         if has_content {
             self.content = other.content.clone();
         }
         has_access || has_content
+    }
+
+    pub(crate) fn lacks_content_of(&self, other: &Self) -> bool {
+        // Two calls can ask for the first copies at once, and the issuer may refuse the second.
+        let rank = |content: &Content| {
+            (content.issue.is_some(), content.version, content.deferred.is_some())
+        };
+        other.id == self.id && rank(&other.content) > rank(&self.content)
+    }
+
+    /// Whether this is the credential of `old`, with the same copies or later ones.
+    pub(crate) fn continues(&self, old: &Self) -> bool {
+        let copies = |issue: &Option<Issue>| json!(issue.as_ref().map(|issue| &issue.copies));
+        let is_later =
+            self.id != old.id || old.lacks_content_of(self) || old.content.upcoming.is_some();
+        self.covers(old)
+            && self.source.issuer == old.source.issuer
+            && (is_later && self.copy(0).is_some()
+                || copies(&self.content.issue) == copies(&old.content.issue))
+    }
+
+    /// Whether a record has changed only by the wallet's own work, such as a lease, a status or a renewal.
+    pub(crate) fn is_routine(old: &Record, new: &Record) -> bool {
+        let Some(batch) = Self::of(new) else { return false };
+        let is_continued = |value: &Record| Self::of(value).is_some_and(|it| batch.continues(&it));
+        let is_date = |name: &str| [FIELD_VALID_FROM, FIELD_VALID_UNTIL].contains(&name);
+        let mut fields = old.fields.keys().chain(new.fields.keys());
+        let mut dropped = old.conflicts.iter().filter(|it| !new.conflicts.contains(it));
+        is_continued(old)
+            && fields.all(|name| is_date(name) || old.fields.get(name) == new.fields.get(name))
+            && dropped.all(|it| it.record().is_some_and(|value| value.kind == KIND))
+    }
+
+    /// Leaves no device a copy of its own, as after an import from another wallet.
+    pub(crate) fn give_up_shares(&mut self) {
+        for issue in self.content.issue.iter_mut().chain(&mut self.content.upcoming) {
+            issue.holders = Holders::default();
+        }
     }
 
     /// Whether `other` is a version of this batch, or of one that it replaces.
@@ -297,9 +352,7 @@ impl Batch {
         let kept =
             self.content.issue.clone().filter(|old| old.is_valid(now_s) && !new.is_valid(now_s));
         if kept.is_some() && new.has_begun(now_s) {
-            return Err(
-                "the issuer's new copies have expired already, by the clock of this device",
-            );
+            return Err("the issuer's new copies have expired already");
         }
         let mut bytes: usize =
             kept.iter().flat_map(|old| &old.copies).map(|it| it.credential.len()).sum();

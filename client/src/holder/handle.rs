@@ -104,6 +104,18 @@ impl Holder {
         })
     }
 
+    /// Runs the last step before a code or token is spent. Fails unless the disk then has room for the issuer's answer.
+    pub(super) async fn with_room<T>(
+        &self,
+        bytes: usize,
+        step: impl Future<Output = Result<T>>,
+    ) -> Result<T> {
+        self.locally(|wallet| Ok(wallet.reserve_room(bytes)?)).await?;
+        let result = step.await;
+        let freed = self.locally(|wallet| Ok(wallet.reserve_room(0)?)).await;
+        result.and_then(|value| freed.map(|()| value))
+    }
+
     pub(super) async fn survey(&self) -> Result<Survey> {
         self.locally(|wallet| {
             wallet.separate_batches()?;

@@ -33,6 +33,7 @@ impl Holder {
                 self.run(&key, &job).await.unwrap_or_else(|error| failed(job.group(), &error)),
             );
         }
+        self.delete_ended_leases().await;
         let after = self.survey().await?;
         for held in &after.held {
             let name = held.name.clone();

@@ -12,6 +12,7 @@ use http::header::{AGE, ETAG, IF_NONE_MATCH};
 use http::{HeaderValue, StatusCode};
 
 use super::handle::{Holder, Result};
+use crate::clock;
 use crate::openid::{HolderError, check_link, form, get, success};
 use crate::runtime::{Instant, sleep};
 
@@ -88,15 +89,18 @@ impl Holder {
     }
 
     /// Reads the status of a batch that may replace another. A list that fails does not block the replacement.
-    pub(super) async fn check_successor(&self, id: &str) -> Result<()> {
+    /// Returns the time by which to judge its copies.
+    pub(super) async fn check_successor(&self, id: &str) -> Result<u64> {
+        let mut time_s = clock::now_s();
         let batches = self.survey().await?.held.into_iter().map(|held| held.batch);
         for batch in Vec::from_iter(batches.filter(|it| it.id == id && !it.may_replace.is_empty()))
         {
             for uri in batch.content.issue.map(|issue| issue.lists).unwrap_or_default() {
                 let _ = self.check_list(&batch.source.issuer, &uri).await;
             }
+            time_s = self.agent.time_at(&batch.source.issuer).await;
         }
-        Ok(())
+        Ok(time_s)
     }
 
     /// Reads every version of a list, and calls `report` after each attempt.

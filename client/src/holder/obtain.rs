@@ -61,7 +61,8 @@ impl Holder {
             let policy = metadata.reuse_policy(configuration).unwrap_or_default();
             let issue = batch.issue_of(copies, policy, holders.clone(), clock::now_s());
             if is_about(batch, &issue, &siblings, is_guess, data_sets.len()) {
-                return batch.set_issue(issue, clock::now_s()).map_err(invalid);
+                let time_s = self.agent.issuer_time(metadata).await;
+                return batch.set_issue(issue, time_s).map_err(invalid);
             }
         }
         batch.refuse("the issuer now sends copies that may be about another subject".into());

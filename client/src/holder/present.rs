@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
 
+use bytes::Bytes;
 use credentials::dcql::VpToken;
 use credentials::openid4vp::{
     self, Answer, Link, ProtocolError, REQUEST_MAX, REQUEST_MEDIA_TYPE, Request,
@@ -105,11 +106,14 @@ impl Holder {
         preferred: &[String],
         needs_fit: bool,
     ) -> Result<Presentation> {
+        if needs_fit {
+            self.locally(|wallet| Ok(wallet.check_active()?)).await?;
+        }
         // A verifier may hand out its request only once, and the user should see the copies that are left.
         if self.is_replica().await? {
             self.wallet.pull().await?;
         }
-        let openid4vp::Received { request, chain, name, is_registered, .. } =
+        let (openid4vp::Received { request, chain, name, is_registered, .. }, time_s) =
             self.fetch_request(link).await?;
         self.locally(|wallet| Ok(wallet.separate_batches()?)).await?;
         timeout(STATUS_TIMEOUT, self.check_stale_lists(&request)).await.transpose()?;
@@ -119,11 +123,16 @@ impl Holder {
                     .iter()
                     .map(|name| Ok(wallet.get(name)?.name))
                     .collect::<Result<Vec<_>>>()?;
-                let selected =
-                    match select(wallet, &request.query, &stored, self.agent.has_attester()) {
-                        Err(HolderError::NoCredential(_)) if !needs_fit => Default::default(),
-                        selected => selected?,
-                    };
+                let selected = match select(
+                    wallet,
+                    &request.query,
+                    &stored,
+                    self.agent.has_attester(),
+                    time_s,
+                ) {
+                    Err(HolderError::NoCredential(_)) if !needs_fit => Default::default(),
+                    selected => selected?,
+                };
                 Ok((wallet.verifier_anchors()?, selected))
             })
             .await?;
@@ -134,7 +143,8 @@ impl Holder {
         } else if anchors.is_empty() {
             Some("this device has no trust anchors for verifiers".to_owned())
         } else {
-            trust::check_verifier(&chain, &anchors, clock::now_s())
+            // A verifier must not revive its expired certificate with an earlier date.
+            trust::check_verifier(&chain, &anchors, clock::now_s().max(time_s))
                 .err()
                 .map(|error| error.to_string())
         };
@@ -154,22 +164,32 @@ impl Holder {
         })
     }
 
-    async fn fetch_request(&self, link: &str) -> Result<openid4vp::Received> {
+    /// Also returns the time of the party that gets the answer, by which the request expires.
+    async fn fetch_request(&self, link: &str) -> Result<(openid4vp::Received, u64)> {
         let registered = self.locally(|wallet| Ok(wallet.registered_verifiers()?)).await?;
         let mut link = Link::parse_knowing(link, &registered).map_err(invalid)?;
-        let Some(uri) = link.request_uri().map(str::to_owned) else {
-            return link.read(None, clock::now_s()).map_err(invalid);
+        let uri = link.request_uri().map(str::to_owned);
+        let object = match &uri {
+            Some(uri) => Some(self.fetch_request_object(&mut link, uri).await?),
+            None => None,
         };
+        let read = |time_s| link.read(object.as_deref(), time_s).map_err(invalid);
+        let receiver = read(0)?.request.response_uri;
+        check_link(&uri.unwrap_or_default(), &receiver)?;
+        let time_s = self.agent.time_at(&receiver).await;
+        Ok((read(time_s)?, time_s))
+    }
+
+    async fn fetch_request_object(&self, link: &mut Link, uri: &str) -> Result<Bytes> {
         let form = link.post_form(&mut rng());
         let mut request =
-            form.map_or_else(|| get(&uri, REQUEST_MEDIA_TYPE), |form| post_form(&uri, form))?;
+            form.map_or_else(|| get(uri, REQUEST_MEDIA_TYPE), |form| post_form(uri, form))?;
         request.headers_mut().insert(ACCEPT, HeaderValue::from_static(REQUEST_MEDIA_TYPE));
-        let object = success(&uri, self.agent.fetch(request, REQUEST_MAX, TIMEOUT).await?).map_err(|error| {
-            error.with_outcome("nothing was sent; some verifiers serve a request only once, so ask for a new link")
-        })?;
-        let received = link.read(Some(&object), clock::now_s()).map_err(invalid)?;
-        check_link(&uri, &received.request.response_uri)?;
-        Ok(received)
+        success(uri, self.agent.fetch(request, REQUEST_MAX, TIMEOUT).await?).map_err(|error| {
+            error.with_outcome(
+                "nothing was sent; some verifiers serve a request only once, so ask for a new link",
+            )
+        })
     }
 
     /// If a list does not arrive, the last status counts.
@@ -195,16 +215,20 @@ impl Holder {
     ///
     /// Fails with [`HolderError::NoCredential`], and sends nothing, if a credential has changed or was withdrawn since
     /// the request. Fails with [`HolderError::ShareUsed`], and sends nothing, if this device has no copy of its
-    /// own left; see [`Presentation::allow_borrowed`]. After [`HolderError::Unreachable`] the verifier may have the claims.
+    /// own left; see [`Presentation::allow_borrowed`]. Sends nothing either if this device knows that it is revoked, or
+    /// that the wallet is erased. After [`HolderError::Refused`] the verifier has the claims, and after
+    /// [`HolderError::Unreachable`] it may have them. After any other error it has none.
     ///
     /// A replica first claims the copies in the cluster, and sends nothing if that fails.
     pub async fn present(&self, presentation: Presentation) -> Result<Option<String>> {
         let Presentation { request, asking, choices: agreed, may_borrow, .. } = presentation;
         let (id, has_attester) = (entry_id(), self.agent.has_attester());
         let names = Vec::from_iter(agreed.iter().map(|choice| choice.disclosure.name.clone()));
+        let time_s = self.agent.time_at(&request.response_uri).await;
         // Another presentation may have taken the copies meanwhile.
         let take = |wallet: &mut Wallet| {
-            let (choices, _) = select(wallet, &request.query, &names, has_attester)?;
+            wallet.check_active()?;
+            let (choices, _) = select(wallet, &request.query, &names, has_attester, time_s)?;
             let is_agreed = |(now, before): (&Choice, &Choice)| {
                 (&now.query_id, &now.disclosure.name) == (&before.query_id, &before.disclosure.name)
                     && now.selection.holder_claims() == before.selection.holder_claims()
@@ -222,23 +246,23 @@ impl Holder {
             Ok(choices)
         };
         let choices = self.write_log(names.clone(), take).await?;
-        let (outcome, answer) = match self.sign(&request, &choices).await {
-            Ok(token) => {
-                let answer = self.respond(&request, &Answer::Presentations(token)).await;
-                let outcome = match &answer {
-                    Ok(_) => Outcome::Sent,
-                    Err(HolderError::Unreachable { .. }) => Outcome::Unknown,
-                    Err(_) => Outcome::Failed,
-                };
-                (outcome, answer)
+        let answer = match self.sign(&request, &choices).await {
+            Ok(token) => self.respond(&request, &Answer::Presentations(token)).await,
+            Err(error) => Err(error),
+        };
+        let (outcome, effect) = match &answer {
+            Ok(_) => (Outcome::Sent, ""),
+            Err(HolderError::Refused { .. }) => (Outcome::Failed, "the verifier has the claims"),
+            Err(HolderError::Unreachable { .. }) => {
+                (Outcome::Unknown, "the verifier may have the claims")
             }
             // Such as a user who cancels the prompt of a hardware key.
-            Err(error) => (Outcome::Declined, Err(error)),
+            Err(_) => (Outcome::Declined, "nothing was sent"),
         };
         // The verifier's answer counts, even if the log keeps an unknown outcome.
         let logged = self.log(&id, &asking, &choices, outcome);
-        let _ = Deadline::after(OUTCOME_TIMEOUT).scope(logged).await;
-        answer
+        let _ = Deadline::without_progress(OUTCOME_TIMEOUT).scope(logged).await;
+        answer.map_err(|error| error.with_outcome(effect))
     }
 
     /// Tells the verifier that the user has refused, and logs that. No claim leaves, and no copy is used.
@@ -280,7 +304,8 @@ impl Holder {
         for Choice { query_id, selection, key, .. } in choices {
             let presented = match key.as_ref().filter(|_| selection.holder_key().is_some()) {
                 Some(key) => {
-                    let unsigned = selection.prepare(&challenge, clock::now_s());
+                    let time_s = self.agent.time_at(&request.response_uri).await;
+                    let unsigned = selection.prepare(&challenge, time_s);
                     let signature = self.agent.sign(key, unsigned.message()).await?;
                     unsigned.finish(&signature)
                 }

@@ -12,14 +12,17 @@ use super::handle::{Holder, Result, detached};
 use super::obtain::is_final;
 use crate::credential::access;
 use crate::credential::batch::{self, Batch, DataSet, Holders};
+use crate::deadline::Deadline;
 use crate::openid::{
     Authorization, DEFAULT_CLIENT_ID, Grant, HolderError, Offer, Offered, Registration,
 };
 use crate::runtime::timeout;
-use crate::{Class, Usage, Wallet, clock};
+use crate::{ClientError, Usage, Wallet, clock};
 
 /// The code of a login soon expires, so the wallet waits no longer for the cluster.
 const PULL_TIMEOUT: Duration = Duration::from_secs(5);
+/// The free bytes that the disk must have before an offer is spent.
+const ROOM: usize = 1 << 20;
 /// The most data sets of one configuration that the wallet receives.
 const DATA_SETS_MAX: usize = 64;
 
@@ -83,9 +86,9 @@ pub struct Received {
     pub is_renewable: bool,
     /// Whether the cluster has the record. If not, the next push or update sends it, and a replica keeps trying.
     pub is_pushed: bool,
-    /// Why the issuer has refused this credential, while it gave others. There is a record only if it `is_deferred`.
+    /// Why the issuer has not given this credential, while it gave others. There is a record only if it `is_deferred`.
     pub error: Option<String>,
-    /// Remarks for the user: why the copies have not arrived, or why an older credential stays.
+    /// Remarks for the user: for example, why an older credential stays.
     pub notes: Vec<String>,
 }
 
@@ -115,8 +118,8 @@ impl Holder {
 
     /// Redeems an offer, stores its credentials on this device, and pushes them. Works without the cluster.
     ///
-    /// After a wrong transaction code, call it again. Fails if the issuer refuses all credentials. Unless that refusal is
-    /// final, their records keep the tokens, and an update asks again.
+    /// After a wrong transaction code, call it again. Fails if the requests for all credentials fail. Unless the issuer's
+    /// refusal is final, their records keep the tokens, and an update asks again.
     ///
     /// A replica, which is a wallet in memory with a [saved state](crate::SavedState), fails before it uses the offer if
     /// the keys would be device-bound, or if it cannot reach the cluster.
@@ -128,7 +131,7 @@ impl Holder {
     ) -> Result<Vec<Received>> {
         self.check_storable(offer, options).await?;
         // An offer works once, so the wallet must be usable before.
-        let is_online = self.pull_before_redeeming().await?;
+        let is_online = self.with_room(ROOM, Box::pin(self.pull_before_redeeming())).await?;
         let (transaction_code, login) = match access {
             Access::PreAuthorized { transaction_code } => {
                 (transaction_code.map(str::to_owned), None)
@@ -173,9 +176,13 @@ impl Holder {
             self.wallet.pull().await?;
             return Ok(true);
         }
-        match timeout(PULL_TIMEOUT, self.wallet.pull()).await {
-            Some(Err(error)) if error.class() != Class::Unavailable => Err(error.into()),
-            pulled => Ok(pulled.is_some_and(|pulled| pulled.is_ok())),
+        let silence = Deadline::of_silence(PULL_TIMEOUT);
+        match timeout(PULL_TIMEOUT, silence.scope(self.wallet.pull())).await {
+            Some(Ok(_)) => Ok(true),
+            Some(Err(ClientError::Unavailable(_) | ClientError::Keys(_))) => Ok(false),
+            Some(Err(error)) => Err(error.into()),
+            // The link may only be slow.
+            None => Ok(!silence.has_passed()),
         }
     }
 
@@ -195,12 +202,13 @@ impl Holder {
         for (name, mut batch) in batches {
             let Some(holders) = batch.content.owed_to.clone() else { continue };
             let error = self.obtain(offer.metadata(), &mut batch, &holders).await.err();
+            let mut time_s = clock::now_s();
             if batch.content.issue.is_some() && !batch.may_replace.is_empty() {
                 self.note(&batch.access, std::slice::from_ref(&batch)).await?;
-                self.check_successor(&batch.id).await?;
+                time_s = self.check_successor(&batch.id).await?;
             }
             let (one, refusal) =
-                self.locally(|wallet| conclude(wallet, name, batch, error)).await?;
+                self.locally(|wallet| conclude(wallet, name, batch, error, time_s)).await?;
             names.push(one.name.clone());
             received.push(one);
             refusals.extend(refusal);
@@ -271,12 +279,13 @@ fn data_sets(grant: &Grant, configuration: &str) -> Vec<Option<DataSet>> {
     numbered.map(|(position, identifier)| Some(DataSet { identifier, position })).collect()
 }
 
-/// Stores the result of the first request for a batch. Returns the error too, unless the issuer was only unreachable.
+/// Stores the result of the first request for a batch. Returns the error too.
 fn conclude(
     wallet: &mut Wallet,
     name: String,
     mut batch: Batch,
     error: Option<HolderError>,
+    time_s: u64,
 ) -> Result<(Received, Option<HolderError>)> {
     batch.content.asked_s = None;
     // Meanwhile, another call may have merged, renewed or deleted the record.
@@ -291,10 +300,10 @@ fn conclude(
         None if is_refused => {}
         None => drop(wallet.add_batch(&name, &mut batch)?),
     }
-    wallet.replace_predecessor(&batch.id)?;
+    wallet.replace_predecessor(&batch.id, time_s)?;
     wallet.settle_renewals()?;
 
-    let (survey, mut notes) = (wallet.survey()?, Vec::new());
+    let (survey, mut notes) = (wallet.survey_at(time_s)?, Vec::new());
     let held = survey.held.iter().find(|held| held.batch.id == batch.id);
     let name = held.map_or(name, |held| held.name.clone());
     if let Some((new, old)) = held.and_then(|new| Some((new, survey.predecessors(new).next()?))) {
@@ -312,10 +321,7 @@ fn conclude(
         }
         false => format!("{name:?} keeps the tokens of the offer, and a renewal asks again"),
     };
-    let mut error = error.map(|error| error.with_outcome(&outcome));
-    notes.extend(
-        error.take_if(|it| matches!(it, HolderError::Unreachable { .. })).map(|it| it.to_string()),
-    );
+    let error = error.map(|error| error.with_outcome(&outcome));
     let received = Received {
         name,
         copies: batch.content.issue.iter().map(|issue| issue.copies.len()).sum(),

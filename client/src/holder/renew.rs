@@ -1,13 +1,15 @@
 //! Renewal by refresh token. Many issuers end a grant if a token is used twice, so one attempt of one device uses it.
 //!
-//! 1. A transaction writes a lease beside the tokens. Transactions are linearizable, so one attempt gets it.
-//! 2. That attempt uses the token. It stores the successor on the device, and then in the cluster.
-//! 3. It asks for copies, and stores them in the same way. The transaction that replaces the old ones ends the lease.
+//! 1. A transaction writes a lease record with the tokens. Transactions are linearizable, so one attempt gets it.
+//! 2. That attempt uses the token. It stores the successor on the device, and then in the lease record.
+//! 3. It asks for copies, and stores them on the device. One transaction writes them and the tokens into the
+//!    credential's record, and so ends the lease.
 //!
 //! The old copies stay until then. A device that dies between sending the token and storing the answer loses the
 //! successor. A later attempt takes the lease over and sends the spent token, and the user must log in.
 
 use credentials::status::Status;
+use parking_lot::Mutex;
 
 use super::handle::{Holder, Result, Update, detached};
 use super::obtain::is_final;
@@ -26,9 +28,12 @@ const TAKEOVER_S: u64 = 120;
 /// The same, if another active device may have the successor of the token.
 const TAKEOVER_FROM_OTHER_S: u64 = 3600;
 
+/// A renewal needs room for so many versions of its batches: two notes, the new record, and one to spare.
+const VERSIONS_STORED: usize = 4;
+
 enum Leased {
-    /// With the batches that are still to renew.
-    Yes(Vec<Batch>),
+    /// With the batches that are still to renew, and the time of the lease by both clocks.
+    Yes(Vec<Batch>, (u64, Instant)),
     Busy,
     /// Another attempt has finished meanwhile.
     Needless,
@@ -75,9 +80,9 @@ impl Holder {
                 }
             };
             for first in wanted.iter().filter(|held| held.batch.content.issue.is_none()) {
-                holder.check_successor(&first.batch.id).await?;
+                let time_s = holder.check_successor(&first.batch.id).await?;
                 let names = holder
-                    .locally(|wallet| Ok(wallet.replace_predecessor(&first.batch.id)?))
+                    .locally(|wallet| Ok(wallet.replace_predecessor(&first.batch.id, time_s)?))
                     .await?;
                 if !names.is_empty() {
                     holder.push(names).await?;
@@ -122,10 +127,13 @@ impl Holder {
         };
         // A device that cannot reach the issuer leaves the lease to the others.
         let metadata = self.agent.metadata(&first.batch.source).await?;
-        let (access_id, started) = (&first.batch.access.id, (clock::now_s(), Instant::now()));
+        let access_id = &first.batch.access.id;
+        let bytes: usize = wanted.iter().map(|held| held.batch.encode().len()).sum();
         let lease = Lease { id: new_id(), device: survey.device, may_spend: true };
-        let mut batches = match self.take_lease(wanted, &lease).await {
-            Ok(Leased::Yes(batches)) => batches,
+        let leased =
+            self.with_room(VERSIONS_STORED * bytes, Box::pin(self.take_lease(wanted, &lease)));
+        let (mut batches, started) = match leased.await {
+            Ok(Leased::Yes(batches, started)) => (batches, started),
             Ok(leased) => return Ok(matches!(leased, Leased::Busy)),
             Err(error) => {
                 self.abandon(access_id, &lease).await?;
@@ -157,8 +165,19 @@ impl Holder {
                 async move { holder.share(&access_id).await }
             };
             self.resend(share).await;
+        } else {
+            self.delete_ended_leases().await;
         }
         result.and(shared).map(|()| false)
+    }
+
+    /// A transaction with a large credential has no room for a second change, so this is one of its own. After a
+    /// failure, the next update repeats it.
+    pub(super) async fn delete_ended_leases(&self) {
+        let ended = self.locally(|wallet| Ok(wallet.ended_leases()?)).await;
+        if ended.is_ok_and(|ended| !ended.is_empty()) {
+            let _ = Box::pin(self.transact(|wallet| Ok(wallet.delete_ended_leases()?))).await;
+        }
     }
 
     async fn take_lease(&self, wanted: &[Held], lease: &Lease) -> Result<Leased> {
@@ -170,6 +189,8 @@ impl Holder {
             };
             wanted.iter().any(is_same)
         };
+        let now = || (clock::now_s(), Instant::now());
+        let started = Mutex::new(now());
         let take = |wallet: &Wallet, survey: &Survey, group: &mut [Held]| {
             let is_done = |before: &Held| {
                 group.iter().any(|held| {
@@ -182,6 +203,8 @@ impl Holder {
             } else if is_taken(wallet, survey, &group[0].batch.access)? {
                 return Ok(Some(Leased::Busy));
             }
+            // The transfers before the lease may take any time.
+            *started.lock() = now();
             group.iter_mut().for_each(|held| held.batch.access.set_lease(Some(lease.clone())));
             Ok(None)
         };
@@ -203,7 +226,11 @@ impl Holder {
                 Vec::from_iter(group.into_iter().filter(is_wanted).map(|held| held.batch.clone()));
             let is_own =
                 present.is_some_and(|present| present.id == lease.id) && !batches.is_empty();
-            Ok(refused.unwrap_or(if is_own { Leased::Yes(batches) } else { Leased::Busy }))
+            Ok(refused.unwrap_or(if is_own {
+                Leased::Yes(batches, *started.lock())
+            } else {
+                Leased::Busy
+            }))
         })
         .await
     }
@@ -308,10 +335,11 @@ impl Holder {
             for (held, before) in
                 group.iter_mut().zip(before).filter(|(held, _)| held.is_shared == is_shared)
             {
-                if held.pass_status_on()
-                    | held.is_behind
-                    | (held.batch.access.version != before.batch.access.version)
-                {
+                let has_news =
+                    held.is_behind || held.batch.access.version != before.batch.access.version;
+                if has_news && held.has_shared_lease() && !held.lacks_content {
+                    wallet.store_lease(held)?;
+                } else if held.pass_status_on() || has_news {
                     wallet.store_batch(&held.name, &held.batch)?;
                 }
             }

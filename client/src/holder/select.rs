@@ -52,7 +52,7 @@ pub(super) struct Choice {
     pub(super) key: Option<Key>,
     /// Id of the issue, and index of the copy.
     pub(super) copy: Option<(String, usize)>,
-    /// Whether the copy is borrowed. A single copy is meant for repeated use, and needs no permission.
+    /// Whether the copy is borrowed. A single copy that is meant for repeated use needs no permission.
     pub(super) needs_permission: bool,
 }
 
@@ -72,15 +72,20 @@ pub(super) fn records(wallet: &Wallet) -> Result<Vec<Record>> {
 /// Answers a query. Among equal credentials, a preferred one wins, then one with an unused copy, then the first by name.
 ///
 /// An optional credential is chosen only if it is preferred, and answers no other part. Also returns the names of those
-/// that could be added so.
+/// that could be added so. `time_s` is the verifier's time.
 pub(super) fn select(
     wallet: &Wallet,
     query: &Query,
     preferred: &[String],
     has_attester: bool,
+    time_s: u64,
 ) -> Result<(Vec<Choice>, Vec<String>)> {
-    let chooser =
-        Chooser { wallet, survey: wallet.survey()?, records: records(wallet)?, has_attester };
+    let chooser = Chooser {
+        wallet,
+        survey: wallet.survey_at(time_s)?,
+        records: records(wallet)?,
+        has_attester,
+    };
     let (mut best, mut reasons) = (BTreeMap::new(), Vec::new());
     for wanted in query.credentials() {
         let mut choices = Vec::new();
@@ -183,7 +188,7 @@ impl Chooser<'_> {
         else {
             return Ok(Err("is bound to another device".into()));
         };
-        let check = self.wallet.credentials().status(record)?;
+        let check = self.wallet.credentials().status_at(record, self.survey.now_s)?;
         let status = check.as_ref().map(|check| check.status);
         if let Some(status @ (Status::Expired | Status::Revoked | Status::Suspended)) = status {
             return Ok(Err(format!("is {status}")));
@@ -231,8 +236,8 @@ impl Chooser<'_> {
             alternatives: Vec::new(),
         };
         let issue = held.and_then(|held| held.batch.content.issue.as_ref());
-        let needs_permission =
-            copy_use == CopyUse::Borrowed && issue.is_some_and(|issue| issue.copies.len() > 1);
+        let needs_permission = copy_use == CopyUse::Borrowed
+            && issue.is_some_and(|issue| issue.copies.len() > 1 || issue.policy.is_once_only);
         let query_id = query.id().to_owned();
         Ok(Ok(Choice { query_id, disclosure, selection, key, copy, needs_permission }))
     }

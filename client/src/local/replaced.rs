@@ -14,7 +14,7 @@ use types::{MemberId, RecordId, Secret};
 use super::table::{Batch, Table};
 use super::{Change, Local, LocalChange, LocalError, META, Result};
 use crate::clock;
-use crate::naming::REISSUE;
+use crate::naming::{BATCH_KIND, REISSUE};
 
 const LABELS: Table<u64, &[u8]> = Table::new("replaced");
 const VALUES: Table<u64, &[u8]> = Table::new("replaced values");
@@ -282,13 +282,22 @@ impl Local {
     }
 }
 
-/// The record of a device-bound credential is useless without its file, which no other device can remove.
+/// The record of an imported device-bound credential is useless without its file, which no other device can remove.
+/// The record of a received one tells where to get it again.
 fn is_worth_keeping(record: &Record, next: Option<&Record>) -> bool {
-    let stays_in = |next: &Record| {
-        (&record.kind, &record.body, &record.fields) == (&next.kind, &next.body, &next.fields)
-            && record.conflicts.iter().all(|conflict| next.conflicts.contains(conflict))
-    };
-    !record.is_reserved() && record.policy != REISSUE && !next.is_some_and(stays_in)
+    !record.is_reserved()
+        && (record.policy != REISSUE || record.kind == BATCH_KIND)
+        && !next.is_some_and(|next| stays_in(record, next))
+}
+
+/// Whether an undo from `next` to `record` would bring nothing back.
+pub(crate) fn stays_in(record: &Record, next: &Record) -> bool {
+    let is_same = (&record.kind, &record.body, &record.fields)
+        == (&next.kind, &next.body, &next.fields)
+        && record.conflicts.iter().all(|conflict| next.conflicts.contains(conflict));
+    #[cfg(feature = "credentials")]
+    let is_same = is_same || crate::credential::batch::Batch::is_routine(record, next);
+    is_same
 }
 
 fn row_name(table: Table<u64, &[u8]>, number: u64) -> String {

@@ -3,8 +3,10 @@
 pub(super) mod batches;
 pub(super) mod export;
 mod files;
+mod leases;
 mod migration;
 pub(super) mod presentations;
 pub(super) mod status;
 mod succession;
 pub(super) mod survey;
+mod undo;

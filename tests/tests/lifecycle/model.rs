@@ -2,7 +2,7 @@
 //! that fails.
 
 use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -71,6 +71,8 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 struct Run {
     disk: Arc<MemoryStore>,
     events: Arc<AtomicI64>,
+    /// The largest value for which the disk has room.
+    room: AtomicUsize,
     /// The next answers, the last one first. `None` stands for that of the issuer.
     answers: Mutex<Vec<Option<Answer>>>,
     http: reqwest::Client,
@@ -96,6 +98,13 @@ impl Store for Run {
 
     fn write(&self, changes: Vec<RowChange>, is_durable: bool) -> Result<(), StoreError> {
         survives(&self.events)?;
+        if changes
+            .iter()
+            .flat_map(|it| &it.value)
+            .any(|it| it.len() > self.room.load(Ordering::SeqCst))
+        {
+            return Err("the disk is full".into());
+        }
         self.disk.write(changes, is_durable)
     }
 }
@@ -135,6 +144,7 @@ impl Device {
         let run = Arc::new(Run {
             disk: disk.clone(),
             events: events.clone(),
+            room: usize::MAX.into(),
             answers: Mutex::default(),
             http: http(),
         });
@@ -371,4 +381,22 @@ async fn after_a_crash_at_any_point_of_an_issuance_the_offer_or_its_record_gives
     }
     // The token response was lost on its way, or before it reached the disk.
     assert_eq!(lost, 2);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_full_disk_spends_neither_an_offer_nor_a_token() {
+    let scene = Scene::new().await;
+    let Device { holder, run, .. } = scene.devices(1).await.0.remove(0);
+    let offer = holder.offer(&scene.world.offer()).await.unwrap();
+    let (access, options) =
+        (Access::PreAuthorized { transaction_code: None }, ReceiveOptions::default());
+    run.room.store(8 << 10, Ordering::SeqCst);
+
+    let received = holder.receive(&offer, access, &options).await;
+    let renewed = holder.renew(NAME).await;
+
+    assert_eq!([received.unwrap_err().code(), renewed.unwrap_err().code()], ["storage_failed"; 2]);
+    run.room.store(usize::MAX, Ordering::SeqCst);
+    holder.receive(&offer, access, &options).await.unwrap();
+    assert!(matches!(holder.renew(NAME).await, Ok(Update::Renewed { .. })));
 }

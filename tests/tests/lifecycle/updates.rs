@@ -18,6 +18,7 @@ use crate::lifecycle::support::{ERIKA, World, query};
 mod copies;
 mod policies;
 mod replicas;
+mod undo;
 
 struct Device {
     wallet: SharedWallet,
@@ -327,4 +328,41 @@ async fn all_formats_of_batches_and_of_the_log_open() {
         serde_json::to_string(&serde_json::from_str::<LogEntry>(entry).unwrap()).unwrap(),
         entry
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_device_that_knows_of_its_revocation_or_of_the_erasure_presents_nothing() {
+    let world = World::start().await;
+    for cause in ["member_inactive", "erased"] {
+        let (phone, code) = Device::with(&world, OfferOptions::default()).await;
+        let tablet = Device::add(&world, &code).await;
+        let asked = world.verifier.ask(&query(Format::SdJwt, &["family_name"])).await;
+        let agreed = phone.holder.request(&asked.link).await.unwrap();
+        match cause {
+            "erased" => tablet.wallet.erase(&code).await.unwrap(),
+            _ => tablet.wallet.revoke(phone.wallet.device()).await.map(drop).unwrap(),
+        }
+
+        phone.wallet.pull().await.unwrap_err();
+
+        assert_eq!(phone.holder.present(agreed).await.unwrap_err().code(), cause);
+        assert_eq!(phone.holder.request(&asked.link).await.unwrap_err().code(), cause);
+        assert_eq!(phone.wallet.transactions().unwrap(), []);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_renewal_writes_the_credential_once_also_while_another_device_watches() {
+    let world = World::start().await;
+    let (phone, code) = Device::with(&world, OfferOptions::default()).await;
+    let mut updates = Device::add(&world, &code).await.holder.updates();
+    let version = || phone.wallet.info("pid").unwrap().version;
+    let before = version();
+
+    world.issuer.update(ERIKA, json!({ "family_name": "Gabler" })).await.unwrap();
+    while !matches!(next(&mut updates).await, Update::Renewed { .. }) {}
+    phone.wallet.pull().await.unwrap();
+    phone.renews("pid").await;
+
+    assert_eq!(version(), before + 2);
 }

@@ -107,9 +107,6 @@ pub(super) async fn run(
     let sent = output.waiting("the verifier", holder.present(presentation)).await;
     migration::update(&wallet, output).await;
     let redirect_uri = sent.map_err(|error| match error {
-        HolderError::Unreachable { .. } => {
-            Failure::from(error).context("the verifier may have the claims")
-        }
         HolderError::ShareUsed(_) => {
             Failure::from(error).context("--yes needs `renew NAME` first, or --allow-borrowed")
         }

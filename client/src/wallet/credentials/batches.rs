@@ -8,11 +8,13 @@ use std::ops::Deref;
 
 use credentials::openid4vp::RegisteredVerifier;
 use credentials::status::{Status, TrustAnchors};
+use rand::RngExt;
 use serde::{Deserialize, Serialize};
-use sync::record::Record;
+use sync::random::rng;
+use sync::record::{Conflict, Record};
 
-use super::presentations;
 use super::survey::{Held, Survey};
+use super::{leases, presentations};
 use crate::credential::batch::{self, Batch, Reading, Readings};
 use crate::credential::filing::{FIELD_VALID_FROM, FIELD_VALID_UNTIL, Filing, REISSUE};
 use crate::error::Result;
@@ -21,6 +23,7 @@ use crate::wallet::api::handles::Credentials;
 use crate::wallet::records::edit::is_private;
 use crate::{RecordInfo, clock};
 
+const ROOM_ROW: &str = "room";
 const RENEWALS_NOTE: &str = "renewals";
 const VERIFIERS_NOTE: &str = "verifier anchors";
 const REGISTERED_NOTE: &str = "registered verifiers";
@@ -69,14 +72,23 @@ impl Wallet {
 
     /// Reads all received credentials that this device has.
     pub(crate) fn survey(&self) -> Result<Survey> {
+        self.survey_at(clock::now_s())
+    }
+
+    pub(crate) fn survey_at(&self, now_s: u64) -> Result<Survey> {
         let (mut held, mut log, mut unsent_log) = (Vec::new(), BTreeMap::new(), Vec::new());
-        let mut versions = self.renewals()?.unsent;
+        let (mut versions, mut leased) = (self.renewals()?.unsent, Vec::new());
         for RecordInfo { id, record, changed, .. } in self.readable_records()? {
             let Some(record) = record else { continue };
             let entries = presentations::entries(&record);
             unsent_log.extend((changed && !entries.is_empty()).then(|| record.name.clone()));
             log.extend(entries);
             let Some(mut batch) = self.stored_batch(&record)? else { continue };
+            if record.name.starts_with(leases::PREFIX) {
+                let aside = record.conflicts.iter().filter_map(Conflict::record);
+                leased.extend(aside.filter_map(|value| Batch::of(&value)).chain([batch]));
+                continue;
+            }
             let is_it = |at_head: Record| {
                 Batch::read(&at_head.body).is_some_and(|sent| sent.id == batch.id)
             };
@@ -96,6 +108,7 @@ impl Wallet {
                 is_changed: changed,
                 is_new,
                 is_behind,
+                lacks_content: is_behind,
                 has_all_records: !batch
                     .access
                     .records
@@ -107,11 +120,15 @@ impl Wallet {
             });
         }
         for held in &mut held {
+            for version in &leased {
+                held.is_behind |= held.batch.absorb(version) && !held.has_shared_lease();
+            }
             for version in &versions {
+                held.lacks_content |= held.batch.lacks_content_of(version);
                 held.is_behind |= held.batch.absorb(version);
             }
             // A wrong clock must not change the record, so this is no reason to store it.
-            held.batch.advance(clock::now_s());
+            held.batch.advance(now_s);
             held.readings = self.readings(&held.batch)?;
         }
         held.sort_by(|one, other| one.name.cmp(&other.name));
@@ -126,7 +143,7 @@ impl Wallet {
             unsent_log,
             membership: self.known()?.membership.clone(),
             device: self.device().to_string(),
-            now_s: clock::now_s(),
+            now_s,
         })
     }
 
@@ -163,6 +180,13 @@ impl Wallet {
             Some(held) => self.store_batch(&held.name, &held.batch),
             None => Ok(()),
         }
+    }
+
+    /// Occupies so many bytes of the disk until the next call. They are random, because some disks compress.
+    pub(crate) fn reserve_room(&self, bytes: usize) -> Result<()> {
+        let mut filler = vec![0_u8; bytes];
+        rng().fill(&mut filler[..]);
+        Ok(self.local.set_row(ROOM_ROW, (bytes > 0).then_some(&filler))?)
     }
 
     pub(crate) fn renewals(&self) -> Result<Renewals> {

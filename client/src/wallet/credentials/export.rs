@@ -173,7 +173,10 @@ impl<W: Deref<Target = Wallet>> Transfer<W> {
                 .as_ref()
                 .and_then(|survey| survey.held.iter().find(|it| it.name == record.name));
             let mut file = self.wallet.credentials().bound_file(&record)?;
-            match held.filter(|held| held.is_behind).map(|held| held.batch.encode()) {
+            match held
+                .filter(|held| held.is_behind || held.has_shared_lease())
+                .map(|held| held.batch.encode())
+            {
                 Some(newest) if file.is_some() => file = Some(Secret::new(newest)),
                 Some(newest) => *record.body = newest,
                 None => {}

@@ -19,7 +19,6 @@ use crate::credential::{BATCH_KIND, Filed, Filing, Format, Item, Prospect, Refil
 use crate::error::{ClientError, Result};
 use crate::wallet::Wallet;
 use crate::wallet::api::handles::Credentials;
-use crate::wallet::exchange::connection::ERASED_NOTE;
 use crate::wallet::records::edit::is_private;
 
 /// The items of a file, each converted or with the reason why it is not.
@@ -229,8 +228,7 @@ impl<W: Deref<Target = Wallet>> Credentials<W> {
 
     /// Returns a function that tells the [`Prospect`] of a record. Works offline.
     pub fn prospects(self) -> Result<impl FnMut(&RecordInfo) -> Result<Prospect>> {
-        let is_erased = self.wallet.known()?.membership.erased()
-            || self.wallet.local.note(ERASED_NOTE)? == Some(true);
+        let is_erased = self.wallet.knows_of_erasure()?;
         let is_refused = self.wallet.local.is_refused()?;
         let mut keys: Option<(BTreeMap<String, Prospect>, Prospect)> = None;
         Ok(move |info: &RecordInfo| {

@@ -13,8 +13,9 @@ use sync::record::{Conflict, Record};
 use types::MemberId;
 
 use crate::credential::Moment;
-use crate::error::Result;
+use crate::error::{Refusal, Result};
 use crate::wallet::api::handles::Credentials;
+use crate::wallet::exchange::connection::ERASED_NOTE;
 use crate::wallet::{PAGES, Wallet};
 
 const PAGE_ENTRIES: usize = 100;
@@ -92,6 +93,23 @@ pub(in crate::wallet) fn entries(record: &Record) -> BTreeMap<String, LogEntry> 
 }
 
 impl Wallet {
+    pub(super) fn knows_of_erasure(&self) -> Result<bool> {
+        Ok(self.known()?.membership.erased() || self.local.note(ERASED_NOTE)? == Some(true))
+    }
+
+    /// Fails if this device knows that it is revoked, or that the wallet is erased. Works offline.
+    pub(crate) fn check_active(&self) -> Result<()> {
+        if self.knows_of_erasure()? {
+            Err(Refusal::Erased.into())
+        } else if self.local.is_refused()?
+            || self.known()?.membership.active(&self.device()).is_none()
+        {
+            Err(Refusal::NotActive(self.device()).into())
+        } else {
+            Ok(())
+        }
+    }
+
     /// Adds an entry, or replaces the one with this id. Ids sort by time.
     pub(crate) fn log_presentation(&mut self, id: &str, entry: &LogEntry) -> Result<()> {
         for number in 1_u64.. {

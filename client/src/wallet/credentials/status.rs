@@ -29,10 +29,15 @@ const LISTS_AT_ONCE: usize = 4;
 impl<W: Deref<Target = Wallet>> Credentials<W> {
     /// The status of a credential by its dates and the last refresh. `None` for other records. Works offline.
     pub fn status(&self, record: &Record) -> Result<Option<Check>> {
+        self.status_at(record, clock::now_s())
+    }
+
+    pub(crate) fn status_at(&self, record: &Record, now_s: u64) -> Result<Option<Check>> {
         if !is_credential(record) {
             return Ok(None);
         }
-        let survey = if record.kind == BATCH_KIND { Some(self.wallet.survey()?) } else { None };
+        let survey =
+            if record.kind == BATCH_KIND { Some(self.wallet.survey_at(now_s)?) } else { None };
         let held = survey.as_ref().and_then(|survey| survey.find(&record.name));
         let item = match held {
             Some(held) => Item::of_stored(&record.name, &held.batch.encode()),
@@ -59,7 +64,7 @@ impl<W: Deref<Target = Wallet>> Credentials<W> {
             Some(details) => (details.valid_from, details.valid_until),
             None => (field(FIELD_VALID_FROM), field(FIELD_VALID_UNTIL)),
         };
-        let is_past = |moment: Moment| moment.unix_s() <= clock::now_s() as i64;
+        let is_past = |moment: Moment| moment.unix_s() <= now_s as i64;
         if check.status != Status::Revoked && until.is_some_and(is_past) {
             (check.status, check.note) = (Status::Expired, None);
         } else if check.status == Status::Valid && !from.is_none_or(is_past) {

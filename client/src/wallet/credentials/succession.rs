@@ -41,7 +41,11 @@ impl Wallet {
         if held.batch.has_joined {
             return Ok(self.local.set_device_file(&held.name, None)?);
         }
-        self.delete(&held.name)
+        let last = self.local.replaced()?.into_keys().max();
+        self.delete(&held.name)?;
+        // The user has deleted nothing, so there is nothing to undo.
+        self.local.purge_replaced(|number, _| Some(number) > last)?;
+        Ok(())
     }
 
     /// Lets a new batch replace one of the first `count` records in the series of `name`. Returns the names of those
@@ -79,8 +83,8 @@ impl Wallet {
     }
 
     /// Moves a batch into the record of the one that it may replace. Returns the names of the changed records.
-    pub(crate) fn replace_predecessor(&mut self, id: &str) -> Result<Vec<String>> {
-        let survey = self.survey()?;
+    pub(crate) fn replace_predecessor(&mut self, id: &str, now_s: u64) -> Result<Vec<String>> {
+        let survey = self.survey_at(now_s)?;
         let Some(new) = survey.held.iter().find(|held| held.batch.id == id) else {
             return Ok(Vec::new());
         };

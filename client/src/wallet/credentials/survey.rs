@@ -37,8 +37,10 @@ pub(crate) struct Held {
     pub(crate) is_changed: bool,
     /// Whether the cluster has no version of the batch yet.
     pub(crate) is_new: bool,
-    /// Whether the record lacks a part of `batch`.
+    /// Whether the record lacks a part of `batch` that no lease record has for it.
     pub(crate) is_behind: bool,
+    /// Whether it lacks more than a change of the tokens.
+    pub(crate) lacks_content: bool,
     /// Whether this device stores every record with the batch's tokens. Otherwise a refresh would leave a spent one there.
     pub(crate) has_all_records: bool,
     /// This device's own readings of the status lists.
@@ -73,6 +75,11 @@ impl fmt::Display for Due {
 }
 
 impl Held {
+    /// Whether changes of the tokens go into a lease record.
+    pub(crate) fn has_shared_lease(&self) -> bool {
+        self.is_shared && self.batch.access.lease.is_some()
+    }
+
     fn reading(&self, uri: &str) -> Option<&Reading> {
         let shared = self.batch.content.issue.as_ref()?.status.get(uri);
         shared.into_iter().chain(self.readings.get(uri)).max_by_key(|reading| reading.rank())
@@ -98,7 +105,9 @@ impl Held {
 
     /// Copies this device's verified changes of the status into the batch. Returns whether there were any.
     pub(crate) fn pass_status_on(&mut self) -> bool {
-        let Some(issue) = self.batch.content.issue.as_mut().filter(|_| self.is_shared) else {
+        // The end of a lease writes the record anyway.
+        let is_due = self.is_shared && !self.has_shared_lease();
+        let Some(issue) = self.batch.content.issue.as_mut().filter(|_| is_due) else {
             return false;
         };
         let mut has_news = false;

@@ -136,6 +136,11 @@ impl Wallet {
     /// gets a record of its own. Fails with [`Refusal::NoSuchRecord`] or [`Usage::ReservedName`].
     pub fn delete(&mut self, name: &str) -> Result<()> {
         check_unreserved(name)?;
+        self.delete_any(name)
+    }
+
+    /// Like [`Wallet::delete`], also for reserved names.
+    pub(in crate::wallet) fn delete_any(&mut self, name: &str) -> Result<()> {
         let found = self.info(name)?;
         let name = found.record.as_ref().map_or(name, |record| &record.name);
         #[cfg(feature = "credentials")]

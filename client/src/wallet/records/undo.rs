@@ -6,8 +6,9 @@ use sync::record::Record;
 use types::MemberId;
 
 use crate::clock;
-use crate::error::{Refusal, Result};
-use crate::local::replaced::{Cause, Label};
+use crate::error::{Refusal, Result, Usage};
+use crate::local::replaced::{Cause, Label, stays_in};
+use crate::naming::{BATCH_KIND, REISSUE};
 use crate::wallet::Wallet;
 
 /// A value that a record had on this device within the last 30 days.
@@ -83,8 +84,23 @@ impl Wallet {
     /// See [`crate::SharedWallet::undo`].
     pub(in crate::wallet) fn undo(&mut self, number: u64) -> Result<String> {
         let mut record = self.replaced_value(number)?;
-        // The present record stays where its policy has put it.
-        while self.is_elsewhere(&record.name)? {
+        let successor = self.successor_of(&record)?;
+        if let Some(name) = successor.as_ref().filter(|name| **name != record.name) {
+            return Ok(name.clone());
+        }
+        record.conflicts.retain(|it| it.record().is_none_or(|value| value.kind != BATCH_KIND));
+        if record.kind == BATCH_KIND
+            && record.policy != REISSUE
+            && !self.make_restorable(&mut record)?
+        {
+            let problem = "is a received credential that this program cannot restore";
+            return Err(Usage::Record { name: record.name, problem }.into());
+        }
+        // The present record stays where its policy has put it. Another received credential stays too, because a second
+        // undo would not return its tokens.
+        while self.is_elsewhere(&record.name)?
+            || successor.is_none() && self.has_other_batch(&record)?
+        {
             record.name = crate::naming::with_remark(&record.name, "restored");
         }
         let present = self.find(&record.name)?;
@@ -96,6 +112,13 @@ impl Wallet {
             wallet.replace_record(present, record)?;
             wallet.drop_unreadable(&name).map(|_| name)
         })?
+    }
+
+    /// Whether the wallet has a kept value again.
+    fn is_back(&self, number: u64) -> Result<bool> {
+        let kept = self.replaced_value(number)?;
+        Ok(self.find_record(&kept.name)?.is_some_and(|present| stays_in(&kept, &present))
+            || self.successor_of(&kept)?.is_some_and(|name| name != kept.name))
     }
 
     /// See [`crate::SharedWallet::purge`].
@@ -143,14 +166,7 @@ impl Wallet {
                 }
                 cause => [cause.author(self.device())].into(),
             };
-            // A deleted record that the owner has restored has ended no value.
-            let is_back = label.is_deleted
-                && self.find_record(&label.name)?.is_some_and(|it| {
-                    self.replaced_value(number)
-                        .is_ok_and(|kept| kept.fields == it.fields && kept.body == it.body)
-                });
-            if is_back || !authors.iter().any(|author| author.is_none_or(|author| author == device))
-            {
+            if !authors.iter().any(|author| author.is_none_or(|author| author == device)) {
                 settled.insert(label.name);
             } else if !settled.contains(&label.name) {
                 let by = authors.first().copied().flatten().filter(|_| authors.len() == 1);
@@ -160,6 +176,7 @@ impl Wallet {
                 );
             }
         }
+        replaced.retain(|_, value| !self.is_back(value.number).unwrap_or(false));
         writers.retain(|name, writer| {
             *writer == device && !replaced.contains_key(name) && !settled.contains(name)
         });
@@ -167,5 +184,21 @@ impl Wallet {
             replaced: replaced.into_values().collect(),
             written: writers.into_keys().collect(),
         })
+    }
+}
+
+/// This build cannot read received credentials, so it neither restores nor replaces them.
+#[cfg(not(feature = "credentials"))]
+impl Wallet {
+    fn successor_of(&self, _: &Record) -> Result<Option<String>> {
+        Ok(None)
+    }
+
+    fn make_restorable(&self, _: &mut Record) -> Result<bool> {
+        Ok(false)
+    }
+
+    fn has_other_batch(&self, kept: &Record) -> Result<bool> {
+        Ok(self.find_record(&kept.name)?.is_some_and(|present| present.kind == BATCH_KIND))
     }
 }

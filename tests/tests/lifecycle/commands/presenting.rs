@@ -131,3 +131,32 @@ async fn the_user_chooses_among_credentials_whose_claims_cannot_forge_lines() {
     assert_eq!(lines(&sent)[0]["credentials"][0]["alternatives"], json!(["other"]));
     assert!(world.verifier.result(&asked).await.to_string().contains("Erika"));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_wrong_clock_stops_neither_receive_nor_renew_nor_present() {
+    let Some(library) = testkit::libfaketime() else { return };
+    let world = World::start().await;
+    let (phone, anchors) = (Device::create(&world).await, world.anchor_file());
+    // Further back, the certificate of the new cluster is not valid yet.
+    for shift in ["+90", "-90", "+10m", "-10m", "+3d"] {
+        let run = async |args: &[&str]| {
+            let mut command = phone.command(&[&["--json"], args].concat());
+            command
+                .env("LD_PRELOAD", &library)
+                .env("FAKETIME", shift)
+                .env("DONT_FAKE_MONOTONIC", "1");
+            tests::run(command).await.succeeded()
+        };
+        let offer =
+            world.issuer.offer(OfferOptions { lifetime_s: 3600, ..OfferOptions::default() });
+        let asked = world.verifier.ask(&query(Format::SdJwt, &["given_name"])).await;
+
+        let received = run(&["receive", &offer, "--name", "pid"]).await;
+        let renewed = run(&["renew", "pid"]).await;
+        run(&["present", &asked.link, "--yes", "--verifier-anchors", text(&anchors)]).await;
+
+        assert_eq!(received["received"][0]["name"], "pid", "{shift}");
+        assert_eq!(renewed["updates"][0]["update"], "renewed", "{shift}");
+        assert_eq!(world.verifier.result(&asked).await["result"], "valid", "{shift}");
+    }
+}

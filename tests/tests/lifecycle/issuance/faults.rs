@@ -9,7 +9,7 @@ use serde_json::json;
 
 use super::scene::Scene;
 use super::{assert_fails, assert_presents, assert_renewed, new_wallet, receive};
-use crate::lifecycle::support::{ERIKA, PASSING_FAULTS, World, answer, refusal};
+use crate::lifecycle::support::{ERIKA, PASSING_FAULTS, World, answer, query, refusal};
 
 const NAME: &str = "Specimen PID";
 
@@ -140,4 +140,51 @@ async fn an_export_has_the_renewal_that_waits_for_the_cluster() {
     let moved = new_wallet(&world.cluster).await;
     moved.import_available(&file, password.reveal().as_str()).await.unwrap();
     assert_renewed(Scene::new(world.issuer.clone(), &moved).holder.renew(NAME).await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn receive_fails_after_a_server_error_and_a_renewal_collects_the_copies() {
+    let world = World::start().await;
+    let scene = Scene::new(world.issuer.clone(), &new_wallet(&world.cluster).await);
+    scene.filter(|it| (it.uri().path() == "/credential").then(|| answer(500, "")));
+
+    assert_fails(scene.receive().await, "unreachable", "keeps the tokens");
+
+    scene.filter(|_| None);
+    assert_renewed(scene.holder.renew(NAME).await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_failure_after_the_claims_have_left_says_so() {
+    let world = World::start().await;
+    let wallet = new_wallet(&world.cluster).await;
+    let holder = wallet.holder(HolderOptions::default()).unwrap();
+    receive(&holder, &world.offer()).await.unwrap();
+    let scene = Scene::new(world.issuer.clone(), &wallet);
+    for (status, code, text) in [
+        (400, "http_400", "has the claims"),
+        (302, "http_302", "has the claims"),
+        (500, "unreachable", "may have the claims"),
+    ] {
+        let asked = world.verifier.ask(&query(Format::SdJwt, &["given_name"])).await;
+        let agreed = holder.request(&asked.link).await.unwrap();
+        scene.filter(move |_| Some(answer(status, "")));
+
+        assert_fails(scene.holder.present(agreed).await, code, text);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_date_of_cached_metadata_does_not_date_a_proof() {
+    let world = World::start().await;
+    let scene = Scene::new(world.issuer.clone(), &new_wallet(&world.cluster).await);
+    scene.rule(|path, response| {
+        if path.contains(".well-known") {
+            response.headers_mut().insert("date", "Sun, 06 Nov 1994 08:49:37 GMT".parse().unwrap());
+        }
+    });
+
+    scene.receive().await.unwrap();
+
+    assert_renewed(scene.holder.renew(NAME).await);
 }

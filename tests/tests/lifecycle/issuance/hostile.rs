@@ -206,6 +206,10 @@ async fn a_throttled_renewal_ends_its_lease_and_one_in_doubt_keeps_it() {
         assert_fails(scene.holder.renew(&name).await, "unreachable", &status.to_string());
 
         let batch: Value = serde_json::from_slice(&wallet.get(&name).unwrap().body).unwrap();
+        let lease =
+            wallet.get(&format!("holdfast/leases/{}", batch["access"]["id"].as_str().unwrap()));
+        assert_eq!(lease.is_ok(), keeps_lease, "after {status}");
+        let batch = lease.map_or(batch, |lease| serde_json::from_slice(&lease.body).unwrap());
         assert_eq!(batch["access"]["lease"].is_object(), keeps_lease, "after {status}");
     }
 }

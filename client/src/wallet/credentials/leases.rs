@@ -1,0 +1,45 @@
+//! Lease records. While tokens are leased, their changes go into a small record, and the copies are not sent again.
+//!
+//! That record is a batch without copies. Earlier versions take it for another credential of the same offer, so they
+//! respect its lease and use its tokens.
+
+use sync::record::Record;
+
+use super::survey::Held;
+use crate::credential::batch::KIND;
+use crate::error::Result;
+use crate::wallet::Wallet;
+
+/// The id of the tokens follows it.
+pub(super) const PREFIX: &str = "holdfast/leases/";
+/// Field with the name of the credential whose sharing the record has.
+const FIELD_RECORD: &str = "record";
+
+impl Wallet {
+    pub(crate) fn store_lease(&mut self, Held { name, batch, .. }: &Held) -> Result<()> {
+        let body = batch.only_access(self.id().to_string()).encode();
+        let mut record = Record::new(KIND, format!("{PREFIX}{}", batch.access.id), body);
+        record.fields.insert(FIELD_RECORD.into(), name.clone());
+        record.sharing = self.get(name)?.sharing;
+        self.replace_record(self.find(&record.name)?, record)
+    }
+
+    /// Names of the lease records that no credential needs any more.
+    pub(crate) fn ended_leases(&self) -> Result<Vec<String>> {
+        let (survey, mut ended) = (self.survey()?, Vec::new());
+        let needs_it = |held: &&Held| held.is_behind || held.batch.access.lease.is_some();
+        for record in self.readable_records()?.filter_map(|info| info.record) {
+            if let Some(access_id) = record.name.strip_prefix(PREFIX)
+                && !survey.group(access_id).iter().any(needs_it)
+                && !record.fields.get(FIELD_RECORD).map_or(Ok(false), |it| self.is_elsewhere(it))?
+            {
+                ended.push(record.name);
+            }
+        }
+        Ok(ended)
+    }
+
+    pub(crate) fn delete_ended_leases(&mut self) -> Result<()> {
+        self.ended_leases()?.iter().try_for_each(|name| self.delete_any(name))
+    }
+}
