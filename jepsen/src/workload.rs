@@ -97,7 +97,9 @@ impl Workload {
         context.workload = self.name();
         context.keys = Arc::default();
         let nodes = context.access.endpoints.len();
-        for number in 0..nodes.max(2) {
+        let clients =
+            if matches!(self, Workload::Mobile) { mobile::CASES.len() } else { nodes.max(2) };
+        for number in 0..clients {
             let context = context.clone();
             match (self, number) {
                 (Workload::Register, 0..2) => running.spawn(register::run(context)),
@@ -107,9 +109,7 @@ impl Workload {
                 (Workload::Devices, 0..2) => running.spawn(devices::run(context, number)),
                 (Workload::Kv, 0) => running.spawn(kv::run(context)),
                 (Workload::Control, 0) => running.spawn(control::run(context)),
-                (Workload::Mobile, case) if case < mobile::CASES.len() => {
-                    running.spawn(mobile::run(context, case))
-                }
+                (Workload::Mobile, case) => running.spawn(mobile::run(context, case)),
                 _ => break,
             };
         }

@@ -34,6 +34,8 @@ const LABEL_BYTES: u64 = 3 << 10;
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Label {
     pub(crate) name: String,
+    /// The version that the record had at the head.
+    pub(crate) version: u64,
     pub(crate) is_deleted: bool,
     /// When this device first had the value, and when it last had it.
     pub(crate) since_ms: u64,
@@ -46,7 +48,7 @@ pub(crate) struct Label {
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub(crate) enum Cause {
     LocalEdit,
-    /// One of the commits after the first head and up to the second. The signer is known if it is only one.
+    /// One of the commits after the first head and up to the second. `signer` is its author, if that is known.
     Commits {
         after: u64,
         until: u64,
@@ -195,8 +197,10 @@ impl Local {
         next: Option<&Record>,
         cause: Cause,
     ) -> Result<Option<(Label, Secret)>> {
-        let (record, is_changed) = match self.record(id) {
-            Ok(Some(super::RecordInfo { record: Some(record), changed, .. })) => (record, changed),
+        let (record, version, is_changed) = match self.record(id) {
+            Ok(Some(super::RecordInfo { record: Some(record), version, changed, .. })) => {
+                (record, version, changed)
+            }
             // A damaged value must not stop its replacement.
             Ok(_) | Err(LocalError::Damaged(_)) => return Ok(None),
             Err(error) => return Err(error),
@@ -213,6 +217,7 @@ impl Local {
             LABEL_BYTES + types::padding::padded_size(data.len()).unwrap_or(data.len()) as u64;
         let label = Label {
             name: record.name,
+            version,
             is_deleted: next.is_none(),
             since_ms,
             until_ms,
@@ -252,12 +257,7 @@ impl Local {
             }
         }
         for (number, (label, data)) in new {
-            let label = Secret::new(serde_json::to_vec(&label).map_err(std::io::Error::from)?);
-            batch.insert(
-                LABELS,
-                number,
-                &*self.cipher.encrypt_row(&row_name(LABELS, number), label.expose())?,
-            );
+            self.write_label(batch, number, &label)?;
             batch.insert(
                 VALUES,
                 number,
@@ -265,6 +265,22 @@ impl Local {
             );
         }
         write_totals(batch, &totals)
+    }
+
+    pub(crate) fn relabel(&self, labels: &[(u64, Label)]) -> Result<()> {
+        self.write(|batch| {
+            labels.iter().try_for_each(|(number, label)| self.write_label(batch, *number, label))
+        })
+    }
+
+    fn write_label(&self, batch: &mut Batch, number: u64, label: &Label) -> Result<()> {
+        let label = Secret::new(serde_json::to_vec(label).map_err(std::io::Error::from)?);
+        batch.insert(
+            LABELS,
+            number,
+            &*self.cipher.encrypt_row(&row_name(LABELS, number), label.expose())?,
+        );
+        Ok(())
     }
 
     /// Computes them again if their row is damaged.
@@ -312,4 +328,20 @@ fn remove(batch: &mut Batch, number: u64) {
 fn write_totals(batch: &mut Batch, totals: &Totals) -> Result<()> {
     batch.insert(META, TOTALS_ROW, &serde_json::to_vec(totals).map_err(std::io::Error::from)?);
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_layouts_are_frozen() {
+        let frozen = concat!(
+            r#"[{"name":"a","version":1,"is_deleted":true,"since_ms":2,"until_ms":3,"#,
+            r#""cause":{"Commits":{"after":4,"until":5,"signer":null}},"bytes":6},"#,
+            r#""LocalEdit",{"last_number":7,"bytes":8,"oldest_ms":9}]"#,
+        );
+        let parsed: (Label, Cause, Totals) = serde_json::from_str(frozen).unwrap();
+        assert_eq!(serde_json::to_string(&parsed).unwrap(), frozen);
+    }
 }

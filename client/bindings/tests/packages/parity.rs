@@ -61,6 +61,7 @@ const EXCEPTIONS: &[(&str, &str)] = &[
         "constructors and accessors of data that is a record or an error",
     ),
     ("Client.load_released_js", "only the class `Wallet` of TypeScript has such saves"),
+    (".note_received", "for an `Http` of the caller, which only Rust can supply"),
     (".replay_issuance", "the hidden entry of a fuzz target"),
     ("Filing.* .with_remark", "steps of `add_file`"),
     ("MemoryStore.* DirectoryStore.*", "`Storage` selects these stores"),

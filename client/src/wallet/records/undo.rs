@@ -7,6 +7,7 @@ use types::MemberId;
 
 use crate::clock;
 use crate::error::{Refusal, Result, Usage};
+use crate::local::AtHead;
 use crate::local::replaced::{Cause, Label, stays_in};
 use crate::naming::{BATCH_KIND, REISSUE};
 use crate::wallet::Wallet;
@@ -143,6 +144,8 @@ impl Wallet {
         since_s: u64,
     ) -> Result<DeviceChanges> {
         self.refresh().await?;
+        let mut writers = self.last_writers().await?;
+        self.note_authors(&writers)?;
         let mut kept = self.kept()?;
         kept.retain(|_, label| label.until_ms / 1000 >= since_s);
         let unsigned = kept.values().filter_map(|label| match label.cause {
@@ -150,13 +153,6 @@ impl Wallet {
             _ => None,
         });
         let signers = self.audit().signers(unsigned.min().unwrap_or(u64::MAX)).await?;
-        let ids = Vec::from_iter(self.known()?.entries.iter().map(|entry| entry.id));
-        let mut writers = BTreeMap::new();
-        for (id, writer) in self.ask_writers(&ids).await? {
-            let record = self.local.at_head(&id)?.and_then(|found| found.record);
-            writers
-                .extend(record.filter(|it| !it.is_reserved()).map(|record| (record.name, writer)));
-        }
 
         let (mut replaced, mut settled) = (BTreeMap::new(), BTreeSet::new());
         for (number, label) in kept.into_iter().rev() {
@@ -177,13 +173,44 @@ impl Wallet {
             }
         }
         replaced.retain(|_, value| !self.is_back(value.number).unwrap_or(false));
-        writers.retain(|name, writer| {
+        writers.retain(|name, (writer, _)| {
             *writer == device && !replaced.contains_key(name) && !settled.contains(name)
         });
         Ok(DeviceChanges {
             replaced: replaced.into_values().collect(),
             written: writers.into_keys().collect(),
         })
+    }
+
+    /// The writer and the version of each record by its name. The writer is the word of the cluster.
+    async fn last_writers(&mut self) -> Result<BTreeMap<String, (MemberId, u64)>> {
+        let ids = Vec::from_iter(self.known()?.entries.iter().map(|entry| entry.id));
+        let mut writers = BTreeMap::new();
+        for (id, writer) in self.ask_writers(&ids).await? {
+            if let Some(AtHead { version, record: Some(record) }) = self.local.at_head(&id)?
+                && !record.is_reserved()
+            {
+                writers.insert(record.name, (writer, version));
+            }
+        }
+        Ok(writers)
+    }
+
+    /// If one write has followed a kept value, stores its author. A new encryption would hide it.
+    fn note_authors(&self, writers: &BTreeMap<String, (MemberId, u64)>) -> Result<()> {
+        let newest =
+            self.kept()?.into_iter().map(|(number, label)| (label.name.clone(), (number, label)));
+        let mut known = Vec::new();
+        for (name, (number, mut label)) in BTreeMap::from_iter(newest) {
+            if let Cause::Commits { signer: signer @ None, .. } = &mut label.cause
+                && let Some((writer, version)) = writers.get(&name).filter(|_| !label.is_deleted)
+                && *version == label.version + 1
+            {
+                *signer = Some(*writer.as_bytes());
+                known.push((number, label));
+            }
+        }
+        Ok(self.local.relabel(&known)?)
     }
 }
 
