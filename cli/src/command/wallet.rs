@@ -148,7 +148,11 @@ enum WalletCommand {
 
 pub(crate) async fn run(args: WalletArgs, output: &Output) -> Result<(), Failure> {
     let command = Box::pin(run_command(args.command, &args.profile, output));
-    args.profile.progress.show_during(command, output).await
+    args.profile
+        .progress
+        .show_during(command, output)
+        .await
+        .map_err(|failure| args.profile.explain(failure))
 }
 
 async fn run_command(

@@ -4,7 +4,7 @@ use super::progress::ProgressLine;
 use super::region::{self, Label, RegionArgs};
 use crate::{failure::Failure, output::Output, passphrase};
 use client::{
-    Client, ClientError, Deadlines, ProfileError, Protection, Region, Secret, Settings,
+    Class, Client, ClientError, Deadlines, ProfileError, Protection, Region, Secret, Settings,
     SharedWallet, Snapshot, Storage, WalletId,
 };
 use std::{
@@ -93,6 +93,13 @@ impl ProfileArgs {
         let followed = client.clone();
         self.progress.follow(move || followed.progress());
         Ok(client)
+    }
+
+    pub(super) fn explain(&self, failure: Failure) -> Failure {
+        match self.deadline.is_some() && failure.exit_code() == Class::Unavailable.exit_code() {
+            true => failure.advise("over a slow link, leave out --deadline"),
+            false => failure,
+        }
     }
 
     fn deadlines(&self) -> Deadlines {
