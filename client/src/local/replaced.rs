@@ -20,6 +20,8 @@ const LABELS: Table<u64, &[u8]> = Table::new("replaced");
 const VALUES: Table<u64, &[u8]> = Table::new("replaced values");
 /// Row of `meta` with the [`Totals`].
 const TOTALS_ROW: &str = "replaced";
+/// Row of `meta` with a recent time of the cluster, in Unix milliseconds.
+const TIME_ROW: &str = "cluster time";
 
 const DAY_MS: u64 = 24 * 3_600_000;
 const KEPT_MS: u64 = 30 * DAY_MS;
@@ -139,6 +141,18 @@ impl Local {
         Ok(gone.len())
     }
 
+    /// Stores the time of a node, at most once a day.
+    pub(crate) fn note_cluster_time(&self, time_ms: u64) -> Result<()> {
+        match self.cluster_time_ms()?.unwrap_or(0).abs_diff(time_ms) < DAY_MS {
+            true => Ok(()),
+            false => self.set_row(TIME_ROW, Some(&time_ms.to_be_bytes())),
+        }
+    }
+
+    pub(super) fn cluster_time_ms(&self) -> Result<Option<u64>> {
+        Ok(self.row(TIME_ROW)?.and_then(|row| row.try_into().ok()).map(u64::from_be_bytes))
+    }
+
     pub(crate) fn purge_expired(&self, now_ms: u64) -> Result<()> {
         // An hour late, so that a steady writer does not scan the labels with each call.
         let is_due = |oldest_ms| now_ms.saturating_sub(oldest_ms) >= KEPT_MS + DAY_MS / 24;
@@ -208,11 +222,11 @@ impl Local {
         if !is_worth_keeping(&record, next) {
             return Ok(None);
         }
-        let (until_ms, data) = (clock::now_ms(), Secret::new(record.encode().to_vec()));
-        let since_ms = match self.arrival(id)? {
-            _ if is_changed => until_ms,
-            arrival => arrival.map_or(0, |arrival| arrival.time_ms),
-        };
+        let arrived_ms = self.arrival(id)?.map_or(0, |arrival| arrival.time_ms);
+        // A clock that is behind must not shorten the 30 days.
+        let until_ms = clock::now_ms().max(self.cluster_time_ms()?.unwrap_or(arrived_ms));
+        let since_ms = if is_changed { until_ms } else { arrived_ms };
+        let data = Secret::new(record.encode().to_vec());
         let bytes =
             LABEL_BYTES + types::padding::padded_size(data.len()).unwrap_or(data.len()) as u64;
         let label = Label {

@@ -130,7 +130,8 @@ impl Local {
     }
 
     fn note_arrivals(&self, batch: &mut Batch, update: &Update<'_>) -> Result<()> {
-        let (before, now_ms) = (self.current()?, clock::now_ms());
+        let (before, now_ms) =
+            (self.current()?, clock::now_ms().max(self.cluster_time_ms()?.unwrap_or(0)));
         for Fresh { entry, data } in update.fresh {
             let mut time_ms = now_ms;
             match before.as_ref().and_then(|before| before.entries.get(&entry.id)) {

@@ -134,7 +134,9 @@ impl Wallet {
     /// Removes the values that this device must no longer keep. One wrong clock alone removes none.
     pub(super) fn purge_due(&self) -> Result<()> {
         self.purge_withdrawn()?;
-        Ok(self.local.purge_expired(clock::now_ms().min(self.client.node_time_ms()))?)
+        let node_ms @ 1.. = self.client.node_time_ms() else { return Ok(()) };
+        self.local.note_cluster_time(node_ms)?;
+        Ok(self.local.purge_expired(clock::now_ms().min(node_ms))?)
     }
 
     /// See [`crate::SharedWallet::changes_by`].

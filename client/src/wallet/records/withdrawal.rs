@@ -58,7 +58,10 @@ impl Wallet {
                 continue;
             };
             if data.is_empty() {
-                names.insert(record.name.clone());
+                // A later write, such as a new encryption, takes nothing more.
+                if !self.local.is_omitted(&entry.id).unwrap_or(false) {
+                    names.insert(record.name.clone());
+                }
             } else if record.is_reserved() && record.fields.contains_key(FIELD) {
                 let earlier = stored(&entry.id);
                 let earlier = BTreeSet::from_iter(earlier.iter().flat_map(listed));

@@ -169,3 +169,34 @@ async fn kept_values_go_with_their_record_or_their_time() {
         assert_eq!(kept(&tablet), ["card=good", "licence=good"][2 - left..], "{event}");
     }
 }
+
+#[tokio::test]
+async fn a_new_encryption_does_not_carry_out_the_policy_of_a_thief() {
+    let (_fake, tablet, phone, _) = scene().await;
+    tablet.set_scope(Scope::Synced).await.unwrap();
+    phone.put(record("card", "junk")).await.unwrap();
+    phone
+        .share("card", Sharing { policy: SyncPolicy::BackupOnly, ..Sharing::default() })
+        .await
+        .unwrap();
+    phone.push().await.unwrap();
+
+    tablet.revoke(phone.device()).await.unwrap();
+    tablet.reencrypt().await.unwrap();
+    tablet.pull().await.unwrap();
+
+    assert_eq!(undo_device(&tablet, &phone).await, ["card (restored)"]);
+}
+
+#[tokio::test]
+async fn a_clock_that_is_behind_does_not_shorten_the_time() {
+    let (_fake, mut wallet, _) = create().await;
+    push(&mut wallet, "card", "good").await;
+    let right_ms = crate::clock::now_ms() + 40 * 24 * 3_600_000;
+    wallet.local.note_cluster_time(right_ms).unwrap();
+
+    wallet.delete("card").unwrap();
+    wallet.local.purge_expired(right_ms).unwrap();
+
+    assert_eq!(wallet.replaced().unwrap().len(), 1);
+}
