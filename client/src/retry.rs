@@ -57,6 +57,7 @@ impl Blocked {
         let advice = match status.as_u16() {
             404 | 408 | 421 | 425 | 429 | 499 => return None,
             407 => "check the user and password in HTTPS_PROXY",
+            413 => "ask its operator to allow requests of 20 MB",
             300..400 | 511 => "log in to this network, or check the endpoint",
             400..500 => "use another network, or ask its operator to allow this endpoint",
             _ => return None,

@@ -134,6 +134,15 @@ impl tower::Service<Request<Body>> for Channel {
             if !response.status().is_success() && !response.headers().contains_key("grpc-status") {
                 return Err(status_of_http(response.status()));
             }
+            if response
+                .headers()
+                .get("content-type")
+                .is_some_and(|it| it.as_bytes().starts_with(b"text/html"))
+            {
+                return Err(Status::unavailable(
+                    "a web page answers in place of the node; log in to this network, or check the endpoint",
+                ));
+            }
             Deadline::note_life();
             let mut received = 0;
             Ok(response.map(|body| {
