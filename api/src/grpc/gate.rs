@@ -32,7 +32,10 @@ use super::grant::{Grant, OPEN_HEADER};
 use super::trace::incoming;
 use super::{Handlers, commit_size};
 use crate::body;
-use crate::upload::{Upload, partial::PartialUploads};
+use crate::upload::{
+    Upload,
+    partial::{self, PartialUploads},
+};
 
 /// Copies of a message in memory: as received, decoded, and encoded again if forwarded.
 const GRPC_MEMORY_FACTOR: usize = 3;
@@ -111,10 +114,12 @@ impl RequestGate {
         };
         let (permit, mut deadline, mut request) = self.admit(method, &info, request, began).await?;
         let grant = request.extensions().get::<Grant>().cloned();
+        let mut named_body = None;
         if method.priority == Priority::Write {
             let upload = self.upload(&info, &permit, commit_size::bytes_max(method.path));
             let body = upload.receive(&mut request, &mut deadline).await?;
             commit_size::check(&body)?;
+            named_body = partial::parse(request.headers()).map(|(id, _)| (id, body.clone()));
             *request.body_mut() = body.into();
         }
         let mut response =
@@ -132,7 +137,12 @@ impl RequestGate {
             Some(status) if status.code() != Grpc::Ok && detail_of(&status).is_none() => {
                 Err(with_detail(status))
             }
-            Some(_) => Ok(response),
+            Some(_) => {
+                if let Some((id, body)) = named_body {
+                    self.partial_uploads.keep(id, body.into());
+                }
+                Ok(response)
+            }
             None => {
                 if let Some(grant) = grant {
                     grant.add_to(response.headers_mut(), &self.handlers)?;

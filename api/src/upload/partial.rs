@@ -1,4 +1,4 @@
-//! The bodies of uploads that are not complete, so that a client can continue after a broken connection.
+//! The bodies of uploads that broke off or were refused, so that a client need not send the same bytes again.
 //!
 //! The client names its upload by a random id: `prefer: upload=ID.OFFSET`. Any gRPC request with that preference gets
 //! the header `holdfast-received` with the bytes that this node has. The bodies are a cache: the oldest go at its limit.
@@ -62,6 +62,17 @@ impl PartialUploads {
         Ok(PartialBody { cache: Some(self), bytes })
     }
 
+    /// Keeps a complete body. After a conflict, the next commit can begin with the same records.
+    pub(crate) fn keep(&self, id: u128, body: Vec<u8>) {
+        let mut uploads = lock(&self.uploads);
+        // The client may have begun its next attempt.
+        if uploads.iter().all(|(known, _)| *known != id) {
+            uploads.push_back((id, Arc::new(Mutex::new(Some(body)))));
+        }
+        drop(uploads);
+        self.trim();
+    }
+
     fn trim(&self) {
         let mut uploads = lock(&self.uploads);
         let ended_bytes = |bytes: &Bytes| (Arc::strong_count(bytes) == 1).then(|| length(bytes));
@@ -100,7 +111,8 @@ impl Drop for PartialBody<'_> {
     }
 }
 
-fn parse(headers: &HeaderMap) -> Option<(u128, usize)> {
+/// The id and the offset of an upload.
+pub(crate) fn parse(headers: &HeaderMap) -> Option<(u128, usize)> {
     let (id, offset) = preference(headers, "upload=")?.split_once('.')?;
     u128::from_str_radix(id, 16).ok().zip(offset.parse().ok())
 }

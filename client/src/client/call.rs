@@ -31,15 +31,20 @@ impl Client {
         attempt: impl FnMut(NodeIndex) -> Attempt<T>,
     ) -> Result<T> {
         let kept = || wallet.map_or(0, |wallet| self.broken_pulls().resumptions(wallet));
-        self.call_in_detail(self.deadlines.attempt, wallet, &kept, attempt)
-            .await
-            .map_err(|failed| failed.error)
+        self.call_in_detail(
+            (self.nodes().first(wallet), self.deadlines.attempt),
+            wallet,
+            &kept,
+            attempt,
+        )
+        .await
+        .map_err(|failed| failed.error)
     }
 
-    /// `silence` is the limit of the first attempt. `kept` grows if a failed attempt has got further than all before it.
+    /// `first` has node and limit of the first attempt. `kept` grows if a failed attempt has got further than all before it.
     pub(super) async fn call_in_detail<T: Reply>(
         &self,
-        silence: Duration,
+        first: (NodeIndex, Duration),
         wallet: Option<&WalletId>,
         kept: &(dyn Fn() -> usize + Sync),
         attempt: impl FnMut(NodeIndex) -> Attempt<T>,
@@ -59,7 +64,7 @@ impl Client {
             kept,
             unreachable: Unreachable::default(),
         };
-        deadline.scope(call.run(silence, attempt)).await
+        deadline.scope(call.run(first, attempt)).await
     }
 }
 
@@ -79,11 +84,10 @@ struct Call<'a> {
 impl Call<'_> {
     async fn run<T: Reply>(
         mut self,
-        mut silence: Duration,
+        (mut node, mut silence): (NodeIndex, Duration),
         mut attempt: impl FnMut(NodeIndex) -> Attempt<T>,
     ) -> Result<T, CallError> {
         let (client, nodes, wallet) = (self.client, self.client.nodes(), self.wallet);
-        let mut node = nodes.first(wallet);
         let (mut last, mut corrected_dates, mut timeouts, mut slow_failures) = (None, 0, 0, 0);
         loop {
             let (began, kept) = (Instant::now(), (self.kept)());

@@ -22,29 +22,56 @@ pub(crate) enum Method<'a> {
     Heal { token: &'a str, is_whole: bool },
 }
 
+/// A [`v1::PushRequest`] whose envelopes come first. Protobuf merges the parts into one commit.
+#[derive(Clone, Message)]
+struct PushInParts {
+    #[prost(message, repeated, tag = "1")]
+    parts: Vec<v1::Commit>,
+    #[prost(bool, tag = "2")]
+    receipt: bool,
+}
+
 impl Client {
     /// Sends a signed commit. Returns the receipt of a push, if the caller wants one and the cluster gives one.
+    ///
+    /// `last` is the upload of the caller's last push. One with the same envelopes continues it.
     pub(crate) async fn send_commit(
         &self,
         commit: &Commit,
         method: Method<'_>,
         wants_receipt: bool,
         meter: Option<Meter>,
+        last: &mut Option<Arc<Resumable>>,
     ) -> Result<Option<String>, CallError> {
-        let (wallet, commit) = (commit.head.head().wallet, Some(commit.into()));
+        let (wallet, mut commit) = (commit.head.head().wallet, v1::Commit::from(commit));
+        let meter = meter.unwrap_or_else(|| self.transfers().upload(wallet, commit.encoded_len()));
+        let whole = || Arc::new(Resumable::new(Default::default(), usize::MAX));
         match method {
             Method::Create { token } => {
-                let request = v1::CreateRequest { commit, registration_token: token.into() };
-                self.upload(wallet, "/holdfast.v1.Wallets/Create", request, meter).await
+                let request =
+                    v1::CreateRequest { commit: Some(commit), registration_token: token.into() };
+                self.upload(wallet, "/holdfast.v1.Wallets/Create", request, meter, whole()).await
             }
             Method::Push => {
-                let request = v1::PushRequest { commit, receipt: wants_receipt };
-                self.upload(wallet, "/holdfast.v1.Wallets/Push", request, meter).await
+                let envelopes = std::mem::take(&mut commit.envelopes);
+                let records = v1::Commit { envelopes: envelopes.clone(), ..Default::default() };
+                let stable_bytes = records.encoded_len();
+                let request = PushInParts { parts: vec![records, commit], receipt: wants_receipt };
+                // The body begins with its length.
+                let start = (request.encoded_len(), envelopes);
+                last.take_if(|last| last.start != start);
+                let upload = last
+                    .get_or_insert_with(|| Arc::new(Resumable::new(start, stable_bytes)))
+                    .clone();
+                self.upload(wallet, "/holdfast.v1.Wallets/Push", request, meter, upload).await
             }
             Method::Heal { token, is_whole } => {
-                let request =
-                    v1::HealRequest { commit, registration_token: token.into(), whole: is_whole };
-                self.upload(wallet, "/holdfast.v1.Healing/Heal", request, meter).await
+                let request = v1::HealRequest {
+                    commit: Some(commit),
+                    registration_token: token.into(),
+                    whole: is_whole,
+                };
+                self.upload(wallet, "/holdfast.v1.Healing/Heal", request, meter, whole()).await
             }
         }
     }
@@ -54,20 +81,22 @@ impl Client {
         wallet: WalletId,
         path: &'static str,
         message: impl Message + Clone + 'static,
-        meter: Option<Meter>,
+        meter: Meter,
+        upload: Arc<Resumable>,
     ) -> Result<Option<String>, CallError> {
         let (Deadlines { attempt, overall, .. }, bytes) = (self.deadlines, message.encoded_len());
         // The cluster replaces a frozen leader long before an attempt ends. A slow leader gets its time at the retry.
         let silence =
             if bytes <= SMALL_BYTES && attempt <= overall / 2 { attempt / 5 * 3 } else { attempt };
-        let meter = meter.unwrap_or_else(|| self.transfers().upload(wallet, bytes));
-        let upload = Arc::new(Resumable::new(meter));
-        let kept = || upload.furthest();
-        let reply = self.call_in_detail::<v1::PushReply>(silence, Some(&wallet), &kept, |node| {
-            let mut request = Request::new(message.clone());
-            request.extensions_mut().insert(upload.clone());
-            Box::pin(unary(self.methods.channel(node), path, request))
-        });
+        let holder = upload.node().and_then(|url| self.nodes().find(&url));
+        let (first, kept) =
+            (holder.unwrap_or_else(|| self.node_for(&wallet)), || upload.furthest());
+        let reply =
+            self.call_in_detail::<v1::PushReply>((first, silence), Some(&wallet), &kept, |node| {
+                let mut request = Request::new(message.clone());
+                request.extensions_mut().insert((upload.clone(), meter.clone()));
+                Box::pin(unary(self.methods.channel(node), path, request))
+            });
         Ok(reply.await?.receipt)
     }
 }

@@ -1,5 +1,12 @@
 //! The exchange with the cluster: pulls, commits and watches.
 
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use sync::draft::Envelopes;
+
+use crate::methods::grpc::upload::Resumable;
+
 pub(super) mod ancestry;
 pub(super) mod commit;
 pub(super) mod connection;
@@ -17,4 +24,7 @@ pub(super) mod whole;
 pub(super) struct State {
     /// The limit for which the cluster refused the last commit, if it named one.
     exceeded_quota: Option<proto::v1::QuotaDetail>,
+    /// The records of the last commit and their upload, until a commit is accepted.
+    envelopes: Mutex<Envelopes>,
+    upload: Option<Arc<Resumable>>,
 }

@@ -1,12 +1,16 @@
 //! Builds commits of this device: membership links, encrypted records, and the signed head.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use crypto::{CryptoError, MemberKeys, WalletKey, sign_head, sign_link};
 use types::commit::RecordHeader;
+use types::hash::sha256;
 use types::ids::{HeadHash, LinkHash, MemberId, RecordId, WalletId};
 use types::{
-    Add, Commit, Entries, Envelope, FollowRefused, Frontier, Genesis, Head, Link, LinkPayload,
-    Member, Membership, Revoke, Secret, SignedLink, Suite, limits, padding::padded_size,
+    Add, Commit, Entries, Entry, Envelope, EnvelopeHeader, FollowRefused, Frontier, Genesis, Head,
+    Link, LinkPayload, Member, Membership, Revoke, Secret, SignedLink, Suite, limits,
+    padding::padded_size,
 };
 
 use crate::error::{Refusal, Result, Violation};
@@ -19,6 +23,9 @@ const RECORDS_ROOM: usize = 3840 << 10;
 
 /// Bytes of records with which a series of commits begins. A broken link loses no more than that.
 pub const COMMIT_BYTES: usize = 264 << 10;
+
+/// A commit of this size is simply sent again.
+pub const SMALL_BYTES: usize = 40 << 10;
 
 /// The membership chain with new links at its end.
 pub struct Chain {
@@ -161,7 +168,27 @@ pub struct RecordChanges {
     bytes: usize,
 }
 
+/// The envelopes of the last large draft, by the hash of their header and their plaintext.
+#[derive(Default)]
+pub struct Envelopes(BTreeMap<[u8; 32], (Entry, Bytes)>);
+
 impl RecordChanges {
+    /// Takes over the `earlier` envelopes of unchanged records, and replaces `earlier`. A node that has refused them for
+    /// a conflict still has their bytes.
+    pub fn reuse(&mut self, earlier: &mut Envelopes) {
+        if self.bytes <= SMALL_BYTES {
+            return;
+        }
+        let mut last = std::mem::take(&mut earlier.0);
+        for (fresh, envelope) in &mut self.written {
+            let content = sha256([&envelope[..EnvelopeHeader::LEN], fresh.data.expose()]);
+            if let Some(same) = last.remove(&content) {
+                (fresh.entry, *envelope) = same;
+            }
+            earlier.0.insert(content, (fresh.entry, envelope.clone()));
+        }
+    }
+
     /// Whether one push has room for another change with so many bytes.
     pub fn has_room(&self, bytes: usize) -> bool {
         self.fits(bytes, RECORDS_ROOM)
@@ -197,7 +224,7 @@ impl RecordChanges {
     }
 
     /// The entry that a written record will have.
-    pub(crate) fn entry(&self, id: &RecordId) -> Option<types::Entry> {
+    pub(crate) fn entry(&self, id: &RecordId) -> Option<Entry> {
         self.written.iter().map(|(fresh, _)| fresh.entry).rfind(|entry| entry.id == *id)
     }
 

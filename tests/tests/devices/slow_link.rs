@@ -160,3 +160,25 @@ async fn an_upload_leaves_a_node_that_freezes() {
     cluster.kill(0);
     assert_equal(phone, laptop).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_record_is_uploaded_once_although_another_device_keeps_writing() {
+    let Scene { link, phone, laptop, .. } = &scene(1).await;
+    link.limit(125_000);
+    put(phone, "pushed", 500_000).await;
+    let writing = async {
+        loop {
+            laptop.key_value().put("busy", "").await.unwrap();
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+    };
+    let uploads = async {
+        phone.push().await.unwrap();
+        phone.key_value().put("by a transaction", vec![7; 500_000]).await.unwrap();
+    };
+
+    tokio::select! { () = uploads => {}, () = writing => {} }
+
+    assert!(link.uploaded() < 1_200_000, "{}", link.uploaded());
+    assert_eq!(laptop.key_value().get("pushed").await.unwrap().unwrap().value[..], [7; 500_000]);
+}

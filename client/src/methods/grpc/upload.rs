@@ -7,11 +7,11 @@
 //!
 //! A transport such as `fetch` takes the body at once. Its probes show that the node is alive.
 //!
-//! The node keeps the start of a commit whose connection broke. Its answer to a probe says how much it has, and the next
-//! attempt sends only the rest.
+//! The node keeps the start of a commit that broke off or lost a race. Its answer to a probe says how much it has, and
+//! the next attempt sends only the rest.
 
 use std::pin::pin;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -20,6 +20,7 @@ use futures::future::{Either, select};
 use futures::{StreamExt, TryStreamExt, stream};
 use http_body::Frame;
 use http_body_util::{BodyExt, StreamBody};
+use parking_lot::Mutex;
 use prost::Message;
 use proto::convert::detail_of;
 use rand::RngExt;
@@ -46,18 +47,24 @@ const PROBE_LEAD: Duration = Duration::from_millis(5);
 /// For so many bytes, a node gets the time of one more attempt to store them.
 const STORED_BYTES: usize = 4 << 20;
 
-/// The attempts at one commit share this, as an extension of their requests.
+/// The attempts to upload the same records share this. With a [`Meter`], it is an extension of their requests.
 pub(crate) struct Resumable {
+    /// The length and the envelopes with which each of their bodies begins, and the bytes that those cover.
+    pub(crate) start: (usize, Vec<Bytes>),
+    stable_bytes: usize,
     id: OnceLock<u128>,
-    meter: Meter,
-    /// Whether the last attempt ended without an answer of its node.
-    was_interrupted: AtomicBool,
+    /// The node of the last attempt, if it may have kept bytes.
+    node: Mutex<Option<String>>,
     furthest: AtomicUsize,
 }
 
 impl Resumable {
-    pub(crate) fn new(meter: Meter) -> Self {
-        Self { id: OnceLock::new(), meter, was_interrupted: false.into(), furthest: 0.into() }
+    pub(crate) fn new(start: (usize, Vec<Bytes>), stable_bytes: usize) -> Self {
+        Self { start, stable_bytes, id: OnceLock::new(), node: None.into(), furthest: 0.into() }
+    }
+
+    pub(crate) fn node(&self) -> Option<String> {
+        self.node.lock().clone()
     }
 
     /// The most bytes that a node has had.
@@ -98,12 +105,20 @@ pub(super) async fn send_paced<R: Message + Default + 'static>(
     let flow = Arc::new(Flow { released: watch::Sender::new(Some(0)), taken: 0.into() });
     let resumable = request.extensions_mut().remove();
     let upload = Upload { channel: channel.clone(), flow: flow.clone(), resumable, size, silence };
-    if let Some(resumable) = &upload.resumable {
-        if resumable.was_interrupted.swap(true, Relaxed) {
-            flow.taken.store(upload.probe(0).await, Relaxed);
+    // Otherwise probe and request would each wait for a handshake with a frozen node.
+    if let Some(handshake) = channel.binding(Duration::MAX) {
+        handshake.await?;
+        Deadline::note_life();
+    }
+    let mut offset = 0;
+    if let Some((resumable, meter)) = &upload.resumable {
+        let is_retry = resumable.node.lock().replace(channel.node.to_string()).is_some();
+        if is_retry {
+            offset = upload.probe(0).await.min(resumable.stable_bytes);
         }
-        resumable.name_in(&mut request, flow.taken.load(Relaxed));
-        resumable.meter.set(flow.taken.load(Relaxed));
+        flow.taken.store(offset, Relaxed);
+        resumable.name_in(&mut request, offset);
+        meter.set(offset);
     }
     request.extensions_mut().insert(WrapBody(Arc::new(move |body| flow.clone().pace(body))));
     let following = pin!(timeout(longest, upload.follow()));
@@ -111,9 +126,12 @@ pub(super) async fn send_paced<R: Message + Default + 'static>(
         Either::Left(_) => Err(Status::deadline_exceeded(Failure::timeout().why)),
         Either::Right((reply, _)) => reply,
     };
-    // A proxy may send probe and request to different nodes, so the attempt after a refusal sends all bytes.
-    if let (Some(resumable), Err(status)) = (&upload.resumable, &reply) {
-        resumable.was_interrupted.store(detail_of(status).is_none(), Relaxed);
+    // A proxy may send probe and request to different nodes, so the next attempt sends all bytes.
+    if let (Some((resumable, _)), Err(status)) = (&upload.resumable, &reply)
+        && offset > 0
+        && detail_of(status).is_some_and(|detail| detail.code == "unavailable")
+    {
+        *resumable.node.lock() = None;
     }
     reply
 }
@@ -121,7 +139,7 @@ pub(super) async fn send_paced<R: Message + Default + 'static>(
 struct Upload {
     channel: Channel,
     flow: Arc<Flow>,
-    resumable: Option<Arc<Resumable>>,
+    resumable: Option<(Arc<Resumable>, Meter)>,
     size: usize,
     silence: Duration,
 }
@@ -185,7 +203,7 @@ impl Upload {
     /// Sends a probe behind so many bytes, as far as that is known. Returns the bytes that the node says it has.
     async fn probe(&self, behind: usize) -> usize {
         let mut request = Request::new(());
-        self.resumable.iter().for_each(|resumable| resumable.name_in(&mut request, 0));
+        self.resumable.iter().for_each(|(resumable, _)| resumable.name_in(&mut request, 0));
         let Some((_, headers)) = probe(self.channel.clone(), request, self.silence).await else {
             return 0;
         };
@@ -193,9 +211,11 @@ impl Upload {
         let received =
             headers.get("holdfast-received").and_then(|it| it.to_str().ok()?.parse().ok());
         let received = received.unwrap_or(0).min(self.size);
-        if let Some(resumable) = self.resumable.as_ref().filter(|_| received.max(behind) > 0) {
+        if let Some((resumable, meter)) =
+            self.resumable.as_ref().filter(|_| received.max(behind) > 0)
+        {
             resumable.furthest.fetch_max(received, Relaxed);
-            resumable.meter.set(received.max(behind));
+            meter.set(received.max(behind));
         }
         received
     }

@@ -99,8 +99,9 @@ impl Wallet {
     pub(in crate::wallet) fn sign_commit(
         &self,
         chain: Chain,
-        changes: RecordChanges,
+        mut changes: RecordChanges,
     ) -> Result<Draft> {
+        changes.reuse(&mut self.exchange.envelopes.lock());
         Ok(draft::commit(self.known.as_deref(), chain, changes, &self.member, clock::now_s())?)
     }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crypto::MemberKeys;
 use futures::future::BoxFuture;
-use sync::draft::{COMMIT_BYTES, Chain, RecordChanges};
+use sync::draft::{COMMIT_BYTES, Chain, RecordChanges, SMALL_BYTES};
 use types::{Commit, HeadHash, RecordId};
 
 use super::commit::Pending;
@@ -19,8 +19,6 @@ use crate::progress::Meter;
 use crate::runtime::Instant;
 use crate::wallet::{PAGES, PartialPush, PushReport, Wallet};
 
-/// A commit of this size is neither divided nor replaced.
-const SMALL_BYTES: usize = 40 << 10;
 /// After a commit that took less time, the next one may be larger.
 const QUICK: Duration = Duration::from_secs(1);
 
@@ -153,7 +151,7 @@ impl Wallet {
                 Err(ClientError::Unavailable(Unavailable::Unknown { .. }))
                     if push.divisible.is_some() && !self.client.deadline().has_passed() =>
                 {
-                    push.replaces_stored = true;
+                    (push.replaces_stored, push.room) = (true, push.divisible.unwrap_or(0) / 2);
                     continue;
                 }
                 Err(error) if push.replaced.is_some() || report.commits > 0 => {
@@ -182,9 +180,7 @@ impl Wallet {
 
     /// Returns `None` if the head contains all local changes.
     fn next_commit(&mut self, push: &mut Push) -> Result<Option<Pending>> {
-        if let Some(bytes) = push.divisible.take() {
-            push.room = bytes / 2;
-        }
+        push.divisible = None;
         let replaces = std::mem::take(&mut push.replaces_stored);
         match self.pending()? {
             Some(stored) if replaces && record_bytes(&stored.commit) > SMALL_BYTES => {

@@ -109,14 +109,22 @@ impl Wallet {
         self.load_route();
         let client = self.client.with_retries(policy.retries);
         let wants_receipt = self.connection.receipts.lock().is_some();
-        let sent =
-            deadline.scope(client.send_commit(commit, method, wants_receipt, meter.clone())).await;
+        let sent = deadline
+            .scope(client.send_commit(
+                commit,
+                method,
+                wants_receipt,
+                meter.clone(),
+                &mut self.exchange.upload,
+            ))
+            .await;
         self.exchange.exceeded_quota = sent.as_ref().err().and_then(|failed| failed.quota.clone());
         match sent.map_err(|failed| failed.error) {
             Ok(receipt) => {
                 if let Some(receipts) = &mut *self.connection.receipts.lock() {
                     receipts.extend(receipt);
                 }
+                self.exchange = Default::default();
                 Deadline::note_progress();
                 self.note_answer().await;
                 Ok(Outcome::Accepted)

@@ -4,7 +4,6 @@
 
 use crypto::typed;
 use sync::record::{RESERVED_PREFIX, Record};
-use sync::record_id;
 use sync::sharing::{Sharing, SyncPolicy};
 use types::ids::RecordId;
 
@@ -84,7 +83,7 @@ impl Wallet {
             None => self.deleted_here(&record.name)?.filter(|_| !is_private(&record)),
         };
         let seq = self.known.as_ref().map_or(0, |known| known.head.head().seq);
-        let (id, base) = place.unwrap_or_else(|| (record_id::new_after(seq), 0));
+        let (id, base) = place.unwrap_or_else(|| (self.records.new_id(&record.name, seq), 0));
         Ok(self.local.edit_record(
             &id,
             Some(&LocalChange { base, change: Change::Put(record) }),

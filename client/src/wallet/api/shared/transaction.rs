@@ -18,10 +18,10 @@ use crate::client::commit::Method;
 use crate::error::{ClientError, Refusal, Result, Unavailable, Usage, Violation};
 use crate::place::{Hold, Place};
 use crate::runtime::timeout;
-use crate::wallet::Wallet;
 use crate::wallet::api::steps::Steps;
 use crate::wallet::exchange::submit::{Outcome, Policy, Submission};
 use crate::wallet::records::edit::{check_unreserved, is_private};
+use crate::wallet::{Wallet, records};
 use crate::{Record, RecordInfo};
 
 /// A function that takes longer probably waits for the network.
@@ -181,7 +181,8 @@ impl SharedWallet {
     ) -> Result<T> {
         let (call, mut wallet) = self.begin()?;
         self.deadline().scope(call.run(self.catch_up(&mut wallet))).await?;
-        let (transaction, _hold) = call.steps.drive(wallet.begin_transaction()).await?;
+        let (transaction, _hold) =
+            call.steps.drive(wallet.begin_transaction(wallet.records.clone())).await?;
         function(&transaction)
     }
 
@@ -208,10 +209,12 @@ impl SharedWallet {
         let steps = &call.steps;
         let (deadline, mut turn) = (self.deadline(), None);
         let mut submission = Submission::new(&wallet.client, Policy::TRANSACTION);
+        let records = wallet.records.for_transaction();
         steps.drive(self.catch_up(&mut wallet)).await?;
         loop {
             let result = {
-                let (transaction, hold) = steps.drive(wallet.begin_transaction()).await?;
+                let (transaction, hold) =
+                    steps.drive(wallet.begin_transaction(records.clone())).await?;
                 let running = call.release_if_slow(hold, function(transaction.clone()));
                 let result = deadline.wait(STALLED, running).await.flatten();
                 let changed = transaction.0.lock().take().ok_or(ENDED)?;
@@ -285,9 +288,11 @@ impl Wallet {
     }
 
     /// The hold keeps out other processes, whose changes an overlay cannot hide.
-    async fn begin_transaction(&mut self) -> Result<(Transaction, Hold)> {
+    async fn begin_transaction(&mut self, records: records::State) -> Result<(Transaction, Hold)> {
         self.prepare_draft().await?;
-        Ok((Transaction(Arc::new(Some(self.overlay()).into())), self.place.hold()))
+        let mut overlay = self.overlay();
+        overlay.records = records;
+        Ok((Transaction(Arc::new(Some(overlay).into())), self.place.hold()))
     }
 
     fn overlay(&self) -> Self {
