@@ -52,7 +52,7 @@ proptest! {
 
     #[test]
     fn preferences_parse_again(fields in any::<(Option<u64>, u64, bool)>()) {
-        let prefer = Prefer { recent_heads: fields.0, wanted_head: fields.1, is_brief: fields.2 };
+        let prefer = Prefer { recent_heads: fields.0, wanted_head: fields.1, is_brief: fields.2, resume: None };
         prop_assert_eq!(Prefer::parse(&format!("wait=5, {prefer}")), prefer);
     }
 }
