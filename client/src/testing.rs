@@ -50,7 +50,7 @@ impl Cluster {
         Self::default()
     }
 
-    /// Returns a new client. [`Client::with_deadlines`] shortens the tests of outages.
+    /// Returns a new client. Its deadlines follow Tokio's clock, so pausing that shortens the tests of outages.
     pub fn client(&self) -> Client {
         let builder = Client::builder().endpoint(LEADER).transport(Arc::new(self.clone()));
         builder.build().expect("the endpoint is valid")
@@ -64,14 +64,18 @@ impl Cluster {
 
     /// Begins or ends an outage, in which no request arrives and all watches are offline.
     pub fn set_reachable(&self, is_reachable: bool) {
-        let mut state = self.state();
-        state.is_unreachable = !is_reachable;
-        state.changes.send_replace(());
+        self.state().set_reachable(is_reachable);
     }
 
     /// Executes the next `count` pushes, but loses their responses. A retry counts as a push.
     pub fn lose_responses(&self, count: usize) {
         self.state().responses_to_lose = count;
+    }
+
+    /// Begins an outage in the middle of the next commit, which the cluster stores or not. The outcome of its call is
+    /// unknown if the outage lasts until the deadline.
+    pub fn interrupt_next_commit(&self, is_stored: bool) {
+        self.state().interruption = Some(is_stored);
     }
 
     pub(crate) fn state(&self) -> MutexGuard<'_, State> {
@@ -85,7 +89,13 @@ impl Cluster {
         }
         let mut response = match call.method() {
             "Wallets/Create" | "Wallets/Push" => {
-                let reply = state.push(&call.commit()?, call.method() == "Wallets/Create");
+                let (commit, may_create) = (call.commit()?, call.method() == "Wallets/Create");
+                if let Some(is_stored) = state.interruption.take() {
+                    let _unanswered = is_stored.then(|| state.push(&commit, may_create));
+                    state.set_reachable(false);
+                    return Err(lost());
+                }
+                let reply = state.push(&commit, may_create);
                 if state.responses_to_lose > 0 {
                     state.responses_to_lose -= 1;
                     return Err(lost());

@@ -44,6 +44,8 @@ pub(crate) struct State {
     pub(crate) changes: watch::Sender<()>,
     pub(super) is_unreachable: bool,
     pub(super) responses_to_lose: usize,
+    /// Set if an outage begins with the next commit: whether that is stored.
+    pub(super) interruption: Option<bool>,
     pub(crate) quirks: Quirks,
 }
 
@@ -59,6 +61,11 @@ pub(crate) struct Quirks {
 }
 
 impl State {
+    pub(super) fn set_reachable(&mut self, is_reachable: bool) {
+        self.is_unreachable = !is_reachable;
+        self.changes.send_replace(());
+    }
+
     /// A commit that is stored already succeeds again, without an effect.
     pub(crate) fn push(&mut self, commit: &Commit, may_create: bool) -> Result<v1::PushReply> {
         let (id, hash) = (commit.head.head().wallet, commit.head.hash());
