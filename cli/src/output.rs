@@ -126,9 +126,12 @@ impl Output {
     }
 }
 
-/// Exits quietly if the reader has closed the pipe, as `head` does.
+/// Exits quietly if the reader has closed the pipe, as `head` does. Any other failure, such as a full disk, is an error.
 fn exit_if_closed(written: io::Result<()>) {
-    if written.is_err() {
+    let Err(error) = written else { return };
+    if error.kind() == io::ErrorKind::BrokenPipe {
         std::process::exit(0);
     }
+    let failure = Failure::from(error).context("write to standard output");
+    std::process::exit(Output::new(false).failure(&failure).into());
 }
