@@ -281,7 +281,7 @@ pub(crate) async fn unary<R: Message + Default + 'static>(
 }
 
 /// Response to a call.
-pub(crate) trait Reply {
+pub(crate) trait Reply: Send {
     /// Whether the request changes the wallet, so that the outcome matters after a lost response.
     const CHANGES_WALLET: bool = false;
 

@@ -7,10 +7,12 @@ use types::FollowRefused;
 use crate::store::LocalError;
 
 mod profile;
+pub(crate) mod state;
 
 pub use profile::ProfileError;
 #[cfg(feature = "directory")]
 pub(crate) use profile::lock_holder;
+pub use state::StateProblem;
 pub use sync::error::{Found, Refusal, Usage, Violation};
 
 const UNAUTHENTICATED: &str = "unauthenticated";
@@ -286,9 +288,7 @@ impl AccessError {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unavailable {
     /// The request had no effect.
-    #[error(
-        "no node served the request within {seconds} s; nothing was changed. Last answer: {last}"
-    )]
+    #[error("{}", Self::describe_not_done(*.seconds, .last))]
     NotDone {
         /// Overall deadline of the call, in seconds.
         seconds: u64,
@@ -318,6 +318,17 @@ impl Unavailable {
     /// Begins the message of a recovery that has failed after its first commit.
     pub(crate) const HALF_RECOVERED: &str = "the devices that you do not keep are revoked, but this one lacks the \
         wallet; repeat the recovery. Last answer: ";
+    /// The whole message of a write that was refused at once.
+    pub(crate) const OVERLOADED: &str = "this wallet gets more writes than it can commit; nothing was changed. Write less, or use several wallets";
+
+    fn describe_not_done(seconds: u64, last: &str) -> String {
+        if last == Self::OVERLOADED {
+            return last.to_owned();
+        }
+        format!(
+            "no node served the request within {seconds} s; nothing was changed. Last answer: {last}"
+        )
+    }
 
     /// Repeating a push has one effect, but repeating a transaction may have two.
     fn describe_unknown(seconds: u64, last: &str) -> String {

@@ -1,61 +1,52 @@
 //! A wallet as a key-value store, for back ends.
 //!
-//! A read pulls and verifies the latest head, and then searches the local copy, so no request depends on a name. A write
-//! is a transaction that resolves its own doubts. Entries are ordinary records, which all devices share.
+//! A read pulls and verifies the latest head, and then searches the local copy, so no request depends on a name.
+//! Concurrent writes share a transaction that resolves its own doubts. Entries are ordinary records, which all devices
+//! share.
 
 use std::fmt;
+use std::sync::Arc;
 
-use sync::record::{NAME_MAX, Record};
+use crypto::typed;
+use futures::future::BoxFuture;
 use zeroize::Zeroizing;
 
-use crate::error::{Result, Usage};
-use crate::local::RecordInfo;
+use crate::error::{ClientError, Result};
+use crate::span::traced;
 use crate::wallet::{SharedWallet, Transaction};
 
+mod entry;
 mod error;
+mod secret_file;
+mod transaction;
 mod version;
+mod watch;
 
+pub use entry::{Entry, Page};
 pub use error::WriteError;
+pub use secret_file::SecretFile;
+pub use transaction::KeyValueTransaction;
 pub use version::Version;
+pub use watch::KeyValueEvent;
 
-const KIND: &str = "opaque";
+use transaction::{check_listing, check_name};
 
 /// The records of a wallet by name. A write is stored in the cluster when it returns, and a read sees every write that
-/// returned before it began, on any replica or device. Clones are cheap.
+/// returned before it began, on any instance or device. Clones are cheap, and their concurrent writes share commits.
 ///
-/// Each call ends within the overall deadline. Dropping the future of a write leaves its outcome unknown. Like a
-/// [`Transaction`], the handle sees no changes that wait for a push, and no records that are for this device only.
-#[derive(Clone, Debug)]
+/// Each call ends within the overall deadline. Dropping the future of a write leaves its outcome unknown. The handle
+/// sees no changes that wait for a push, no records that are for this device only, and no received credentials.
+#[derive(Clone)]
 pub struct KeyValue {
     wallet: SharedWallet,
-}
-
-/// A name with its value.
-#[derive(Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Entry {
-    /// The name, in the Unicode spelling in which it was first stored.
-    pub name: String,
-    /// The body of the record.
-    pub value: Zeroizing<Vec<u8>>,
-    /// The condition for [`KeyValue::put_if`] and [`KeyValue::delete_if`].
-    pub version: Version,
-}
-
-/// Part of a listing.
-#[derive(Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Page {
-    /// The entries, sorted by the UTF-8 bytes of their names in NFC.
-    pub entries: Vec<Entry>,
-    /// The argument `after` for the next page. `None` on the last one.
-    pub next: Option<String>,
+    /// Runs after each call, for the wallet of a user.
+    pub(crate) store_state: Option<Arc<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>>,
 }
 
 impl SharedWallet {
     /// Returns a handle whose `get` and `put` go to the cluster.
     pub fn key_value(&self) -> KeyValue {
-        KeyValue { wallet: self.clone() }
+        KeyValue { wallet: self.clone(), store_state: None }
     }
 }
 
@@ -63,36 +54,38 @@ impl KeyValue {
     /// Most entries of a page.
     pub const PAGE_MAX: usize = 1000;
 
-    /// Returns the current entry, if there is one. Fails with [`Usage`] for a name that [`KeyValue::put`] refuses;
-    /// otherwise like [`SharedWallet::pull`].
+    /// The wallet, for transactions, deadlines, credentials and devices.
+    pub fn wallet(&self) -> &SharedWallet {
+        &self.wallet
+    }
+
+    /// Returns the current entry, if there is one. Fails with [`crate::Usage`] for a name that [`KeyValue::put`]
+    /// refuses; otherwise like [`SharedWallet::pull`].
     pub async fn get(&self, name: &str) -> Result<Option<Entry>> {
-        check_name(name)?;
-        self.wallet.read(|tx| find(tx, name)).await
+        let read = async {
+            check_name(name)?;
+            self.wallet.read(|tx| tx.key_value().get(name)).await
+        };
+        self.call("get", read, ClientError::code).await
     }
 
     /// Returns up to `limit` entries whose names begin with `prefix` and sort after `after`.
     ///
-    /// Each page is current, and any replica can serve the next one. An entry that exists during the whole listing
-    /// appears exactly once. Fails with [`Usage`] unless `limit` is from 1 to [`KeyValue::PAGE_MAX`].
+    /// Each page is current, and any instance can serve the next one. An entry that exists during the whole listing
+    /// appears exactly once. Fails with [`crate::Usage`] unless `limit` is from 1 to [`KeyValue::PAGE_MAX`].
     pub async fn list(&self, prefix: &str, after: Option<&str>, limit: usize) -> Result<Page> {
-        if !(1..=Self::PAGE_MAX).contains(&limit) {
-            return Err(Usage::Invalid("a page has 1 to 1,000 entries: change the limit").into());
-        }
-        if prefix.len() > NAME_MAX || after.is_some_and(|after| after.len() > NAME_MAX) {
-            let problem = "a name has at most 1,024 bytes: shorten `prefix` or `after`";
-            return Err(Usage::Invalid(problem).into());
-        }
-        let found = self.wallet.read(|tx| tx.page(prefix, after, limit + 1)).await?;
-        let has_more = found.len() > limit;
-        let entries = Vec::from_iter(found.into_iter().take(limit).filter_map(Entry::of));
-        let next = entries.last().filter(|_| has_more).map(|last| last.name.clone());
-        Ok(Page { entries, next })
+        let read = async {
+            check_listing(prefix, after, limit)?;
+            self.wallet.read(|tx| tx.key_value().list(prefix, after, limit)).await
+        };
+        self.call("list", read, ClientError::code).await
     }
 
-    /// Stores a value as a record of the kind `opaque`, in place of any record with this name.
+    /// Stores a value. The record keeps its fields, and gets the kind `opaque` if its value changes.
     pub async fn put(&self, name: &str, value: impl Into<Vec<u8>>) -> Result<Version, WriteError> {
-        let record = Record::new(KIND, name, value);
-        self.write(name, |tx| store(tx, &record)).await
+        let value = Zeroizing::new(value.into());
+        let write = self.write("put", name, value.len(), move |tx, name| tx.put(name, &value[..]));
+        write.await.map(final_version)
     }
 
     /// Compare-and-swap: stores a value only if the entry has the `expected` version, or with `None` only if there is no
@@ -103,78 +96,66 @@ impl KeyValue {
         value: impl Into<Vec<u8>>,
         expected: Option<Version>,
     ) -> Result<Version, WriteError> {
-        let record = Record::new(KIND, name, value);
-        self.write(name, |tx| compare(tx, name, expected).and_then(|()| store(tx, &record))).await
+        let value = Zeroizing::new(value.into());
+        let write = self.write("put_if", name, value.len(), move |tx, name| {
+            tx.put_if(name, &value[..], expected)
+        });
+        write.await.map(final_version)
     }
 
     /// Deletes an entry. Returns whether there was one; of concurrent calls, only one gets `true`.
     pub async fn delete(&self, name: &str) -> Result<bool, WriteError> {
-        self.write(name, |tx| Ok(tx.delete(name)?)).await
+        Ok(self.write("delete", name, 0, KeyValueTransaction::delete).await?.0)
     }
 
     /// Deletes an entry only if it has the `expected` version. Fails with [`WriteError::Mismatch`] otherwise.
     pub async fn delete_if(&self, name: &str, expected: Version) -> Result<(), WriteError> {
-        self.write(name, |tx| {
-            compare(tx, name, Some(expected))?;
-            tx.delete(name)?;
-            Ok(())
-        })
-        .await
+        self.write("delete_if", name, 0, move |tx, name| tx.delete_if(name, expected))
+            .await
+            .map(drop)
     }
 
-    async fn write<T>(
+    async fn write<T: Send + 'static>(
         &self,
+        method: &'static str,
         name: &str,
-        change: impl FnMut(&Transaction) -> Result<T, WriteError>,
-    ) -> Result<T, WriteError> {
-        check_name(name)?;
-        self.wallet.try_update(change).await.map_err(WriteError::of)
+        bytes: usize,
+        change: impl Fn(&KeyValueTransaction, &str) -> Result<T, WriteError> + Send + 'static,
+    ) -> Result<(T, bool), WriteError> {
+        let write = async {
+            check_name(name)?;
+            let (composed, name) = (typed::composed(name), name.to_owned());
+            let change = move |tx: &Transaction| change(&tx.key_value(), &name);
+            self.wallet.update_in_group(composed, bytes, change).await.map_err(WriteError::of)
+        };
+        self.call(method, write, WriteError::code).await
+    }
+
+    fn call<T, E>(
+        &self,
+        method: &'static str,
+        work: impl Future<Output = Result<T, E>>,
+        code: fn(&E) -> &str,
+    ) -> impl Future<Output = Result<T, E>> {
+        let call = self.wallet.deadline().scope(async {
+            let result = work.await;
+            if let Some(store_state) = &self.store_state {
+                store_state().await;
+            }
+            result
+        });
+        traced(method, call, code)
     }
 }
 
-fn check_name(name: &str) -> Result<()> {
-    let record = Record::new(KIND, name, []);
-    record.check()?;
-    if record.is_reserved() {
-        return Err(Usage::ReservedName(record.name).into());
-    }
-    Ok(())
+/// A write that was replaced within its commit must not share the version of the next one, even with the same value.
+fn final_version((version, is_replaced): (Version, bool)) -> Version {
+    if is_replaced { Version::unused() } else { version }
 }
 
-fn find(tx: &Transaction, name: &str) -> Result<Option<Entry>> {
-    Ok(tx.info(name)?.and_then(Entry::of))
-}
-
-fn compare(tx: &Transaction, name: &str, expected: Option<Version>) -> Result<(), WriteError> {
-    let found = find(tx, name)?.map(|entry| entry.version);
-    if found == expected { Ok(()) } else { Err(WriteError::Mismatch { found }) }
-}
-
-/// Returns the version that the entry has once the transaction commits.
-fn store(tx: &Transaction, record: &Record) -> Result<Version, WriteError> {
-    // An entry shows no conflicts, so its caller could never remove them.
-    tx.put_with(record.clone(), false)?;
-    let stored = tx.info(&record.name)?.expect("a transaction sees its own changes");
-    Ok(Version::new(&stored.id, stored.version.saturating_add(1), &record.body))
-}
-
-impl Entry {
-    fn of(info: RecordInfo) -> Option<Self> {
-        let Record { name, body: value, .. } = info.record?;
-        Some(Self { version: Version::new(&info.id, info.version, &value), name, value })
-    }
-}
-
-/// Shows the size only, because names and values are private.
-impl fmt::Debug for Entry {
+impl fmt::Debug for KeyValue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Entry({} bytes)", self.value.len())
-    }
-}
-
-impl fmt::Debug for Page {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Page({} entries)", self.entries.len())
+        write!(f, "KeyValue({})", self.wallet.id())
     }
 }
 

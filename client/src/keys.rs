@@ -10,6 +10,7 @@ use rand::RngExt;
 use sync::random::rng;
 use types::{Argon2Cost, Envelope, MemberId, PassphraseFront, Secret};
 
+use crate::error::state::WRONG_PROTECTION;
 use crate::error::{ClientError, ProfileError, Refusal, Result, Usage};
 
 mod outside;
@@ -23,10 +24,6 @@ pub(crate) const PLAIN: &[u8] = b"holdfast device keys, in clear: keep this file
 const BY_PASSPHRASE: &[u8] = b"holdfast device keys, sealed by a passphrase\n";
 const BY_KEY: &[u8] = b"holdfast device keys, encrypted with a key\n";
 const OUTSIDE: &[u8] = b"holdfast device keys, outside this file\n";
-
-const WRONG_PROTECTION: Usage = Usage::Invalid(
-    "the device's keys have another protection: give the key, passphrase or outside keys that were set last",
-);
 
 /// How the device's private keys are kept: in a profile, in a store, and in a [`SavedState`](crate::SavedState).
 pub enum Protection {

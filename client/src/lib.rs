@@ -1,14 +1,13 @@
 //! Client SDK: an end-to-end encrypted wallet on one device, replicated by a Holdfast cluster.
 //!
 //! ```no_run
-//! # async fn example(saved: &[u8], key: &[u8; 32]) -> Result<(), Box<dyn std::error::Error>> {
-//! use holdfast_client::{Client, Protection, SavedState, Secret32};
-//!
-//! let cluster = Client::builder().endpoint("https://wallets.example:443").build()?;
-//! let wallet = cluster.load(&SavedState::parse(saved)?, &Protection::Key(Secret32::new(key))).await?;
-//! wallet.key_value().put("licence", "any bytes").await?;
+//! # async fn example() -> Result<(), holdfast_client::ClientError> {
+//! let store = holdfast_client::KeyValue::open("secret.json").await?; // from `holdfast kv create`
+//! store.put("licence", "any bytes").await?;
 //! # Ok(()) }
 //! ```
+//!
+//! A service needs only [`KeyValue`], and [`Users`] if it keeps a wallet for each user.
 //!
 //! A [`Client`] has the connections to a cluster, and every wallet that it creates or opens shares them. A
 //! [`SharedWallet`] is an open wallet, which any number of tasks use at once. [`Storage`] says where it is on this
@@ -99,6 +98,7 @@ mod retry;
 mod runtime;
 mod session;
 mod settings;
+mod span;
 pub mod store;
 #[cfg(all(any(test, feature = "testing"), not(target_family = "wasm")))]
 pub mod testing;
@@ -122,14 +122,17 @@ pub use crypto::{
 };
 pub use endpoint::Endpoint;
 pub use error::{
-    AccessError, Class, ClientError, Found, ProfileError, Refusal, Unavailable, Usage, Violation,
+    AccessError, Class, ClientError, Found, ProfileError, Refusal, StateProblem, Unavailable,
+    Usage, Violation,
 };
 #[cfg(feature = "credentials")]
 pub use holder::{
     Access, Disclosure, Holder, HolderOptions, Presentation, ReceiveOptions, Received, Update,
     Updates, Verifier,
 };
-pub use key_value::{Entry, KeyValue, Page, Version, WriteError};
+pub use key_value::{
+    Entry, KeyValue, KeyValueEvent, KeyValueTransaction, Page, SecretFile, Version, WriteError,
+};
 pub use keys::{AsyncKeys, OutsideKeys, Protection};
 pub use local::{MergeReport, RecordInfo};
 #[cfg(feature = "credentials")]

@@ -1,9 +1,15 @@
 //! Clocks, timers and tasks: those of Tokio, or those of JavaScript in WebAssembly.
 
+use std::future::poll_fn;
 use std::pin::pin;
+use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
-use futures::future::{Either, select};
+use futures::FutureExt;
+use futures::future::{BoxFuture, Either, select};
+use parking_lot::Mutex;
+use tokio::sync::oneshot;
 
 pub(crate) use platform::{
     Id, Instant, SystemTime, UNIX_EPOCH, id, run_blocking, sleep, spawn, spawn_if_running,
@@ -17,12 +23,34 @@ pub(crate) async fn timeout<T>(limit: Duration, work: impl Future<Output = T>) -
     }
 }
 
+/// A task whose work is dropped with this value. An aborted task would keep its locks while its runtime is idle.
+pub(crate) struct OwnedTask {
+    _work: Arc<Mutex<BoxFuture<'static, ()>>>,
+    owner: oneshot::Sender<()>,
+}
+
+impl OwnedTask {
+    pub(crate) fn spawn(work: BoxFuture<'static, ()>) -> Self {
+        let (work, (owner, dropped)) = (Arc::new(Mutex::new(work)), oneshot::channel());
+        let weak = Arc::downgrade(&work);
+        let running = poll_fn(move |context| {
+            weak.upgrade().map_or(Poll::Ready(()), |work| work.lock().poll_unpin(context))
+        });
+        spawn(select(running, dropped).map(drop));
+        Self { _work: work, owner }
+    }
+
+    pub(crate) fn is_running(&self) -> bool {
+        !self.owner.is_closed()
+    }
+}
+
 #[cfg(not(target_family = "wasm"))]
 mod platform {
-    pub(crate) use std::time::{Instant, SystemTime, UNIX_EPOCH};
+    pub(crate) use std::time::{SystemTime, UNIX_EPOCH};
 
     pub(crate) use tokio::runtime::Id;
-    pub(crate) use tokio::time::sleep;
+    pub(crate) use tokio::time::{Instant, sleep};
 
     /// Names the runtime of this thread.
     pub(crate) fn id() -> Id {

@@ -9,6 +9,7 @@ mod packages;
 mod public_certificate;
 mod released;
 mod replicas;
+mod spans;
 mod system;
 mod watches;
 

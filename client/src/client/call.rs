@@ -18,6 +18,7 @@ use crate::retry::{
     Blocked, Failure, Setbacks, backoff, never_connected, outage_backoff, setup_error,
 };
 use crate::runtime::{Instant, sleep};
+use crate::span;
 
 /// If the end of its call leaves an attempt less time than this, its timeout says nothing about the node.
 const FAIR_ATTEMPT: Duration = Duration::from_millis(500);
@@ -28,7 +29,7 @@ impl Client {
     pub(crate) async fn call<T: Reply>(
         &self,
         wallet: Option<&WalletId>,
-        attempt: impl FnMut(NodeIndex) -> Attempt<T>,
+        attempt: impl FnMut(NodeIndex) -> Attempt<T> + Send,
     ) -> Result<T> {
         let kept = || wallet.map_or(0, |wallet| self.broken_pulls().resumptions(wallet));
         self.call_in_detail(
@@ -47,7 +48,7 @@ impl Client {
         first: (NodeIndex, Duration),
         wallet: Option<&WalletId>,
         kept: &(dyn Fn() -> usize + Sync),
-        attempt: impl FnMut(NodeIndex) -> Attempt<T>,
+        attempt: impl FnMut(NodeIndex) -> Attempt<T> + Send,
     ) -> Result<T, CallError> {
         let deadline = self.deadline();
         // A request that is not sent leaves no doubt.
@@ -64,7 +65,8 @@ impl Client {
             kept,
             unreachable: Unreachable::default(),
         };
-        deadline.scope(call.run(first, attempt)).await
+        // Erases the type, whose depth would count towards the recursion limit of callers.
+        deadline.scope(call.run(first, attempt)).boxed().await
     }
 }
 
@@ -85,7 +87,7 @@ impl Call<'_> {
     async fn run<T: Reply>(
         mut self,
         (mut node, mut silence): (NodeIndex, Duration),
-        mut attempt: impl FnMut(NodeIndex) -> Attempt<T>,
+        mut attempt: impl FnMut(NodeIndex) -> Attempt<T> + Send,
     ) -> Result<T, CallError> {
         let (client, nodes, wallet) = (self.client, self.client.nodes(), self.wallet);
         let (mut last, mut corrected_dates, mut timeouts, mut slow_failures) = (None, 0, 0, 0);
@@ -140,6 +142,7 @@ impl Call<'_> {
             if self.deadline.has_passed() {
                 break;
             }
+            span::note_retry();
         }
         let last = last.unwrap_or_else(|| Failure::timeout().why);
         match self.in_doubt {

@@ -17,6 +17,10 @@ use crate::testing::{Cluster, call::Answer};
 use crate::wallet::tests::{assert_error, create};
 use crate::{Class, Client, ClientError, Deadlines, Endpoint, Event, Protection, Transport};
 
+mod groups;
+mod safety;
+mod watches;
+
 async fn replica(client: Client, of: &KeyValue) -> KeyValue {
     client.load(&of.wallet.save().unwrap(), &Protection::FileMode).await.unwrap().key_value()
 }

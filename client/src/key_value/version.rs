@@ -3,6 +3,8 @@
 use std::fmt;
 use std::str::FromStr;
 
+use rand::RngExt;
+use sync::random::rng;
 use types::{RecordId, hash::tagged_16};
 
 use crate::error::{ClientError, Result, Usage};
@@ -18,6 +20,11 @@ impl Version {
     /// A record's count of writes is not enough: it begins again under a new id, and a restore turns it back.
     pub(super) fn new(id: &RecordId, writes: u64, value: &[u8]) -> Self {
         Self(tagged_16("holdfast/1 entry version", &[id.as_bytes(), &writes.to_be_bytes(), value]))
+    }
+
+    /// A version that no entry ever has.
+    pub(super) fn unused() -> Self {
+        Self(rng().random())
     }
 }
 

@@ -2,8 +2,8 @@
 
 use crate::embedding::{create, data_key};
 use client::{
-    AccessError, Client, ClientError, Event, JoinOptions, Keep, KeyValue, Page, Record,
-    RecoveryCode, Scope, SharedWallet, Storage, WriteError, testing::Cluster,
+    AccessError, Client, ClientError, Event, JoinOptions, Keep, KeyValue, KeyValueEvent, Page,
+    Record, RecoveryCode, Scope, SharedWallet, Storage, WriteError, testing::Cluster,
 };
 use futures::{StreamExt, future::try_join_all};
 use tests::{TestCluster, recover_options};
@@ -33,6 +33,8 @@ suite! {
     one_of_concurrent_creations_and_deletions_wins,
     concurrent_increments_are_exact,
     pages_show_each_lasting_entry_once_and_in_order,
+    a_transaction_has_the_versions_and_prefixes_of_the_handle,
+    a_watch_gives_the_present_entries_and_then_their_changes,
     invalid_arguments_write_nothing,
     a_stale_edit_does_not_replace_an_entry_that_was_created_again,
     a_full_wallet_refuses_only_growth,
@@ -156,6 +158,38 @@ async fn pages_show_each_lasting_entry_once_and_in_order(user: User) {
     }
 }
 
+async fn a_transaction_has_the_versions_and_prefixes_of_the_handle(
+    User { wallet, a, b, .. }: User,
+) {
+    let (old, _, _) =
+        tokio::try_join!(b.put("p/1", ""), b.put("p/3", ""), b.put("p/4", "")).unwrap();
+    let rename = |tx: &client::Transaction| {
+        let entries = tx.key_value();
+        let new = entries.put("p/2", "moved")?;
+        entries.delete_if("p/1", old)?;
+        Ok((new, entries.list("p/", None, 2)?))
+    };
+
+    let (new, page) = wallet.update(rename).await.unwrap();
+
+    assert_eq!(wallet.update(rename).await.unwrap_err().code(), "version_mismatch");
+    assert_eq!((names(&page), page.entries[0].version), (vec!["p/2", "p/3"], new));
+    assert_eq!(page, a.list("p/", None, 2).await.unwrap());
+}
+
+async fn a_watch_gives_the_present_entries_and_then_their_changes(User { a, b, .. }: User) {
+    tokio::try_join!(a.put("p/k", "one"), a.put("q", "")).unwrap();
+    let mut watch = b.watch("p/");
+    let mut next = async || watch.next().await.unwrap().unwrap();
+    let present = async || KeyValueEvent::Put(a.get("p/k").await.unwrap().unwrap());
+
+    assert_eq!([next().await, next().await], [present().await, KeyValueEvent::Online]);
+    a.put("p/k", "two").await.unwrap();
+    assert_eq!(next().await, present().await);
+    b.delete("p/k").await.unwrap();
+    assert_eq!(next().await, KeyValueEvent::Deleted("p/k".into()));
+}
+
 async fn invalid_arguments_write_nothing(User { wallet, a, .. }: User) {
     let (long, reserved) = ("n".repeat(1025), format!("holdfast/device/{}", wallet.device()));
     for name in ["", "a\nb", &long, &reserved] {
@@ -192,9 +226,11 @@ async fn a_full_wallet_refuses_only_growth(User { wallet, a, .. }: User) {
     }
     wallet.push().await.unwrap();
 
-    assert_eq!(a.put("more", "").await.unwrap_err().code(), "quota_full");
+    let (before, more, after) =
+        tokio::join!(a.put("1", "changed"), a.put("more", ""), a.put("3", "changed"));
 
-    a.put("1", "changed").await.unwrap();
+    assert_eq!(more.unwrap_err().code(), "quota_full");
+    assert!(before.is_ok() && after.is_ok());
     assert!(a.delete("2").await.unwrap());
     a.put_if("more", "", None).await.unwrap();
 }

@@ -11,6 +11,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use futures::FutureExt;
 use parking_lot::Mutex;
 use tokio::sync::watch::{Receiver, Sender};
 use tokio::sync::{Mutex as Queue, MutexGuard as Turn};
@@ -22,11 +23,13 @@ use crate::error::{ClientError, Result, Usage};
 use crate::local::Local;
 use crate::place::waiting::when_free_blocking;
 use crate::progress::Progress;
-use crate::runtime::timeout;
+use crate::runtime::{Instant, timeout};
+use crate::span::{self, traced};
 use crate::wallet::exchange::connection::Connection;
 use crate::wallet::heal::automatic::AutomaticHealing;
 use crate::wallet::{PartialPush, PullReport, PushReport, SavedState, Wallet};
 
+mod group;
 mod methods;
 mod open;
 mod outcome;
@@ -63,6 +66,7 @@ struct Shared {
     is_closed: Sender<bool>,
     pulls: pulls::Pulls,
     commits: Queue<()>,
+    writers: group::Writers,
     /// News of the task that serves all watches. Each runtime has its own, because another one may be idle.
     feeds: Mutex<HashMap<crate::runtime::Id, Weak<watch::Feed>>>,
     /// Whether that task gives stray files new records. A watch with reports leaves that to a call that can tell the user.
@@ -105,6 +109,7 @@ impl Wallet {
             is_closed: Sender::new(false),
             pulls: pulls::Pulls::default(),
             commits: Queue::new(()),
+            writers: group::Writers::default(),
             feeds: Mutex::default(),
             refiles: Arc::default(),
         }))
@@ -136,31 +141,37 @@ impl SharedWallet {
     /// effect. [`crate::Refusal::Cluster`] with `quota_full` and the amount to delete if the wallet would exceed a
     /// limit. Otherwise like [`pull`](Self::pull).
     pub async fn push(&self) -> Result<PushReport> {
-        self.call_in_turn(async |wallet| {
+        let push = self.call_in_turn(async |wallet| {
             wallet.refile()?;
             wallet.push().await
-        })
-        .await
+        });
+        traced("push", push, ClientError::code).await
     }
 
     /// Like [`push`](Self::push), but a failure reports which changes were sent and which were not.
     pub async fn push_or_explain(&self) -> Result<PushReport, Box<PartialPush>> {
-        let pushed = self.call_in_turn(async |wallet| Ok(wallet.push_or_explain().await)).await;
-        pushed.unwrap_or_else(|error| {
-            let report = PushReport::default();
-            let explained = self.inspect_core(|wallet| {
-                Ok::<_, ClientError>(wallet.partial_push(report.clone(), error.duplicate()))
-            });
-            let (report, unsent) =
-                explained.map_or((report, Vec::new()), |push| (push.report, push.unsent));
-            Err(Box::new(PartialPush { report, unsent, over: None, error }))
-        })
+        let push = async {
+            let pushed = self.call_in_turn(async |wallet| Ok(wallet.push_or_explain().await)).await;
+            pushed.unwrap_or_else(|error| Err(self.explain_unsent(error)))
+        };
+        traced("push", push, |failed| failed.error.code()).await
+    }
+
+    fn explain_unsent(&self, error: ClientError) -> Box<PartialPush> {
+        let report = PushReport::default();
+        let explained = self.inspect_core(|wallet| {
+            Ok::<_, ClientError>(wallet.partial_push(report.clone(), error.duplicate()))
+        });
+        let (report, unsent) =
+            explained.map_or((report, Vec::new()), |push| (push.report, push.unsent));
+        Box::new(PartialPush { report, unsent, over: None, error })
     }
 
     /// Like [`push`](Self::push), but never merges: it fails with the code `conflict` if the cluster has a newer head
     /// than the local copy. The refused commit has no effect, now or later.
     pub async fn push_unmerged(&self) -> Result<PushReport> {
-        self.call_in_turn(async |wallet| wallet.push_unmerged().await).await
+        let push = self.call_in_turn(async |wallet| wallet.push_unmerged().await);
+        traced("push", push, ClientError::code).await
     }
 
     /// Like [`push`](Self::push), for the records with these names only.
@@ -200,7 +211,7 @@ impl SharedWallet {
             wallet.finish_sync();
             Ok((PullReport { merged: wallet.local.take_merged()?, ..report }, then(&mut wallet)?))
         });
-        self.deadline().scope(pull).await
+        traced("pull", self.deadline().scope(pull), ClientError::code).await
     }
 
     /// Makes sure that this handle has the head of a state that another replica has saved, and pulls if it is behind.
@@ -209,7 +220,8 @@ impl SharedWallet {
     /// Fails with [`ClientError::Integrity`] if the cluster's history lacks that head, and with [`Usage::Invalid`] for
     /// the state of another device; otherwise like [`pull`](Self::pull).
     pub async fn require(&self, saved: &SavedState) -> Result<()> {
-        self.call(async |wallet| wallet.require(saved).await).await
+        let call = self.call(async |wallet| wallet.require(saved).await);
+        traced("require", call, ClientError::code).await
     }
 
     /// Waits until a [`Store`](crate::store::Store) that writes asynchronously has all changes.
@@ -221,7 +233,8 @@ impl SharedWallet {
     /// Ends all watches, waits for the calls in progress, wipes the keys and closes the storage. All later calls of all
     /// clones fail. Changes that were not pushed stay in the storage.
     ///
-    /// Fails if the store cannot write them, or if a call lasts beyond the overall deadline. Call it again then.
+    /// Fails if the store cannot write them, or if a call lasts beyond the overall deadline. Call it again then. A wallet
+    /// in memory that has a saved state would lose such changes, so it stays open until they are pushed or discarded.
     pub async fn close(&self) -> Result<()> {
         self.0.is_closed.send_replace(true);
         if self.0.is_closed.receiver_count() > 0 {
@@ -229,6 +242,9 @@ impl SharedWallet {
         }
         let open = self.0.core.lock().as_ref().map(Wallet::view);
         if let Some(wallet) = open {
+            wallet
+                .check_can_close()
+                .inspect_err(|_| self.0.is_closed.send_modify(|it| *it = false))?;
             wallet.steps.drive(wallet.local.flush()).await?;
             wallet.place.release();
         }
@@ -316,7 +332,10 @@ impl SharedWallet {
             self.0.connection.member_changes.closed().await;
             turn
         };
-        self.wait_for_others(deadline, turn).await
+        let since = Instant::now();
+        let turn = self.wait_for_others(deadline, turn).await;
+        span::note_wait(since);
+        turn
     }
 
     /// Waits for other calls of this wallet. Their progress counts for this call too.
@@ -354,10 +373,13 @@ impl SharedWallet {
     async fn catch_up(&self, wallet: &mut Wallet) -> Result<Option<PullReport>> {
         let patience = wallet.client.deadlines.attempt / 2;
         let is_downloading = || self.moved_within(patience).iter().any(|it| !it.is_upload);
-        let pull = self.0.pulls.join(patience, is_downloading).await?;
+        let since = Instant::now();
+        let pull = self.0.pulls.join(patience, is_downloading).await;
+        span::note_wait(since);
+        let pull = pull?;
         wallet.resume().await?;
         let Some(pull) = pull else { return Ok(None) };
-        let received = wallet.fetch(false).await?;
+        let received = wallet.fetch(false).boxed().await?;
         let report = wallet.store(received).await?;
         pull.succeed();
         Ok(Some(report))

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crypto::MemberKeys;
-use futures::future::BoxFuture;
+use futures::{FutureExt, future::BoxFuture};
 use proto::v1;
 use sync::deletions::Deletions;
 use sync::merge::{Heads, merge};
@@ -113,14 +113,14 @@ impl Wallet {
         prefer: Prefer,
     ) -> Result<Received> {
         let request = v1::PullRequest { at_least, ..held.request_of(self.id()) };
-        let received = match self.open_in_pull(&request, prefer).await? {
+        let received = match self.open_in_pull(&request, prefer).boxed().await? {
             Some(received) => received,
             None => {
                 let received = self.read_in_session(move |client, session| {
                     let request = request.clone();
                     Box::pin(async move { fetch::pull(client, session, &request, prefer).await })
                 });
-                received.await?
+                received.boxed().await?
             }
         };
         self.note_answer().await;

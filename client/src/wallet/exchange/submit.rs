@@ -12,6 +12,7 @@ use crate::error::{ClientError, Result, Unavailable};
 use crate::progress::Meter;
 use crate::retry::{Setbacks, backoff};
 use crate::runtime::sleep;
+use crate::span;
 use crate::wallet::Wallet;
 
 /// How a commit is repeated.
@@ -63,10 +64,11 @@ impl Submission {
 
     /// Counts a lost race. Fails if no time is left for another attempt.
     pub(in crate::wallet) fn retry(&mut self) -> Result<()> {
-        match self.losses.add(self.patience) || self.deadline.has_passed() {
-            true => Err(Unavailable::Contended { attempts: self.losses.count }.into()),
-            false => Ok(()),
+        if self.losses.add(self.patience) || self.deadline.has_passed() {
+            return Err(Unavailable::Contended { attempts: self.losses.count }.into());
         }
+        span::note_retry();
+        Ok(())
     }
 
     /// Blames the lost races if the time has run out.

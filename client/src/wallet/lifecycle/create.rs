@@ -19,6 +19,7 @@ use crate::error::{ClientError, Refusal, Result, Unavailable};
 use crate::keys::Keys;
 use crate::local::PENDING;
 use crate::place::CODES;
+use crate::span::traced;
 use crate::wallet::exchange::submit::{Outcome, Policy, Submission};
 use crate::wallet::{Codes, Env, Loaded, Protection, SavedState, SharedWallet, Storage, Wallet};
 
@@ -106,7 +107,8 @@ impl NewWallet {
     /// like [`SharedWallet::push`].
     pub async fn create(self) -> Result<SharedWallet> {
         let deadline = self.wallet.client.deadline();
-        Ok(deadline.scope(self.wallet.finish_creation(&self.options)).await?.into_shared())
+        let creation = deadline.scope(self.wallet.finish_creation(&self.options));
+        Ok(traced("create", creation, ClientError::code).await?.into_shared())
     }
 }
 

@@ -28,6 +28,19 @@ impl Wallet {
         Ok(self.local.set_note(REPLICA_NOTE, &true)?)
     }
 
+    /// Fails on a replica with changes that the cluster lacks.
+    pub(in crate::wallet) fn check_can_close(&self) -> Result<()> {
+        if matches!(self.place, Place::Memory)
+            && self.is_replica()?
+            && self.local.change_count()? > 0
+        {
+            let problem = "this wallet is in memory, and closing it would lose its local changes: call `push` or \
+                           `discard` first, or write with `key_value`";
+            return Err(Usage::Invalid(problem).into());
+        }
+        Ok(())
+    }
+
     /// Fails on a replica. Call it before storing anything under `name` that the cluster does not get.
     pub(crate) fn check_can_keep(&self, name: &str) -> Result<()> {
         if self.is_replica()? {

@@ -21,6 +21,7 @@ use types::layout::{Reader, Writer};
 use types::{FollowRefused, HeadHash, MemberId, Secret, WalletId};
 
 use crate::Scope;
+use crate::error::state::{self, ALTERED, INVALID};
 use crate::error::{Result, Usage, Violation};
 use crate::fetch::FOR_LOAD;
 use crate::keys::{KeyFile, Keys, Protection};
@@ -37,12 +38,6 @@ const SCOPES: [Scope; 3] = [Scope::All, Scope::Synced, Scope::Marked];
 const PROTECTIONS: &str = "protections";
 /// Note with the binding of all states that this wallet saves and accepts.
 const BINDING: &str = "binding";
-const ALTERED: Usage = Usage::Invalid(
-    "the saved state was altered: take it from a backup of the database, and find out who wrote it",
-);
-const INVALID: Usage = Usage::Invalid(
-    "this is no saved state, or it is damaged or from a newer version: give the bytes that `save` returned",
-);
 
 /// A wallet's id, its latest known head, and the device's keys under their [`Protection`].
 /// [`crate::Client::load_for`] opens it.
@@ -185,9 +180,9 @@ impl SavedState {
 
     /// Also authenticates the state.
     fn open_keys(&self, protection: &Protection) -> Result<Keys> {
-        let keys = Keys::open(self.keys(), protection, Path::new("the saved state"))?;
+        let keys = Keys::open(self.keys(), protection, Path::new(state::PATH))?;
         if keys.file.is_plain() && !matches!(protection, Protection::FileMode) {
-            return Err(Usage::Invalid("the saved state has no passphrase: give none").into());
+            return Err(state::NO_PASSPHRASE.into());
         }
         if keys.signer.id() != self.device() {
             return Err(ALTERED.into());
@@ -216,12 +211,12 @@ fn state_key(file: &KeyFile) -> Result<&StateKey, Usage> {
 }
 
 fn check_binding(found: Option<[u8; 32]>, expected: Option<[u8; 32]>) -> Result<(), Usage> {
-    Err(Usage::Invalid(match (found, expected) {
-        _ if found == expected => return Ok(()),
-        (None, _) => "the saved state has no context: migrate it with `bind`, if it is genuine",
-        (_, None) => "the saved state is bound to a context: load it with `load_for`",
-        _ => "the saved state belongs to another context: check the context, and who wrote it",
-    }))
+    match (found, expected) {
+        _ if found == expected => Ok(()),
+        (None, _) => Err(state::UNBOUND),
+        (_, None) => Err(state::BOUND),
+        _ => Err(state::OTHER_CONTEXT),
+    }
 }
 
 /// Omits the keys.
@@ -302,8 +297,7 @@ impl Wallet {
     /// Checks that this wallet has reached a state that another replica saved. Takes over a newer protection.
     pub(in crate::wallet) async fn require(&mut self, saved: &SavedState) -> Result<()> {
         if (saved.wallet(), saved.device()) != (self.id(), self.device()) {
-            let problem = "the saved state belongs to another wallet or device: load it";
-            return Err(Usage::Invalid(problem).into());
+            return Err(state::OTHER_WALLET.into());
         }
         check_binding(saved.fields.binding, self.binding()?)?;
         saved.check_mac(&self.key_file)?;

@@ -215,7 +215,7 @@ impl Wallet {
     }
 
     /// Like [`Wallet::find`], also in the copy of an older version that cannot be written. That may read all records.
-    pub(in crate::wallet) fn search(&self, name: &str) -> Result<Option<RecordInfo>> {
+    pub(crate) fn search(&self, name: &str) -> Result<Option<RecordInfo>> {
         let found = self.find(name)?;
         if found.is_some() || name.is_ascii() || self.local.has_all_spellings()? {
             return Ok(found);

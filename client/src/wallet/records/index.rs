@@ -6,11 +6,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crypto::typed;
+use parking_lot::{MappedMutexGuard, MutexGuard};
+use sync::record::Record;
 use types::{Entry, RecordId};
 
 use crate::Scope;
 use crate::error::Result;
-use crate::local::{Known, RecordInfo};
+use crate::local::{Change, Known, RecordInfo};
+use crate::naming::BATCH_KIND;
 use crate::wallet::Wallet;
 
 #[derive(Default)]
@@ -23,30 +26,70 @@ pub(in crate::wallet) struct Index {
     by_id: BTreeMap<RecordId, Arc<str>>,
 }
 
+impl Index {
+    /// The names from `first` on that begin with `prefix`.
+    fn range<'a>(
+        &'a self,
+        prefix: &'a str,
+        first: &str,
+    ) -> impl Iterator<Item = &'a (Arc<str>, RecordId)> + use<'a> {
+        let first = (Arc::from(first.max(prefix)), RecordId::from_bytes([0; 16]));
+        self.names.range(first..).take_while(move |(name, _)| name.starts_with(prefix))
+    }
+}
+
+/// Whether key-value calls may show a record. A received credential contains its private keys and tokens.
+pub(crate) fn is_entry(record: &Record) -> bool {
+    !record.is_reserved() && record.kind != BATCH_KIND
+}
+
 impl Wallet {
-    /// The first `limit` records whose names at the head begin with `prefix` and follow `after`, all compared in NFC.
-    pub(in crate::wallet) fn page(
+    /// The first `limit` [entries](is_entry) whose names begin with `prefix` and follow `after`, all compared in NFC.
+    pub(crate) fn page(
         &self,
         prefix: &str,
         after: Option<&str>,
         limit: usize,
     ) -> Result<Vec<RecordInfo>> {
-        let (prefix, after) = (typed::composed(prefix), after.map(typed::composed));
-        let mut cached = self.records.index.lock();
-        let index = self.updated(cached.take().unwrap_or_default())?;
-        let index = cached.insert(index);
-
-        let (mut page, mut last) = (Vec::new(), after.as_deref());
-        let first = Arc::<str>::from(last.unwrap_or_default().max(prefix.as_str()));
-        for (name, _) in index.names.range((first, RecordId::from_bytes([0; 16]))..) {
-            if page.len() == limit || !name.starts_with(&prefix) {
+        let (prefix, after) = (typed::composed(prefix), typed::composed(after.unwrap_or_default()));
+        let mut page = BTreeMap::new();
+        let mut add = |name: &str| -> Result<bool> {
+            let is_wanted = name.starts_with(&prefix) && name > after.as_str();
+            let found = if is_wanted { self.find_entry(name)? } else { None };
+            page.extend(found.map(|found| (name.to_owned(), found)));
+            Ok(page.len() >= limit)
+        };
+        for (name, _) in self.index()?.range(&prefix, &after) {
+            if add(name)? {
                 break;
             }
-            if last.replace(&**name) != Some(&**name) {
-                page.extend(self.search(name)?);
+        }
+        for change in self.local.changes()?.values() {
+            if let Change::Put(record) = &change.change {
+                add(&typed::composed(&record.name))?;
             }
         }
-        Ok(page)
+        Ok(page.into_values().take(limit).collect())
+    }
+
+    pub(crate) fn find_entry(&self, name: &str) -> Result<Option<RecordInfo>> {
+        Ok(self.search(name)?.filter(|found| found.record.as_ref().is_some_and(is_entry)))
+    }
+
+    /// The names at the head that begin with `prefix`, in NFC, each with its last write. Reads no values.
+    pub(crate) fn last_writes(&self, prefix: &str) -> Result<Vec<(Arc<str>, Option<Entry>)>> {
+        let (prefix, index) = (typed::composed(prefix), self.index()?);
+        Ok(index.range(&prefix, "").map(|(name, id)| (name.clone(), self.last_write(id))).collect())
+    }
+
+    pub(crate) fn last_write(&self, id: &RecordId) -> Option<Entry> {
+        self.known.as_ref()?.entries.get(id).copied()
+    }
+
+    fn index(&self) -> Result<MappedMutexGuard<'_, Index>> {
+        let mut cached = self.records.index.lock();
+        let index = self.updated(cached.take().unwrap_or_default())?;
+        Ok(MutexGuard::map(cached, |cached| cached.insert(index)))
     }
 
     /// Keeps an existing index at the known head. After a failure, the next listing builds it again.
@@ -75,7 +118,7 @@ impl Wallet {
         for entry in now.entries.iter() {
             if !before.as_deref().is_some_and(|before| has(before, entry))
                 && let Some(record) = self.local.at_head(&entry.id)?.and_then(|found| found.record)
-                && !record.is_reserved()
+                && is_entry(&record)
             {
                 let name = Arc::<str>::from(typed::composed(&record.name));
                 index.names.insert((name.clone(), entry.id));

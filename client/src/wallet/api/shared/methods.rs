@@ -19,6 +19,7 @@ use super::SharedWallet;
 use crate::Handle;
 use crate::deadline::Deadline;
 use crate::error::{AccessError, ClientError, Result};
+use crate::span::traced;
 use crate::wallet::{
     Action, Authority, Comparison, Device, Exposure, Healed, Keep, PairingRequest, PullReport,
     Residency, SavedState, Snapshot, Summary, Unreadable,
@@ -94,7 +95,7 @@ macro_rules! calls {
                     $wallet.resume().await?;
                     $body.await
                 });
-                self.deadline().scope(work).await
+                traced(stringify!($name), self.deadline().scope(work), |error| error.code()).await
             })*
         }
     };

@@ -1,11 +1,14 @@
 //! The ways to a [`SharedWallet`], other than its creation.
 
+use futures::FutureExt;
+
 use super::SharedWallet;
 use crate::client::Client;
-use crate::error::{AccessError, Result};
+use crate::error::{AccessError, ClientError, Result};
 use crate::keys::Protection;
 use crate::place::waiting::when_free;
 use crate::place::{Place, Storage};
+use crate::span::traced;
 use crate::wallet::{Env, Joining, RecoverOptions, Recovery, RecoveryReport, SavedState, Wallet};
 
 impl Client {
@@ -24,12 +27,14 @@ impl Client {
     /// Opens a wallet in memory as the device that saved this state, and fetches its records. Adds no device. Any
     /// number of processes can do that at once.
     ///
-    /// Fails with [`crate::ClientError::Integrity`] if the cluster's history lacks the saved head, and with
+    /// Fails with [`ClientError::Integrity`] if the cluster's history lacks the saved head, and with
     /// [`crate::Usage::Invalid`] if the keys have another protection or the state is bound; otherwise like
     /// [`SharedWallet::pull`].
     pub async fn load(&self, saved: &SavedState, protection: &Protection) -> Result<SharedWallet> {
         let load = Wallet::from_saved(Env::of(self), saved, protection, None);
-        Ok(self.deadline().scope(load).await?.into_shared())
+        Ok(traced("load", self.deadline().scope(load.boxed()), ClientError::code)
+            .await?
+            .into_shared())
     }
 
     /// Like [`Client::load`], for a state of [`SharedWallet::save_for`]. Take the context from the authenticated
@@ -44,7 +49,9 @@ impl Client {
         context: &[u8],
     ) -> Result<SharedWallet> {
         let load = Wallet::from_saved(Env::of(self), saved, protection, Some(context));
-        Ok(self.deadline().scope(load).await?.into_shared())
+        Ok(traced("load", self.deadline().scope(load.boxed()), ClientError::code)
+            .await?
+            .into_shared())
     }
 }
 
@@ -75,7 +82,7 @@ impl Recovery {
         self,
         options: RecoverOptions,
     ) -> Result<(SharedWallet, RecoveryReport), AccessError> {
-        let (wallet, report) = self.run(options).await?;
+        let (wallet, report) = traced("recover", self.run(options), AccessError::code).await?;
         Ok((wallet.into_shared(), report))
     }
 }
@@ -83,6 +90,6 @@ impl Recovery {
 impl Joining {
     /// Waits up to two minutes for the user's confirmation on the other device, and loads the wallet.
     pub async fn open(self) -> Result<SharedWallet, AccessError> {
-        Ok(self.finish().await?.into_shared())
+        Ok(traced("join", self.finish(), AccessError::code).await?.into_shared())
     }
 }

@@ -20,6 +20,17 @@ pub enum TransactionError<E = ClientError> {
     Unknown(Doubt),
 }
 
+impl<E> TransactionError<E> {
+    /// The outcome in a span.
+    pub(super) fn outcome(&self) -> &str {
+        match self {
+            Self::Aborted(_) => "aborted",
+            Self::Failed(error) => error.code(),
+            Self::Unknown(_) => "unknown_outcome",
+        }
+    }
+}
+
 impl TransactionError {
     /// A stable name for the cause, as in [`ClientError::code`].
     pub fn code(&self) -> &str {

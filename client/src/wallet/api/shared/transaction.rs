@@ -13,11 +13,12 @@ use sync::draft::{Chain, Draft};
 use types::FollowRefused;
 
 use super::outcome::{Doubt, TransactionError};
-use super::{Call, SharedWallet};
+use super::{Call, SharedWallet, Turn};
 use crate::client::commit::Method;
 use crate::error::{ClientError, Refusal, Result, Unavailable, Usage, Violation};
 use crate::place::{Hold, Place};
 use crate::runtime::timeout;
+use crate::span::traced;
 use crate::wallet::api::steps::Steps;
 use crate::wallet::exchange::submit::{Outcome, Policy, Submission};
 use crate::wallet::records::edit::{check_unreserved, is_private};
@@ -58,16 +59,6 @@ impl Transaction {
         self.with(|wallet| Ok(wallet.list()?.into_iter().filter_map(|info| info.record).collect()))
     }
 
-    /// See [`Wallet::page`]. It lacks the records that this transaction adds.
-    pub(crate) fn page(
-        &self,
-        prefix: &str,
-        after: Option<&str>,
-        limit: usize,
-    ) -> Result<Vec<RecordInfo>> {
-        self.with(|wallet| wallet.page(prefix, after, limit))
-    }
-
     /// See [`SharedWallet::put`]. The old record's conflicts stay until [`Transaction::settle`].
     pub fn put(&self, record: Record) -> Result<()> {
         self.put_with(record, true)
@@ -105,7 +96,7 @@ impl Transaction {
         self.with(|wallet| Ok(wallet.known()?.head.head().seq))
     }
 
-    fn with<T>(&self, call: impl FnOnce(&mut Wallet) -> Result<T>) -> Result<T> {
+    pub(crate) fn with<T>(&self, call: impl FnOnce(&mut Wallet) -> Result<T>) -> Result<T> {
         self.overlay(call)
     }
 
@@ -115,6 +106,16 @@ impl Transaction {
     ) -> Result<T, E> {
         call(self.0.lock().as_mut().ok_or(ClientError::from(ENDED))?)
     }
+}
+
+/// How a transaction runs.
+#[derive(Default)]
+pub(super) struct Options<'a> {
+    /// Whether it finds out the outcome of a commit whose response is lost.
+    pub(super) resolves: bool,
+    /// Whether it tries the known head first. An accepted commit shows that this head was the latest.
+    pub(super) is_optimistic: bool,
+    pub(super) turn: Option<Turn<'a, ()>>,
 }
 
 /// The fate of a commit.
@@ -192,25 +193,38 @@ impl SharedWallet {
         function: impl FnMut(Transaction) -> F,
     ) -> Result<T, TransactionError<E>> {
         let (call, wallet) = self.begin().map_err(TransactionError::Failed)?;
+        let options = Options { resolves, ..Options::default() };
+        let transaction = self.run_in(&call, wallet, options, function);
+        traced("transaction", transaction, TransactionError::outcome).await
+    }
+
+    pub(super) async fn run_in<T, E, F: Future<Output = Result<T, E>>>(
+        &self,
+        call: &Call,
+        wallet: Wallet,
+        options: Options<'_>,
+        function: impl FnMut(Transaction) -> F,
+    ) -> Result<T, TransactionError<E>> {
         let outcome =
-            self.deadline().scope(self.run_attempts(&call, wallet, resolves, function)).await;
+            self.deadline().scope(self.run_attempts(call, wallet, options, function)).await;
         // The outcome is that of the cluster, even if the store has failed.
         let _ = call.local.flush().await;
         outcome.map_err(TransactionError::Failed)?
     }
 
-    async fn run_attempts<T, E, F: Future<Output = Result<T, E>>>(
-        &self,
+    async fn run_attempts<'a, T, E, F: Future<Output = Result<T, E>>>(
+        &'a self,
         call: &Call,
         mut wallet: Wallet,
-        resolves: bool,
+        Options { resolves, mut is_optimistic, mut turn }: Options<'a>,
         mut function: impl FnMut(Transaction) -> F,
     ) -> Result<Result<T, TransactionError<E>>> {
-        let steps = &call.steps;
-        let (deadline, mut turn) = (self.deadline(), None);
+        let (steps, deadline) = (&call.steps, self.deadline());
         let mut submission = Submission::new(&wallet.client, Policy::TRANSACTION);
         let records = wallet.records.for_transaction();
-        steps.drive(self.catch_up(&mut wallet)).await?;
+        if !is_optimistic {
+            steps.drive(self.catch_up(&mut wallet)).await?;
+        }
         loop {
             let result = {
                 let (transaction, hold) =
@@ -221,13 +235,20 @@ impl SharedWallet {
                 result?.map(|value| (value, changed))
             };
             let (value, changed) = match result {
-                Ok((value, changed)) if changed.local.change_count()? == 0 => return Ok(Ok(value)),
-                Ok(written) => written,
+                Ok((value, changed)) if changed.local.change_count()? > 0 => (value, changed),
+                _ if std::mem::take(&mut is_optimistic) => {
+                    steps.drive(self.catch_up(&mut wallet)).await?;
+                    continue;
+                }
+                Ok((value, _)) => return Ok(Ok(value)),
                 Err(error) => return Ok(Err(TransactionError::Aborted(error))),
             };
+            // Earlier commits would copy their old rows into a waiting overlay, and then make it obsolete.
+            let changed = (turn.is_some() || self.0.commits.try_lock().is_ok()).then_some(changed);
             if turn.is_none() {
                 turn = Some(self.await_turn(&deadline).await?);
             }
+            let Some(changed) = changed else { continue };
             let sent = match resolves {
                 true => steps.drive(wallet.commit_and_resolve(changed)).await,
                 false => steps.drive(wallet.commit_overlay(changed)).await,
@@ -245,7 +266,8 @@ impl SharedWallet {
     ///
     /// Fails like [`SharedWallet::push`]. Call it again then.
     pub async fn resolve(&self, doubt: &Doubt) -> Result<bool> {
-        self.call(async |wallet| Box::pin(wallet.resolve(doubt)).await).await
+        let call = self.call(async |wallet| Box::pin(wallet.resolve(doubt)).await);
+        traced("resolve", call, ClientError::code).await
     }
 }
 
@@ -266,7 +288,7 @@ impl Call {
 }
 
 impl Wallet {
-    async fn resolve(&mut self, doubt: &Doubt) -> Result<bool> {
+    pub(super) async fn resolve(&mut self, doubt: &Doubt) -> Result<bool> {
         const ATTEMPTS: u32 = 3;
         if doubt.wallet != self.id() {
             return Err(Usage::Invalid("the transaction belongs to another wallet").into());
@@ -295,7 +317,7 @@ impl Wallet {
         Ok((Transaction(Arc::new(Some(overlay).into())), self.place.hold()))
     }
 
-    fn overlay(&self) -> Self {
+    pub(super) fn overlay(&self) -> Self {
         // A transaction that outlives its wallet must not keep the directory.
         let mut view = self.view();
         (view.place, view.steps) = (Place::Memory, Steps::new(Place::Memory));

@@ -91,6 +91,19 @@ impl SharedWallet {
         reports.map(|report| report?).boxed()
     }
 
+    /// Calls `describe` after each news until it returns `None`. It gets the records at the head, and the reason for
+    /// which the watch is offline, if it is.
+    pub(crate) fn watch_records<T: Send + 'static>(
+        &self,
+        mut describe: impl FnMut(&Wallet, Option<String>) -> Result<Option<T>> + Send + 'static,
+    ) -> BoxStream<'static, Result<T>> {
+        self.watch_with(Source::NewStream, move |wallet, _, progress, _| match progress {
+            Some(Progress::Stored { .. }) => describe(&wallet.overlay(), None),
+            Some(Progress::Offline(error)) => describe(&wallet.overlay(), Some(reason(&error))),
+            None => Ok(None),
+        })
+    }
+
     fn watch_events(&self, repeats: bool) -> Watch {
         self.0.refiles.store(true, Ordering::Relaxed);
         let (mut was_online, mut healings) = (None, self.healings());

@@ -138,11 +138,11 @@ async fn a_page_after_a_commit_reads_only_its_own_records() {
         .update(|tx| (10..40).try_for_each(|n| tx.put(record(&n.to_string(), ""))))
         .await
         .unwrap();
-    wallet.read(|tx| tx.page("", None, 1)).await.unwrap();
+    wallet.read(|tx| tx.with(|wallet| wallet.page("", None, 1))).await.unwrap();
     write(&wallet, "one").await.unwrap();
     store.2.store(0, Ordering::Relaxed);
 
-    let page = wallet.read(|tx| tx.page("2", Some("23"), 3)).await.unwrap();
+    let page = wallet.read(|tx| tx.with(|wallet| wallet.page("2", Some("23"), 3))).await.unwrap();
 
     assert_eq!((page.len(), store.2.load(Ordering::Relaxed)), (3, 3));
 }
@@ -164,7 +164,7 @@ proptest! {
                 writer.update(toggle).await.unwrap();
                 model = &model ^ &BTreeSet::from([name]);
 
-                let page = wallet.read(|tx| tx.page(&prefix, Some(&after), 2)).await.unwrap();
+                let page = wallet.read(|tx| tx.with(|wallet| wallet.page(&prefix, Some(&after), 2))).await.unwrap();
                 let names = Vec::from_iter(page.iter().map(|info| &info.record.as_ref().unwrap().name));
                 let expected = model.iter().filter(|name| name.starts_with(&prefix) && **name > after);
                 assert_eq!(names, Vec::from_iter(expected.take(2)));

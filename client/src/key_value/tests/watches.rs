@@ -1,0 +1,72 @@
+//! The index of a reader, which is slow and loses its connection.
+
+use futures::stream::BoxStream;
+use tokio::time::timeout;
+
+use super::*;
+use crate::Record;
+
+const NAMES: [&str; 5] = ["p/a", "p/b", "p/\u{e4}", "p/a\u{308}", "q"];
+
+struct Reader(BoxStream<'static, Result<KeyValueEvent>>, BTreeMap<String, Entry>);
+
+impl Reader {
+    /// Returns `false` if no event comes.
+    async fn read(&mut self, patience_s: u64) -> bool {
+        let Ok(event) = timeout(Duration::from_secs(patience_s), self.0.next()).await else {
+            return false;
+        };
+        match event.unwrap().unwrap() {
+            KeyValueEvent::Put(entry) => {
+                assert_ne!(self.1.insert(entry.name.clone(), entry.clone()), Some(entry))
+            }
+            KeyValueEvent::Deleted(name) => assert!(self.1.remove(&name).is_some()),
+            _ => {}
+        }
+        true
+    }
+}
+
+async fn follow(steps: Vec<(u8, &str)>) {
+    let cluster = Cluster::new();
+    let writer = cluster.wallet().await.unwrap().key_value();
+    writer.put("p/a", "present").await.unwrap();
+    let store = replica(cluster.client(), &writer).await;
+    store.wallet.put(Record::new("opaque", "p/b", "not pushed")).await.unwrap();
+    let mut reader = Reader(store.watch("p/"), BTreeMap::new());
+
+    for (kind, name) in steps {
+        match kind {
+            0 | 1 => drop(writer.put(name, [kind]).await.unwrap()),
+            2 => drop(writer.delete(name).await.unwrap()),
+            3 => drop(store.put(name, "own").await.unwrap()),
+            4 => drop(reader.read(1).await),
+            _ => {
+                cluster.set_reachable(false);
+                reader.read(5).await;
+                cluster.set_reachable(true);
+            }
+        }
+    }
+
+    for _ in 0..2 * NAMES.len() {
+        reader.read(10).await;
+    }
+    let listed = writer.list("p/", None, 10).await.unwrap().entries;
+    assert_eq!(reader.1, listed.into_iter().map(|entry| (entry.name.clone(), entry)).collect());
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig {
+        rng_seed: prop::test_runner::RngSeed::Fixed(1),
+        ..ProptestConfig::with_cases(16)
+    })]
+
+    #[test]
+    fn the_index_of_a_reader_ends_up_correct(
+        steps in prop::collection::vec((0..6_u8, prop::sample::select(&NAMES[..])), 0..25),
+    ) {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build();
+        runtime.unwrap().block_on(follow(steps));
+    }
+}
