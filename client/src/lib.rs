@@ -105,6 +105,7 @@ pub mod testing;
 #[cfg(not(target_family = "wasm"))]
 pub mod tls;
 mod transport;
+mod users;
 mod wallet;
 
 pub use account::{Account, BoundWallet, erasure_certificate, identity_provider};
@@ -157,6 +158,7 @@ pub use sync::record::{Conflict, DATA_MAX, NAME_MAX, Record, RecordError};
 pub use sync::sharing::{Scope, Sharing, SyncPolicy};
 pub use transport::{Transport, note_received};
 pub use types::{HeadHash, Member, MemberId, MemberKind, PublicKey, RecordId, Secret, WalletId};
+pub use users::{LostHeads, UserRow, UserStore, Users, UsersError, UsersOptions};
 /// Former name of [`PairingRequest`].
 #[doc(hidden)]
 pub use wallet::PairingRequest as ApprovalRequest;

@@ -13,6 +13,7 @@
 //!           proofs, presentations and their encrypted responses                       jws, jwk, ecdh_es
 //!           secrets and names as people type and save them                            typed
 //!           DeviceKeys, LocalKey, StateKey: at rest                                   device_keys, local, state_key
+//! back end  ProtectionKey ─► saved states and recovery codes of users                 protection_key
 //! server    EpochKey ─► DataKey of a wallet ─► outer envelopes, audit tokens          server
 //!               └─► session tokens, whose requests carry DPoP proofs                  session, dpop
 //!           RootKey ─► the key of the audit log, blinded subjects                     note
@@ -57,6 +58,7 @@ pub mod opaque;
 mod padding;
 pub mod pairing;
 mod passphrase;
+mod protection_key;
 mod recovery;
 mod secret;
 mod server;
@@ -75,6 +77,7 @@ pub use device_keys::DeviceKeys;
 pub use error::CryptoError;
 pub use local::LocalKey;
 pub use member_keys::{MemberKeys, SoftwareMember, check_member};
+pub use protection_key::ProtectionKey;
 pub use recovery::{RecoveryCode, RevokerCode};
 pub use secret::{Secret32, SecretArray};
 #[cfg(not(target_family = "wasm"))]
