@@ -5,7 +5,7 @@
 use std::{sync::Arc, time::Duration};
 
 use anyhow::{Context, Result};
-use client::SavedState;
+use client::{UserRow, UserStore, external::BoxFuture, store::StoreError};
 use tokio::{sync::Mutex, time::timeout};
 use tokio_postgres::{Client, Config, NoTls, Row, types::ToSql};
 
@@ -28,22 +28,38 @@ const SCHEMA: &str = "
     );
     CREATE TABLE IF NOT EXISTS escrow (wallet text PRIMARY KEY, code bytea NOT NULL)";
 
-pub(crate) struct User {
-    pub(crate) name: String,
-    /// Counts the replacements of `state`. Only the states of one revision are ordered by their bytes.
-    pub(crate) revision: i64,
-    /// Whether the cluster has confirmed the wallet. Until then, another creation may replace the row.
-    pub(crate) is_created: bool,
-    /// The data key of `state` and `code`.
-    pub(crate) key_id: String,
-    pub(crate) state: SavedState,
-    /// The encrypted recovery code, until the owner has it.
-    pub(crate) code: Option<Vec<u8>>,
-}
-
 pub(crate) struct Database {
     config: Config,
     connection: Mutex<Option<Arc<Client>>>,
+}
+
+/// A table with one column for the whole row would do too.
+impl UserStore for Database {
+    fn read<'a>(&'a self, user: &'a str) -> BoxFuture<'a, Result<Option<Vec<u8>>, StoreError>> {
+        Box::pin(async { Ok(self.get(user).await?.as_ref().map(UserRow::encode)) })
+    }
+
+    fn swap<'a>(
+        &'a self,
+        user: &'a str,
+        old: Option<&'a [u8]>,
+        new: &'a [u8],
+    ) -> BoxFuture<'a, Result<bool, StoreError>> {
+        Box::pin(async move {
+            let sql = match old {
+                None => "INSERT INTO users VALUES ($1, $2, $3, $4, $5, $6) ON CONFLICT DO NOTHING RETURNING name",
+                Some(_) => "UPDATE users SET (revision, is_created, key_id, state, code) = ($2, $3, $4, $5, $6)
+                    WHERE name = $1 AND (revision, is_created, key_id, state) = ($7, $8, $9, $10)
+                    AND code IS NOT DISTINCT FROM $11 RETURNING name",
+            };
+            let rows = [Some(UserRow::parse(new)?), old.map(UserRow::parse).transpose()?];
+            let mut values: Vec<&(dyn ToSql + Sync)> = vec![&user];
+            for UserRow { revision, is_created, key_id, state, code } in rows.iter().flatten() {
+                values.extend_from_slice(&[revision, is_created, key_id, state, code]);
+            }
+            Ok(self.query(sql, &values).await?.is_some())
+        })
+    }
 }
 
 impl Database {
@@ -54,7 +70,7 @@ impl Database {
         Ok(database)
     }
 
-    pub(crate) async fn get(&self, name: &str) -> Result<Option<User>> {
+    pub(crate) async fn get(&self, name: &str) -> Result<Option<UserRow>> {
         self.query("SELECT * FROM users WHERE name = $1", &[&name]).await?.map(user).transpose()
     }
 
@@ -64,60 +80,29 @@ impl Database {
         Ok(self.query(sql, &[&name]).await?.map(|row| row.get(0)))
     }
 
-    /// Inserts a row, or replaces its previous revision. Returns `false` if another change came first.
-    pub(crate) async fn put(&self, user: &User) -> Result<bool> {
-        let sql = "INSERT INTO users VALUES ($1, $2, $3, $4, $5, $6)
-            ON CONFLICT (name) DO UPDATE SET revision = $2, key_id = $4, state = $5, code = $6
-            WHERE users.revision = $2 - 1 AND users.is_created = $3 RETURNING name";
-        let User { name, revision, is_created, key_id, state, code } = user;
-        let state = state.as_bytes();
-        Ok(self.query(sql, &[name, revision, is_created, key_id, &state, code]).await?.is_some())
-    }
-
-    /// Like [`Database::put`], but never brings back the row of an erased user.
-    pub(crate) async fn replace(&self, user: &User) -> Result<bool> {
-        let sql = "UPDATE users SET revision = $2, key_id = $4, state = $5, code = $6
-            WHERE name = $1 AND revision + 1 = $2 AND is_created = $3 RETURNING name";
-        let User { name, revision, is_created, key_id, state, code } = user;
-        let state = state.as_bytes();
-        Ok(self.query(sql, &[name, revision, is_created, key_id, &state, code]).await?.is_some())
-    }
-
-    /// Stores a state of a created wallet, unless the stored one is newer. Returns `false` if the row was replaced.
-    /// Revisions repeat after the database has lost an update, so the key must match too.
-    pub(crate) async fn advance(&self, user: &User, state: &SavedState) -> Result<bool> {
-        let sql = "UPDATE users SET state = GREATEST(state, $3), is_created = true
-            WHERE name = $1 AND revision = $2 AND key_id = $4 RETURNING name";
-        let User { name, revision, key_id, .. } = user;
-        Ok(self.query(sql, &[name, revision, &state.as_bytes(), key_id]).await?.is_some())
-    }
-
-    /// Returns `false` if the user has no wallet. The new revision keeps a rotation from storing the code again.
-    pub(crate) async fn delete_code(&self, name: &str) -> Result<bool> {
-        let sql = "UPDATE users SET code = NULL, revision = revision + 1
-            WHERE name = $1 AND is_created RETURNING name";
-        Ok(self.query(sql, &[&name]).await?.is_some())
-    }
-
-    pub(crate) async fn escrow_code(&self, user: &User, code: &[u8]) -> Result<()> {
+    pub(crate) async fn escrow_code(&self, wallet: &str, code: &[u8]) -> Result<()> {
         let sql = "INSERT INTO escrow VALUES ($1, $2) ON CONFLICT (wallet) DO UPDATE SET code = $2";
-        self.query(sql, &[&user.state.wallet().to_string(), &code]).await.map(drop)
+        self.query(sql, &[&wallet, &code]).await.map(drop)
     }
 
-    pub(crate) async fn escrowed_code(&self, user: &User) -> Result<Option<Vec<u8>>> {
+    pub(crate) async fn escrowed_code(&self, wallet: &str) -> Result<Option<Vec<u8>>> {
         let sql = "SELECT code FROM escrow WHERE wallet = $1";
-        Ok(self.query(sql, &[&user.state.wallet().to_string()]).await?.map(|row| row.get(0)))
+        Ok(self.query(sql, &[&wallet]).await?.map(|row| row.get(0)))
+    }
+
+    pub(crate) async fn wallet_of(&self, name: &str) -> Result<String> {
+        let row = self.get(name).await?.context("no user has this name")?;
+        Ok(row.saved_state()?.wallet().to_string())
     }
 
     /// Deletes a user and the escrowed code. Returns `false` if the row was replaced or confirmed.
-    pub(crate) async fn delete(&self, user: &User) -> Result<bool> {
+    pub(crate) async fn delete(&self, name: &str, row: &UserRow) -> Result<bool> {
         let sql = "WITH
             gone AS (DELETE FROM users WHERE name = $1 AND revision = $2 AND is_created = $3 RETURNING name),
             code AS (DELETE FROM escrow WHERE wallet = $4 AND EXISTS (SELECT FROM gone))
             SELECT name FROM gone";
-        let User { name, revision, is_created, state, .. } = user;
-        let wallet = state.wallet().to_string();
-        Ok(self.query(sql, &[name, revision, is_created, &wallet]).await?.is_some())
+        let wallet = row.saved_state()?.wallet().to_string();
+        Ok(self.query(sql, &[&name, &row.revision, &row.is_created, &wallet]).await?.is_some())
     }
 
     async fn query(&self, sql: &str, values: &[&(dyn ToSql + Sync)]) -> Result<Option<Row>> {
@@ -148,13 +133,12 @@ impl Database {
     }
 }
 
-fn user(row: Row) -> Result<User> {
-    Ok(User {
-        name: row.try_get("name")?,
+fn user(row: Row) -> Result<UserRow> {
+    Ok(UserRow {
         revision: row.try_get("revision")?,
         is_created: row.try_get("is_created")?,
         key_id: row.try_get("key_id")?,
-        state: SavedState::parse(row.try_get("state")?)?,
+        state: row.try_get("state")?,
         code: row.try_get("code")?,
     })
 }

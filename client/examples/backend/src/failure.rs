@@ -3,7 +3,7 @@
 use axum::Json;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use client::{Class, ClientError, WriteError};
+use client::{Class, ClientError, UsersError, WriteError};
 use serde_json::json;
 
 pub(crate) struct Failure {
@@ -26,18 +26,10 @@ impl Failure {
         Self::new(StatusCode::PRECONDITION_FAILED, "precondition", message)
     }
 
-    /// A stored state that does not open, such as a copy of another user's, is no mistake of the caller.
-    pub(crate) fn of_state(error: ClientError) -> Self {
-        match error.class() {
-            Class::Usage => {
-                Self::new(StatusCode::INTERNAL_SERVER_ERROR, "state", error.to_string())
-            }
-            _ => error.into(),
-        }
-    }
-
-    pub(crate) fn no_user() -> Self {
-        Self::new(StatusCode::NOT_FOUND, "no_such_user", "this user has no wallet; POST creates it")
+    /// For a call that changes the user's row.
+    pub(crate) fn of_change(error: UsersError) -> Self {
+        let is_unknown = matches!(error.code(), "storage_failed" | "unknown_outcome");
+        if is_unknown { Self::unknown(error) } else { error.into() }
     }
 
     pub(crate) fn no_record() -> Self {
@@ -72,7 +64,23 @@ impl From<WriteError> for Failure {
     }
 }
 
-/// Errors of the database and of the data keys.
+impl From<UsersError> for Failure {
+    fn from(error: UsersError) -> Self {
+        match error {
+            UsersError::NoSuchUser => {
+                Self::new(StatusCode::NOT_FOUND, error.code(), error.to_string())
+            }
+            // A state that does not open, such as a copy of another user's, is no mistake of the caller.
+            UsersError::Wallet(error) if error.class() == Class::Usage => {
+                Self::new(StatusCode::INTERNAL_SERVER_ERROR, "state", error.to_string())
+            }
+            UsersError::Wallet(error) => error.into(),
+            error => anyhow::Error::from(error).into(),
+        }
+    }
+}
+
+/// Errors of the database and of the protection keys.
 impl From<anyhow::Error> for Failure {
     fn from(error: anyhow::Error) -> Self {
         Self::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", format!("{error:#}"))

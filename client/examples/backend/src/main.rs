@@ -4,27 +4,24 @@
 //! saved state in PostgreSQL, and the data key that opens it.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a program")]
 
-mod creation;
 mod database;
-mod erasure;
 mod escrow;
 mod failure;
-mod keys;
 mod maintenance;
 mod records;
 mod routes;
-mod wallets;
 
-use std::{fs, net::SocketAddr, num::NonZeroUsize, path::PathBuf, time::Duration};
+use std::{fs, net::SocketAddr, num::NonZeroUsize, path::PathBuf, sync::Arc, time::Duration};
 
 use anyhow::{Context, Result, ensure};
 use clap::{Parser, Subcommand};
-use client::{Client, Deadlines};
+use client::{Client, Deadlines, Secret32, Users, UsersOptions};
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
+use zeroize::Zeroizing;
 
-use crate::{database::Database, escrow::Escrow, keys::DataKeys, wallets::Wallets};
+use crate::{database::Database, escrow::Escrow, maintenance::for_all};
 
 /// Time for running requests after a signal to stop.
 const DRAIN: Duration = Duration::from_secs(25);
@@ -93,7 +90,11 @@ enum Command {
 #[tokio::main]
 async fn main() -> Result<()> {
     let args = Args::parse();
-    let keys = DataKeys::read(&args.data_keys)?;
+    let mut keys = read_keys(args.data_keys)?;
+    let mut options = UsersOptions::new(keys.remove(0));
+    options.other_keys = keys;
+    options.open_wallets = args.open_wallets;
+    options.allows_unbound = args.allow_unbound;
     let overall = Duration::from_secs(args.deadline_s);
     // A silent node must leave time for the others.
     let deadlines = Deadlines { overall, attempt: overall / 3, ..Deadlines::default() };
@@ -101,14 +102,14 @@ async fn main() -> Result<()> {
     if let Some(ca) = args.ca {
         cluster = cluster.ca_file(ca)?;
     }
-    let database = Database::open(&args.database).await?;
-    let wallets =
-        Wallets::new(cluster.build()?, database, keys, args.open_wallets, args.allow_unbound);
+    let database = Arc::new(Database::open(&args.database).await?);
+    let users = Users::new(&cluster.build()?, database.clone(), options);
     match args.command {
         Command::Serve { listen, token, registration_token, escrow } => {
             let registration_token = registration_token.map(read_token).transpose()?;
             let service = routes::Service {
-                wallets: wallets.into(),
+                users,
+                database,
                 escrow: escrow.as_deref().map(Escrow::read).transpose()?,
                 token: read_token(token)?,
                 registration_token: registration_token.unwrap_or_default(),
@@ -118,11 +119,15 @@ async fn main() -> Result<()> {
             serve(service, listen).await
         }
         Command::Erase { user, escrow_key } => {
-            erasure::erase(&wallets, &user, escrow_key.as_deref()).await
+            maintenance::erase(&users, &database, &user, escrow_key.as_deref()).await
         }
-        Command::BindStates => maintenance::bind_states(&wallets).await,
-        Command::RotateKey => maintenance::for_all(&wallets, maintenance::rotate_key).await,
-        Command::AcceptRestore => maintenance::for_all(&wallets, maintenance::accept_restore).await,
+        Command::BindStates => maintenance::bind_states(&users, &database).await,
+        Command::RotateKey => {
+            for_all(&database, async |name| Ok(users.rotate_key(name).await?)).await
+        }
+        Command::AcceptRestore => {
+            for_all(&database, async |name| maintenance::accept_restore(&users, name).await).await
+        }
     }
 }
 
@@ -147,4 +152,14 @@ fn read_token(file: PathBuf) -> Result<String> {
     let text = fs::read_to_string(&file).context(format!("read {}", file.display()))?;
     ensure!(!text.trim().is_empty(), "{} is empty; write a token into it", file.display());
     Ok(text.trim().to_owned())
+}
+
+/// Returns at least one key.
+fn read_keys(file: PathBuf) -> Result<Vec<Secret32>> {
+    let name = file.display();
+    let text = Zeroizing::new(fs::read_to_string(&file).context(format!("read {name}"))?);
+    let parse = |line| Secret32::from_slice(&Zeroizing::new(hex::decode(line).ok()?));
+    let keys: Option<Vec<_>> = text.split_whitespace().map(parse).collect();
+    let advice = format!("{name} needs one key in each line; `openssl rand -hex 32` makes one");
+    keys.filter(|keys| !keys.is_empty()).context(advice)
 }

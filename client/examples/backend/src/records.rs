@@ -1,6 +1,6 @@
 //! The requests for a user's records. An `ETag` is the version of an entry.
 
-use std::{collections::HashMap, sync::Arc};
+use std::collections::HashMap;
 
 use axum::body::Bytes;
 use axum::extract::{Path, Query, State};
@@ -8,17 +8,17 @@ use axum::http::header::{ETAG, IF_MATCH, IF_NONE_MATCH};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::{Json, Router, routing};
-use client::{KeyValue, Version};
+use client::{KeyValue, Users, Version};
 use serde_json::json;
 
-use crate::{failure::Failure, wallets::Wallets};
+use crate::failure::Failure;
 
 const PAGE: usize = 100;
 
-type Shared = State<Arc<Wallets>>;
+type Shared = State<Users>;
 type Answer = Result<Response, Failure>;
 
-pub(crate) fn router() -> Router<Arc<Wallets>> {
+pub(crate) fn router() -> Router<Users> {
     Router::new()
         .route("/users/{user}/records", routing::get(list))
         .route("/users/{user}/records/{name}", routing::get(get).put(put).delete(delete))
@@ -26,7 +26,7 @@ pub(crate) fn router() -> Router<Arc<Wallets>> {
 
 /// Takes `prefix`, `after` and `limit` from the query.
 async fn list(
-    State(wallets): Shared,
+    State(users): Shared,
     Path(user): Path<String>,
     Query(query): Query<HashMap<String, String>>,
 ) -> Answer {
@@ -34,55 +34,47 @@ async fn list(
         ["prefix", "after", "limit"].map(|name| query.get(name).map(String::as_str));
     let limit = limit.map_or(Ok(PAGE), str::parse);
     let limit = limit.map_err(|_| Failure::usage("`limit` must be a number"))?;
-    let read = |records: KeyValue| async move {
-        let page = records.list(prefix.unwrap_or_default(), after, limit).await?;
-        let names = Vec::from_iter(page.entries.into_iter().map(|entry| entry.name));
-        Ok(Json(json!({ "names": names, "next": page.next })).into_response())
-    };
-    wallets.with_records(&user, read).await
+    let records = users.open_existing(&user).await?;
+    let page = records.list(prefix.unwrap_or_default(), after, limit).await?;
+    let names = Vec::from_iter(page.entries.into_iter().map(|entry| entry.name));
+    Ok(Json(json!({ "names": names, "next": page.next })).into_response())
 }
 
-async fn get(State(wallets): Shared, Path((user, name)): Path<(String, String)>) -> Answer {
-    let read = |records: KeyValue| async move {
-        let entry = records.get(&name).await?.ok_or_else(Failure::no_record)?;
-        Ok(with_etag(entry.version, entry.value.to_vec()))
-    };
-    wallets.with_records(&user, read).await
+async fn get(State(users): Shared, Path((user, name)): Path<(String, String)>) -> Answer {
+    let records = users.open_existing(&user).await?;
+    let entry = records.get(&name).await?.ok_or_else(Failure::no_record)?;
+    Ok(with_etag(entry.version, entry.value.to_vec()))
 }
 
 async fn put(
-    State(wallets): Shared,
+    State(users): Shared,
     Path((user, name)): Path<(String, String)>,
     headers: HeaderMap,
     body: Bytes,
 ) -> Answer {
-    let write = |records: KeyValue| async move {
-        let expected = if_match(&records, &name, &headers).await?;
-        let version = match (expected, headers.get(IF_NONE_MATCH)) {
-            (None, None) => records.put(&name, body).await?,
-            (Some(_), None) => records.put_if(&name, body, expected).await?,
-            (None, Some(any)) if any == "*" => records.put_if(&name, body, None).await?,
-            _ => return Err(Failure::usage("send either `If-Match` or `If-None-Match: *`")),
-        };
-        Ok(with_etag(version, StatusCode::NO_CONTENT))
+    let records = users.open_existing(&user).await?;
+    let expected = if_match(&records, &name, &headers).await?;
+    let version = match (expected, headers.get(IF_NONE_MATCH)) {
+        (None, None) => records.put(&name, body).await?,
+        (Some(_), None) => records.put_if(&name, body, expected).await?,
+        (None, Some(any)) if any == "*" => records.put_if(&name, body, None).await?,
+        _ => return Err(Failure::usage("send either `If-Match` or `If-None-Match: *`")),
     };
-    wallets.with_records(&user, write).await
+    Ok(with_etag(version, StatusCode::NO_CONTENT))
 }
 
 async fn delete(
-    State(wallets): Shared,
+    State(users): Shared,
     Path((user, name)): Path<(String, String)>,
     headers: HeaderMap,
 ) -> Answer {
-    let write = |records: KeyValue| async move {
-        if let Some(expected) = if_match(&records, &name, &headers).await? {
-            records.delete_if(&name, expected).await?;
-        } else if !records.delete(&name).await? {
-            return Err(Failure::no_record());
-        }
-        Ok(StatusCode::NO_CONTENT.into_response())
-    };
-    wallets.with_records(&user, write).await
+    let records = users.open_existing(&user).await?;
+    if let Some(expected) = if_match(&records, &name, &headers).await? {
+        records.delete_if(&name, expected).await?;
+    } else if !records.delete(&name).await? {
+        return Err(Failure::no_record());
+    }
+    Ok(StatusCode::NO_CONTENT.into_response())
 }
 
 /// The version that the caller expects, if any. `*` stands for the current one.

@@ -10,13 +10,13 @@ use axum::middleware::{Next, from_fn_with_state};
 use axum::response::sse::{self, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
 use axum::{Json, Router, routing};
-use client::{ClientError, Event};
+use client::{ClientError, Event, Users};
 use futures::StreamExt;
 use serde_json::json;
 use tokio::sync::{Mutex, Semaphore};
 use tokio_util::sync::CancellationToken;
 
-use crate::{creation, escrow::Escrow, failure::Failure, records, wallets::Wallets};
+use crate::{database::Database, escrow::Escrow, failure::Failure, records};
 
 const BODY_MAX: usize = 1 << 20;
 const USER_MAX: usize = 200;
@@ -24,7 +24,8 @@ const USER_MAX: usize = 200;
 const STREAMS_MAX: usize = 4;
 
 pub(crate) struct Service {
-    pub(crate) wallets: Arc<Wallets>,
+    pub(crate) users: Users,
+    pub(crate) database: Arc<Database>,
     pub(crate) escrow: Option<Escrow>,
     pub(crate) token: String,
     pub(crate) registration_token: String,
@@ -43,7 +44,7 @@ pub(crate) fn router(service: Service) -> Router {
         .route("/users/{user}", routing::post(create))
         .route("/users/{user}/recovery-code", routing::delete(delete_code))
         .route("/users/{user}/events", routing::get(events))
-        .merge(records::router().with_state::<Arc<Service>>(service.wallets.clone()))
+        .merge(records::router().with_state::<Arc<Service>>(service.users.clone()))
         .route_layer(from_fn_with_state(service.clone(), admit))
         .layer(DefaultBodyLimit::max(BODY_MAX))
         .with_state(service)
@@ -71,26 +72,24 @@ async fn admit(
 
 /// Every repetition returns the same wallet and code, so a lost response loses nothing.
 async fn create(State(service): Shared, Path(name): Path<String>) -> Answer {
-    let Service { wallets, registration_token, .. } = &*service;
-    let (user, is_new) = creation::create(wallets, &name, registration_token).await?;
-    let key = wallets.keys.find(&user.key_id)?;
-    let code = user.code.map(|code| key.decrypt_code(&name, &code)).transpose()?;
+    let Service { users, database, registration_token, .. } = &*service;
+    let is_new = users.create(&name, registration_token).await.map_err(Failure::of_change)?;
+    let code = users.recovery_code(&name).await?.map(|code| code.reveal());
+    let wallet = database.wallet_of(&name).await?;
     let body =
-        json!({ "wallet": user.state.wallet().to_string(), "recovery_code": code.as_deref() });
+        json!({ "wallet": wallet, "recovery_code": code.as_ref().map(|code| code.as_str()) });
     Ok((if is_new { StatusCode::CREATED } else { StatusCode::OK }, Json(body)).into_response())
 }
 
 /// Afterwards only the owner and the escrow have the code.
 async fn delete_code(State(service): Shared, Path(name): Path<String>) -> Answer {
-    let Wallets { database, keys, .. } = &*service.wallets;
-    let user = database.get(&name).await?.filter(|user| user.is_created);
-    let user = user.ok_or_else(Failure::no_user)?;
-    if let (Some(escrow), Some(code)) = (&service.escrow, &user.code) {
-        let code = keys.find(&user.key_id)?.decrypt_code(&name, code)?;
-        database.escrow_code(&user, &escrow.encrypt(&name, &code)?).await?;
+    let Service { users, database, escrow, .. } = &*service;
+    if let (Some(escrow), Some(code)) = (escrow, users.recovery_code(&name).await?) {
+        let code = escrow.encrypt(&name, code.reveal().as_str())?;
+        database.escrow_code(&database.wallet_of(&name).await?, &code).await?;
     }
-    let exists = database.delete_code(&name).await.map_err(Failure::unknown)?;
-    exists.then(|| StatusCode::NO_CONTENT.into_response()).ok_or_else(Failure::no_user)
+    users.forget_recovery_code(&name).await.map_err(Failure::of_change)?;
+    Ok(StatusCode::NO_CONTENT.into_response())
 }
 
 async fn events(State(service): Shared, Path(user): Path<String>) -> Answer {
@@ -103,9 +102,8 @@ async fn events(State(service): Shared, Path(user): Path<String>) -> Answer {
             Failure::new(StatusCode::TOO_MANY_REQUESTS, "too_many_streams", message)
         })?
     };
-    let (user, wallet) = service.wallets.open(&user).await?;
-    let watch = wallet.watch().take_until(service.stopping.clone().cancelled_owned());
-    service.wallets.store(&user, &wallet).await;
+    let watch = service.users.open_existing(&user).await?.wallet().watch();
+    let watch = watch.take_until(service.stopping.clone().cancelled_owned());
     let events = watch.map(move |event| {
         let _held = &permit;
         Ok::<_, Infallible>(describe(event))

@@ -272,11 +272,11 @@ async fn wallets_outlast_a_new_data_key_and_a_restore_of_the_cluster() {
     expect(b.get("bob", "k").await, 200);
     backend.run("rotate-key").await.succeeded();
 
-    expect(a.create("draft").await, 201);
+    expect(a.create("draft").await, 200);
     expect(a.put("ada", "k", "in the backup").await, 204);
     backend.set_data_keys(&[DATA_KEY]);
     backend.restart(1).await;
-    assert!(expect(b.get("ada", "k").await, 503).body.contains("data key"));
+    assert!(expect(b.get("ada", "k").await, 503).body.contains("protection key"));
     backend.set_data_keys(&[NEW_KEY]);
     backend.restart(1).await;
     assert_eq!(expect(b.get("ada", "k").await, 200).body, "in the backup");

@@ -9,6 +9,40 @@ use reqwest::Method;
 use std::fs;
 use tests::backend::{DATA_KEY, protection, send};
 
+/// Writes a row as the example of 0.1.3 does.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-system"]
+async fn a_row_of_the_released_example_opens() {
+    use aws_lc_rs::{aead, hmac};
+    let Some((cluster, backend, [a, _])) = start().await else { return };
+    let (wallet, code) = create(&connect(&cluster), Storage::Memory, protection(DATA_KEY)).await;
+    let key = hmac::Key::new(hmac::HMAC_SHA256, &hex::decode(DATA_KEY).unwrap());
+    let codes = aead::RandomizedNonceKey::new(
+        &aead::AES_256_GCM,
+        hmac::sign(&key, b"recovery codes").as_ref(),
+    );
+    let mut sealed = code.reveal().as_str().as_bytes().to_vec();
+    let nonce =
+        codes.unwrap().seal_in_place_append_tag(aead::Aad::from("ada"), &mut sealed).unwrap();
+    sealed.extend(nonce.as_ref());
+    let [id, state, sealed] = [
+        &hmac::sign(&key, b"id").as_ref()[..8],
+        wallet.save_for(b"ada").unwrap().as_bytes(),
+        &sealed,
+    ]
+    .map(hex::encode);
+
+    backend
+        .database
+        .sql(&format!(
+            "INSERT INTO users VALUES ('ada', 7, true, '{id}', '\\x{state}', '\\x{sealed}')"
+        ))
+        .await;
+
+    assert_eq!(expect(a.create("ada").await, 200).json()["recovery_code"], code.reveal().as_str());
+    expect(a.put("ada", "k", "v").await, 204);
+}
+
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make test-system"]
 async fn after_the_migration_no_copy_of_a_state_opens_for_another_user() {
