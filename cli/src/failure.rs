@@ -17,6 +17,7 @@ type Cause = Box<dyn Error + Send + Sync>;
 #[derive(Debug)]
 pub(crate) struct Failure {
     class: Class,
+    exit_code: u8,
     error: anyhow::Error,
     /// Whether the user has been informed already.
     pub(crate) is_reported: bool,
@@ -44,7 +45,12 @@ impl Failure {
     }
 
     fn of(class: Class, error: impl Into<Cause>) -> Failure {
-        Failure { class, error: anyhow::Error::from_boxed(error.into()), is_reported: false }
+        Failure {
+            class,
+            exit_code: class.exit_code(),
+            error: anyhow::Error::from_boxed(error.into()),
+            is_reported: false,
+        }
     }
 
     /// Prefixes the message with the failed operation.
@@ -57,8 +63,13 @@ impl Failure {
         Failure { error: anyhow::anyhow!("{}; {advice}", self.message()), ..self }
     }
 
+    /// Replaces the exit code of its class by one that only this command has.
+    pub(crate) fn with_exit_code(self, exit_code: u8) -> Failure {
+        Failure { exit_code, ..self }
+    }
+
     pub(crate) fn exit_code(&self) -> u8 {
-        self.class.exit_code()
+        self.exit_code
     }
 
     /// The error and its causes in one line.

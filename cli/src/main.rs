@@ -52,6 +52,8 @@ enum Command {
     Node(command::node::NodeArgs),
     /// Verify presentations of credentials, and serve status lists to devices.
     Verifier(command::verifier::VerifierArgs),
+    /// Use a wallet as a key-value store. Reads are current, and success means stored.
+    Kv(command::kv::KvArgs),
     /// Use a wallet from this device.
     Wallet(command::wallet::WalletArgs),
     /// Operate a cluster, with an operator's certificate or a login.
@@ -89,6 +91,7 @@ fn run(command: Command, output: &Output) -> Result<(), Failure> {
             Command::Cluster(command) => command::cluster::run(command, output),
             Command::Node(args) => command::node::run(args).await,
             Command::Verifier(args) => command::verifier::run(args, output).await,
+            Command::Kv(args) => command::kv::run(args, output).await,
             Command::Wallet(args) => command::wallet::run(args, output).await,
             Command::Admin(args) => command::admin::run(args, output).await,
             Command::Audit(command) => command::audit::run(command, output).await,

@@ -4,12 +4,12 @@ mod access;
 mod account;
 mod attester;
 mod batches;
-mod create;
+pub(super) mod create;
 mod devices;
 mod edit;
 mod erase;
 mod export;
-mod files;
+pub(super) mod files;
 mod history;
 mod import;
 mod info;
@@ -148,11 +148,7 @@ enum WalletCommand {
 
 pub(crate) async fn run(args: WalletArgs, output: &Output) -> Result<(), Failure> {
     let command = Box::pin(run_command(args.command, &args.profile, output));
-    args.profile
-        .progress
-        .show_during(command, output)
-        .await
-        .map_err(|failure| args.profile.explain(failure))
+    args.profile.run(command, output).await
 }
 
 async fn run_command(

@@ -12,6 +12,7 @@ mod device;
 mod files;
 mod forms;
 mod journey;
+mod kv;
 mod onboarding;
 mod operator;
 mod pairing;

@@ -85,9 +85,14 @@ impl ProfileArgs {
     }
 
     /// Connects to the cluster, for a command that has no wallet yet.
-    pub(super) fn connect(&self) -> Result<Client, Failure> {
+    pub(crate) fn connect(&self) -> Result<Client, Failure> {
+        self.connect_to(None)
+    }
+
+    /// The given endpoints and CA replace the `known` ones.
+    pub(crate) fn connect_to(&self, known: Option<&Settings>) -> Result<Client, Failure> {
         let client = Client::builder()
-            .settings(&self.settings(None)?)
+            .settings(&self.settings(known)?)
             .deadlines(self.deadlines())
             .build()?;
         let followed = client.clone();
@@ -95,7 +100,16 @@ impl ProfileArgs {
         Ok(client)
     }
 
-    pub(super) fn explain(&self, failure: Failure) -> Failure {
+    /// Runs a command, and shows its long transfers.
+    pub(crate) async fn run(
+        &self,
+        command: impl Future<Output = Result<(), Failure>>,
+        output: &Output,
+    ) -> Result<(), Failure> {
+        self.progress.show_during(command, output).await.map_err(|failure| self.explain(failure))
+    }
+
+    fn explain(&self, failure: Failure) -> Failure {
         match self.deadline.is_some() && failure.exit_code() == Class::Unavailable.exit_code() {
             true => failure.advise("over a slow link, leave out --deadline"),
             false => failure,
@@ -156,7 +170,7 @@ impl ProfileArgs {
     }
 
     /// The region of a new wallet.
-    pub(super) fn new_region(&self) -> Result<Label, Failure> {
+    pub(crate) fn new_region(&self) -> Result<Label, Failure> {
         Ok(match self.region()? {
             Some(region) => Label { id: region.id, name: Some(region.name) },
             None => Label { id: self.regions.number()?, name: None },

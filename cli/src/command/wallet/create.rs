@@ -114,7 +114,7 @@ const DISPLACED: &str =
     "keep only the codes that were shown last for this profile, also by another command";
 
 /// Shows the codes before they are sent to the cluster, so that no accepted code is lost.
-pub(super) fn announce(codes: &Codes, region: &Label, output: &Output) {
+pub(crate) fn announce(codes: &Codes, region: &Label, output: &Output) {
     let recovery = codes.recovery.as_ref().map(|code| code.reveal());
     let revoker = codes.revoker.as_ref().map(|code| code.reveal());
     if output.is_json() {

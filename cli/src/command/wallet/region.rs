@@ -82,8 +82,8 @@ pub(super) fn read_ca(file: &Path) -> Result<String, Failure> {
 }
 
 /// A region as the user sees it.
-pub(super) struct Label {
-    pub(super) id: u8,
+pub(crate) struct Label {
+    pub(crate) id: u8,
     pub(super) name: Option<String>,
 }
 
