@@ -11,13 +11,13 @@ from textwrap import indent
 
 Function = ast.FunctionDef | ast.AsyncFunctionDef
 
-INTERFACES = ["Attester", "CodeDisplay", "Confirmation", "DeviceKeys", "HoldfastError", "Store"]
+INTERFACES = ["Attester", "CodeDisplay", "Confirmation", "DeviceKeys", "HoldfastError", "Store", "UserStore"]
 # The classes of released versions, which only block.
 RELEASED = {"Wallet", "Setup", "Entry", "PartialExport", "Confirmation"}
 # The wallet is locked while these call their display.
 LOCKING = {"renew_code", "set_passphrase"}
 # Classes to iterate over, with their items.
-STREAMS = {"Watch": "Event", "Updates": "Update"}
+STREAMS = {"Watch": "Event", "KeyValueWatch": "KeyValueEvent", "Updates": "Update"}
 PATHS = {"directory", "path"}
 HEADER = f"""
 from __future__ import annotations
@@ -107,7 +107,7 @@ def wrapper(function: Function, owner: str, objects: set[str], is_aio: bool) -> 
     for argument in filter(lambda argument: argument.annotation, function.args.args):
         forms = dict.fromkeys(objects, "_objects.handle({})")
         forms |= dict.fromkeys(["CodeDisplay", "Confirmation"], "_calls.Prompt(_call, {}" + ", self" * (name in LOCKING) + ")")
-        forms |= dict.fromkeys(["DeviceKeys", "Store"], f"_calls.Service({{}}, is_aio={is_aio})")
+        forms |= dict.fromkeys(["DeviceKeys", "Store", "UserStore"], f"_calls.Service({{}}, is_aio={is_aio})")
         forms["typing.Optional[Attester]"] = f"None if {{0}} is None else _calls.Service({{0}}, is_aio={is_aio})"
         forms["str"] = "os.fspath({})" if argument.arg in PATHS else "{}"
         arguments.append(forms.get(type_of(argument.annotation), "{}").format(argument.arg))

@@ -12,6 +12,49 @@ cluster = Cluster(SETTINGS)
 SECOND = RecoverOptions(device_name="second", keep=KeptDevices(all=True))
 
 
+class Table(dict):
+    def read(self, user):
+        return self.get(user)
+
+    async def swap(self, user, old, new):
+        if is_same := self.get(user) == old:
+            self[user] = new
+        return is_same
+
+
+class Service(Test):
+    def test_a_secret_file_gives_transactions_and_watches(self):
+        store, other = holdfast.open_key_value("secret.json"), holdfast.load_key_value(Path("secret.json").read_bytes())
+        version = store.wallet().update(lambda tx: tx.key_value().put_if("p/a", b"1"))
+
+        with other.watch("p/") as watch:
+            self.assertEqual((next(watch).entry.version, next(watch).kind), (version, holdfast.KeyValueEventKind.ONLINE))
+            store.delete("p/a")
+            event = next(watch)
+            self.assertEqual((event.kind, event.name), (holdfast.KeyValueEventKind.DELETED, "p/a"))
+
+    def test_instances_share_the_wallet_of_a_user(self):
+        table, options = Table(), holdfast.UsersOptions(key=bytes(32))
+        users = cluster.users(table, options)
+        users.open("ada").put("a", b"1")
+
+        async def read():
+            return await (await aio.Cluster(SETTINGS).users(table, options).open("ada")).get("a")
+
+        self.assertEqual(asyncio.run(read()).value, b"1")
+        table["eve"] = table["ada"]
+        with self.fails("Usage", "foreign_state"):
+            users.open("eve")
+
+    def test_the_problems_of_a_state_are_told_apart(self):
+        state, wrong = create(cluster)[0].save_for(b"ada"), holdfast.Protection.key(bytes(32))
+        cases = [(state, KEY, b"ada"), (state, wrong, b"ada"), (state[1:], KEY, b"ada"), (state, KEY, b"eve")]
+
+        problems = [holdfast.state_problem(*case) for case in cases]
+
+        self.assertEqual(problems, [None, "wrong_key", "damaged_state", "foreign_state"])
+
+
 class KeyValue(Test):
     def setUp(self):
         self.wallet, _ = create(cluster)

@@ -1,6 +1,7 @@
 // The package. facade.ts is generated from the crate `ffi`; this file adds the idioms of JavaScript to it.
 
-import { type Event, SharedWallet, type Transaction, type TransactionBody, type Update, Updates, Watch } from "./facade.js";
+import type { Event, KeyValueEvent, Transaction, TransactionBody, Update } from "./facade.js";
+import { KeyValueWatch, SharedWallet, Updates, Watch } from "./facade.js";
 
 export { init } from "./core.js";
 export * from "./errors.js";
@@ -19,6 +20,11 @@ declare module "./facade.js" {
   interface Watch {
     /** Leaving the loop closes the watch. */
     [Symbol.asyncIterator](): AsyncIterator<Event>;
+  }
+
+  interface KeyValueWatch {
+    /** Leaving the loop closes the watch. */
+    [Symbol.asyncIterator](): AsyncIterator<KeyValueEvent>;
   }
 
   interface Updates {
@@ -71,3 +77,4 @@ function iterate<T>(this: Source<T>): AsyncIterator<T> {
 
 Watch.prototype[Symbol.asyncIterator] = iterate<Event>;
 Updates.prototype[Symbol.asyncIterator] = iterate<Update>;
+KeyValueWatch.prototype[Symbol.asyncIterator] = iterate<KeyValueEvent>;

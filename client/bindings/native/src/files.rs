@@ -2,9 +2,10 @@
 
 use std::path::Path;
 
-use client::{Password, Secret};
+use client::{Password, Secret, SecretFile};
 
 use crate::error::{Result, SdkError, invalid};
+use crate::key_value::{self, KeyValue};
 use crate::platform::{blocking, run};
 use crate::storage::Storage;
 use crate::wallet::SharedWallet;
@@ -27,6 +28,12 @@ pub async fn open_profile(
     let passphrase = passphrase.map(|text| Secret::new(text.into()));
     let open = move || client::SharedWallet::open(Path::new(&directory), passphrase.as_ref());
     run(async { Ok(SharedWallet(blocking(open)?)) }).await
+}
+
+/// Opens the wallet of a service with the secret file that `holdfast kv create` has written.
+#[uniffi::export]
+pub async fn open_key_value(path: String) -> Result<KeyValue, SdkError> {
+    key_value::open(SecretFile::read(path)?).await
 }
 
 #[uniffi::export]

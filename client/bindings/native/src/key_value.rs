@@ -2,9 +2,10 @@
 
 use std::fmt;
 
-use client::WriteError;
+use client::{SecretFile, WriteError};
 
 use crate::error::{Result, SdkError, in_doubt, parse};
+use crate::platform::{client_builder, run};
 use crate::wallet::{SharedWallet, on_runtime};
 
 /// A name with its value.
@@ -34,7 +35,18 @@ pub struct KeyValuePage {
 
 /// A wallet as a key-value store. A write resolves an unknown outcome itself, until its deadline.
 #[cfg_attr(not(target_family = "wasm"), derive(uniffi::Object))]
-pub struct KeyValue(client::KeyValue);
+pub struct KeyValue(pub(crate) client::KeyValue);
+
+/// Opens the wallet of a service with the content of its secret file, which `holdfast kv create` writes.
+#[cfg_attr(not(target_family = "wasm"), uniffi::export)]
+pub async fn load_key_value(secret_file: Vec<u8>) -> Result<KeyValue, SdkError> {
+    open(SecretFile::parse(&secret_file)?).await
+}
+
+pub(crate) async fn open(file: SecretFile) -> Result<KeyValue> {
+    let client = client_builder().settings(&file.settings).build()?;
+    run(async move { Ok(KeyValue(file.open(&client).await?)) }).await
+}
 
 #[cfg_attr(not(target_family = "wasm"), uniffi::export)]
 impl SharedWallet {
@@ -45,6 +57,11 @@ impl SharedWallet {
 
 #[cfg_attr(not(target_family = "wasm"), uniffi::export)]
 impl KeyValue {
+    /// The wallet, for transactions, deadlines and `resolve`.
+    pub fn wallet(&self) -> SharedWallet {
+        SharedWallet(self.0.wallet().clone())
+    }
+
     /// The current value, or nothing.
     pub async fn get(&self, name: String) -> Result<Option<KeyValueEntry>, SdkError> {
         on_runtime!(self, |store| store.get(&name).await?.map(Into::into))
@@ -57,10 +74,10 @@ impl KeyValue {
         after: Option<String>,
         limit: Option<u32>,
     ) -> Result<KeyValuePage, SdkError> {
-        let limit = limit.map_or(client::KeyValue::PAGE_MAX, |limit| limit as usize);
-        let page = on_runtime!(self, |store| store.list(&prefix, after.as_deref(), limit).await?)?;
-        let entries = page.entries.into_iter().map(Into::into).collect();
-        Ok(KeyValuePage { entries, next: page.next })
+        on_runtime!(self, |store| store
+            .list(&prefix, after.as_deref(), page_size(limit))
+            .await?
+            .into())
     }
 
     /// Stores a value, and returns its version.
@@ -99,7 +116,17 @@ impl From<client::Entry> for KeyValueEntry {
     }
 }
 
-fn of_write(error: WriteError) -> SdkError {
+impl From<client::Page> for KeyValuePage {
+    fn from(page: client::Page) -> Self {
+        Self { entries: page.entries.into_iter().map(Into::into).collect(), next: page.next }
+    }
+}
+
+pub(crate) fn page_size(limit: Option<u32>) -> usize {
+    limit.map_or(client::KeyValue::PAGE_MAX, |limit| limit as usize)
+}
+
+pub(crate) fn of_write(error: WriteError) -> SdkError {
     match error {
         WriteError::Failed(error) => error.into(),
         WriteError::Unknown(ref doubt) => in_doubt(doubt, &error),

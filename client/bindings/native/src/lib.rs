@@ -41,6 +41,7 @@ pub mod transfer;
 pub mod undo;
 pub mod unreadable;
 pub mod updates;
+pub mod users;
 pub mod wallet;
 #[cfg(target_family = "wasm")]
 pub mod wasm;

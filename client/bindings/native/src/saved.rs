@@ -39,6 +39,18 @@ pub fn state_info(state: Vec<u8>) -> Result<StateInfo, SdkError> {
     Ok(StateInfo { wallet, device, seq: state.seq() })
 }
 
+/// Why `load_for` refuses a state: `wrong_key`, `damaged_state`, `foreign_state` or `unbound_state`. Works offline.
+#[cfg_attr(not(target_family = "wasm"), uniffi::export)]
+pub fn state_problem(state: Vec<u8>, protection: &Protection, context: Vec<u8>) -> Option<String> {
+    let is_bound = client::SavedState::parse(&state)
+        .and_then(|state| state.bind(&protection.0, &context).map(|_| state.is_bound()));
+    let problem = match is_bound {
+        Ok(is_bound) => (!is_bound).then_some(client::StateProblem::Unbound),
+        Err(error) => error.state_problem(),
+    };
+    problem.map(|problem| problem.code().to_owned())
+}
+
 /// Whether a state needs `load_for`.
 #[cfg_attr(not(target_family = "wasm"), uniffi::export)]
 pub fn state_is_bound(state: Vec<u8>) -> Result<bool, SdkError> {

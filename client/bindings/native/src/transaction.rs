@@ -6,6 +6,7 @@ use async_trait::async_trait;
 use client::TransactionError;
 
 use crate::error::{CallbackError, Result, SdkError, in_doubt, parse};
+use crate::key_value::{KeyValueEntry, KeyValuePage, of_write, page_size};
 use crate::records::{Record, RecordInfo};
 use crate::wallet::{SharedWallet, on_runtime};
 
@@ -54,6 +55,52 @@ impl Transaction {
     /// The number of the head that this attempt reads.
     pub fn seq(&self) -> Result<u64, SdkError> {
         Ok(self.0.seq()?)
+    }
+
+    pub fn key_value(&self) -> KeyValueTransaction {
+        KeyValueTransaction(self.0.key_value())
+    }
+}
+
+/// The calls of `KeyValue` inside a transaction.
+#[cfg_attr(not(target_family = "wasm"), derive(uniffi::Object))]
+pub struct KeyValueTransaction(client::KeyValueTransaction);
+
+#[cfg_attr(not(target_family = "wasm"), uniffi::export)]
+impl KeyValueTransaction {
+    pub fn get(&self, name: String) -> Result<Option<KeyValueEntry>, SdkError> {
+        Ok(self.0.get(&name)?.map(Into::into))
+    }
+
+    pub fn list(
+        &self,
+        prefix: String,
+        after: Option<String>,
+        limit: Option<u32>,
+    ) -> Result<KeyValuePage, SdkError> {
+        Ok(self.0.list(&prefix, after.as_deref(), page_size(limit))?.into())
+    }
+
+    pub fn put(&self, name: String, value: Vec<u8>) -> Result<String, SdkError> {
+        Ok(self.0.put(&name, value).map_err(of_write)?.to_string())
+    }
+
+    pub fn put_if(
+        &self,
+        name: String,
+        value: Vec<u8>,
+        expected: Option<String>,
+    ) -> Result<String, SdkError> {
+        let expected = expected.as_deref().map(parse).transpose()?;
+        Ok(self.0.put_if(&name, value, expected).map_err(of_write)?.to_string())
+    }
+
+    pub fn delete(&self, name: String) -> Result<bool, SdkError> {
+        self.0.delete(&name).map_err(of_write)
+    }
+
+    pub fn delete_if(&self, name: String, expected: String) -> Result<(), SdkError> {
+        self.0.delete_if(&name, parse(&expected)?).map_err(of_write)
     }
 }
 

@@ -2,11 +2,13 @@
 
 use std::sync::Arc;
 
+use client::ClientError;
 use futures::StreamExt;
 use futures::lock::Mutex;
-use futures::stream::{AbortHandle, Abortable, abortable};
+use futures::stream::{AbortHandle, BoxStream, Stream, abortable};
 
 use crate::error::{Result, SdkError};
+use crate::key_value::{KeyValue, KeyValueEntry};
 use crate::platform::run;
 use crate::wallet::SharedWallet;
 
@@ -32,16 +34,12 @@ pub struct Event {
 
 /// The events of a wallet. A watch blocks no other call.
 #[cfg_attr(not(target_family = "wasm"), derive(uniffi::Object))]
-pub struct Watch {
-    events: Arc<Mutex<Option<Abortable<client::Watch>>>>,
-    end: AbortHandle,
-}
+pub struct Watch(Events<client::Event>);
 
 #[cfg_attr(not(target_family = "wasm"), uniffi::export)]
 impl SharedWallet {
     pub fn watch(&self) -> Watch {
-        let (events, end) = abortable(self.0.watch());
-        Watch { events: Arc::new(Mutex::new(Some(events))), end }
+        Watch(Events::new(self.0.watch()))
     }
 }
 
@@ -49,19 +47,89 @@ impl SharedWallet {
 impl Watch {
     /// Waits for the next event. Returns nothing once the watch or its wallet is closed.
     pub async fn next(&self) -> Result<Option<Event>, SdkError> {
-        let events = self.events.clone();
-        run(async move {
-            match events.lock().await.as_mut() {
-                Some(events) => Ok(events.next().await.transpose()?.map(Into::into)),
-                None => Ok(None),
-            }
-        })
-        .await
+        Ok(self.0.next().await?.map(Into::into))
     }
 
     pub async fn close(&self) -> Result<(), SdkError> {
+        self.0.close().await
+    }
+}
+
+#[cfg_attr(not(target_family = "wasm"), derive(uniffi::Enum))]
+pub enum KeyValueEventKind {
+    Put,
+    Deleted,
+    /// The reader has all entries.
+    Online,
+    /// No node answers. The watch keeps trying.
+    Offline,
+}
+
+#[cfg_attr(not(target_family = "wasm"), derive(uniffi::Record))]
+pub struct KeyValueEvent {
+    pub kind: KeyValueEventKind,
+    /// Of a put or a deletion.
+    pub name: Option<String>,
+    /// Of a put.
+    pub entry: Option<KeyValueEntry>,
+    /// Why the watch is offline.
+    pub reason: Option<String>,
+}
+
+/// The entries with a prefix, and then their changes.
+#[cfg_attr(not(target_family = "wasm"), derive(uniffi::Object))]
+pub struct KeyValueWatch(Events<client::KeyValueEvent>);
+
+#[cfg_attr(not(target_family = "wasm"), uniffi::export)]
+impl KeyValue {
+    pub fn watch(&self, prefix: String) -> KeyValueWatch {
+        KeyValueWatch(Events::new(self.0.watch(&prefix)))
+    }
+}
+
+#[cfg_attr(not(target_family = "wasm"), uniffi::export)]
+impl KeyValueWatch {
+    /// Waits for the next event. Returns nothing once the watch or its wallet is closed.
+    pub async fn next(&self) -> Result<Option<KeyValueEvent>, SdkError> {
+        use {KeyValueEventKind as Kind, client::KeyValueEvent as News};
+        while let Some(news) = self.0.next().await? {
+            let (kind, name, entry, reason) = match news {
+                News::Put(entry) => (Kind::Put, Some(entry.name.clone()), Some(entry.into()), None),
+                News::Deleted(name) => (Kind::Deleted, Some(name), None, None),
+                News::Online => (Kind::Online, None, None, None),
+                News::Offline(reason) => (Kind::Offline, None, None, Some(reason)),
+                _ => continue,
+            };
+            return Ok(Some(KeyValueEvent { kind, name, entry, reason }));
+        }
+        Ok(None)
+    }
+
+    pub async fn close(&self) -> Result<(), SdkError> {
+        self.0.close().await
+    }
+}
+
+/// A stream that one caller can close while another one waits.
+struct Events<T> {
+    stream: Arc<Mutex<BoxStream<'static, Result<T, ClientError>>>>,
+    end: AbortHandle,
+}
+
+impl<T: Send + 'static> Events<T> {
+    fn new(stream: impl Stream<Item = Result<T, ClientError>> + Send + 'static) -> Self {
+        let (stream, end) = abortable(stream);
+        Self { stream: Arc::new(Mutex::new(stream.boxed())), end }
+    }
+
+    async fn next(&self) -> Result<Option<T>> {
+        let stream = self.stream.clone();
+        run(async move { Ok(stream.lock().await.next().await.transpose()?) }).await
+    }
+
+    async fn close(&self) -> Result<()> {
         self.end.abort();
-        self.events.lock().await.take();
+        *self.stream.lock().await = futures::stream::empty().boxed();
         Ok(())
     }
 }

@@ -262,7 +262,7 @@ class Body:
 
 
 class Service:
-    """A `Store`, `DeviceKeys` or `Attester`. Its `async` methods run on the loop that gave it to `aio`, or the library's."""
+    """A store, `DeviceKeys` or an `Attester`. Its `async` methods run on the loop that gave it to `aio`, or the library's."""
 
     def __init__(self, service: Any, is_aio: bool) -> None:
         self._service = service
@@ -305,6 +305,14 @@ class Service:
 
     async def agree(self, peer: bytes) -> Any:
         return await self._call("agree", bytes, peer)
+
+    async def read(self, user: str) -> Any:
+        row = await self._call("read", object, user)
+        with _as_callback():
+            return None if row is None else bytes(memoryview(row))
+
+    async def swap(self, *arguments: Any) -> Any:
+        return await self._call("swap", bool, *arguments)
 
     async def flush(self) -> None:
         await self._call("flush", object)

@@ -93,3 +93,15 @@ class Store(Protocol):
     def flush(self) -> Awaitable[None] | None:
         """Returns when the durable writes, and all before them, survive a crash."""
         raise NotImplementedError
+
+
+class UserStore(Protocol):
+    """The service's table of users, with one row of bytes for each. The methods may block, or be `async`."""
+
+    def read(self, user: str, /) -> bytes | None | Awaitable[bytes | None]:
+        """The latest row of a user."""
+        raise NotImplementedError
+
+    def swap(self, user: str, old: bytes | None, new: bytes, /) -> bool | Awaitable[bool]:
+        """Stores `new` durably if the row is still `old`, or with `None` if there is no row. Returns whether it did."""
+        raise NotImplementedError

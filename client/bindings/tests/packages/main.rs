@@ -44,6 +44,26 @@ impl Scene {
         let (mut rust, code) = cluster.create_wallet("Rust").await;
         push_record(&mut rust, "licence", "B").await;
         std::fs::write(cluster.scratch().join("code"), code.reveal().as_str()).unwrap();
+        let mut create = Command::new(testkit::server());
+        create.args([
+            "kv",
+            "create",
+            "--secret-file",
+            "secret.json",
+            "--endpoints",
+            &cluster.endpoints().join(","),
+        ]);
+        assert!(
+            create
+                .arg("--ca")
+                .arg(cluster.ca())
+                .current_dir(cluster.scratch())
+                .output()
+                .await
+                .unwrap()
+                .status
+                .success()
+        );
         Self { cluster, rust, package }
     }
 

@@ -32,6 +32,10 @@ const RENAMED: &[(&str, &str)] = &[
     ("SavedState.forget_head", ".state_forget_head"),
     ("SavedState.bind", ".state_bind"),
     ("SavedState.is_bound", ".state_is_bound"),
+    ("StateProblem.code", ".state_problem"),
+    ("KeyValue.open", ".open_key_value"),
+    ("SecretFile.*", ".load_key_value"),
+    ("Users.new", "Cluster.users"),
     ("Recovery.open", "Recovery.run"),
     ("Joining.open", "Joining.finish"),
     ("Joining.begin", "Cluster.join"),
@@ -57,10 +61,11 @@ const EXCEPTIONS: &[(&str, &str)] = &[
     ("Snapshot.* SharedWallet.inspect", "they lend one state, whose reads `SharedWallet` has"),
     (
         "ClientError.* AccessError.* Class.* Device.* CreateOptions.* RowChange.* Endpoint.* \
-         HolderError.* TransactionError.* WriteError.* Region.*",
+         HolderError.* TransactionError.* WriteError.* Region.* UsersError.* UsersOptions.*",
         "constructors and accessors of data that is a record or an error",
     ),
     ("Client.load_released_js", "only the class `Wallet` of TypeScript has such saves"),
+    ("UserRow.* Users.bind", "for the tables of the example back end in Rust"),
     (".note_received", "for an `Http` of the caller, which only Rust can supply"),
     (".replay_issuance", "the hidden entry of a fuzz target"),
     ("Filing.* .with_remark", "steps of `add_file`"),
@@ -153,7 +158,7 @@ pub(crate) fn check_package(language: &str, package: &Path) {
             let name = match (language, owner, name) {
                 (_, _, "new") => return class(&text, owner).is_none(),
                 // A base class has it.
-                ("python", "Watch" | "Updates", "next") => return false,
+                ("python", "Watch" | "KeyValueWatch" | "Updates", "next") => return false,
                 ("python", ..) => name.to_owned(),
                 ("kotlin", _, "close") => "shutdown".to_owned(),
                 _ => camel_case(name),

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { afterEach, test } from "node:test";
-import { Cluster, Protection, stateBind, stateForgetHead, stateIsBound, Storage } from "holdfast";
+import { Cluster, loadKeyValue, Protection, stateBind, stateForgetHead, stateIsBound, Storage } from "holdfast";
 
 const [endpoints, realFetch] = [process.argv[2].split(","), fetch];
 const cluster = new Cluster({ endpoints });
@@ -31,6 +31,35 @@ test("another replica reads each write at once", async () => {
   assert.deepEqual(await replica.get("a"), { name: "a", value: bytes("1"), version });
   assert.deepEqual([await replica.delete("a"), await store.get("a"), await store.delete("a")], [true, undefined, false]);
   await assert.rejects(store.put("a", "text"), TypeError);
+});
+
+test("a secret file gives shared commits, transactions and watches", async () => {
+  const store = await loadKeyValue(readFileSync("secret.json"));
+  const [version] = await Promise.all(["p/a", "q", "r"].map((name) => store.put(name, bytes("1"))));
+  assert.ok(store.wallet().summary().seq < 4);
+
+  const events = [];
+  for await (const { kind, name, entry } of store.watch("p/")) {
+    events.push(`${kind} ${entry?.version ?? name}`);
+    if (kind === "online") await store.wallet().update((tx) => tx.keyValue().deleteIf("p/a", version));
+    if (kind === "deleted") break;
+  }
+
+  assert.deepEqual(events, [`put ${version}`, "online undefined", "deleted p/a"]);
+});
+
+test("instances share the wallet of a user", async () => {
+  const [rows, options] = [new Map(), { key: randomBytes(32) }];
+  const table = {
+    read: async (user) => rows.get(user),
+    swap: (user, old, row) => String(rows.get(user)) === String(old) && Boolean(rows.set(user, row)),
+  };
+  const [one, other] = await Promise.all([0, 1].map(() => cluster.users(table, options).open("ada")));
+
+  await one.put("a", bytes("1"));
+
+  assert.deepEqual((await other.get("a")).value, bytes("1"));
+  await assert.rejects(cluster.users(table, { key: randomBytes(32) }).open("ada"), { code: "wrong_key" });
 });
 
 test("a deleted value is restored and purged", async () => {
