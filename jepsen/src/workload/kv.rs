@@ -10,11 +10,12 @@ use serde_json::Value;
 use tokio::{task::JoinSet, time::sleep};
 
 /// No name is a prefix of another, so a listing reads one of them.
-const NAMES: [&str; 3] = ["licence", "diploma", "ticket"];
+const NAMES: [&str; 8] =
+    ["licence", "diploma", "ticket", "visa", "card", "badge", "permit", "receipt"];
 const REPLICAS: usize = 2;
-/// Tasks of each replica. Their reads share round trips.
-const TASKS: usize = 2;
-const THINK_MS: u64 = 150;
+/// Tasks of each replica. Their reads share round trips, and their writes share commits.
+const TASKS: usize = 16;
+const THINK_MS: u64 = 300;
 
 pub(super) async fn run(context: Context) -> Result<(), ClientError> {
     let Some((key, first, _)) = context.wallet(0).await else { return Ok(()) };
@@ -77,7 +78,8 @@ impl Caller {
         let caller = format!("{}-{number}", self.wallet);
         let mut random = context.random(&caller);
         for turn in (1..).take_while(|_| !context.over.is_cancelled()) {
-            let name = NAMES[random.random_range(0..NAMES.len())];
+            // Eight tasks share two names, which bounds the search of the checker.
+            let name = NAMES[(2 * number + random.random_range(0..2)) % NAMES.len()];
             let value = random.random_ratio(4, 5).then(|| context.value(&caller, turn));
             let (kind, by_listing) = (random.random_range(0..4), random.random());
             match kind {
