@@ -8,6 +8,7 @@ use crate::{
     key_value::KeyValueFigures,
     plan::Plan,
     presentations::Presentations,
+    puts::Puts,
     slow_links::SlowLinks,
     text::{commit, machine, number},
     workload::Spread,
@@ -32,6 +33,7 @@ pub(crate) struct Results {
     /// The speed of verification, unless it was left out.
     pub(crate) credentials: Option<Presentations>,
     /// The transfers over slow links, unless they were left out.
+    pub(crate) puts: Option<Puts>,
     pub(crate) slow_links: Option<SlowLinks>,
 }
 
@@ -54,6 +56,7 @@ impl Results {
             "embedding": self.embedding.as_ref().map(|embedding| embedding.json(&self.plan)),
             "key_value": self.key_value.as_ref().map(|figures| figures.json(&self.plan)),
             "credentials": self.credentials.as_ref().map(|figures| figures.json(&self.plan)),
+            "puts": self.puts.as_ref().map(|puts| puts.json(&self.plan)),
             "slow_links": self.slow_links.as_ref().map(SlowLinks::json),
         })
     }
@@ -101,6 +104,9 @@ impl Results {
         }
         if let Some(credentials) = &self.credentials {
             text = text + "\n" + &credentials.markdown();
+        }
+        if let Some(puts) = &self.puts {
+            text = text + "\n" + &puts.markdown();
         }
         if let Some(slow_links) = &self.slow_links {
             text = text + "\n" + &slow_links.markdown();
@@ -157,6 +163,7 @@ mod tests {
             key_value: None,
             credentials: None,
             slow_links: None,
+            puts: None,
         }
     }
 

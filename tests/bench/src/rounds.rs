@@ -30,7 +30,7 @@ const WARM_UP: Duration = Duration::from_millis(300);
 pub(crate) struct Comparison {
     /// The etcd server. If it is missing, its figures are left out.
     #[arg(long, value_name = "FILE")]
-    etcd: Option<PathBuf>,
+    pub(crate) etcd: Option<PathBuf>,
     /// The Vault server. If it is missing, its figures are left out.
     #[arg(long, value_name = "FILE")]
     vault: Option<PathBuf>,
