@@ -16,8 +16,14 @@ fn the_example_of_the_readme_runs_as_it_is() {
     // Another test, or the developer's own cluster, may have the port.
     let endpoint = started.split_whitespace().find(|word| word.starts_with("https://")).unwrap();
     assert!(endpoint == ENDPOINT || started.contains("port 7600 is taken"), "{started}");
-    let devices = blocks.next().unwrap();
-    site.run(&Block { commands: devices.commands.replace(ENDPOINT, endpoint), ..devices });
+    for block in blocks {
+        site.run(&Block { commands: block.commands.replace(ENDPOINT, endpoint), ..block });
+    }
+    site.run(&Block::new(env!("CARGO_BIN_EXE_first_program")).expecting("class BE"));
+    let (_, program) = include_str!("../../src/bin/first_program.rs").split_once("\n\n").unwrap();
+    for page in ["../../README.md", "../../client/README.md", "../back-ends.md"] {
+        assert!(page::read(page).contains(program), "{page}");
+    }
 }
 
 #[test]
