@@ -63,7 +63,20 @@ impl Local {
     }
 
     pub(crate) fn set_refused(&self, refused: bool) -> Result<()> {
+        if refused == self.is_refused()? {
+            return Ok(());
+        }
         self.set_row(REFUSED_ROW, refused.then_some(b""))
+    }
+
+    /// Notes that the cluster knows this device as revoked. A restored cluster, or another one, only does not know it.
+    pub(crate) fn set_revoked(&self) -> Result<()> {
+        self.set_row(REFUSED_ROW, Some(b"revoked"))
+    }
+
+    #[cfg(feature = "credentials")]
+    pub(crate) fn is_revoked(&self) -> Result<bool> {
+        Ok(self.row(REFUSED_ROW)?.is_some_and(|reason| !reason.is_empty()))
     }
 
     /// Records the deletions of a commit of this device. Call it while the local head still contains the records.

@@ -331,6 +331,17 @@ async fn all_formats_of_batches_and_of_the_log_open() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_device_that_a_cluster_does_not_know_still_presents() {
+    let (world, other) = tokio::join!(World::start(), tests::TestCluster::start(1));
+    let (phone, _) = Device::with(&world, OfferOptions::default()).await;
+    phone.wallet.reconnect(other.settings()).unwrap();
+
+    assert_eq!(phone.wallet.pull().await.unwrap_err().code(), "member_inactive");
+
+    assert_eq!(phone.present(&world).await.0, CopyUse::Unused);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_device_that_knows_of_its_revocation_or_of_the_erasure_presents_nothing() {
     let world = World::start().await;
     for cause in ["member_inactive", "erased"] {

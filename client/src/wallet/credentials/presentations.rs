@@ -101,7 +101,7 @@ impl Wallet {
     pub(crate) fn check_active(&self) -> Result<()> {
         if self.knows_of_erasure()? {
             Err(Refusal::Erased.into())
-        } else if self.local.is_refused()?
+        } else if self.local.is_revoked()?
             || self.known()?.membership.active(&self.device()).is_none()
         {
             Err(Refusal::NotActive(self.device()).into())

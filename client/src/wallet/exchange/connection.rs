@@ -242,6 +242,7 @@ impl Wallet {
         if matches!(error, ClientError::Refused(_)) {
             self.connection.set_session(None);
         }
+        let is_revoked = error.refusal_code() == Some("member_inactive");
         let error = match error.refusal_code() {
             Some("denied" | "member_inactive") => Refusal::NotActive(self.reader().id()).into(),
             Some("erased") => Refusal::Erased.into(),
@@ -253,7 +254,8 @@ impl Wallet {
         if matches!(&error, ClientError::Refused(Refusal::NotActive(id)) if *id == self.member.id())
         {
             // The refusal matters more than a failed write. The next refusal is stored again.
-            let _ = self.local.set_refused(true);
+            let _ =
+                if is_revoked { self.local.set_revoked() } else { self.local.set_refused(true) };
         }
         if matches!(error, ClientError::Refused(Refusal::Erased)) {
             let _ = self.local.set_note(ERASED_NOTE, &true);
