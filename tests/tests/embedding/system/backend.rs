@@ -320,7 +320,8 @@ enum Link {
     Down,
 }
 
-/// Stands before a node, and closes each connection in the middle of a [`LARGE`] request.
+/// Stands before a node, and closes each connection at the first piece of a [`LARGE`] request. An upload
+/// that got any further would continue on the next connection.
 struct Proxy {
     port: ReservedPort,
     link: Arc<Mutex<Link>>,
@@ -348,14 +349,14 @@ async fn relay(mut client: TcpStream, mut node: TcpStream, link: Arc<Mutex<Link>
     let ((mut requests, mut to_client), (mut responses, mut to_node)) =
         (client.split(), node.split());
     let forward = async {
-        let (mut buffer, mut total) = ([0; 4096], 0);
+        let mut buffer = [0; 4096];
         while let Ok(length @ 1..) = requests.read(&mut buffer).await {
-            total += length;
+            let is_large = length == buffer.len();
             let found = *link.lock().unwrap();
-            if found == Link::Fragile && total > LARGE / 2 {
+            if found == Link::Fragile && is_large {
                 *link.lock().unwrap() = Link::Down;
             }
-            let is_cut = found == Link::Down || total > LARGE / 2;
+            let is_cut = found == Link::Down || is_large;
             if is_cut || to_node.write_all(&buffer[..length]).await.is_err() {
                 break;
             }
