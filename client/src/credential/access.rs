@@ -101,7 +101,7 @@ impl Access {
         let old = std::mem::replace(self, Self::new(self.grant.clone(), self.receiver.clone()));
         self.inherit(&old, old.loss.clone());
         if old.grant.has_refresh_token() || old.ended.is_some() {
-            self.end("an undo has restored it without its refresh token".into());
+            self.end("it was restored without its refresh token".into());
         }
     }
 

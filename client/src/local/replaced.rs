@@ -141,12 +141,26 @@ impl Local {
         Ok(gone.len())
     }
 
-    /// Stores the time of a node, at most once a day.
+    /// Stores the time of a node, at most once a day. Values that have the last such time get it too: the device's
+    /// clock was behind when they were replaced.
     pub(crate) fn note_cluster_time(&self, time_ms: u64) -> Result<()> {
-        match self.cluster_time_ms()?.unwrap_or(0).abs_diff(time_ms) < DAY_MS {
-            true => Ok(()),
-            false => self.set_row(TIME_ROW, Some(&time_ms.to_be_bytes())),
+        let last_ms = self.cluster_time_ms()?.unwrap_or(0);
+        if last_ms.abs_diff(time_ms) < DAY_MS {
+            return Ok(());
         }
+        let mut totals = Totals { last_number: self.totals()?.last_number, ..Totals::default() };
+        self.write(|batch| {
+            for (number, mut label) in self.replaced()? {
+                if label.until_ms == last_ms {
+                    // The next such time must leave it alone.
+                    label.until_ms = time_ms.saturating_add(1);
+                    self.write_label(batch, number, &label)?;
+                }
+                totals.add(&label);
+            }
+            batch.insert(META, TIME_ROW, &time_ms.to_be_bytes()[..]);
+            if totals.bytes > 0 { write_totals(batch, &totals) } else { Ok(()) }
+        })
     }
 
     pub(super) fn cluster_time_ms(&self) -> Result<Option<u64>> {

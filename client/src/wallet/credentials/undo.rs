@@ -1,11 +1,13 @@
 //! The undo of received credentials. Tokens and copies that have left the wallet may have been used without a trace.
 
 use sync::record::Record;
+use types::RecordId;
 
 use super::leases;
 use super::survey::Held;
 use crate::credential::batch::Batch;
 use crate::error::Result;
+use crate::local::{Change, Changes};
 use crate::naming::REISSUE;
 use crate::wallet::Wallet;
 
@@ -46,6 +48,34 @@ impl Wallet {
         kept.fields.extend(new.fields);
         kept.body = new.body;
         Ok(true)
+    }
+
+    /// Retires the copies and tokens that a local change brings back after another device has removed them.
+    pub(in crate::wallet) fn retire_survivors(
+        &self,
+        removed: &[RecordId],
+        changes: &mut Changes,
+    ) -> Result<()> {
+        for change in changes.values_mut().filter(|change| change.base == 0) {
+            let Change::Put(record) = &mut change.change else { continue };
+            let Some(mut batch) = Batch::of(record).filter(|_| !record.is_reserved()) else {
+                continue;
+            };
+            // After a renewal on this device, its tokens are the newest.
+            let is_same =
+                |old: Batch| old.id == batch.id && old.access.version == batch.access.version;
+            let mut is_stale = false;
+            for id in removed {
+                let old = self.local.at_head(id)?.and_then(|at_head| Batch::of(&at_head.record?));
+                is_stale |= old.is_some_and(is_same);
+            }
+            if is_stale {
+                batch.give_up_shares();
+                batch.access.retire();
+                record.body = batch.encode().into();
+            }
+        }
+        Ok(())
     }
 
     /// Whether only an unsent change of this device has ended the value, and no renewal has begun.

@@ -199,7 +199,10 @@ impl Wallet {
             seq_before: before.map_or(0, |before| before.head.head().seq),
         };
         let origin = ConflictOrigin { device: self.member.id(), time_s: clock::now_s() };
-        let (changes, mut merged) = merge(changes, &heads, origin)?;
+        let (mut changes, mut merged) = merge(changes, &heads, origin)?;
+        if before.is_some() {
+            self.retire_survivors(&removed, &mut changes)?;
+        }
         merged.set_aside.extend(revived);
         merged.kept.extend(self.revived_records(&heads.fresh)?);
         let scope = self.scope()?;

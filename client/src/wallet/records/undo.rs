@@ -9,8 +9,11 @@ use crate::clock;
 use crate::error::{Refusal, Result, Usage};
 use crate::local::AtHead;
 use crate::local::replaced::{Cause, Label, stays_in};
-use crate::naming::{BATCH_KIND, REISSUE};
+use crate::naming::{BATCH_KIND, REISSUE, with_remark};
 use crate::wallet::Wallet;
+
+/// Remark in the name of a value that cannot take the place of the present one.
+const RESTORED: &str = "restored";
 
 /// A value that a record had on this device within the last 30 days.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -99,10 +102,12 @@ impl Wallet {
         }
         // The present record stays where its policy has put it. Another received credential stays too, because a second
         // undo would not return its tokens.
-        while self.is_elsewhere(&record.name)?
+        if self.is_elsewhere(&record.name)?
             || successor.is_none() && self.has_other_batch(&record)?
         {
-            record.name = crate::naming::with_remark(&record.name, "restored");
+            while self.is_elsewhere(&record.name)? || self.find(&record.name)?.is_some() {
+                record.name = with_remark(&record.name, RESTORED);
+            }
         }
         let present = self.find(&record.name)?;
         if let Some(present) = present.as_ref().and_then(|present| present.record.as_ref()) {
@@ -118,7 +123,9 @@ impl Wallet {
     /// Whether the wallet has a kept value again.
     fn is_back(&self, number: u64) -> Result<bool> {
         let kept = self.replaced_value(number)?;
+        let beside = self.find_record(&with_remark(&kept.name, RESTORED))?;
         Ok(self.find_record(&kept.name)?.is_some_and(|present| stays_in(&kept, &present))
+            || beside.is_some_and(|restored| restored.body == kept.body)
             || self.successor_of(&kept)?.is_some_and(|name| name != kept.name))
     }
 
@@ -225,6 +232,14 @@ impl Wallet {
 
     fn make_restorable(&self, _: &mut Record) -> Result<bool> {
         Ok(false)
+    }
+
+    pub(in crate::wallet) fn retire_survivors(
+        &self,
+        _: &[types::RecordId],
+        _: &mut crate::local::Changes,
+    ) -> Result<()> {
+        Ok(())
     }
 
     fn has_other_batch(&self, kept: &Record) -> Result<bool> {

@@ -186,6 +186,10 @@ async fn a_new_encryption_does_not_carry_out_the_policy_of_a_thief() {
     tablet.pull().await.unwrap();
 
     assert_eq!(undo_device(&tablet, &phone).await, ["card (restored)"]);
+    assert!(undo_device(&tablet, &phone).await.is_empty());
+    tablet.put(record("card (restored)", "edited")).await.unwrap();
+    undo_device(&tablet, &phone).await;
+    assert_eq!(*tablet.get("card (restored)").unwrap().body, b"edited");
 }
 
 #[tokio::test]
@@ -196,7 +200,12 @@ async fn a_clock_that_is_behind_does_not_shorten_the_time() {
     wallet.local.note_cluster_time(right_ms).unwrap();
 
     wallet.delete("card").unwrap();
-    wallet.local.purge_expired(right_ms).unwrap();
 
-    assert_eq!(wallet.replaced().unwrap().len(), 1);
+    // The device has been idle, so the deletion can have come just before its next contact.
+    for (days, left) in [(0, 1), (35, 1), (70, 0)] {
+        let now_ms = right_ms + days * 24 * 3_600_000;
+        wallet.local.note_cluster_time(now_ms).unwrap();
+        wallet.local.purge_expired(now_ms).unwrap();
+        assert_eq!(wallet.replaced().unwrap().len(), left);
+    }
 }

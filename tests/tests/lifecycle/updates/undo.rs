@@ -117,3 +117,19 @@ async fn routine_work_keeps_no_value_and_an_undo_costs_no_current_token() {
     assert_eq!(undo_last().await, "pid (restored)");
     phone.renews("pid").await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_undo_on_a_stale_device_revives_no_token_that_another_has_spent() {
+    let world = World::start().await;
+    let (phone, code) = Device::with(&world, OfferOptions::default()).await;
+    let tablet = Device::add(&world, &code).await;
+    tablet.renews("pid").await;
+    tablet.destroy(true).await;
+
+    phone.wallet.delete("pid").await.unwrap();
+    phone.wallet.undo(phone.wallet.replaced().unwrap()[0].number).await.unwrap();
+    phone.wallet.push().await.unwrap();
+
+    assert!(matches!(phone.holder.renew("pid").await, Ok(Update::NeedsLogin { .. })));
+    assert_eq!(world.issuer.counters().reuses, 0);
+}
