@@ -63,7 +63,6 @@ pub struct Permits {
     pub pulls: StreamPools,
     /// The limits on watches.
     pub watches: StreamPools,
-    by_member: KeyedPool<(WalletId, MemberId)>,
     frames: Arc<Semaphore>,
     /// As much again for large records, so that a few slow readers of those delay no others.
     large_frames: Arc<Semaphore>,
@@ -73,6 +72,7 @@ pub struct Permits {
 pub struct StreamPools {
     total: Pool,
     by_wallet: KeyedPool<WalletId>,
+    by_member: KeyedPool<(WalletId, MemberId)>,
 }
 
 /// Permit of a request; released on drop.
@@ -209,12 +209,13 @@ impl Permits {
             pulls: StreamPools {
                 total: Pool::new("pulls", limits.pulls),
                 by_wallet: KeyedPool::new("pulls of this wallet", limits.pulls_per_wallet),
+                by_member: KeyedPool::new("pulls of this member", limits.reads_per_member),
             },
             watches: StreamPools {
                 total: Pool::new("watches", limits.watches),
                 by_wallet: KeyedPool::new("watches of this wallet", limits.watches_per_wallet),
+                by_member: KeyedPool::new("watches of this member", limits.reads_per_member),
             },
-            by_member: KeyedPool::new("reads of this member", limits.reads_per_member),
             frames: Arc::new(Semaphore::new(frames_kib.min(Semaphore::MAX_PERMITS))),
             large_frames: Arc::new(Semaphore::new(
                 frames_kib.clamp(LARGE_FRAMES_KIB as usize, Semaphore::MAX_PERMITS),
@@ -273,7 +274,7 @@ impl Permits {
 
     /// Admits a stream of [`Permits::pulls`] or [`Permits::watches`].
     pub fn stream(&self, pools: &StreamPools, session: &Session) -> Result<StreamPermit> {
-        let member = self.by_member.take((session.wallet, session.member))?;
+        let member = pools.by_member.take((session.wallet, session.member))?;
         let wallet = pools.by_wallet.take(session.wallet)?;
         Ok(StreamPermit::new((member, wallet, pools.total.take(Priority::Urgent, 1)?)))
     }
@@ -281,7 +282,7 @@ impl Permits {
     /// Admits a pull of a senior member beyond the limits of its wallet and of the node.
     pub fn reserved_pull(&self, session: &Session, is_remedy: bool) -> Option<StreamPermit> {
         let member = (session.wallet, session.member);
-        let read = self.by_member.take(member).ok()?;
+        let read = self.pulls.by_member.take(member).ok()?;
         let (reserved, place) = self.reserved_pulls.take(member, is_remedy)?;
         Some(StreamPermit { place: Some(place), ..StreamPermit::new((read, reserved)) })
     }

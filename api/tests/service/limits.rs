@@ -170,12 +170,11 @@ async fn streams_are_limited_per_node_wallet_and_member() {
     let tablet = cluster.add_device(&mut owner).await;
     let tablet = cluster.open(owner.wallet(), &tablet).await.unwrap();
     let watch = cluster.watch(&phone).await.unwrap();
-    assert_eq!(code(cluster.pull(&phone).await), "busy");
-    assert_eq!(code(cluster.pull(&tablet).await), "ok");
+    assert_eq!(code(cluster.pull(&phone).await), "ok", "watches take no places of pulls");
+    assert!(cluster.watch(&phone).await.unwrap_err().message().contains("watches of this member"));
     assert_eq!(code(cluster.watch(&tablet).await), "busy");
     drop(watch);
-    within(PATIENCE, "the watch has ended", async || cluster.pull(&phone).await.is_ok()).await;
-    assert_eq!(code(cluster.watch(&tablet).await), "ok");
+    within(PATIENCE, "the watch has ended", async || cluster.watch(&tablet).await.is_ok()).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -39,7 +39,7 @@ pub struct RequestLimits {
     pub pulls: usize,
     /// Concurrent pulls and listings of links per wallet.
     pub pulls_per_wallet: usize,
-    /// Concurrent pulls, listings and watches per member.
+    /// Concurrent pulls of one member, and as many watches.
     pub reads_per_member: usize,
     /// Pushes per wallet that are being replicated.
     pub pushes_per_wallet: usize,
