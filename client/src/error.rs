@@ -318,11 +318,11 @@ impl Unavailable {
     /// Begins the message of a recovery that has failed after its first commit.
     pub(crate) const HALF_RECOVERED: &str = "the devices that you do not keep are revoked, but this one lacks the \
         wallet; repeat the recovery. Last answer: ";
-    /// The whole message of a write that was refused at once.
-    pub(crate) const OVERLOADED: &str = "this wallet gets more writes than it can commit; nothing was changed. Write less, or use several wallets";
+    /// Begins the message of a write that has not left its queue.
+    pub(crate) const UNSENT: &str = "the write was not sent: ";
 
     fn describe_not_done(seconds: u64, last: &str) -> String {
-        if last == Self::OVERLOADED {
+        if last.starts_with(Self::UNSENT) {
             return last.to_owned();
         }
         format!(

@@ -41,6 +41,7 @@ pub struct Wallets {
     /// Pushes being replicated.
     pushes: KeyedPool<WalletId>,
     turns: Turns,
+    call_turns: turns::CallTurns,
     waiting: KeyedPool<WalletId>,
     /// Commits with many links that are being validated: one for each senior member, and one for all others.
     long_chains: KeyedPool<(WalletId, Option<MemberId>)>,
@@ -62,6 +63,7 @@ impl Wallets {
             heads: HeadCache::default(),
             pushes: KeyedPool::new("pushes of this wallet", limits.pushes_per_wallet),
             turns: Turns::default(),
+            call_turns: turns::CallTurns::default(),
             waiting: KeyedPool::new("waiting pushes of this wallet", WAITING_MAX),
             long_chains: KeyedPool::new("pushes with many links to this wallet", 1),
         }

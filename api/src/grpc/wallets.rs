@@ -22,9 +22,21 @@ use super::forward::{CREATE, HEAL, LINKS, OPEN, OPEN_SESSION, PULL, PUSH, WATCH}
 use super::grant::Grant;
 use super::stream::{self, Ended, Frames, Sender};
 use super::{Handlers, Reply, caller, from_gate};
+use crate::grpc::deadline::preference;
 
 /// Interval of idle frames in a watch.
 const IDLE: Duration = Duration::from_secs(10);
+
+/// A [`v1::PushRequest`] as nodes forward it, with the id from `prefer: call=ID`. Older nodes ignore that field.
+#[derive(Clone, prost::Message)]
+pub(super) struct PushOfCall {
+    #[prost(message, optional, tag = "1")]
+    commit: Option<v1::Commit>,
+    #[prost(bool, tag = "2")]
+    receipt: bool,
+    #[prost(uint64, optional, tag = "1000")]
+    call: Option<u64>,
+}
 
 #[tonic::async_trait]
 impl Wallets for Handlers {
@@ -38,6 +50,10 @@ impl Wallets for Handlers {
     }
 
     async fn push(&self, request: Request<v1::PushRequest>) -> Reply<PushReply> {
+        let call = preference(request.metadata().as_ref(), "call=")
+            .and_then(|id| u64::from_str_radix(id, 16).ok());
+        let request =
+            request.map(|v1::PushRequest { commit, receipt }| PushOfCall { commit, receipt, call });
         let local = self.push_here(request.get_ref(), from_gate(&request)?).await;
         let (reply, leader) = self.or_forward(PUSH, &request, local).await?;
         Ok(Response::new(PushReply { leader, ..reply }))
@@ -137,10 +153,12 @@ impl Handlers {
     /// Applies a push, if this node leads the wallet's group.
     pub(super) async fn push_here(
         &self,
-        request: &v1::PushRequest,
+        request: &PushOfCall,
         admission: Admission,
     ) -> Result<PushReply> {
-        self.wallets.push(parse(request.commit.as_ref(), admission)?, request.receipt).await
+        self.wallets
+            .push(parse(request.commit.as_ref(), admission)?, request.receipt, request.call)
+            .await
     }
 
     pub(super) async fn pull_here(

@@ -8,7 +8,7 @@ use tonic::Request;
 use types::{Commit, WalletId};
 
 use super::{CallError, Client, Deadlines, unary};
-use crate::methods::grpc::upload::Resumable;
+use crate::methods::grpc::upload::{Resumable, prefer};
 use crate::progress::Meter;
 
 /// The cluster stores a commit of this size at once, so a longer silence points to the node.
@@ -31,17 +31,24 @@ struct PushInParts {
     receipt: bool,
 }
 
+/// The state that the commits of one call share until one is accepted.
+#[derive(Default)]
+pub(crate) struct Attempts {
+    /// The upload of the last push. One with the same envelopes continues it.
+    upload: Option<Arc<Resumable>>,
+    /// Set once the call has lost a race. By this id, the leader gives it a turn among the instances of its device.
+    pub(crate) call: Option<u64>,
+}
+
 impl Client {
     /// Sends a signed commit. Returns the receipt of a push, if the caller wants one and the cluster gives one.
-    ///
-    /// `last` is the upload of the caller's last push. One with the same envelopes continues it.
     pub(crate) async fn send_commit(
         &self,
         commit: &Commit,
         method: Method<'_>,
         wants_receipt: bool,
         meter: Option<Meter>,
-        last: &mut Option<Arc<Resumable>>,
+        Attempts { upload: last, call }: &mut Attempts,
     ) -> Result<Option<String>, CallError> {
         let (wallet, mut commit) = (commit.head.head().wallet, v1::Commit::from(commit));
         let meter = meter.unwrap_or_else(|| self.transfers().upload(wallet, commit.encoded_len()));
@@ -50,7 +57,8 @@ impl Client {
             Method::Create { token } => {
                 let request =
                     v1::CreateRequest { commit: Some(commit), registration_token: token.into() };
-                self.upload(wallet, "/holdfast.v1.Wallets/Create", request, meter, whole()).await
+                self.upload(wallet, "/holdfast.v1.Wallets/Create", request, meter, whole(), None)
+                    .await
             }
             Method::Push => {
                 let envelopes = std::mem::take(&mut commit.envelopes);
@@ -63,7 +71,8 @@ impl Client {
                 let upload = last
                     .get_or_insert_with(|| Arc::new(Resumable::new(start, stable_bytes)))
                     .clone();
-                self.upload(wallet, "/holdfast.v1.Wallets/Push", request, meter, upload).await
+                self.upload(wallet, "/holdfast.v1.Wallets/Push", request, meter, upload, *call)
+                    .await
             }
             Method::Heal { token, is_whole } => {
                 let request = v1::HealRequest {
@@ -71,7 +80,8 @@ impl Client {
                     registration_token: token.into(),
                     whole: is_whole,
                 };
-                self.upload(wallet, "/holdfast.v1.Healing/Heal", request, meter, whole()).await
+                self.upload(wallet, "/holdfast.v1.Healing/Heal", request, meter, whole(), None)
+                    .await
             }
         }
     }
@@ -83,6 +93,7 @@ impl Client {
         message: impl Message + Clone + 'static,
         meter: Meter,
         upload: Arc<Resumable>,
+        call: Option<u64>,
     ) -> Result<Option<String>, CallError> {
         let (Deadlines { attempt, overall, .. }, bytes) = (self.deadlines, message.encoded_len());
         // The cluster replaces a frozen leader long before an attempt ends. A slow leader gets its time at the retry.
@@ -94,6 +105,9 @@ impl Client {
         let reply =
             self.call_in_detail::<v1::PushReply>((first, silence), Some(&wallet), &kept, |node| {
                 let mut request = Request::new(message.clone());
+                if let Some(id) = call {
+                    prefer(&mut request, &format!("call={id:x}"));
+                }
                 request.extensions_mut().insert((upload.clone(), meter.clone()));
                 Box::pin(unary(self.methods.channel(node), path, request))
             });

@@ -1,11 +1,9 @@
 //! The exchange with the cluster: pulls, commits and watches.
 
-use std::sync::Arc;
-
 use parking_lot::Mutex;
 use sync::draft::Envelopes;
 
-use crate::methods::grpc::upload::Resumable;
+use crate::client::commit::Attempts;
 
 pub(super) mod ancestry;
 pub(super) mod commit;
@@ -26,5 +24,5 @@ pub(super) struct State {
     exceeded_quota: Option<proto::v1::QuotaDetail>,
     /// The records of the last commit and their upload, until a commit is accepted.
     envelopes: Mutex<Envelopes>,
-    upload: Option<Arc<Resumable>>,
+    attempts: Attempts,
 }

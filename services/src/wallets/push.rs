@@ -25,6 +25,7 @@ use super::contender::Contender;
 use super::head_cache::Covered;
 use super::history::describe;
 use super::race::NOT_ITS_TURN;
+use super::turns::CallId;
 use super::validate::{Valid, validate};
 use crate::context::check_owner;
 use crate::error::{Result, ServiceError};
@@ -80,12 +81,17 @@ impl Wallets {
     ///
     /// [`ServiceError::NotLeader`] names the leader. After [`ServiceError::Unknown`], retry with the same commit
     /// only. Each rule that a commit can break has its own code.
-    pub async fn push(&self, commit: Commit, wants_receipt: bool) -> Result<PushReply> {
+    pub async fn push(
+        &self,
+        commit: Commit,
+        wants_receipt: bool,
+        call: CallId,
+    ) -> Result<PushReply> {
         if wants_receipt {
             self.cx.node.require_level(AUDIT_LEVEL).await?;
         }
         let head = commit.head;
-        let mut reply = self.commit(commit, false).await?;
+        let mut reply = self.commit_call(commit, false, call).await?;
         if wants_receipt {
             // The push is stored, so the same request asks for the receipt again.
             reply.receipt =
@@ -96,13 +102,23 @@ impl Wallets {
 
     /// Adds a commit to its wallet, on the leader of the wallet's group.
     pub(crate) async fn commit(&self, commit: Commit, may_create: bool) -> Result<PushReply> {
+        self.commit_call(commit, may_create, None).await
+    }
+
+    async fn commit_call(
+        &self,
+        commit: Commit,
+        may_create: bool,
+        call: CallId,
+    ) -> Result<PushReply> {
         let wallet = commit.head.head().wallet;
         let group = self.cx.led_group(&wallet).await?;
         let began = Instant::now();
         let commit = self.admit(commit).await?;
-        let result = self.compete(group, Arc::clone(&commit), may_create, began).await;
-        if let Err(error) = &result {
-            Box::pin(self.note_failure(group, &commit, error)).await;
+        let result = self.compete(group, Arc::clone(&commit), may_create, call, began).await;
+        match &result {
+            Ok(_) => self.call_turns.note_win(&commit, call),
+            Err(error) => Box::pin(self.note_failure(group, &commit, call, error)).await,
         }
         result
     }
@@ -113,17 +129,18 @@ impl Wallets {
         group: GroupId,
         commit: Arc<CheckedCommit>,
         may_create: bool,
+        call: CallId,
         began: Instant,
     ) -> Result<PushReply> {
         let wallet = commit.head.head().wallet;
         let mut validated = self.validate(group, &commit, may_create).await?;
         if let Some(contender) = validated.as_ref().map(|validated| validated.valid.contender)
-            && !self.turns.admit(wallet, contender)
+            && !self.has_turn(&commit, contender, call)
         {
             if body_bytes(&commit) > LIGHT_BYTES || commit.is_healing() {
                 return Err(NOT_ITS_TURN);
             }
-            Box::pin(self.await_turn(wallet, contender)).await?;
+            Box::pin(self.await_turn(&commit, contender, call)).await?;
             validated = Box::pin(self.validate(group, &commit, may_create)).await?;
         }
         let Some(validated) = validated else {

@@ -4,10 +4,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use tokio::time::sleep;
-use types::{CheckedCommit, GroupId, MemberId, WalletId};
+use types::{CheckedCommit, Commit, GroupId, MemberId, WalletId};
 
 use super::Wallets;
 use super::contender::Contender;
+use super::turns::CallId;
 use crate::admission::keyed::KeyedPermit;
 use crate::admission::reserve::is_senior;
 use crate::error::{Code, RETRY_AFTER_MIN_MS, Result, ServiceError};
@@ -26,11 +27,21 @@ pub(super) const NOT_ITS_TURN: ServiceError = ServiceError::TooFast {
 };
 
 impl Wallets {
-    /// Waits until a valid commit may be proposed.
-    pub(super) async fn await_turn(&self, wallet: WalletId, contender: Contender) -> Result<()> {
-        let _permit = self.waiting.take(wallet).map_err(|_| NOT_ITS_TURN)?;
+    /// Whether a valid commit may be proposed now.
+    pub(super) fn has_turn(&self, commit: &Commit, contender: Contender, call: CallId) -> bool {
+        self.call_turns.admit(commit, call)
+            && self.turns.admit(commit.head.head().wallet, contender)
+    }
+
+    pub(super) async fn await_turn(
+        &self,
+        commit: &Commit,
+        contender: Contender,
+        call: CallId,
+    ) -> Result<()> {
+        let _permit = self.waiting.take(commit.head.head().wallet).map_err(|_| NOT_ITS_TURN)?;
         let began = Instant::now();
-        while !self.turns.admit(wallet, contender) {
+        while !self.has_turn(commit, contender, call) {
             if began.elapsed() > WAIT_MAX {
                 return Err(NOT_ITS_TURN);
             }
@@ -44,6 +55,7 @@ impl Wallets {
         &self,
         group: GroupId,
         commit: &Arc<CheckedCommit>,
+        call: CallId,
         error: &ServiceError,
     ) {
         let wallet = commit.head.head().wallet;
@@ -52,6 +64,7 @@ impl Wallets {
         if is_overtaken && commit.links.is_empty() {
             // Validation verifies the head's signature before it reports a conflict.
             self.turns.note_loss(wallet, Contender::of(None, commit));
+            self.call_turns.note_loss(commit, call);
         } else if (is_overtaken || is_crowded_out)
             && let Ok(Some((loser, _))) = self.contender(group, commit).await
         {

@@ -6,6 +6,7 @@
 //! * A remedy that loses once holds back all commits of lower [`Precedence`]. Such turns run side by side, so no remedy
 //!   waits for the turn of a thief.
 //! * A member whose writes keep losing holds back the writes of the others. Such members stand in line.
+//! * The instances of a back end are one member. Their calls take such turns among themselves, in [`CallTurns`].
 //!
 //! Unused turns are ordinary: a replica is killed, or a transaction finds nothing left to do. So only a member that
 //! has come back gets more than a [`SHORT_TURN`].
@@ -21,7 +22,7 @@ use std::time::{Duration, Instant};
 
 use lru::LruCache;
 use parking_lot::Mutex;
-use types::{MemberId, MemberState, Membership, WalletId};
+use types::{Commit, MemberId, MemberState, Membership, WalletId};
 
 use super::contender::{Contender, Precedence};
 
@@ -37,6 +38,8 @@ const WRITE_TURN_MAX: Duration = Duration::from_secs(4);
 const STARVED_AFTER: Duration = Duration::from_millis(500);
 /// Losses in a row before a writer gets more than a [`SHORT_TURN`]. Fewer slow ones may be separate calls.
 const SLOW_LOSSES: u32 = 4;
+/// Calls of one member that stand in line.
+const CALLS_MAX: usize = 64;
 /// Contested wallets that a node remembers.
 const WALLETS_MAX: NonZeroUsize = NonZeroUsize::new(1 << 14).unwrap();
 
@@ -108,6 +111,50 @@ impl Turns {
         });
         contest.end_writes(|member| member == winner.member || !is_active(member), Instant::now());
     }
+}
+
+/// The id that a client gives a call once it has lost a race.
+pub(super) type CallId = Option<u64>;
+
+/// The turns among the calls of each member. A call takes the place of a member in its [`Contest`].
+pub(super) struct CallTurns(Mutex<LruCache<(WalletId, MemberId), Contest>>);
+
+impl Default for CallTurns {
+    fn default() -> Self {
+        Self(Mutex::new(LruCache::new(WALLETS_MAX)))
+    }
+}
+
+impl CallTurns {
+    /// Whether a valid commit may be proposed now. A change of members always may.
+    pub(super) fn admit(&self, commit: &Commit, call: CallId) -> bool {
+        let admit = |contest: &mut Contest| contest.admit(as_writer(call), Instant::now());
+        !commit.links.is_empty() || self.0.lock().get_mut(&signer_of(commit)).is_none_or(admit)
+    }
+
+    pub(super) fn note_loss(&self, commit: &Commit, call: CallId) {
+        if call.is_some() {
+            let mut contests = self.0.lock();
+            let contest = contests.get_or_insert_mut(signer_of(commit), Contest::default);
+            contest.note_loss(as_writer(call), Instant::now());
+            contest.line.truncate(CALLS_MAX);
+        }
+    }
+
+    pub(super) fn note_win(&self, commit: &Commit, call: CallId) {
+        if let Some(contest) = self.0.lock().get_mut(&signer_of(commit)) {
+            contest.end_writes(|id| id == as_writer(call).member, Instant::now());
+        }
+    }
+}
+
+fn signer_of(commit: &Commit) -> (WalletId, MemberId) {
+    (commit.head.head().wallet, commit.head.head().signer)
+}
+
+fn as_writer(call: CallId) -> Contender {
+    let member = MemberId::from_bytes(u128::from(call.unwrap_or(0)).to_be_bytes());
+    Contender { member, precedence: Precedence::Write, yields_to: Precedence::Write }
 }
 
 impl Contest {

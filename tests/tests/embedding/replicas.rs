@@ -122,3 +122,48 @@ fn clients_and_wallets_open_without_a_runtime_and_outlive_one() {
     let _servers = servers.enter();
     drop(cluster);
 }
+
+/// The distant instance writes through each node, so also through those that forward.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_distant_instance_gets_its_turn_beside_a_busy_one() {
+    use jepsen::net::link::{LinkShape, ShapedLink};
+    let cluster = TestCluster::start(3).await;
+    let (near, _) = create(&connect(&cluster), Storage::Memory, data_key()).await;
+    let far = connect(&cluster).load(&near.save().unwrap(), &data_key()).await.unwrap();
+    let mut link = ShapedLink::new(LinkShape { round_trip_ms: 300, ..LinkShape::default() });
+    let busy = async {
+        loop {
+            near.key_value().put("near", "").await.unwrap();
+        }
+    };
+    let distant = async {
+        for endpoint in cluster.endpoints() {
+            far.reconnect(link.route(cluster.settings_for(&[endpoint])).await.unwrap()).unwrap();
+            far.key_value().put("far", "").await.unwrap();
+        }
+    };
+
+    tokio::select! { () = distant => {}, () = busy => {} }
+
+    assert_eq!(far.info("far").unwrap().version, 3);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn more_instances_than_a_member_has_watches_all_watch_and_write() {
+    use futures::StreamExt;
+    let cluster = tests::ClusterPlan::of(1).setting("limits.reads_per_member", 2).start().await;
+    let (first, _) = create(&connect(&cluster), Storage::Memory, data_key()).await;
+    let mut watches = Vec::new();
+    for _ in 0..4 {
+        let instance = connect(&cluster).load(&first.save().unwrap(), &data_key()).await.unwrap();
+        let mut watch = instance.key_value().watch("");
+        watch.next().await.unwrap().unwrap();
+        watches.push(watch);
+    }
+
+    first.key_value().put("k", "").await.unwrap();
+
+    for mut watch in watches {
+        while !matches!(watch.next().await.unwrap().unwrap(), client::KeyValueEvent::Put(_)) {}
+    }
+}

@@ -165,28 +165,6 @@ async fn overload_is_refused_at_once_and_the_other_writes_use_the_link() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn busy_instances_take_turns() {
-    let (cluster, near) = scene().await;
-    let (began, mut tasks) = (Instant::now(), JoinSet::new());
-
-    for _ in 0..3 {
-        let store = distant(&cluster, &near, 10_000).await;
-        for _ in 0..2 {
-            let store = store.clone();
-            tasks.spawn(async move {
-                while began.elapsed() < 8_000 * MS {
-                    store.put("k", "").await?;
-                }
-                Ok::<_, WriteError>(())
-            });
-        }
-    }
-
-    let outcomes = tasks.join_all().await;
-    assert!(outcomes.iter().all(Result::is_ok), "{outcomes:?}");
-}
-
-#[tokio::test(start_paused = true)]
 async fn closing_waits_for_the_queued_writes() {
     let (cluster, near) = scene().await;
     let store = distant(&cluster, &near, 1000).await;

@@ -78,7 +78,7 @@ impl Resumable {
 }
 
 /// Adds to one header, because a transport may keep only one value.
-fn prefer<T>(request: &mut Request<T>, preference: &str) {
+pub(crate) fn prefer<T>(request: &mut Request<T>, preference: &str) {
     let earlier = request.metadata().get(Prefer::HEADER).and_then(|it| it.to_str().ok());
     let value = earlier.map_or(preference.to_owned(), |earlier| format!("{earlier}, {preference}"));
     request.metadata_mut().insert(Prefer::HEADER, value.parse().expect("preferences are ASCII"));

@@ -3,6 +3,8 @@
 
 use std::time::Duration;
 
+use rand::RngExt;
+use sync::random::rng;
 use types::Commit;
 
 use crate::client::commit::Method;
@@ -117,7 +119,7 @@ impl Wallet {
                 method,
                 wants_receipt,
                 meter.clone(),
-                &mut self.exchange.upload,
+                &mut self.exchange.attempts,
             ))
             .await;
         self.exchange.exceeded_quota = sent.as_ref().err().and_then(|failed| failed.quota.clone());
@@ -133,6 +135,7 @@ impl Wallet {
             }
             Err(error) if error.is_conflict() || error.is_behind_journal() => {
                 if let Some(pause) = policy.pause {
+                    self.exchange.attempts.call.get_or_insert_with(|| rng().random());
                     sleep(pause(losses.count + 1).min(deadline.left() / 2)).await;
                 }
                 Ok(Outcome::Overtaken(error))

@@ -10,23 +10,27 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use sync::draft::SMALL_BYTES;
 use tokio::sync::oneshot;
 use tracing::{Instrument, Span};
 
 use super::outcome::{Doubt, TransactionError};
 use super::transaction::{Options, Transaction};
-use super::{Call, SharedWallet, Turn};
+use super::{Call, SharedWallet};
 use crate::deadline::Deadline;
 use crate::error::{Class, Result};
 use crate::runtime::{self, Instant, OwnedTask, sleep};
 use crate::span::Effort;
 use crate::wallet::Wallet;
 
-mod pace;
 mod queue;
 
-use pace::Pace;
 use queue::{Answer, Effect, Queue, Write};
+
+/// Most bytes of a commit with several writes.
+const ROOM_MAX: usize = 2 << 20;
+/// Time for the callers of a commit to queue their next writes. Otherwise they would split into two groups.
+const LINGER: Duration = Duration::from_millis(1);
 
 /// Each runtime has its own writer, because another one may be idle.
 #[derive(Default)]
@@ -117,51 +121,57 @@ struct Writer {
 
 impl Writer {
     async fn run(self) {
-        let (mut pace, forever) = (Pace::new(), Deadline::detached(Duration::MAX));
+        let (mut room, mut knows_head, forever) =
+            (SMALL_BYTES, false, Deadline::detached(Duration::MAX));
         loop {
             self.queue.await_write().await;
             let turn = self.wallet.await_turn(&forever).await.ok();
-            let pause = self.commit(self.queue.take(pace.room()), turn, &mut pace).await;
-            if !pause.is_zero() {
-                sleep(pause).await;
+            let (group, wallet) = (self.queue.take(room), self.view());
+            let bytes: usize = group.iter().map(Write::size).sum();
+            // A commit takes a small part of the deadline, also on a slow link.
+            let target = wallet.client.deadlines.overall / 16;
+
+            let took = self
+                .commit(group, wallet, Options { resolves: true, is_optimistic: knows_head, turn })
+                .await;
+
+            knows_head = took.is_some();
+            room = took.map_or(bytes / 2, |took| {
+                let possible = (bytes as f64 * target.div_duration_f64(took)) as usize;
+                possible.clamp(SMALL_BYTES, ROOM_MAX).min(4 * room.max(bytes))
+            });
+            if took > Some(10 * LINGER) {
+                sleep(LINGER).await;
             }
         }
     }
 
-    /// Answers each write, or returns it to the queue. Returns the pause before the next commit.
+    /// Answers each write, or returns it to the queue. After a success, returns the time of the last attempt.
     async fn commit(
         &self,
         mut group: Vec<Write>,
-        turn: Option<Turn<'_, ()>>,
-        pace: &mut Pace,
-    ) -> Duration {
-        let Some(first) = group.iter().min_by_key(|write| write.deadline.left()) else {
-            return Duration::ZERO;
-        };
-        let (deadline, span, wallet) = (first.deadline.clone(), first.span.clone(), self.view());
-        let (bytes, overall) =
-            (group.iter().map(Write::size).sum(), wallet.client.deadlines.overall);
-        let options = Options { resolves: true, is_optimistic: pace.knows_head(), turn };
-        let mut has_run = false;
+        wallet: Wallet,
+        options: Options<'_>,
+    ) -> Option<Duration> {
+        let first = group.iter().min_by_key(|write| write.deadline.left())?;
+        let (deadline, span, mut last_run) = (first.deadline.clone(), first.span.clone(), None);
         let transaction = self.wallet.run_in(&self.call, wallet, options, |tx| {
-            has_run = true;
-            pace.note_attempt(tx.seq().unwrap_or(0));
+            last_run = Some(Instant::now());
             ready(apply(&mut group, &tx))
         });
         let (outcome, effort) = Effort::of(deadline.scope(transaction)).instrument(span).await;
         group.iter_mut().for_each(|write| write.effort.retries += effort.retries);
         match outcome {
             Ok(()) => {
-                let count = group.iter().filter(|write| write.effect != Effect::None).count();
                 group.into_iter().for_each(Write::succeed);
-                return pace.note_commit(count, bytes, overall);
+                return last_run.map(|since| since.elapsed());
             }
             Err(TransactionError::Aborted(position)) => {
                 group.remove(position).succeed();
                 self.queue.put_back(group);
             }
             Err(TransactionError::Failed(error))
-                if has_run
+                if last_run.is_some()
                     && group.len() > 1
                     && matches!(error.class(), Class::Refused | Class::Usage) =>
             {
@@ -172,8 +182,7 @@ impl Writer {
             }
             Err(TransactionError::Unknown(doubt)) => self.resolve(group, doubt).await,
         }
-        pace.note_failure(bytes);
-        Duration::ZERO
+        None
     }
 
     /// Keeps asking for the outcome of a commit while one of its writes has time left.

@@ -11,7 +11,7 @@ use tracing::Span;
 use types::{Envelope, padding::padded_size};
 
 use crate::deadline::Deadline;
-use crate::error::{Result, Unavailable};
+use crate::error::{ClientError, Result, Unavailable};
 use crate::runtime::Instant;
 use crate::span::Effort;
 use crate::wallet::{Doubt, Transaction};
@@ -70,8 +70,9 @@ impl Write {
 
     fn refuse(mut self) {
         self.effort.waited = self.since.elapsed();
-        let error = self.latest_start.not_done("none yet for the earlier writes of this wallet");
-        self.answer(Err(error));
+        self.answer(Err(unsent(
+            "the earlier writes of this wallet took half of the deadline; try again",
+        )));
     }
 }
 
@@ -94,9 +95,9 @@ impl Queue {
         let mut state = self.state.lock();
         let is_old = |oldest: &Write| oldest.since.elapsed() > write.deadline.left() / 8;
         if state.has_backlog && state.writes.front().is_some_and(is_old) {
-            return Err(
-                Unavailable::NotDone { seconds: 0, last: Unavailable::OVERLOADED.into() }.into()
-            );
+            return Err(unsent(
+                "this wallet gets more writes than it can commit; write less, or use several wallets",
+            ));
         }
         state.writes.push_back(write);
         self.arrival.notify_one();
@@ -145,4 +146,8 @@ impl Queue {
             writes.remove(position).into_iter().for_each(Write::refuse);
         }
     }
+}
+
+fn unsent(reason: &str) -> ClientError {
+    Unavailable::NotDone { seconds: 0, last: format!("{}{reason}", Unavailable::UNSENT) }.into()
 }
