@@ -39,10 +39,15 @@ async fn a_put_keeps_the_fields_and_with_the_same_value_also_the_kind() {
 async fn an_instance_with_local_changes_stays_open() {
     let (_fake, other, store) = replicas().await;
     store.wallet.put(Record::new("opaque", "k", "")).await.unwrap();
+    let mut watch = store.watch("");
+    assert_eq!(watch.next().await.unwrap().unwrap(), KeyValueEvent::Online);
 
-    assert_eq!(store.wallet.close().await.unwrap_err().code(), "usage");
+    let (event, ()) = tokio::join!(watch.next(), async {
+        assert_eq!(store.wallet.close().await.unwrap_err().code(), "usage");
+        store.wallet.push().await.unwrap();
+    });
 
-    store.wallet.push().await.unwrap();
+    assert!(matches!(event, Some(Ok(KeyValueEvent::Put(_)))));
     store.wallet.close().await.unwrap();
     assert!(version(&other).await.is_some());
 }

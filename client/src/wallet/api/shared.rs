@@ -236,6 +236,12 @@ impl SharedWallet {
     /// Fails if the store cannot write them, or if a call lasts beyond the overall deadline. Call it again then. A wallet
     /// in memory that has a saved state would lose such changes, so it stays open until they are pushed or discarded.
     pub async fn close(&self) -> Result<()> {
+        // A refusal must not end the watches. A push in progress may still send the changes.
+        let check = || self.begin().map_or(Ok(()), |(_, wallet)| wallet.check_can_close());
+        if check().is_err() {
+            drop(self.await_turn(&self.deadline()).await?);
+            check()?;
+        }
         self.0.is_closed.send_replace(true);
         if self.0.is_closed.receiver_count() > 0 {
             self.wait_for_others(&self.deadline(), self.0.is_closed.closed()).await?;
