@@ -36,6 +36,12 @@ impl Users {
         Ok(locked?)
     }
 
+    /// Evicts no other wallet.
+    pub(super) async fn cached_wallet(&self, user: &str) -> Option<SharedWallet> {
+        let slot = self.0.slots.lock().peek(user)?.clone();
+        Some(slot.lock().await.as_ref()?.wallet.clone())
+    }
+
     pub(super) fn evict(&self, user: &str) {
         self.0.slots.lock().pop(user);
     }

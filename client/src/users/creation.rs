@@ -28,9 +28,8 @@ impl Users {
         loop {
             match self.row(user).await? {
                 Some(row) if row.is_created => return Ok((row, false)),
-                // A rotation skips drafts, so this one gets the first key now.
                 Some(draft) if self.has_arrived(user, &draft).await? => {
-                    let row = UserRow { is_created: true, ..self.with_first_key(user, &draft)? };
+                    let row = UserRow { is_created: true, ..draft.clone() };
                     self.swap(user, Some(&draft), &row).await?;
                 }
                 abandoned => {
@@ -43,10 +42,7 @@ impl Users {
     }
 
     async fn has_arrived(&self, user: &str, draft: &UserRow) -> Result<bool> {
-        let state = draft.saved_state()?;
-        let Some(key) = self.key_of(draft).ok().filter(|_| state.is_bound()) else {
-            return Ok(false);
-        };
+        let (state, key) = (draft.saved_state()?, self.key_of(draft)?);
         for pause in PAUSES_MS.map(Duration::from_millis) {
             sleep(pause.min(self.0.client.deadline().left() / 8)).await;
             match self.load(user, &state, key).await {
@@ -82,13 +78,16 @@ impl Users {
 
         let wallet = new.create().await?;
         let row = UserRow { is_created: true, ..draft.clone() };
-        if self.swap(user, Some(&draft), &row).await? {
-            return Ok(Some(row));
-        }
-
-        let Some(other) = self.row(user).await? else { return Ok(None) };
-        if other.saved_state()?.wallet() == wallet.id() {
-            return Ok(Some(other).filter(|row| row.is_created));
+        let mut stored = draft.clone();
+        while stored.saved_state()?.wallet() == wallet.id() {
+            if stored.is_created {
+                return Ok(Some(stored));
+            }
+            if self.swap(user, Some(&stored), &row).await? {
+                return Ok(Some(row));
+            }
+            let Some(changed) = self.row(user).await? else { return Ok(None) };
+            stored = changed;
         }
         if let Some(code) = self.code_of(user, &draft)?
             && let Err(error) = wallet.erase(&code).await

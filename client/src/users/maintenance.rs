@@ -3,7 +3,7 @@
 use crypto::RecoveryCode;
 use sync::random::rng;
 
-use super::{Result, UserRow, Users};
+use super::{Result, UserRow, Users, UsersError};
 use crate::error::{ClientError, Usage, state::ALTERED};
 
 /// The heads of a wallet that has lost changes.
@@ -25,7 +25,10 @@ impl Users {
 
     /// Removes the recovery code from the row. Call it once the owner has the code.
     pub async fn forget_recovery_code(&self, user: &str) -> Result<()> {
-        let forget = |row: &UserRow| Ok(UserRow { code: None, ..row.clone() });
+        let forget = |row: &UserRow| match row.is_created {
+            true => Ok(UserRow { code: None, ..row.clone() }),
+            false => Err(UsersError::NoSuchUser),
+        };
         self.call("forget_recovery_code", self.change(user, forget)).await
     }
 
@@ -41,6 +44,17 @@ impl Users {
             Ok(row.with_state(&row.saved_state()?.bind(protection, user.as_bytes())?))
         };
         self.call("bind_user", self.change(user, bind)).await
+    }
+
+    /// Returns this instance's copy to a restored cluster, as [`SharedWallet::heal`](crate::SharedWallet::heal) does.
+    /// Returns `false` if the instance does not have the wallet open.
+    pub async fn heal(&self, user: &str, merges_fork: bool) -> Result<bool> {
+        self.call("heal_user", async {
+            let Some(wallet) = self.cached_wallet(user).await else { return Ok(false) };
+            wallet.heal(&self.0.options.registration_token, merges_fork).await?;
+            Ok(true)
+        })
+        .await
     }
 
     /// Accepts the wallet as a restored cluster has it, and gives up later changes. All instances load it again.
@@ -74,13 +88,12 @@ impl Users {
         );
         self.call("erase_user", async {
             let row = self.created_row(user).await?;
-            let state = row.saved_state()?;
+            let (state, stored) = (row.saved_state()?, self.code_of(user, &row)?);
             self.evict(user);
             match self.0.client.erasure_certificate(state.wallet()).await {
                 Err(error) if error.is_not_found() => {}
                 certificate => return Ok(certificate?),
             }
-            let stored = self.code_of(user, &row)?;
             let code = code.or(stored.as_ref()).ok_or(ClientError::from(NO_CODE))?;
             self.load(user, &state, self.key_of(&row)?).await?.erase(code).await?;
             Ok(self.0.client.erasure_certificate(state.wallet()).await?)
@@ -88,13 +101,16 @@ impl Users {
         .await
     }
 
+    /// Fails for the row of another user.
     pub(super) fn code_of(&self, user: &str, row: &UserRow) -> Result<Option<RecoveryCode>> {
+        let key = self.key_of(row)?;
+        row.saved_state()?.bind(&key.protection, user.as_bytes())?;
         let Some(encrypted) = &row.code else { return Ok(None) };
-        let code = self.key_of(row)?.codes.open_code(user, encrypted);
+        let code = key.codes.open_code(user, encrypted);
         Ok(Some(code.map_err(|_| ClientError::from(ALTERED))?))
     }
 
-    pub(super) fn with_first_key(&self, user: &str, row: &UserRow) -> Result<UserRow> {
+    fn with_first_key(&self, user: &str, row: &UserRow) -> Result<UserRow> {
         let (old, new) = (self.key_of(row)?, &self.0.keys[0]);
         if old.id == new.id {
             return Ok(row.clone());
@@ -107,7 +123,7 @@ impl Users {
 
     async fn change(&self, user: &str, change: impl Fn(&UserRow) -> Result<UserRow>) -> Result<()> {
         loop {
-            let row = self.created_row(user).await?;
+            let row = self.row(user).await?.ok_or(UsersError::NoSuchUser)?;
             let changed = change(&row)?;
             if changed == row || self.revise(user, &row, changed).await? {
                 return Ok(());

@@ -116,6 +116,22 @@ async fn every_instance_notices_a_rollback_until_it_is_accepted() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_instance_heals_although_it_is_behind_the_row() {
+    let service = Service::default();
+    let users = service.instance(&[1]);
+    let store = users.open("ada").await.unwrap();
+    let backup = service.cluster.state().wallets.clone();
+    store.put("kept", "").await.unwrap();
+    service.instance(&[1]).open("ada").await.unwrap().put("lost", "").await.unwrap();
+    service.cluster.state().wallets = backup;
+
+    assert!(!users.heal("eve", false).await.unwrap() && users.heal("ada", false).await.unwrap());
+
+    users.accept_restore("ada").await.unwrap();
+    assert!(users.open("ada").await.unwrap().get("kept").await.unwrap().is_some());
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_row_that_does_not_open_is_explained_and_never_replaced() {
     let service = Service::default();
     let users = service.instance(&[1, 2]);
@@ -128,11 +144,15 @@ async fn a_row_that_does_not_open_is_explained_and_never_replaced() {
         (own.encode()[1..].to_vec(), "damaged_state"),
         (UserRow { state: own.state[1..].to_vec(), ..own.clone() }.encode(), "damaged_state"),
         (UserRow { key_id: users.0.keys[1].id.clone(), ..own.clone() }.encode(), "wrong_key"),
+        (UserRow { key_id: "gone".into(), is_created: false, ..own.clone() }.encode(), "wrong_key"),
         (UserRow { key_id: "gone".into(), ..own }.encode(), "wrong_key"),
     ] {
         service.table.0.lock().insert("eve".into(), row.clone());
 
         assert_eq!(users.open("eve").await.unwrap_err().code(), code);
+        assert!(
+            [code, "no_such_user"].contains(&users.erase("eve", None).await.unwrap_err().code())
+        );
         assert_eq!(service.table.0.lock()["eve"], row);
     }
 }

@@ -112,6 +112,11 @@ impl Users {
         on_runtime!(self, |users| users.rotate_key(&user).await.map_err(of_users)?)
     }
 
+    /// Returns this instance's copy to a restored cluster. Returns false if it does not have the wallet open.
+    pub async fn heal(&self, user: String, merges_fork: bool) -> Result<bool, SdkError> {
+        on_runtime!(self, |users| users.heal(&user, merges_fork).await.map_err(of_users)?)
+    }
+
     /// Accepts the wallet as a restored cluster has it. Returns whether it has lost changes.
     pub async fn accept_restore(&self, user: String) -> Result<bool, SdkError> {
         on_runtime!(self, |users| users.accept_restore(&user).await.map_err(of_users)?.is_some())

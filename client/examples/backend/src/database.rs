@@ -74,9 +74,9 @@ impl Database {
         self.query("SELECT * FROM users WHERE name = $1", &[&name]).await?.map(user).transpose()
     }
 
-    /// The next user with a wallet, in the order of names.
+    /// The next user, in the order of names.
     pub(crate) async fn next_name(&self, name: &str) -> Result<Option<String>> {
-        let sql = "SELECT name FROM users WHERE name > $1 AND is_created ORDER BY name LIMIT 1";
+        let sql = "SELECT name FROM users WHERE name > $1 ORDER BY name LIMIT 1";
         Ok(self.query(sql, &[&name]).await?.map(|row| row.get(0)))
     }
 

@@ -3,7 +3,7 @@
 use std::{collections::HashMap, path::Path};
 
 use anyhow::{Context, Result, bail, ensure};
-use client::{RecoveryCode, Users};
+use client::{RecoveryCode, Users, UsersError};
 
 use crate::{database::Database, escrow};
 
@@ -39,7 +39,7 @@ pub(crate) async fn bind_states(users: &Users, database: &Database) -> Result<()
 
 pub(crate) async fn accept_restore(users: &Users, name: &str) -> Result<()> {
     match users.accept_restore(name).await {
-        Ok(None) => {}
+        Ok(None) | Err(UsersError::NoSuchUser) => {}
         Ok(Some(lost)) => {
             println!("{name:?} lost changes: head {} is now {}", lost.stored, lost.accepted)
         }
