@@ -1,7 +1,7 @@
 //! Merges a history that a restored cluster has lost, *ours*, into the one that it has now, *theirs*.
 //!
 //! **A write replaces only writes that its author had seen.** A write is one entry: its hash covers a random salt, so
-//! equal values are different writes. [`Fork::fate`] decides on each current write of either side, and never looks at
+//! equal values are different writes. `Fork::fate` decides on each current write of either side, and never looks at
 //! its value. Without a proof that the other side has seen it, its value stays in the wallet.
 
 use std::collections::{BTreeMap, BTreeSet};
