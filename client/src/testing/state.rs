@@ -44,7 +44,7 @@ pub(crate) struct State {
     pub(crate) changes: watch::Sender<()>,
     pub(super) is_unreachable: bool,
     pub(super) responses_to_lose: usize,
-    /// Set if an outage begins with the next commit: whether that is stored.
+    /// If set, an outage begins with the next commit. With `true`, the cluster still stores that commit.
     pub(super) interruption: Option<bool>,
     pub(crate) quirks: Quirks,
 }
