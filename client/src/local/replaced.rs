@@ -42,6 +42,9 @@ pub(crate) struct Label {
     /// When this device first had the value, and when it last had it.
     pub(crate) since_ms: u64,
     pub(crate) until_ms: u64,
+    /// Whether the device's clock was behind, so that `until_ms` is too early. The time of a node will replace it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_undated: bool,
     pub(crate) cause: Cause,
     bytes: u64,
 }
@@ -60,7 +63,7 @@ pub(crate) enum Cause {
 
 impl Label {
     pub(crate) fn is_expired(&self, now_ms: u64) -> bool {
-        now_ms.saturating_sub(self.until_ms) >= KEPT_MS
+        !self.is_undated && now_ms.saturating_sub(self.until_ms) >= KEPT_MS
     }
 }
 
@@ -141,8 +144,7 @@ impl Local {
         Ok(gone.len())
     }
 
-    /// Stores the time of a node, at most once a day. Values that have the last such time get it too: the device's
-    /// clock was behind when they were replaced.
+    /// Stores the time of a node, at most once a day, and gives it to the undated values.
     pub(crate) fn note_cluster_time(&self, time_ms: u64) -> Result<()> {
         let last_ms = self.cluster_time_ms()?.unwrap_or(0);
         if last_ms.abs_diff(time_ms) < DAY_MS {
@@ -151,9 +153,8 @@ impl Local {
         let mut totals = Totals { last_number: self.totals()?.last_number, ..Totals::default() };
         self.write(|batch| {
             for (number, mut label) in self.replaced()? {
-                if label.until_ms == last_ms {
-                    // The next such time must leave it alone.
-                    label.until_ms = time_ms.saturating_add(1);
+                if label.is_undated {
+                    (label.until_ms, label.is_undated) = (time_ms, false);
                     self.write_label(batch, number, &label)?;
                 }
                 totals.add(&label);
@@ -238,7 +239,8 @@ impl Local {
         }
         let arrived_ms = self.arrival(id)?.map_or(0, |arrival| arrival.time_ms);
         // A clock that is behind must not shorten the 30 days.
-        let until_ms = clock::now_ms().max(self.cluster_time_ms()?.unwrap_or(arrived_ms));
+        let now_ms = clock::now_ms();
+        let until_ms = now_ms.max(self.cluster_time_ms()?.unwrap_or(arrived_ms));
         let since_ms = if is_changed { until_ms } else { arrived_ms };
         let data = Secret::new(record.encode().to_vec());
         let bytes =
@@ -249,6 +251,7 @@ impl Local {
             is_deleted: next.is_none(),
             since_ms,
             until_ms,
+            is_undated: now_ms < until_ms,
             cause,
             bytes,
         };

@@ -209,3 +209,22 @@ async fn a_clock_that_is_behind_does_not_shorten_the_time() {
         assert_eq!(wallet.replaced().unwrap().len(), left);
     }
 }
+
+#[tokio::test]
+async fn a_clock_that_is_behind_does_not_shorten_the_time_before_the_first_pull() {
+    const DAY_MS: u64 = 24 * 3_600_000;
+    let (_fake, mut wallet, _) = create().await;
+    let right_ms = crate::clock::now_ms() + 5 * DAY_MS;
+    // Only the arrival of the record shows the right time.
+    wallet.local.note_cluster_time(right_ms).unwrap();
+    push(&mut wallet, "card", "good").await;
+    wallet.local.set_row("cluster time", None).unwrap();
+
+    wallet.delete("card").unwrap();
+
+    for (days, left) in [(35, 1), (70, 0)] {
+        wallet.local.note_cluster_time(right_ms + days * DAY_MS).unwrap();
+        wallet.local.purge_expired(right_ms + days * DAY_MS).unwrap();
+        assert_eq!(wallet.replaced().unwrap().len(), left);
+    }
+}
