@@ -10,13 +10,12 @@ mod changes;
 mod target;
 mod workloads;
 
-use crate::{failure::Failure, output::Output, version};
+use crate::{failure::Failure, interrupt::unless_interrupted, output::Output, version};
 use clap::Subcommand;
 use ops::load::Figures;
 use serde::Serialize;
 use std::path::PathBuf;
 use target::{Measured, Target};
-use tokio::signal::unix::{SignalKind, signal};
 
 /// Arguments of `holdfast bench`.
 #[derive(Debug, clap::Args)]
@@ -114,14 +113,8 @@ struct Report {
 }
 
 pub(crate) async fn run(args: BenchArgs, output: &Output) -> Result<(), Failure> {
-    let mut terminate = signal(SignalKind::terminate())?;
-    let mut interrupt = signal(SignalKind::interrupt())?;
     // Dropping the measurement ends the benchmark's own cluster and removes its files.
-    tokio::select! {
-        measured = measure(args, output) => measured,
-        _ = terminate.recv() => Err(Failure::refused("interrupted by SIGTERM")),
-        _ = interrupt.recv() => Err(Failure::refused("interrupted by Ctrl-C")),
-    }
+    unless_interrupted(measure(args, output)).await?
 }
 
 async fn measure(

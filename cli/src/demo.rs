@@ -11,10 +11,9 @@ mod lifecycle;
 mod loss;
 mod stage;
 
-use crate::{failure::Failure, output::Output, version};
+use crate::{failure::Failure, interrupt::unless_interrupted, output::Output, version};
 use cluster::Demo;
 use stage::Stage;
-use tokio::signal::unix::{SignalKind, signal};
 
 /// Arguments of `holdfast demo`.
 #[derive(Debug, clap::Args)]
@@ -25,14 +24,8 @@ pub(crate) struct DemoArgs {
 }
 
 pub(crate) async fn run(args: DemoArgs, output: &Output) -> Result<(), Failure> {
-    let mut terminate = signal(SignalKind::terminate())?;
-    let mut interrupt = signal(SignalKind::interrupt())?;
     let mut stage = Stage::new(*output);
-    let shown = tokio::select! {
-        shown = show(&mut stage, args.keep) => shown,
-        _ = terminate.recv() => Err(Failure::refused("interrupted by SIGTERM")),
-        _ = interrupt.recv() => Err(Failure::refused("interrupted by Ctrl-C")),
-    };
+    let shown = unless_interrupted(show(&mut stage, args.keep)).await.flatten();
     let kept = shown.inspect_err(|failure| stage.failed(failure))?.close()?;
     version::warn_if_unoptimised(output);
     stage.succeeded(kept.as_ref());

@@ -8,6 +8,7 @@ mod demo;
 mod escape;
 mod failure;
 mod help;
+mod interrupt;
 mod login;
 mod output;
 mod passphrase;

@@ -12,6 +12,7 @@ use super::{
 use crate::{
     escape::{escape_hidden, unescape_marks},
     failure::Failure,
+    interrupt::unless_interrupted,
     output::Output,
     passphrase,
 };
@@ -104,7 +105,9 @@ pub(super) async fn run(
     if args.allow_borrowed || !args.yes {
         presentation.allow_borrowed();
     }
-    let sent = output.waiting("the verifier", holder.present(presentation)).await;
+    let sent =
+        unless_interrupted(output.waiting("the verifier", holder.present(presentation))).await;
+    let sent = sent.map_err(|failure| failure.advise("the verifier may have the claims"))?;
     migration::update(&wallet, output).await;
     let redirect_uri = sent.map_err(|error| match error {
         HolderError::ShareUsed(_) => {

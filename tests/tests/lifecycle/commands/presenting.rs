@@ -3,8 +3,14 @@
 use super::{Device, Running, lines};
 use crate::lifecycle::support::{ERIKA, World, query};
 use issuer::{Format, OfferOptions, Settings};
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
-use std::{collections::BTreeSet, io::ErrorKind, net::TcpListener, process::Command};
+use std::{
+    collections::BTreeSet,
+    io::ErrorKind,
+    net::TcpListener,
+    process::{Command, Stdio},
+};
 use tests::{binary, text};
 use types::Secret;
 
@@ -159,4 +165,31 @@ async fn a_wrong_clock_stops_neither_receive_nor_renew_nor_present() {
         assert_eq!(renewed["updates"][0]["update"], "renewed", "{shift}");
         assert_eq!(world.verifier.result(&asked).await["result"], "valid", "{shift}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_interruption_after_the_claims_have_left_says_so() {
+    let world = World::start().await;
+    let phone = Device::create(&world).await;
+    phone.receive(&world.offer()).await;
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let uri = format!("http://{}/", listener.local_addr().unwrap());
+    let dcql = query(Format::SdJwt, &["given_name"]).to_string();
+    let dcql = String::from_iter(dcql.bytes().map(|byte| format!("%{byte:02X}")));
+    let link = format!(
+        "openid4vp://?response_type=vp_token&response_mode=direct_post&nonce=n&state=s\
+         &client_id=redirect_uri:{uri}&response_uri={uri}&dcql_query={dcql}"
+    );
+    let command = phone.command(&["present", &link, "--yes", "--allow-untrusted"]);
+    let child = tokio::process::Command::from(command).stderr(Stdio::piped()).spawn().unwrap();
+    let pid = Pid::from_raw(child.id().unwrap().cast_signed()).unwrap();
+
+    let interrupt = axum::routing::post(async move || {
+        kill_process(pid, Signal::INT).unwrap();
+        std::future::pending::<()>().await;
+    });
+    tokio::spawn(axum::serve(listener, axum::Router::new().route("/", interrupt)).into_future());
+
+    let error = String::from_utf8(child.wait_with_output().await.unwrap().stderr).unwrap();
+    assert!(error.contains("Ctrl-C; the verifier may have the claims"), "{error}");
 }
