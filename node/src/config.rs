@@ -91,6 +91,8 @@ impl Config {
             connections: limits.connections as usize,
             connections_per_address: limits.connections_per_address as usize,
             streams: limits.requests_per_connection as u32,
+            // A commit of many puts then needs one round trip. A quarter is left for other requests.
+            stream_window_bytes: ConnectionLimits::PUBLIC.connection_window_bytes / 4 * 3,
             handshake: Duration::from_millis(limits.handshake_ms),
             stall: Duration::from_millis(limits.stall_ms),
             drain: self.drain_timeout(),
