@@ -53,7 +53,12 @@ impl KeyValueTransaction {
             .conflicts
             .retain(|conflict| conflict.record().is_some_and(|value| !is_entry(&value)));
         self.0.put_with(record, false)?;
-        Ok(self.get(name)?.expect("a transaction sees its own changes").version)
+        Ok(self
+            .0
+            .info(name)?
+            .and_then(Entry::of)
+            .expect("a transaction sees its own changes")
+            .version)
     }
 
     /// See [`KeyValue::put_if`].

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use crypto::{CryptoError, MemberKeys, WalletKey, sign_head, sign_link};
 use types::commit::RecordHeader;
-use types::hash::sha256;
 use types::ids::{HeadHash, LinkHash, MemberId, RecordId, WalletId};
 use types::{
     Add, Commit, Entries, Entry, Envelope, EnvelopeHeader, FollowRefused, Frontier, Genesis, Head,
@@ -168,9 +167,9 @@ pub struct RecordChanges {
     bytes: usize,
 }
 
-/// The envelopes of the last large draft, by the hash of their header and their plaintext.
+/// The envelopes of the last large draft, by their headers.
 #[derive(Default)]
-pub struct Envelopes(BTreeMap<[u8; 32], (Entry, Bytes)>);
+pub struct Envelopes(BTreeMap<Bytes, (Fresh, Bytes)>);
 
 impl RecordChanges {
     /// Takes over the `earlier` envelopes of unchanged records, and replaces `earlier`. A node that has refused them for
@@ -181,11 +180,14 @@ impl RecordChanges {
         }
         let mut last = std::mem::take(&mut earlier.0);
         for (fresh, envelope) in &mut self.written {
-            let content = sha256([&envelope[..EnvelopeHeader::LEN], fresh.data.expose()]);
-            if let Some(same) = last.remove(&content) {
-                (fresh.entry, *envelope) = same;
+            if let Some((before, same)) = last.remove(&envelope[..EnvelopeHeader::LEN])
+                && before.data.expose() == fresh.data.expose()
+            {
+                (fresh.entry, *envelope) = (before.entry, same);
             }
-            earlier.0.insert(content, (fresh.entry, envelope.clone()));
+            let copy =
+                Fresh { entry: fresh.entry, data: Secret::new(fresh.data.expose().to_vec()) };
+            earlier.0.insert(envelope.slice(..EnvelopeHeader::LEN), (copy, envelope.clone()));
         }
     }
 
@@ -305,4 +307,26 @@ pub fn commit_links(
         envelopes: Vec::new(),
         removed: Vec::new(),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_envelope_is_reused_only_for_the_same_data_and_key() {
+        let (key, mut earlier) =
+            (WalletKey::generate(&mut rng(), WalletId::ZERO), Envelopes::default());
+        let mut envelope = |byte, key: &WalletKey| {
+            let (mut changes, data) =
+                (RecordChanges::default(), Secret::new(vec![byte; SMALL_BYTES]));
+            changes.add(&RecordId::ZERO, Some(data), None, key).unwrap();
+            changes.reuse(&mut earlier);
+            changes.written.remove(0).1
+        };
+
+        assert!(envelope(1, &key) == envelope(1, &key));
+        assert!(envelope(1, &key) != envelope(2, &key));
+        assert!(envelope(1, &key) != envelope(1, &key.successor(&mut rng())));
+    }
 }
