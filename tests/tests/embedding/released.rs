@@ -1,10 +1,11 @@
-//! A device of the release 510913a and a new one share a wallet. The test builds the old client from the git history.
+//! Devices of released versions share a wallet with a new one. The tests build the old clients from the git history.
 
 mod calls;
 
 use crate::embedding::{connect, create, data_key};
 use calls::{Device, READS, WRITES, only};
-use client::{RecoveryCode, Storage};
+use client::{Protection, Record, RecoveryCode, Settings, Storage};
+use jepsen::net::link::{LinkShape, ShapedLink};
 use serde_json::json;
 use std::{
     fs,
@@ -18,22 +19,22 @@ use tokio::{
     time::timeout,
 };
 
-const RELEASE: &str = "510913a";
 /// In neither normal form of Unicode, which the two versions index differently.
 const NAME: &str = "fü/a\u{308}";
 
 /// Builds `released/program.rs` as an example of the released client.
-async fn build_released() -> PathBuf {
-    let sources = Path::new(env!("CARGO_TARGET_TMPDIR")).join(RELEASE);
+async fn build_released(release: &str) -> PathBuf {
+    let sources = Path::new(env!("CARGO_TARGET_TMPDIR")).join(release);
     let example = sources.join("client/examples/device");
     fs::create_dir_all(&example).unwrap();
     fs::write(example.join("main.rs"), include_str!("released/program.rs")).unwrap();
     fs::write(example.join("calls.rs"), include_str!("released/calls.rs")).unwrap();
     let [mut git, mut tar, mut cargo] = ["git", "tar", env!("CARGO")].map(Command::new);
-    git.current_dir(repository("")).args(["archive", RELEASE, "-o"]).arg(sources.join("all.tar"));
+    git.current_dir(repository("")).args(["archive", release, "-o"]).arg(sources.join("all.tar"));
     tar.current_dir(&sources).args(["-xf", "all.tar"]);
     cargo.current_dir(&sources).args(["build", "--locked", "--target-dir=target"]);
     cargo.args(["--package=holdfast-client", "--example=device"]);
+    cargo.args(["--config", r#"profile.dev.package."*".opt-level=0"#]);
     for command in [git, tar, cargo] {
         run(command).await.succeeded();
     }
@@ -46,17 +47,28 @@ struct OldDevice {
 }
 
 impl OldDevice {
-    fn add(program: &Path, cluster: &TestCluster, code: &RecoveryCode) -> OldDevice {
+    fn add(
+        program: &Path,
+        cluster: &TestCluster,
+        endpoint: &str,
+        profile: &str,
+        code: &RecoveryCode,
+    ) -> OldDevice {
         let mut command = tokio::process::Command::new(program);
-        command.arg(&cluster.endpoints()[0]).arg(cluster.ca()).arg(code.reveal().as_str());
+        command.arg(endpoint).arg(cluster.ca()).arg(cluster.scratch().join(profile));
+        command.arg(code.reveal().as_str());
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true);
         let mut process = command.spawn().unwrap();
         OldDevice { answers: BufReader::new(process.stdout.take().unwrap()).lines(), process }
     }
 
-    async fn call(&mut self, call: &str, value: Option<&str>) -> Option<String> {
+    async fn begin(&mut self, call: &str, value: Option<&str>) {
         let line = format!("{}\n", json!([call, NAME, value]));
         self.process.stdin.as_mut().unwrap().write_all(line.as_bytes()).await.unwrap();
+    }
+
+    async fn call(&mut self, call: &str, value: Option<&str>) -> Option<String> {
+        self.begin(call, value).await;
         let answer = timeout(PATIENCE, self.answers.next_line()).await.unwrap().unwrap();
         serde_json::from_str(&answer.expect("the old device runs")).unwrap()
     }
@@ -90,14 +102,48 @@ mod platforms {
 
     #[tokio::test(flavor = "multi_thread")]
     #[ignore = "make test-platforms"]
-    async fn a_released_device_and_a_new_one_see_each_others_records_through_every_call() {
-        let program = build_released().await;
+    async fn a_released_device_shares_a_wallet_and_its_stuck_commit_gets_free() {
+        for release in ["510913a", "0eb9ab1"] {
+            let program = build_released(release).await;
+            Box::pin(share_through_every_call(&program)).await;
+            Box::pin(free_a_stuck_commit(&program)).await;
+        }
+    }
+
+    async fn free_a_stuck_commit(program: &Path) {
+        let cluster = TestCluster::start(1).await;
+        cluster.await_newest_level().await;
+        let (creator, code) = create(&connect(&cluster), Storage::Memory, data_key()).await;
+        let mut link = ShapedLink::new(LinkShape { kbit_per_s: 200, ..LinkShape::default() });
+        let ca_pem = fs::read_to_string(cluster.ca()).unwrap();
+        let slow = link.route(Settings { endpoints: cluster.endpoints(), ca_pem }).await.unwrap();
+        let mut old = OldDevice::add(program, &cluster, &slow.endpoints[0], "old", &code);
+        let (large, records) = ("x".repeat(300_000), creator.key_value());
+        old.call("push", Some("first")).await;
+        old.begin("push", Some(&large)).await;
+        drop(old.process.stdin.take());
+        assert!(!old.process.wait().await.unwrap().success());
+        assert_eq!(*records.get(NAME).await.unwrap().unwrap().value, b"first");
+
+        let client = client::Client::from_settings(&slow).unwrap();
+        let profile = Storage::Directory(cluster.scratch().join("old"));
+        let updated = client.open(profile, &Protection::FileMode).await.unwrap();
+        updated.put(Record::new("opaque", "later", "small")).await.unwrap();
+        updated.push().await.unwrap();
+
+        assert_eq!(*records.get("later").await.unwrap().unwrap().value, b"small");
+        assert!(*records.get(NAME).await.unwrap().unwrap().value == large.as_bytes());
+    }
+
+    async fn share_through_every_call(program: &Path) {
         let cluster = TestCluster::start(1).await;
         cluster.await_newest_level().await;
         let (creator, code) = create(&connect(&cluster), Storage::Memory, data_key()).await;
         let profile = Storage::Directory(cluster.scratch().join("new"));
         let new = Device::add(connect(&cluster), profile, &code).await;
-        let mut old = OldDevice::add(&program, &cluster, &code);
+        let add_old =
+            |profile| OldDevice::add(program, &cluster, &cluster.endpoints()[0], profile, &code);
+        let mut old = add_old("old");
 
         // Each read is the first call that meets the change. Each writer also takes over a record of the other device.
         let values = [Some("changed"), None, Some("created")];
@@ -127,7 +173,7 @@ mod platforms {
         new.wallet.revoke(creator.device()).await.unwrap();
         new.wallet.reencrypt().await.unwrap();
         let recovered = Device::add(connect(&cluster), Storage::Memory, &code).await;
-        for old in [&mut OldDevice::add(&program, &cluster, &code), &mut old] {
+        for old in [&mut add_old("recovered"), &mut old] {
             assert_eq!(old.call("list", None).await.unwrap(), "created");
         }
         assert_eq!(read_new(&recovered, "kv.list").await.unwrap(), "created");

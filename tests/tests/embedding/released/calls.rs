@@ -1,4 +1,4 @@
-//! The ways in which a device of 510913a writes and reads a record. This file compiles with that client and with ours.
+//! The ways in which a released device writes and reads a record. This file compiles with its client and with ours.
 
 use client::{
     Client, Event, Keep, Protection, Record, RecoverOptions, RecoveryCode, SharedWallet, Storage,

@@ -1,4 +1,4 @@
-//! The device of 510913a. It answers each line `[CALL, NAME, VALUE]` with one line of JSON.
+//! The released device. It answers each line `[CALL, NAME, VALUE]` with one line of JSON.
 
 extern crate holdfast_client as client;
 
@@ -9,9 +9,11 @@ use client::{Client, RecoveryCode, Storage};
 
 #[tokio::main]
 async fn main() {
-    let [endpoint, ca, code] = Vec::from_iter(std::env::args().skip(1)).try_into().unwrap();
+    let [endpoint, ca, profile, code] =
+        Vec::from_iter(std::env::args().skip(1)).try_into().unwrap();
     let client = Client::builder().endpoints([endpoint]).ca_file(ca).unwrap().build().unwrap();
-    let device = Device::add(client, Storage::Memory, &RecoveryCode::parse(&code).unwrap()).await;
+    let storage = Storage::Directory(profile.into());
+    let device = Device::add(client, storage, &RecoveryCode::parse(&code).unwrap()).await;
     for line in std::io::stdin().lines() {
         let (call, name, mut value): (String, String, Option<String>) =
             serde_json::from_str(&line.unwrap()).unwrap();
