@@ -7,7 +7,8 @@ use proto::v1;
 use tonic::Request;
 use types::{Commit, WalletId};
 
-use super::{CallError, Client, Deadlines, unary};
+use super::{CallError, Client, Deadlines};
+use crate::methods::grpc::unary;
 use crate::methods::grpc::upload::{Resumable, prefer};
 use crate::progress::Meter;
 
@@ -109,7 +110,13 @@ impl Client {
                     prefer(&mut request, &format!("call={id:x}"));
                 }
                 request.extensions_mut().insert((upload.clone(), meter.clone()));
-                Box::pin(unary(self.methods.channel(node), path, request))
+                let (client, reply) =
+                    (self.clone(), unary(self.methods.channel(node), path, request));
+                Box::pin(async move {
+                    let reply = reply.await?;
+                    client.note_date(reply.metadata());
+                    Ok(reply.into_inner())
+                })
             });
         Ok(reply.await?.receipt)
     }

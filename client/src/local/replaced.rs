@@ -1,5 +1,7 @@
 //! Values that were replaced or deleted. They are kept in the transaction that removes them from the wallet.
 //!
+//! A value's 30 days begin at the next contact with the cluster, because the device's clock alone may be wrong.
+//!
 //! At the limit, values go that were current for less than a day, and among equals the newest first. A flood of writes
 //! therefore displaces its own values, and none from before it.
 
@@ -24,7 +26,7 @@ const TOTALS_ROW: &str = "replaced";
 const TIME_ROW: &str = "cluster time";
 
 const DAY_MS: u64 = 24 * 3_600_000;
-const KEPT_MS: u64 = 30 * DAY_MS;
+const KEPT_DAYS: u64 = 30;
 /// At the limit, a quarter is freed. The rest still holds a full wallet.
 const BYTES_MAX: u64 = 128 << 20;
 /// A back end has thousands of wallets in memory.
@@ -42,9 +44,6 @@ pub(crate) struct Label {
     /// When this device first had the value, and when it last had it.
     pub(crate) since_ms: u64,
     pub(crate) until_ms: u64,
-    /// Whether the device's clock was behind, so that `until_ms` is too early. The time of a node will replace it.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    is_undated: bool,
     pub(crate) cause: Cause,
     bytes: u64,
 }
@@ -61,12 +60,6 @@ pub(crate) enum Cause {
     },
 }
 
-impl Label {
-    pub(crate) fn is_expired(&self, now_ms: u64) -> bool {
-        !self.is_undated && now_ms.saturating_sub(self.until_ms) >= KEPT_MS
-    }
-}
-
 impl Cause {
     pub(crate) fn author(self, own: MemberId) -> Option<MemberId> {
         match self {
@@ -81,13 +74,18 @@ impl Cause {
 struct Totals {
     last_number: u64,
     bytes: u64,
-    oldest_ms: Option<u64>,
+    /// For days since 1970, the last number at that day's last contact with the cluster.
+    #[serde(default)]
+    days: BTreeMap<u64, u64>,
 }
 
 impl Totals {
     fn add(&mut self, label: &Label) {
         self.bytes = self.bytes.saturating_add(label.bytes);
-        self.oldest_ms = Some(self.oldest_ms.unwrap_or(u64::MAX).min(label.until_ms));
+    }
+
+    fn last_number_before(&self, day: u64) -> u64 {
+        self.days.range(..day).map(|(_, number)| *number).max().unwrap_or(0)
     }
 }
 
@@ -133,7 +131,7 @@ impl Local {
             label.as_ref().is_none_or(|label| goes(*number, label))
         });
         let gone = Vec::from_iter(gone.map(|(number, _)| number));
-        let mut totals = Totals { last_number: self.totals()?.last_number, ..Totals::default() };
+        let mut totals = Totals { bytes: 0, ..self.totals()? };
         labels.values().flatten().for_each(|label| totals.add(label));
         if !gone.is_empty() {
             self.write(|batch| {
@@ -144,37 +142,34 @@ impl Local {
         Ok(gone.len())
     }
 
-    /// Stores the time of a node, at most once a day, and gives it to the undated values.
-    pub(crate) fn note_cluster_time(&self, time_ms: u64) -> Result<()> {
-        let last_ms = self.cluster_time_ms()?.unwrap_or(0);
-        if last_ms.abs_diff(time_ms) < DAY_MS {
-            return Ok(());
+    /// Begins the 30 days of new values, and removes expired ones. One wrong clock alone shortens no value's time.
+    pub(crate) fn note_contact(&self, device_ms: u64, node_ms: u64) -> Result<()> {
+        let (today, totals) = (device_ms.max(node_ms) / DAY_MS, self.totals()?);
+        let expired = self.last_expired(device_ms.min(node_ms))?;
+        let has_new_values =
+            totals.bytes > 0 && totals.last_number_before(today + 1) < totals.last_number;
+        if expired > 0 {
+            self.purge_replaced(|number, _| number <= expired)?;
         }
-        let mut totals = Totals { last_number: self.totals()?.last_number, ..Totals::default() };
-        self.write(|batch| {
-            for (number, mut label) in self.replaced()? {
-                if label.is_undated {
-                    (label.until_ms, label.is_undated) = (time_ms, false);
-                    self.write_label(batch, number, &label)?;
-                }
-                totals.add(&label);
-            }
-            batch.insert(META, TIME_ROW, &time_ms.to_be_bytes()[..]);
-            if totals.bytes > 0 { write_totals(batch, &totals) } else { Ok(()) }
-        })
+        if expired > 0 || has_new_values {
+            let mut totals = self.totals()?;
+            totals.days.insert(today, totals.last_number);
+            totals.days.retain(|_, number| *number > expired);
+            self.write(|batch| write_totals(batch, &totals))?;
+        }
+        if self.cluster_time_ms()?.unwrap_or(0).abs_diff(node_ms) >= DAY_MS {
+            self.set_row(TIME_ROW, Some(&node_ms.to_be_bytes()))?;
+        }
+        Ok(())
     }
 
     pub(super) fn cluster_time_ms(&self) -> Result<Option<u64>> {
         Ok(self.row(TIME_ROW)?.and_then(|row| row.try_into().ok()).map(u64::from_be_bytes))
     }
 
-    pub(crate) fn purge_expired(&self, now_ms: u64) -> Result<()> {
-        // An hour late, so that a steady writer does not scan the labels with each call.
-        let is_due = |oldest_ms| now_ms.saturating_sub(oldest_ms) >= KEPT_MS + DAY_MS / 24;
-        if self.totals()?.oldest_ms.is_some_and(is_due) {
-            self.purge_replaced(|_, label| label.is_expired(now_ms))?;
-        }
-        Ok(())
+    /// The number up to which values have expired.
+    pub(crate) fn last_expired(&self, now_ms: u64) -> Result<u64> {
+        Ok(self.totals()?.last_number_before((now_ms / DAY_MS).saturating_sub(KEPT_DAYS)))
     }
 
     /// Stores a change of the user, and keeps the value that it ends. A deletion includes the device-bound file of
@@ -238,9 +233,8 @@ impl Local {
             return Ok(None);
         }
         let arrived_ms = self.arrival(id)?.map_or(0, |arrival| arrival.time_ms);
-        // A clock that is behind must not shorten the 30 days.
-        let now_ms = clock::now_ms();
-        let until_ms = now_ms.max(self.cluster_time_ms()?.unwrap_or(arrived_ms));
+        // A clock that is behind must not make a flood look older than the values before it.
+        let until_ms = clock::now_ms().max(self.cluster_time_ms()?.unwrap_or(arrived_ms));
         let since_ms = if is_changed { until_ms } else { arrived_ms };
         let data = Secret::new(record.encode().to_vec());
         let bytes =
@@ -251,7 +245,6 @@ impl Local {
             is_deleted: next.is_none(),
             since_ms,
             until_ms,
-            is_undated: now_ms < until_ms,
             cause,
             bytes,
         };
@@ -273,12 +266,12 @@ impl Local {
         if totals.bytes > limit {
             let mut all = Vec::from_iter(self.replaced()?);
             all.extend(new.iter().map(|(number, (label, _))| (*number, label.clone())));
-            let now_ms = clock::now_ms();
+            let expired = self.last_expired(clock::now_ms())?;
             all.sort_by_key(|(number, label)| {
                 let has_lasted = label.until_ms.saturating_sub(label.since_ms) >= DAY_MS;
-                (label.is_expired(now_ms), Reverse(has_lasted), label.since_ms, *number)
+                (*number <= expired, Reverse(has_lasted), label.since_ms, *number)
             });
-            (totals.bytes, totals.oldest_ms) = (0, None);
+            totals.bytes = 0;
             for (number, label) in all {
                 if totals.bytes + label.bytes <= limit / 4 * 3 {
                     totals.add(&label);
@@ -370,7 +363,7 @@ mod tests {
         let frozen = concat!(
             r#"[{"name":"a","version":1,"is_deleted":true,"since_ms":2,"until_ms":3,"#,
             r#""cause":{"Commits":{"after":4,"until":5,"signer":null}},"bytes":6},"#,
-            r#""LocalEdit",{"last_number":7,"bytes":8,"oldest_ms":9}]"#,
+            r#""LocalEdit",{"last_number":7,"bytes":8,"days":{"9":7}}]"#,
         );
         let parsed: (Label, Cause, Totals) = serde_json::from_str(frozen).unwrap();
         assert_eq!(serde_json::to_string(&parsed).unwrap(), frozen);

@@ -54,13 +54,14 @@ impl Wallet {
 
     fn kept(&self) -> Result<BTreeMap<u64, Label>> {
         let (mut kept, is_available) = (self.local.replaced()?, self.is_available()?);
-        kept.retain(|_, label| is_available(label));
+        kept.retain(|number, label| is_available(*number, label));
         Ok(kept)
     }
 
-    fn is_available(&self) -> Result<impl Fn(&Label) -> bool> {
-        let (is_withdrawn, now_ms) = (self.is_withdrawn()?, clock::now_ms());
-        Ok(move |label: &Label| !label.is_expired(now_ms) && !is_withdrawn(&label.name))
+    fn is_available(&self) -> Result<impl Fn(u64, &Label) -> bool> {
+        let (is_withdrawn, expired) =
+            (self.is_withdrawn()?, self.local.last_expired(clock::now_ms())?);
+        Ok(move |number, label: &Label| number > expired && !is_withdrawn(&label.name))
     }
 
     fn describe_replaced(
@@ -80,7 +81,7 @@ impl Wallet {
     /// See [`crate::SharedWallet::replaced_value`].
     pub(in crate::wallet) fn replaced_value(&self, number: u64) -> Result<Record> {
         match self.local.replaced_value(number)? {
-            Some((label, record)) if self.is_available()?(&label) => Ok(record),
+            Some((label, record)) if self.is_available()?(number, &label) => Ok(record),
             _ => Err(Refusal::NoSuchRecord(format!("replaced value {number}")).into()),
         }
     }
@@ -138,12 +139,11 @@ impl Wallet {
         Ok(self.local.purge_replaced(|_, label| is_chosen(label))?)
     }
 
-    /// Removes the values that this device must no longer keep. One wrong clock alone removes none.
+    /// Removes the values that this device must no longer keep.
     pub(super) fn purge_due(&self) -> Result<()> {
         self.purge_withdrawn()?;
         let node_ms @ 1.. = self.client.node_time_ms() else { return Ok(()) };
-        self.local.note_cluster_time(node_ms)?;
-        Ok(self.local.purge_expired(clock::now_ms().min(node_ms))?)
+        Ok(self.local.note_contact(clock::now_ms(), node_ms)?)
     }
 
     /// See [`crate::SharedWallet::changes_by`].

@@ -147,8 +147,9 @@ async fn the_first_profile_format_opens_and_is_still_written() {
     let mut expected = Vec::from_iter(FROZEN.lines().map(parse));
     expected.push(Line { table: "meta".into(), key: b"spellings".into(), bytes: Vec::new() });
     assert_eq!(shape(&dump(&old)), shape(&expected));
-    // It also ignores the totals of the replaced values.
-    expected.push(Line { table: "meta".into(), key: b"replaced".into(), bytes: vec![0; 56] });
+    // It also ignores the totals of the replaced values, and the time of the cluster.
+    expected.push(Line { table: "meta".into(), key: b"replaced".into(), bytes: vec![0; 40] });
+    expected.push(Line { table: "meta".into(), key: b"cluster time".into(), bytes: vec![0; 8] });
     assert_eq!(shape(&dump(&new)), shape(&expected));
     let tables: BTreeSet<_> = frozen.iter().map(|line| line.table.as_str()).collect();
     let all = ["base", "entries", "file", "heads", "here", "links", "meta", "names", "work"];

@@ -5,6 +5,8 @@ use super::{create, create_on_disk, open, push, record, second};
 use crate::fake::{Fake, Fault};
 use crate::{RecoveryCode, Scope, SharedWallet, Sharing, SyncPolicy};
 
+const DAY_MS: u64 = 24 * 3_600_000;
+
 /// A tablet and a phone with the records `card` and `licence`.
 async fn scene() -> (Fake, SharedWallet, SharedWallet, RecoveryCode) {
     let (fake, mut tablet, code) = create().await;
@@ -126,7 +128,6 @@ async fn a_value_is_kept_although_its_push_lost_its_response() {
 
 #[tokio::test]
 async fn kept_values_go_with_their_record_or_their_time() {
-    const DAY_MS: u64 = 24 * 3_600_000;
     for (event, left) in [
         ("29 days", 2),
         ("31 days", 0),
@@ -144,7 +145,9 @@ async fn kept_values_go_with_their_record_or_their_time() {
         let after_days = |days: u64| {
             let now_ms = crate::clock::now_ms() + days * DAY_MS;
             tablet
-                .inspect_core(|it| it.local.purge_expired(now_ms).map_err(crate::ClientError::from))
+                .inspect_core(|it| {
+                    it.local.note_contact(now_ms, now_ms).map_err(crate::ClientError::from)
+                })
                 .unwrap();
         };
 
@@ -193,38 +196,35 @@ async fn a_new_encryption_does_not_carry_out_the_policy_of_a_thief() {
 }
 
 #[tokio::test]
-async fn a_clock_that_is_behind_does_not_shorten_the_time() {
-    let (_fake, mut wallet, _) = create().await;
-    push(&mut wallet, "card", "good").await;
-    let right_ms = crate::clock::now_ms() + 40 * 24 * 3_600_000;
-    wallet.local.note_cluster_time(right_ms).unwrap();
+async fn the_time_begins_at_the_next_contact_and_one_wrong_clock_does_not_shorten_it() {
+    // The day of the device, that of the node, and the values that are left afterwards.
+    for contacts in [
+        [(0, 40, 1), (70, 70, 1), (71, 71, 0)],
+        [(40, 0, 1), (70, 70, 1), (71, 71, 0)],
+        [(75, 75, 1), (105, 105, 1), (106, 106, 0)],
+        [(900, 0, 1), (1, 1, 1), (32, 32, 0)],
+        [(0, 0, 1), (40, 1, 1), (1, 40, 1)],
+    ] {
+        let (_fake, mut wallet, _) = create().await;
+        push(&mut wallet, "card", "good").await;
+        wallet.delete("card").unwrap();
+        let (now_ms, time_s) = (crate::clock::now_ms(), wallet.replaced().unwrap()[0].time_s);
 
-    wallet.delete("card").unwrap();
+        for (device, node, left) in contacts {
+            wallet.local.note_contact(now_ms + device * DAY_MS, now_ms + node * DAY_MS).unwrap();
 
-    // The device has been idle, so the deletion can have come just before its next contact.
-    for (days, left) in [(0, 1), (35, 1), (70, 0)] {
-        let now_ms = right_ms + days * 24 * 3_600_000;
-        wallet.local.note_cluster_time(now_ms).unwrap();
-        wallet.local.purge_expired(now_ms).unwrap();
-        assert_eq!(wallet.replaced().unwrap().len(), left);
+            let times = Vec::from_iter(wallet.replaced().unwrap().iter().map(|it| it.time_s));
+            assert_eq!(times, vec![time_s; left], "{contacts:?}");
+        }
     }
 }
 
 #[tokio::test]
-async fn a_clock_that_is_behind_does_not_shorten_the_time_before_the_first_pull() {
-    const DAY_MS: u64 = 24 * 3_600_000;
+async fn a_push_is_a_contact() {
     let (_fake, mut wallet, _) = create().await;
-    let right_ms = crate::clock::now_ms() + 5 * DAY_MS;
-    // Only the arrival of the record shows the right time.
-    wallet.local.note_cluster_time(right_ms).unwrap();
+
     push(&mut wallet, "card", "good").await;
-    wallet.local.set_row("cluster time", None).unwrap();
+    push(&mut wallet, "card", "new").await;
 
-    wallet.delete("card").unwrap();
-
-    for (days, left) in [(35, 1), (70, 0)] {
-        wallet.local.note_cluster_time(right_ms + days * DAY_MS).unwrap();
-        wallet.local.purge_expired(right_ms + days * DAY_MS).unwrap();
-        assert_eq!(wallet.replaced().unwrap().len(), left);
-    }
+    assert_eq!(wallet.local.last_expired(crate::clock::now_ms() + 31 * DAY_MS).unwrap(), 1);
 }
