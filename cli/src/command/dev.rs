@@ -23,7 +23,7 @@ const INTERVAL: Duration = Duration::from_millis(500);
 /// Arguments of `holdfast dev`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct DevArgs {
-    /// Number of nodes. 3 and 5 nodes are spread over three data centres.
+    /// Number of nodes of a new cluster. 3 and 5 nodes are spread over three data centres.
     #[arg(long, value_name = "N", default_value = "3", value_parser = ["1", "3", "5"])]
     nodes: String,
     /// Directory of the cluster. A cluster that is already there restarts. Default: a temporary directory below

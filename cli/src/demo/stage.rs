@@ -100,7 +100,7 @@ impl Stage {
     pub(super) fn failed(&self, failure: &Failure) {
         self.bar.finish_and_clear();
         self.output.result(
-            format!("step {} ({}) did not hold", self.step + 1, self.name),
+            format!("step {} ({}) did not finish", self.step + 1, self.name),
             &json!({
                 "ok": false, "steps": self.step, "failed": self.name, "error": failure.message(),
                 "ms": self.began.elapsed().as_millis() as u64,
