@@ -55,7 +55,8 @@ fn list(wallet: &SharedWallet, output: &Output) -> Result<(), Failure> {
     let (values, devices) = (wallet.replaced()?, wallet.devices()?);
     let mut lines = Vec::from_iter(values.iter().map(|value| as_text(value, &devices)));
     lines.push(match values.is_empty() {
-        true => "this device has no replaced or deleted value of the last 30 days".to_owned(),
+        true => "by its clock, this device has no replaced or deleted value of the last 30 days"
+            .to_owned(),
         false => "`undo NUMBER` brings back the value from before that change".to_owned(),
     });
     output.result(
