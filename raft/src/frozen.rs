@@ -7,8 +7,8 @@ use std::fmt::Debug;
 use bytes::Bytes;
 use openraft::EntryPayload;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError,
-    StreamAppendResult, TransferLeaderRequest, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest,
+    VoteRequest, VoteResponse,
 };
 use store::{Caller, Reply};
 use types::{
@@ -33,7 +33,8 @@ use crate::raft_types::{
 use crate::repair::note::{self, Note, Task};
 use crate::state_machine::checkpoints::Checkpoints;
 use crate::transport::messages::{
-    Candidacy, ControlKind, DiskHealth, NodeHealth, decode_append, encode_append,
+    AppendResponse, Candidacy, ControlKind, DiskHealth, NodeHealth, conflict, decode_append,
+    encode_append,
 };
 use crate::wire::bounds::{ALLOWED, END};
 use crate::wire::{Format, decode, encode};
@@ -160,8 +161,8 @@ fn stored_formats_keep_their_bytes() {
 
 #[test]
 fn messages_between_peers_keep_their_bytes() {
-    type Append = AppendEntriesResponse<TypeConfig>;
-    type Session = StreamAppendResult<TypeConfig>;
+    type Append = AppendResponse;
+    type Session = AppendResult<TypeConfig>;
     type Outcome = Result<Reply, ProposeError>;
     let append = encode_append(&AppendEntriesRequest {
         vote: vote(),
@@ -179,7 +180,11 @@ fn messages_between_peers_keep_their_bytes() {
     let messages = [
         sample(
             "vote_request",
-            VoteRequest { vote: vote(), last_log_id: Some(id(7)), leadership_transfer: true },
+            VoteRequest {
+                vote: vote(),
+                last_log_id: Some(id(7)),
+                leadership_transfer_from: Some(vote()),
+            },
         ),
         sample(
             "vote_response",
@@ -191,8 +196,8 @@ fn messages_between_peers_keep_their_bytes() {
         sample("append_conflict", Append::Conflict),
         sample("append_higher_vote", Append::HigherVote(vote())),
         sample("session_success", Session::Ok(Some(id(7)))),
-        sample("session_conflict", Session::Err(StreamAppendError::Conflict(id(7)))),
-        sample("session_higher_vote", Session::Err(StreamAppendError::HigherVote(vote()))),
+        sample("session_conflict", Session::Err(conflict(id(7)))),
+        sample("session_higher_vote", Session::Err(AppendError::HigherVote(vote()))),
         sample("transfer", TransferLeaderRequest::new(vote(), 4, Some(id(7)))),
         sample("read_index", id(7)),
         sample("hand_over", 4_u64),

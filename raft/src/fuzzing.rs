@@ -5,8 +5,7 @@
 
 use bytes::Bytes;
 use openraft::raft::{
-    AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
-    VoteRequest, VoteResponse,
+    AppendResult, SnapshotResponse, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
 use store::Reply;
 
@@ -18,7 +17,7 @@ use crate::membership::registry::NodeRegistry;
 use crate::node::identity;
 use crate::node::status::GroupView;
 use crate::raft_types::{LogId, Membership, SnapshotMeta, TypeConfig, Vote};
-use crate::transport::messages::{decode_append, encode_append};
+use crate::transport::messages::{AppendResponse, decode_append, encode_append};
 use crate::wire::{Format, decode, encode};
 
 /// Decodes bytes and encodes the result again.
@@ -32,8 +31,8 @@ const MESSAGES: &[Parser] = &[
     again::<VoteRequest<TypeConfig>>,
     again::<VoteResponse<TypeConfig>>,
     |bytes| decode_append(bytes).ok().map(|request| encode_append(&request)),
-    again::<AppendEntriesResponse<TypeConfig>>,
-    again::<StreamAppendResult<TypeConfig>>,
+    again::<AppendResponse>,
+    again::<AppendResult<TypeConfig>>,
     again::<TransferLeaderRequest<TypeConfig>>,
     again::<LogId>,
     again::<u64>,

@@ -28,7 +28,9 @@ impl RaftTypeConfig for TypeConfig {
     type Term = u64;
     type LeaderId = impls::leader_id_adv::LeaderId<u64, u64>;
     type Vote = impls::Vote<Self::LeaderId>;
-    type Payload = EntryPayload<CommandBytes, u64, Replica>;
+    type Membership = Membership;
+    type MembershipEdit = openraft::ChangeMembers<u64, Replica>;
+    type Payload = EntryPayload<CommandBytes, Membership>;
     type Entry = openraft::Entry<<Self::LeaderId as RaftLeaderId>::Committed, Self::Payload>;
     type AsyncRuntime = impls::TokioRuntime;
     type Responder<T>

@@ -148,7 +148,8 @@ impl Timing {
             api_channel_size: Some(8192),
             // A replica that waits for its repair goes on storing entries until this queue of commits is full.
             state_machine_channel_size: Some(1 << 20),
-            enable_tick: true,
+            // One task sends the heartbeats of all groups.
+            enable_tick: false,
             enable_heartbeat: true,
             enable_elect: true,
             // A candidate asks before it raises the term, so a returning node does not disturb the leader.
@@ -156,11 +157,11 @@ impl Timing {
             // A leader without a quorum pauses long enough for the others to elect a new one.
             quorum_loss_probe_interval: Some(2 * ms(self.election_max)),
             removed_leader_step_down: StepDownPolicy::After(ms(self.heartbeat)),
-            // A restored leader could serve its applied state, which may have regressed in the restart.
+            // A restarted leader would campaign without a pre-vote, and depose its successor.
             enable_leader_restore: Some(false),
             // A follower whose log regressed is faulty and must not continue.
             allow_log_reversion: Some(false),
-            backoff: "50ms 100ms 200ms ...1s".to_owned(),
+            backoff: Some("50ms 100ms 200ms ...1s".to_owned()),
             ..Config::default()
         }
     }

@@ -112,11 +112,6 @@ impl SharedLog {
         self.cache.lock().size().first_to_keep(bytes)
     }
 
-    /// Whether this is the vote on disk. The node has then answered no later candidate or leader.
-    pub(crate) fn has_vote(&self, vote: Vote) -> bool {
-        *self.vote.lock() == Some(vote)
-    }
-
     /// The term of the stored vote.
     pub(crate) fn term(&self) -> u64 {
         self.vote.lock().map_or(0, |vote| vote.leader_id.term)

@@ -41,7 +41,7 @@ pub(super) fn request_votes(
             return None;
         }
         let members = report.get()?.now().membership_config.clone();
-        let request = VoteRequest::<TypeConfig> { vote, last_log_id, leadership_transfer: false };
+        let request = VoteRequest::<TypeConfig>::new(vote, last_log_id);
         let (peers, body) = (peers.clone(), encode(&request));
         let asking = async move {
             let ask = |id| {

@@ -7,8 +7,8 @@
 
 use bytes::Bytes;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError,
-    StreamAppendResult, TransferLeaderRequest, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest,
+    VoteRequest, VoteResponse,
 };
 use store::{Reply, StateDigest};
 use types::NodeId;
@@ -83,6 +83,20 @@ impl ControlKind {
     pub(crate) fn parse(number: u32) -> Option<Self> {
         Self::ALL.into_iter().find(|kind| *kind as u32 == number)
     }
+}
+
+/// The answer to a heartbeat.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum AppendResponse {
+    Success,
+    PartialSuccess(Option<LogId>),
+    Conflict,
+    HigherVote(Vote),
+}
+
+/// The format has no hint with a conflict, so the leader bisects the follower's log.
+pub(crate) fn conflict(log_id: LogId) -> AppendError<TypeConfig> {
+    AppendError::Conflict { log_id, hint: None }
 }
 
 /// A node's report about its disk.
@@ -168,40 +182,53 @@ message!(
     |reader| if reader.flag("presence")? { Some(LogId::read(reader)?) } else { None }
 );
 
-message!("vote request", VoteRequest<TypeConfig> { vote, last_log_id, leadership_transfer });
+// The format only flags a transfer. The receiver replaces this vote by that of the leader which has handed over.
+message!(
+    "vote request",
+    VoteRequest<TypeConfig>,
+    |request, writer| {
+        let writer = request.last_log_id.write(request.vote.write(writer));
+        writer.flag(request.leadership_transfer_from.is_some())
+    },
+    |reader| {
+        let (vote, last_log_id) = (Format::read(reader)?, Format::read(reader)?);
+        let leadership_transfer_from = bool::read(reader)?.then_some(vote);
+        VoteRequest { vote, last_log_id, leadership_transfer_from }
+    }
+);
 
 message!("vote response", VoteResponse<TypeConfig> { vote, last_log_id, vote_granted });
 
 message!(
     "append response",
-    AppendEntriesResponse<TypeConfig>,
+    AppendResponse,
     |response, writer| match response {
-        AppendEntriesResponse::Success => writer.u8(0),
-        AppendEntriesResponse::PartialSuccess(upto) => upto.write(writer.u8(1)),
-        AppendEntriesResponse::Conflict => writer.u8(2),
-        AppendEntriesResponse::HigherVote(vote) => vote.write(writer.u8(3)),
+        AppendResponse::Success => writer.u8(0),
+        AppendResponse::PartialSuccess(upto) => upto.write(writer.u8(1)),
+        AppendResponse::Conflict => writer.u8(2),
+        AppendResponse::HigherVote(vote) => vote.write(writer.u8(3)),
     },
     |reader| match reader.u8("outcome")? {
-        0 => AppendEntriesResponse::Success,
-        1 => AppendEntriesResponse::PartialSuccess(Format::read(reader)?),
-        2 => AppendEntriesResponse::Conflict,
-        3 => AppendEntriesResponse::HigherVote(Format::read(reader)?),
+        0 => AppendResponse::Success,
+        1 => AppendResponse::PartialSuccess(Format::read(reader)?),
+        2 => AppendResponse::Conflict,
+        3 => AppendResponse::HigherVote(Format::read(reader)?),
         _ => return Err(reader.error(UNKNOWN_OUTCOME)),
     }
 );
 
 message!(
     "session response",
-    StreamAppendResult<TypeConfig>,
+    AppendResult<TypeConfig>,
     |response, writer| match response {
         Ok(upto) => upto.write(writer.u8(0)),
-        Err(StreamAppendError::Conflict(at)) => at.write(writer.u8(2)),
-        Err(StreamAppendError::HigherVote(vote)) => vote.write(writer.u8(3)),
+        Err(AppendError::Conflict { log_id: at, .. }) => at.write(writer.u8(2)),
+        Err(AppendError::HigherVote(vote)) => vote.write(writer.u8(3)),
     },
     |reader| match reader.u8("outcome")? {
         0 => Ok(Format::read(reader)?),
-        2 => Err(StreamAppendError::Conflict(Format::read(reader)?)),
-        3 => Err(StreamAppendError::HigherVote(Format::read(reader)?)),
+        2 => Err(conflict(Format::read(reader)?)),
+        3 => Err(AppendError::HigherVote(Format::read(reader)?)),
         _ => return Err(reader.error(UNKNOWN_OUTCOME)),
     }
 );
@@ -316,12 +343,6 @@ message!(
         Checkpoints(checkpoints?.into())
     }
 );
-
-/// Removes a commit position that belongs to a later leader than the sender. openraft can pair the two while the
-/// leadership changes, and a follower of the old leader would then apply entries that were never committed.
-pub(crate) fn drop_later_commit(request: &mut AppendEntriesRequest<TypeConfig>) {
-    request.leader_commit.take_if(|commit| commit.leader_id > request.vote.leader_id);
-}
 
 /// Encodes an append request, for the log connection and for heartbeats.
 pub(crate) fn encode_append(request: &AppendEntriesRequest<TypeConfig>) -> Bytes {

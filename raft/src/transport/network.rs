@@ -4,7 +4,6 @@
 //! counts. After a refusal or a timeout, openraft retries soon.
 
 use std::future::Future;
-use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -17,8 +16,8 @@ use openraft::errors::{
 };
 use openraft::network::{RPCOption, stream_append_sequential};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
-    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{OptionalSend, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
 use tokio::sync::watch;
@@ -28,7 +27,7 @@ use crate::node::report::Report;
 use crate::raft_types::{LeaderId, LogId, Replica, TypeConfig, Vote};
 use crate::state_machine::snapshot::{Snapshot, SnapshotData};
 use crate::transport::control::CallError;
-use crate::transport::messages::{ControlKind, encode_append};
+use crate::transport::messages::{AppendResponse, ControlKind, conflict, encode_append};
 use crate::transport::peers::{Peer, Peers};
 use crate::transport::room::RoomCheck;
 use crate::transport::session::{Session, SessionRoute, check_upto, last_of, network};
@@ -172,7 +171,7 @@ impl Network {
     }
 }
 
-type Responses<'s> = BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>;
+type Responses<'s> = BoxStream<'s, Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>>;
 
 impl RaftNetworkV2<TypeConfig> for Network {
     type SnapshotData = SnapshotData;
@@ -181,11 +180,12 @@ impl RaftNetworkV2<TypeConfig> for Network {
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
+    ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
         let body = encode_append(&request);
         let answer =
             self.call(ControlKind::Heartbeat, RPCTypes::AppendEntries, body, &option).await?;
-        if let Some(at) = check_append(&request, &answer)? {
+        let answer = check_append(&request, answer)?;
+        if let Err(AppendError::Conflict { log_id: at, .. }) = answer {
             let peer = self.peer().map_err(RPCError::Unreachable)?;
             peer.acknowledged
                 .lacks(self.ends.group, request.vote.leader_id, at)
@@ -206,10 +206,6 @@ impl RaftNetworkV2<TypeConfig> for Network {
             return stream_append_sequential(self, input, option);
         }
         Box::pin(async move {
-            // openraft applies its backoff before it yields the first request, and nowhere else. Without this
-            // wait, a failure would start the next attempt at once, in an endless loop.
-            let mut input = input.peekable();
-            Pin::new(&mut input).peek().await;
             let peer = self.peer().map_err(RPCError::Unreachable)?;
             let log = peer.log.get(option.soft_ttl()).await;
             let log =
@@ -285,23 +281,24 @@ fn check_term(asked: &Vote, answered: Option<LeaderId>) -> Result<(), RPCError<T
     })
 }
 
-/// Checks an answer against its request: openraft expects a conflict to refer to an entry. Returns the entry
-/// that the peer lacks, if any.
+/// Checks an answer against its request, and adds the position that it refers to.
 fn check_append(
     asked: &AppendEntriesRequest<TypeConfig>,
-    answer: &AppendEntriesResponse<TypeConfig>,
-) -> Result<Option<LogId>, RPCError<TypeConfig>> {
+    answer: AppendResponse,
+) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
     match answer {
-        AppendEntriesResponse::Success => Ok(None),
-        AppendEntriesResponse::PartialSuccess(upto) => {
-            check_upto(*upto, last_of(asked)).map(|()| None)
+        AppendResponse::Success => Ok(Ok(last_of(asked))),
+        AppendResponse::PartialSuccess(upto) => {
+            check_upto(asked.prev_log_id, upto)?;
+            check_upto(upto, last_of(asked)).map(|()| Ok(upto))
         }
-        AppendEntriesResponse::Conflict if asked.prev_log_id.is_none() => {
-            Err(network("the peer lacks a previous entry, and the request named none"))
-        }
-        AppendEntriesResponse::Conflict => Ok(asked.prev_log_id),
-        AppendEntriesResponse::HigherVote(vote) => {
-            check_term(&asked.vote, Some(vote.leader_id)).map(|()| None)
+        AppendResponse::Conflict => match asked.prev_log_id {
+            Some(at) => Ok(Err(conflict(at))),
+            None => Err(network("the peer lacks a previous entry, and the request named none")),
+        },
+        AppendResponse::HigherVote(vote) => {
+            check_term(&asked.vote, Some(vote.leader_id))?;
+            Ok(Err(AppendError::HigherVote(vote)))
         }
     }
 }

@@ -20,7 +20,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::Stream;
 use openraft::errors::{NetworkError, RPCError, Timeout, Unreachable};
-use openraft::raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult};
 use proto::peer::{LogClose, LogFrame, LogRequest, log_frame::Frame};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, Sleep, sleep};
@@ -30,7 +30,7 @@ use types::GroupId;
 
 use crate::raft_types::{LeaderId, LogId, TypeConfig};
 use crate::transport::acknowledged::Acknowledged;
-use crate::transport::messages::{drop_later_commit, encode_append};
+use crate::transport::messages::encode_append;
 use crate::wire::bounds::check_term_jump;
 use crate::wire::decode;
 
@@ -95,7 +95,7 @@ pub(crate) struct Session<S> {
     ended: bool,
 }
 
-type Item = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
+type Item = Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>;
 
 impl<S> Session<S>
 where
@@ -144,8 +144,7 @@ where
     fn fill(&mut self, context: &mut Context<'_>) -> Result<(), RPCError<TypeConfig>> {
         loop {
             if self.staged.is_none() {
-                let Some(mut request) = self.next_request(context) else { return Ok(()) };
-                drop_later_commit(&mut request);
+                let Some(request) = self.next_request(context) else { return Ok(()) };
                 self.leader = Some(request.vote.leader_id);
                 let body = encode_append(&request);
                 let has_entries = !request.entries.is_empty();
@@ -205,7 +204,7 @@ where
     }
 
     /// Whether the next request waits for the answer to a small one. Without new entries, it could only announce a
-    /// commit, which would make that answer ambiguous.
+    /// commit, and would take the place of the next entries.
     fn collects(&mut self, context: &mut Context<'_>) -> bool {
         let is_small = |sent: &&Sent| sent.has_entries && sent.bytes < PIPELINE_BYTES;
         let Some(sent) = self.pending.back().filter(is_small) else { return false };
@@ -216,13 +215,6 @@ where
             self.appended = last;
         }
         self.appended <= sent.last
-    }
-
-    /// Whether openraft would take this answer for that of a later request too, because that has no further entries.
-    /// It confirms reads by the time of the last answered request, so an old answer could confirm a deposed leader.
-    fn is_ambiguous(&self, answer: &Item) -> bool {
-        let next = self.pending.front().or(self.staged.as_ref().map(|(_, sent)| sent));
-        matches!(answer, Ok(Ok(upto)) if next.is_some_and(|next| next.last <= *upto))
     }
 
     /// Restarts the timer for the next answer.
@@ -237,14 +229,14 @@ where
         };
         self.pending_bytes -= sent.bytes;
         self.reset_timeout();
-        let answer: StreamAppendResult<TypeConfig> =
+        let answer: AppendResult<TypeConfig> =
             decode(&body).map_err(|error| RPCError::Network(NetworkError::new(&error)))?;
         if let Some(leader) = self.leader {
             let group = self.ends.group;
             let checked = match answer {
                 Ok(upto) => check_upto(upto, sent.last),
-                Err(StreamAppendError::Conflict(at)) => check_upto(Some(at), sent.last),
-                Err(StreamAppendError::HigherVote(vote)) => {
+                Err(AppendError::Conflict { log_id: at, .. }) => check_upto(Some(at), sent.last),
+                Err(AppendError::HigherVote(vote)) => {
                     check_term_jump(leader.term, vote.leader_id.term).map_err(network)
                 }
             };
@@ -256,11 +248,11 @@ where
                     self.matched = Some(upto);
                     self.acknowledged.note(group, leader, upto);
                 }
-                Err(StreamAppendError::Conflict(at)) => self
+                Err(AppendError::Conflict { log_id: at, .. }) => self
                     .acknowledged
                     .lacks(group, leader, at)
                     .map_err(|regression| RPCError::Unreachable(Unreachable::new(&regression)))?,
-                Ok(None) | Err(StreamAppendError::HigherVote(_)) => {}
+                Ok(None) | Err(AppendError::HigherVote(_)) => {}
             }
         }
         Ok(answer)
@@ -299,11 +291,6 @@ where
                 }
             },
         };
-        if this.is_ambiguous(&item) {
-            // The next answer includes this one.
-            context.waker().wake_by_ref();
-            return Poll::Pending;
-        }
         // A session continues only after a success.
         this.ended = !matches!(item, Ok(Ok(_)));
         Poll::Ready(Some(item))

@@ -58,18 +58,3 @@ fn impossible_entries_are_refused() {
     let refused = decoded(vec![blank(5, 11)]).unwrap_err();
     assert!(refused.to_string().contains("the leader must be the sender"), "{refused}");
 }
-
-#[test]
-fn an_append_never_carries_the_commit_of_a_later_leader() {
-    use crate::raft_types::leader_id;
-    for (term, node, is_kept) in [(2, 9, true), (3, 1, true), (3, 2, false), (4, 1, false)] {
-        let mut request = AppendEntriesRequest {
-            vote: Vote { leader_id: leader_id(3, 1), committed: true },
-            prev_log_id: None,
-            entries: Vec::new(),
-            leader_commit: Some(LogId::new(leader_id(term, node), 7)),
-        };
-        drop_later_commit(&mut request);
-        assert_eq!(request.leader_commit.is_some(), is_kept, "{term} {node}");
-    }
-}

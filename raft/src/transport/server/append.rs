@@ -20,7 +20,7 @@ use crate::node::report::Report;
 use crate::raft_types::TypeConfig;
 use crate::state_machine::Raft;
 use crate::state_machine::group_state::GroupState;
-use crate::transport::messages::{decode_append, drop_later_commit};
+use crate::transport::messages::decode_append;
 use crate::transport::session::WINDOW;
 use crate::wire::encode;
 
@@ -89,7 +89,6 @@ pub(super) async fn serve(
             close(&out, session, &jump.to_string()).await;
             continue;
         }
-        drop_later_commit(&mut append);
         if let Some(state) = open.state.upgrade() {
             if let Err(reason) = node.health.divergence.check_append(&state, &append).await {
                 sessions.remove(&session);

@@ -6,9 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::FutureExt;
-use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest,
-};
+use openraft::raft::{AppendEntriesRequest, AppendError, TransferLeaderRequest, VoteRequest};
 use proto::peer::{ControlFrame, ControlRequest, ControlResponse, control_frame::Frame};
 use store::Command;
 use tokio::sync::{Semaphore, mpsc};
@@ -22,7 +20,7 @@ use crate::node::group::Group;
 use crate::node::status::GroupView;
 use crate::raft_types::{LogId, TypeConfig};
 use crate::slots::sizes;
-use crate::transport::messages::{Candidacy, ControlKind, decode_append};
+use crate::transport::messages::{AppendResponse, Candidacy, ControlKind, decode_append};
 use crate::wire::{decode, encode};
 
 /// Concurrent requests per peer. Further ones wait in the connection.
@@ -94,9 +92,13 @@ async fn answer(node: &Inner, from: NodeId, request: ControlRequest) -> Result<B
             Err(text(ProposeError::NotLeader(None)))
         }
         ControlKind::Vote | ControlKind::PreVote => {
-            let asked: VoteRequest<TypeConfig> = decode(&body).map_err(text)?;
+            let mut asked: VoteRequest<TypeConfig> = decode(&body).map_err(text)?;
             let last: Option<LogId> = asked.last_log_id;
             check_terms([Some(asked.vote.leader_id.term), last.map(|id| id.leader_id.term)])?;
+            // A successor campaigns in the term after that of the leader which has handed over.
+            let leader = asked.leadership_transfer_from.map(|_| group.report().now().vote);
+            asked.leadership_transfer_from =
+                leader.filter(|leader| leader.leader_id.term + 1 == asked.vote.leader_id.term);
             let answer = match kind {
                 ControlKind::Vote => raft.vote(asked).await,
                 _ => raft.pre_vote(asked).await,
@@ -109,7 +111,7 @@ async fn answer(node: &Inner, from: NodeId, request: ControlRequest) -> Result<B
             let arrived = Instant::now();
             node.health.divergence.check_append(&group.state, &asked).await?;
             let answer = heartbeat(node, &group, asked).await?;
-            if !matches!(answer, AppendEntriesResponse::HigherVote(_)) {
+            if !matches!(answer, AppendResponse::HigherVote(_)) {
                 group.note_heartbeat(arrived);
             }
             Ok(encode(&answer))
@@ -159,24 +161,22 @@ async fn answer(node: &Inner, from: NodeId, request: ControlRequest) -> Result<B
     }
 }
 
-/// Answers a heartbeat in time. openraft first waits for the syncs of earlier entries: with slow disks on all
-/// nodes, the leader would get no answer, and give up. The answer acknowledges no entry, and confirms only that
-/// this node has followed no later leader.
+/// Answers a heartbeat, unless entries have long waited for the disk. The leader would otherwise count on this replica.
 async fn heartbeat(
     node: &Inner,
     group: &Group,
     asked: AppendEntriesRequest<TypeConfig>,
-) -> Result<AppendEntriesResponse<TypeConfig>, String> {
-    let (timing, vote) = (&node.env.config.timing, asked.vote);
-    let is_plain = asked.entries.is_empty() && asked.prev_log_id <= group.log.last();
-    let mut answering = std::pin::pin!(group.raft.append_entries(asked));
-    let answer = match timeout(timing.heartbeat() / 4, &mut answering).await {
-        Ok(answer) => answer,
-        Err(_) if node.env.disk.waited() >= SILENT_AFTER => return Err(DISK_STALLED.to_owned()),
-        Err(_) if is_plain && group.log.has_vote(vote) => Ok(AppendEntriesResponse::Success),
-        Err(_) => timeout(timing.election_max(), answering).await.map_err(|_| DISK_STALLED)?,
-    };
-    answer.map_err(|error| with_causes(&error))
+) -> Result<AppendResponse, String> {
+    if node.env.disk.waited() >= SILENT_AFTER && asked.prev_log_id < group.log.last() {
+        return Err(DISK_STALLED.to_owned());
+    }
+    let answering =
+        timeout(node.env.config.timing.election_max(), group.raft.append_entries(asked));
+    Ok(match answering.await.map_err(|_| DISK_STALLED)?.map_err(|error| with_causes(&error))? {
+        Ok(_) => AppendResponse::Success,
+        Err(AppendError::Conflict { .. }) => AppendResponse::Conflict,
+        Err(AppendError::HigherVote(vote)) => AppendResponse::HigherVote(vote),
+    })
 }
 
 /// Allows admin commands only. Nodes forward client pushes to the leader's API unchanged, and it validates

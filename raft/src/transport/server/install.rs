@@ -14,7 +14,6 @@ use types::{GroupId, NodeInfo};
 
 use crate::disk::run_blocking;
 use crate::error::with_causes;
-use crate::log::writer::Job;
 use crate::node::Inner;
 use crate::node::group::Group;
 use crate::raft_types::{SnapshotMeta, Vote};
@@ -85,9 +84,6 @@ async fn receive(
         .install_full_snapshot(vote, snapshot)
         .await
         .map_err(|error| error.to_string())?;
-    // openraft answers at once if the log has the snapshot's entries, although they may not be on disk yet.
-    let synced = node.groups.queue.push_and_wait(|done| Job::Sync { done }).await;
-    synced.map_err(|error| error.to_string())?;
     drop(turn);
     Ok(encode(&installed))
 }

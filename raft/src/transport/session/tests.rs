@@ -9,6 +9,7 @@ use crate::metrics::NodeMetrics;
 use crate::raft_types::Entry;
 use crate::raft_types::{LogId, Vote, leader_id};
 use crate::transport::link::Protocol;
+use crate::transport::messages::conflict;
 use crate::wire::bounds::{END, TERM_JUMP_MAX};
 use crate::wire::encode;
 
@@ -48,12 +49,12 @@ impl Line {
     }
 
     /// Lets the peer answer the session's oldest request.
-    async fn answer(&mut self, answer: &StreamAppendResult<TypeConfig>) -> Item {
+    async fn answer(&mut self, answer: &AppendResult<TypeConfig>) -> Item {
         self.receive(answer);
         self.session.next().await.unwrap()
     }
 
-    fn receive(&self, answer: &StreamAppendResult<TypeConfig>) {
+    fn receive(&self, answer: &AppendResult<TypeConfig>) {
         let response = LogResponse { session: self.session.id, body: encode(answer) };
         self.log.receive(LogFrame { frame: Some(Frame::Response(response)) }).unwrap();
     }
@@ -128,12 +129,12 @@ async fn a_peer_that_lost_acknowledged_entries_counts_as_unreachable() {
     let patience = Duration::from_secs(30);
     let mut line = Line::acknowledged(patience).await;
     line.ask(8).await;
-    let new = line.answer(&Err(StreamAppendError::Conflict(id(8)))).await.unwrap();
-    assert!(matches!(new, Err(StreamAppendError::Conflict(_))), "it never had that one");
+    let new = line.answer(&Err(conflict(id(8)))).await.unwrap();
+    assert!(matches!(new, Err(AppendError::Conflict { .. })), "it never had that one");
 
     let mut line = Line::acknowledged(patience).await;
     line.ask(7).await;
-    let old = line.answer(&Err(StreamAppendError::Conflict(id(7)))).await;
+    let old = line.answer(&Err(conflict(id(7)))).await;
     assert!(matches!(old, Err(RPCError::Unreachable(_))), "{old:?}");
 }
 
@@ -149,8 +150,8 @@ async fn answers_about_entries_that_were_not_sent_are_refused() {
         Ok(Some(id(END - 1))),
         Ok(Some(elsewhere(6, 7))),
         Ok(Some(elsewhere(4, 8))),
-        Err(StreamAppendError::Conflict(id(8))),
-        Err(StreamAppendError::HigherVote(vote(jump + 1))),
+        Err(conflict(id(8))),
+        Err(AppendError::HigherVote(vote(jump + 1))),
     ];
     for answer in answers {
         let mut line = Line::open(Duration::from_secs(30));
@@ -163,26 +164,11 @@ async fn answers_about_entries_that_were_not_sent_are_refused() {
     let unasked = line.answer(&Ok(None)).await;
     assert!(matches!(unasked, Err(RPCError::Network(_))), "{unasked:?}");
 
-    for answer in [Ok(Some(id(6))), Ok(None), Err(StreamAppendError::HigherVote(vote(jump)))] {
+    for answer in [Ok(Some(id(6))), Ok(None), Err(AppendError::HigherVote(vote(jump)))] {
         let mut line = Line::open(Duration::from_secs(30));
         line.ask(7).await;
         assert_eq!(line.answer(&answer).await.unwrap(), answer);
     }
-}
-
-#[tokio::test]
-async fn an_answer_does_not_confirm_a_later_request_without_entries() {
-    let mut line = Line::open(Duration::from_secs(30));
-    line.ask(7).await;
-    line.ask(7).await;
-
-    line.receive(&Ok(Some(id(7))));
-
-    assert!(
-        poll!(line.session.next()).is_pending(),
-        "the peer may have voted for another leader since"
-    );
-    assert_eq!(line.answer(&Ok(Some(id(7)))).await.unwrap(), Ok(Some(id(7))));
 }
 
 #[tokio::test(start_paused = true)]
@@ -204,7 +190,7 @@ async fn entries_wait_for_an_answer_and_commits_for_entries() {
     assert!(line.is_sent(None).await);
     line.answer(&Ok(Some(id(7)))).await.unwrap().unwrap();
 
-    assert!(!line.is_sent(Some(commit(8))).await, "it would hold up the answer about entry 8");
+    assert!(!line.is_sent(Some(commit(8))).await, "entry 8 is pending");
     line.answer(&Ok(Some(id(8)))).await.unwrap().unwrap();
     assert!(!line.is_sent(None).await);
     assert!(line.is_sent(Some(entry(9))).await, "in place of the commit");
