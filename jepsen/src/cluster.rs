@@ -10,7 +10,7 @@ use crate::{
         Skipped,
         bytes::DamagedTable,
         clock::Clock,
-        disk::{Ballast, LossyDisk},
+        disk::{Ballast, LossyDisk, SmallDisk},
     },
     net::{Net, relay::Relay},
     operator::Operator,
@@ -36,7 +36,7 @@ pub const HEALS_WITHIN: Duration = Duration::from_secs(120);
 /// How long a node may take to end after a fatal error.
 const ENDS_WITHIN: Duration = Duration::from_secs(10);
 /// Size of a node's own disk in MiB: more than a run writes.
-const DISK_MIB: u64 = 1_024;
+pub(crate) const DISK_MIB: u32 = 1_024;
 
 /// Why the harness failed.
 #[derive(Debug, thiserror::Error)]
@@ -92,6 +92,7 @@ impl ExitReason {
 /// Steps of the plan that affect a node, and its equipment.
 struct NodeState {
     disk: Result<LossyDisk, Skipped>,
+    small_disk: Result<SmallDisk, Skipped>,
     clock: Result<Clock, Skipped>,
     stall: Result<Stall, Skipped>,
     /// Steps that keep it down.
@@ -130,7 +131,7 @@ impl TestCluster {
     pub async fn start(
         net: Arc<Net>,
         mut options: Options,
-        Equipment { disks, clocks, stalls }: Equipment,
+        Equipment { disks, small_disks, clocks, stalls }: Equipment,
     ) -> Result<TestCluster, HarnessError> {
         for (node, plan) in options.nodes.iter_mut().enumerate() {
             plan.host = net.host(node).to_string();
@@ -156,8 +157,16 @@ impl TestCluster {
         let unused = || Skipped("this run does not use it".to_owned());
         for node in 0..this.count() {
             let dir = this.cluster.nodes()[node].dir.clone();
-            let disk =
-                if disks { LossyDisk::mount(&dir.join("data"), DISK_MIB) } else { Err(unused()) };
+            let disk = if disks {
+                LossyDisk::mount(&dir.join("data"), DISK_MIB.into())
+            } else {
+                Err(unused())
+            };
+            let small_disk = if small_disks {
+                SmallDisk::mount(&dir.join("data"), DISK_MIB)
+            } else {
+                Err(unused())
+            };
             let clock = if clocks { Clock::right(dir.join("clock")) } else { Err(unused()) };
             let stall = match stalls {
                 true => Stall::new(&this.program, &this.data(node))
@@ -170,7 +179,7 @@ impl TestCluster {
             }
             this.cluster.install(node, script)?;
             let (down, reasons) = (BTreeSet::new(), Vec::new());
-            this.states.push(NodeState { disk, clock, stall, down, reasons });
+            this.states.push(NodeState { disk, small_disk, clock, stall, down, reasons });
         }
         this.supervise()?;
         for node in 0..this.count() {
@@ -210,6 +219,11 @@ impl TestCluster {
     /// Disk of a node, or why it has none of its own.
     pub fn disk(&self, node: usize) -> Result<&LossyDisk, Skipped> {
         self.states[node].disk.as_ref().map_err(Clone::clone)
+    }
+
+    /// Resizable disk of a node, or why it has none.
+    pub fn small_disk(&self, node: usize) -> Result<&SmallDisk, Skipped> {
+        self.states[node].small_disk.as_ref().map_err(Clone::clone)
     }
 
     /// Wall clock of a node, or why it has none of its own.

@@ -4,6 +4,7 @@ mod active;
 mod admin;
 mod damage;
 mod drive;
+mod fill;
 mod hang;
 mod inject;
 mod nodes;
@@ -53,6 +54,8 @@ pub enum Nemesis {
     Balancer,
     /// Logs are so short that nodes need a snapshot after each fault.
     Snapshot,
+    /// Pushes fill disks of unequal size, and the operator enlarges one after the other.
+    Fill,
 }
 
 impl Nemesis {
@@ -62,6 +65,7 @@ impl Nemesis {
                 self,
                 Nemesis::Power | Nemesis::Disk | Nemesis::Mix | Nemesis::Snapshot
             ),
+            small_disks: self == Nemesis::Fill,
             clocks: matches!(self, Nemesis::Clock | Nemesis::Mix),
             stalls: matches!(self, Nemesis::Hang | Nemesis::Balancer),
         }
@@ -75,6 +79,7 @@ impl Nemesis {
             Nemesis::Corrupt | Nemesis::Hang => &[SCRUBS],
             Nemesis::Rot => &[SCRUBS, SHORT_LOGS],
             Nemesis::Snapshot => &[SHORT_LOGS],
+            Nemesis::Fill => &fill::SETTINGS,
             _ => &[],
         })
     }

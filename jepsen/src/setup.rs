@@ -19,6 +19,8 @@ const THREADS_MIN: usize = 4;
 pub struct Equipment {
     /// A disk of its own, which can be full or lose power.
     pub disks: bool,
+    /// A disk of its own, whose size can change.
+    pub small_disks: bool,
     /// A wall clock of its own.
     pub clocks: bool,
     /// A switch that lets its disk hang.

@@ -329,7 +329,7 @@ impl Context {
 }
 
 /// Opens a wallet on a new device.
-async fn recover(
+pub(crate) async fn recover(
     settings: Settings,
     code: &RecoveryCode,
     keep: Keep,

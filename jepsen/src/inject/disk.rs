@@ -1,6 +1,6 @@
 //! Disks for single nodes: one that can lose power, and one that is small. Both need root.
 
-use rustix::fs::{FallocateFlags, fallocate};
+use rustix::fs::{FallocateFlags, fallocate, statvfs};
 use std::{
     fs,
     io::Write,
@@ -99,7 +99,7 @@ impl SmallDisk {
     /// This user lacks the rights.
     pub fn mount(at: &Path, mib: u32) -> Result<SmallDisk, Skipped> {
         fs::create_dir_all(at).map_err(|error| Skipped(format!("{}: {error}", at.display())))?;
-        let size = format!("size={mib}m");
+        let size = format!("size={mib}m,mode=755");
         run(Command::new("mount").args(["-t", "tmpfs", "-o", &size, "holdfast-test"]).arg(at))?;
         Ok(SmallDisk(at.to_path_buf()))
     }
@@ -107,6 +107,17 @@ impl SmallDisk {
     /// Mount point.
     pub fn path(&self) -> &Path {
         &self.0
+    }
+
+    /// Changes its size, so that this many MiB are free.
+    ///
+    /// # Errors
+    /// The kernel refuses.
+    pub fn leave_free(&self, mib: u32) -> Result<(), Skipped> {
+        let disk = statvfs(&self.0).map_err(|error| Skipped(format!("measure a disk: {error}")))?;
+        let bytes = (disk.f_blocks - disk.f_bfree) * disk.f_frsize + (u64::from(mib) << 20);
+        let size = format!("remount,size={bytes}");
+        run(Command::new("mount").args(["-o", &size]).arg(&self.0)).map(drop)
     }
 
     /// The file that fills the disk.

@@ -4,7 +4,7 @@ use super::{
     FaultKind, Step, Target,
     active::{ActiveFault, Effects, NotInjected, Remove, Repeated},
     admin::{self, random_group},
-    damage, hang, nodes,
+    damage, fill, hang, nodes,
 };
 use crate::{
     cluster::{HEALS_WITHIN, HarnessError, TestCluster},
@@ -64,6 +64,7 @@ pub(super) async fn inject(
             nodes::clock(cluster, nodes, move |elapsed_ms| elapsed_ms * (speed - 100) / 100)?
         }
         FaultKind::DiskFull => nodes::disk_full(cluster, nodes, number)?,
+        FaultKind::Fill => fill::fill(cluster, nodes, &mut random).await?,
         FaultKind::SlowSync(ms) => nodes::slow_sync(cluster, &nodes, ms)?,
         FaultKind::FailSync => nodes::fail_sync(cluster, nodes, number)?,
         FaultKind::Corrupt(kind, ending) => {

@@ -47,6 +47,8 @@ pub enum FaultKind {
     Drift(i64),
     /// The disk is full.
     DiskFull,
+    /// Pushes fill disks of unequal size, which are then enlarged one at a time.
+    Fill,
     /// Every sync takes this many milliseconds longer.
     SlowSync(u64),
     /// Every sync fails with EIO.
@@ -186,6 +188,7 @@ fn faults(nemesis: Nemesis) -> &'static [(FaultKind, Target)] {
             (FaultKind::Rot(Rot::Tables), All),
             (FaultKind::Rot(Rot::BlocksAndLog), All),
         ],
+        Nemesis::Fill => &[(FaultKind::Fill, All)],
         Nemesis::Image => &[(Image, One), (Image, Leader)],
         Nemesis::Balancer => &[
             (Cut(Shape::Isolated), One),
@@ -221,6 +224,8 @@ fn lasts_at_least(nemesis: Nemesis, kind: FaultKind) -> Duration {
 /// Time for the cluster to recover, so that the checkers judge the next fault from its start.
 fn pause_at_least(nemesis: Nemesis) -> Duration {
     Duration::from_secs(match nemesis {
+        // Its steps wait for conditions, and outlast their planned time.
+        Nemesis::Fill => 70,
         Nemesis::Rot => 15,
         Nemesis::Hang | Nemesis::Balancer | Nemesis::Image => 6,
         _ => 0,

@@ -56,7 +56,7 @@ async fn measure(net: Arc<Net>, program: PathBuf, samples: usize) {
         wallet_groups: 1,
         ..Options::dev(3, program, scratch.path().join("cluster")).unwrap()
     };
-    let equipment = Equipment { disks: false, clocks: false, stalls: true };
+    let equipment = Equipment { disks: false, small_disks: false, clocks: false, stalls: true };
     let mut nodes = TestCluster::start(net, options, equipment).await.unwrap();
     let ca_pem = std::fs::read_to_string(nodes.cluster.ca()).unwrap();
     let (mut phone, _) =
