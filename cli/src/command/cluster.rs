@@ -43,7 +43,7 @@ pub(crate) enum ClusterCommand {
         /// Name of a node. Default: all nodes.
         #[arg(long = "node", value_name = "NAME")]
         nodes: Vec<String>,
-        /// Also renew the operator's certificate.
+        /// Also renew the certificates of all operators whose keys are in the directory.
         #[arg(long)]
         operator: bool,
     },
@@ -196,7 +196,7 @@ fn next_steps(args: &NewArgs, dir: &Path, nodes: &[PreparedNode]) -> Vec<String>
     }
     if args.backup_to.is_some() {
         let text = "Keep a copy of epoch.key: backups do not contain it. A directory for backups must be \
-                    writable on every node; with systemd, name it in ReadWritePaths=. Then start the backups:";
+                    writable on every node; with systemd, add ReadWritePaths=-DIR. Then start the backups:";
         steps.push(step(text, &["holdfast admin backup schedule"]));
     }
     steps.push(format!(

@@ -147,12 +147,8 @@ pub(super) struct Existing {
 
 impl Existing {
     pub(super) fn load(dir: &Path) -> Result<Existing, ClusterError> {
-        let entries = fs::read_dir(dir).and_then(Iterator::collect::<Result<Vec<_>, _>>);
-        let entries = entries.map_err(FileError::unreadable(dir))?;
-        let mut files: Vec<_> =
-            entries.iter().map(|entry| entry.path().join("config.toml")).collect();
+        let mut files = Vec::from_iter(list_sorted(dir)?.iter().map(|it| it.join("config.toml")));
         files.retain(|file| file.is_file());
-        files.sort();
         let nodes = files.iter().map(|file| Config::load(file)).collect::<Result<Vec<_>, _>>()?;
         let Some(first) = nodes.first() else {
             let problem = "no node of a cluster; write one with `holdfast cluster new`";
@@ -239,7 +235,7 @@ pub fn operator(dir: &Path, name: &str) -> Result<OperatorFiles, ClusterError> {
 /// A renewed certificate.
 #[derive(Clone, Debug, Serialize)]
 pub struct Renewed {
-    /// The node's name, or `operator`.
+    /// The node's name, `operator`, or `operator-NAME`.
     pub name: String,
     /// The certificate.
     pub certificate: PathBuf,
@@ -248,7 +244,8 @@ pub struct Renewed {
 }
 
 /// Signs new certificates with new keys for the named nodes of the cluster in `dir`, or for all nodes if `names` is
-/// empty, and for the first operator if `operator` is set. Names in the certificates stay the same.
+/// empty. With `operator`, also for the first operator, and for each further one whose key is in `dir`. Names in the
+/// certificates stay the same.
 ///
 /// # Errors
 /// The directory holds no cluster, the CA key is missing, or a node does not exist.
@@ -270,8 +267,30 @@ pub fn renew(dir: &Path, names: &[String], operator: bool) -> Result<Vec<Renewed
     if operator {
         let OperatorFiles { cert, key, .. } = OperatorFiles::of(dir, "operator");
         renewed.push(replace("operator", &cert, &key, &authority.operator("admin")?)?);
+        for name in further_operators(dir)? {
+            let stem = format!("operator-{name}");
+            let OperatorFiles { cert, key, .. } = OperatorFiles::of(dir, &stem);
+            renewed.push(replace(&stem, &cert, &key, &authority.operator(&name)?)?);
+        }
     }
     Ok(renewed)
+}
+
+/// The name in each `operator-NAME.key` of `dir`.
+fn further_operators(dir: &Path) -> Result<Vec<String>, FileError> {
+    let name = |file: &PathBuf| {
+        let name = file.file_name()?.to_str()?.strip_prefix("operator-")?.strip_suffix(".key");
+        name.map(str::to_owned)
+    };
+    Ok(list_sorted(dir)?.iter().filter_map(name).collect())
+}
+
+fn list_sorted(dir: &Path) -> Result<Vec<PathBuf>, FileError> {
+    let entries = fs::read_dir(dir).and_then(Iterator::collect::<Result<Vec<_>, _>>);
+    let entries = entries.map_err(FileError::unreadable(dir))?;
+    let mut paths = Vec::from_iter(entries.iter().map(fs::DirEntry::path));
+    paths.sort();
+    Ok(paths)
 }
 
 /// The hosts for the certificate of a node of the cluster in `dir`.
