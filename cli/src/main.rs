@@ -66,6 +66,9 @@ enum Command {
     Doctor(command::admin::support::DoctorArgs),
     /// Measure a cluster.
     Bench(bench::BenchArgs),
+    /// Wait for a signal. This keeps the operator's pod running, whose image has no other program.
+    #[command(hide = true)]
+    Idle,
 }
 
 fn main() -> ExitCode {
@@ -90,7 +93,7 @@ fn run(command: Command, output: &Output) -> Result<(), Failure> {
             Command::Demo(args) => demo::run(args, output).await,
             Command::Dev(args) => command::dev::run(args, output).await,
             Command::Cluster(command) => command::cluster::run(command, output),
-            Command::Node(args) => command::node::run(args).await,
+            Command::Node(args) => command::node::run(args, output).await,
             Command::Verifier(args) => command::verifier::run(args, output).await,
             Command::Kv(args) => command::kv::run(args, output).await,
             Command::Wallet(args) => command::wallet::run(args, output).await,
@@ -98,6 +101,7 @@ fn run(command: Command, output: &Output) -> Result<(), Failure> {
             Command::Audit(command) => command::audit::run(command, output).await,
             Command::Doctor(args) => command::admin::support::doctor(args, output).await,
             Command::Bench(args) => bench::run(args, output).await,
+            Command::Idle => interrupt::unless_interrupted(std::future::pending()).await,
         }
     });
     if is_node {

@@ -10,6 +10,7 @@ pub use error::{Ending, RunError};
 use crate::{
     config::Config,
     epoch_key,
+    error::FileError,
     local::Local,
     metrics::ProgramMetrics,
     reload::{self, Stamp},
@@ -21,13 +22,14 @@ use crate::{
 use api::Service;
 use axum::Router;
 use futures::future::{BoxFuture, FutureExt};
+use kms::Keyring;
 use net::{
     listener::{self, ConnectionLimits},
     metrics::Registry,
 };
 use raft::{Node, NodeConfig};
 use rustix::process::{Resource, Rlimit, setrlimit};
-use services::{Clock, Parts};
+use services::{Clock, Parts, Policy};
 use std::{
     fs::DirBuilder, io, net::SocketAddr, os::unix::fs::DirBuilderExt, sync::Arc, time::Duration,
 };
@@ -63,19 +65,31 @@ pub async fn run_with(config: Config, levels: Levels) -> Result<(), RunError> {
     serve(config, levels, Signals::catch().map_err(RunError::Signals)?, |_| Router::new()).await
 }
 
+/// Reads the certificates, keys and tokens that a start needs. It opens neither the data directory nor a port, so it can
+/// run beside the node.
+///
+/// # Errors
+/// A file would keep the node from starting.
+pub fn check(config: &Config) -> Result<(), FileError> {
+    read_files(config).map(drop)
+}
+
+fn read_files(config: &Config) -> Result<(Certificates, Arc<Keyring>, Policy), FileError> {
+    // A core file would have the keys. Lowering a limit cannot fail.
+    let _ = setrlimit(Resource::Core, Rlimit { current: Some(0), maximum: Some(0) });
+    let certificates = Certificates::load(config)?;
+    Ok((certificates, Arc::new(epoch_key::keyring(&config.settings)?), policy::policy(config)?))
+}
+
 async fn serve(
     config: Config,
     levels: Levels,
     signals: Signals,
     services: Services,
 ) -> Result<(), RunError> {
-    // A core file would have the keys. Lowering a limit cannot fail.
-    let _ = setrlimit(Resource::Core, Rlimit { current: Some(0), maximum: Some(0) });
     let notifier = Arc::new(Notifier::from_environment());
     let stamp = Stamp::of(&config.settings.tls);
-    let certificates = Certificates::load(&config)?;
-    let keyring = Arc::new(epoch_key::keyring(&config.settings)?);
-    let policy = policy::policy(&config)?;
+    let (certificates, keyring, policy) = read_files(&config)?;
     let database = open_database(&config).await?;
     let mut registry = Registry::default();
     let peer_tls = certificates.peer.clone();

@@ -1,6 +1,6 @@
 //! `holdfast node`: runs one node until a signal ends it.
 
-use crate::{failure::Failure, version::UNOPTIMISED};
+use crate::{failure::Failure, output::Output, version::UNOPTIMISED};
 use clap::ValueEnum;
 use node::{
     config::Config,
@@ -9,6 +9,7 @@ use node::{
     signals::{self, Signals},
     telemetry,
 };
+use serde_json::json;
 use std::{os::unix::process::CommandExt, path::PathBuf, process::Command};
 
 /// Arguments of `holdfast node`.
@@ -17,6 +18,9 @@ pub(crate) struct NodeArgs {
     /// Configuration file; `deploy/config.example.toml` explains every setting.
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
+    /// Check the settings and the files that they name, and exit. The node may be running meanwhile.
+    #[arg(long)]
+    check: bool,
     /// Format of log lines: plain text, or one JSON object per line (Elastic Common Schema). Overrides the
     /// configuration.
     #[arg(long, value_name = "FORMAT")]
@@ -32,7 +36,14 @@ enum Lines {
     Json,
 }
 
-pub(crate) async fn run(args: NodeArgs) -> Result<(), Failure> {
+pub(crate) async fn run(args: NodeArgs, output: &Output) -> Result<(), Failure> {
+    if args.check {
+        let config = Config::load(&args.config)?;
+        telemetry::init(&config)?.end().await;
+        run::check(&config)?;
+        output.result("the settings are valid", &json!({ "valid": true }));
+        return Ok(());
+    }
     // First of all: signals end the process until they are caught.
     let signals = Signals::catch()?;
     let mut json = args.log == Some(Lines::Json);

@@ -134,6 +134,65 @@ fn a_bootstrap_that_fails_half_way_stays_with_its_node() {
 }
 
 #[test]
+fn form_needs_no_first_node_and_fails_while_a_member_is_unlisted() {
+    let scratch = Scratch::new("holdfast-hosts").unwrap();
+    let site = Site::new(&scratch);
+    let [a, b, c, d] = site.peers.each_ref().map(String::as_str);
+    let dir = site.dir.to_str().unwrap();
+    holdfast(["cluster", "add", "--node", "d,north,127.0.0.4", "--dir", dir]).done();
+    let all = site.endpoints.join(",");
+    let form = |args: &[&str]| site.admin(&all, &[&["form", "--wait", "60"], args].concat());
+    site.admin(&all, &["form", "--check", "--wait", "0", a, b, c]).done();
+    let _others = Nodes(["b", "c", "d"].map(|name| start(&site.dir, name)).into());
+    let first = Nodes(vec![start(&site.dir, "a")]);
+    form(&[a, b, c]).done();
+    assert!(!form(&["--check", a, b, c, d]).done().out.contains(d));
+
+    drop(first);
+    assert!(form(&[a, b, c, d]).done().out.contains(d));
+
+    form(&["--check", a, b, c]).fails(1, &["members of the cluster: d;"]);
+    form(&[a, b, c]).fails(1, &["members of the cluster: d;"]);
+}
+
+#[test]
+fn a_check_finds_unusable_settings_and_files_and_writes_no_data() {
+    let scratch = Scratch::new("holdfast-hosts").unwrap();
+    let home = Site::new(&scratch).dir.join("a");
+    let config = home.join("config.toml");
+    let check = || holdfast(["--json", "node", "--check", "--config", config.to_str().unwrap()]);
+
+    assert_eq!(check().done().json()["valid"], true);
+    assert!(!home.join("data").exists());
+
+    for name in ["registration.token", "epoch.key", "node.key"] {
+        fs::write(home.join(name), "\n").unwrap();
+        check().fails(2, &[name]);
+    }
+    fs::write(&config, "memory.block_cache_mb = 64").unwrap();
+    check().fails(2, &["block_cache_mb"]);
+}
+
+#[test]
+fn a_renewal_includes_the_operators_whose_keys_are_in_the_directory() {
+    let scratch = Scratch::new("holdfast-hosts").unwrap();
+    let dir = Site::new(&scratch).dir;
+    let path = dir.to_str().unwrap();
+    let names = ["helm", "leaver"];
+    for name in names {
+        holdfast(["cluster", "operator", name, "--dir", path]).done();
+    }
+    fs::remove_file(dir.join("operator-leaver.key")).unwrap();
+    let read = |name: &str| fs::read_to_string(dir.join(format!("operator-{name}.pem"))).unwrap();
+    let [helm, leaver] = names.map(read);
+
+    holdfast(["cluster", "renew", "--operator", "--dir", path]).done();
+
+    assert_ne!(read("helm"), helm);
+    assert_eq!(read("leaver"), leaver);
+}
+
+#[test]
 fn a_replacement_serves_the_devices_of_a_lost_cluster_and_refuses_its_nodes_and_operators() {
     let scratch = Scratch::new("holdfast-hosts").unwrap();
     let mut site = Site::new(&scratch);
