@@ -103,13 +103,17 @@ pub(super) async fn report(
 ) -> Result<(), Failure> {
     let report = report::collect(nodes).await?;
     let file = to.unwrap_or_else(|| report.name.into());
-    write_secret(&file, &report.bytes)?;
     if report.missing > 0 {
         output.warning(&format!(
             "{} files could not be fetched; the report has the errors in their place",
             report.missing
         ));
     }
+    if file.as_os_str() == "-" {
+        output.bytes(&report.bytes);
+        return Ok(());
+    }
+    write_secret(&file, &report.bytes)?;
     output.result(
         format!("{} is written", file.display()),
         &json!({ "report": file, "missing": report.missing }),
