@@ -1,4 +1,4 @@
-"""Checks the Helm chart and the kustomize manifests. The test program `operations` runs it in a network of its own."""
+"""Checks the Helm chart. The test program `operations` runs it in a network of its own."""
 
 import json
 import os
@@ -31,6 +31,14 @@ def objects(example, namespace):
     return [found for found in yaml.safe_load_all(rendered) if found]
 
 
+def first_pod(found: list[dict], kind: str = "StatefulSet") -> dict:
+    return next(one for one in found if one["kind"] == kind)["spec"]["template"]
+
+
+def config_of(pod: dict) -> str:
+    return pod["metadata"]["annotations"]["holdfast/config-0"]
+
+
 def every_example_is_valid():
     assert sorted(SPARE) == sorted(file.stem for file in Path("deploy/helm/examples").iterdir())
     typed = []
@@ -43,7 +51,7 @@ def every_example_is_valid():
             pod = next(one for one in found if one["kind"] == "StatefulSet")["spec"]["template"]["spec"]
             assert [sorted(volume) for volume in pod["volumes"] if volume["name"] == "drills"] == [["ephemeral", "name"]]
             public = next(volume for volume in pod["volumes"] if volume["name"] == "tls")["projected"]["sources"][-1]["secret"]
-            config = next(one["data"] for one in found if one["kind"] == "ConfigMap" and one["metadata"]["name"] == "holdfast")["holdfast-a-0.toml"]
+            config = config_of(first_pod(found))
             assert public["name"] == "wallets-public-tls" and 'listen.allowed_origins = ["https://app.example.org"]' in config
             for setting, item in zip(["public_cert", "public_cert_key"], public["items"], strict=True):
                 assert f'tls.{setting} = "/etc/holdfast/tls/{item["path"]}"' in config, config
@@ -67,14 +75,14 @@ def nothing_waits_for_a_pod_that_cannot_be_ready():
     services = {one["metadata"]["name"]: one["spec"] for one in found if one["kind"] == "Service"}
     assert services["holdfast-nodes"]["publishNotReadyAddresses"] and services["holdfast"]["selector"]["holdfast/role"] == "data"
     job = next(one for one in found if one["kind"] == "Job")
-    endpoints = job["spec"]["template"]["spec"]["containers"][0]["args"][2].split(",")
+    endpoints = job["spec"]["template"]["spec"]["containers"][0]["env"][0]["value"].split(",")
     assert "helm.sh/hook" not in json.dumps(job) and all(".holdfast-nodes." in endpoint for endpoint in endpoints)
     probes = {}
     for spec in [one["spec"] for one in found if one["kind"] == "StatefulSet"]:
         assert spec["podManagementPolicy"] == "Parallel"
         pod = spec["template"]
         probes[pod["metadata"]["labels"]["holdfast/role"]] = pod["spec"]["containers"][0]["readinessProbe"]["httpGet"]["path"]
-    assert probes == {"data": "/readyz", "witness": "/readyz?voting"}, probes
+    assert probes == {"data": "/readyz?voting", "witness": "/readyz?voting"}, probes
 
 
 def wrong_values_are_refused():
@@ -87,19 +95,33 @@ def wrong_values_are_refused():
         ({"verifier": {"settings": {"cache": {"directory": "/elsewhere"}}}}, "cache"),
         ({"storage": {"sise": "1Gi"}}, "sise"),
         ({"settings": {"tls": {"key": "/elsewhere"}}}, "tls"),
+        ({"settings": {"listen": {"peer": "0.0.0.0:1"}}}, "peer"),
     ]:
         done = subprocess.run(["helm", "template", CHART, "--values=-"], input=json.dumps(values), text=True, capture_output=True, check=False)
         assert done.returncode and reason in done.stderr, done.stderr
 
 
-def the_kustomize_base_is_the_chart():
-    base = REPOSITORY / "deploy/kustomize/base/holdfast.yaml"
-    expected = "# Generated from the chart: HOLDFAST_BLESS=1 cargo test -p holdfast-tests --test clusters operations:: -- --ignored\n" + render()
-    if "HOLDFAST_BLESS" in os.environ:
-        base.write_text(expected)
-    assert base.read_text() == expected, "write it again with the command in its first line"
-    found = list(yaml.safe_load_all(run("kubectl", "kustomize", "deploy/kustomize/example")))
-    assert sum("registry.example.org/holdfast:" in json.dumps(one) for one in found) == 4
+def a_pod_needs_nothing_that_a_later_release_changes() -> None:
+    found = objects("five-nodes", "holdfast")
+    assert "configMap" not in json.dumps(found + objects("verifiers", "shop"))
+    volumes = {volume["name"]: volume for volume in first_pod(found)["spec"]["volumes"]}
+    assert [source["secret"]["optional"] for source in volumes["tls"]["projected"]["sources"]] == [False, True]
+    assert [item["path"] for item in volumes["config"]["downwardAPI"]["items"]] == ["holdfast-a-0.toml", "holdfast-a-1.toml"]
+
+
+def a_hook_checks_the_settings_of_the_nodes() -> None:
+    found = list(yaml.safe_load_all(render("--set", "settings.listen.await_restore=true")))
+    hook = next(one for one in found if one["kind"] == "Pod")
+    assert hook["metadata"]["annotations"]["helm.sh/hook"] == "pre-upgrade,pre-rollback"
+    assert all("--check" in container["args"] for container in hook["spec"]["containers"])
+    assert config_of(hook) == config_of(first_pod(found)) and "listen.await_restore = true" in config_of(hook)
+
+
+def the_operators_pod_has_the_archives_and_is_optional() -> None:
+    found = objects("shared-backup-volume", "holdfast")
+    assert {"name": "backups", "mountPath": "/backups"} in first_pod(found, "Deployment")["spec"]["containers"][0]["volumeMounts"]
+    assert "kind: Deployment" in render("--set", "operatorPod=null")
+    assert "kind: Deployment" not in render("--set", "operatorPod=false")
 
 
 def settings_and_certificates_start_a_node():
@@ -113,7 +135,7 @@ def settings_and_certificates_start_a_node():
         run(*f"""openssl req -x509 -CA keys/ca.pem -CAkey keys/ca.key -newkey ec -pkeyopt ec_paramgen_curve:P-{spec['privateKey']['size']}
             -noenc -keyout {spec['secretName']}.key -out {spec['secretName']}.crt -subj {subject} -addext basicConstraints=CA:FALSE
             -addext subjectAltName={','.join(names)} -addext extendedKeyUsage={','.join(usages)}""".split())
-    config = next(one["data"] for one in found if one["kind"] == "ConfigMap")["holdfast-dev-0.toml"]
+    config = config_of(first_pod(found))
     for mounted, here in {
         "/etc/holdfast/tls/holdfast-dev-0/ca.crt": "keys/ca.pem",
         "/etc/holdfast/tls/holdfast-dev-0/tls": "holdfast-dev-0-tls",
@@ -150,7 +172,8 @@ def verifiers_stand_alone_or_apart_from_the_nodes():
     for name in ["shop", "notice"]:
         run("install", "-m", "600", "keys/a/registration.token", f"verifier/{name}.token")
     for found in [beside, alone]:
-        config = next(one["data"]["verifier.toml"] for one in found if "verifier.toml" in one.get("data", {}))
+        verifier = first_pod([one for one in found if one["metadata"]["name"] == "holdfast-verifier"])
+        config = verifier["metadata"]["annotations"]["holdfast/settings"]
         Path("verifier/verifier.toml").write_text(config.replace("/var/lib/holdfast-verifier", "cache"))
         command = ["holdfast", "verifier", "--config", "verifier/verifier.toml", "--instance", "holdfast-verifier-1"]
         run(*command, "--check")
@@ -163,6 +186,8 @@ def verifiers_stand_alone_or_apart_from_the_nodes():
 every_example_is_valid()
 nothing_waits_for_a_pod_that_cannot_be_ready()
 wrong_values_are_refused()
-the_kustomize_base_is_the_chart()
+a_pod_needs_nothing_that_a_later_release_changes()
+a_hook_checks_the_settings_of_the_nodes()
+the_operators_pod_has_the_archives_and_is_optional()
 settings_and_certificates_start_a_node()
 verifiers_stand_alone_or_apart_from_the_nodes()

@@ -50,6 +50,7 @@ service:
   hosts: []
 
 storage:
+  # A later change needs the steps in docs/operating/kubernetes.md.
   size: 100Gi
   # Default: that of the Kubernetes cluster. Its volumes must stay within the zone of their pod.
   className: ""
@@ -57,6 +58,10 @@ storage:
 # The volume for restore drills, without its name. Default: an emptyDir on the machine's root disk, of which a drill
 # leaves a fifth free. Give it no sizeLimit, which a node cannot see. examples/production.yaml has a volume of its own.
 drillVolume: {}
+
+# The Deployment RELEASE-operator, in which operators run the commands that connect to single pods. It has the Secret
+# RELEASE-operator-tls, and the nodes' service account, environment, extra volumes and memory limit.
+operatorPod: true
 
 # True where pods have IPv6 addresses, also beside IPv4.
 ipv6: false

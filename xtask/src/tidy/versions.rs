@@ -3,11 +3,10 @@
 use super::{File, text_of};
 
 /// Each file, and the text that it must have.
-const PLACES: [(&str, &str); 5] = [
+const PLACES: [(&str, &str); 4] = [
     ("CHANGELOG.md", "\n## VERSION\n"),
     ("docs/compatibility.md", "| VERSION |"),
     ("deploy/helm/holdfast/Chart.yaml", "\nversion: VERSION\nappVersion: VERSION\n"),
-    ("deploy/kustomize/base/holdfast.yaml", "image: holdfast:VERSION\n"),
     ("client/bindings/typescript/package.json", "\"version\": \"VERSION\""),
 ];
 

@@ -83,3 +83,43 @@ securityContext:
   readOnlyRootFilesystem: true
   capabilities: {drop: [ALL]}
 {{- end }}
+
+{{- define "holdfast.mebibytes" -}}
+{{ mul (regexFind "[0-9]+" .) (get (dict "M" 1 "G" 1024 "T" 1048576 "P" 1073741824) (regexFind "[A-Z]" .)) }}
+{{- end }}
+
+{{- /* The environment of `holdfast admin`. It names the pods, because the Service has only ready ones. */}}
+{{- define "holdfast.operatorEnv" -}}
+{{- $endpoints := list }}
+{{- range include "holdfast.nodes" . | fromJsonArray }}{{ $endpoints = append $endpoints (print "https://" .host ":7600") }}{{ end -}}
+- {name: HOLDFAST_ENDPOINTS, value: {{ join "," $endpoints | quote }}}
+- {name: HOLDFAST_CA, value: /operator/ca.crt}
+- {name: HOLDFAST_CERT, value: /operator/tls.crt}
+- {name: HOLDFAST_KEY, value: /operator/tls.key}
+{{- end }}
+
+{{- define "holdfast.operatorVolume" -}}
+{name: operator, secret: {secretName: {{ .Release.Name }}-operator-tls, defaultMode: 288}}
+{{- end }}
+
+{{- /* A container that runs `admin form`. Further arguments may follow. */}}
+{{- define "holdfast.form" -}}
+{{ include "holdfast.container" . }}
+env: {{- include "holdfast.operatorEnv" . | nindent 2 }}
+resources: {requests: {cpu: 50m, memory: 64Mi}, limits: {memory: 128Mi}}
+volumeMounts:
+  - {name: operator, mountPath: /operator, readOnly: true}
+args:
+  - admin
+  - form
+  {{- with .Values.cluster.walletGroups }}
+  - --wallet-groups={{ . }}
+  {{- end }}
+  - --region={{ .Values.cluster.region }}
+  {{- if .Values.cluster.allowSingleDc }}
+  - --allow-single-dc
+  {{- end }}
+  {{- range include "holdfast.nodes" . | fromJsonArray }}
+  - {{ .host }}:7601
+  {{- end }}
+{{- end }}

@@ -1,4 +1,14 @@
+{{- include "holdfast.check" . }}
 {{- range $dc := .Values.dataCentres }}
+{{- $nodes := list }}
+{{- range include "holdfast.nodes" $ | fromJsonArray }}{{ if eq .dc $dc.name }}{{ $nodes = append $nodes . }}{{ end }}{{ end }}
+{{- /* Kubernetes would refuse another size only after Helm has applied a part of the release. */}}
+{{- with lookup "apps/v1" "StatefulSet" $.Release.Namespace (print $.Release.Name "-" $dc.name) }}
+{{- $size := (first .spec.volumeClaimTemplates).spec.resources.requests.storage }}
+{{- if ne (include "holdfast.mebibytes" $size) (include "holdfast.mebibytes" $.Values.storage.size) }}
+{{- fail (printf "storage.size: %s has %s; follow \"Grow the volumes\" in docs/operating/kubernetes.md" .metadata.name $size) }}
+{{- end }}
+{{- end }}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -20,6 +30,7 @@ spec:
       labels: {{- include "holdfast.nodeLabels" $ | nindent 8 }}
         holdfast/data-centre: {{ $dc.name | quote }}
         holdfast/role: {{ $dc.role | default "data" }}
+      annotations: {{- include "holdfast.nodeAnnotations" (list $ $nodes) | trim | nindent 8 }}
     spec: {{- include "holdfast.pod" $ | nindent 6 }}
       {{- with $.Values.serviceAccountName }}
       serviceAccountName: {{ . | quote }}
@@ -58,46 +69,18 @@ spec:
           # Replaying a long log takes time.
           startupProbe: {httpGet: {path: /livez, port: metrics}, periodSeconds: 2, failureThreshold: 450}
           livenessProbe: {httpGet: {path: /livez, port: metrics}, timeoutSeconds: 5}
-          {{- /* A witness serves no wallets. If its pod were never ready, it would use up the disruption budget. */}}
-          readinessProbe: {httpGet: {path: {{ eq ($dc.role | default "data") "witness" | ternary (quote "/readyz?voting") "/readyz" }}, port: metrics}, periodSeconds: 2, timeoutSeconds: 2}
+          {{- /* Plain /readyz fails on a witness, and on a node that awaits a restore and must tell devices so. */}}
+          readinessProbe: {httpGet: {path: "/readyz?voting", port: metrics}, periodSeconds: 2, timeoutSeconds: 2}
           # The Service drops the pod meanwhile. Then, on SIGTERM, the node transfers its leaderships and ends its requests.
           lifecycle: {preStop: {sleep: {seconds: 5}}}
           resources: {{ toJson $.Values.resources }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/holdfast}
             - {name: drills, mountPath: /tmp}
-            - {name: config, mountPath: /etc/holdfast/config, readOnly: true}
-            - {name: keys, mountPath: /etc/holdfast/keys, readOnly: true}
-            - {name: tls, mountPath: /etc/holdfast/tls, readOnly: true}
-            {{- range $.Values.extraVolumeMounts }}
-            - {{ toJson . }}
-            {{- end }}
+            {{- include "holdfast.nodeMounts" $ | nindent 12 }}
       volumes:
         - {{ merge (dict "name" "drills") ($.Values.drillVolume | default (dict "emptyDir" dict)) | toJson }}
-        - {name: config, configMap: {name: {{ $.Release.Name }}}}
-        - {name: keys, secret: {secretName: {{ $.Release.Name }}-keys, defaultMode: 288}}
-        # All pods of a StatefulSet have the same volumes, and a subPath would miss renewals. 288 is mode 0440.
-        - name: tls
-          projected:
-            defaultMode: 288
-            sources:
-              {{- range $number := until (int $dc.replicas) }}
-              {{- $pod := printf "%s-%s-%d" $.Release.Name $dc.name $number }}
-              - secret:
-                  name: {{ $pod }}-tls
-                  items:
-                    {{- range list "ca.crt" "tls.crt" "tls.key" }}
-                    - {key: {{ . }}, path: {{ $pod }}/{{ . }}}
-                    {{- end }}
-              {{- end }}
-              {{- with $.Values.publicCertificateSecret }}
-              - secret:
-                  name: {{ . | quote }}
-                  items: [{key: tls.crt, path: public/tls.crt}, {key: tls.key, path: public/tls.key}]
-              {{- end }}
-        {{- range $.Values.extraVolumes }}
-        - {{ toJson . }}
-        {{- end }}
+        {{- include "holdfast.nodeVolumes" (list $ $nodes) | nindent 8 }}
   volumeClaimTemplates:
     - metadata: {name: data}
       spec:

@@ -40,12 +40,6 @@ behind_proxy = {{ not $verifier.tlsSecret }}
 {{- fail "verifier.service.type: this Service would carry tokens and claims in plain HTTP; set verifier.tlsSecret" }}
 {{- end }}
 ---
-apiVersion: v1
-kind: ConfigMap
-metadata: {name: {{ $name }}, labels: {{ toJson $labels }}}
-data:
-  verifier.toml: | {{- $settings | nindent 4 }}
----
 # The names of the pods, for sessions and notices that arrive at another pod.
 apiVersion: v1
 kind: Service
@@ -83,7 +77,8 @@ spec:
     metadata:
       labels: {{ toJson $labels }}
       # Other settings or peers restart the pods, one after the other.
-      annotations: {holdfast/settings: {{ sha256sum $settings | quote }}}
+      annotations:
+        holdfast/settings: | {{- $settings | nindent 10 }}
     spec: {{- include "holdfast.pod" . | nindent 6 }}
       terminationGracePeriodSeconds: {{ add 30 (int (dig "limits" "drain_s" 60 $verifier.settings)) }}
       topologySpreadConstraints:
@@ -118,7 +113,8 @@ spec:
           projected:
             defaultMode: 288
             sources:
-              - configMap: {name: {{ $name }}}
+              - downwardAPI:
+                  items: [{path: verifier.toml, fieldRef: {fieldPath: "metadata.annotations['holdfast/settings']"}}]
               - secret: {name: {{ required "verifier.filesSecret: name the Secret with anchors and tokens" $verifier.filesSecret | quote }}}
               {{- with $verifier.tlsSecret }}
               - secret:

@@ -1,4 +1,4 @@
-//! The Helm chart, the kustomize manifests and the Compose file, as their own tools read them.
+//! The Helm chart and the Compose file, as their own tools read them.
 
 use ops::cluster::Scratch;
 use serde_json::Value;
