@@ -1,3 +1,4 @@
+# shellcheck shell=sh
 # Shared by install.sh and restart.sh. The optional file holdfast.env lies beside a node's directory.
 
 # check_environment DIR

@@ -2,6 +2,8 @@
 # restart.sh [OPTION]... HOST=DIR...: restarts nodes by ssh, one after the other, and stops at the first that does not
 # return. Run it in an operator's shell (docs/operating/nodes.md). It needs curl and openssl.
 #
+# Before any node stops, the program checks the new settings on each machine whose node runs.
+#
 # Each machine gets the systemd unit, DIR/config.toml, and holdfast.env from beside DIR. It does not get the whole
 # directory, because an old copy of the key file would bring destroyed epochs back.
 #
@@ -10,6 +12,7 @@
 #   --force          restarts a single node, and checks the cluster neither before nor afterwards
 #
 # HOST must be in the node's certificate. PUBLIC_PORT names another port than 7600.
+# shellcheck disable=SC2029
 set -eu
 . "$(dirname "$0")/environment.sh"
 
@@ -63,11 +66,37 @@ check_machine() {
     openssl x509 -noout -in "$2/node.pem" "-check$kind" "$1" | grep -q 'does match' || refuse "$2/node.pem is not for $1"
 }
 
-# install_program HOST
-install_program() {
+# copy_program HOST
+copy_program() {
     scp "$program" "root@$1:/usr/bin/holdfast.new"
     ssh "root@$1" 'chmod 755 /usr/bin/holdfast.new && /usr/bin/holdfast.new --version' ||
-        fail 2 "$program does not run on $1, whose node is unchanged; build it for that machine"
+        refuse "$program does not run on $1, so build it for that machine"
+}
+
+# check_settings HOST DIR: tries the new files in a directory of their own, with links to the files that stay.
+check_settings() {
+    checker=/usr/bin/holdfast${program:+.new} trial=/etc/holdfast.new
+    state=$(ssh "root@$1" 'systemctl is-active holdfast > /dev/null || echo down')
+    [ "$state" != down ] || return 0
+    options=$(ssh "root@$1" "$checker node --help")
+    case $options in
+        *--check*) ;;
+        *) echo "the program for $1 is too old to check its settings" >&2 && return ;;
+    esac
+    ssh "root@$1" "rm -rf $trial && install -d -m 700 $trial"
+    for file in $files; do scp "$2/$file" "root@$1:$trial/"; done
+    [ ! -f "$2/../holdfast.env" ] || scp "$2/../holdfast.env" "root@$1:$trial/"
+    ssh "root@$1" "set -e; trap 'rm -rf $trial' EXIT; cd $trial
+        chown -R holdfast: . /etc/holdfast
+        for file in /etc/holdfast/* /etc/holdfast.env; do [ -e \"\${file##*/}\" ] || ln -s \"\$file\" .; done
+        sed -i 's#/etc/holdfast/#$trial/#g' config.toml
+        systemd-run --quiet --pipe --wait --collect --uid=holdfast --property=EnvironmentFile=-$trial/holdfast.env \
+            $checker node --check --config $trial/config.toml" < /dev/null ||
+        refuse "the node of $1 would not start with the files of $2"
+}
+
+# install_program HOST
+install_program() {
     ssh "root@$1" 'cmp -s /usr/bin/holdfast.new /usr/bin/holdfast || ln -f /usr/bin/holdfast /usr/bin/holdfast.old'
     ssh "root@$1" mv /usr/bin/holdfast.new /usr/bin/holdfast
 }
@@ -93,6 +122,10 @@ for node; do
     check_files "${node#*=}"
     check_machine "${node%%=*}" "${node#*=}"
     check_environment "${node#*=}"
+done
+for node; do
+    [ -z "$program" ] || copy_program "${node%%=*}"
+    check_settings "${node%%=*}" "${node#*=}"
 done
 
 # If a node is down already, the first restart could cost the majority.

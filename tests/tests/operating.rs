@@ -16,8 +16,9 @@ const CREATE: &str = "install.md#create-a-cluster";
 const AUTHORITY: &str = "install.md#protect-the-authority";
 const WALLET: &str = "install.md#try-a-wallet";
 
-/// Their commands need other products, and the pages say that no test runs them.
-const NOT_RUN: &[&str] = &["kubernetes.md", "install.md#compose"];
+/// Their commands need other products. `make test-deploy` runs all but those for Compose.
+const NOT_RUN: &[&str] =
+    &["kubernetes.md", "install.md#backups-in-a-directory", "install.md#compose"];
 
 /// One test for each list of pages and sections, which run in this order on the same machines.
 macro_rules! procedures {

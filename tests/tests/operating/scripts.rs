@@ -27,16 +27,23 @@ fn mistakes_leave_the_other_nodes_running() {
     site.run(&Block::new("echo 'export SECRET=1' > new-cluster/holdfast.env"));
     site.run(&refused(2, RESTART, "without `export`"));
 
-    site.run(&Block::new(
-        "rm new-cluster/holdfast.env && echo 'typo = 1' >> new-cluster/a/config.toml",
-    ));
-    site.run(&refused(1, RESTART, "typo").expecting("journalctl"));
+    let process_of_a = Block::new("ssh root@10.0.0.1 'systemctl is-active holdfast && cat pid'");
+    let first = site.run(&process_of_a);
+    site.run(&Block::new("rm new-cluster/holdfast.env"));
+    site.run(&Block::new("echo 'typo = 1' >> new-cluster/b/config.toml"));
+    site.run(&refused(2, RESTART, "typo").expecting("no node was restarted"));
+    assert_eq!(site.run(&process_of_a), first);
+    site.run(&Block::new("sed -i /^typo/d new-cluster/b/config.toml"));
+
+    // Only a start opens the data directory.
+    site.run(&Block::new("sed -i.good 's#/var/lib/#/dev/null/#' new-cluster/a/config.toml"));
+    site.run(&refused(1, RESTART, "/dev/null/holdfast").expecting("journalctl"));
 
     // Node a is down now, so b must stay.
     site.run(&refused(3, "deploy/systemd/restart.sh 10.0.1.1=new-cluster/b", "self_healing"));
 
     let force = "deploy/systemd/restart.sh --force 10.0.0.1=new-cluster/a";
-    site.run(&Block::new("sed -i /^typo/d new-cluster/a/config.toml"));
+    site.run(&Block::new("mv new-cluster/a/config.toml.good new-cluster/a/config.toml"));
     site.run(&refused(2, &format!("{force} 10.0.1.1=new-cluster/b"), "takes one node"));
     site.run(&Block::new("ssh root@10.0.0.1 rm /etc/holdfast/node.pem"));
     site.run(&refused(2, other, "on 10.0.0.1 is not of the cluster"));
