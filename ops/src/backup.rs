@@ -23,15 +23,18 @@ mod error;
 mod hold;
 mod journal;
 mod keys;
+mod lease;
 mod manifests;
 mod notes;
 mod rescue;
 mod reserve;
 mod restore;
 mod retention;
+mod room;
 pub mod schedule;
 mod shape;
 mod signatures;
+mod sweep;
 mod take;
 #[cfg(test)]
 mod tests;

@@ -10,6 +10,7 @@ mod recoverable;
 mod released;
 mod rescue;
 mod restore;
+mod room;
 mod servers;
 mod slots;
 mod tampering;

@@ -5,7 +5,7 @@
 //! `AWS_REGION`, `AWS_ENDPOINT`, …), never from an argument. Every upload carries its SHA-256, which
 //! buckets with Object Lock require.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 use std::fmt::Display;
 use std::fs::DirBuilder;
@@ -15,6 +15,8 @@ use std::time::Duration;
 
 use axum::BoxError;
 use bytes::Bytes;
+use futures::TryStreamExt;
+use hex::FromHex;
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, Checksum};
 use object_store::client::{ClientConfigKey, HttpError, HttpErrorKind};
 use object_store::local::LocalFileSystem;
@@ -261,6 +263,16 @@ impl Archive {
             files.entry(file.to_owned()).or_default().push(id);
         }
         Ok(files)
+    }
+
+    /// The hashes of all chunks.
+    pub(super) async fn chunks(&self) -> Result<BTreeSet<[u8; 32]>> {
+        let (mut files, mut hashes) = (self.store.list(Some(&self.path("rows"))), BTreeSet::new());
+        while let Some(file) = files.try_next().await.map_err(self.failed("list", "rows"))? {
+            hashes
+                .extend(file.location.filename().and_then(|name| <[u8; 32]>::from_hex(name).ok()));
+        }
+        Ok(hashes)
     }
 
     /// Names of the files of a folder, sorted, without those in subfolders.

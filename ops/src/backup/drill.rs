@@ -179,5 +179,7 @@ async fn start(
     options.overrides.insert("raft.group_mib".into(), 0.into());
     // Larger buffers take more of the disk, and of the memory that a scheduled drill shares with its node.
     options.overrides.insert("memory.write_buffer_mib".into(), 16.into());
+    // The drill has checked the room by its own rule.
+    options.overrides.insert("disk.reserve_mib".into(), 0.into());
     Cluster::start(&options).await
 }

@@ -96,7 +96,7 @@ pub fn rescue<'a>(
             groups,
             epochs: Some(epochs),
         };
-        let (name, _) = write_manifest(&archive, signer, trust, &manifest, report).await?;
+        let (name, _) = write_manifest(&archive, None, signer, trust, &manifest, report).await?;
         let groups = Vec::from_iter(rescue.replicas.iter().map(|(group, replica)| RescuedGroup {
             group: group.0,
             index: replica.position.map_or(0, |position| position.index),

@@ -1,8 +1,8 @@
 //! Restores a backup into a fresh cluster.
 //!
-//! The restore first reads and verifies everything: manifest, chunks, rows and journal. Then it checks the target cluster
-//! and its key, and only then writes. Every step is idempotent: after an interruption, the same command continues. Until the restore is
-//! finished, its groups refuse all other requests.
+//! The restore first reads and verifies everything: manifest, chunks, rows and journal. Then it checks the target cluster,
+//! its key and its room, and only then writes. Every step is idempotent: after an interruption, the same command continues.
+//! Until the restore is finished, its groups refuse all other requests.
 //!
 //! Each chunk is read and hashed twice, for the check and for sending, because the archive may change in between.
 
@@ -25,7 +25,7 @@ use super::shape::{ClusterShape, leader_first};
 use super::signatures::Trust;
 use super::take::ExportFrames;
 use super::upload::{REQUEST_BYTES, Upload};
-use super::{Phase, Progress, Report};
+use super::{Phase, Progress, Report, room};
 use crate::cluster::nodes::Nodes;
 
 /// The journal for a restore.
@@ -74,7 +74,13 @@ pub fn restore<'a>(
             opened.all()?;
         }
         let groups = Vec::from_iter(restored_groups(backup));
-        let restored = verified.restore(nodes, target, &groups, report).await?;
+        let restored = verified.restore(nodes, target, &groups, report).await;
+        if matches!(&restored, Err(BackupError::Request(error)) if error.has_code("disk_full")) {
+            let note = "the restore has stopped at the disk reserve; enlarge the disks that `holdfast admin status` \
+                        names, and run the same command again to continue";
+            report(Progress::Note(note.into()));
+        }
+        let restored = restored?;
         match opened.all() {
             Ok(keys) => Ok(RestoreReport { keys, ..restored }),
             Err(error) => Err(BackupError::Keys(format!("the rows are restored, but {error}"))),
@@ -142,11 +148,16 @@ impl<'a> VerifiedBackup<'a> {
     ) -> Result<RestoreReport> {
         let upload = |group| Upload { nodes, group, id: self.id };
         let wallet_groups = self.backup.manifest.wallet_groups;
+        if !target.has_begun {
+            let whole = Vec::from_iter(groups.iter().map(|group| room::remainder(group, 0)));
+            room::check(&nodes.status().await?, &whole)?;
+        }
         if target.needs_slots {
             let owners = self.slots.owners().flat_map(|(_, owner)| (owner.0 as u16).to_be_bytes());
             let slots = RestoreSlots { wallet_groups, owners: owners.collect() };
             upload(GroupId::SYSTEM).step(Step::Slots(slots)).await?;
         }
+        let mut remainders = Vec::new();
         for group in groups {
             let begun = upload(group.meta.group).step(Step::Begin(RestoreBegin {})).await;
             if matches!(&begun, Err(BackupError::Request(error)) if error.has_code("not_empty")) {
@@ -154,8 +165,11 @@ impl<'a> VerifiedBackup<'a> {
                             --journal or --without-journal";
                 report(Progress::Note(note.into()));
             }
-            begun?;
+            let begun = begun?;
+            remainders.extend((!begun.finished).then(|| room::remainder(group, begun.rows)));
         }
+        // All groups exist now, and have told which rows an earlier run has sent.
+        room::check(&nodes.status().await?, &remainders)?;
         report(Progress::Pass(groups.iter().map(|group| group.bytes()).sum()));
         let is_new =
             stream::iter(groups.iter().map(|group| self.restore_group(nodes, group, report)))
@@ -250,7 +264,12 @@ impl<'a> VerifiedBackup<'a> {
         // After a finished restore, slots may have moved and groups may have been added.
         let surplus = (first + wallet_groups..first + system.wallet_groups).map(GroupId);
         let surplus = surplus.filter(|group| !(has_finished_one && untouched.contains(group)));
-        Ok(Target { needs_slots: differs && !has_finished_one, surplus: surplus.collect() })
+        let has_begun = untouched.len() < system.wallet_groups as usize;
+        Ok(Target {
+            has_begun,
+            needs_slots: differs && !has_finished_one,
+            surplus: surplus.collect(),
+        })
     }
 }
 
@@ -261,6 +280,8 @@ pub(super) fn restored_groups(backup: &Backup) -> impl Iterator<Item = &GroupBac
 
 /// How a cluster differs from the backup that it gets.
 pub(super) struct Target {
+    /// Whether an earlier run has written to a wallet group.
+    has_begun: bool,
     needs_slots: bool,
     /// The groups that the backup lacks. They stay without slots.
     surplus: Vec<GroupId>,

@@ -100,7 +100,7 @@ pub(super) async fn expire(
 }
 
 /// Reads a manifest that another authority may have signed.
-async fn unverified(archive: &Archive, file: &str) -> Result<Manifest> {
+pub(super) async fn unverified(archive: &Archive, file: &str) -> Result<Manifest> {
     let bytes = archive.expect(file).await?;
     let signed = SignedFile::parse(SignedKind::Manifest, &bytes);
     let manifest = signed.and_then(|signed| Manifest::parse(signed.content));

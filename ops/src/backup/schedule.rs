@@ -12,6 +12,7 @@ use proto::admin::schedule_backups_request::Change;
 use proto::admin::{BackupSchedule, BackupTask, ScheduleBackupsRequest, StatusReply};
 use store::backup::KeyUse;
 use store::rows::{Schedule, ScheduleRow};
+use tokio::sync::Mutex;
 use tokio::time::sleep;
 
 use super::error::Result;
@@ -19,8 +20,9 @@ use super::journal::{self, VerifiedJournal};
 use super::reserve::Reserve;
 use super::retention::Retention;
 use super::shape::ClusterShape;
+use super::sweep::Sweeper;
 use super::{
-    Archive, BackupError, DrillReport, JournalWriter, KeySource, Progress, Signer, Trust,
+    Archive, BackupError, DrillReport, JournalWriter, KeySource, Manifest, Progress, Signer, Trust,
     manifests, now_ms, retention,
 };
 use crate::cluster::admin::OperatorFiles;
@@ -80,7 +82,7 @@ pub fn describe_task(status: &StatusReply) -> Option<String> {
 pub async fn run(local: Local) {
     // No certificate can have this name.
     let nodes = Nodes::local(local.channel(&format!("schedule:{}", local.config.identity.name)));
-    let leader = Leader { local: &local, nodes };
+    let leader = Leader { local: &local, nodes, sweeper: Mutex::default() };
     loop {
         local.until_leads(true).await;
         tokio::select! {
@@ -94,6 +96,7 @@ pub async fn run(local: Local) {
 struct Leader<'a> {
     local: &'a Local,
     nodes: Nodes,
+    sweeper: Mutex<Sweeper>,
 }
 
 /// Whether a backup is due, if the last one began at `last_ms`. A time in a later period comes from a wrong clock, and must
@@ -180,7 +183,25 @@ impl Leader<'_> {
         time.is_some_and(|time| time.backup_bytes > 0 && time.estimate().is_none())
     }
 
+    /// Frees space before and after the backup, also after a failed one. A failure to do so prevents no backup.
     async fn back_up(&self, last_ms: &mut u64) -> Result<()> {
+        let warn = |error: BackupError| {
+            tracing::warn!(error = with_causes(&error), "space in the archive could not be freed");
+        };
+        if let Some(newest) = self.newest().await? {
+            self.expire(&newest.manifest).await.unwrap_or_else(warn);
+        }
+        let taken = self.take(last_ms).await;
+        let may_be_full = matches!(taken, Err(BackupError::Archive(_)));
+        // After other failures, the next attempt reuses the chunks.
+        if taken.is_ok() || may_be_full {
+            let mut sweeper = self.sweeper.lock().await;
+            sweeper.sweep(&self.archive()?, may_be_full).await.unwrap_or_else(warn);
+        }
+        self.expire(&taken?).await
+    }
+
+    async fn take(&self, last_ms: &mut u64) -> Result<Manifest> {
         let (archive, trust) = (self.archive()?, self.trust()?);
         let taken = super::take(&archive, &self.nodes, &self.signer()?, &trust, &log).await?;
         *last_ms = taken.manifest.created_ms;
@@ -188,14 +209,19 @@ impl Leader<'_> {
         // A restore refuses a journal that ends before its backup.
         self.local.journal_wake.notify_one();
         super::record_backup(&self.nodes, &taken).await?;
-        // The schedule may have changed during the backup.
+        Ok(taken.manifest)
+    }
+
+    /// Ages count back from the newest backup, so nothing more expires while backups fail.
+    async fn expire(&self, newest: &Manifest) -> Result<()> {
+        let (archive, trust) = (self.archive()?, self.trust()?);
         let Some(state) = self.local.cluster_state() else { return Ok(()) };
         let (Ok(row), Ok(archives)) = (state.schedule(), state.archives()) else { return Ok(()) };
         // Below format level 7, only the last drill of any archive is known.
         let last_drill = state.backup(true).ok().flatten();
         let drilled = archives.scheduled.drilled.or(last_drill.map(|drill| drill.backup));
         drop(state);
-        if let Some(retention) = Retention::of(&row.schedule, &taken.manifest, drilled)
+        if let Some(retention) = Retention::of(&row.schedule, newest, drilled)
             && let Some(needed) = retention::expire(&archive, &trust, &retention).await?
         {
             journal::trim(&self.journal_archive()?, &trust, retention.cluster, &needed).await?;

@@ -18,6 +18,7 @@ use super::archive::{Archive, Put};
 use super::chunks::{check, chunk_file};
 use super::error::{BackupError, Damage, Result};
 use super::hold::with_slots_held;
+use super::lease::Lease;
 use super::manifests::{self, manifest_file, name_of};
 use super::shape::{self, ClusterShape};
 use super::signatures::{Signer, Trust};
@@ -74,58 +75,70 @@ pub fn take<'a>(
     report: Report<'a>,
 ) -> LocalBoxFuture<'a, Result<TakeReport>> {
     async move {
-        let shape = ClusterShape::of(nodes).await?;
-        let created_ms = super::now_ms();
-        let before = manifests::catalogue(archive, trust)
-            .await?
-            .last()
-            .map_or([0; 32], |newest| newest.hash);
-        let mut writer = BackupWriter {
-            archive,
-            nodes,
-            shape,
-            report,
-            counts: ChunkCounts::default(),
-            epochs: EpochRange::default(),
-        };
-        // Only the progress needs the sizes.
-        let sizes = nodes.ask(SlotsRequest {}, async |mut node, request| node.slots(request).await);
-        let sizes = sizes.await.unwrap_or_default().groups;
-        let bytes = sizes.iter().filter_map(|group| group.bytes).fold(0, u64::saturating_add);
-        let export_all = async || {
-            writer.epochs = EpochRange::default();
-            report(Progress::Pass(bytes));
-            // Group 0 counts the groups. One that is added later gets no slot during the hold.
-            report(Progress::Group(Phase::Export, GroupId::SYSTEM));
-            let mut groups = vec![writer.export(GroupId::SYSTEM).await?];
-            // Group 1 comes last, so that its list has the epoch of every data key.
-            let wallet_groups = (GroupId::FIRST_WALLET.0..writer.shape.groups).map(GroupId);
-            for group in wallet_groups.chain([GroupId::PUBLIC]) {
-                report(Progress::Group(Phase::Export, group));
-                groups.push(writer.export(group).await?);
-            }
-            groups.sort_by_key(|backup| backup.meta.group);
-            Ok(groups)
-        };
-        let groups = with_slots_held(nodes, report, export_all).await?;
-        let manifest = Manifest {
-            cluster: shape.cluster,
-            created_ms,
-            before,
-            release: env!("CARGO_PKG_VERSION").to_owned(),
-            wallet_groups: writer.shape.wallet_groups(),
-            groups,
-            epochs: ClusterShape::of(nodes).await?.has_archives().then_some(writer.epochs),
-        };
-        let (name, hash) = write_manifest(archive, signer, trust, &manifest, report).await?;
-        Ok(TakeReport { name, hash, manifest, epochs: writer.epochs, chunks: writer.counts })
+        let (shape, lease) = (ClusterShape::of(nodes).await?, Lease::new(archive));
+        lease.hold(take_leased(archive, &lease, nodes, shape, signer, trust, report)).await
     }
     .boxed_local()
+}
+
+async fn take_leased(
+    archive: &Archive,
+    lease: &Lease<'_>,
+    nodes: &Nodes,
+    shape: ClusterShape,
+    signer: &Signer,
+    trust: &Trust,
+    report: Report<'_>,
+) -> Result<TakeReport> {
+    let created_ms = super::now_ms();
+    let before =
+        manifests::catalogue(archive, trust).await?.last().map_or([0; 32], |newest| newest.hash);
+    let mut writer = BackupWriter {
+        archive,
+        nodes,
+        shape,
+        report,
+        counts: ChunkCounts::default(),
+        epochs: EpochRange::default(),
+    };
+    // Only the progress needs the sizes.
+    let sizes = nodes.ask(SlotsRequest {}, async |mut node, request| node.slots(request).await);
+    let sizes = sizes.await.unwrap_or_default().groups;
+    let bytes = sizes.iter().filter_map(|group| group.bytes).fold(0, u64::saturating_add);
+    let export_all = async || {
+        writer.epochs = EpochRange::default();
+        report(Progress::Pass(bytes));
+        // Group 0 counts the groups. One that is added later gets no slot during the hold.
+        report(Progress::Group(Phase::Export, GroupId::SYSTEM));
+        let mut groups = vec![writer.export(GroupId::SYSTEM).await?];
+        // Group 1 comes last, so that its list has the epoch of every data key.
+        let wallet_groups = (GroupId::FIRST_WALLET.0..writer.shape.groups).map(GroupId);
+        for group in wallet_groups.chain([GroupId::PUBLIC]) {
+            report(Progress::Group(Phase::Export, group));
+            groups.push(writer.export(group).await?);
+        }
+        groups.sort_by_key(|backup| backup.meta.group);
+        Ok(groups)
+    };
+    let groups = with_slots_held(nodes, report, export_all).await?;
+    let manifest = Manifest {
+        cluster: shape.cluster,
+        created_ms,
+        before,
+        release: env!("CARGO_PKG_VERSION").to_owned(),
+        wallet_groups: writer.shape.wallet_groups(),
+        groups,
+        epochs: ClusterShape::of(nodes).await?.has_archives().then_some(writer.epochs),
+    };
+    let (name, hash) =
+        write_manifest(archive, Some(lease), signer, trust, &manifest, report).await?;
+    Ok(TakeReport { name, hash, manifest, epochs: writer.epochs, chunks: writer.counts })
 }
 
 /// Reads back everything that the manifest names, then signs and writes the manifest. Returns its name and hash.
 pub(super) async fn write_manifest(
     archive: &Archive,
+    lease: Option<&Lease<'_>>,
     signer: &Signer,
     trust: &Trust,
     manifest: &Manifest,
@@ -138,6 +151,9 @@ pub(super) async fn write_manifest(
     let path = manifest_file(&name);
     manifests::parse(trust, &name, &file).map_err(|damage| BackupError::damaged(&path, damage))?;
     check(archive, &name, manifest, report).await?;
+    if let Some(lease) = lease {
+        lease.check().await?;
+    }
     if archive.put_new(&path, file).await? == Put::Exists {
         return Err(BackupError::damaged(&path, "another file has its name"));
     }

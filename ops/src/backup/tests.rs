@@ -22,6 +22,7 @@ use crate::cluster::files::write_credential;
 mod attacks;
 mod expiry;
 mod journals;
+mod sweeps;
 
 /// An archive with the cluster's CA and one operator.
 struct TestArchive {
@@ -141,7 +142,7 @@ impl TestArchive {
             epochs: Some(Default::default()),
         };
         let (archive, signer, trust) = (&self.archive, &self.signer, &self.trust);
-        Ok(write_manifest(archive, signer, trust, &manifest, &silent).await?.0)
+        Ok(write_manifest(archive, None, signer, trust, &manifest, &silent).await?.0)
     }
 
     /// Runs all checks that a restore makes before its first write.

@@ -1,0 +1,64 @@
+//! Marks a running backup in its archive, so that the [sweep](super::sweep) leaves its chunks alone.
+//!
+//! The backup writes an empty file before its first chunk, and another one each minute. The sweep deletes the files of a
+//! backup that has stopped doing so. If that backup was only suspended, it misses its first file and writes no manifest.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use tokio::time::sleep;
+
+use super::archive::Archive;
+use super::error::Result;
+
+pub(super) const FOLDER: &str = "running";
+pub(super) const RENEW: Duration = Duration::from_secs(60);
+
+pub(super) struct Lease<'a> {
+    archive: &'a Archive,
+    id: u64,
+}
+
+impl<'a> Lease<'a> {
+    pub(super) fn new(archive: &'a Archive) -> Self {
+        Lease { archive, id: rand::random() }
+    }
+
+    /// Holds the lease while the backup runs.
+    pub(super) async fn hold<T>(&self, backup: impl Future<Output = Result<T>>) -> Result<T> {
+        self.archive.put(&self.file(0), Vec::new()).await?;
+        let mut renewals = 0;
+        let result = tokio::select! {
+            result = backup => result,
+            never = self.renew(&mut renewals) => match never {},
+        };
+        for number in 0..=renewals {
+            // An operator may lack the right to delete. The sweep then deletes the files.
+            if self.archive.delete(&self.file(number)).await.is_err() {
+                break;
+            }
+        }
+        result
+    }
+
+    /// Fails if a sweep has ended the lease.
+    pub(super) async fn check(&self) -> Result<()> {
+        let problem =
+            "the backup was stalled for so long that its chunks may be deleted; take it again";
+        let first = self.archive.get(&self.file(0)).await?;
+        first.map(drop).ok_or_else(|| self.archive.unavailable(problem))
+    }
+
+    async fn renew(&self, renewals: &mut u64) -> Infallible {
+        loop {
+            sleep(RENEW).await;
+            *renewals += 1;
+            // The lease outlasts several failures.
+            let _ = self.archive.put(&self.file(*renewals), Vec::new()).await;
+        }
+    }
+
+    fn file(&self, number: u64) -> String {
+        format!("{FOLDER}/{:016x}-{number}", self.id)
+    }
+}

@@ -1,0 +1,72 @@
+//! The sweep of chunks that no manifest names.
+
+use tokio::time::sleep;
+
+use super::*;
+use crate::backup::lease::Lease;
+use crate::backup::sweep::{ABANDONED_AFTER, Sweeper};
+
+/// An archive with a backup and the chunks of a failed one, and the files of the complete backup.
+async fn with_unnamed_chunks() -> (TestArchive, Vec<String>) {
+    let mut test = TestArchive::new();
+    test.take().await;
+    let needed = test.files();
+    test.grow(10);
+    let failed = test.take().await;
+    fs::remove_file(test.path(&manifests::manifest_file(&failed))).unwrap();
+    assert_ne!(test.files(), needed);
+    (test, needed)
+}
+
+#[tokio::test]
+async fn unnamed_chunks_go_at_the_second_sweep_unless_a_manifest_is_unreadable() {
+    let ((test, needed), mut sweeper) = (with_unnamed_chunks().await, Sweeper::default());
+    let (before, unreadable) = (test.files(), test.path("backups/2026.manifest"));
+
+    sweeper.sweep(&test.archive, false).await.unwrap();
+    fs::write(&unreadable, "it could need any chunk").unwrap();
+    sweeper.sweep(&test.archive, true).await.unwrap_err();
+    fs::remove_file(unreadable).unwrap();
+    assert_eq!(test.files(), before);
+
+    sweeper.sweep(&test.archive, false).await.unwrap();
+    assert_eq!(test.files(), needed);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_full_archive_keeps_its_chunks_for_as_long_as_a_backup_runs() {
+    let ((test, needed), mut sweeper) = (with_unnamed_chunks().await, Sweeper::default());
+    let (before, lease) = (test.files(), Lease::new(&test.archive));
+
+    let backup = async {
+        for _ in 0..3 {
+            sweeper.sweep(&test.archive, true).await?;
+            sleep(ABANDONED_AFTER + std::time::Duration::from_secs(1)).await;
+        }
+        lease.check().await
+    };
+    lease.hold(backup).await.unwrap();
+    assert_eq!(test.files(), before);
+
+    sweeper.sweep(&test.archive, true).await.unwrap();
+    assert_eq!(test.files(), needed);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stalled_backup_loses_its_chunks_and_writes_no_manifest() {
+    let ((test, needed), mut sweeper) = (with_unnamed_chunks().await, Sweeper::default());
+    let TestArchive { archive, signer, trust, .. } = &test;
+    let lease = Lease::new(archive);
+    let stalled = lease.hold(std::future::pending::<Result<()>>());
+    tokio::time::timeout(lease::RENEW / 2, stalled).await.unwrap_err();
+    sweeper.sweep(archive, true).await.unwrap();
+    lease.check().await.unwrap();
+
+    sleep(ABANDONED_AFTER).await;
+    sweeper.sweep(archive, true).await.unwrap();
+
+    let manifest = test.verify(None).await.unwrap().manifest;
+    let written = write_manifest(archive, Some(&lease), signer, trust, &manifest, &silent).await;
+    assert!(written.unwrap_err().to_string().contains("was stalled"));
+    assert_eq!(test.files(), needed);
+}
