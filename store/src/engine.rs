@@ -56,6 +56,28 @@ pub enum Direction {
 /// Callback that a scan calls for each pair; [`ControlFlow::Break`] ends the scan.
 pub type Visit<'a> = dyn FnMut(&[u8], &[u8]) -> ControlFlow<()> + 'a;
 
+/// The inputs of one step of the garbage collection.
+#[derive(Clone, Copy)]
+pub struct Collection<'a> {
+    pub free_bytes: u64,
+    /// The free bytes at which pushes stop.
+    pub reserve_bytes: u64,
+    /// During a pause, a pass begins only if the disk is short of room.
+    pub is_paused: bool,
+    /// Called before the step, and at the end of a pass.
+    pub report: &'a dyn Fn(Garbage),
+}
+
+/// The replaced and deleted values in blob files.
+#[derive(Clone, Copy, Debug)]
+pub struct Garbage {
+    /// Found by compactions.
+    pub known_bytes: u64,
+    /// The garbage if each value since the last pass has replaced another.
+    pub possible_bytes: u64,
+    pub is_pass_running: bool,
+}
+
 /// Read access to an engine's current data, or to a snapshot of it. Every block read has its checksum verified.
 pub trait EngineView: Send + Sync {
     fn get(&self, column: Column, key: &[u8]) -> Result<Option<Vec<u8>>, Fault>;
@@ -118,9 +140,9 @@ pub trait Engine: EngineView {
         Ok(())
     }
 
-    /// Stores large values of `State` in blob files from now on. Call it at least once a second, with the free bytes of
-    /// the disk and those at which pushes stop: it also collects their garbage, in steps that can take seconds.
-    fn use_blob_files(&self, _free_bytes: u64, _reserve_bytes: u64) -> Result<(), Fault> {
+    /// Stores large values of `State` in blob files from now on. Call it at least once a second: it also collects
+    /// their garbage, in steps that can take seconds.
+    fn use_blob_files(&self, _collection: Collection<'_>) -> Result<(), Fault> {
         Ok(())
     }
 

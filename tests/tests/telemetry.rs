@@ -1,5 +1,6 @@
 //! Logs, metrics and traces of nodes.
 
+mod garbage;
 mod logs;
 mod metrics;
 mod traces;

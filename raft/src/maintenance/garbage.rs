@@ -6,11 +6,10 @@
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use rustix::fs::statvfs;
-use store::engine::{Direction, KeyRange};
+use store::engine::{Collection, Direction, Garbage, KeyRange};
 use store::formats::VOLUME_LEVEL;
 use store::keys::Prefix;
 use store::{Column, Engine, Fault, Reader};
@@ -19,6 +18,7 @@ use tokio::time::sleep;
 use crate::disk::run_blocking;
 use crate::error::with_causes;
 use crate::log::keys;
+use crate::metrics::NodeMetrics;
 use crate::node::Inner;
 
 /// Interval between steps of the collection in blob files.
@@ -49,7 +49,12 @@ async fn collect_blobs(node: Arc<Inner>) {
             [disk.f_bavail, disk.f_blocks].map(|blocks| blocks.saturating_mul(disk.f_frsize))
         });
         // A pass may use the reserve, because it frees more than it takes.
-        node.env.engine.use_blob_files(free, config.maintenance.reserve(total))
+        node.env.engine.use_blob_files(Collection {
+            free_bytes: free,
+            reserve_bytes: config.maintenance.reserve(total),
+            is_paused: node.env.is_paused(),
+            report: &|garbage| report(&node.env.metrics, garbage),
+        })
     };
     if uses_blob_files && let Ok(Err(fault)) = run_blocking(true, collect).await {
         tracing::warn!(
@@ -57,6 +62,18 @@ async fn collect_blobs(node: Arc<Inner>) {
             "the garbage in blob files could not be collected"
         );
         sleep(RETRY).await;
+    }
+}
+
+fn report(metrics: &NodeMetrics, garbage: Garbage) {
+    metrics.garbage.set(garbage.known_bytes as i64);
+    metrics.garbage_possible.set(garbage.possible_bytes as i64);
+    let was_running = metrics.garbage_collecting.set(garbage.is_pass_running.into()) == 1;
+    let garbage_mib = garbage.known_bytes >> 20;
+    match (was_running, garbage.is_pass_running) {
+        (false, true) => tracing::info!(garbage_mib, "garbage collection started"),
+        (true, false) => tracing::info!(garbage_mib, "garbage collection ended"),
+        _ => {}
     }
 }
 
@@ -100,7 +117,7 @@ fn free_deleted_ranges(node: &Inner, mut pinned: Pinned) -> Result<Pinned, Fault
         purged.push(keys::entry(id, 0)..keys::entry(id, start));
         kept.push(keys::entry(id, start)..keys::entries_end(id));
     }
-    let room = node.health.room.load(Ordering::Relaxed);
+    let room = node.env.disks.own().room();
     let bytes_min = purged_bytes_min(size(engine, Column::Log, &kept)?, room);
     free(Column::Log, &purged, bytes_min.max(node.env.config.maintenance.log_bytes))?;
     Ok(pinned)

@@ -17,7 +17,8 @@ use rocksdb::{
 };
 
 use super::{
-    Batch, Change, Column, Direction, DiskError, Durability, Engine, EngineView, KeyRanges, Visit,
+    Batch, Change, Collection, Column, Direction, DiskError, Durability, Engine, EngineView,
+    KeyRanges, Visit,
 };
 use crate::fault::Fault;
 
@@ -163,12 +164,10 @@ impl Engine for RocksEngine {
         Ok(())
     }
 
-    fn use_blob_files(&self, free_bytes: u64, reserve_bytes: u64) -> Result<(), Fault> {
+    fn use_blob_files(&self, collection: Collection<'_>) -> Result<(), Fault> {
         match &mut *self.collector.lock().unwrap_or_else(PoisonError::into_inner) {
-            Some(collector) => collector.step(&self.db, free_bytes, reserve_bytes),
-            none => {
-                none.insert(Collector::start(&self.db)?).step(&self.db, free_bytes, reserve_bytes)
-            }
+            Some(collector) => collector.step(&self.db, collection),
+            none => none.insert(Collector::start(&self.db)?).step(&self.db, collection),
         }
     }
 

@@ -17,7 +17,7 @@ use rocksdb::{BottommostLevelCompaction, CompactOptions, DB};
 use super::blobs::{self, Usage};
 use super::options::COMPACTION_BYTES;
 use super::{END, handle, tables};
-use crate::engine::{Column, successor};
+use crate::engine::{Collection, Column, Garbage, successor};
 use crate::fault::Fault;
 
 /// Possible garbage, in percent of the live data, at which a pass begins.
@@ -65,20 +65,18 @@ impl Collector {
     }
 
     /// Takes one step, if a pass is running or due. The pass ends early if the disk fills up.
-    pub(super) fn step(
-        &mut self,
-        db: &DB,
-        free_bytes: u64,
-        reserve_bytes: u64,
-    ) -> Result<(), Fault> {
+    pub(super) fn step(&mut self, db: &DB, collection: Collection<'_>) -> Result<(), Fault> {
+        let Collection { free_bytes, reserve_bytes, is_paused, report } = collection;
         let usage = Usage::of(db)?;
         self.live_bytes = self.live_bytes.min(usage.live_blob_bytes());
         let (step_bytes, room) =
             divide_disk(free_bytes.saturating_sub(usage.buffered_bytes), usage.table_bytes);
         let push_room = free_bytes.saturating_sub(reserve_bytes);
+        let is_short =
+            push_room <= self.garbage(usage).possible_bytes || lacks_room(usage, push_room);
         if room == 0 {
             self.pass = None;
-        } else if self.pass.is_none() {
+        } else if self.pass.is_none() && (is_short || !is_paused) {
             if let Some(bytes) = bytes_to_empty(usage, self.live_bytes, room, push_room) {
                 self.pass = Pass::emptying(blobs::files(db)?, bytes, room);
             }
@@ -90,16 +88,32 @@ impl Collector {
                 self.pass = is_due.then(|| Pass::new(None));
             }
         }
+        report(self.garbage(usage));
         if let Some(pass) = &mut self.pass {
             pass.step(db, step_bytes)?;
             if pass.next_key == END {
                 let pause = SEARCH_PAUSE.max(SEARCH_PAUSE_FACTOR * pass.began.elapsed());
-                let live_bytes = Usage::of(db)?.live_blob_bytes();
+                let usage = Usage::of(db)?;
+                let live_bytes = usage.live_blob_bytes();
                 *self = Self { live_bytes, pass: None, next_search: Instant::now() + pause };
+                report(self.garbage(usage));
             }
         }
         Ok(())
     }
+
+    fn garbage(&self, usage: Usage) -> Garbage {
+        Garbage {
+            known_bytes: usage.garbage_bytes,
+            possible_bytes: usage.blob_bytes - self.live_bytes,
+            is_pass_running: self.pass.is_some(),
+        }
+    }
+}
+
+/// Whether slot moves would stop for lack of room before their deletions are many.
+fn lacks_room(usage: Usage, push_room: u64) -> bool {
+    push_room < (usage.table_bytes + usage.blob_bytes) * DELETED_PERCENT / 100
 }
 
 /// The tables of a step, and the room for copied values. A step has its tables twice, and a failed compaction would
@@ -144,9 +158,8 @@ impl Deletions {
 
     fn need_search(&self, usage: Usage, push_room: u64, waited: Duration) -> bool {
         let are_many = self.count >= self.all_rows * DELETED_PERCENT / 100;
-        // Slot moves would stop for lack of room before their deletions are many.
-        let lacks_room = push_room < (usage.table_bytes + usage.blob_bytes) * DELETED_PERCENT / 100;
-        self.count >= DELETIONS_MIN && (are_many || lacks_room || waited >= DELETIONS_WAIT)
+        self.count >= DELETIONS_MIN
+            && (are_many || lacks_room(usage, push_room) || waited >= DELETIONS_WAIT)
     }
 }
 
