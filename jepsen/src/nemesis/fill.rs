@@ -17,6 +17,7 @@ use std::{
     fs,
     time::{Duration, Instant},
 };
+use tokio::task::JoinSet;
 use types::ids::MemberId;
 
 const RESERVE_MIB: u32 = 24;
@@ -32,7 +33,9 @@ const RECORD_BYTES: usize = 750_000;
 /// The pushes of one load. They exceed the reserve.
 const PUSHES: usize = 40;
 /// A load ends after so many refusals.
-const REFUSALS: u64 = 2;
+const REFUSALS: u64 = 4;
+/// Time limit of a push. The SDK repeats a refused one for so long.
+const PUSH_WITHIN: Duration = Duration::from_secs(5);
 /// Time limit of a revocation or an erasure.
 const REMEDY_WITHIN: Duration = Duration::from_secs(10);
 
@@ -66,7 +69,7 @@ pub(super) async fn fill(
         resize(cluster, *node, RESERVE_MIB + rank * ROOM_MIB)?;
     }
     nodes.shuffle(random);
-    let client = client.with_deadlines(DEADLINES);
+    let client = client.with_deadlines(Deadlines { overall: PUSH_WITHIN, ..Deadlines::default() });
     let (mut load, mut wrong) = (Load { client, wallets: Vec::new(), refusals: 0 }, Vec::new());
     for (enlarged, (during, after)) in stages.into_iter().enumerate() {
         let expected = match (enlarged, nodes.len() - enlarged) {
@@ -83,10 +86,9 @@ pub(super) async fn fill(
             resize(cluster, *node, DISK_MIB)?;
         }
     }
-    for (wallet, code) in load.wallets {
-        // It only keeps the rest of the run small.
-        let _ = wallet.erase(&code).await;
-    }
+    // This only keeps the rest of the run small, so it may fail.
+    let erase = |(wallet, code): (SharedWallet, _)| async move { wallet.erase(&code).await };
+    JoinSet::from_iter(load.wallets.into_iter().map(erase)).join_all().await;
     let effects = Effects { wrong, ..Effects::felt("pushes_refused", load.refusals) };
     Ok(Box::new(|_| Ok(effects)))
 }
@@ -109,15 +111,21 @@ impl Load {
         cluster: &mut TestCluster,
         expected: Expected,
     ) -> Result<Result<(), String>, HarnessError> {
-        let (began, exits) = (Instant::now(), cluster.unexpected_exits.len());
+        let (mut progressed, exits) = (Instant::now(), cluster.unexpected_exits.len());
         let (mut accepted, mut refused, mut last) = (0, 0, "none".to_owned());
-        while began.elapsed() < HEALS_WITHIN && cluster.unexpected_exits.len() == exits {
-            match self.push().await {
-                Ok(()) => accepted += 1,
-                Err(error) => {
-                    last = error.to_string();
-                    // The SDK repeats the push until its deadline, and keeps only the text of the last answer.
-                    refused += u64::from(last.contains("disk"));
+        while progressed.elapsed() < HEALS_WITHIN && cluster.unexpected_exits.len() == exits {
+            let pushes = tokio::join!(self.push(), self.push(), self.push(), self.push());
+            for pushed in <[_; 4]>::from(pushes) {
+                match pushed {
+                    Ok(wallet) => {
+                        self.wallets.push(wallet);
+                        (accepted, progressed) = (accepted + 1, Instant::now());
+                    }
+                    Err(error) => {
+                        last = error.to_string();
+                        // The SDK repeats the push until its deadline, and keeps only the text of the last answer.
+                        refused += u64::from(last.contains("disk"));
+                    }
                 }
             }
             cluster.supervise()?;
@@ -128,18 +136,16 @@ impl Load {
                 return Ok(Ok(()));
             }
         }
-        let seconds = began.elapsed().as_secs();
         Ok(Err(format!(
-            "{accepted} pushes were accepted and {refused} refused in {seconds} s; the last error: {last}"
+            "the load stops after {accepted} accepted and {refused} refused pushes; the last error: {last}"
         )))
     }
 
-    async fn push(&mut self) -> Result<(), ClientError> {
+    async fn push(&self) -> Result<(SharedWallet, RecoveryCode), ClientError> {
         let (wallet, code) = create(&self.client).await?;
         wallet.put(Record::new("opaque", "scan", vec![7; RECORD_BYTES])).await?;
         wallet.push().await?;
-        self.wallets.push((wallet, code));
-        Ok(())
+        Ok((wallet, code))
     }
 }
 
