@@ -5,6 +5,7 @@
 #   xtask/tools.sh nextest   the test runner, unless it is on the path
 #   xtask/tools.sh faults    programs that inject faults, for `make test-faults` and the chaos tests
 #   xtask/tools.sh system    third-party servers, clients and toolchains, for `make test-system`
+#   xtask/tools.sh deploy    Kubernetes, containerd and a Debian with systemd, for `make test-deploy`
 #   xtask/tools.sh deny      cargo-deny
 #   xtask/tools.sh platforms Ceph, Swift and the toolchains for phones, for `make test-platforms`
 #   xtask/tools.sh python    the tools that pack the wheel and test it
@@ -98,6 +99,16 @@ install_clients() {
         (cd "$1" && npm ci --ignore-scripts --silent --no-audit --no-fund)
 }
 
+# The root file system of a machine with systemd and sshd, from the mirror and release that apt uses.
+install_machine() {
+    local release mirror
+    # shellcheck disable=SC2016
+    read -r release mirror < <(apt-get indextargets --format '$(CODENAME) $(REPO_URI)' 'Label: Debian' | sort)
+    say "installing into $1, with debootstrap: Debian $release with systemd and sshd"
+    as_root unshare --mount debootstrap --variant=minbase \
+        --include=systemd,systemd-sysv,dbus,openssh-server,iproute2,ca-certificates "$release" "$1" "$mirror" >/dev/null
+}
+
 install_sd_jwt() {
     say "installing into $1, with npm: tests/bench/sd-jwt/package.json"
     cp -r tests/bench/sd-jwt "$1" &&
@@ -122,9 +133,18 @@ case "${1:?a kind of tools; see the top of this file}" in
             unzip:unzip go:golang-go /usr/bin/python3:python3 \
             /usr/share/gocode/src/golang.org/x/mod:golang-golang-x-mod-dev
         once "$tools/debian" unpack prometheus prometheus-alertmanager nginx
+        once "$tools/firewall" unpack_with_dependencies libnginx-mod-http-modsecurity libnginx-mod-http-ndk modsecurity-crs nginx
         once "$tools/postgres" unpack_postgres
         once "$tools/conda" install_servers
         once "$interop" install_clients
+        ;;
+    deploy)
+        from_apt buildah:buildah runc:runc catatonit:catatonit iptables:iptables ip:iproute2 pgrep:procps curl:curl \
+            openssl:openssl ssh:openssh-client python3:python3 systemd-nspawn:systemd-container debootstrap:debootstrap
+        once "$tools/conda" install_servers
+        once "$tools/containerd" unpack containerd containernetworking-plugins
+        once "$tools/kubernetes" from_conda kubernetes-server=1.34 kubernetes-node=1.34 etcd=3.4 coredns=1.8
+        once "$tools/machine" install_machine
         ;;
     deny)
         once "$tools/deny" from_conda cargo-deny=0.19

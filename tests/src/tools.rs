@@ -27,6 +27,11 @@ pub fn postgres() -> Option<PathBuf> {
     Some(directory("HOLDFAST_TOOLS").join("postgres")).filter(|root| root.join("complete").exists())
 }
 
+/// The unpacked packages of nginx, ModSecurity and the OWASP rules, if they are there.
+pub fn firewall() -> Option<PathBuf> {
+    Some(directory("HOLDFAST_TOOLS").join("firewall")).filter(|root| root.join("complete").exists())
+}
+
 /// Variables with which a process finds `holdfast` and all tools.
 pub fn environment() -> [(&'static str, std::ffi::OsString); 2] {
     let (tools, interop) = (directory("HOLDFAST_TOOLS"), directory("HOLDFAST_INTEROP"));

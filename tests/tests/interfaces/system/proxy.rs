@@ -1,12 +1,13 @@
 //! Nodes behind a proxy: a real nginx with the configuration of `docs/operating/network.md` in front of a real
-//! cluster.
+//! cluster, without and with the firewall of that page.
 
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use client::{ExportedSession, Settings};
 use ops::cluster::ports::ReservedPort;
+use rand::{Rng, SeedableRng, rngs::StdRng};
 use std::{
     fs,
-    path::{Path, PathBuf},
+    path::Path,
     process::Stdio,
     time::{Duration, Instant},
 };
@@ -29,12 +30,35 @@ const PAGE: &str = "https://app.example.org";
 /// How long a pooled connection stays idle.
 const IDLE: Duration = Duration::from_secs(12);
 
+/// The first block of the page in this language.
+fn block(language: &str) -> String {
+    let page = fs::read_to_string(tests::tools::repository("docs/operating/network.md")).unwrap();
+    let (_, rest) = page.split_once(&format!("```{language}\n")).expect(language);
+    rest.split_once("```\n").unwrap().0.to_owned()
+}
+
+/// Writes the page's rules for the packages in `root`. Returns the directives for the main and the `http` context.
+fn write_firewall(root: &Path, directory: &Path) -> [String; 2] {
+    let defaults = fs::read_to_string(root.join("etc/nginx/modsecurity.conf")).unwrap();
+    let (root, here) = (root.display(), directory.display());
+    let defaults = defaults
+        .replace("/var/log/nginx/", &format!("{here}/"))
+        .replace("SecStatusEngine On", "SecStatusEngine Off")
+        .replace(" unicode.mapping", &format!(" {root}/etc/nginx/unicode.mapping"));
+    let rules = block("apacheconf")
+        .replace("Include /etc/nginx/modsecurity.conf", &defaults)
+        .replace("Include /", &format!("Include {root}/"));
+    fs::write(directory.join("rules.conf"), rules).unwrap();
+    let load = |name| format!("load_module {root}/usr/lib/nginx/modules/{name}_module.so;\n");
+    [
+        ["ndk_http", "ngx_http_modsecurity"].map(load).concat(),
+        format!("modsecurity on;\nmodsecurity_rules_file {here}/rules.conf;\n"),
+    ]
+}
+
 /// The configuration of the page, adapted to this machine.
 fn configuration(cluster: &TestCluster, port: &ReservedPort) -> String {
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/operating/network.md");
-    let page = fs::read_to_string(page).unwrap();
-    let (_, block) = page.split_once("```nginx\n").expect("a block of nginx");
-    let mut text = block.split_once("```\n").unwrap().0.to_owned();
+    let mut text = block("nginx");
     let mut replace = |from: &str, to: &str| {
         assert!(text.contains(from), "{from} is not on the page");
         text = text.replace(from, to);
@@ -70,7 +94,8 @@ fn default_server(page: &str, port: &ReservedPort) -> String {
 
 /// Starts nginx with a directory of its own, and waits until it listens.
 async fn start(
-    program: &Path,
+    mut command: Command,
+    firewall: Option<&Path>,
     cluster: &TestCluster,
     [port, default_port]: [&ReservedPort; 2],
 ) -> Child {
@@ -80,13 +105,14 @@ async fn start(
         .map(|name| format!("{name}_temp_path {name};\n"))
         .concat();
     let page = configuration(cluster, port);
+    let [modules, rules] =
+        firewall.map(|root| write_firewall(root, &directory)).unwrap_or_default();
     let text = format!(
-        "daemon off;\nmaster_process off;\npid nginx.pid;\nerror_log error.log info;\nevents {{}}\n\
-         http {{\naccess_log access.log;\n{temporary}{page}{}}}\n",
+        "{modules}daemon off;\nmaster_process off;\npid nginx.pid;\nerror_log error.log info;\nevents {{}}\n\
+         http {{\naccess_log access.log;\n{temporary}{rules}{page}{}}}\n",
         default_server(&page, default_port)
     );
     fs::write(directory.join("nginx.conf"), text).unwrap();
-    let mut command = Command::new(program);
     command.arg("-p").arg(&directory).args(["-c", "nginx.conf", "-e", "error.log"]);
     let mut nginx = command.stdin(Stdio::null()).kill_on_drop(true).spawn().unwrap();
     until("nginx listens", async || {
@@ -123,12 +149,40 @@ fn curl(session: &ExportedSession, ca: &Path, url: &str) -> Command {
 #[ignore = "make test-system"]
 async fn clients_work_through_nginx_as_documented() {
     let Some(nginx) = tests::tools::tool("nginx") else { return };
-    let program = PathBuf::from(nginx.get_program());
+    check_clients(nginx.into(), None).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-system"]
+async fn clients_work_through_modsecurity_as_documented() {
+    let root = tests::tools::firewall().ok_or("ModSecurity is missing");
+    let Some(root) = testkit::available(root) else { return };
+    let mut nginx = Command::new(root.join("usr/sbin/nginx"));
+    let libraries = format!("usr/lib/{}-linux-gnu", std::env::consts::ARCH);
+    nginx.env("LD_LIBRARY_PATH", root.join(libraries));
+    check_clients(nginx, Some(&root)).await;
+}
+
+/// Large bodies of random bytes reach the node, which finds no commit in them.
+async fn check_ciphertext_passes(client: &reqwest::Client, endpoint: &str, wallet: &str) {
+    let mut noise = vec![0; 4 << 20];
+    StdRng::seed_from_u64(1).fill_bytes(&mut noise);
+    let push = grpc_web::call(client, endpoint, "/holdfast.v1.Wallets/Push", &noise);
+    assert_eq!(grpc_web::Reply::to(push).await.code().await, "malformed");
+
+    let body = format!(r#"{{"commit":{{"head":"{}"}}}}"#, URL_SAFE_NO_PAD.encode(noise));
+    let push = client.put(format!("{endpoint}/v1/wallets/{wallet}/head"));
+    let reply = push.header("content-type", "application/json").body(body).send().await.unwrap();
+    let text = reply.text().await.unwrap();
+    assert!(text.contains(r#""code":"malformed""#), "{text}");
+}
+
+async fn check_clients(nginx: Command, firewall: Option<&Path>) {
     let [port, default_port] = [free_port(), free_port()];
     let endpoint = format!("https://{}", port.address());
     let plan = ClusterPlan::of(3).setting("advertise.public", endpoint.as_str());
     let cluster = plan.setting("listen.allowed_origins", vec![PAGE]).start().await;
-    let _nginx = start(&program, &cluster, [&port, &default_port]).await;
+    let _nginx = start(nginx, firewall, &cluster, [&port, &default_port]).await;
     let ca = cluster.ca();
     let mut pooled = http::connect(&cluster, http::tls(&cluster, &["http/1.1"])).await.unwrap();
     ask(&mut pooled).await;
@@ -186,6 +240,11 @@ async fn clients_work_through_nginx_as_documented() {
     }
     watching.abort();
     drop((watches, web_watches));
+
+    push_record(&mut phone, "large", "x".repeat(4 << 20)).await;
+    check_ciphertext_passes(&http2, &endpoint, &wallet).await;
+    let suspect = http1.get(format!("{endpoint}/v1/accounts/provider?name=<script>"));
+    assert_eq!(suspect.send().await.unwrap().status() == 403, firewall.is_some());
 
     // A client reads why a large body is refused although it is still sending, also through nginx.
     let body = cluster.scratch().join("body");
