@@ -22,7 +22,7 @@ SLICE := partition,kill,pause,power,clock,disk,corrupt,membership,transfer,starv
 NODES ?= 3,6
 export CARGO_TERM_COLOR ?= auto
 
-.PHONY: help demo build install test test-faults test-chaos test-system test-platforms lint format tidy \
+.PHONY: help demo build install test test-faults test-chaos test-system test-platforms test-deploy lint format tidy \
     lint-scripts deny clippy advisories fix fuzz jepsen mutants bench compilers setup nextest fault-tools system-tools
 
 help: ## lists the targets
@@ -67,6 +67,9 @@ test-platforms: setup nextest system-tools ## backups on Ceph and Swift, the pac
 	$(NEXTEST) --run-ignored only --profile platforms $(ARGS)
 	bash client/bindings/native/check-phones.sh $(TOOLS)/phones holdfast-ffi
 
+test-deploy: ## follows the manual under Kubernetes and systemd; needs root, micromamba and cgroup v1; STEPS="NAME NAME" for some; not in CI
+	@tests/deploy/run.sh $(STEPS)
+
 # Checks of the sources
 
 lint: format tidy lint-scripts deny clippy ## all checks of the sources; needs micromamba
@@ -81,8 +84,9 @@ lint-scripts:
 	@bash xtask/tools.sh lint
 	$(TOOLS)/lint/venv/bin/ruff check --no-cache
 	$(TOOLS)/lint/venv/bin/ruff check --show-files | { grep -v '^$(CURDIR)/\(.*/\)\?tests/' || true; } | \
-	    xargs --no-run-if-empty $(TOOLS)/lint/venv/bin/mypy --strict --cache-dir /dev/null
+	    xargs --no-run-if-empty $(TOOLS)/lint/venv/bin/mypy --strict --cache-dir /dev/null tests/deploy/rig/cloud.py
 	$(TOOLS)/workflows/bin/shellcheck --external-sources .ci/run xtask/configure.sh xtask/release/*.sh
+	$(TOOLS)/workflows/bin/shellcheck --external-sources --source-path SCRIPTDIR deploy/systemd/*.sh tests/deploy/{,rig/}*.sh
 	$(TOOLS)/workflows/bin/actionlint -shellcheck $(TOOLS)/workflows/bin/shellcheck
 
 deny: ## checks licences, sources, versions and build scripts of the dependencies
