@@ -125,7 +125,7 @@ fn check_disk(findings: &mut Findings<'_>, disk: &Disk) {
         format_args!("{free_mib} of {total_mib} MiB are free"),
         disk.free_bytes >= disk.reserve_bytes.saturating_mul(2).max(disk.total_bytes / 10),
         format_args!(
-            "enlarge the disk or add nodes; below {} MiB the node refuses pushes",
+            "enlarge the disk or add nodes; below {} MiB the node does not count for pushes",
             disk.reserve_bytes >> 20
         ),
     );
@@ -205,6 +205,24 @@ fn check_versions<'a>(
     findings.add("versions", found.join("; "), names.len() <= 1, remedy);
 }
 
+fn check_room(findings: &mut Findings<'_>, status: &StatusReply) {
+    for obstacle in &status.obstacles {
+        findings.problem("obstacle", obstacle, "see docs/runbooks.md#holdfastnotselfhealing");
+    }
+    for node in in_service(&status.nodes) {
+        let Some(room) = node.room_bytes else { continue };
+        let mib =
+            node.largest_group_bytes.saturating_add_signed(room.saturating_neg()).div_ceil(1 << 20);
+        if mib > 0 {
+            let found = format!(
+                "node {} lacks {mib} MiB of room for a snapshot of the largest group",
+                node.name
+            );
+            findings.problem("room", found, "see docs/runbooks.md#holdfastdisklow");
+        }
+    }
+}
+
 fn check_status(findings: &mut Findings<'_>, status: &StatusReply) {
     if !status.bootstrapped {
         let remedy = match status.outage.as_str() {
@@ -238,6 +256,7 @@ fn check_status(findings: &mut Findings<'_>, status: &StatusReply) {
     for repair in status.repairs.iter().chain([&status.repair]).filter(|text| !text.is_empty()) {
         findings.problem("repair", repair, "see docs/operating/failures.md");
     }
+    check_room(findings, status);
     if status.background_paused {
         findings.problem("background", "paused", "run `holdfast admin background resume`");
     }

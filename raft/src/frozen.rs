@@ -18,6 +18,7 @@ use types::{
 
 use crate::error::ProposeError;
 use crate::force_quorum::record::{ForcedMembership, ForcedQuorum};
+use crate::leadership::rule::Fitness;
 use crate::log::watermarks::Watermark;
 use crate::log::{entry, keys, watermarks};
 use crate::membership::bootstrap::Draft;
@@ -31,10 +32,11 @@ use crate::raft_types::{
     Vote, leader_id,
 };
 use crate::repair::note::{self, Note, Task};
+use crate::room::space::Space;
 use crate::state_machine::checkpoints::Checkpoints;
 use crate::transport::messages::{
-    AppendResponse, Candidacy, ControlKind, DiskHealth, NodeHealth, conflict, decode_append,
-    encode_append,
+    AppendResponse, Candidacy, ControlKind, DiskHealth, FitnessReport, NodeHealth, conflict,
+    decode_append, encode_append,
 };
 use crate::wire::bounds::{ALLOWED, END};
 use crate::wire::{Format, decode, encode};
@@ -285,6 +287,15 @@ fn the_outbox_keeps_its_bytes() {
 fn a_candidacy_keeps_its_bytes() {
     let candidacy = Candidacy { hears_majority: false, accepts_leadership: true };
     assert_eq!(sample("candidacy", candidacy).1, [1, 0, 1]);
+}
+
+#[test]
+fn fitness_and_space_keep_their_bytes() {
+    let report = FitnessReport { fitness: Fitness::CutOff, fit_for_ms: 4096, leaderships: 2 };
+    let space = Space { free: 4096, reserve: 4097, groups: [(GroupId(2), 4098)].into() };
+    let formats = [sample("fitness", report), sample("space", space)];
+    assert_frozen(include_str!("../tests/formats/v001_fitness.hex"), &formats);
+    assert_eq!(Fitness::ALL.map(|fitness| sample("fitness", fitness).1[1]), [0, 1, 2, 3, 4, 5, 6]);
 }
 
 #[test]

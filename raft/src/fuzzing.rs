@@ -17,7 +17,8 @@ use crate::membership::registry::NodeRegistry;
 use crate::node::identity;
 use crate::node::status::GroupView;
 use crate::raft_types::{LogId, Membership, SnapshotMeta, TypeConfig, Vote};
-use crate::transport::messages::{AppendResponse, decode_append, encode_append};
+use crate::room::space::Space;
+use crate::transport::messages::{AppendResponse, FitnessReport, decode_append, encode_append};
 use crate::wire::{Format, decode, encode};
 
 /// Decodes bytes and encodes the result again.
@@ -39,6 +40,8 @@ const MESSAGES: &[Parser] = &[
     again::<(Vote, SnapshotMeta)>,
     again::<SnapshotResponse<TypeConfig>>,
     again::<GroupView>,
+    again::<FitnessReport>,
+    again::<Space>,
 ];
 
 const STORED: &[Parser] = &[

@@ -15,8 +15,10 @@
 //! | `state_machine` | openraft's state machine and snapshots on [`store::Machine`] |
 //! | `transport` | authenticated connections between nodes |
 //! | `membership` | bootstrap, join, drain, remove; replica placement and the changes towards it |
+//! | `leadership` | which replica leads a group |
+//! | `room` | which writes and copies fit on the disks |
 //! | `slots` | moves of slots between groups |
-//! | `background` | the pause of background work, and its checks for room |
+//! | `background` | the pause of background work |
 //! | `repair` | repair of damaged directories, and quarantine |
 //! | `force_quorum` | going on without lost data centres |
 //! | `maintenance` | checks of disks, replicas and peers |
@@ -37,6 +39,7 @@ mod force_quorum;
 mod frozen;
 #[cfg(fuzzing)]
 pub mod fuzzing;
+mod leadership;
 mod log;
 mod maintenance;
 mod membership;
@@ -45,6 +48,7 @@ mod node;
 pub mod offline;
 mod raft_types;
 mod repair;
+mod room;
 #[cfg(test)]
 mod simulation;
 mod slots;
@@ -56,6 +60,7 @@ pub use config::{MaintenanceConfig, NodeConfig, PROPOSAL_BYTES, Timing, TimingEr
 pub use error::{ClusterError, ProposeError, ReadError, StartError};
 pub use fatal::End;
 pub use force_quorum::plan::{GroupQuorum, QuorumPlan};
+pub use leadership::rule::Fitness;
 pub use log::open::LogError;
 pub use membership::bootstrap::NewCluster;
 pub use membership::request::OperationId;

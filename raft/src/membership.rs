@@ -9,6 +9,7 @@
 pub(crate) mod adopt;
 mod announce;
 pub(crate) mod bootstrap;
+pub(crate) mod capacity;
 pub(crate) mod cluster_view;
 pub(crate) mod discovery;
 mod join;
@@ -26,5 +27,3 @@ pub(crate) mod replicas;
 pub(crate) mod request;
 pub(crate) mod rule;
 pub(crate) mod spread;
-pub(crate) mod succession;
-pub(crate) mod transfer;

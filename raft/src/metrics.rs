@@ -38,10 +38,15 @@ pub(crate) struct NodeMetrics {
     pub(crate) gaps: Gauge,
     pub(crate) damage_found: Gauge,
     pub(crate) disk_free: Gauge,
+    pub(crate) disk_room: Gauge,
+    pub(crate) largest_group: Gauge,
     pub(crate) disk_low: Gauge,
     pub(crate) disk_slow: Gauge,
     pub(crate) disk_stalled: Gauge,
     pub(crate) diverged: Gauge,
+    pub(crate) garbage: Gauge,
+    pub(crate) garbage_possible: Gauge,
+    pub(crate) garbage_collecting: Gauge,
 }
 
 /// Metrics of the log writer.
@@ -126,8 +131,16 @@ impl NodeMetrics {
                     .alert("a recent time: check the disk"),
             ),
             disk_free: registry.add(MetricInfo::new("disk_free", "Free space on the disk").in_unit(Unit::Bytes)),
+            disk_room: registry.add(
+                MetricInfo::new("disk_room", "Free space above the reserve; negative below it").in_unit(Unit::Bytes),
+            ),
+            largest_group: registry.add(
+                MetricInfo::new("largest_group", "Estimated size of the cluster's largest group")
+                    .in_unit(Unit::Bytes)
+                    .alert("above the room: this node could not catch up from a snapshot"),
+            ),
             disk_low: registry.add(
-                MetricInfo::new("disk_low", "1 while the disk is below its reserve: pushes are refused here")
+                MetricInfo::new("disk_low", "1 while the disk is below its reserve, and does not count for pushes")
                     .shows(&[SelfHealing])
                     .alert("above 0: make room"),
             ),
@@ -140,6 +153,17 @@ impl NodeMetrics {
                 MetricInfo::new("diverged", "1 while a replica of this node differs from other replicas of its group")
                     .shows(&[ZeroLoss, SelfHealing])
                     .alert("above 0: acknowledged writes may be lost; read the node's log"),
+            ),
+            garbage: registry.add(
+                MetricInfo::new("garbage", "Replaced and deleted bodies that compactions have found, and that a collection would free")
+                    .in_unit(Unit::Bytes),
+            ),
+            garbage_possible: registry.add(
+                MetricInfo::new("garbage_possible", "The garbage if each body since the last collection has replaced another")
+                    .in_unit(Unit::Bytes),
+            ),
+            garbage_collecting: registry.add(
+                MetricInfo::new("garbage_collecting", "1 while a pass of the garbage collection runs"),
             ),
             disk_slow: registry.add(
                 MetricInfo::new("disk_slow", "1 while the disk is far slower than those of the peers")

@@ -8,11 +8,11 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use net::{CertificateExpiry, ConnectionIdentity};
+use parking_lot::Mutex;
 use proto::peer::{Certificates, Hello};
 use store::command::{SystemCommand, SystemReply};
 use store::{Command, CommandError, Reader, Reply, SnapshotSource};
@@ -25,6 +25,7 @@ use crate::config::NodeConfig;
 use crate::disk::run_blocking;
 use crate::error::{ClusterError, ProposeError, ReadError, with_causes};
 use crate::fatal::End;
+use crate::leadership::{balance::Balance, rule::Fitness};
 use crate::membership::discovery::Discovery;
 use crate::membership::level;
 use crate::membership::request::OperationId;
@@ -35,7 +36,6 @@ use crate::repair::state::RepairState;
 use crate::transport::handshake::{self, HelloError};
 use crate::transport::peers::Peers;
 
-mod abstention;
 mod condition;
 pub(crate) mod divergence;
 pub(crate) mod env;
@@ -58,7 +58,6 @@ pub(crate) mod start_groups;
 pub(crate) mod status;
 mod status_request;
 
-use abstention::Abstention;
 use env::Env;
 use groups::Groups;
 use health::Health;
@@ -77,7 +76,9 @@ pub(crate) struct Inner {
     pub(crate) peers: Arc<Peers>,
     pub(crate) groups: Groups,
     pub(crate) health: Arc<Health>,
-    pub(crate) abstention: Abstention,
+    /// See [`Node::limit_fitness`].
+    pub(crate) fitness_limit: Mutex<Box<dyn Fn() -> Fitness + Send>>,
+    pub(crate) balance: Mutex<Balance>,
     pub(crate) discovery: Arc<Discovery>,
     pub(crate) repairs: RepairState,
     pub(crate) outbox: Outbox,
@@ -124,11 +125,6 @@ impl Node {
     /// Waits a moment for a format level. The error names the nodes with older programs.
     pub async fn require_level(&self, level: u8) -> Result<(), ClusterError> {
         crate::membership::level::require(&self.inner.env, level).await
-    }
-
-    /// Whether the disk is below its reserve. This node then refuses pushes.
-    pub fn disk_is_low(&self) -> bool {
-        self.inner.health.is_low.load(Ordering::Relaxed)
     }
 
     /// The group that owns a wallet. `None` if the cluster does not serve the wallet's region, or this node
@@ -193,7 +189,7 @@ impl Node {
     ) -> BoxFuture<'a, Result<Reply, ProposeError>> {
         Box::pin(async move {
             let env = &self.inner.env;
-            if env.tasks.draining.is_cancelled() {
+            if env.tasks.stopping.is_cancelled() {
                 let leader = self.leader(group).filter(|_| !self.is_leader(group));
                 return Err(ProposeError::NotLeader(leader.map(|leader| leader.id)));
             }

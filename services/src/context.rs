@@ -51,6 +51,12 @@ impl Context {
         metrics: Metrics,
         awaits_restore: bool,
     ) -> Self {
+        let keys = keyring.clone();
+        node.limit_fitness(move || match keys.is_locked() {
+            true if keys.has_other_key() => raft::Fitness::Refuses,
+            true => raft::Fitness::Impaired,
+            false => raft::Fitness::Fit,
+        });
         let processors = Semaphore::new(available_parallelism().map_or(1, usize::from));
         Self {
             node,
@@ -71,6 +77,11 @@ impl Context {
         let restore = self.node.replica(GroupId::PUBLIC).map(|reader| reader.restore());
         let has_begun = matches!(restore, Ok(Ok(Some(_))));
         self.awaits_restore.fetch_and(!has_begun, Ordering::Relaxed) && !has_begun
+    }
+
+    /// Refuses a write for which the group has no room. Clients do not learn the sizes of the disks.
+    pub(crate) fn check_room(&self, group: GroupId) -> Result<()> {
+        self.node.check_write(group).map_err(|_| ServiceError::DiskFull)
     }
 
     /// The id of this node; `None` outside a cluster.

@@ -112,7 +112,7 @@ pub enum ServiceError {
     #[error("{what} come too fast; try again in {wait_ms} ms")]
     TooFast { what: &'static str, wait_ms: u32 },
     #[error(
-        "the disk of this node is nearly full: pushes wait until there is room, revocations pass"
+        "the disks of the cluster are nearly full: pushes wait until there is room, revocations and deletions pass"
     )]
     DiskFull,
     /// The deadline of a read passed.

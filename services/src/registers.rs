@@ -72,7 +72,7 @@ impl Registers {
         value: &[u8],
         retention: Retention,
     ) -> Result<bool> {
-        self.check_disk()?;
+        self.cx.check_room(GroupId::PUBLIC)?;
         self.swap_urgently(old, value, retention).await
     }
 
@@ -100,12 +100,8 @@ impl Registers {
         value: &[u8],
         retention: Retention,
     ) -> Result<bool> {
-        self.check_disk()?;
+        self.cx.check_room(GroupId::PUBLIC)?;
         self.swap_stored(old, [&IN_CLEAR, value].concat(), retention).await
-    }
-
-    fn check_disk(&self) -> Result<()> {
-        if self.cx.node.disk_is_low() { Err(ServiceError::DiskFull) } else { Ok(()) }
     }
 
     async fn swap_stored(

@@ -16,6 +16,12 @@ use super::forward::{EXPORT, JOURNAL};
 use super::stream::{self, Ended, Frames, Sender};
 use super::{Handlers, Reply, from_gate, reply};
 
+/// How long a request waits for a drain. The answer that it goes on must arrive before the caller's deadline.
+fn drain_time(request: &Request<NodeRequest>) -> Result<std::time::Duration, tonic::Status> {
+    let deadline: Deadline = from_gate(request)?;
+    Ok(deadline.left() * 9 / 10)
+}
+
 #[tonic::async_trait]
 impl Admin for Handlers {
     async fn bootstrap(&self, request: Request<BootstrapRequest>) -> Reply<BootstrapReply> {
@@ -27,13 +33,17 @@ impl Admin for Handlers {
     }
 
     async fn remove(&self, request: Request<NodeRequest>) -> Reply<Done> {
-        let deadline: Deadline = from_gate(&request)?;
-        done(self.admin.remove(&from_gate(&request)?, request.get_ref(), deadline.left()).await)
+        done(
+            self.admin
+                .remove(&from_gate(&request)?, request.get_ref(), drain_time(&request)?)
+                .await,
+        )
     }
 
     async fn drain(&self, request: Request<NodeRequest>) -> Reply<Done> {
-        let deadline: Deadline = from_gate(&request)?;
-        done(self.admin.drain(&from_gate(&request)?, request.get_ref(), deadline.left()).await)
+        done(
+            self.admin.drain(&from_gate(&request)?, request.get_ref(), drain_time(&request)?).await,
+        )
     }
 
     async fn transfer(&self, request: Request<TransferRequest>) -> Reply<Done> {

@@ -7,6 +7,7 @@ mod connection;
 mod force_quorum;
 mod form;
 mod keys;
+mod leave;
 mod progress;
 mod schedule;
 mod show;
@@ -21,8 +22,7 @@ mod warnings;
 use crate::{failure::Failure, login::LoginArgs, output::Output};
 use clap::Subcommand;
 use connection::{Connection, OperatorArgs};
-use ops::cluster::nodes::new_request_id;
-use proto::admin::{BootstrapRequest, NodeRequest, TransferRequest};
+use proto::admin::{BootstrapRequest, TransferRequest};
 use serde_json::json;
 use std::path::PathBuf;
 
@@ -78,15 +78,9 @@ enum AdminCommand {
         peer: String,
     },
     /// Remove a node permanently. Its id is never used again.
-    Remove {
-        /// The node's name.
-        name: String,
-    },
+    Remove(leave::LeaveArgs),
     /// Move all leaderships and replicas off a node, which stays registered.
-    Drain {
-        /// The node's name.
-        name: String,
-    },
+    Drain(leave::LeaveArgs),
     /// Move the leadership of one group.
     Transfer {
         /// The group.
@@ -150,7 +144,7 @@ enum AdminCommand {
     Restore(backup::RestoreArgs),
     /// Write an archive for a support ticket: status, logs, metrics and settings, without secrets.
     Report {
-        /// The new file. Default: holdfast-report-TIME.tar.gz.
+        /// The new file; `-` for standard output. Default: holdfast-report-TIME.tar.gz.
         #[arg(long, value_name = "FILE")]
         to: Option<PathBuf>,
     },
@@ -172,18 +166,8 @@ pub(crate) async fn run(args: AdminArgs, output: &Output) -> Result<(), Failure>
         }
         AdminCommand::Form(args) => form::run(args, nodes, output).await?,
         AdminCommand::Join { peer } => form::join(peer, nodes, output).await?,
-        AdminCommand::Remove { name } => {
-            let others = connection.before_leaving(&name, output).await?;
-            let request = NodeRequest { name: name.clone(), request_id: new_request_id() };
-            others.ask(request, async |mut node, request| node.remove(request).await).await?;
-            output.result(format!("{name} is removed"), &json!({ "removed": name }));
-        }
-        AdminCommand::Drain { name } => {
-            let others = connection.before_leaving(&name, output).await?;
-            let request = NodeRequest { name: name.clone(), request_id: new_request_id() };
-            others.ask(request, async |mut node, request| node.drain(request).await).await?;
-            output.result(format!("{name} is draining"), &json!({ "draining": name }));
-        }
+        AdminCommand::Remove(args) => leave::remove(args, nodes, output).await?,
+        AdminCommand::Drain(args) => leave::drain(args, nodes, output).await?,
         AdminCommand::Transfer { group, to } => {
             let request = TransferRequest { group, to: to.clone() };
             nodes.ask(request, async |mut node, request| node.transfer(request).await).await?;

@@ -101,8 +101,8 @@ impl<E: Engine + ?Sized> Engine for MonitoredEngine<E> {
     }
 
     /// A failure loses nothing.
-    fn use_blob_files(&self, free_bytes: u64, reserve_bytes: u64) -> Result<(), Fault> {
-        self.inner.use_blob_files(free_bytes, reserve_bytes)
+    fn use_blob_files(&self, collection: store::engine::Collection<'_>) -> Result<(), Fault> {
+        self.inner.use_blob_files(collection)
     }
 
     fn scrub(&self, column: Column, from: &[u8], visit: &mut Visit<'_>) -> Result<(), Fault> {

@@ -11,7 +11,6 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -115,7 +114,7 @@ impl LogBudget {
 
     /// Whether the logs have all the bytes that they may take while a replica lacks their entries.
     async fn is_at_limit(&self) -> bool {
-        let Inner { env, groups, health, .. } = &*self.node;
+        let Inner { env, groups, .. } = &*self.node;
         let (engine, groups) = (env.engine.clone(), groups.all());
         let ranges = Vec::from_iter(groups.values().map(|group| {
             let start = group.report().now().purged.map_or(0, |id| id.index + 1);
@@ -130,7 +129,7 @@ impl LogBudget {
         let (log_bytes, state_bytes) = on_disk.await.unwrap_or_default();
         // The files lack the latest entries, and the counts lack those from before the start.
         let log_bytes = log_bytes.max(groups.values().map(|group| group.log.counted_bytes()).sum());
-        let room = health.room.load(Ordering::Relaxed).saturating_add(log_bytes);
+        let room = env.disks.own().room().saturating_add(log_bytes);
         let automatic = lagging_limit(state_bytes, room).max(2 * env.config.maintenance.log_bytes);
         log_bytes > env.config.maintenance.lagging_log_bytes.unwrap_or(automatic)
     }

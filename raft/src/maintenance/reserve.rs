@@ -1,23 +1,25 @@
-//! The disk reserve: a node below it takes no more pushes and hands over its leaderships. The remaining
-//! space is for work that must continue: votes, the log of other leaders, revocations, compaction.
+//! Measures the free space on this node's disk, and the sizes of its groups. [`crate::room`] acts on them.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use rustix::fs::{StatVfs, statvfs};
+use store::Reader;
 use tokio::time::sleep;
 
 use crate::config::MaintenanceConfig;
 use crate::disk::run_blocking;
 use crate::node::Inner;
 use crate::node::env::Env;
-use crate::node::health::Health;
+use crate::room::space::Space;
 
 /// Limits of the interval between checks of the free space.
 const INTERVAL_MIN: Duration = Duration::from_millis(20);
 const INTERVAL_MAX: Duration = Duration::from_millis(500);
+/// Interval between estimates of the groups.
+const SIZES: Duration = Duration::from_secs(5);
 /// The highest rate at which a node is taken to fill its disk.
 const BYTES_PER_MS: u64 = 1 << 20;
 
@@ -44,25 +46,35 @@ pub(crate) async fn start(node: &Arc<Inner>) {
             pause = check(&own).await;
         }
     });
+    node.env.tasks.repeat(SIZES, node.clone(), |node| async move {
+        // Fails only if the runtime ends.
+        let _ = run_blocking(node.env.engine.blocks(), move || estimate_groups(&node)).await;
+    });
+}
+
+/// A group that cannot be read has no size until its repair.
+fn estimate_groups(node: &Inner) {
+    let (env, held) = (&node.env, node.groups.all());
+    let size = |id| Some((id, Reader::open(&*env.engine, id).ok()?.size().ok()?));
+    let sizes =
+        BTreeMap::from_iter(held.keys().copied().filter(|id| id.holds_wallets()).filter_map(size));
+    env.disks.update_own(|own| Space { groups: sizes.clone(), ..own });
+    env.metrics.largest_group.set(i64::try_from(node.largest_group()).unwrap_or(i64::MAX));
 }
 
 /// The time in which pushes could use the `room` above the reserve.
 fn interval(room: u64) -> Duration {
-    match room {
-        // Pushes have stopped.
-        0 => INTERVAL_MAX,
-        _ => Duration::from_millis(room / BYTES_PER_MS).clamp(INTERVAL_MIN, INTERVAL_MAX),
-    }
+    Duration::from_millis(room / BYTES_PER_MS).clamp(INTERVAL_MIN, INTERVAL_MAX)
 }
 
 /// Returns the time until the next check.
 async fn check(node: &Inner) -> Duration {
-    let Inner { env, health, .. } = node;
+    let env = &node.env;
     let directory = env.config.directory.clone();
     let look = move || -> io::Result<_> { Ok(bytes(&statvfs(&directory)?)) };
     let Some((free, total)) = measure(env.engine.blocks(), look).await else { return INTERVAL_MAX };
     let reserve = env.config.maintenance.reserve(total);
-    note(env, health, free, reserve);
+    note(env, free, reserve);
     interval(free.saturating_sub(reserve))
 }
 
@@ -81,12 +93,14 @@ async fn measure(
     }
 }
 
-fn note(env: &Env, health: &Health, free: u64, reserve: u64) {
-    let low = free < reserve;
-    health.room.store(free.saturating_sub(reserve), Ordering::Relaxed);
+fn note(env: &Env, free: u64, reserve: u64) {
+    let before = env.disks.update_own(|own| Space { free, reserve, ..own });
+    let now = env.disks.own();
+    let low = now.is_low();
+    env.metrics.disk_room.set(now.signed_room());
     env.metrics.disk_free.set(i64::try_from(free).unwrap_or(i64::MAX));
     env.metrics.disk_low.set(i64::from(low));
-    if health.is_low.swap(low, Ordering::Relaxed) == low {
+    if before.is_low() == low {
         return;
     }
     let (free_mib, reserve_mib) = (free >> 20, reserve >> 20);
@@ -94,7 +108,7 @@ fn note(env: &Env, health: &Health, free: u64, reserve: u64) {
         tracing::error!(
             free_mib,
             reserve_mib,
-            "the disk is below its reserve: pushes are refused here until there is room"
+            "the disk is below its reserve: this node does not count for pushes until there is room"
         );
     } else {
         tracing::info!(free_mib, "the disk is above its reserve again");
@@ -116,7 +130,7 @@ mod tests {
     #[test]
     fn checks_become_frequent_near_the_reserve() {
         let rooms = [u64::MAX, 100 << 20, 1, 0];
-        assert_eq!(rooms.map(|room| interval(room).as_millis()), [500, 100, 20, 500]);
+        assert_eq!(rooms.map(|room| interval(room).as_millis()), [500, 100, 20, 20]);
     }
 
     #[test]

@@ -10,7 +10,6 @@
 use std::error::Error;
 use std::ops::ControlFlow;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -75,9 +74,7 @@ async fn run(node: Arc<Inner>) {
 
 /// A scrub keeps files that compactions replace, so it needs room.
 fn must_wait(node: &Inner) -> bool {
-    node.health.is_low.load(Ordering::Relaxed)
-        || node.env.is_paused()
-        || node.env.tasks.stopping.is_cancelled()
+    node.env.disks.own().is_low() || node.env.is_paused() || node.env.tasks.stopping.is_cancelled()
 }
 
 /// Takes the next step of a scrub, and stores the progress. A damaged file ends the node.

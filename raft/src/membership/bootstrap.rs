@@ -337,7 +337,7 @@ pub(crate) mod tests {
     async fn a_node_reports_its_room_before_it_runs_groups() {
         let (node, _directory) = start_unassigned().await;
 
-        assert!(node.inner.health.report().has_room(1));
+        assert!(node.room() > 0);
         node.shutdown(Duration::ZERO).await;
     }
 

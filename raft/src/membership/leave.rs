@@ -1,27 +1,32 @@
 //! Draining and removing nodes.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, join_all};
 use store::command::SystemCommand;
 use tokio::time::{Instant, sleep};
 use types::{GroupId, NodeId, NodeState};
 
 use crate::error::ClusterError;
+use crate::membership::plan::Plan;
 use crate::membership::request::OperationId;
-use crate::membership::{plan, spread};
+use crate::membership::{reconcile, spread};
 use crate::node::Node;
+use crate::raft_types::Membership;
+use crate::slots::sizes;
 
 /// Interval between checks whether the node is empty.
 const INTERVAL: Duration = Duration::from_millis(100);
+/// Time for a node to report room that it has just got.
+const REPORT: Duration = Duration::from_secs(2);
 
 impl Node {
     /// Drains a node: it hands over its leaderships, and its replicas move to other nodes. Waits for
     /// that until `deadline`. The node stays registered. Repeat the call to continue waiting.
     ///
     /// [`ClusterError::Refused`], before anything moves, if the remaining nodes cannot keep the
-    /// zero-loss rule or the node is this one; [`ClusterError::Unavailable`] if the node is not empty
-    /// yet.
+    /// zero-loss rule or lack room; [`ClusterError::Unavailable`] if the node is not empty yet.
     pub fn drain(
         &self,
         operation: OperationId,
@@ -29,44 +34,63 @@ impl Node {
         deadline: Duration,
     ) -> BoxFuture<'_, Result<(), ClusterError>> {
         Box::pin(async move {
-            let groups = &self.inner.groups;
-            let refused = |reason: String| Err(ClusterError::Refused(reason));
-            if self.inner.env.cluster.id() == Some(id) {
-                return refused(format!(
-                    "node {id} cannot drain itself: ask another node of the cluster"
-                ));
+            let (cluster, until) = (&self.inner.env.cluster, Instant::now() + deadline);
+            // No node becomes active again. And one that is drained cannot read group 0.
+            if cluster.node(id).is_none_or(|node| node.state == NodeState::Active) {
+                self.begin_drain(operation, id).await?;
             }
-            let until = Instant::now() + deadline;
-            let (metadata, registry) = groups.read_system().await?;
-            let Some(node) = registry.get(id) else {
-                return refused(format!("there is no node {id}"));
-            };
-            match node.state {
-                NodeState::Removed => return Ok(()),
-                NodeState::Draining | NodeState::Fenced => {}
-                NodeState::Active => {
-                    let left = registry.nodes().filter(|other| other.id != id);
-                    if let Err(reason) = plan::place(left, &[], metadata.allow_single_dc()) {
-                        return refused(format!("without node {id}, {reason}"));
-                    }
-                    let state = NodeState::Draining;
-                    let command = SystemCommand::SetNodeState { node: id, state };
-                    groups
-                        .submit_or_refuse(GroupId::SYSTEM, operation.step("drain", id.0), command)
-                        .await?;
-                }
-            }
-            while Instant::now() < until {
-                let (metadata, _) = groups.read_system().await?;
-                if !metadata.places(id) && !self.may_hold_replica(id).await {
-                    return Ok(());
+            while !self.is_empty(id).await {
+                if Instant::now() >= until {
+                    return Err(ClusterError::Unavailable(format!(
+                        "node {id} still has replicas, which are moving to other nodes; try again"
+                    )));
                 }
                 sleep(INTERVAL).await;
             }
-            Err(ClusterError::Unavailable(format!(
-                "node {id} still has replicas, which are moving to other nodes; try again"
-            )))
+            Ok(())
         })
+    }
+
+    async fn begin_drain(&self, operation: OperationId, id: NodeId) -> Result<(), ClusterError> {
+        let (node, until) = (&*self.inner, Instant::now() + REPORT);
+        let refused = |reason| ClusterError::Refused(format!("without node {id}, {reason}"));
+        loop {
+            let (metadata, registry) = node.groups.read_system().await?;
+            match registry.get(id).map(|leaving| leaving.state) {
+                None => return Err(ClusterError::Refused(format!("there is no node {id}"))),
+                Some(NodeState::Active) => {}
+                Some(_) => return Ok(()),
+            }
+            let left = Vec::from_iter(registry.nodes().filter(|other| other.id != id));
+            let plans = reconcile::placements(node, left, &metadata).map_err(refused)?;
+            match node.check_receivers(self.copies(&plans).await) {
+                Ok(()) => break,
+                Err(lack) if Instant::now() >= until => return Err(refused(lack.to_string())),
+                Err(_) => sleep(INTERVAL).await,
+            }
+        }
+        let command = SystemCommand::SetNodeState { node: id, state: NodeState::Draining };
+        node.groups
+            .submit_or_refuse(GroupId::SYSTEM, operation.step("drain", id.0), command)
+            .await
+            .map(drop)
+    }
+
+    /// The bytes that these plans would copy to each new voter, as far as the groups answer.
+    async fn copies(&self, plans: &BTreeMap<GroupId, Plan>) -> BTreeMap<NodeId, u64> {
+        let groups = &self.inner.groups;
+        let of_groups = join_all(plans.iter().map(|(group, plan)| async move {
+            let members = groups.membership(*group).await.ok()?;
+            let bytes = sizes::of_group(groups, *group).await.ok().filter(|bytes| *bytes > 0)?;
+            let new = plan.voters.iter().filter(|id| members.get_node(&id.0).is_none());
+            Some(Vec::from_iter(new.map(|id| (*id, bytes))))
+        }));
+        let mut copies = BTreeMap::<_, u64>::new();
+        for (id, bytes) in of_groups.await.into_iter().flatten().flatten() {
+            let sum = copies.entry(id).or_default();
+            *sum = sum.saturating_add(bytes);
+        }
+        copies
     }
 
     /// Drains a node and removes it permanently. Its machine may join again with an empty directory, as
@@ -95,9 +119,18 @@ impl Node {
         spread::size(left, &metadata, self.config().maintenance.replicas)
     }
 
-    /// Whether the membership of any group still contains the node, or is not known.
-    async fn may_hold_replica(&self, id: NodeId) -> bool {
-        let Ok(memberships) = self.inner.groups.memberships().await else { return true };
-        memberships.values().any(|membership| membership.get_node(&id.0).is_some())
+    /// Whether it is known that no placement and no membership contains the node.
+    async fn is_empty(&self, id: NodeId) -> bool {
+        let (cluster, groups) = (&self.inner.env.cluster, &self.inner.groups);
+        let lacks = |membership: &Membership| membership.get_node(&id.0).is_none();
+        if cluster.id() == Some(id) {
+            // A replica does not learn that its group has dropped it.
+            let leaders = join_all(groups.ids().map(|group| groups.remote.ask(group))).await;
+            return leaders
+                .into_iter()
+                .all(|it| it.is_some_and(|(_, of)| lacks(of.membership.membership())));
+        }
+        groups.read_system().await.is_ok_and(|(metadata, _)| !metadata.places(id))
+            && groups.memberships().await.is_ok_and(|all| all.values().all(lacks))
     }
 }

@@ -13,18 +13,20 @@ use openraft::{ChangeMembers, Precondition};
 use parking_lot::Mutex;
 use store::command::{NewPlacement, SystemCommand};
 use store::rows::PlacementRow;
-use tokio::time::{Instant, timeout};
-use types::{GroupId, NodeId, NodeState};
+use tokio::time::timeout;
+use types::{GroupId, NodeId, NodeInfo, NodeState};
 
+use crate::leadership::{hand_over::hand_over, rule::Preference};
 use crate::membership::announce::{announce_address, announce_level};
+use crate::membership::capacity::Capacities;
 use crate::membership::metadata::ClusterMetadata;
+use crate::membership::plan::Plan;
 use crate::membership::request::OperationId;
-use crate::membership::succession::Reach;
-use crate::membership::{rule, spread, succession, transfer};
+use crate::membership::{rule, spread};
 use crate::node::Inner;
 use crate::node::group::Group;
 use crate::node::status::GroupView;
-use crate::raft_types::{Membership, Replica, TypeConfig};
+use crate::raft_types::{Membership, Replica, StoredMembership, TypeConfig};
 use crate::slots::sizes;
 
 /// Interval between checks. A change in group 0 triggers a check at once.
@@ -83,7 +85,7 @@ pub(crate) fn start(node: &Arc<Inner>) {
         let mut metadata = env.cluster.metadata.subscribe();
         loop {
             let known = metadata.borrow_and_update().clone();
-            if known.cluster.is_some() && !env.tasks.draining.is_cancelled() {
+            if known.cluster.is_some() {
                 reconciler.check(&known);
                 announce_address(&reconciler.node.groups, run).await;
                 announce_level(&reconciler.node.groups, &known, run).await;
@@ -140,76 +142,107 @@ async fn step(node: &Inner, group: &Group, metadata: &ClusterMetadata) -> Result
     if group.id == GroupId::SYSTEM {
         plan_placements(node, metadata).await?;
     }
-    let own = node.env.cluster.id();
-    if let Some(to) = succession::better_leader(node, group).await {
-        return transfer::hand_over(&node.env, group, to, Instant::now() + STEP).await;
-    }
-    let (membership, at, view) = {
+    let (stored, view) = {
         let report = group.report();
         let seen = report.now();
-        let stored = &seen.membership_config;
-        (stored.membership().clone(), *stored.log_id(), GroupView::of(&seen))
+        (seen.membership_config.clone(), GroupView::of(&seen))
     };
-    let next_step = |metadata: &ClusterMetadata| {
-        let wanted = metadata.placements.get(&group.id)?;
-        Some(next(&membership, wanted, &view))
-    };
-    let step = match next_step(metadata) {
+    let membership = stored.membership();
+    match metadata.placements.get(&group.id).map(|wanted| next(membership, wanted, &view)) {
         None | Some(Step::Done | Step::Wait) => return Ok(()),
-        Some(Step::Finish) => Step::Finish,
-        // This node's copy of group 0 may be stale, so the step is based on a linearizable read.
-        Some(_) => {
-            let Ok((confirmed, _)) = node.groups.read_system().await else { return Ok(()) };
-            match next_step(&confirmed) {
-                Some(step) => step,
-                None => return Ok(()),
-            }
-        }
+        Some(Step::Finish) => return take(node, group, &stored, Step::Finish).await,
+        Some(_) => {}
+    }
+    // This node's copy of group 0 may be stale, so the step is based on a linearizable read.
+    let (mut confirmed, _) = node.groups.read_system().await.map_err(|error| error.to_string())?;
+    let Some(mut wanted) = confirmed.placements.remove(&group.id) else { return Ok(()) };
+    let (mut step, mut room) = (next(membership, &wanted, &view), Ok(()));
+    if let Step::Add(missing) = step.clone()
+        && let Ok(bytes @ 1..) = sizes::of_replica(&node.env, group).await
+    {
+        // Neither a silent node nor one without room may hold up the other changes.
+        let _ = timeout(FIRST_REPORT, node.health.await_reports(&missing)).await;
+        room = node.check_receivers(missing.iter().map(|id| (*id, bytes)));
+        let (fitting, lacking): (BTreeSet<_>, _) =
+            missing.iter().partition(|id| node.check_receivers([(**id, bytes)]).is_ok());
+        wanted.learners.retain(|id| !lacking.contains(id));
+        step = match next(membership, &wanted, &view) {
+            Step::Add(_) if fitting.is_empty() => Step::Wait,
+            Step::Add(_) => Step::Add(fitting),
+            other => other,
+        };
+    }
+    take(node, group, &stored, step).await?;
+    room.map_err(|error| error.to_string())
+}
+
+/// Changes the membership, if it is still the stored one.
+async fn take(
+    node: &Inner,
+    group: &Group,
+    stored: &StoredMembership,
+    step: Step,
+) -> Result<(), String> {
+    let own = NodeId(*group.raft.node_id());
+    let removes_leader = match &step {
+        Step::Voters(wanted) => !wanted.contains(&own),
+        Step::Drop(left) => left.contains(&own),
+        _ => false,
     };
+    if removes_leader && hand_over(node, group, Preference::Leader).await {
+        return Ok(());
+    }
     let ids = |set: BTreeSet<NodeId>| set.into_iter().map(|id| id.0).collect::<BTreeSet<u64>>();
     let change = match step.clone() {
         Step::Done | Step::Wait => return Ok(()),
         // The change was checked when it began: both of its voter sets keep the rule.
         Step::Finish => ChangeMembers::AddVoterIds(BTreeSet::new()),
-        Step::Add(missing) => {
-            if let Ok(bytes @ 1..) = sizes::of_replica(&node.env, group).await {
-                // A silent node must not hold up the other changes.
-                let _ = timeout(FIRST_REPORT, node.health.await_reports(&missing)).await;
-                node.refuse_full(&missing, bytes).map_err(|error| error.to_string())?;
-            }
-            ChangeMembers::AddNodes(replicas(node, missing)?)
-        }
-        Step::Drop(left) => ChangeMembers::RemoveNodes(ids(left)),
+        Step::Add(missing) => ChangeMembers::AddNodes(replicas(node, missing)?),
+        Step::Drop(left) => match free_to_leave(node, group.id, left).await {
+            left if left.is_empty() => return Ok(()),
+            left => ChangeMembers::RemoveNodes(ids(left)),
+        },
         Step::Voters(wanted) => {
             // Without a majority of the new voters, the change would stop the group.
-            if wanted.iter().filter(|id| view.lag.contains_key(id)).count() * 2 <= wanted.len() {
+            let heard = GroupView::of(&group.report().now()).lag;
+            if wanted.iter().filter(|id| heard.contains_key(id)).count() * 2 <= wanted.len() {
                 return Ok(());
             }
-            // A leader that takes its own vote causes an election. A transfer is faster.
-            let stays = |id: &NodeId| {
-                wanted.contains(id) && view.lag.contains_key(id) && node.health.may_lead(*id)
-            };
-            let staying = membership.voter_ids().map(NodeId).filter(stays).collect();
-            if own.is_some_and(|own| !wanted.contains(&own))
-                && let Some(to) = succession::best_connected(node, staying, Reach::Unknown).await
-            {
-                return transfer::hand_over(&node.env, group, to, Instant::now() + STEP).await;
-            }
             let wanted = ids(wanted);
-            let nodes = membership.nodes().map(|(id, replica)| (*id, replica.clone())).collect();
-            let allow_single_dc = metadata.allow_single_dc();
+            let nodes = stored.nodes().map(|(id, replica)| (*id, replica.clone())).collect();
+            let allow_single_dc = node.env.cluster.metadata.borrow().allow_single_dc();
             rule::check_sets(std::slice::from_ref(&wanted), &nodes, allow_single_dc)?;
             ChangeMembers::ReplaceAllVoters(wanted)
         }
     };
     tracing::info!(group = %group.id, ?step, "moving replicas");
     let guard: [Precondition<TypeConfig>; 1] =
-        [Precondition::LastMembershipLogId { last_membership_log_id: at }];
+        [Precondition::LastMembershipLogId { last_membership_log_id: *stored.log_id() }];
     if let Err(error) = group.raft.change_membership_if(change, true, guard).await {
         // Another change was first, or this node lost its leadership. The next check decides again.
         tracing::debug!(group = %group.id, %error, "the membership change was refused");
     }
     Ok(())
+}
+
+/// Those of these nodes that may leave a group now. A node leaves groups 0 and 1 last, because it needs them to lead and
+/// to serve the others.
+async fn free_to_leave(
+    node: &Inner,
+    group: GroupId,
+    mut ids: BTreeSet<NodeId>,
+) -> BTreeSet<NodeId> {
+    if !group.holds_wallets() {
+        let all = node.groups.memberships().await;
+        let has_left_later_groups = |id: &NodeId| {
+            let lacks = |(other, members): (&GroupId, &Membership)| {
+                *other <= group || members.get_node(&id.0).is_none()
+            };
+            all.as_ref().is_ok_and(|all| all.iter().all(lacks))
+        };
+        ids.retain(|id| node.env.cluster.is_excluded(*id) || has_left_later_groups(id));
+    }
+    ids
 }
 
 fn replicas(node: &Inner, ids: BTreeSet<NodeId>) -> Result<BTreeMap<u64, Replica>, String> {
@@ -221,11 +254,20 @@ fn replicas(node: &Inner, ids: BTreeSet<NodeId>) -> Result<BTreeMap<u64, Replica
     ids.into_iter().map(replica).collect()
 }
 
-/// Plans the placements, on the leader of group 0, when the registry requires new ones.
+/// The placements for these nodes, with the room that they have now.
+pub(super) fn placements<'a>(
+    node: &Inner,
+    nodes: impl IntoIterator<Item = &'a NodeInfo>,
+    metadata: &ClusterMetadata,
+) -> Result<BTreeMap<GroupId, Plan>, String> {
+    let capacities = Capacities::new(&node.spaces(), &node.group_sizes(), metadata);
+    spread::place_all(nodes, metadata, node.env.config.maintenance.replicas, capacities)
+}
+
+/// Plans the placements, on the leader of group 0, when the registry or the disks require new ones.
 async fn plan_placements(node: &Inner, metadata: &ClusterMetadata) -> Result<(), String> {
     let registry = node.env.cluster.registry.load_full();
-    let plans =
-        spread::place_all(registry.nodes(), metadata, node.env.config.maintenance.replicas)?;
+    let plans = placements(node, registry.nodes(), metadata)?;
     for ((group, present), wanted) in metadata.placements.iter().zip(plans.into_values()) {
         if wanted.voters == present.voters && wanted.learners == present.learners {
             continue;

@@ -1,20 +1,21 @@
-//! Placement of wallet groups and their leaders on subsets of the nodes, in a cluster of more than five.
+//! Placement of wallet groups on subsets of the nodes, in a cluster of more than five.
 //!
 //! A hash assigns wallets to groups, so groups are alike in size and write load, and nodes are balanced by their
 //! number of replicas. The replicas of a group are spread over the data centres as evenly as possible. They stay where
 //! they are unless another node has at least two fewer. Merged groups are empty, so they are balanced separately.
+//! Within a data centre, nodes with room come first ([`Capacities`]).
 
 use std::collections::BTreeMap;
 
 use store::formats::SPREAD_LEVEL;
 use store::rows::PlacementRow;
-use types::{GroupId, NodeId, NodeInfo, NodeState, Role, zero_loss};
+use types::{GroupId, NodeId, NodeInfo, NodeState, zero_loss};
 
+use crate::membership::capacity::{Capacities, Suitability};
 use crate::membership::metadata::ClusterMetadata;
 use crate::membership::plan::{self, Plan, VOTERS_MAX, choose};
-use crate::membership::registry::NodeRegistry;
 
-/// Number of replicas, or of leaderships, by node.
+/// Number of replicas by node.
 type Counts = BTreeMap<NodeId, usize>;
 
 /// Whether more nodes are in service than a group can have voters.
@@ -41,6 +42,7 @@ pub(crate) fn place_all<'a>(
     nodes: impl IntoIterator<Item = &'a NodeInfo>,
     metadata: &ClusterMetadata,
     replicas: usize,
+    mut capacities: Capacities,
 ) -> Result<BTreeMap<GroupId, Plan>, String> {
     let active: Vec<_> = nodes.into_iter().filter(|node| node.state == NodeState::Active).collect();
     let is_spread = applies(active.iter().copied(), metadata);
@@ -49,16 +51,31 @@ pub(crate) fn place_all<'a>(
     let mut plans = BTreeMap::new();
     // Group 0 is among these, so this fails unless the nodes can keep the rule or the cluster waives it.
     for (group, present) in everywhere {
-        let plan = plan::place(active.iter().copied(), &present.voters, metadata.allow_single_dc());
-        plans.insert(*group, plan?);
+        let mut ranked = active.clone();
+        let staying = rank(&mut ranked, *group, present, &mut capacities);
+        plans.insert(*group, plan::place(ranked, &staying, metadata.allow_single_dc())?);
+        active.iter().for_each(|node| capacities.add(node.id, *group));
     }
     if is_spread {
         let size = subset_size(&active, replicas);
         for groups in metadata.used_and_merged() {
-            plans.extend(place_evenly(active.clone(), groups, size));
+            plans.extend(place_evenly(active.clone(), groups, size, &mut capacities));
         }
     }
     Ok(plans)
+}
+
+/// Takes a group off its nodes, and sorts `nodes` by their room for it. Returns the voters that have room to stay.
+fn rank(
+    nodes: &mut [&NodeInfo],
+    group: GroupId,
+    present: &PlacementRow,
+    capacities: &mut Capacities,
+) -> Vec<NodeId> {
+    present.voters.iter().chain(&present.learners).for_each(|id| capacities.remove(*id, group));
+    let judge = |id: NodeId| capacities.judge(id, group, present.voters.contains(&id));
+    nodes.sort_by_key(|node| judge(node.id));
+    present.voters.iter().copied().filter(|id| judge(*id) == Suitability::Stays).collect()
 }
 
 /// Gives each of these groups `size` voters, and each node about as many of the groups.
@@ -66,6 +83,7 @@ fn place_evenly(
     mut active: Vec<&NodeInfo>,
     groups: Vec<(&GroupId, &PlacementRow)>,
     size: usize,
+    capacities: &mut Capacities,
 ) -> BTreeMap<GroupId, Plan> {
     let mut counts = Counts::new();
     for id in groups.iter().flat_map(|(_, present)| &present.voters) {
@@ -75,14 +93,16 @@ fn place_evenly(
     for (group, present) in groups {
         present.voters.iter().for_each(|id| *counts.entry(*id).or_default() -= 1);
         active.sort_by_key(|node| (count(&counts, node), node.id));
-        let voters = choose(&active, &present.voters, size);
+        let staying = rank(&mut active, *group, present, capacities);
+        let voters = choose(&active, &staying, size);
+        voters.iter().for_each(|node| capacities.add(node.id, *group));
         voters.iter().for_each(|node| *counts.entry(node.id).or_default() += 1);
         sets.insert(*group, voters);
     }
     // Ends, because each move lowers the sum of the squared counts.
     loop {
         active.sort_by_key(|node| (count(&counts, node), node.id));
-        let Some((from, to)) = move_replica(&mut sets, &active, &counts) else { break };
+        let Some((from, to)) = move_replica(&mut sets, &active, &counts, capacities) else { break };
         *counts.entry(from).or_default() -= 1;
         *counts.entry(to).or_default() += 1;
     }
@@ -125,59 +145,27 @@ fn move_replica<'a>(
     sets: &mut BTreeMap<GroupId, Vec<&'a NodeInfo>>,
     active: &[&'a NodeInfo],
     counts: &Counts,
+    capacities: &mut Capacities,
 ) -> Option<(NodeId, NodeId)> {
     let pairs = active.iter().rev().flat_map(|from| active.iter().map(move |to| (*from, *to)));
     for (from, to) in pairs
         .filter(|(from, to)| from.role == to.role && count(counts, from) >= count(counts, to) + 2)
     {
-        for voters in sets.values_mut() {
+        for (group, voters) in sets.iter_mut() {
             let find = |node: &NodeInfo| voters.iter().position(|voter| voter.id == node.id);
             let crowd = |node: &NodeInfo| voters.iter().filter(|voter| voter.dc == node.dc).count();
             if let (Some(at), None) = (find(from), find(to))
                 && (to.dc == from.dc || crowd(to) < crowd(from))
+                && capacities.judge(to.id, *group, false) == Suitability::Ample
             {
                 voters[at] = to;
+                capacities.remove(from.id, *group);
+                capacities.add(to.id, *group);
                 return Some((from.id, to.id));
             }
         }
     }
     None
-}
-
-/// The node that should lead each wallet group, so that all data nodes lead about as many.
-pub(crate) fn leaders(
-    registry: &NodeRegistry,
-    metadata: &ClusterMetadata,
-) -> BTreeMap<GroupId, NodeId> {
-    metadata.used_and_merged().iter().flat_map(|groups| lead_evenly(registry, groups)).collect()
-}
-
-fn lead_evenly(
-    registry: &NodeRegistry,
-    groups: &[(&GroupId, &PlacementRow)],
-) -> BTreeMap<GroupId, NodeId> {
-    let (mut leaders, mut counts) = (BTreeMap::new(), Counts::new());
-    let mut has_changed = true;
-    while std::mem::take(&mut has_changed) {
-        for &(group, placed) in groups {
-            let present = leaders.get(group).copied();
-            if let Some(present) = present {
-                *counts.entry(present).or_default() -= 1;
-            }
-            let able = placed
-                .voters
-                .iter()
-                .filter_map(|id| registry.get(*id))
-                .filter(|node| node.role == Role::Data);
-            if let Some(best) =
-                able.min_by_key(|node| (count(&counts, node), Some(node.id) != present))
-            {
-                *counts.entry(best.id).or_default() += 1;
-                has_changed |= leaders.insert(*group, best.id) != Some(best.id);
-            }
-        }
-    }
-    leaders
 }
 
 #[cfg(test)]

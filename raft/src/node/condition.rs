@@ -27,14 +27,10 @@ impl Node {
         self.inner.health.recent(id).is_some_and(|report| report.stalled)
     }
 
-    /// Whether a node stays above its disk reserve after `bytes` more. `None` without a recent report.
-    pub fn has_room(&self, id: NodeId, bytes: u64) -> Option<bool> {
-        self.inner.health.has_room(id, bytes)
-    }
-
     /// One line for each snapshot that this node sends, receives, or holds back for lack of room.
     pub fn snapshots(&self) -> Vec<String> {
-        self.inner.peers.transfers.describe()
+        let transfers = &self.inner.peers.transfers;
+        [transfers.describe(), transfers.waiting()].concat()
     }
 
     /// Whether this node has a diverged replica, or keeps the files of one.

@@ -17,6 +17,7 @@ use crate::disk::stall::StallDetector;
 use crate::fatal::FatalSignal;
 use crate::membership::cluster_view::ClusterView;
 use crate::metrics::NodeMetrics;
+use crate::room::space::Disks;
 use crate::state_machine::apply_threads::ApplyThreads;
 use crate::transport::host::Host;
 
@@ -25,6 +26,7 @@ pub(crate) struct Env {
     pub(crate) config: NodeConfig,
     pub(crate) engine: Arc<dyn Engine>,
     pub(crate) disk: Arc<StallDetector>,
+    pub(crate) disks: Disks,
     pub(crate) apply_threads: ApplyThreads,
     pub(crate) host: Arc<dyn Host>,
     pub(crate) tls: PeerTls,
@@ -37,8 +39,6 @@ pub(crate) struct Env {
 /// The background tasks of a node.
 #[derive(Default)]
 pub(crate) struct Tasks {
-    /// Set when the node refuses new proposals.
-    pub(crate) draining: CancellationToken,
     /// Set when all tasks must end.
     pub(crate) stopping: CancellationToken,
     pub(crate) tracker: TaskTracker,

@@ -40,12 +40,14 @@ pub(crate) struct Group {
     pub(crate) index: Arc<Index>,
     pub(crate) reads: Reads,
     pub(crate) installs: Installs,
-    /// When the last accepted heartbeat arrived.
-    pub(crate) last_heartbeat: Mutex<Option<Instant>>,
-    /// When this node last had or asked for the leadership, while it should lead the group.
-    pub(crate) last_led: Mutex<Option<Instant>>,
-    /// When this node, being cut off, last handed the group to a bridge.
-    pub(crate) last_bridged: Mutex<Option<Instant>>,
+    /// Since when this replica has refused to lead, and has heard no leader.
+    pub(crate) abstains_since: Mutex<Instant>,
+    /// Held during a hand-over. It has the time of the last one.
+    pub(crate) hand_over: tokio::sync::Mutex<Option<Instant>>,
+    /// Whether this replica led at the last check, and has not handed over since.
+    pub(crate) has_led: AtomicBool,
+    /// When an operator last chose this replica as the leader.
+    pub(crate) preferred_at: Mutex<Option<Instant>>,
     /// Set while the replica neither serves nor leads: see [`crate::node::heartbeats`].
     pub(crate) withdrawn: Arc<AtomicBool>,
     /// Set when the replica leaves this node, before its state is deleted.
@@ -109,6 +111,7 @@ impl Group {
             group: id,
             from: own.0,
             report: report.clone(),
+            log: shared.clone(),
             appended: log.appended(),
             append_deadline: timing.append_deadline(),
         };
@@ -137,9 +140,10 @@ impl Group {
             reads: Reads::new(source, seen, withdrawn.clone()),
             withdrawn,
             installs: Installs::default(),
-            last_heartbeat: Mutex::default(),
-            last_led: Mutex::default(),
-            last_bridged: Mutex::default(),
+            abstains_since: Mutex::new(Instant::now()),
+            hand_over: Default::default(),
+            has_led: AtomicBool::new(false),
+            preferred_at: Mutex::default(),
             stopped: CancellationToken::new(),
             index,
             state,
@@ -189,12 +193,6 @@ impl Group {
         let (applied, requests) = self.pinned(read).map_err(|error| error.to_string())?;
         let membership = meta(applied).map_err(|error| error.to_string())?.last_membership;
         Ok(GroupSummary { view: GroupView::of(&self.report().now()), membership, requests })
-    }
-
-    /// Records that a heartbeat that arrived at this time was accepted.
-    pub(crate) fn note_heartbeat(&self, at: Instant) {
-        let mut last = self.last_heartbeat.lock();
-        *last = (*last).max(Some(at));
     }
 
     /// Logs leader changes, and ends the node if the group stops by itself.

@@ -97,14 +97,15 @@ impl Groups {
         GroupId::FIRST_WALLET.0 + if published == 0 { assignment.wallet_groups } else { published }
     }
 
-    /// This node's replica of a group, unless it is still arriving, about to leave, damaged or withdrawn.
+    /// This node's replica of a group, unless it is still arriving, about to leave, damaged, withdrawn or on a full disk.
     pub(crate) fn local(&self, id: GroupId) -> Option<Arc<Group>> {
         let (group, own) = (self.get(id)?, self.env.cluster.id()?);
         let metadata = self.env.cluster.metadata.borrow().clone();
         let is_member = || group.report().now().membership_config.get_node(&own.0).is_some();
+        let is_able = || !group.state.condition.is_unfit() && !self.env.disks.own().is_full();
         let serves = !metadata.may_spread(id)
             || group.raft.is_leader()
-            || (!metadata.omits(id, own) && is_member() && !group.state.condition.is_unfit());
+            || (!metadata.omits(id, own) && is_member() && is_able());
         (serves && !group.is_withdrawn()).then_some(group)
     }
 

@@ -1,18 +1,14 @@
-//! Disk health, which nodes exchange once a second, and which nodes are therefore fit to lead.
-//!
-//! A node below its disk reserve, or with far slower syncs than its peers, hands its leaderships to a
-//! node that is fit. As a follower it slows down no other node. If no other node is fit, it continues to
-//! lead. A stalled node does not wait for a transfer: see [`crate::node::heartbeats`].
+//! The health and the space of disks, which nodes exchange once a second.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use futures::future::join_all;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
-use types::{NodeId, NodeInfo, NodeState, Role};
+use types::NodeId;
 
 use crate::disk::stall::{STALLED, VISIBLE};
 use crate::node::divergence::Divergence;
@@ -22,8 +18,10 @@ use crate::transport::peers::Peers;
 
 /// Interval between requests to the peers, and time limit for their answers.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// The same while this node waits for its disk.
+/// The same while this node waits for its disk, or a peer has little room.
 const URGENT: Duration = Duration::from_millis(250);
+/// Pushes could use this much room between two regular reports.
+const LITTLE_ROOM: u64 = 256 << 20;
 /// A disk that syncs faster than this is never slow.
 const SLOW_FLOOR: Duration = Duration::from_millis(50);
 /// How many times longer than its peers' syncs a slow disk's syncs take.
@@ -36,10 +34,6 @@ const CUT_OFF_CHECKS: u32 = 3;
 /// This node's own health, and the last reports of its peers.
 pub(crate) struct Health {
     peers: Arc<Peers>,
-    /// Whether the disk is below its reserve.
-    pub(crate) is_low: AtomicBool,
-    /// Free bytes above the reserve.
-    pub(crate) room: AtomicU64,
     pub(crate) divergence: Divergence,
     slow_checks: AtomicU32,
     /// Consecutive exchanges in which no majority has answered.
@@ -65,8 +59,6 @@ impl Health {
         Arc::new(Health {
             divergence: Divergence::load(peers.env.clone()),
             peers,
-            room: AtomicU64::new(0),
-            is_low: AtomicBool::new(false),
             slow_checks: AtomicU32::new(0),
             cut_off_checks: AtomicU32::new(0),
             reports: Mutex::default(),
@@ -76,7 +68,12 @@ impl Health {
     pub(crate) fn start(self: &Arc<Self>) {
         self.peers.env.tasks.repeat(INTERVAL, self.clone(), Health::exchange);
         self.peers.env.tasks.repeat(URGENT, self.clone(), |health| async move {
-            if health.peers.env.disk.waited() >= VISIBLE {
+            let is_tight = |(at, said): &(Instant, NodeHealth)| {
+                at.elapsed() < RECENT && said.room.is_some_and(|room| room < LITTLE_ROOM)
+            };
+            if health.peers.env.disk.waited() >= VISIBLE
+                || health.reports.lock().values().any(is_tight)
+            {
                 health.ask_all(URGENT).await;
             }
         });
@@ -86,8 +83,9 @@ impl Health {
     pub(crate) fn report(&self) -> NodeHealth {
         let env = &self.peers.env;
         let (median, stalled) = (env.metrics.log.times.median(), env.disk.is_stalled());
+        let space = env.disks.own();
         let disk = DiskHealth {
-            low: self.is_low.load(Ordering::Relaxed),
+            low: space.is_low(),
             slow: stalled || self.slow_checks.load(Ordering::Relaxed) >= SLOW_CHECKS,
             sync_us: median.map_or(0, |median| median.as_micros() as u64),
         };
@@ -96,7 +94,7 @@ impl Health {
             stalled,
             prompt: env.disk.is_prompt(),
             diverged: self.divergence.is_saved(),
-            room: Some(self.room.load(Ordering::Relaxed)),
+            room: Some(space.room()),
         }
     }
 
@@ -106,11 +104,6 @@ impl Health {
             return Some(self.report());
         }
         self.reports.lock().get(&id).filter(|(at, _)| at.elapsed() < RECENT).map(|(_, said)| *said)
-    }
-
-    /// Whether a node stays above its reserve after `bytes` more. `None` without a recent report.
-    pub(crate) fn has_room(&self, id: NodeId, bytes: u64) -> Option<bool> {
-        Some(self.recent(id)?.has_room(bytes))
     }
 
     /// Whether a peer's disk is known to answer at once. During a stall, early reports do not count: the peer may have
@@ -165,33 +158,14 @@ impl Health {
         completes_majority(&Vec::from_iter(others.iter().map(|node| self.hears(node.id))))
     }
 
-    /// Whether a node is active, and [able to lead](Self::can_lead).
-    pub(crate) fn may_lead(&self, id: NodeId) -> bool {
-        let node = self.peers.env.cluster.node(id);
-        node.is_some_and(|node| node.state == NodeState::Active) && self.can_lead(id)
-    }
-
-    /// Whether a node stores data, has not diverged, and its disk has space and is fast enough. Goes by the last
-    /// report; the caller checks that the node still answers.
-    pub(crate) fn can_lead(&self, id: NodeId) -> bool {
-        let cluster = &self.peers.env.cluster;
-        let report = match cluster.id() {
-            Some(own) if own == id => self.report(),
-            _ => self.reports.lock().get(&id).map_or_else(NodeHealth::default, |(_, said)| *said),
-        };
-        let is_able = |node: NodeInfo| node.state.counts() && node.role == Role::Data;
-        cluster.node(id).is_some_and(is_able)
-            && !report.disk.low
-            && !report.disk.slow
-            && !report.diverged
-    }
-
     /// Asks a node for a new report. Returns whether it answered.
     pub(crate) async fn ask(&self, id: NodeId, deadline: Duration) -> bool {
         if Some(id) == self.peers.env.cluster.id() {
             return true;
         }
-        let Some(report) = self.peers.health(id, deadline).await else { return false };
+        let (report, _) =
+            tokio::join!(self.peers.health(id, deadline), self.peers.space(id, deadline));
+        let Some(report) = report else { return false };
         self.reports.lock().insert(id, (Instant::now(), report));
         true
     }

@@ -12,26 +12,24 @@ use std::sync::atomic::Ordering;
 
 use futures::FutureExt;
 use tokio::task::coop::unconstrained;
+use tokio::time::Instant;
 
+use crate::leadership::{fitness, rule::Fitness};
 use crate::membership::rule::is_majority;
-use crate::membership::succession::successor;
 use crate::node::group::Group;
 use crate::node::{Inner, slow_election};
+
+/// Outages after which the other voters have shown that they cannot elect one of themselves.
+const OUTAGES: u32 = 5;
 
 pub(crate) fn start(node: &Arc<Inner>) {
     let heartbeat = node.env.config.timing.heartbeat();
     node.env.tasks.repeat(heartbeat, node.clone(), |node| {
-        let Inner { env, groups, health, abstention, .. } = &*node;
-        for group in groups.all().values() {
-            let config = group.raft.runtime_config();
-            let withdraws = must_withdraw(&node, group);
-            let begins = !group.withdrawn.swap(withdraws, Ordering::Relaxed) && withdraws;
-            if begins && let Some(to) = successor(health, group) {
-                tracing::warn!(group = %group.id, %to, "handing over: this replica cannot serve");
-                let _ = unconstrained(group.raft.trigger().transfer_leader(to.0)).now_or_never();
-            }
-            let is_able = !withdraws && !slow_election::is_pending(&group.log, &env.config.timing);
-            let campaigns = is_able && abstention.may_campaign(group, &env.config.timing);
+        let refuses = fitness::of_node(&node) == Fitness::Refuses;
+        for group in node.groups.all().values() {
+            group.withdrawn.store(must_withdraw(&node, group), Ordering::Relaxed);
+            let (config, campaigns) =
+                (group.raft.runtime_config(), may_campaign(&node, group, refuses));
             // Each call wakes the group.
             if config.is_elect_enabled() != campaigns {
                 config.elect(campaigns);
@@ -53,4 +51,15 @@ fn must_withdraw(node: &Inner, group: &Group) -> bool {
     };
     node.health.divergence.has(group.id)
         || (node.env.disk.is_stalled() && (group.is_withdrawn() || others_are_better()))
+}
+
+/// A node that refuses to lead campaigns only after a long time without a leader. Raft elects only a node that has all
+/// committed entries, and after a second fault this may be the only one.
+fn may_campaign(node: &Inner, group: &Group, refuses: bool) -> bool {
+    let (timing, mut since) = (&node.env.config.timing, group.abstains_since.lock());
+    if !refuses {
+        *since = Instant::now();
+    }
+    let abstains = refuses && since.elapsed() < timing.outage_max() * OUTAGES;
+    !(abstains || group.is_withdrawn() || slow_election::is_pending(&group.log, timing))
 }

@@ -9,24 +9,23 @@ use tokio::time::{Instant, timeout_at};
 use crate::disk::run_blocking;
 use crate::error::with_causes;
 use crate::fatal::End;
+use crate::leadership::hand_over::hand_over;
+use crate::leadership::rule::{Fitness, Preference};
 use crate::log::writer::Job;
-use crate::membership::succession::successor;
-use crate::membership::transfer::{hand_over, majority_lost};
 use crate::node::{Inner, Node};
 
 /// Time limit for the steps after the leadership transfers.
 const END: Duration = Duration::from_secs(10);
 
 impl Node {
-    /// Stops the node. It refuses new proposals and transfers its leaderships, until `deadline` or until too
-    /// few voters are left to elect another leader. Then it ends all tasks and syncs the disk. Safe to call
-    /// more than once.
+    /// Stops the node. It hands over its leaderships, until `deadline` or until no other voter can take them. Then it
+    /// ends all tasks and syncs the disk. Safe to call more than once.
     pub fn shutdown(&self, deadline: Duration) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             let Inner { env, groups, .. } = &*self.inner;
-            env.tasks.draining.cancel();
+            self.limit_fitness(|| Fitness::Refuses);
             if !deadline.is_zero() && env.fatal.raised().is_none() {
-                hand_over_all(&self.inner, Instant::now() + deadline).await;
+                let _ = timeout_at(Instant::now() + deadline, hand_over_all(&self.inner)).await;
             }
             env.tasks.stopping.cancel();
             let until = Instant::now() + END;
@@ -59,22 +58,13 @@ impl Node {
     }
 }
 
-async fn hand_over_all(node: &Inner, until: Instant) {
+async fn hand_over_all(node: &Inner) {
     let groups = node.groups.all();
     let transfers = groups.values().map(|group| async move {
-        let Some(to) = successor(&node.health, group) else { return Ok(()) };
-        tokio::select! {
-            outcome = hand_over(&node.env, group, to, until) => outcome,
-            () = majority_lost(&node.peers, group) => {
-                let reason = "too few voters answer to elect another leader";
-                tracing::info!(group = %group.id, reason, "stopping without a leadership transfer");
-                Ok(())
-            }
+        while hand_over(node, group, Preference::Leader).await {}
+        if group.raft.is_leader() {
+            tracing::info!(group = %group.id, "stopping without a leadership transfer");
         }
     });
-    for outcome in join_all(transfers).await {
-        if let Err(reason) = outcome {
-            tracing::warn!(reason, "leadership transfer failed");
-        }
-    }
+    join_all(transfers).await;
 }

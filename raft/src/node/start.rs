@@ -8,6 +8,7 @@ use arc_swap::ArcSwapOption;
 use futures::future::BoxFuture;
 use net::PeerTls;
 use net::metrics::Registry;
+use parking_lot::Mutex;
 use store::{Damage, Engine};
 
 use crate::config::NodeConfig;
@@ -16,6 +17,7 @@ use crate::disk::stall::StallDetector;
 use crate::error::{StartError, with_causes};
 use crate::fatal::{End, FatalSignal};
 use crate::force_quorum::record::{self, ForcedQuorum};
+use crate::leadership::rule::Fitness;
 use crate::log::open::{LogError, open_watermarks};
 use crate::log::watermarks::DurableWatermarks;
 use crate::log::writer::LogQueue;
@@ -25,7 +27,6 @@ use crate::membership::discovery::Discovery;
 use crate::membership::registry::NodeRegistry;
 use crate::membership::{level, registration, rejoin};
 use crate::metrics::NodeMetrics;
-use crate::node::abstention::Abstention;
 use crate::node::env::{Env, Tasks};
 use crate::node::groups::Groups;
 use crate::node::health::Health;
@@ -143,6 +144,7 @@ fn open(
         config,
         engine,
         disk,
+        disks: Default::default(),
         apply_threads,
         host,
         tls,
@@ -155,7 +157,8 @@ fn open(
     Ok(Inner {
         groups: Groups::new(peers.clone(), queue, writer, watermarks),
         health: Health::new(peers.clone()),
-        abstention: Abstention::default(),
+        fitness_limit: Mutex::new(Box::new(|| Fitness::Fit)),
+        balance: Mutex::default(),
         discovery: Discovery::new(peers.clone()),
         repairs: RepairState {
             quarantine: quarantine.map_or_else(OnceLock::new, OnceLock::from),

@@ -13,7 +13,7 @@ use crate::node::outbox;
 use crate::node::{Inner, follow_system, heartbeats};
 use crate::repair::fetch_state::is_needed;
 use crate::repair::{clean_up, replica};
-use crate::{maintenance, slots};
+use crate::{leadership, maintenance, slots};
 
 /// Starts the groups of this node. A wallet group that has lost its state follows when [`replicas`] has fetched it.
 pub(crate) async fn start_groups(
@@ -32,6 +32,7 @@ pub(crate) async fn start_groups(
     replicas::start(node, assignment.node, assignment.groups());
     new_groups::start(node);
     heartbeats::start(node);
+    leadership::monitor::start(node);
     follow_system::start(node);
     reconcile::start(node);
     outbox::start(node);

@@ -37,8 +37,6 @@ pub struct NodeStatus {
     pub repair: Option<String>,
     /// Whether free disk space is below the reserve.
     pub disk_is_low: bool,
-    /// Replica changes that a group's leader wants to make and cannot, with the reason.
-    pub stuck: BTreeMap<GroupId, String>,
 }
 
 /// Status of one group, from its leader, or from this replica if the leader does not answer.

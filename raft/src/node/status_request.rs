@@ -107,7 +107,6 @@ impl Node {
                 zero_loss,
                 repair: node.repairs.describe(),
                 disk_is_low: self.disk_is_low(),
-                stuck: node.groups.blocked.lock().clone(),
                 groups,
             }
         })

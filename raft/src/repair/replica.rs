@@ -21,7 +21,6 @@ use tokio::time::{Instant, sleep, timeout};
 use types::NodeInfo;
 
 use crate::disk::run_blocking;
-use crate::membership::transfer::hand_over;
 use crate::node::Inner;
 use crate::node::group::Group;
 use crate::repair::fetch_state::{Failure, download};
@@ -119,10 +118,6 @@ impl Repair<'_> {
                 return self.fill(donor.offer.patch).await;
             }
             donors.push(donor);
-        }
-        if state.condition.is_unfit() {
-            let is_fitter = |donor: &&Donor| donor.offer.applied > own;
-            self.hand_over(donors.iter().filter(is_fitter)).await;
         }
         for first in 0..donors.len() {
             let mut patch = Patch::default();
@@ -232,9 +227,6 @@ impl Repair<'_> {
         let turn = node.repairs.heavy_work.lock().await;
         // A copy of the same rows would fail on the same entry.
         let ahead = u64::from(gaps.is_empty() && !group.state.condition.differs());
-        if ahead == 0 {
-            self.hand_over([donor].into_iter()).await;
-        }
         let hold = group.state.condition.hold();
         let replaced = async {
             let begun = group
@@ -266,20 +258,6 @@ impl Repair<'_> {
         drop(hold);
         group.state.resume().await?;
         outcome
-    }
-
-    /// Gives the leadership, if this replica has it, to the donor that is furthest ahead.
-    async fn hand_over(&self, donors: impl Iterator<Item = &Donor>) {
-        let Repair { node, group, .. } = *self;
-        let may_lead = |donor: &&Donor| {
-            node.health.may_lead(donor.peer.id)
-                && group.raft.voter_ids().any(|id| id == donor.peer.id.0)
-        };
-        if let Some(to) = donors.filter(may_lead).max_by_key(|donor| donor.offer.applied) {
-            let until = Instant::now() + node.env.config.timing.outage_max();
-            // The next attempt tries again.
-            let _ = hand_over(&node.env, group, to.peer.id, until).await;
-        }
     }
 
     async fn set_unverified(&self, is_set: bool) -> io::Result<()> {

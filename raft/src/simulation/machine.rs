@@ -315,7 +315,6 @@ fn leadership(seen: &Metrics) -> Option<LeaderId> {
 
 /// Stops the remaining tasks of a dead node.
 fn stop_tasks(node: Node) {
-    node.inner.env.tasks.draining.cancel();
     node.inner.env.tasks.stopping.cancel();
     tokio::spawn(async move {
         let groups = node.inner.groups.all();

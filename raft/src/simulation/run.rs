@@ -111,13 +111,13 @@ impl World {
     }
 
     /// Starts all nodes and bootstraps the cluster.
-    pub(super) async fn begin(&self) {
+    pub(super) async fn begin(&self, wallet_groups: u32) {
         for machine in &self.machines {
             machine.start().await;
         }
         let new = NewCluster {
             peers: (1..=self.first).map(address).collect(),
-            wallet_groups: 1,
+            wallet_groups,
             regions: vec![0],
             allow_single_dc: false,
             policy: Policy::default(),
@@ -275,7 +275,7 @@ pub(super) fn run(seed: u64, fault_time: Duration) -> Outcome {
         let world = World::with_spares(seed, nodes, spares);
         let stage = world.stage.clone();
         world.monitor();
-        world.begin().await;
+        world.begin(1).await;
         let (clients, nemesis) = (
             Clients::new(&world.machines, &stage),
             Nemesis::new(&world.machines, &world.network, &stage),

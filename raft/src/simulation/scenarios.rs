@@ -24,6 +24,7 @@ mod deposers;
 mod elections;
 mod found;
 mod idle;
+mod leadership;
 
 /// The event counter for segments that a scenario's cut holds back.
 const CUT: &str = "segments held by a scenario";
@@ -75,7 +76,7 @@ impl Scenario {
     async fn new(seed: u64, nodes: u64, spares: u64) -> Scenario {
         let world = World::with_spares(seed, nodes, spares);
         world.monitor();
-        world.begin().await;
+        world.begin(1).await;
         let clients = Clients::new(&world.machines, &world.stage);
         let scenario =
             Scenario { seed, world, clients, wallet: new_wallet(0), requests: AtomicU64::new(0) };

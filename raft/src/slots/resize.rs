@@ -6,7 +6,7 @@
 //!
 //! A cluster without wallets never grows by itself, because it may be waiting for a restore.
 //!
-//! Growth and each further move wait during a pause, and while a disk lacks room. A move that has begun always ends.
+//! Growth and each further move wait during a pause, and while a receiver lacks room. A move that has begun always ends.
 
 use std::error::Error;
 use std::sync::Arc;
@@ -75,7 +75,7 @@ impl Node {
                 self.inner.env.check_unpaused()?;
                 match next_move(map, target).filter(|_| target <= known.wallet_groups()) {
                     Some((slot, to)) => moves::check_room(&self.inner, slot, to).await,
-                    None => self.inner.check_room(GroupId::SYSTEM, 0),
+                    None => Ok(()),
                 }
             };
             let waiting = match timeout(PAUSE, check).await {
@@ -126,20 +126,16 @@ async fn grow(node: &Inner) -> Result<(), ClusterError> {
         let (needed, bytes) = needed_groups(&node.groups).await?;
         if needed > present {
             node.env.check_unpaused()?;
-            node.check_room(GroupId::SYSTEM, copied_per_node(&known, bytes, present, needed))?;
+            // In a large cluster, the new groups go to nodes with room, and each move checks its receivers.
+            if !spread::applies(node.env.cluster.registry.load().nodes(), &known) {
+                // The old rows take their space until they are compacted.
+                let copied = bytes / u64::from(needed) * u64::from(needed - present);
+                node.check_room(GroupId::FIRST_WALLET, copied)?;
+            }
             set_target(&node.groups, &known, Some(needed)).await?;
         }
     }
     Ok(())
-}
-
-/// The bytes that a growth copies to each node. The old rows take their space until they are compacted.
-fn copied_per_node(known: &ClusterMetadata, bytes: u64, present: u32, needed: u32) -> u64 {
-    let [replicas, nodes] = [GroupId::FIRST_WALLET, GroupId::SYSTEM].map(|group| {
-        let placed = known.placements.get(&group);
-        placed.map_or(0, |placed| placed.voters.len() + placed.learners.len()).max(1) as u64
-    });
-    (bytes / u64::from(needed) * u64::from(needed - present) / nodes).saturating_mul(replicas)
 }
 
 /// The number of groups that the cluster needs, and the bytes of its wallets. Fails during a restore.
@@ -226,7 +222,6 @@ async fn step(node: &Inner, hold: &mut Hold) -> Result<(), Box<dyn Error + Send 
     };
     if target > cluster.wallet_groups {
         node.env.check_unpaused()?;
-        node.check_room(GroupId::SYSTEM, 0)?;
         return Ok(new_groups::plan(node, target).await?);
     }
     let Some((slot, to)) = next_move(map, target) else {

@@ -47,7 +47,7 @@ pub(super) async fn of_slot(groups: &Groups, slot: Slot) -> Option<u64> {
 }
 
 /// Any group, from this node's replica or else from the leader.
-pub(super) async fn of_group(groups: &Groups, id: GroupId) -> Result<u64, String> {
+pub(crate) async fn of_group(groups: &Groups, id: GroupId) -> Result<u64, String> {
     if let Some(group) = groups.local(id) {
         return of_replica(&groups.env, &group).await;
     }

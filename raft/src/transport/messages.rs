@@ -11,15 +11,17 @@ use openraft::raft::{
     VoteRequest, VoteResponse,
 };
 use store::{Reply, StateDigest};
-use types::NodeId;
 use types::layout::{FormatError, Problem, Reader, Writer, strictly_ascending};
+use types::{GroupId, NodeId};
 
 use crate::error::ProposeError;
+use crate::leadership::rule;
 use crate::log::entry::{OVERHEAD, decode_payload, encode_payload, weight};
 use crate::node::status::{GroupSummary, GroupView};
 use crate::raft_types::{
     Entry, LogId, SnapshotMeta, StoredMembership, TypeConfig, Vote, log_id, position,
 };
+use crate::room::space;
 use crate::state_machine::checkpoints::Checkpoints;
 use crate::wire::{Format, VERSION, bounds, decode, encode, list, versioned};
 
@@ -53,13 +55,19 @@ pub(crate) enum ControlKind {
     NodeHealth = 13,
     /// Asks for the digest of a slot's rows.
     SlotDigest = 14,
-    /// Asks whether the node hears most of the cluster, and would accept a leadership.
+    /// Asks whether the node hears most of the cluster, and would accept a leadership. Only for earlier programs.
     Connected = 15,
+    /// Asks how fit the replica is to lead.
+    Fitness = 16,
+    /// Tells a replica that an operator wants it to lead.
+    Prefer = 17,
+    /// Asks for the space on the node's disk.
+    Space = 18,
 }
 
 impl ControlKind {
     /// All kinds, in the order of their numbers.
-    pub(crate) const ALL: [ControlKind; 15] = {
+    pub(crate) const ALL: [ControlKind; 18] = {
         use ControlKind::*;
         [
             Vote,
@@ -77,6 +85,9 @@ impl ControlKind {
             NodeHealth,
             SlotDigest,
             Connected,
+            Fitness,
+            Prefer,
+            Space,
         ]
     };
 
@@ -124,10 +135,14 @@ pub(crate) struct NodeHealth {
     pub(crate) room: Option<u64>,
 }
 
-impl NodeHealth {
-    pub(crate) fn has_room(&self, bytes: u64) -> bool {
-        !self.disk.low && self.room.is_none_or(|room| room >= bytes)
-    }
+/// A replica's answer to [`ControlKind::Fitness`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct FitnessReport {
+    pub(crate) fitness: rule::Fitness,
+    /// How long its node has been fit.
+    pub(crate) fit_for_ms: u64,
+    /// The wallet groups that its node leads.
+    pub(crate) leaderships: u64,
 }
 
 /// A node's answer to [`ControlKind::Connected`].
@@ -319,6 +334,27 @@ message!("digest", StateDigest, |digest, writer| writer.bytes(digest.to_bytes())
 });
 message!("summary of a group", GroupSummary { view, membership, requests });
 message!("candidacy", Candidacy { hears_majority, accepts_leadership });
+message!("fitness", rule::Fitness, |fitness, writer| writer.u8(*fitness as u8), |reader| {
+    let known = rule::Fitness::ALL.get(usize::from(reader.u8("fitness")?)).copied();
+    known.ok_or_else(|| reader.error(Problem::Value { field: "fitness", allowed: "0 to 6" }))?
+});
+message!("report of fitness", FitnessReport { fitness, fit_for_ms, leaderships });
+message!(
+    "space",
+    space::Space,
+    |space, writer| {
+        let writer = writer.u64(space.free).u64(space.reserve).u16(space.groups.len() as u16);
+        space.groups.iter().fold(writer, |writer, (group, bytes)| writer.u32(group.0).u64(*bytes))
+    },
+    |reader| {
+        let (free, reserve) = (reader.u64("free bytes")?, reader.u64("reserve")?);
+        let groups = list(reader, "number of groups", |reader| {
+            Ok((GroupId(reader.u32("group")?), reader.u64("size")?))
+        })?;
+        strictly_ascending(Self::NAME, "groups", groups.iter().map(|(group, _)| group))?;
+        space::Space { free, reserve, groups: groups.into_iter().collect() }
+    }
+);
 message!("health", DiskHealth { low, slow, sync_us });
 message!("room", Option<u64>, |room, writer| writer.u64(room.unwrap_or(0)), |reader| Some(
     reader.u64("room")?

@@ -1,9 +1,9 @@
 //! openraft's network interface to one peer: chooses the connection for each request and maps failures.
 //!
-//! `Unreachable` makes openraft back off, so it is returned only if the peer cannot be reached or no longer
-//! counts. After a refusal or a timeout, openraft retries soon.
+//! `Unreachable` makes openraft back off, so it is returned only if the peer cannot be reached, is full or no
+//! longer counts. After a refusal or a timeout, openraft retries soon.
 
-use std::future::Future;
+use std::future::{Future, ready};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -23,6 +23,7 @@ use openraft::{OptionalSend, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
 use tokio::sync::watch;
 use types::{GroupId, NodeId};
 
+use crate::log::open::SharedLog;
 use crate::node::report::Report;
 use crate::raft_types::{LeaderId, LogId, Replica, TypeConfig, Vote};
 use crate::state_machine::snapshot::{Snapshot, SnapshotData};
@@ -42,6 +43,7 @@ pub(crate) struct NetworkFactory {
     pub(crate) from: u64,
     /// Set once the group runs.
     pub(crate) report: Arc<OnceLock<Report>>,
+    pub(crate) log: Arc<SharedLog>,
     /// The last entry that this node has appended to the group's log.
     pub(crate) appended: watch::Receiver<Option<LogId>>,
     /// Deadline for the answer to an append.
@@ -52,7 +54,7 @@ pub(crate) struct NetworkFactory {
 pub(crate) struct Network {
     peers: Arc<Peers>,
     ends: SessionRoute,
-    report: Arc<OnceLock<Report>>,
+    room: RoomCheck,
     appended: watch::Receiver<Option<LogId>>,
     append_deadline: Duration,
     heartbeat: bool,
@@ -63,7 +65,12 @@ impl NetworkFactory {
         Network {
             peers: self.peers.clone(),
             ends: SessionRoute { group: self.group, from: self.from, to: target },
-            report: self.report.clone(),
+            room: RoomCheck {
+                peers: self.peers.clone(),
+                report: self.report.clone(),
+                log: self.log.clone(),
+                to: NodeId(target),
+            },
             appended: self.appended.clone(),
             append_deadline: self.append_deadline,
             heartbeat,
@@ -135,25 +142,22 @@ impl Network {
         vote: Vote,
         snapshot: Snapshot,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
-        let (peers, group, to) = (&*self.peers, self.ends.group, NodeId(self.ends.to));
+        let (peers, group, room) = (&*self.peers, self.ends.group, &self.room);
         let failed = |reason| StreamingError::Unreachable(Unreachable::from_string(reason));
-        let room = RoomCheck { peers, report: &self.report, group, to };
         let (size, name) = (room.size().await, &peer.node.name);
-        if room.allows(size).await.ok_or_else(|| failed("the node does not report its room"))? {
+        let fits = room.check_snapshot(size).await;
+        if fits.ok_or_else(|| failed("the node does not report its room"))?.is_ok() {
             let progress = peers.transfers.begin(format!("sending group {group} to {name}"), size);
             tokio::select! {
                 biased;
                 sent = snapshot::send(peers, peer, self.ends, vote, snapshot, &progress) => return sent,
-                () = room.until(0, false) => {}
+                () = room.exhausted() => {}
             }
         } else {
             // It pins old files, and delays purges.
             drop(snapshot);
         }
-        let title = format!("a snapshot of group {group} waits for room on {name}");
-        tracing::warn!(size_mib = size >> 20, "{title}; free some space there");
-        let _waiting = peers.transfers.begin(title, size);
-        room.until(size, true).await;
+        room.await_room().await;
         Err(failed("the node had no room"))
     }
 
@@ -207,6 +211,13 @@ impl RaftNetworkV2<TypeConfig> for Network {
         }
         Box::pin(async move {
             let peer = self.peer().map_err(RPCError::Unreachable)?;
+            let room = self.room.clone();
+            if !room.allows_entries() {
+                return Err(RPCError::Unreachable(Unreachable::from_string(
+                    "the node's disk is full",
+                )));
+            }
+            let input = input.take_while(move |_| ready(room.allows_entries()));
             let log = peer.log.get(option.soft_ttl()).await;
             let log =
                 log.map_err(|reason| RPCError::Unreachable(Unreachable::from_string(reason)))?;

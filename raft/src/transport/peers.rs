@@ -12,6 +12,7 @@ use types::{GroupId, NodeId, NodeInfo};
 
 use crate::disk::stall::PROMPT;
 use crate::node::env::Env;
+use crate::room::space::Space;
 use crate::transport::acknowledged::Acknowledged;
 use crate::transport::connector::Connector;
 use crate::transport::control::{CallError, Control};
@@ -142,6 +143,20 @@ impl Peers {
             self.ask(id, GroupId::SYSTEM, ControlKind::Health, deadline).await.ok()?;
         let prompt = Duration::from_micros(disk.sync_us) < PROMPT;
         Some(NodeHealth { disk, prompt, ..NodeHealth::default() })
+    }
+
+    /// Asks a peer for the space on its disk, and remembers the answer.
+    pub(crate) async fn space(&self, id: NodeId, deadline: Duration) -> Option<Arc<Space>> {
+        let space =
+            Arc::new(match self.ask(id, GroupId::SYSTEM, ControlKind::Space, deadline).await {
+                Err(CallError::Refused(_)) => {
+                    let health = self.health(id, deadline).await?;
+                    Space::of_older_program(health.disk.low, health.room)
+                }
+                answer => answer.ok()?,
+            });
+        self.env.disks.note_peer(id, space.clone());
+        Some(space)
     }
 
     /// Sends a control request without a body, and decodes the answer.

@@ -1,66 +1,87 @@
-//! Keeps snapshots out of a peer's disk reserve, unless the group has no majority without that peer.
+//! Holds back entries and snapshots for which a peer has no room.
 //!
 //! The peer keeps its old state until the new one is complete, so it needs room for the whole snapshot. The size is an
 //! estimate, and other leaders send too. Therefore the check is repeated during the transfer.
 
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use store::Reader;
 use tokio::time::sleep;
-use types::{GroupId, NodeId};
+use types::NodeId;
 
 use crate::disk::run_blocking;
-use crate::membership::rule::is_majority;
+use crate::log::open::SharedLog;
 use crate::node::report::Report;
-use crate::node::status::GroupView;
+use crate::room::replication::may_use_reserve;
 use crate::transport::peers::Peers;
 
 /// Interval between checks.
 const INTERVAL: Duration = Duration::from_millis(500);
 
-pub(super) struct RoomCheck<'a> {
-    pub(super) peers: &'a Peers,
-    pub(super) report: &'a OnceLock<Report>,
-    pub(super) group: GroupId,
+#[derive(Clone)]
+pub(super) struct RoomCheck {
+    pub(super) peers: Arc<Peers>,
+    pub(super) report: Arc<OnceLock<Report>>,
+    pub(super) log: Arc<SharedLog>,
     pub(super) to: NodeId,
 }
 
-impl RoomCheck<'_> {
+impl RoomCheck {
+    /// Whether the peer may get the entries that it lacks. It stores them twice, in its log and in its state.
+    pub(super) fn allows_entries(&self) -> bool {
+        let env = &self.peers.env;
+        if !self.log.group.holds_wallets() || env.disks.peer(self.to).is_none_or(|it| !it.is_full())
+        {
+            return true;
+        }
+        let Some(leader) = self.report.get().map(|report| report.now().clone()) else {
+            return true;
+        };
+        let matched = leader.replication.as_ref().and_then(|all| *all.get(&self.to.0)?);
+        // A new leader first has to find the end of the peer's log.
+        let lacks = matched.map_or(0, |last| {
+            self.log.bytes().saturating_sub(self.log.bytes_below(last.index + 1))
+        });
+        may_use_reserve(env, &leader, self.to, lacks.saturating_mul(2))
+    }
+
     /// An estimate of the snapshot's bytes. The transfer itself reports a state that cannot be read.
     pub(super) async fn size(&self) -> u64 {
-        let (engine, group) = (self.peers.env.engine.clone(), self.group);
+        let (engine, group) = (self.peers.env.engine.clone(), self.log.group);
         let size = run_blocking(engine.blocks(), move || Reader::open(&*engine, group)?.size());
         size.await.ok().and_then(Result::ok).unwrap_or(0)
     }
 
-    /// Whether the peer may get `bytes` more. `None` if it does not answer.
-    pub(super) async fn allows(&self, bytes: u64) -> Option<bool> {
-        if self.is_needed() {
-            return Some(true);
-        }
-        let deadline = self.peers.env.config.timing.append_deadline();
-        Some(self.peers.health(self.to, deadline).await?.has_room(bytes))
-    }
-
-    /// Waits until [`RoomCheck::allows`] gives this answer.
-    pub(super) async fn until(&self, bytes: u64, is_allowed: bool) {
-        loop {
-            sleep(INTERVAL).await;
-            if self.allows(bytes).await == Some(is_allowed) {
-                return;
+    /// Checks that the peer may get `bytes` more of a snapshot. `None` if it does not answer.
+    pub(super) async fn check_snapshot(&self, bytes: u64) -> Option<Result<(), String>> {
+        let env = &self.peers.env;
+        let space = self.peers.space(self.to, env.config.timing.append_deadline()).await?;
+        let (name, group) = (env.cluster.node(self.to)?.name, self.log.group);
+        Some(match space.shortage(&name, bytes) {
+            Some(shortage) if !may_use_reserve(env, &self.report.get()?.now(), self.to, bytes) => {
+                Err(format!("a snapshot of group {group} waits for room on {name}: {shortage}"))
             }
+            _ => Ok(()),
+        })
+    }
+
+    /// Returns when a running transfer has reached the peer's reserve.
+    pub(super) async fn exhausted(&self) {
+        sleep(INTERVAL).await;
+        while !matches!(self.check_snapshot(0).await, Some(Err(_))) {
+            sleep(INTERVAL).await;
         }
     }
 
-    /// Whether the peer votes, and too few other voters answer and can catch up from the log.
-    fn is_needed(&self) -> bool {
-        let Some(seen) = self.report.get().map(Report::now) else { return false };
-        let (membership, heard) = (seen.membership_config.membership(), GroupView::of(&seen).lag);
-        let follows = |id: NodeId| {
-            let matched = seen.replication.as_ref().and_then(|all| *all.get(&id.0)?);
-            id != self.to && heard.contains_key(&id) && matched >= seen.purged
-        };
-        membership.voter_ids().any(|id| id == self.to.0) && !is_majority(membership, follows)
+    /// Waits while the peer lacks room for the snapshot, and shows that in the status.
+    pub(super) async fn await_room(&self) {
+        let mut listed = None;
+        while let Some(Err(reason)) = self.check_snapshot(self.size().await).await {
+            if listed.replace(self.peers.transfers.wait(&reason)).is_none() {
+                tracing::warn!("{reason}");
+            }
+            sleep(INTERVAL).await;
+        }
     }
 }

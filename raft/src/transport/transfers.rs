@@ -7,7 +7,10 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 #[derive(Default)]
-pub(crate) struct Transfers(Mutex<Vec<Weak<Progress>>>);
+pub(crate) struct Transfers {
+    running: Mutex<Vec<Weak<Progress>>>,
+    waiting: Mutex<Vec<Weak<str>>>,
+}
 
 /// One transfer. It is listed until it is dropped.
 #[derive(Default)]
@@ -27,14 +30,26 @@ impl Transfers {
             total,
             began: Some(Instant::now()),
         });
-        let mut all = self.0.lock();
+        let mut all = self.running.lock();
         all.retain(|other| other.strong_count() > 0);
         all.push(Arc::downgrade(&progress));
         progress
     }
 
+    /// Lists the reason why a snapshot waits, until the result is dropped.
+    pub(crate) fn wait(&self, reason: &str) -> Arc<str> {
+        let (reason, mut all) = (Arc::from(reason), self.waiting.lock());
+        all.retain(|other| other.strong_count() > 0);
+        all.push(Arc::downgrade(&reason));
+        reason
+    }
+
+    pub(crate) fn waiting(&self) -> Vec<String> {
+        self.waiting.lock().iter().filter_map(|one| Some(one.upgrade()?.to_string())).collect()
+    }
+
     pub(crate) fn describe(&self) -> Vec<String> {
-        self.0.lock().iter().filter_map(|one| Some(one.upgrade()?.describe())).collect()
+        self.running.lock().iter().filter_map(|one| Some(one.upgrade()?.describe())).collect()
     }
 }
 

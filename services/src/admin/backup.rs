@@ -157,6 +157,7 @@ impl AdminService {
         if rows.len() > ROWS_MAX + FRAME_MAX {
             return Err(ServiceError::TooLarge("send fewer rows in one step".to_owned()));
         }
+        self.cx.check_room(group)?;
         // The group refuses malformed rows.
         let count = read_rows(Reader::new("rows", &rows)).map_or(0, |rows| rows.len() as u64);
         let command = SystemCommand::RestoreRows { backup, first, rows };

@@ -212,7 +212,36 @@ impl Evidence {
         Some(format!("group {first} has no leader, and serves no reads or writes{others}: {cause}"))
     }
 
-    /// Describes a group whose data nodes all refuse requests.
+    /// The obstacles that any node has reported, so that all nodes name the same ones.
+    pub(super) fn obstacles(&self) -> impl Iterator<Item = &String> {
+        self.conditions().flat_map(|(_, node)| &node.obstacles)
+    }
+
+    /// If voters of a group are below their reserve: how many others it can lose before pushes stop, and what to do.
+    /// Pushes need a majority with room, and in it a node that can lead.
+    pub(super) fn shortage(&self, group: &GroupStatus) -> Option<(isize, String)> {
+        let (mut low, mut with_room, mut leaders) = (Vec::new(), 0, 0);
+        for id in voters(group).filter(|id| self.answers(*id)) {
+            let node = self.described.get(&id);
+            if let Some(disk) = node.and_then(|it| it.condition.as_ref()).filter(|it| it.disk_low) {
+                let mib = disk.room_bytes.map(|room| room.unsigned_abs().div_ceil(1 << 20));
+                low.push(
+                    self.name(id) + &mib.map_or(String::new(), |mib| format!(" (by {mib} MiB)")),
+                );
+            } else {
+                with_room += 1;
+                leaders += isize::from(self.is_data(id) && node.is_none_or(|it| !it.locked));
+            }
+        }
+        let majority = voters(group).count() as isize / 2 + 1;
+        let text = format!(
+            "the disk is below its reserve on {}; free space or enlarge the disks",
+            low.join(", ")
+        );
+        (!low.is_empty()).then_some(((with_room - majority).min(leaders - 1), text))
+    }
+
+    /// Describes a group that has a leader, and refuses requests.
     pub(super) fn refusing_nodes(&self) -> Option<String> {
         self.status.groups.iter().filter(|group| group.group.holds_wallets()).find_map(|group| {
             let nodes = Vec::from_iter(voters(group).filter(|id| self.is_data(*id) && self.answers(*id)));
@@ -221,8 +250,8 @@ impl Evidence {
             };
             let cause = if all(|node| node.locked) {
                 "serves no wallets: its nodes are locked; run `holdfast admin unlock`, or see `admin keys status`"
-            } else if all(|node| node.locked || node.condition.as_ref().is_some_and(|of| of.disk_low)) {
-                "refuses pushes: the disks of its nodes are below their reserve; free space or enlarge them"
+            } else if let Some((..0, shortage)) = self.shortage(group) {
+                &format!("refuses pushes: {shortage}")
             } else if all(|node| node.condition.as_ref().is_some_and(|of| of.disk_stalled)) {
                 "confirms no pushes in time: the disks of its nodes are stalled; check their storage"
             } else {

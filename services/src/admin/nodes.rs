@@ -5,7 +5,7 @@ use std::time::Duration;
 use http::uri::Authority;
 use proto::admin::{BootstrapReply, BootstrapRequest, JoinReply, JoinRequest, NodeRequest};
 use raft::NewCluster;
-use types::{GroupId, NodeId, NodeInfo, NodeState, Role};
+use types::{GroupId, NodeInfo, NodeState};
 
 use super::AdminService;
 use crate::auth::operator::Operator;
@@ -68,45 +68,14 @@ impl AdminService {
         Ok(self.cx.node.drain(self.operation(operator, &request.request_id)?, node, wait).await?)
     }
 
-    /// Transfers the leadership of a group to node `to`, or to the most up-to-date other voter if `to` is empty.
+    /// Transfers the leadership of a group to node `to`, or to the fittest other voter if `to` is empty.
     pub async fn transfer(&self, group: GroupId, to: &str) -> Result<()> {
-        self.check_key_of(to).await?;
         let node = &self.cx.node;
         if !node.groups().contains(&group) {
             return Err(ServiceError::NoSuchGroup(group));
         }
-        let to = if to.is_empty() { self.successor(group).await? } else { self.node_named(to)?.id };
+        let to = if to.is_empty() { node.successor(group).await? } else { self.node_named(to)?.id };
         Ok(node.transfer(group, to).await?)
-    }
-
-    /// Refuses a locked node with another key as the next leader.
-    async fn check_key_of(&self, name: &str) -> Result<()> {
-        let Ok(node) = self.node_named(name) else { return Ok(()) };
-        if self.describe_node(node.id).await.is_some_and(|node| node.locked && node.has_other_key) {
-            return Err(ServiceError::Refused(format!(
-                "node {name} has another key than the cluster, and must not lead; see `holdfast admin keys status`"
-            )));
-        }
-        Ok(())
-    }
-
-    /// The voter with the least lag, other than the leader.
-    async fn successor(&self, group: GroupId) -> Result<NodeId> {
-        let node = &self.cx.node;
-        let status = node.status().await.groups.into_iter().find(|status| status.group == group);
-        let raft::GroupStatus { replicas, leader, .. } =
-            status.ok_or(ServiceError::NoSuchGroup(group))?;
-        let can_lead = |id: NodeId| {
-            Some(id) != leader
-                && node
-                    .node(id)
-                    .is_some_and(|node| node.state == NodeState::Active && node.role == Role::Data)
-        };
-        let able = replicas.iter().filter(|replica| replica.voter && can_lead(replica.node));
-        let found = able.min_by_key(|replica| replica.lag.unwrap_or(u64::MAX));
-        found.map(|replica| replica.node).ok_or_else(|| {
-            ServiceError::Refused(format!("no node but its leader can lead group {group}"))
-        })
     }
 
     fn node_named(&self, name: &str) -> Result<NodeInfo> {

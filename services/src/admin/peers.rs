@@ -1,5 +1,4 @@
-//! Nodes exchange descriptions: the state of their epoch key, and the digests of their replicas. So a locked leader
-//! finds a node that can serve.
+//! Nodes exchange descriptions: the state of their epoch key, and the digests of their replicas.
 
 use std::time::Duration;
 

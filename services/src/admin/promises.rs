@@ -5,7 +5,7 @@
 
 use proto::admin::Promise;
 use raft::GroupStatus;
-use types::{NodeId, NodeState};
+use types::NodeState;
 
 use super::evidence::{Evidence, voters};
 
@@ -45,11 +45,10 @@ pub(super) fn self_healing(evidence: &Evidence) -> Promise {
         .or_else(|| key_trouble(evidence))
         .or_else(|| impaired(evidence))
         .or_else(|| status.groups.iter().find_map(|group| weakened(evidence, group)));
-    if let Some(reason) = fault {
-        return broken(reason);
-    }
-    if let Some((group, reason)) = status.stuck.iter().next() {
-        return broken(format!("the replicas of group {group} cannot be placed: {reason}"));
+    // A voter is often behind because of an obstacle.
+    let reasons = Vec::from_iter(fault.into_iter().chain(evidence.obstacles().next().cloned()));
+    if !reasons.is_empty() {
+        return broken(reasons.join("; "));
     }
     for group in &status.groups {
         let voters = voters(group).count();
@@ -102,23 +101,11 @@ fn impaired(evidence: &Evidence) -> Option<String> {
     })
 }
 
-/// Describes the first group in which low disks leave only one node that can lead.
+/// Describes the first group that has no voter with room to spare.
 fn short_of_room(evidence: &Evidence) -> Option<String> {
-    let is_low = |id: &NodeId| {
-        let condition = evidence.described.get(id).and_then(|node| node.condition.as_ref());
-        condition.is_some_and(|condition| condition.disk_low)
-    };
-    evidence.status.groups.iter().find_map(|group| {
-        let (low, others): (Vec<_>, Vec<_>) =
-            voters(group).filter(|id| evidence.is_data(*id)).partition(is_low);
-        (!low.is_empty() && others.len() < 2).then(|| {
-            let low = Vec::from_iter(low.into_iter().map(|id| evidence.name(id))).join(", ");
-            format!(
-                "the disk is below its reserve on {low}: the loss of another node stops pushes; free space or enlarge \
-                 the disks"
-            )
-        })
-    })
+    let mut shortages = evidence.status.groups.iter().filter_map(|group| evidence.shortage(group));
+    let (_, shortage) = shortages.find(|(spare, _)| *spare <= 0)?;
+    Some(format!("the loss of another node stops pushes: {shortage}"))
 }
 
 /// Describes a voter of a group that could not replace another one now, a silent one first.

@@ -30,6 +30,8 @@ pub(super) struct Check {
     obstacle: Option<&'static str>,
     /// Whether another node serves the same groups, and more.
     is_behind: bool,
+    /// Whether the node refuses clients until a restore.
+    awaits_restore: bool,
 }
 
 impl AdminService {
@@ -41,13 +43,17 @@ impl AdminService {
     /// Checks that the node can serve a wallet request now; the error is the reason why not.
     pub fn check_ready(&self) -> Result<(), &'static str> {
         if self.cx.node.config().role == Role::Witness {
-            Err("witness")
-        } else {
-            self.check_voting()
+            return Err("witness");
+        }
+        self.check_voting()?;
+        match self.recent_check() {
+            Some(check) if check.awaits_restore => Err("awaiting a restore"),
+            _ => Ok(()),
         }
     }
 
-    /// As [`AdminService::check_ready`], but a witness passes while it follows its groups.
+    /// As [`AdminService::check_ready`], but a witness and a node that awaits a restore pass while they follow their
+    /// groups.
     pub fn check_voting(&self) -> Result<(), &'static str> {
         let node = &self.cx.node;
         match self.cx.check_serving() {
@@ -104,6 +110,9 @@ impl AdminService {
             divergence: node.divergence().unwrap_or_default(),
             has_other_history: node.has_other_history(),
             snapshots: node.snapshots(),
+            obstacles: node.obstacles(),
+            room_bytes: Some(node.room()),
+            largest_group_bytes: node.largest_group(),
         }
     }
 
@@ -131,9 +140,16 @@ impl AdminService {
             let is_behind = obstacle.is_none()
                 && missing.values().any(|since| *since < began)
                 && self.has_better_peer(&readable, &missing).await;
-            *self.last_check.lock() =
-                Some(Check { began, ended: Instant::now(), readable, obstacle, is_behind });
-            sleep(if obstacle.is_some() { RETRY } else { INTERVAL }).await;
+            let awaits_restore = !node.disk_is_stalled() && self.cx.awaits_restore();
+            *self.last_check.lock() = Some(Check {
+                began,
+                ended: Instant::now(),
+                readable,
+                obstacle,
+                is_behind,
+                awaits_restore,
+            });
+            sleep(if obstacle.is_some() || awaits_restore { RETRY } else { INTERVAL }).await;
         }
     }
 

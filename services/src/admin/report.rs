@@ -175,6 +175,7 @@ impl Report {
             minutes: self.minutes.clone(),
             keys: Some(self.keys.clone()),
             warnings: self.warnings(),
+            obstacles: self.evidence.obstacles().cloned().collect(),
             ..admin::StatusReply::default()
         }
     }
@@ -229,6 +230,7 @@ impl Report {
     fn node(&self, node: &NodeInfo) -> admin::Node {
         let reply = self.evidence.described.get(&node.id);
         let certificates = reply.and_then(|reply| reply.certificates).unwrap_or_default();
+        let condition = reply.and_then(|reply| reply.condition.as_ref());
         let known = |ends_s: u64| Some(ends_s).filter(|ends_s| *ends_s > 0);
         admin::Node {
             id: node.id.0,
@@ -243,6 +245,8 @@ impl Report {
             authority_ends_s: known(certificates.authority_ends_s),
             public_certificate_ends_s: known(certificates.public_ends_s),
             voters_without: self.voters_without.get(&node.id).copied(),
+            room_bytes: condition.and_then(|it| it.room_bytes),
+            largest_group_bytes: condition.map_or(0, |it| it.largest_group_bytes),
         }
     }
 

@@ -147,6 +147,12 @@ impl Wallets {
             self.cx.metrics.repeated.inc();
             return Ok(reply(commit.head.head().seq, commit.head.hash()));
         };
+        if let Err(full) = self.cx.check_room(group)
+            && !is_remedy(&commit)
+            && !validated.valid.only_deletes(&validated.reader, &commit)?
+        {
+            return Err(full);
+        }
         // Taken after validation, because strangers could otherwise use up a wallet's permits. Commits with links
         // need no permit, so a device that floods its wallet cannot prevent its own revocation.
         let _permit = commit.links.is_empty().then(|| self.pushes.take(wallet)).transpose()?;
@@ -154,7 +160,7 @@ impl Wallets {
         self.propose(group, wallet, encrypted, began).await
     }
 
-    /// Checks the rules that do not depend on the wallet: the shape of the commit, the format level and the disk.
+    /// Checks the rules that do not depend on the wallet: the shape of the commit and the format level.
     async fn admit(&self, commit: Commit) -> Result<Arc<CheckedCommit>> {
         if commit.envelopes.iter().any(|envelope| is_large(envelope.len())) {
             self.cx.node.require_level(REGISTER_LEVEL).await?;
@@ -162,9 +168,6 @@ impl Wallets {
         let is_light = body_bytes(&commit) <= LIGHT_BYTES;
         let check = move || Ok(CheckedCommit::new(commit).map_err(CommitRefused::from)?);
         let commit = if is_light { check() } else { self.cx.run_blocking(check).await }?;
-        if self.cx.node.disk_is_low() && !is_remedy(&commit) {
-            return Err(ServiceError::DiskFull);
-        }
         Ok(Arc::new(commit))
     }
 

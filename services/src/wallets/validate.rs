@@ -90,6 +90,17 @@ impl Valid {
         self.accepted.membership.erased()
     }
 
+    /// Whether the commit deletes records, so that the wallet shrinks. It may write one: a transaction lists its deletions.
+    pub(super) fn only_deletes(&self, reader: &Reader, commit: &Commit) -> Result<bool> {
+        let Accepted { records, created, .. } = &self.accepted;
+        if commit.removed.is_empty() || records.len() > 1 {
+            return Ok(false);
+        }
+        let added: u64 = records.iter().map(|record| record.size as u64).sum();
+        Ok(created.len() < commit.removed.len()
+            || added < freed_bytes(reader, commit, &self.accepted)?)
+    }
+
     /// Builds the command, and returns it with the state that its head then covers. `data_key` is that of a new wallet.
     pub(super) fn encrypt(
         self,
@@ -195,7 +206,6 @@ fn check_quota(
         Err(ServiceError::Rejected(Rejection::QuotaFull { what: what.to_owned(), limit }))
     };
     let policy = reader.policy()?;
-    let head = commit.head.head();
     if !commit.links.is_empty() {
         check_link_quota(reader, commit, &accepted.membership, policy.wallet_links)?;
     }
@@ -208,16 +218,22 @@ fn check_quota(
     let added: u64 = accepted.records.iter().map(|record| record.size as u64).sum();
     // Only a push that could exceed the limit is worth the look-ups.
     if bytes_before + added > policy.wallet_bytes {
-        let mut removed = 0;
-        for id in accepted.records.iter().map(|record| &record.header.id).chain(&commit.removed) {
-            removed += reader.entry(head.wallet, *id)?.map_or(0, |entry| u64::from(entry.size));
-        }
-        let bytes = (bytes_before + added).saturating_sub(removed);
+        let bytes = (bytes_before + added).saturating_sub(freed_bytes(reader, commit, accepted)?);
         if bytes > policy.wallet_bytes && bytes > bytes_before {
             return exceeded("bytes", policy.wallet_bytes);
         }
     }
     Ok(())
+}
+
+/// The bytes of the records that a commit replaces or removes.
+fn freed_bytes(reader: &Reader, commit: &Commit, accepted: &Accepted) -> Result<u64> {
+    let mut bytes = 0;
+    for id in accepted.records.iter().map(|record| &record.header.id).chain(&commit.removed) {
+        bytes +=
+            reader.entry(commit.head.head().wallet, *id)?.map_or(0, |entry| u64::from(entry.size));
+    }
+    Ok(bytes)
 }
 
 /// Applies [`link_quota`] to the new links. Those of a lost cluster's journal have passed it there.

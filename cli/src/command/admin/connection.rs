@@ -1,12 +1,11 @@
 //! Arguments and environment variables that name a cluster and its operator.
 
-use crate::{failure::Failure, login, output::Output};
+use crate::{failure::Failure, login};
 use ops::cluster::{
     Description,
     admin::{OperatorFiles, operator_tls, tls_config},
-    nodes::{Nodes, warning_before_leaving},
+    nodes::Nodes,
 };
-use proto::admin::NodesRequest;
 use std::{env, path::PathBuf};
 
 /// Environment variable with the cluster's endpoints, used if no argument names them.
@@ -124,25 +123,5 @@ impl Connection {
     /// The operator's files, for commands that sign.
     pub(super) fn signer(&self) -> Result<&OperatorFiles, Failure> {
         self.files.as_ref().ok_or_else(|| Failure::usage("archives are signed with an operator's certificate; name one, or use `admin backup now`"))
-    }
-
-    /// Warns if the cluster is at risk without this node, and returns the other nodes. Requests that drain or remove a
-    /// node go to those, because it cannot follow its own removal to the end.
-    pub(super) async fn before_leaving(
-        &self,
-        name: &str,
-        output: &Output,
-    ) -> Result<Nodes, Failure> {
-        let reply =
-            self.nodes.ask(NodesRequest {}, async |mut node, request| node.nodes(request).await);
-        let nodes = reply.await?.nodes;
-        if let Some(warning) = warning_before_leaving(name, &nodes) {
-            output.warning(&warning);
-        }
-        let given = self.nodes.endpoints();
-        let others = nodes.into_iter().filter(|node| node.name != name && node.state != "removed");
-        let mut endpoints: Vec<String> = others.map(|node| node.endpoint).collect();
-        endpoints.sort_by_key(|endpoint| !given.contains(endpoint));
-        Ok(self.nodes.at(if endpoints.is_empty() { given.to_vec() } else { endpoints }))
     }
 }

@@ -60,6 +60,7 @@ pub(super) fn status(reply: &StatusReply, warnings: &[String], output: &Output) 
         "stale": reply.stale,
         "repaired": promise_json(reply.repaired.as_ref()),
         "progress": reply.progress,
+        "obstacles": reply.obstacles,
         "background_paused": reply.background_paused,
         "format_level_held": reply.format_level_held,
     });
@@ -82,9 +83,10 @@ fn status_text(reply: &StatusReply, warnings: &[String]) -> String {
         line("repair", &reply.repair);
     }
     if reply.disk_low {
-        line("disk", "BELOW ITS RESERVE: this node refuses pushes until there is room");
+        line("disk", "BELOW ITS RESERVE: this node does not count for pushes until there is room");
     }
     reply.repairs.iter().for_each(|repair| line("repair", repair));
+    reply.obstacles.iter().for_each(|obstacle| line("obstacle", obstacle));
     reply.progress.iter().for_each(|progress| line("progress", progress));
     if reply.background_paused {
         line("background", "PAUSED until `holdfast admin background resume`");

@@ -32,7 +32,8 @@ pub(super) async fn show(
                 a href="/console" { "Reload" }
             }
             @if status.locked { p.card.bad { "This node is locked. Run " code { "holdfast admin unlock" } "." } }
-            @if status.disk_low { p.card.bad { "The disk of this node is below its reserve. It refuses pushes until there is room." } }
+            @if status.disk_low { p.card.bad { "The disk of this node is below its reserve. It does not count for pushes until there is room." } }
+            @for obstacle in &status.obstacles { p.card.bad { (obstacle) } }
             @if status.bootstrapped {
                 @if status.stale { p.card.bad { "No majority confirms the state of this node. The page shows only what it knew last." } }
                 nav aria-label="Sections" { @for (id, title, _) in &sections { a href={ "#" (id) } { (title) } } }

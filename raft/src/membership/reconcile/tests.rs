@@ -87,7 +87,8 @@ fn every_half_way_state_reaches_the_goal() {
     for mut present in starts {
         let start = present.clone();
         for _ in 0..6 {
-            let learners = |present: &Membership| present.non_write_voter_ids().collect::<BTreeSet<_>>();
+            let learners =
+                |present: &Membership| present.non_write_voter_ids().collect::<BTreeSet<_>>();
             let sets = present.get_joint_config().clone();
             let raw =
                 |set: BTreeSet<NodeId>| set.into_iter().map(|id| id.0).collect::<BTreeSet<u64>>();

@@ -9,6 +9,7 @@ use types::{GroupId, NodeId, NodeState};
 
 use super::{CUT, ELECTS, Machine, Scenario, WALLETS, play};
 use crate::simulation::shapes::both;
+use crate::{ClusterError, Fitness};
 
 /// The leader of the wallets, one of its two followers, and the other four nodes.
 async fn roles(scenario: &Scenario) -> (Arc<Machine>, u64, Vec<u64>) {
@@ -44,16 +45,18 @@ fn a_leader_that_reaches_only_one_node_hands_over_to_it() {
 }
 
 #[test]
-fn a_group_that_the_bridge_hands_back_does_not_move_back_and_forth() {
+fn a_bridge_does_not_hand_the_group_back() {
     play(1..=2, 6, async |scenario| {
         let (old, _, rest) = roles(scenario).await;
         scenario.world.network.cut(CUT, &both(&[old.id], &rest));
         scenario.elects_another(old.id).await;
 
-        scenario.leader().node().unwrap().transfer(WALLETS, NodeId(old.id)).await.unwrap();
+        let asked = scenario.leader().node().unwrap().transfer(WALLETS, NodeId(old.id)).await;
 
+        assert!(
+            matches!(asked, Err(ClusterError::Refused(reason)) if reason.contains("most nodes"))
+        );
         assert_leadership_stays(scenario).await;
-        assert_eq!(scenario.leader().id, old.id);
     });
 }
 
@@ -121,7 +124,10 @@ fn a_slow_leader_stays_if_its_followers_are_cut_off_or_abstain() {
     play(1..=2, 6, async |scenario| {
         let (leader, follower, rest) = roles(scenario).await;
         for id in &rest {
-            scenario.world.machines[*id as usize - 1].node().unwrap().abstain(true);
+            scenario.world.machines[*id as usize - 1]
+                .node()
+                .unwrap()
+                .limit_fitness(|| Fitness::Refuses);
         }
         scenario.world.network.cut(CUT, &both(&[follower], &rest));
         sleep(2 * ELECTS).await;
@@ -133,18 +139,16 @@ fn a_slow_leader_stays_if_its_followers_are_cut_off_or_abstain() {
 }
 
 #[test]
-fn a_connected_node_comes_before_one_that_is_cut_off_and_an_abstaining_one_never() {
-    play(1..=1, 6, async |scenario| {
-        let (leader, cut_off, rest) = roles(scenario).await;
-        let (abstaining, connected) = (rest[0], rest[1]);
-        scenario.world.machines[abstaining as usize - 1].node().unwrap().abstain(true);
-        scenario.world.network.cut(CUT, &both(&[cut_off], &rest));
-        sleep(2 * ELECTS).await;
+fn a_locked_bridge_gets_no_group() {
+    play(1..=2, 6, async |scenario| {
+        let (old, bridge, rest) = roles(scenario).await;
+        scenario.world.machines[bridge as usize - 1]
+            .node()
+            .unwrap()
+            .limit_fitness(|| Fitness::Impaired);
 
-        let ids = [abstaining, cut_off, connected].map(NodeId);
-        for (count, best) in [(1, None), (2, Some(cut_off)), (3, Some(connected))] {
-            let chosen = leader.node().unwrap().best_connected(ids[..count].to_vec()).await;
-            assert_eq!(chosen, best.map(NodeId));
-        }
+        scenario.world.network.cut(CUT, &both(&[old.id], &rest));
+
+        assert_leadership_stays(scenario).await;
     });
 }

@@ -7,8 +7,7 @@ use tokio::time::{sleep, timeout};
 use super::{Scenario, play};
 
 /// In an idle group only heartbeats wake openraft: the leader for each heartbeat and its two answers, a
-/// follower for each heartbeat. With its timer on, a group wakes fifty times a second besides. The leader keeps its
-/// leaderships without the timers.
+/// follower for each heartbeat.
 #[test]
 fn an_idle_group_wakes_only_for_heartbeats() {
     const WAKES_PER_SECOND: u32 = 40;

@@ -15,6 +15,9 @@ use tonic::{Status, Streaming};
 use types::{GroupId, NodeId, NodeInfo, Slot};
 
 use crate::error::{ProposeError, with_causes};
+use crate::leadership::fitness;
+use crate::leadership::hand_over::hand_over;
+use crate::leadership::rule::{Fitness, Preference};
 use crate::node::Inner;
 use crate::node::group::Group;
 use crate::node::status::GroupView;
@@ -108,11 +111,10 @@ async fn answer(node: &Inner, from: NodeId, request: ControlRequest) -> Result<B
         ControlKind::Heartbeat => {
             let asked = decode_append(body).map_err(text)?;
             check_terms([Some(asked.vote.leader_id.term), None])?;
-            let arrived = Instant::now();
             node.health.divergence.check_append(&group.state, &asked).await?;
             let answer = heartbeat(node, &group, asked).await?;
             if !matches!(answer, AppendResponse::HigherVote(_)) {
-                group.note_heartbeat(arrived);
+                *group.abstains_since.lock() = Instant::now();
             }
             Ok(encode(&answer))
         }
@@ -121,11 +123,7 @@ async fn answer(node: &Inner, from: NodeId, request: ControlRequest) -> Result<B
             let asked: TransferLeaderRequest<TypeConfig> = decode(&body).map_err(text)?;
             check_terms([Some(asked.from_leader().leader_id.term), None])?;
             let is_for_this_node = node.env.cluster.id() == Some(NodeId(*asked.to_node_id()));
-            if is_for_this_node
-                && (node.abstention.is_active()
-                    || group.is_withdrawn()
-                    || node.env.disk.is_stalled())
-            {
+            if is_for_this_node && fitness::of_replica(node, &group) == Fitness::Refuses {
                 return Err("this node must not lead".to_owned());
             }
             let answer = raft.handle_transfer_leader(asked).await.map_err(text)?;
@@ -137,10 +135,15 @@ async fn answer(node: &Inner, from: NodeId, request: ControlRequest) -> Result<B
         }
         ControlKind::HandOver => {
             let to: u64 = decode(&body).map_err(text)?;
-            tracing::info!(group = %group.id, to, by = %from, "asked to hand over leadership");
-            raft.trigger().transfer_leader(to).await.map_err(text)?;
+            hand_over(node, &group, Preference::Node(NodeId(to))).boxed().await;
             Ok(Bytes::new())
         }
+        ControlKind::Prefer => {
+            *group.preferred_at.lock() = Some(Instant::now());
+            Ok(Bytes::new())
+        }
+        ControlKind::Fitness => Ok(encode(&fitness::report(node, &group))),
+        ControlKind::Space => Ok(encode(&*node.env.disks.own())),
         ControlKind::Status => Ok(encode(&GroupView::of(&group.report().now()))),
         ControlKind::Summary if group.is_leader() => Ok(encode(&group.summary(&node.env).await?)),
         ControlKind::Summary => Err(text(ProposeError::NotLeader(None))),
@@ -154,8 +157,7 @@ async fn answer(node: &Inner, from: NodeId, request: ControlRequest) -> Result<B
         ControlKind::NodeHealth => Ok(encode(&node.health.report())),
         ControlKind::Connected => Ok(encode(&Candidacy {
             hears_majority: node.health.hears_majority(),
-            accepts_leadership: !node.abstention.is_active()
-                && !node.env.tasks.draining.is_cancelled(),
+            accepts_leadership: fitness::of_node(node) > Fitness::Impaired,
         })),
         ControlKind::Checkpoints => Ok(encode(&group.state.checkpoints.lock().all())),
     }

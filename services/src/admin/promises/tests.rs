@@ -1,6 +1,4 @@
 #![allow(clippy::unwrap_used)]
-use std::collections::BTreeMap;
-
 use proto::peer::{DescribeReply, NodeCondition, ReplicaDigest};
 use raft::{NodeStatus, ReplicaStatus};
 use types::{ClusterId, GroupId, Incarnation, NodeId, NodeInfo, NodeState, Role};
@@ -50,7 +48,6 @@ fn status(lags: &[Option<u64>]) -> NodeStatus {
         zero_loss: Ok(()),
         repair: None,
         disk_is_low: false,
-        stuck: BTreeMap::new(),
     }
 }
 
@@ -105,6 +102,7 @@ fn a_voter_that_is_level_but_impaired_breaks_self_healing() {
         (sound(), false, "epoch key"),
         (NodeCondition { disk_stalled: true, ..sound() }, true, "stalled"),
         (NodeCondition { repair: "fetching".into(), ..sound() }, true, "fetching"),
+        (NodeCondition { obstacles: vec!["n2 lacks".into()], ..sound() }, true, "lacks"),
         (NodeCondition { divergence: "differs".into(), ..sound() }, true, "differs"),
     ] {
         let mut evidence = evidence(&[Some(0); 3]);
@@ -115,10 +113,18 @@ fn a_voter_that_is_level_but_impaired_breaks_self_healing() {
 }
 
 #[test]
-fn self_healing_needs_two_nodes_with_room() {
-    let mut evidence = evidence(&[Some(0); 3]);
-    for (id, parts) in [(2, &[][..]), (3, &["below its reserve on n2, n3"])] {
-        let low = NodeCondition { disk_low: true, ..NodeCondition::default() };
+fn self_healing_needs_a_majority_with_room_and_one_more_node() {
+    let mut evidence = evidence(&[Some(0); 5]);
+    for (id, parts) in [
+        (2, &[][..]),
+        (3, &["another node stops pushes", "below its reserve on n2 (by 3 MiB), n3"]),
+        (4, &["group 2 refuses pushes"]),
+    ] {
+        let low = NodeCondition {
+            disk_low: true,
+            room_bytes: Some(-3 << 20),
+            ..NodeCondition::default()
+        };
         evidence.described.get_mut(&NodeId(id)).unwrap().condition = Some(low);
         check(&evidence, parts);
     }

@@ -1,0 +1,59 @@
+//! The task that checks the leaderships of this node.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use futures::future::join_all;
+
+use super::hand_over::hand_over;
+use super::rule::{Fitness, Preference};
+use super::{balance, fitness};
+use crate::node::Inner;
+use crate::node::group::Group;
+
+const INTERVAL: Duration = Duration::from_millis(200);
+/// Pause between the attempts of a leader that still serves. A failed transfer stops writes until the next election.
+const RETRY: Duration = Duration::from_secs(5);
+
+pub(crate) fn start(node: &Arc<Inner>) {
+    let mut turn = 0_usize;
+    node.env.tasks.repeat(INTERVAL, node.clone(), move |node| {
+        turn = turn.wrapping_add(1);
+        async move {
+            let is_fit = fitness::of_node(&node) == Fitness::Fit;
+            node.balance.lock().note_own(is_fit);
+            join_all(node.groups.all().values().map(|group| check(&node, group))).await;
+            if is_fit && !node.env.is_paused() {
+                offer(&node, turn).await;
+            }
+        }
+    });
+}
+
+/// Looks for a successor if this node leads the group, and is not fit to.
+async fn check(node: &Inner, group: &Group) {
+    let Ok(last_attempt) = group.hand_over.try_lock().map(|last| *last) else { return };
+    let leads = group.raft.is_leader();
+    if group.has_led.swap(leads, Ordering::Relaxed) && !leads {
+        node.balance.lock().note_own(false);
+    }
+    let is_due = leads
+        && match fitness::of_replica(node, group) {
+            Fitness::Fit => false,
+            own => own <= Fitness::Impaired || last_attempt.is_none_or(|at| at.elapsed() >= RETRY),
+        };
+    if is_due {
+        hand_over(node, group, Preference::Leader).await;
+    }
+}
+
+/// Offers one group to the other nodes. One at a time keeps the numbers of leaderships current.
+async fn offer(node: &Inner, turn: usize) {
+    let mut led = fitness::leaderships(node);
+    let count = led.len() as u64;
+    led.retain(|group| group.preferred_at.lock().is_none_or(|at| at.elapsed() >= balance::PAUSE));
+    if count > 1 && !led.is_empty() {
+        hand_over(node, &led[turn % led.len()], Preference::FewerThan(count)).await;
+    }
+}
