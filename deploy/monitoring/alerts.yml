@@ -86,11 +86,11 @@ groups:
           summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires within 30 days."
           runbook: docs/runbooks.md#holdfastcertificateexpiring
       - alert: HoldfastDiskLow
-        expr: holdfast_disk_low == 1 or predict_linear(holdfast_disk_free_bytes[6h], 86400) < 0 and holdfast_disk_free_bytes offset 1h
+        expr: holdfast_disk_low == 1 or holdfast_disk_room_bytes < holdfast_largest_group_bytes or predict_linear(holdfast_disk_free_bytes[6h], 86400) < 0 and holdfast_disk_free_bytes offset 1h
         for: 5m
         labels: {service: holdfast, priority: P2}
         annotations:
-          summary: "The disk of {{ $labels.instance }} is below its reserve, or will be full within a day."
+          summary: "The disk of {{ $labels.instance }} is below its reserve, has no room for a snapshot, or will be full within a day."
           runbook: docs/runbooks.md#holdfastdisklow
       - alert: HoldfastNotRecoverable
         expr: max by (job) (holdfast_recoverable) == 0
