@@ -49,6 +49,23 @@ impl Node {
         })
     }
 
+    /// Whether a group with fewer than three voters waits for this node's vote. It then survives no further loss.
+    pub fn is_awaited(&self) -> BoxFuture<'_, bool> {
+        Box::pin(async move {
+            let (cluster, groups) = (&self.inner.env.cluster, &self.inner.groups);
+            let Some(own) = cluster.id() else { return false };
+            let metadata = cluster.metadata.borrow().clone();
+            let placed = metadata.placements.iter().filter(|(_, it)| it.voters.contains(&own));
+            let memberships = join_all(placed.map(|(id, _)| groups.membership(*id))).await;
+            memberships.iter().flatten().any(|members| {
+                let voters = Vec::from_iter(
+                    members.voter_ids().map(NodeId).filter(|id| !cluster.is_excluded(*id)),
+                );
+                voters.len() < 3 && !voters.contains(&own)
+            })
+        })
+    }
+
     /// The repair or forced quorum in progress on this node, if any.
     pub fn repair(&self) -> Option<String> {
         self.inner.repairs.describe()

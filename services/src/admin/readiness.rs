@@ -26,7 +26,7 @@ pub(super) struct Check {
     began: Instant,
     ended: Instant,
     readable: BTreeSet<GroupId>,
-    /// Why the node can serve no wallet.
+    /// Why the node is not ready.
     obstacle: Option<&'static str>,
     /// Whether another node serves the same groups, and more.
     is_behind: bool,
@@ -125,7 +125,8 @@ impl AdminService {
             let groups = BTreeSet::from_iter(node.groups());
             let read =
                 |group| async move { node.can_read(group, INTERVAL / 2).await.then_some(group) };
-            let reads = join_all(groups.iter().copied().map(read)).await;
+            let (reads, is_awaited) =
+                tokio::join!(join_all(groups.iter().copied().map(read)), node.is_awaited());
             let readable = BTreeSet::from_iter(reads.into_iter().flatten());
             let since = |group: &GroupId| {
                 (*group, missing.get(group).copied().unwrap_or_else(Instant::now))
@@ -134,6 +135,9 @@ impl AdminService {
             let with_wallets = &readable & &node.slot_owners();
             let obstacle = if with_wallets.is_empty() {
                 Some("no majority")
+            } else if is_awaited {
+                // An orchestrator would stop the next node if this one were ready.
+                Some("catching up")
             } else {
                 with_wallets.iter().all(|group| self.is_restoring(*group)).then_some("restoring")
             };
