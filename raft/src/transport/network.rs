@@ -183,8 +183,10 @@ impl RaftNetworkV2<TypeConfig> for Network {
     async fn append_entries(
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
+        // openraft also counts an answer that takes longer than a heartbeat, as that of a busy peer does.
+        let option = RPCOption::new(self.peers.env.config.timing.election_max());
         let body = encode_append(&request);
         let answer =
             self.call(ControlKind::Heartbeat, RPCTypes::AppendEntries, body, &option).await?;
