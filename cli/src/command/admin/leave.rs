@@ -23,7 +23,7 @@ pub(super) struct LeaveArgs {
 
 pub(super) async fn drain(args: LeaveArgs, nodes: &Nodes, output: &Output) -> Result<(), Failure> {
     leave(&args, nodes, output, async |mut node, request| node.drain(request).await).await?;
-    output.result(format!("{} is draining", args.name), &json!({ "draining": args.name }));
+    output.result(format!("{} is drained", args.name), &json!({ "draining": args.name }));
     Ok(())
 }
 

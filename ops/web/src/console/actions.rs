@@ -70,9 +70,6 @@ pub(super) async fn confirm(
         ),
     };
     let is_drain = action == Action::Drain;
-    let mut others =
-        in_service(&status.nodes).filter(|other| other.reachable && other.name != node);
-    let elsewhere = others.next().filter(|_| is_drain && node == status.node);
     Ok(page(
         &format!("{question}?"),
         html! {
@@ -81,15 +78,11 @@ pub(super) async fn confirm(
                 p.card.bad { strong { "Warning: " } (message(&warning)) }
             }
             p.quiet { "The same as " code { "holdfast admin " (command) } ", by operator " (operator.name) "." }
-            @if let Some(other) = elsewhere {
-                p { "A node cannot drain itself. " a href={ (other.endpoint) "/console/drain?node=" (node) } { "Continue on " (other.name) } }
-            } @else {
-                form method="post" {
-                    input type="hidden" name="node" value=(node);
-                    input type="hidden" name="group" value=(group);
-                    button { (question) }
-                    a href="/console" { "Cancel" }
-                }
+            form method="post" {
+                input type="hidden" name="node" value=(node);
+                input type="hidden" name="group" value=(group);
+                button { (question) }
+                a href="/console" { "Cancel" }
             }
         },
     ))
