@@ -8,6 +8,7 @@ mod groups;
 mod membership;
 mod readiness;
 mod revocation;
+mod room;
 mod scale;
 mod slots;
 mod upgrade;

@@ -64,7 +64,11 @@ fn estimate_groups(node: &Inner) {
 
 /// The time in which pushes could use the `room` above the reserve.
 fn interval(room: u64) -> Duration {
-    Duration::from_millis(room / BYTES_PER_MS).clamp(INTERVAL_MIN, INTERVAL_MAX)
+    match room {
+        // Peers ask no more often.
+        0 => INTERVAL_MAX / 2,
+        _ => Duration::from_millis(room / BYTES_PER_MS).clamp(INTERVAL_MIN, INTERVAL_MAX),
+    }
 }
 
 /// Returns the time until the next check.
@@ -130,7 +134,7 @@ mod tests {
     #[test]
     fn checks_become_frequent_near_the_reserve() {
         let rooms = [u64::MAX, 100 << 20, 1, 0];
-        assert_eq!(rooms.map(|room| interval(room).as_millis()), [500, 100, 20, 20]);
+        assert_eq!(rooms.map(|room| interval(room).as_millis()), [500, 100, 20, 250]);
     }
 
     #[test]

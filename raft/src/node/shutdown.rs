@@ -63,7 +63,7 @@ async fn hand_over_all(node: &Inner) {
     let transfers = groups.values().map(|group| async move {
         while hand_over(node, group, Preference::Leader).await {}
         if group.raft.is_leader() {
-            tracing::info!(group = %group.id, "stopping without a leadership transfer");
+            tracing::info!(group = %group.id, "stopping without a leadership transfer: no other voter can take over");
         }
     });
     join_all(transfers).await;

@@ -84,8 +84,7 @@ async fn a_node_is_replaced() {
         "a fourth vote survives no more failures"
     );
 
-    let itself = refusal(cluster.node(0).remove(operation(), NodeId(1), PATIENCE).await);
-    assert!(itself.contains("ask another node"), "{itself}");
+    cluster.node(0).drain(operation(), NodeId(1), PATIENCE).await.unwrap();
     cluster.node(1).remove(operation(), NodeId(1), PATIENCE).await.unwrap();
     within(PATIENCE, "the new voters", async || {
         voters(&cluster, 1).await == Some([2, 3, 4].into())

@@ -166,7 +166,7 @@ codes! {
     Busy "busy" ResourceExhausted TOO_MANY_REQUESTS Safe Limit
         "A limit on concurrent requests is reached. Nothing was done; wait as long as the detail says."
     DiskFull "disk_full" Unavailable INSUFFICIENT_STORAGE Safe Cluster
-        "The disk of the group's leader is nearly full. Nothing was done; revocations still pass. Try again later."
+        "Too many disks of the group are nearly full. Nothing was done; revocations and deletions still pass. Try again later."
     Deadline "deadline" DeadlineExceeded GATEWAY_TIMEOUT Safe Cluster
         "The deadline of a read passed, or the client read a stream too slowly. Nothing was changed."
     Unknown "unknown" Unknown INTERNAL_SERVER_ERROR SameRequest Cluster

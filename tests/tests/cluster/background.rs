@@ -36,14 +36,14 @@ async fn growth_moves_and_rewraps_wait_for_room() {
     restart_with(&mut cluster, &low).await;
 
     await_readyz(&cluster, 0, "ok").await;
-    admin(&cluster, "move-slots 0 --to 3").await.failed(1, "no room above the disk reserve on n1");
+    admin(&cluster, "move-slots 0 --to 3").await.failed(1, "node n1 lacks");
     admin(&cluster, "keys rotate").await.succeeded();
     cluster.await_log(0, "the rewrap waits").await;
     cluster.await_log(0, "the growth of the cluster waits").await;
     let status = cluster.status(0).await.unwrap();
-    assert!(status.outage.contains("below their reserve"), "{}", status.outage);
+    assert!(status.outage.contains("below its reserve on n1"), "{}", status.outage);
     assert_eq!((status.groups.len(), status.progress.len()), (4, 1));
-    assert!(status.progress[0].contains("the rewrap of epoch 1 waits: there is no room"));
+    assert!(status.progress[0].contains("the rewrap of epoch 1 waits: node n1 lacks"));
     assert_eq!(status.keys.unwrap().epochs[0].state, "in_use");
 
     restart_with(&mut cluster, &[("disk", "reserve_mib", 0)]).await;
@@ -104,7 +104,7 @@ async fn a_new_node_gets_its_replicas_only_when_it_has_room() {
 
     cluster.join(1).await;
 
-    cluster.await_log(0, "no room above the disk reserve on n2").await;
+    cluster.await_log(0, "node n2 lacks").await;
     assert_eq!(replicas(&cluster.status(0).await.unwrap()), 1);
     disk.ballast().free().unwrap();
     cluster.await_status(0, "n2 has a replica", |status| replicas(status) == 2).await;

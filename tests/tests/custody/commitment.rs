@@ -101,7 +101,7 @@ async fn a_cluster_with_wallets_commits_to_its_key_when_all_nodes_agree() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_with_another_key_is_a_candidate_only_if_no_other_node_has_its_entries() {
-    const HAS_LED: &str = "this node is locked: another one leads now";
+    const HAS_LED: &str = "handing over";
     let mut cluster = ClusterPlan::of(3).wallet_groups(6).start().await;
     let (mut phone, code) = cluster.create_wallet("phone").await;
     cluster.await_equal_state().await;

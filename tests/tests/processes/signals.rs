@@ -159,5 +159,5 @@ async fn a_leader_without_voters_can_be_stopped() {
     (0..3).filter(|node| *node != leader).for_each(|node| cluster.kill(node));
     cluster.stop_node(leader).await;
     let log = cluster.log(leader);
-    assert!(log.contains("too few voters answer to elect another leader"), "{log}");
+    assert!(log.contains("no other voter can take over"), "{log}");
 }

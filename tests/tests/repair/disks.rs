@@ -83,9 +83,10 @@ async fn await_no_leadership(cluster: &TestCluster, node: usize) {
 async fn start_on_small_disks(
     mounts: &Scratch,
     nodes: &[usize],
+    reserve_percent: i64,
 ) -> Option<(Vec<SmallDisk>, TestCluster)> {
     let mut plan = ClusterPlan::of(3)
-        .setting("disk.reserve_percent", 25)
+        .setting("disk.reserve_percent", reserve_percent)
         .setting("memory.write_buffer_mib", 4);
     let mut disks = Vec::new();
     for node in nodes {
@@ -103,7 +104,9 @@ async fn start_on_small_disks(
 #[ignore = "make test-faults"]
 async fn disks_below_their_reserve_refuse_pushes_but_not_revocations() {
     let mounts = Scratch::new("holdfast-test").unwrap();
-    let Some((disks, cluster)) = start_on_small_disks(&mounts, &[0, 1, 2]).await else { return };
+    let Some((disks, cluster)) = start_on_small_disks(&mounts, &[0, 1, 2], 25).await else {
+        return;
+    };
     let (mut phone, code) = cluster.create_wallet("phone").await;
     let full = cluster.leader().await;
     disks[full].ballast().fill(200).unwrap();
@@ -168,13 +171,13 @@ async fn a_node_with_default_settings_outlasts_overwrites_on_a_small_disk() {
     }
 }
 
-/// On a full disk the process ends and says so. No acknowledged write is lost, and the node comes back when there
-/// is space.
+/// Without a reserve, writes reach the full disk. The process ends and says so. No acknowledged write is lost, and the
+/// node comes back when there is space.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 #[ignore = "make test-faults"]
 async fn a_full_disk_ends_the_process() {
     let mounts = Scratch::new("holdfast-test").unwrap();
-    let Some((disks, mut cluster)) = start_on_small_disks(&mounts, &[2]).await else { return };
+    let Some((disks, mut cluster)) = start_on_small_disks(&mounts, &[2], 0).await else { return };
     let writers = Writers::start(&cluster, 2, 4000).await;
     writers.await_pushes(10).await;
     disks[0].ballast().fill_up().unwrap();

@@ -161,6 +161,9 @@ async fn a_snapshot_waits_for_room_until_the_majority_needs_it() {
         .await;
     assert_eq!(cluster.metric(2, "holdfast_snapshot_frames_received_total").await, 0.0);
     cluster.kill(1 - leader);
+    cluster.await_status(2, "n3 has the snapshot", |status| status.groups[2].applied > 50).await;
+    // Pushes need a majority with room.
+    disk.ballast().free().unwrap();
     writers.await_pushes(10).await;
     verify(&cluster, &writers.stop().await).await;
 }

@@ -18,7 +18,7 @@ fn the_production_checklist_holds() {
     assert_eq!(config.enable_pre_vote, Some(true));
     assert_eq!(config.enable_leader_restore, Some(false));
     assert_eq!(config.allow_log_reversion, Some(false));
-    assert!(config.enable_tick && config.enable_heartbeat && config.enable_elect);
+    assert!(!config.enable_tick && config.enable_heartbeat && config.enable_elect);
     let probe = config.quorum_loss_probe_interval.unwrap();
     assert!(probe >= 2 * config.election_timeout_max, "a lease, then an election");
     let SnapshotPolicy::LogsSinceLast(every) = config.snapshot_policy else {

@@ -1,0 +1,197 @@
+//! Each way out of full disks works: larger disks, deletions, more nodes and a larger machine.
+
+use crate::cluster::{readiness::await_readyz, slots::add_photos};
+use client::{ClientError, Deadlines, Record, Wallet};
+use jepsen::inject::disk::SmallDisk;
+use ops::cluster::Scratch;
+use std::time::Duration;
+use tests::{ClusterPlan, GROUP, TestCluster, admin, is_healthy, push_record, text, until, voters};
+
+/// Free MiB below the reserve of 32, and below half of it.
+const LOW: u32 = 28;
+const FULL: u32 = 14;
+const AMPLE: u32 = 200;
+
+/// Machines with a disk each. The first three form the cluster.
+struct Site {
+    cluster: TestCluster,
+    disks: Vec<SmallDisk>,
+    _mounts: Scratch,
+}
+
+impl Site {
+    async fn start(machines: usize) -> Option<Site> {
+        let mounts = Scratch::new("holdfast-test").unwrap();
+        let mut plan = ClusterPlan::in_dcs(&["dc1", "dc2", "dc3"].repeat(2)[..machines])
+            .setting("disk.reserve_mib", 32)
+            .setting("disk.reserve_percent", 90);
+        let mut disks = Vec::new();
+        for node in 0..machines {
+            let disk =
+                testkit::available(SmallDisk::mount(&mounts.path().join(node.to_string()), AMPLE))?;
+            disk.ballast().fill(24).unwrap();
+            plan = plan.node_setting(node, "data_dir", text(&disk.path().join("data")));
+            disks.push(disk);
+        }
+        let mut cluster = plan.with_metrics().create();
+        cluster.form(&[0, 1, 2], 1).await;
+        cluster.await_newest_level().await;
+        Some(Site { cluster, disks, _mounts: mounts })
+    }
+
+    /// Resizes disks, and waits until their nodes have noticed.
+    async fn leave_free(&self, nodes: &[usize], mib: u32) {
+        for &node in nodes {
+            self.disks[node].leave_free(mib).unwrap();
+            self.cluster
+                .await_status(node, "it has measured its disk", |it| it.disk_low == (mib < AMPLE))
+                .await;
+        }
+    }
+
+    /// Waits until each of the first three nodes gives this reason against `self_healing`.
+    async fn await_reason(&self, part: &str) {
+        for node in 0..3 {
+            self.cluster
+                .await_status(node, part, |it| {
+                    it.self_healing.as_ref().unwrap().reason.contains(part)
+                })
+                .await;
+        }
+    }
+}
+
+async fn assert_push_is_refused(device: &mut Wallet) {
+    device
+        .set_deadlines(Deadlines { overall: Duration::from_secs(3), ..Deadlines::default() })
+        .unwrap();
+    device.put(Record::new("opaque", "too much", "no room")).unwrap();
+    let refused = device.push().await;
+    assert!(
+        matches!(&refused, Err(ClientError::Unavailable(it)) if format!("{it:?}").contains("disk")),
+        "{refused:?}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-faults"]
+async fn a_push_needs_a_majority_with_room_and_a_deletion_needs_none() {
+    let Some(site) = Site::start(3).await else { return };
+    let (mut phone, _) = site.cluster.create_wallet("phone").await;
+    push_record(&mut phone, "old", "to be deleted").await;
+    site.leave_free(&[0, 1, 2], LOW).await;
+    phone.delete("old").unwrap();
+    phone.push().await.unwrap();
+
+    site.leave_free(&[0], AMPLE).await;
+    site.cluster.await_status(0, "n1 leads", |it| it.groups[GROUP as usize].leader == "n1").await;
+    site.await_reason("refuses pushes: the disk is below its reserve on n2 (by").await;
+    assert_push_is_refused(&mut phone).await;
+
+    site.leave_free(&[1], AMPLE).await;
+    until("pushes go on", async || phone.push().await.ok()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-faults"]
+async fn a_full_follower_stays_up_relays_reads_and_catches_up_later() {
+    let Some(mut site) = Site::start(3).await else { return };
+    let (mut phone, code) = site.cluster.create_wallet("phone").await;
+    site.leave_free(&[2], FULL).await;
+    site.await_reason("node n3 lacks").await;
+
+    for number in 0..8 * FULL {
+        push_record(&mut phone, "photo", vec![number as u8; 200 << 10]).await;
+    }
+
+    assert_eq!(site.cluster.exit_code(2), None, "{}", site.cluster.log(2));
+    let tablet = site.cluster.add_device_at(2, &code, "tablet").await;
+    assert_eq!(tablet.get("photo").unwrap(), phone.get("photo").unwrap());
+    site.leave_free(&[2], AMPLE).await;
+    site.cluster.await_equal_state().await;
+    site.cluster.await_status(0, "it is healthy", is_healthy).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-faults"]
+async fn a_full_follower_stores_a_revocation_when_another_node_fails() {
+    let Some(mut site) = Site::start(3).await else { return };
+    let (mut phone, code) = site.cluster.create_wallet("phone").await;
+    site.leave_free(&[2], FULL).await;
+    let mut tablet = site.cluster.add_device(&code, "tablet").await;
+    phone.pull().await.unwrap();
+
+    site.cluster.kill(1);
+
+    phone.members_mut().revoke(tablet.device()).await.unwrap();
+    assert!(tablet.pull().await.is_err());
+    assert_push_is_refused(&mut phone).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-faults"]
+async fn added_nodes_take_the_votes_of_nodes_without_room() {
+    let Some(mut site) = Site::start(6).await else { return };
+    let (mut phone, _) = site.cluster.create_wallet("phone").await;
+    site.leave_free(&[0, 1, 2], LOW).await;
+
+    for node in 3..6 {
+        site.cluster.join(node).await;
+    }
+
+    let has_moved = |status: &proto::admin::StatusReply| {
+        let groups = &status.groups[GROUP as usize..];
+        groups.len() == 6 && groups.iter().all(|group| voters(group) == ["n4", "n5", "n6"])
+    };
+    site.cluster.await_status(0, "the cluster has grown on the new nodes", has_moved).await;
+    push_record(&mut phone, "ticket", "room again").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-faults"]
+async fn a_drain_needs_room_only_on_the_new_machine_and_works_through_the_old_one() {
+    let Some(mut site) = Site::start(4).await else { return };
+    add_photos(&mut site.cluster.create_wallet("phone").await.0, 10).await;
+    site.leave_free(&[1, 2, 0], LOW).await;
+    site.disks[3].leave_free(LOW).unwrap();
+    site.cluster.join(3).await;
+    site.await_reason("node n4 lacks").await;
+    admin(&site.cluster, "drain n1").await.failed(1, "node n4 lacks");
+
+    site.leave_free(&[3], AMPLE).await;
+
+    site.cluster.drain(0, "n1").await.unwrap();
+    site.cluster.await_voters(&["n2", "n3", "n4"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_drain_that_cannot_end_says_why_and_goes_on_later() {
+    let mut cluster = ClusterPlan::of(3).node("dc1").create();
+    cluster.form(&[0, 1, 2], 1).await;
+    cluster.join(3).await;
+    cluster.kill(3);
+    cluster.await_status(1, "n4 is silent", |status| !status.nodes[3].reachable).await;
+
+    admin(&cluster, "drain n1 --deadline 8s").await.failed(3, "node n4 does not answer");
+
+    cluster.start_node(3).await;
+    admin(&cluster, "drain n1").await.succeeded();
+}
+
+/// Kubernetes would otherwise evict one of the two voters next.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-faults"]
+async fn a_node_on_a_new_disk_is_ready_only_when_it_votes_again() {
+    let Some(mut site) = Site::start(3).await else { return };
+    site.cluster.create_wallet("phone").await;
+    site.cluster.stop_node(2).await;
+    std::fs::remove_dir_all(site.disks[2].path().join("data")).unwrap();
+    site.disks[2].leave_free(LOW).unwrap();
+
+    site.cluster.spawn_node(2);
+
+    site.await_reason("node n3 lacks").await;
+    await_readyz(&site.cluster, 2, "catching up").await;
+    site.leave_free(&[2], AMPLE).await;
+    await_readyz(&site.cluster, 2, "ok").await;
+}
