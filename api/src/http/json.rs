@@ -87,6 +87,7 @@ fn read_one(kind: &Kind, value: &Value, at: &str) -> Result<Proto> {
     let (found, problem) = match kind {
         Kind::Bool => (value.as_bool().map(Proto::Bool), "must be true or false"),
         Kind::Uint64 => (value.as_u64().map(Proto::U64), INTEGER),
+        Kind::Sint64 => (value.as_i64().map(Proto::I64), "must be an integer"),
         Kind::Uint32 => {
             let number = value.as_u64().ok_or_else(|| invalid(at, INTEGER))?;
             (u32::try_from(number).ok().map(Proto::U32), INTEGER_32)
@@ -152,6 +153,7 @@ fn write_one(value: &Proto) -> Value {
         Proto::Bool(value) => Value::from(*value),
         Proto::U32(value) => Value::from(*value),
         Proto::U64(value) => Value::from(*value),
+        Proto::I64(value) => Value::from(*value),
         Proto::String(value) => Value::from(value.as_str()),
         Proto::Bytes(value) => Value::String(base64url(value)),
         Proto::Message(message) => write(message),

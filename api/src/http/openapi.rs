@@ -177,6 +177,7 @@ fn field_schema(field: &FieldDescriptor) -> Value {
         Kind::Bool => json!({ "type": "boolean" }),
         Kind::Uint32 => json!({ "type": "integer", "minimum": 0, "maximum": u32::MAX }),
         Kind::Uint64 => json!({ "type": "integer", "minimum": 0, "maximum": u64::MAX }),
+        Kind::Sint64 => json!({ "type": "integer" }),
         Kind::Bytes => json!({ "type": "string", "pattern": BASE64URL }),
         Kind::Message(message) => reference(message.name()),
         _ => json!({ "type": "string" }),

@@ -24,6 +24,7 @@ fn messages_of_all_routes_are_supported_and_have_distinct_names() {
                     Kind::Bool
                         | Kind::Bytes
                         | Kind::Message(_)
+                        | Kind::Sint64
                         | Kind::String
                         | Kind::Uint32
                         | Kind::Uint64
