@@ -4,7 +4,9 @@
 //! cannot be parsed. Earlier releases take no lease, so a chunk goes only at the second sweep that finds it, unless the
 //! archive may be full.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::Path;
 use std::time::Duration;
 
 use futures::future::try_join_all;
@@ -26,13 +28,14 @@ const BATCH: usize = 16;
 #[derive(Default)]
 pub(super) struct Sweeper {
     unnamed: BTreeSet<[u8; 32]>,
-    /// The files of all leases, and since when they are unchanged.
-    leases: Option<(Vec<String>, Instant)>,
+    /// The files of each lease, and since when they are unchanged.
+    leases: BTreeMap<Vec<String>, Instant>,
 }
 
 impl Sweeper {
     pub(super) async fn sweep(&mut self, archive: &Archive, may_be_full: bool) -> Result<()> {
         self.end_abandoned_leases(archive).await?;
+        delete_partial_chunks(archive).await?;
         let backups = manifests::names(archive).await?;
         let mut unnamed = archive.chunks().await?;
         for name in &backups {
@@ -62,13 +65,37 @@ impl Sweeper {
 
     async fn end_abandoned_leases(&mut self, archive: &Archive) -> Result<()> {
         let files = archive.list(lease::FOLDER).await?;
-        self.leases.take_if(|(known, _)| *known != files);
-        let (files, since) = self.leases.get_or_insert((files, Instant::now()));
-        if since.elapsed() >= ABANDONED_AFTER {
+        let leases = files.chunk_by(|one, next| one.split('-').next() == next.split('-').next());
+        let since = |files: &[String]| self.leases.get(files).copied().unwrap_or_else(Instant::now);
+        self.leases = leases.map(|files| (files.to_vec(), since(files))).collect();
+        for (files, _) in self.leases.iter().filter(|(_, since)| since.elapsed() >= ABANDONED_AFTER)
+        {
             for file in files {
                 archive.delete(&format!("{}/{file}", lease::FOLDER)).await?;
             }
         }
         Ok(())
     }
+}
+
+/// In a directory, a killed backup leaves files named `HASH#N`, which the archive does not list.
+async fn delete_partial_chunks(archive: &Archive) -> Result<()> {
+    if archive.bucket.is_some() {
+        return Ok(());
+    }
+    let rows = Path::new(archive.location()).join("rows");
+    let partial = tokio::task::spawn_blocking(move || {
+        let entries = |folder| fs::read_dir(folder).into_iter().flatten().flatten();
+        let files = entries(rows).flat_map(|folder| entries(folder.path()));
+        let partial = files.filter(|file| file.file_name().to_string_lossy().contains('#'));
+        Vec::from_iter(partial.map(|file| file.path()))
+    });
+    let partial = partial.await.unwrap_or_default();
+    if archive.list(lease::FOLDER).await?.is_empty() {
+        for file in partial {
+            // A backup that has just ended has removed its own.
+            let _ = tokio::fs::remove_file(file).await;
+        }
+    }
+    Ok(())
 }

@@ -70,3 +70,22 @@ async fn a_stalled_backup_loses_its_chunks_and_writes_no_manifest() {
     assert!(written.unwrap_err().to_string().contains("was stalled"));
     assert_eq!(test.files(), needed);
 }
+
+#[tokio::test(start_paused = true)]
+async fn each_killed_backup_loses_its_lease_in_time_and_its_partial_files() {
+    let ((test, _), mut sweeper) = (with_unnamed_chunks().await, Sweeper::default());
+    let partial = test.path("rows/00/00#1");
+    fs::create_dir_all(partial.parent().unwrap()).unwrap();
+    fs::write(&partial, "half a chunk").unwrap();
+
+    for name in ["1-0", "2-0"] {
+        test.archive.put(&format!("running/{name}"), Vec::new()).await.unwrap();
+        sweeper.sweep(&test.archive, false).await.unwrap();
+        assert_eq!(test.archive.list(lease::FOLDER).await.unwrap(), [name]);
+        assert!(partial.exists());
+        sleep(ABANDONED_AFTER).await;
+    }
+
+    sweeper.sweep(&test.archive, false).await.unwrap();
+    assert!(!partial.exists());
+}
