@@ -1,15 +1,17 @@
 //! `admin drain` and `admin remove`. They wait until the node is empty, and show the progress.
 
-use super::{Client, schedule::seconds, wait};
+use super::{Client, schedule::seconds};
 use crate::{failure::Failure, output::Output};
 use ops::cluster::nodes::{Nodes, in_service, new_request_id, warning_before_leaving};
-use proto::admin::{Done, NodeRequest, NodesRequest, StatusReply};
+use proto::admin::{Done, Node, NodeRequest, NodesRequest};
 use serde_json::json;
 use std::{convert::Infallible, time::Duration};
+use tokio::time::sleep;
 use tonic::{Request, Response, Status};
 
 /// How long a node waits before it answers that the drain goes on.
 const ANSWER_AFTER: Duration = Duration::from_secs(25);
+const RETRY: Duration = Duration::from_secs(1);
 const PROGRESS_EVERY: Duration = Duration::from_secs(5);
 
 #[derive(Debug, clap::Args)]
@@ -59,26 +61,38 @@ async fn leave(
         request.set_timeout(ANSWER_AFTER);
         call(node, request).await
     };
-    let goal = format!("the replicas of {name} to move");
-    let done =
-        wait::until(&goal, *deadline, async || match nodes.ask(request.clone(), &send).await {
-            Ok(_) => Ok(Ok(())),
-            Err(error) if error.is_transient() => Ok(Err(error.to_string())),
-            Err(error) => Err(error.into()),
-        });
+    let requests = async {
+        let mut has_begun = false;
+        while let Err(error) = nodes.ask(request.clone(), &send).await {
+            has_begun = error.is_transient() && (has_begun || has_left_service(name, &nodes).await);
+            if !has_begun {
+                return Err(error.into());
+            }
+            sleep(RETRY).await;
+        }
+        Ok(())
+    };
     tokio::select! {
-        done = done => done,
+        done = requests => done,
         never = show_progress(name, &nodes, output) => match never {},
+        () = sleep(Duration::from_secs(*deadline).max(RETRY)) => {
+            let progress = progress(name, &nodes).await;
+            Err(Failure::unavailable(format!("waited {deadline} s in vain: {progress}")))
+        }
     }
+}
+
+async fn has_left_service(name: &str, nodes: &Nodes) -> bool {
+    let is_active = |node: &Node| node.name == name && node.state == "active";
+    nodes.status().await.is_ok_and(|status| !status.nodes.iter().any(is_active))
 }
 
 /// Prints a line whenever the progress has changed.
 async fn show_progress(name: &str, nodes: &Nodes, output: &Output) -> Infallible {
     let mut shown = String::new();
     loop {
-        tokio::time::sleep(PROGRESS_EVERY).await;
-        let line =
-            nodes.status().await.map_or_else(|error| error.to_string(), |it| progress(name, &it));
+        sleep(PROGRESS_EVERY).await;
+        let line = progress(name, nodes).await;
         if line != shown {
             output.progress(&line);
             shown = line;
@@ -86,7 +100,11 @@ async fn show_progress(name: &str, nodes: &Nodes, output: &Output) -> Infallible
     }
 }
 
-fn progress(name: &str, status: &StatusReply) -> String {
+async fn progress(name: &str, nodes: &Nodes) -> String {
+    let status = match nodes.status().await {
+        Ok(status) => status,
+        Err(error) => return error.to_string(),
+    };
     let held = status.groups.iter().filter(|group| group.replicas.iter().any(|it| it.name == name));
     let left = format!("{name} is still in {} of {} groups", held.count(), status.groups.len());
     let silent = in_service(&status.nodes).filter(|node| !node.reachable && node.name != name);
