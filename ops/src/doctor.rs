@@ -240,7 +240,7 @@ fn check_status(findings: &mut Findings<'_>, status: &StatusReply) {
         (
             "self_healing",
             &status.self_healing,
-            "start or replace the nodes that are named; `holdfast admin status` shows the progress",
+            "start, enlarge or replace the nodes that are named; `holdfast admin status` shows the progress",
         ),
         ("recoverable", &status.recoverable, "see docs/runbooks.md#holdfastnotrecoverable"),
     ] {

@@ -42,6 +42,21 @@ impl Inner {
         self.group_sizes().into_values().max().unwrap_or(0)
     }
 
+    /// The part of a group of this size that a node does not have yet.
+    pub(crate) fn rest_of_copy(&self, id: NodeId, group: GroupId, bytes: u64) -> u64 {
+        let held = self.env.space(id).and_then(|space| space.groups.get(&group).copied());
+        bytes.saturating_sub(held.unwrap_or(0))
+    }
+
+    /// The bytes that the groups before this one will still copy to a node. Their leaders count on the same room.
+    pub(crate) fn promised_room(&self, id: NodeId, before: GroupId) -> u64 {
+        let (metadata, sizes) = (self.env.cluster.metadata.borrow().clone(), self.group_sizes());
+        let placed = sizes.range(..before).filter(|(group, _)| !metadata.omits(**group, id));
+        placed
+            .map(|(group, bytes)| self.rest_of_copy(id, *group, *bytes))
+            .fold(0, u64::saturating_add)
+    }
+
     /// Fails if one of these nodes answers, and lacks room for its bytes.
     pub(crate) fn check_receivers(
         &self,
@@ -116,7 +131,7 @@ impl Node {
         let Inner { env, groups, peers, .. } = &*self.inner;
         let own = env.disks.own();
         let full = own.shortage(&env.config.name, 0).filter(|_| own.is_full());
-        let full = full.map(|shortage| format!("{shortage}, and stores no more pushes; {REMEDY}"));
+        let full = full.map(|shortage| format!("{shortage}, and stores no more pushes, so it cannot replace another voter; {REMEDY}"));
         let blocked = groups.blocked.lock().clone().into_iter().map(|(group, reason)| {
             format!("the replicas of group {group} cannot be placed: {reason}")
         });

@@ -112,7 +112,7 @@ pub enum ServiceError {
     #[error("{what} come too fast; try again in {wait_ms} ms")]
     TooFast { what: &'static str, wait_ms: u32 },
     #[error(
-        "the disks of the cluster are nearly full: pushes wait until there is room, revocations and deletions pass"
+        "the disks of the cluster are nearly full: pushes wait until there is room, unless they only revoke or delete"
     )]
     DiskFull,
     /// The deadline of a read passed.

@@ -14,6 +14,7 @@ use super::fitness;
 use super::rule::{Candidate, Preference, choose};
 use crate::node::Inner;
 use crate::node::group::Group;
+use crate::node::report::stored_by;
 use crate::node::status::GroupView;
 use crate::raft_types::Metrics;
 
@@ -58,10 +59,7 @@ async fn candidate(
     committed: Option<u64>,
 ) -> Option<Candidate> {
     let said = fitness::ask(node, id, group.id).await?;
-    let has_stored = |metrics: &Metrics| {
-        let matched = metrics.replication.as_ref().and_then(|all| *all.get(&id.0)?);
-        matched.is_some_and(|last| Some(last.index) >= committed)
-    };
+    let has_stored = |leader: &Metrics| stored_by(leader, id) >= committed.max(Some(0));
     let keeps_up =
         timeout(node.env.config.timing.heartbeat(), group.report().until(has_stored)).await;
     // The peer of a slow leader may have the same fault, and not have noticed yet.

@@ -18,8 +18,8 @@ use crate::slots::sizes;
 
 /// Interval between checks whether the node is empty.
 const INTERVAL: Duration = Duration::from_millis(100);
-/// Time for a node to report room that it has just got.
-const REPORT: Duration = Duration::from_secs(2);
+/// Time for a node to report room or replicas that it has just got.
+const REPORT: Duration = Duration::from_secs(6);
 
 impl Node {
     /// Drains a node: it hands over its leaderships, and its replicas move to other nodes. Waits for
@@ -66,7 +66,7 @@ impl Node {
             match node.check_receivers(self.copies(&plans).await) {
                 Ok(()) => break,
                 Err(lack) if Instant::now() >= until => return Err(refused(lack.to_string())),
-                Err(_) => sleep(INTERVAL).await,
+                Err(_) => sleep(REPORT / 10).await,
             }
         }
         let command = SystemCommand::SetNodeState { node: id, state: NodeState::Draining };
@@ -76,14 +76,22 @@ impl Node {
             .map(drop)
     }
 
-    /// The bytes that these plans would copy to each new voter, as far as the groups answer.
+    /// The nodes that must catch up before these plans can work, with the bytes that they lack. Those are the new
+    /// voters, and the full ones if there is no majority without them. Groups that do not answer are left out.
     async fn copies(&self, plans: &BTreeMap<GroupId, Plan>) -> BTreeMap<NodeId, u64> {
-        let groups = &self.inner.groups;
-        let of_groups = join_all(plans.iter().map(|(group, plan)| async move {
-            let members = groups.membership(*group).await.ok()?;
-            let bytes = sizes::of_group(groups, *group).await.ok().filter(|bytes| *bytes > 0)?;
-            let new = plan.voters.iter().filter(|id| members.get_node(&id.0).is_none());
-            Some(Vec::from_iter(new.map(|id| (*id, bytes))))
+        let node = &*self.inner;
+        let of_groups = join_all(self.status().await.groups.into_iter().map(|status| async move {
+            let (group, voters) = (status.group, &plans.get(&status.group)?.voters);
+            let bytes =
+                sizes::of_group(&node.groups, group).await.ok().filter(|bytes| *bytes > 0)?;
+            let replica = |id: NodeId| status.replicas.iter().find(|replica| replica.node == id);
+            let is_new = |id: NodeId| replica(id).is_none_or(|replica| !replica.voter);
+            let is_full = |id: NodeId| node.env.space(id).is_some_and(|space| space.is_full());
+            let behind =
+                voters.iter().copied().filter(|id| replica(*id).and_then(|it| it.lag) != Some(0));
+            let needs_full = behind.clone().filter(|id| is_full(*id)).count() * 2 >= voters.len();
+            let receivers = behind.filter(|id| is_new(*id) || needs_full && is_full(*id));
+            Some(Vec::from_iter(receivers.map(|id| (id, node.rest_of_copy(id, group, bytes)))))
         }));
         let mut copies = BTreeMap::<_, u64>::new();
         for (id, bytes) in of_groups.await.into_iter().flatten().flatten() {

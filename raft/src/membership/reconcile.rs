@@ -25,8 +25,9 @@ use crate::membership::request::OperationId;
 use crate::membership::{rule, spread};
 use crate::node::Inner;
 use crate::node::group::Group;
+use crate::node::report::stored_by;
 use crate::node::status::GroupView;
-use crate::raft_types::{Membership, Replica, StoredMembership, TypeConfig};
+use crate::raft_types::{Membership, Metrics, Replica, StoredMembership, TypeConfig};
 use crate::slots::sizes;
 
 /// Interval between checks. A change in group 0 triggers a check at once.
@@ -162,9 +163,10 @@ async fn step(node: &Inner, group: &Group, metadata: &ClusterMetadata) -> Result
     {
         // Neither a silent node nor one without room may hold up the other changes.
         let _ = timeout(FIRST_REPORT, node.health.await_reports(&missing)).await;
-        room = node.check_receivers(missing.iter().map(|id| (*id, bytes)));
+        let needs = |id: &NodeId| (*id, bytes.saturating_add(node.promised_room(*id, group.id)));
+        room = node.check_receivers(missing.iter().map(needs));
         let (fitting, lacking): (BTreeSet<_>, _) =
-            missing.iter().partition(|id| node.check_receivers([(**id, bytes)]).is_ok());
+            missing.iter().partition(|id| node.check_receivers([needs(id)]).is_ok());
         wanted.learners.retain(|id| !lacking.contains(id));
         step = match next(membership, &wanted, &view) {
             Step::Add(_) if fitting.is_empty() => Step::Wait,
@@ -203,9 +205,7 @@ async fn take(
             left => ChangeMembers::RemoveNodes(ids(left)),
         },
         Step::Voters(wanted) => {
-            // Without a majority of the new voters, the change would stop the group.
-            let heard = GroupView::of(&group.report().now()).lag;
-            if wanted.iter().filter(|id| heard.contains_key(id)).count() * 2 <= wanted.len() {
+            if !can_take_over(node, group, &wanted).await {
                 return Ok(());
             }
             let wanted = ids(wanted);
@@ -223,6 +223,21 @@ async fn take(
         tracing::debug!(group = %group.id, %error, "the membership change was refused");
     }
     Ok(())
+}
+
+/// Whether each new voter, and a majority of all, soon has what is committed now. Otherwise the change would stop the
+/// group, or drop a copy for an empty one. A small lag does not show that: a full disk takes not even one entry.
+async fn can_take_over(node: &Inner, group: &Group, voters: &BTreeSet<NodeId>) -> bool {
+    let mut report = group.report();
+    let view = GroupView::of(&report.now());
+    let have_stored = |leader: &Metrics| {
+        let keeps_up =
+            |id: &NodeId| view.lag.contains_key(id) && stored_by(leader, *id) >= view.committed;
+        let votes = |id: &NodeId| leader.membership_config.voter_ids().any(|voter| voter == id.0);
+        voters.iter().all(|id| votes(id) || keeps_up(id))
+            && voters.iter().filter(|id| keeps_up(id)).count() * 2 > voters.len()
+    };
+    timeout(node.env.config.timing.propose_deadline(), report.until(have_stored)).await == Ok(true)
 }
 
 /// Those of these nodes that may leave a group now. A node leaves groups 0 and 1 last, because it needs them to lead and

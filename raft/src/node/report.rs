@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use openraft::Instant as _;
 use openraft::async_runtime::watch::WatchReceiver;
+use types::NodeId;
 
 use crate::raft_types::{Metrics, TypeConfig};
 use crate::state_machine::Raft;
@@ -67,6 +68,11 @@ impl Report {
             }
         }
     }
+}
+
+/// The index of the last entry that a replica has on disk, as far as this leader knows.
+pub(crate) fn stored_by(leader: &Metrics, id: NodeId) -> Option<u64> {
+    Some(leader.replication.as_ref()?.get(&id.0)?.as_ref()?.index)
 }
 
 #[cfg(test)]

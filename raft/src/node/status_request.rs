@@ -66,6 +66,17 @@ impl Node {
         })
     }
 
+    /// Whether this node's disk is full, and one of its groups has gone on without it.
+    pub fn is_left_behind(&self) -> BoxFuture<'_, bool> {
+        Box::pin(async move {
+            let (groups, held) = (&self.inner.groups, self.inner.groups.all());
+            let checks = held.values().map(|group| async move {
+                group.reads.barrier().await.is_err() && groups.remote.ask(group.id).await.is_some()
+            });
+            self.inner.env.disks.own().is_full() && join_all(checks).await.contains(&true)
+        })
+    }
+
     /// The repair or forced quorum in progress on this node, if any.
     pub fn repair(&self) -> Option<String> {
         self.inner.repairs.describe()

@@ -12,7 +12,7 @@ use types::NodeId;
 
 use crate::disk::run_blocking;
 use crate::log::open::SharedLog;
-use crate::node::report::Report;
+use crate::node::report::{Report, stored_by};
 use crate::room::replication::may_use_reserve;
 use crate::transport::peers::Peers;
 
@@ -38,11 +38,9 @@ impl RoomCheck {
         let Some(leader) = self.report.get().map(|report| report.now().clone()) else {
             return true;
         };
-        let matched = leader.replication.as_ref().and_then(|all| *all.get(&self.to.0)?);
         // A new leader first has to find the end of the peer's log.
-        let lacks = matched.map_or(0, |last| {
-            self.log.bytes().saturating_sub(self.log.bytes_below(last.index + 1))
-        });
+        let lacks = stored_by(&leader, self.to)
+            .map_or(0, |last| self.log.bytes().saturating_sub(self.log.bytes_below(last + 1)));
         may_use_reserve(env, &leader, self.to, lacks.saturating_mul(2))
     }
 

@@ -125,8 +125,11 @@ impl AdminService {
             let groups = BTreeSet::from_iter(node.groups());
             let read =
                 |group| async move { node.can_read(group, INTERVAL / 2).await.then_some(group) };
-            let (reads, is_awaited) =
-                tokio::join!(join_all(groups.iter().copied().map(read)), node.is_awaited());
+            let (reads, is_awaited, is_left_behind) = tokio::join!(
+                join_all(groups.iter().copied().map(read)),
+                node.is_awaited(),
+                node.is_left_behind()
+            );
             let readable = BTreeSet::from_iter(reads.into_iter().flatten());
             let since = |group: &GroupId| {
                 (*group, missing.get(group).copied().unwrap_or_else(Instant::now))
@@ -138,6 +141,8 @@ impl AdminService {
             } else if is_awaited {
                 // An orchestrator would stop the next node if this one were ready.
                 Some("catching up")
+            } else if is_left_behind {
+                Some("disk full")
             } else {
                 with_wallets.iter().all(|group| self.is_restoring(*group)).then_some("restoring")
             };

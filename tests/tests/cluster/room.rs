@@ -107,6 +107,8 @@ async fn a_full_follower_stays_up_relays_reads_and_catches_up_later() {
     assert_eq!(site.cluster.exit_code(2), None, "{}", site.cluster.log(2));
     let tablet = site.cluster.add_device_at(2, &code, "tablet").await;
     assert_eq!(tablet.get("photo").unwrap(), phone.get("photo").unwrap());
+    await_readyz(&site.cluster, 2, "disk full").await;
+    admin(&site.cluster, "drain n2").await.failed(1, "node n3 lacks");
     site.leave_free(&[2], AMPLE).await;
     site.cluster.await_equal_state().await;
     site.cluster.await_status(0, "it is healthy", is_healthy).await;
@@ -161,7 +163,8 @@ async fn a_drain_needs_room_only_on_the_new_machine_and_works_through_the_old_on
     site.leave_free(&[3], AMPLE).await;
 
     site.cluster.drain(0, "n1").await.unwrap();
-    site.cluster.await_voters(&["n2", "n3", "n4"]).await;
+    let groups = site.cluster.status(1).await.unwrap().groups;
+    assert!(groups.iter().all(|group| voters(group) == ["n2", "n3", "n4"]), "{groups:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

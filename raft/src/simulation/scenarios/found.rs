@@ -203,3 +203,24 @@ fn admin_requests_to_a_remote_group_wait_for_its_next_leader() {
         transferred.unwrap();
     });
 }
+
+#[test]
+fn a_learner_that_answers_but_stores_nothing_gets_no_vote() {
+    play_with_spares(1..=2, 3, 1, async |scenario| {
+        let (asked, spare) =
+            (scenario.one_leader().await.node().unwrap(), &scenario.world.machines[3]);
+        let joined = asked.join(scenario.operation(), &address(spare.id)).await.unwrap();
+        sleep(ELECTS).await;
+        let dc = asked.node(joined).unwrap().dc;
+        let leaving = asked.nodes().into_iter().find(|node| node.dc == dc).unwrap().id;
+        asked.transfer(WALLETS, NodeId(scenario.others(leaving.0)[0])).await.unwrap();
+        sleep(ELECTS).await;
+        spare.disk.slow("syncs slowed by a scenario", 8_000, 9_000);
+        scenario.pushes(1).await;
+
+        asked.drain(scenario.operation(), leaving, ELECTS / 2).await.unwrap_err();
+
+        let members = asked.inner.groups.membership(WALLETS).await.unwrap();
+        assert!(members.voter_ids().all(|id| id != joined.0), "{members:?}");
+    });
+}
