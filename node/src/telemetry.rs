@@ -47,12 +47,8 @@ fn install(filter: &str, format: LogFormat, node: &str, traces: Option<&SdkTrace
     let spans = traces.map(|traces| {
         traces::layer(traces).with_filter(Targets::new().with_target(TARGET, tracing::Level::INFO))
     });
-    // openraft logs every heartbeat as information, and late ones as warnings.
-    let openraft = if filter.contains("openraft") {
-        ""
-    } else {
-        ",openraft=warn,openraft::core::heartbeat=error"
-    };
+    // openraft logs every heartbeat as information.
+    let openraft = if filter.contains("openraft") { "" } else { ",openraft=warn" };
     // The configuration check has already parsed this filter.
     let filter = EnvFilter::new(format!("{}{openraft},{TARGET}=off", with_services(filter)));
     let lines = fmt::layer().with_writer(|| recent::Tee).with_ansi(false);
