@@ -13,7 +13,7 @@ use openraft::{ChangeMembers, Precondition};
 use parking_lot::Mutex;
 use store::command::{NewPlacement, SystemCommand};
 use store::rows::PlacementRow;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use types::{GroupId, NodeId, NodeInfo, NodeState};
 
 use crate::leadership::{hand_over::hand_over, rule::Preference};
@@ -26,7 +26,7 @@ use crate::membership::{rule, spread};
 use crate::node::Inner;
 use crate::node::group::Group;
 use crate::node::report::stored_by;
-use crate::node::status::GroupView;
+use crate::node::status::{GroupView, has_answered};
 use crate::raft_types::{Membership, Metrics, Replica, StoredMembership, TypeConfig};
 use crate::slots::sizes;
 
@@ -225,14 +225,15 @@ async fn take(
     Ok(())
 }
 
-/// Whether each new voter, and a majority of all, soon has what is committed now. Otherwise the change would stop the
-/// group, or drop a copy for an empty one. A small lag does not show that: a full disk takes not even one entry.
+/// Whether each new voter, and a majority of all, answers now and has what is committed. Otherwise the change would stop
+/// the group, or drop a copy for an empty one. A small lag does not show that: a full disk takes not even one entry.
 async fn can_take_over(node: &Inner, group: &Group, voters: &BTreeSet<NodeId>) -> bool {
     let mut report = group.report();
-    let view = GroupView::of(&report.now());
+    let (view, began) = (GroupView::of(&report.now()), Instant::now());
     let have_stored = |leader: &Metrics| {
-        let keeps_up =
-            |id: &NodeId| view.lag.contains_key(id) && stored_by(leader, *id) >= view.committed;
+        let keeps_up = |id: &NodeId| {
+            has_answered(leader, *id, began.elapsed()) && stored_by(leader, *id) >= view.committed
+        };
         let votes = |id: &NodeId| leader.membership_config.voter_ids().any(|voter| voter == id.0);
         voters.iter().all(|id| votes(id) || keeps_up(id))
             && voters.iter().filter(|id| keeps_up(id)).count() * 2 > voters.len()

@@ -94,6 +94,12 @@ pub(crate) struct GroupSummary {
     pub(crate) requests: u64,
 }
 
+/// Whether a replica has answered a message that this leader sent at most so long ago.
+pub(crate) fn has_answered(leader: &Metrics, id: NodeId, within: Duration) -> bool {
+    let last = leader.heartbeat.as_ref().and_then(|heard| heard.get(&id.0)?.as_ref());
+    id.0 == leader.id || last.is_some_and(|last| last.elapsed() < within)
+}
+
 impl GroupView {
     pub(crate) fn has_caught_up(&self, node: NodeId) -> bool {
         self.lag.get(&node).is_some_and(|lag| *lag <= CAUGHT_UP)
@@ -103,11 +109,6 @@ impl GroupView {
         let end = metrics.last_log_index.map_or(0, |index| index + 1);
         let behind =
             |matched: Option<u64>| end.saturating_sub(matched.map_or(0, |index| index + 1));
-        let heard = metrics.heartbeat.as_ref();
-        let answers = |node: &u64| {
-            let last = heard.and_then(|heard| heard.get(node)).and_then(Option::as_ref);
-            *node == metrics.id || last.is_some_and(|last| last.elapsed() < RECENT)
-        };
         let replication = metrics.replication.iter().flatten();
         GroupView {
             term: metrics.current_term,
@@ -115,7 +116,7 @@ impl GroupView {
             committed: metrics.local_committed.map(|id| id.index),
             applied: metrics.last_applied.map(|id| id.index),
             lag: replication
-                .filter(|(node, _)| answers(node))
+                .filter(|(node, _)| has_answered(metrics, NodeId(**node), RECENT))
                 .map(|(node, matched)| (NodeId(*node), behind(matched.map(|id| id.index))))
                 .collect(),
         }

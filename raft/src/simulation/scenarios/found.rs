@@ -205,7 +205,7 @@ fn admin_requests_to_a_remote_group_wait_for_its_next_leader() {
 }
 
 #[test]
-fn a_learner_that_answers_but_stores_nothing_gets_no_vote() {
+fn a_learner_that_stores_nothing_or_has_just_died_gets_no_vote() {
     play_with_spares(1..=2, 3, 1, async |scenario| {
         let (asked, spare) =
             (scenario.one_leader().await.node().unwrap(), &scenario.world.machines[3]);
@@ -215,8 +215,12 @@ fn a_learner_that_answers_but_stores_nothing_gets_no_vote() {
         let leaving = asked.nodes().into_iter().find(|node| node.dc == dc).unwrap().id;
         asked.transfer(WALLETS, NodeId(scenario.others(leaving.0)[0])).await.unwrap();
         sleep(ELECTS).await;
-        spare.disk.slow("syncs slowed by a scenario", 8_000, 9_000);
-        scenario.pushes(1).await;
+        if scenario.seed == 1 {
+            spare.disk.slow("syncs slowed by a scenario", 8_000, 9_000);
+            scenario.pushes(1).await;
+        } else {
+            spare.crash(Crash::Process);
+        }
 
         asked.drain(scenario.operation(), leaving, ELECTS / 2).await.unwrap_err();
 
