@@ -3,7 +3,7 @@
 use super::{Client, schedule::seconds};
 use crate::{failure::Failure, output::Output};
 use ops::cluster::nodes::{Nodes, in_service, new_request_id, warning_before_leaving};
-use proto::admin::{Done, Node, NodeRequest, NodesRequest};
+use proto::admin::{Done, NodeRequest, NodesRequest, StatusReply};
 use serde_json::json;
 use std::{convert::Infallible, time::Duration};
 use tokio::time::sleep;
@@ -83,8 +83,11 @@ async fn leave(
 }
 
 async fn has_left_service(name: &str, nodes: &Nodes) -> bool {
-    let is_active = |node: &Node| node.name == name && node.state == "active";
-    nodes.status().await.is_ok_and(|status| !status.nodes.iter().any(is_active))
+    nodes.status().await.is_ok_and(|status| !is_active(name, &status))
+}
+
+fn is_active(name: &str, status: &StatusReply) -> bool {
+    status.nodes.iter().any(|node| node.name == name && node.state == "active")
 }
 
 /// Prints a line whenever the progress has changed.
@@ -109,6 +112,7 @@ async fn progress(name: &str, nodes: &Nodes) -> String {
     let left = format!("{name} is still in {} of {} groups", held.count(), status.groups.len());
     let silent = in_service(&status.nodes).filter(|node| !node.reachable && node.name != name);
     let mut parts = vec![left, status.outage.clone()];
+    parts.extend(is_active(name, &status).then(|| "its drain has not begun".to_owned()));
     parts.extend(silent.map(|node| format!("node {} does not answer", node.name)));
     parts.extend(status.obstacles.first().or(status.progress.first()).cloned());
     parts.retain(|part| !part.is_empty());
