@@ -56,22 +56,31 @@ async fn a_restore_needs_room_only_for_the_rows_that_the_cluster_lacks() {
         .setting("memory.write_buffer_mib", 4);
     let target = plan.start_with_key_of(&lost).await;
     target.await_newest_level().await;
-    let restore_with_room = async |mib: u32| {
+    let room = async || target.status(0).await?.nodes[0].room_bytes;
+    let restore = || target.restore(&lost, "--without-journal");
+    let leave_room = async |mib: u32| {
         until("the node has measured its disk", async || {
             disk.leave_free(RESERVE_MIB + mib).unwrap();
-            let room_bytes = target.status(0).await?.nodes[0].room_bytes?;
+            let room_bytes = room().await?;
             (room_bytes.abs_diff(i64::from(mib) << 20) < 1 << 19).then_some(())
         })
         .await;
-        target.restore(&lost, "--without-journal").await
     };
 
-    restore_with_room(5).await.failed(1, "node n1 lacks 3");
+    leave_room(5).await;
+    restore().await.failed(1, "node n1 lacks 3");
     // A group refuses exports once its restore has begun.
     target.back_up().await;
-    // The 40 MiB of rows fit, but not together with the log.
-    restore_with_room(42).await.failed(3, "run the same command again to continue");
-    restore_with_room(39).await.succeeded();
+    // The 40 MiB of rows fit, until the disk shrinks in the middle.
+    leave_room(42).await;
+    let shrink = async {
+        until("rows arrive", async || room().await.filter(|bytes| *bytes < 20 << 20)).await;
+        disk.leave_free(RESERVE_MIB / 2).unwrap();
+    };
+    let (stopped, ()) = tokio::join!(restore(), shrink);
+    stopped.failed(3, "run the same command again to continue");
+    leave_room(39).await;
+    restore().await.succeeded();
 
     disk.leave_free(256).unwrap();
     assert!(bodies(&target.add_device(&code, "tablet").await) == bodies(&phone));

@@ -122,6 +122,12 @@ async fn a_full_follower_stores_a_revocation_when_another_node_fails() {
     site.leave_free(&[2], FULL).await;
     let mut tablet = site.cluster.add_device(&code, "tablet").await;
     phone.pull().await.unwrap();
+    until("the group goes on without n3", async || {
+        push_record(&mut phone, "note", rand::random::<[u8; 8]>()).await;
+        let lag = site.cluster.status(0).await?.groups[GROUP as usize].replicas[2].lag?;
+        (lag >= 3).then_some(())
+    })
+    .await;
 
     site.cluster.kill(1);
 
