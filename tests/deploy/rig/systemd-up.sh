@@ -32,7 +32,7 @@ if [ "${1:-}" = --site ]; then
     sandbox_seal
     sandbox_site
     ip address add 10.0.255.1/16 dev site
-    # ssh takes its files from root's home, whatever HOME says.
+    # ssh ignores HOME, and reads its files from root's home directory.
     ssh-keygen -q -t ed25519 -N '' -f "$HOME/key"
     printf 'IdentityFile %s\nUserKnownHostsFile %s\nStrictHostKeyChecking accept-new\nLogLevel ERROR\n' \
         "$HOME/key" "$HOME/known" > "$HOME/ssh_config"
