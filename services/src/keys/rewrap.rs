@@ -96,8 +96,16 @@ impl Keys {
             Some(sweep) => sweep.pending,
             // The keys of a slot that has arrived are pending in its former group.
             None if self.settled_slots(reader)?.is_some() => 0,
-            None => reader.counters()?.wallets,
+            None if self.may_need_rewraps() => reader.counters()?.wallets,
+            None => 0,
         })
+    }
+
+    /// Whether a key can be of an old epoch, or lack the part of a second seal.
+    fn may_need_rewraps(&self) -> bool {
+        let (_, epochs) = self.cx.keyring.epochs();
+        let in_use = epochs.live().filter(|epoch| epoch.unused_ms == 0);
+        in_use.map(|epoch| epoch.seals().len()).sum::<usize>() > 1
     }
 
     /// The groups with keys that this node leads; none before the format level of rotations.

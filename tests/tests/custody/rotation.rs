@@ -46,6 +46,26 @@ async fn a_rotation_under_load_survives_killed_nodes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_new_leader_reports_no_pending_keys_after_a_finished_rotation() {
+    let cluster = ClusterPlan::of(3).start().await;
+    cluster.await_newest_level().await;
+    cluster.create_wallet("phone").await;
+    admin(&cluster, "keys rotate").await.succeeded();
+    await_epochs(&cluster, &["unused", "current"]).await;
+    let is_finished = |status: &StatusReply| {
+        status.keys.as_ref().is_some_and(|keys| keys.epochs[0].state == "unused")
+    };
+    for node in 0..3 {
+        cluster.await_status(node, "the node knows that the rotation is done", is_finished).await;
+    }
+
+    for node in cluster.nodes() {
+        admin(&cluster, &format!("transfer --group 2 --to {}", node.plan.name)).await.succeeded();
+        assert_eq!(cluster.status(0).await.unwrap().keys.unwrap().pending, 0);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_new_node_issues_no_token_before_it_knows_the_current_epoch() {
     let mut cluster = ClusterPlan::in_dcs(&["a", "b", "c", "a"]).create();
     cluster.form(&[0, 1, 2], 1).await;
