@@ -11,6 +11,7 @@ use super::{
     harm::{Harm, SECOND_NS, is_spread, stretches, was_starved},
 };
 use crate::{
+    faults::faults,
     history::{History, Probe, Status},
     verdict::Verdict,
 };
@@ -22,9 +23,15 @@ pub(super) fn check(history: &History) -> Verdict {
     let (mut findings, run, stretches) = (Findings::default(), history.run(), stretches(history));
     let probes: Vec<(u64, Probe)> = history.of_harness("probe").collect();
     let statuses: Vec<(u64, Status)> = history.of_harness("status").collect();
+    let faults = faults(history);
     for node in &run.nodes {
         let probes: Vec<_> = probes.iter().filter(|(_, probe)| probe.node == *node).collect();
         let is_clear = |harm: &Harm| !harm.is_unknown && !harm.erratic.contains(node);
+        // A node can recover between two probes, so the failures under a new fault say nothing about the time before it.
+        let is_hit_between = |from: u64, to: u64| {
+            let mut own = faults.iter().filter(|fault| fault.targets.contains(node));
+            own.any(|fault| from < fault.since_ns && fault.since_ns <= to)
+        };
         // The periods beyond the bound in which a condition holds for each probe, under all harm that it met.
         let periods = |holds: &dyn Fn(&Probe, &Harm) -> bool| -> Vec<(u64, u64)> {
             let streaks = probes.split(|(ended, probe)| {
@@ -34,6 +41,7 @@ pub(super) fn check(history: &History) -> Verdict {
                     || !met().all(|(.., harm)| is_clear(harm) && holds(probe, harm))
             });
             let spans = streaks
+                .flat_map(|streak| streak.chunk_by(|one, next| !is_hit_between(one.0, next.0)))
                 .filter_map(|streak| Some((streak.first()?.1.since, streak.last()?.1.since)));
             spans
                 .filter(|(from, to)| {

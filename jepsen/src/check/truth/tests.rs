@@ -72,6 +72,34 @@ fn the_status_must_not_count_on_a_dead_node() {
 }
 
 #[test]
+fn a_node_that_is_killed_again_may_have_served_between_two_probes() {
+    for (claimed_at, expected) in
+        [(8, "fail: n1: promised"), (12, "pass"), (20, "fail: n1: promised")]
+    {
+        let mut story = HistoryBuilder::new("once");
+        story.nemesis("run", json!({"nodes": ["n1"]}));
+        for second in 0..24 {
+            let value = json!({
+                "node": "n1", "since": second * SECOND, "ready": second == 0, "served": u8::from(second == 0),
+                "failed": 1, "self_healing": second == claimed_at, "voters": ["n1"], "leaders": [],
+            });
+            story.nemesis("probe", value.clone());
+            story.nemesis("status", value);
+            story.later(SECOND / 2);
+            if [0, 10, 12].contains(&second) {
+                let phase = if second == 10 { "stop" } else { "start" };
+                story.nemesis(
+                    "kill",
+                    json!({"phase": phase, "state": "installed", "targets": ["n1"]}),
+                );
+            }
+            story.later(SECOND / 2);
+        }
+        expect(&check(&story.history()), expected);
+    }
+}
+
+#[test]
 fn a_node_whose_disk_hangs_must_not_lead_or_count_as_a_reserve() {
     for changes in [json!({"leaders": ["n1"]}), json!({"self_healing": true})] {
         expect(&verdict(("hang-sync", "n1"), 11, &changes), "fail: n1: stalled");
