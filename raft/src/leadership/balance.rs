@@ -2,6 +2,9 @@
 //!
 //! A node can fail because it leads, or fail again and again. Giving it groups each time would cause an outage each
 //! time. So a node that fails soon after it got a group gets no further one for a while.
+//!
+//! A node with flapping links or too little memory loses some groups in elections. It can keep others with an occasional
+//! heartbeat, and hardly serve them. So after such a loss, it offers all its groups.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,6 +21,7 @@ pub(super) const PAUSE: Duration = Duration::from_secs(600);
 pub(crate) struct Balance {
     /// Since when this node is fit, and has lost no group in an election.
     fit_since: Option<Instant>,
+    lost_at: Option<Instant>,
     /// When each node was last offered a group, and whether it took it.
     offers: BTreeMap<NodeId, (Instant, bool)>,
 }
@@ -25,6 +29,14 @@ pub(crate) struct Balance {
 impl Balance {
     pub(super) fn note_own(&mut self, is_well: bool) {
         self.fit_since = is_well.then(|| self.fit_since.unwrap_or_else(Instant::now));
+    }
+
+    pub(super) fn note_lost_election(&mut self) {
+        (self.fit_since, self.lost_at) = (None, Some(Instant::now()));
+    }
+
+    pub(super) fn has_just_lost_election(&self) -> bool {
+        self.lost_at.is_some_and(|at| at.elapsed() < STEADY_AFTER / 2)
     }
 
     pub(super) fn fit_for(&self) -> Duration {

@@ -31,20 +31,23 @@ pub(crate) fn start(node: &Arc<Inner>) {
     });
 }
 
-/// Looks for a successor if this node leads the group, and is not fit to.
+/// Looks for a successor if this node leads the group, and is not fit to or has just lost another.
 async fn check(node: &Inner, group: &Group) {
     let Ok(last_attempt) = group.hand_over.try_lock().map(|last| *last) else { return };
     let leads = group.raft.is_leader();
     if group.has_led.swap(leads, Ordering::Relaxed) && !leads {
-        node.balance.lock().note_own(false);
+        node.balance.lock().note_lost_election();
     }
+    let has_lost = node.balance.lock().has_just_lost_election();
+    let has_rested = last_attempt.is_none_or(|at| at.elapsed() >= RETRY);
     let is_due = leads
         && match fitness::of_replica(node, group) {
-            Fitness::Fit => false,
-            own => own <= Fitness::Impaired || last_attempt.is_none_or(|at| at.elapsed() >= RETRY),
+            Fitness::Fit => has_lost && has_rested,
+            own => own <= Fitness::Impaired || has_rested,
         };
     if is_due {
-        hand_over(node, group, Preference::Leader).await;
+        hand_over(node, group, if has_lost { Preference::Steady } else { Preference::Leader })
+            .await;
     }
 }
 

@@ -1,7 +1,7 @@
 //! Chooses the next leader of a group.
 //!
-//! While the inputs stay the same, the moves come to an end. Each move raises the fitness of a leader, or
-//! keeps it and lowers the sum of the squared numbers of leaderships.
+//! While the inputs stay the same, the moves come to an end. Each move raises the fitness of a leader, leaves
+//! an unsteady node for a steady one, or lowers the sum of the squared numbers of leaderships.
 
 use types::NodeId;
 
@@ -68,6 +68,8 @@ pub(crate) enum Preference {
     Node(NodeId),
     /// A steady node that leads at least two groups fewer than these of the leader.
     FewerThan(u64),
+    /// Any steady node, because the leader's own is not.
+    Steady,
 }
 
 /// The voter to which a leader of this fitness hands over, if any. Ties go to the first candidate.
@@ -83,6 +85,7 @@ pub(crate) fn choose(
         Preference::Leader => false,
         Preference::Node(id) => it.id == id,
         Preference::FewerThan(own) => it.is_steady && own.saturating_sub(it.leaderships) >= 2,
+        Preference::Steady => it.is_steady,
     };
     let preferred = fittest.clone().filter(is_preferred).min_by_key(|it| it.leaderships);
     preferred.or_else(|| fittest.next().filter(|_| best > leader)).map(|it| it.id)

@@ -74,6 +74,24 @@ fn a_node_that_keeps_crashing_gets_its_share_only_once() {
 }
 
 #[test]
+fn a_node_that_loses_one_group_in_an_election_gives_up_the_others_for_a_while() {
+    play_with_groups(3, async |world| {
+        sleep(SPREADS).await;
+        let rival = world.machines[1].node().unwrap();
+        let lost = rival.wallet_groups().into_iter().find(|id| world.machines[0].leads(*id));
+        let group = world.machines[0].node().unwrap().inner.groups.get(lost.unwrap()).unwrap();
+
+        // To the node, an election that it has not planned.
+        group.raft.trigger().transfer_leader(world.machines[1].id).await.unwrap();
+
+        sleep(Duration::from_secs(1)).await;
+        assert_eq!(shares(world)[0], 0);
+        sleep(SPREADS).await;
+        assert_eq!(shares(world), [2, 2, 2]);
+    });
+}
+
+#[test]
 fn the_balance_leaves_the_choices_of_an_operator_alone() {
     play_with_groups(3, async |world| {
         let asked = world.machines[1].node().unwrap();
