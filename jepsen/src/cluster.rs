@@ -27,7 +27,7 @@ use std::{
     sync::Arc,
     time::{Duration, Instant},
 };
-use testkit::stall::Stall;
+use testkit::stall::{NETWORK_DISK, Stall};
 
 /// Id of the first wallet group.
 pub const FIRST_GROUP: u32 = 2;
@@ -170,6 +170,7 @@ impl TestCluster {
             let clock = if clocks { Clock::right(dir.join("clock")) } else { Err(unused()) };
             let stall = match stalls {
                 true => Stall::new(&this.program, &this.data(node))
+                    .inspect(|disk| disk.set_read_latency(NETWORK_DISK))
                     .map_err(|error| Skipped(error.to_string())),
                 false => Err(unused()),
             };

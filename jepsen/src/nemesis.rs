@@ -67,7 +67,7 @@ impl Nemesis {
             ),
             small_disks: self == Nemesis::Fill,
             clocks: matches!(self, Nemesis::Clock | Nemesis::Mix),
-            stalls: matches!(self, Nemesis::Hang | Nemesis::Balancer),
+            stalls: matches!(self, Nemesis::Hang | Nemesis::Balancer | Nemesis::Snapshot),
         }
     }
 

@@ -23,7 +23,7 @@ pub struct Equipment {
     pub small_disks: bool,
     /// A wall clock of its own.
     pub clocks: bool,
-    /// A switch that lets its disk hang.
+    /// A disk that reads as slowly as a network disk, and can hang.
     pub stalls: bool,
 }
 

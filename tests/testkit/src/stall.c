@@ -9,12 +9,13 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/prctl.h>
 #include <sys/uio.h>
 #include <unistd.h>
 
-// The words of the file STALL_CONTROL: the delay of each kind of call in milliseconds, and the number of held calls.
-enum { WRITE, READ, SYNC, HELD, WORDS };
-enum { POLL_MS = 10 };
+// The words of the file STALL_CONTROL: the delay of each kind of call in microseconds, and two counts.
+enum { WRITE, READ, SYNC, RANDOM_READ, HELD, RANDOM_READS, WORDS };
+enum { POLL_US = 10000 };
 
 static _Atomic uint32_t *control;
 static const char *below;
@@ -40,11 +41,26 @@ static int is_below(int file) {
            (path[length] == '/' || !path[length]);
 }
 
+static int is_thread_of_rocksdb(void) {
+    char name[16] = {0};
+    prctl(PR_GET_NAME, name);
+    return !strncmp(name, "rocksdb", 7);
+}
+
+static void wait_for(int kind) {
+    for (uint64_t waited = 0, delay; waited < (delay = control[kind]); waited += POLL_US)
+        usleep(delay - waited < POLL_US ? delay - waited : POLL_US);
+}
+
 static void hold(int kind, int file) {
     int error = errno;
     if (control && control[kind] && is_below(file)) {
         control[HELD]++;
-        for (uint64_t waited_ms = 0; waited_ms < control[kind]; waited_ms += POLL_MS) usleep(POLL_MS * 1000);
+        wait_for(kind);
+    }
+    if (control && kind == READ && control[RANDOM_READ] && !is_thread_of_rocksdb() && is_below(file)) {
+        control[RANDOM_READS]++;
+        wait_for(RANDOM_READ);
     }
     errno = error;
 }

@@ -12,8 +12,13 @@ use std::{
     time::Duration,
 };
 
-/// Place of the number of held calls in the control file. One word for each [`Call`] comes before it.
-const HELD_AT: u64 = 12;
+/// Places in the control file. One word for each [`Call`] comes before them.
+const LATENCY_AT: u64 = 12;
+const HELD_AT: u64 = 16;
+const SLOW_READS_AT: u64 = 20;
+
+/// The time that a network disk needs for a read.
+pub const NETWORK_DISK: Duration = Duration::from_micros(500);
 
 /// A kind of system call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,7 +68,7 @@ impl Stall {
         if !compiled.status.success() {
             return Err(failed(&String::from_utf8_lossy(&compiled.stderr)));
         }
-        fs::write(&control, [0; HELD_AT as usize + 4])?;
+        fs::write(&control, [0; SLOW_READS_AT as usize + 4])?;
         Ok(Stall { control: File::options().read(true).write(true).open(control)?, script })
     }
 
@@ -79,10 +84,18 @@ impl Stall {
 
     /// Delays each of these calls until [`Stall::release`].
     pub fn delay(&self, calls: &[Call], by: Duration) {
-        let ms = u32::try_from(by.as_millis()).unwrap_or(u32::MAX);
-        for call in calls {
-            self.control.write_all_at(&ms.to_ne_bytes(), 4 * *call as u64).unwrap();
-        }
+        calls.iter().for_each(|call| self.set(4 * *call as u64, by));
+    }
+
+    /// Lets each read take this long, as without a page cache. It outlasts [`Stall::release`]. Compactions are spared,
+    /// because the operating system reads ahead for them.
+    pub fn set_read_latency(&self, latency: Duration) {
+        self.set(LATENCY_AT, latency);
+    }
+
+    fn set(&self, at: u64, time: Duration) {
+        let micros = u32::try_from(time.as_micros()).unwrap_or(u32::MAX);
+        self.control.write_all_at(&micros.to_ne_bytes(), at).unwrap();
     }
 
     /// Makes the disk healthy. Calls that hang continue.
@@ -92,8 +105,17 @@ impl Stall {
 
     /// How many calls have hung or were delayed so far.
     pub fn held(&self) -> u64 {
+        self.count(HELD_AT)
+    }
+
+    /// How many reads have had the latency so far.
+    pub fn slow_reads(&self) -> u64 {
+        self.count(SLOW_READS_AT)
+    }
+
+    fn count(&self, at: u64) -> u64 {
         let mut word = [0; 4];
-        self.control.read_exact_at(&mut word, HELD_AT).unwrap();
+        self.control.read_exact_at(&mut word, at).unwrap();
         u32::from_ne_bytes(word).into()
     }
 }
