@@ -3,6 +3,8 @@
 //! Work that only improves the cluster waits while an operator has paused it, and while a disk lacks room for it. Each
 //! task asks between two steps, so a pause leaves nothing half done. Repairs, backups and the journal are never paused.
 
+use std::collections::BTreeSet;
+
 use types::GroupId;
 
 use crate::error::ClusterError;
@@ -13,6 +15,18 @@ use crate::node::env::Env;
 impl Env {
     pub(crate) fn is_paused(&self) -> bool {
         self.cluster.metadata.borrow().is_paused
+    }
+
+    /// A number from 0 to 2 by which this node shifts its flushes and collections. Replicas get the same entries, and would
+    /// otherwise all be busy at once. It follows the data centres, as the voters of a group do.
+    pub(crate) fn stagger(&self) -> u64 {
+        let registry = self.cluster.registry.load();
+        let dcs = BTreeSet::from_iter(registry.members().map(|node| &node.dc));
+        let before = match dcs.len() {
+            3.. => dcs.iter().filter(|dc| ***dc < self.config.dc).count(),
+            _ => registry.members().filter(|node| node.name < self.config.name).count(),
+        };
+        before as u64 % 3
     }
 
     pub(crate) fn check_unpaused(&self) -> Result<(), ClusterError> {

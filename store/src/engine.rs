@@ -62,8 +62,10 @@ pub struct Collection<'a> {
     pub free_bytes: u64,
     /// The free bytes at which pushes stop.
     pub reserve_bytes: u64,
-    /// During a pause, a pass begins only if the disk is short of room.
+    /// During a pause, a pass runs only if the disk is short of room.
     pub is_paused: bool,
+    /// From 0 to 2. Replicas with a higher number begin their passes earlier.
+    pub stagger: u64,
     /// Called before the step, and at the end of a pass.
     pub report: &'a dyn Fn(Garbage),
 }
@@ -146,11 +148,12 @@ pub trait Engine: EngineView {
         Ok(())
     }
 
-    /// Reads a column's files from a key on, past all caches, to find damage. `visit` may also get deleted pairs.
-    fn scrub(&self, _column: Column, _from: &[u8], _visit: &mut Visit<'_>) -> Result<(), Fault> {
-        Ok(())
+    /// Verifies some of the files with numbers below this one, past all caches. A scrub begins at `u64::MAX`, continues
+    /// at the returned number, and ends at 0. `go_on` is called often, and may pause, or end the call early.
+    fn scrub(&self, _below: u64, _go_on: &mut dyn FnMut() -> bool) -> Result<u64, Fault> {
+        Ok(0)
     }
 
-    /// Takes a snapshot for reading. Its space cannot be reclaimed until it is dropped.
+    /// Takes a snapshot, which async tasks may read too. Its space cannot be reclaimed until it is dropped.
     fn snapshot(&self) -> Arc<dyn EngineView>;
 }

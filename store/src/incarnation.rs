@@ -11,12 +11,12 @@ use types::ids::GroupId;
 use crate::codec;
 use crate::engine::{Batch, Column, Direction, Durability, Engine, EngineView};
 use crate::fault::Fault;
-use crate::keys::Prefix;
+use crate::keys::{INCARNATION_TABLE, Prefix};
 
-/// The key of the number in `Meta`: table 1, then the group.
+/// The key of the number in `Meta`.
 fn key(group: GroupId) -> [u8; 5] {
     let [a, b, c, d] = group.0.to_be_bytes();
-    [1, a, b, c, d]
+    [INCARNATION_TABLE, a, b, c, d]
 }
 
 /// The key prefix of the current incarnation of `group`.

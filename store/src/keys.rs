@@ -38,6 +38,8 @@ pub(crate) const KEY_MAX: usize = 64;
 const PREFIX_LEN: usize = 12;
 /// The slot number of rows that belong to the group itself.
 const GROUP_SLOT: u16 = 0xffff;
+/// The first byte of the keys of incarnations in `Meta`.
+pub(crate) const INCARNATION_TABLE: u8 = 1;
 const WHAT: &str = "state key";
 
 /// Declares [`Key`] from its tables: number, name and fields; type of the row, and its name in errors.
@@ -203,6 +205,11 @@ impl Key {
     fn slot(&self) -> u16 {
         self.wallet().map_or(GROUP_SLOT, |wallet| wallet.slot.get())
     }
+}
+
+pub(crate) fn is_read_by_every_request(key: &[u8]) -> bool {
+    const TABLES: [u8; 3] = [Key::Policy.table(), Key::Slots.table(), Key::Restore.table()];
+    matches!(key.get(PREFIX_LEN..), Some([_, _, table]) if TABLES.contains(table))
 }
 
 /// The key prefix of one incarnation of one group. Every installed snapshot begins a new incarnation.

@@ -17,7 +17,7 @@
 //! this node and stops it; it never becomes a reply.
 //!
 //! The `raft` crate keeps the Raft log, through the same [`Engine`]. The leader's `services` checks signatures and
-//! roots before it proposes. This crate uses no clock and no randomness.
+//! roots before it proposes. No state depends on a clock or on randomness.
 #![allow(missing_docs, reason = "docs add only what names and types do not say")]
 
 pub mod admin_request;

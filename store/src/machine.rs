@@ -42,6 +42,7 @@ mod moves;
 mod nodes;
 mod placement;
 mod push;
+mod read_ahead;
 mod receipts;
 mod registers;
 mod restore;
@@ -115,21 +116,29 @@ impl Machine {
             return Ok(Vec::new());
         }
         let mut applied = self.applied.clone();
-        let mut view = View::new(&*self.engine, self.prefix, std::mem::take(&mut self.rows));
-        let mut replies = Vec::with_capacity(entries.len());
+        let mut commands = Vec::with_capacity(entries.len());
         for Entry { position, payload } in entries {
             check_order(applied.position, *position)?;
             applied.position = Some(*position);
-            replies.push(match payload {
-                Payload::Blank => Reply::Nothing,
+            commands.push(match payload {
+                Payload::Blank => None,
                 Payload::Membership(bytes) => {
                     let (position, bytes) = (*position, bytes.clone());
                     applied.membership = Some(MembershipAt { position, bytes });
-                    Reply::Nothing
+                    None
                 }
-                Payload::Command(bytes) => {
-                    apply::apply(&mut view, &self.decode(*position, bytes)?)?
-                }
+                Payload::Command(bytes) => Some(self.decode(*position, bytes)?),
+            });
+        }
+
+        let mut rows = std::mem::take(&mut self.rows);
+        read_ahead::fill(&mut rows, &self.engine, self.prefix, commands.iter().flatten())?;
+        let mut view = View::new(&*self.engine, self.prefix, rows);
+        let mut replies = Vec::with_capacity(entries.len());
+        for command in commands {
+            replies.push(match command {
+                Some(command) => apply::apply(&mut view, &command)?,
+                None => Reply::Nothing,
             });
         }
 

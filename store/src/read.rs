@@ -9,10 +9,10 @@
 //! Every method fails with [`Fault::Disk`], [`Fault::Corrupt`] or [`Fault::Gap`].
 
 use std::ops::ControlFlow;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use serde::de::DeserializeOwned;
-use types::ids::GroupId;
+use types::ids::{GroupId, WalletId};
 
 use crate::digest::{PairHash, StateDigest};
 use crate::engine::{Column, Direction, Engine, EngineView, KeyRanges};
@@ -20,7 +20,7 @@ use crate::entry::{Applied, Position};
 use crate::fault::Fault;
 use crate::incarnation;
 use crate::keys::{Key, Prefix, bare};
-use crate::rows::AppliedRow;
+use crate::rows::{AppliedRow, WalletRow};
 
 mod group;
 mod keys;
@@ -37,6 +37,8 @@ pub use wallet::{Changes, StoredWallet};
 pub struct Reader {
     pub(crate) view: Arc<dyn EngineView>,
     pub(crate) prefix: Prefix,
+    /// The first wallet that was read. A request concerns one, and each of its steps needs this row.
+    first_wallet: OnceLock<Box<(WalletId, Option<WalletRow>)>>,
 }
 
 impl Reader {
@@ -45,7 +47,7 @@ impl Reader {
         let view = engine.snapshot();
         // Read from the snapshot itself, so that an install that finishes meanwhile is not visible.
         let prefix = incarnation::current(&*view, group)?;
-        Ok(Reader { view, prefix })
+        Ok(Reader { view, prefix, first_wallet: OnceLock::new() })
     }
 
     pub fn group(&self) -> GroupId {

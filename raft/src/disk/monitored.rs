@@ -105,8 +105,8 @@ impl<E: Engine + ?Sized> Engine for MonitoredEngine<E> {
         self.inner.use_blob_files(collection)
     }
 
-    fn scrub(&self, column: Column, from: &[u8], visit: &mut Visit<'_>) -> Result<(), Fault> {
-        match self.inner.scrub(column, from, visit) {
+    fn scrub(&self, below: u64, go_on: &mut dyn FnMut() -> bool) -> Result<u64, Fault> {
+        match self.inner.scrub(below, go_on) {
             Err(fault) if fault.damage().is_some() => self.report(Err(fault)),
             // Other faults concern only the scrub's own files.
             outcome => outcome,

@@ -1,7 +1,7 @@
 //! Detects a disk that hangs.
 //!
-//! Every call that may wait for the disk is counted while it runs. A thread of its own looks at the counts, because a
-//! read can block the runtime. It measures time in its own ticks, so a process that is paused or gets no processor does
+//! Every call that may wait for the disk is counted while it runs. A thread of its own looks at the counts, because
+//! hung calls can take all others. It measures time in its own ticks, so a process that is paused or gets no processor does
 //! not blame its disk. A second thread probes the disk, which covers an idle node, compactions and the small files.
 
 use std::fs::{self, File};

@@ -53,6 +53,7 @@ async fn collect_blobs(node: Arc<Inner>) {
             free_bytes: free,
             reserve_bytes: config.maintenance.reserve(total),
             is_paused: node.env.is_paused(),
+            stagger: node.env.stagger(),
             report: &|garbage| report(&node.env.metrics, garbage),
         })
     };

@@ -35,6 +35,8 @@ const ASK: Duration = Duration::from_secs(1);
 const PURGE: Duration = Duration::from_secs(10);
 /// The part of the budget that a purge keeps although all replicas have it. The next flush writes it a second time.
 const KEPT_PART: u64 = 64;
+/// The part of the budget by which the purges of two replicas differ.
+const STAGGER_PART: u64 = 16;
 /// Groups that are purged concurrently. They share flushes.
 const AT_ONCE: usize = 8;
 /// The log that is kept beside a smaller state: seven minutes of 500 pushes per second, with 5 KB each.
@@ -62,7 +64,7 @@ impl LogBudget {
         self.given_up.retain(|id| !node.health.hears(*id));
         let (groups, budget) = (node.groups.all(), node.env.config.maintenance.log_bytes);
         let sizes: Vec<u64> = groups.values().map(|group| group.log.bytes()).collect();
-        if sizes.iter().sum::<u64>() <= budget {
+        if sizes.iter().sum::<u64>() <= budget - budget / STAGGER_PART * node.env.stagger() {
             return;
         }
         let share = fair_share(sizes.clone(), budget / KEPT_PART);

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use store::engine::{Direction, successor};
+use store::engine::Direction;
 use store::{Column, Damage, Engine, Fault, Reader};
 use tokio::time::sleep;
 use types::GroupId;
@@ -27,12 +27,10 @@ use crate::repair::note::now_s;
 
 mod schedule;
 
-use schedule::Schedule;
+use schedule::{FIRST_GROUP_STEP, Schedule};
 
 /// How long a scrub reads before a pause of three times that length.
 const TURN: Duration = Duration::from_millis(20);
-/// How long a scrub reads a column before it stores its progress, and lets go of the files.
-const STEP: Duration = Duration::from_secs(30);
 /// Interval between checks whether a scrub is due.
 const INTERVAL: Duration = Duration::from_millis(500);
 /// Pause after a step that failed without finding damage.
@@ -79,25 +77,19 @@ fn must_wait(node: &Inner) -> bool {
 
 /// Takes the next step of a scrub, and stores the progress. A damaged file ends the node.
 fn step(node: &Inner, mut at: Schedule) -> Result<Schedule, Box<dyn Error + Send + Sync>> {
-    let (env, began, mut turn) = (&node.env, Instant::now(), Instant::now());
+    let (env, mut turn, mut must_stop) = (&node.env, Instant::now(), false);
     let mut may_continue = || {
-        if turn.elapsed() < TURN {
-            return true;
+        if !must_stop && turn.elapsed() >= TURN {
+            std::thread::sleep(turn.elapsed().min(10 * TURN) * 3);
+            (turn, must_stop) = (Instant::now(), must_wait(node));
         }
-        std::thread::sleep(turn.elapsed().min(10 * TURN) * 3);
-        turn = Instant::now();
-        !must_wait(node)
+        !must_stop
     };
-    if let Some(column) = Column::ALL.get(at.step as usize) {
-        env.engine.scrub(*column, &std::mem::take(&mut at.next), &mut |key, _| {
-            if may_continue() && began.elapsed() < STEP {
-                return ControlFlow::Continue(());
-            }
-            at.next = successor(key);
-            ControlFlow::Break(())
-        })?;
-        at.step += u32::from(at.next.is_empty());
-    } else if let Some(group) = node.groups.ids().nth(at.step as usize - Column::ALL.len()) {
+    if at.step < FIRST_GROUP_STEP {
+        let below = env.engine.scrub(at.last_file.unwrap_or(u64::MAX), &mut may_continue)?;
+        (at.step, at.last_file) =
+            if below == 0 { (FIRST_GROUP_STEP, None) } else { (0, Some(below)) };
+    } else if let Some(group) = node.groups.ids().nth((at.step - FIRST_GROUP_STEP) as usize) {
         at.step += u32::from(check_group(node, group, &mut may_continue)?);
     } else {
         at = Schedule { since_s: now_s(), ended_s: now_s(), ..Schedule::default() };

@@ -11,35 +11,40 @@ use std::ops::Deref;
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use rocksdb::{
-    ColumnFamily, DB, DBRawIterator, ErrorKind, FlushOptions, LiveFile, Range, Snapshot,
-    WriteBatch, WriteOptions,
-};
+use rocksdb::{ColumnFamily, DB, DBRawIterator, FlushOptions, LiveFile, WriteBatch, WriteOptions};
 
 use super::{
     Batch, Change, Collection, Column, Direction, DiskError, Durability, Engine, EngineView,
-    KeyRanges, Visit,
+    KeyRange, KeyRanges, Visit, successor,
 };
 use crate::fault::Fault;
 
+mod blob_file;
 mod blobs;
 mod collector;
+mod direct_file;
 mod gaps;
+mod group_rows;
 mod info_log;
 mod links;
 mod lock;
+mod message;
 mod options;
+mod pinned;
 mod read_only;
 mod salvage;
 mod scrub;
+mod table_file;
 mod unreadable;
 
-use blobs::Usage;
 use collector::Collector;
 use gaps::Gaps;
+use group_rows::GroupRows;
 pub use links::link_database;
 use lock::DirectoryLock;
+use message::Message;
 pub use options::Memory;
+use pinned::Pinned;
 pub use salvage::{Salvage, Salvaged};
 
 /// Above every key, and longer than any.
@@ -49,6 +54,7 @@ const END: [u8; 72] = [0xff; 72];
 pub struct RocksEngine {
     db: Arc<Database>,
     gaps: Gaps,
+    group_rows: GroupRows,
     /// `None` while it writes no blob files.
     collector: Mutex<Option<Collector>>,
 }
@@ -86,6 +92,7 @@ impl RocksEngine {
         RocksEngine {
             db: Arc::new(Database { db, _lock }),
             gaps: Gaps::default(),
+            group_rows: GroupRows::default(),
             collector: Mutex::default(),
         }
     }
@@ -137,8 +144,9 @@ impl Engine for RocksEngine {
         let closed = gaps::check_batch(&self.gaps.get(), &batch)?;
         let mut options = WriteOptions::default();
         options.disable_wal(durability == Durability::Unlogged);
-        self.db
-            .write_opt(self.convert(&batch)?, &options)
+        let converted = self.convert(&batch)?;
+        self.group_rows
+            .around(&batch, || self.db.write_opt(converted, &options))
             .map_err(|cause| self.write_fault("write", column, cause))?;
         if !closed.is_empty() {
             self.gaps.change(self, |gaps| gaps.without(&closed))?;
@@ -171,14 +179,12 @@ impl Engine for RocksEngine {
         }
     }
 
-    fn scrub(&self, column: Column, from: &[u8], visit: &mut Visit<'_>) -> Result<(), Fault> {
-        scrub::scan_files(&self.db, column, from, visit)
+    fn scrub(&self, below: u64, go_on: &mut dyn FnMut() -> bool) -> Result<u64, Fault> {
+        scrub::step(&self.db, below, go_on)
     }
 
     fn snapshot(&self) -> Arc<dyn EngineView> {
-        // The gaps first: one that closes in between must not look empty.
-        let owner = (Arc::clone(&self.db), self.gaps.get());
-        Arc::new(Pinned::new(owner, |(db, _)| db.snapshot()))
+        Arc::new(Pinned::new(Arc::clone(&self.db), self.gaps.get(), &self.group_rows))
     }
 }
 
@@ -201,63 +207,14 @@ impl RocksEngine {
     /// Converts the error of a write, sync or flush. After a compaction met a damaged file, RocksDB fails
     /// every write with this error, in every column. The fault names the column that the file belongs to.
     fn write_fault(&self, action: &'static str, written: Column, cause: rocksdb::Error) -> Fault {
+        let message = Message::parse(cause.as_ref());
         let has_damage = |column: &Column| {
             let tables = self.files(*column).unwrap_or_default();
-            tables.iter().any(|table| cause.as_ref().contains(table))
-                || *column == Column::State && blobs::are_named_in(cause.as_ref())
+            tables.iter().any(|table| message.names_table(table))
+                || *column == Column::State && message.concerns_blobs
         };
-        let damaged = disk_error(cause.clone()).is_damage();
-        let column = Column::ALL.into_iter().find(|column| damaged && has_damage(column));
+        let column = Column::ALL.into_iter().find(|column| message.is_damage && has_damage(column));
         disk_fault(action, column.unwrap_or(written), cause)
-    }
-}
-
-self_cell::self_cell!(
-    /// A snapshot, its gaps, and the database that it borrows and keeps open. The snapshot is dropped first.
-    struct Pinned {
-        owner: (Arc<Database>, Arc<KeyRanges>),
-        #[not_covariant]
-        dependent: Snapshot,
-    }
-);
-
-impl EngineView for Pinned {
-    fn size(&self, column: Column, from: &[u8], to: &[u8]) -> Result<u64, Fault> {
-        let (db, _) = self.borrow_owner();
-        Ok(db.get_approximate_sizes_cf(handle(db, column)?, &[Range::new(from, to)]).iter().sum())
-    }
-
-    fn blob_size(&self, from: &[u8], to: &[u8]) -> Result<u64, Fault> {
-        Ok(Usage::of(&self.borrow_owner().0)?.share_of(self.size(Column::State, from, to)?))
-    }
-
-    fn get(&self, column: Column, key: &[u8]) -> Result<Option<Vec<u8>>, Fault> {
-        self.with_dependent(|(db, gaps), snapshot| {
-            gaps::check_key(gaps, column, key)?;
-            let value = snapshot.get_cf_opt(handle(db, column)?, key, options::read());
-            value.map_err(|cause| disk_fault("read", column, cause))
-        })
-    }
-
-    fn scan(
-        &self,
-        column: Column,
-        from: &[u8],
-        to: &[u8],
-        direction: Direction,
-        visit: &mut Visit<'_>,
-    ) -> Result<(), Fault> {
-        self.with_dependent(|(db, gaps), snapshot| {
-            gaps::scan_to_gap(gaps, column, (from, to), direction, visit, |from, to, visit| {
-                let Some(options) = options::read_range(from, to, direction) else { return Ok(()) };
-                let pairs = snapshot.raw_iterator_cf_opt(handle(db, column)?, options);
-                walk(pairs, direction, visit).map_err(|cause| disk_fault("scan", column, cause))
-            })
-        })
-    }
-
-    fn gaps(&self) -> KeyRanges {
-        KeyRanges::clone(&self.borrow_owner().1)
     }
 }
 
@@ -274,6 +231,15 @@ fn tables(db: &DB, column: Column) -> Result<Vec<LiveFile>, Fault> {
     let mut files = db.live_files().map_err(|cause| disk_fault("list", column, cause))?;
     files.retain(|file| file.column_family_name == column.name());
     Ok(files)
+}
+
+fn all_keys() -> KeyRanges {
+    (Vec::new(), END.to_vec()).into()
+}
+
+fn range_of(table: &LiveFile) -> KeyRange {
+    table.start_key.clone().unwrap_or_default()
+        ..table.end_key.as_deref().map_or(END.to_vec(), successor)
 }
 
 fn walk(
@@ -299,27 +265,19 @@ fn walk(
 }
 
 fn disk_fault(action: &'static str, column: Column, cause: rocksdb::Error) -> Fault {
-    Fault::Disk { action, column, source: disk_error(cause) }
+    Fault::Disk { action, column, source: disk_error(cause.into_string()) }
 }
 
 fn open_fault(directory: &Path, cause: rocksdb::Error) -> Fault {
     let path = directory.display().to_string();
-    let nameless = cause.kind() == ErrorKind::Corruption && !cause.as_ref().contains(&path);
+    let nameless = Message::parse(cause.as_ref()).is_anywhere;
     let source = match info_log::damaged_file(directory).filter(|_| nameless) {
         Some(file) => DiskError::damage(format!("{} {file}", cause.as_ref())),
-        None => disk_error(cause),
+        None => disk_error(cause.into_string()),
     };
     Fault::Open { path, source }
 }
 
-/// Wraps an error of RocksDB. A missing file and a bad sector in a table or blob file count as damage.
-fn disk_error(cause: rocksdb::Error) -> DiskError {
-    let says = |text| cause.kind() == ErrorKind::IOError && cause.as_ref().contains(text);
-    let is_bad_sector = says("While pread")
-        && (says(".sst: Input/output error") || says(".blob: Input/output error"));
-    if says("No such file or directory") || is_bad_sector || cause.kind() == ErrorKind::Corruption {
-        DiskError::damage(cause)
-    } else {
-        DiskError::new(cause)
-    }
+fn disk_error(text: String) -> DiskError {
+    if Message::parse(&text).is_damage { DiskError::damage(text) } else { DiskError::new(text) }
 }

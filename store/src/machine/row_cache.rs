@@ -43,6 +43,10 @@ impl CachedRow {
 }
 
 impl RowCache {
+    pub(super) fn contains(&self, key: &Key) -> bool {
+        self.rows.contains(key)
+    }
+
     /// Returns the value of a row. `read` gets it from the engine if it is not cached.
     pub(super) fn get_or_read(
         &mut self,

@@ -53,7 +53,14 @@ impl StoredWallet {
 impl Reader {
     /// A wallet's head and counters; `None` if the group does not have the wallet.
     pub fn wallet(&self, wallet: WalletId) -> Result<Option<WalletRow>, Fault> {
-        self.get(&Key::Wallet(WalletRef::of(wallet)))
+        if let Some((first, row)) = self.first_wallet.get().map(Box::as_ref)
+            && *first == wallet
+        {
+            return Ok(row.clone());
+        }
+        let row: Option<WalletRow> = self.get(&Key::Wallet(WalletRef::of(wallet)))?;
+        self.first_wallet.get_or_init(|| Box::new((wallet, row.clone())));
+        Ok(row)
     }
 
     /// A wallet's members after the last known link, which is either stored or known only from the journal of
@@ -79,7 +86,7 @@ impl Reader {
     /// The state that a push is checked against.
     pub fn stored(&self, id: WalletId) -> Result<Option<StoredWallet>, Fault> {
         let wallet = WalletRef::of(id);
-        let Some(row) = self.get(&Key::Wallet(wallet))? else { return Ok(None) };
+        let Some(row) = self.wallet(id)? else { return Ok(None) };
         let membership = self.expect(&Key::Membership(wallet))?;
         Ok(Some(StoredWallet { row, membership, entries: self.entries(id)? }))
     }

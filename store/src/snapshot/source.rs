@@ -69,7 +69,7 @@ impl SnapshotSource {
 
     /// Builds the next frame of rows, or the last frame if no rows are left.
     fn rows_from(&mut self, from: &[u8]) -> Result<(Stage, Vec<u8>), Fault> {
-        let Reader { view, prefix } = &self.reader;
+        let Reader { view, prefix, .. } = &self.reader;
         let (applied, (_, to)) = (Key::Applied.encode(*prefix), prefix.range());
         let (mut payload, mut rows, mut next) = (Vec::new(), 0, Stage::End);
         view.scan(Column::State, from, &to, Direction::Forward, &mut |key, value| {

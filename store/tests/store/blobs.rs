@@ -11,17 +11,17 @@ use test_wallet::{Draft, Edit, device, record};
 use testkit::wait::block_until;
 use types::text::with_causes;
 
-use crate::salvage::{flip, salvaged, scrub};
+use crate::salvage::{flip, salvage_once, salvaged, scrub};
 use crate::support::admin;
 use crate::support::replica::{GROUP, Replica, SMALL, directory};
 
 const BODY_BYTES: usize = 8 << 10;
 
-fn disk(free_bytes: u64, reserve_bytes: u64) -> Collection<'static> {
-    Collection { free_bytes, reserve_bytes, is_paused: false, report: &drop }
+pub(crate) fn disk(free_bytes: u64, reserve_bytes: u64) -> Collection<'static> {
+    Collection { free_bytes, reserve_bytes, is_paused: false, stagger: 0, report: &drop }
 }
 
-fn write(engine: &RocksEngine, keys: impl IntoIterator<Item = u16>, version: u8) {
+pub(crate) fn write(engine: &RocksEngine, keys: impl IntoIterator<Item = u16>, version: u8) {
     engine.use_blob_files(disk(u64::MAX, 0)).unwrap();
     write_as_before(engine, keys, version);
 }
@@ -52,7 +52,7 @@ fn with_known_garbage(database: &Path) -> RocksEngine {
 }
 
 /// Oldest first.
-fn blob_files(database: &Path) -> Vec<PathBuf> {
+pub(crate) fn blob_files(database: &Path) -> Vec<PathBuf> {
     let files = fs::read_dir(database).unwrap().map(|file| file.unwrap().path());
     let mut files = Vec::from_iter(files.filter(|file| file.extension() == Some("blob".as_ref())));
     files.sort();
@@ -65,7 +65,7 @@ fn bodies_on_disk(database: &Path) -> u64 {
 }
 
 /// The rows below `end` that are in gaps. All others must have this version.
-fn lost(engine: &RocksEngine, end: u16, version: u8) -> Vec<u16> {
+pub(crate) fn lost(engine: &RocksEngine, end: u16, version: u8) -> Vec<u16> {
     let is_lost = |key: &u16| match engine.get(Column::State, &key.to_be_bytes()) {
         Err(Fault::Gap) => true,
         value => {
@@ -275,8 +275,8 @@ fn a_compaction_moves_earlier_bodies_out_of_the_tables_and_keeps_the_size() {
 fn a_damaged_blob_file_costs_only_its_unreadable_rows() {
     for damage in ["body", "header", "column", "end", "missing", "body and table"] {
         let scratch = directory();
-        let old = scratch.path().join("db");
-        let engine = RocksEngine::open(&old, SMALL).unwrap();
+        let mut old = scratch.path().join("db");
+        let mut engine = RocksEngine::open(&old, SMALL).unwrap();
         (0..10).for_each(|first| write(&engine, (first..50).step_by(10), 1));
         engine.compact(Column::State, &[], &[0xff]).unwrap();
         write(&engine, [60], 1);
@@ -295,6 +295,8 @@ fn a_damaged_blob_file_costs_only_its_unreadable_rows() {
         }
         if damage.ends_with("table") {
             flip(&last_table, 1);
+            let between = scratch.path().join("between");
+            (engine, old) = (salvage_once(engine, &old, &between), between);
         }
 
         let new = salvaged(engine, &old);

@@ -36,14 +36,19 @@ pub(crate) fn flip(file: &Path, percent: u64) {
 }
 
 pub(crate) fn scrub(engine: &RocksEngine) -> Result<(), Fault> {
-    engine.scrub(Column::State, &[], &mut |_, _| ControlFlow::Continue(()))
+    engine.scrub(u64::MAX, &mut || true).map(|next| assert_eq!(next, 0))
+}
+
+/// Salvages the first damaged file that a scrub finds.
+pub(crate) fn salvage_once(damaged: RocksEngine, old: &Path, new: &Path) -> RocksEngine {
+    let found = with_causes(&scrub(&damaged).unwrap_err());
+    drop(damaged);
+    drop(Salvage::open(old, SMALL, &found).unwrap().copy_to(new).unwrap());
+    RocksEngine::open(new, SMALL).unwrap()
 }
 
 pub(crate) fn salvaged(damaged: RocksEngine, old: &Path) -> RocksEngine {
-    let (found, new) = (with_causes(&scrub(&damaged).unwrap_err()), old.with_extension("new"));
-    drop(damaged);
-    drop(Salvage::open(old, SMALL, &found).unwrap().copy_to(&new).unwrap());
-    let engine = RocksEngine::open(&new, SMALL).unwrap();
+    let engine = salvage_once(damaged, old, &old.with_extension("new"));
     scrub(&engine).unwrap();
     engine
 }

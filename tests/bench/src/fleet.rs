@@ -35,7 +35,7 @@ use tokio::{
 const SESSIONS_PER_SECOND: usize = 4_000;
 
 pub(crate) struct Fleet {
-    system: Holdfast,
+    pub(crate) system: Holdfast,
     devices: Arc<Devices>,
     /// The first leader of each group.
     leaders: BTreeMap<u32, String>,
@@ -63,6 +63,16 @@ impl Fleet {
     ) -> anyhow::Result<Fleet> {
         let scratch = Scratch::new("holdfast-bench")?;
         let cluster = Cluster::start(&plan.cluster(program, &scratch)?).await?;
+        let system = Holdfast { program: program.to_owned(), cluster, _scratch: scratch };
+        Fleet::fill(system, plan, spread).await
+    }
+
+    pub(crate) async fn fill(
+        system: Holdfast,
+        plan: &Plan,
+        spread: Spread,
+    ) -> anyhow::Result<Fleet> {
+        let cluster = &system.cluster;
         let groups = cluster.status(0).await?.groups;
         let client = Client::builder().endpoints(cluster.endpoints()).ca_file(cluster.ca())?;
         let client = client.transport(Arc::new(ScopedTransport)).build()?;
@@ -80,7 +90,7 @@ impl Fleet {
         let all = for_each(FILL_AT_ONCE, 0..order.total(), create).await?;
         let all = all.into_iter().map(Mutex::new).collect();
         Ok(Fleet {
-            system: Holdfast { program: program.to_owned(), cluster, _scratch: scratch },
+            system,
             devices: Arc::new(Devices { client, all, order }),
             leaders: groups.into_iter().map(|group| (group.id, group.leader)).collect(),
             proxies: Vec::new(),

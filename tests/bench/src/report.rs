@@ -10,6 +10,7 @@ use crate::{
     presentations::Presentations,
     puts::Puts,
     slow_links::SlowLinks,
+    slow_reads::SlowReads,
     text::{commit, machine, number},
     workload::Spread,
 };
@@ -35,6 +36,7 @@ pub(crate) struct Results {
     /// The transfers over slow links, unless they were left out.
     pub(crate) puts: Option<Puts>,
     pub(crate) slow_links: Option<SlowLinks>,
+    pub(crate) slow_reads: Option<SlowReads>,
 }
 
 impl Results {
@@ -58,6 +60,7 @@ impl Results {
             "credentials": self.credentials.as_ref().map(|figures| figures.json(&self.plan)),
             "puts": self.puts.as_ref().map(|puts| puts.json(&self.plan)),
             "slow_links": self.slow_links.as_ref().map(SlowLinks::json),
+            "slow_reads": self.slow_reads.as_ref().map(SlowReads::json),
         })
     }
 
@@ -111,6 +114,9 @@ impl Results {
         if let Some(slow_links) = &self.slow_links {
             text = text + "\n" + &slow_links.markdown();
         }
+        if let Some(slow_reads) = &self.slow_reads {
+            text = text + "\n" + &slow_reads.markdown();
+        }
         text + "\n![Holdfast, etcd and Vault](../tests/bench/results.svg)\n"
     }
 
@@ -163,6 +169,7 @@ mod tests {
             key_value: None,
             credentials: None,
             slow_links: None,
+            slow_reads: None,
             puts: None,
         }
     }

@@ -48,7 +48,6 @@ async fn writes_resume_within_five_seconds_when_the_disk_of_the_leader_hangs() {
     cluster.add_device(&code, "tablet").await.get("Write").unwrap();
 }
 
-/// A hung read can freeze a node in the same way.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn writes_resume_within_five_seconds_when_the_leader_is_frozen() {
     let mut cluster = TestCluster::start(3).await;
@@ -77,7 +76,7 @@ async fn restart_with(cluster: &mut TestCluster, variables: &str) -> Stall {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_node_exits_although_a_hung_read_blocks_its_only_runtime_thread() {
+async fn a_hung_read_blocks_no_runtime_thread_and_ends_the_node() {
     let mut cluster = ClusterPlan::of(1).setting("repair.scrub_s", 0).with_metrics().start().await;
     let (mut phone, code) = cluster.create_wallet("phone").await;
     for number in 0..4 {
@@ -89,7 +88,7 @@ async fn a_node_exits_although_a_hung_read_blocks_its_only_runtime_thread() {
     disk.hang(&[Call::Read]);
     let (endpoints, patience) = (cluster.endpoints(), Duration::from_secs(5));
     assert!(timeout(patience, cluster.try_add_device(&code, "tablet", &endpoints)).await.is_err());
-    assert!(timeout(patience, cluster.metrics(0)).await.is_err(), "the runtime is blocked");
+    assert!(timeout(patience, cluster.metrics(0)).await.expect("the runtime runs").is_some());
 
     let (code, log) = cluster.await_exit(0).await;
     assert!(code == 3 && log.contains("has not returned for 20 s"), "{code}: {log}");

@@ -1,7 +1,7 @@
 //! The schedule and the progress of the scrub, in the file `scrub` of a node's directory.
 //!
 //! ```text
-//! 8 "HFSCRUB1" | 8 start of the interval | 8 end of the last scrub | 4 step | 4+n next key | 4 CRC-32C
+//! 8 "HFSCRUB1" | 8 start of the interval | 8 end of the last scrub | 4 step | 4+n last file | 4 CRC-32C
 //! ```
 //!
 //! Times are Unix seconds. A damaged file or a clock that went back causes an early scrub, never a late one.
@@ -17,6 +17,8 @@ use crate::wire::{checked, finish_checked};
 
 const FILE: &str = "scrub";
 const MAGIC: &[u8; 8] = b"HFSCRUB1";
+/// Lower steps verify the files.
+pub(super) const FIRST_GROUP_STEP: u32 = 3;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Schedule {
@@ -24,10 +26,10 @@ pub(super) struct Schedule {
     pub(super) since_s: u64,
     /// When the last scrub ended; zero: never.
     pub(super) ended_s: u64,
-    /// The step of the running scrub: first the columns, then the groups.
+    /// The step of the running scrub: first the files, then the groups.
     pub(super) step: u32,
-    /// The key at which the column continues.
-    pub(super) next: Vec<u8>,
+    /// The number of the last verified file. Older programs have stored a key here, which counts as none.
+    pub(super) last_file: Option<u64>,
 }
 
 impl Schedule {
@@ -44,7 +46,8 @@ impl Schedule {
 
     pub(super) fn save(&self, directory: &Path) -> io::Result<()> {
         let writer = Writer::default().bytes(MAGIC).u64(self.since_s).u64(self.ended_s);
-        disk::replace(directory, FILE, &finish_checked(writer.u32(self.step).sized(&self.next)))
+        let last_file = Vec::from_iter(self.last_file.into_iter().flat_map(u64::to_be_bytes));
+        disk::replace(directory, FILE, &finish_checked(writer.u32(self.step).sized(last_file)))
     }
 
     /// The time since the interval began.
@@ -59,7 +62,7 @@ impl Schedule {
             since_s,
             ended_s,
             step: reader.u32("step")?,
-            next: reader.sized("key")?.to_vec(),
+            last_file: reader.sized("file")?.try_into().ok().map(u64::from_be_bytes),
         })
     }
 }
@@ -72,14 +75,18 @@ mod tests {
     fn restarts_wrong_clocks_and_damage_never_delay_a_scrub() {
         let directory = tempfile::tempdir().unwrap();
         let open = |now_s| Schedule::open(directory.path(), now_s).unwrap();
-        let running = Schedule { step: 2, next: vec![7], ..open(1000) };
+        let running = Schedule { step: 2, last_file: Some(7), ..open(1000) };
         assert_eq!(open(1030).age(1030), Duration::from_secs(30));
         assert_eq!(open(900).age(900), Duration::MAX);
 
         running.save(directory.path()).unwrap();
         assert_eq!(open(1030), running);
-        let frozen = b"HFSCRUB1\0\0\0\0\0\0\x03\xe8\0\0\0\0\0\0\0\0\0\0\0\x02\0\0\0\x01\x07";
-        assert!(fs::read(directory.path().join(FILE)).unwrap().starts_with(frozen));
+        let start = b"HFSCRUB1\0\0\0\0\0\0\x03\xe8\0\0\0\0\0\0\0\0\0\0\0\x02";
+        let frozen = |end: &[u8]| finish_checked(Writer::default().bytes(start).bytes(end));
+        let saved = fs::read(directory.path().join(FILE)).unwrap();
+        assert_eq!(saved, frozen(b"\0\0\0\x08\0\0\0\0\0\0\0\x07"));
+        let with_key = Schedule::decode(&frozen(b"\0\0\0\x01\x07")).unwrap();
+        assert_eq!(with_key, Schedule { last_file: None, ..running });
 
         fs::write(directory.path().join(FILE), "damaged").unwrap();
         assert_eq!(open(1030).age(1030), Duration::from_secs(1030));

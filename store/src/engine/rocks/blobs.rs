@@ -77,8 +77,3 @@ pub(super) fn enable(db: &DB, oldest_files: usize) -> Result<(), Fault> {
     db.set_options_cf(handle(db, Column::State)?, &options)
         .map_err(|cause| disk_fault("configure", Column::State, cause))
 }
-
-/// Whether the text of an error concerns a blob file. It names the file only for errors of the operating system.
-pub(super) fn are_named_in(text: &str) -> bool {
-    [".blob:", " blob", " Blob", "Column family ID mismatch"].iter().any(|name| text.contains(name))
-}

@@ -22,6 +22,8 @@ use crate::fault::Fault;
 
 /// Possible garbage, in percent of the live data, at which a pass begins.
 const LIMIT_PERCENT: u64 = 48;
+/// The difference between the limits of two replicas.
+const STAGGER_PERCENT: u64 = 2;
 /// The lowest limit, for a disk that has less free space than garbage. Pushes could stop there before the usual limit.
 const SCARCE_PERCENT: u64 = 5;
 /// Size of the files that a pass empties, in percent of the live data. The disk has their live values twice until it ends.
@@ -34,7 +36,7 @@ const STEP_BYTES_MIN: u64 = 256 << 20;
 const DELETIONS_MIN: u64 = 1_000;
 /// Deletions, in percent of the rows in tables, at which a search begins at once.
 const DELETED_PERCENT: u64 = 10;
-/// The longest wait of a smaller share. It may stand for most of the bytes.
+/// The wait of deletions that are 1 % of the rows. A search rewrites all tables, so fewer wait longer in proportion.
 const DELETIONS_WAIT: Duration = Duration::from_secs(24 * 3_600);
 /// RocksDB's last level. It has deletions only while a reader needs the rows, and RocksDB removes them afterwards.
 const LAST_LEVEL: i32 = 6;
@@ -48,6 +50,7 @@ pub(super) struct Collector {
     live_bytes: u64,
     pass: Option<Pass>,
     next_search: Instant,
+    deletions: Deletions,
 }
 
 struct Pass {
@@ -61,12 +64,13 @@ impl Collector {
     /// Turns blob files on.
     pub(super) fn start(db: &DB) -> Result<Self, Fault> {
         blobs::enable(db, 0)?;
-        Ok(Self { live_bytes: u64::MAX, pass: None, next_search: Instant::now() })
+        let (next_search, deletions) = (Instant::now(), Deletions::default());
+        Ok(Self { live_bytes: u64::MAX, pass: None, next_search, deletions })
     }
 
     /// Takes one step, if a pass is running or due. The pass ends early if the disk fills up.
     pub(super) fn step(&mut self, db: &DB, collection: Collection<'_>) -> Result<(), Fault> {
-        let Collection { free_bytes, reserve_bytes, is_paused, report } = collection;
+        let Collection { free_bytes, reserve_bytes, is_paused, stagger, report } = collection;
         let usage = Usage::of(db)?;
         self.live_bytes = self.live_bytes.min(usage.live_blob_bytes());
         let (step_bytes, room) =
@@ -74,28 +78,30 @@ impl Collector {
         let push_room = free_bytes.saturating_sub(reserve_bytes);
         let is_short =
             push_room <= self.garbage(usage).possible_bytes || lacks_room(usage, push_room);
+        let may_run = is_short || !is_paused;
         if room == 0 {
             self.pass = None;
-        } else if self.pass.is_none() && (is_short || !is_paused) {
-            if let Some(bytes) = bytes_to_empty(usage, self.live_bytes, room, push_room) {
+        } else if self.pass.is_none() && may_run {
+            if let Some(bytes) = bytes_to_empty(usage, self.live_bytes, room, push_room, stagger) {
                 self.pass = Pass::emptying(blobs::files(db)?, bytes, room);
             }
             // RocksDB allocates new files ahead, so a search in the rest of the reserve could fill the disk.
             let may_search = free_bytes >= reserve_bytes / 2 && Instant::now() >= self.next_search;
             if self.pass.is_none() && may_search {
-                let (deletions, waited) = (Deletions::of(db)?, self.next_search.elapsed());
-                let is_due = push_room == 0 || deletions.need_search(usage, push_room, waited);
+                self.deletions.update(db, usage)?;
+                let waited = self.next_search.elapsed();
+                let is_due = push_room == 0 || self.deletions.need_search(usage, push_room, waited);
                 self.pass = is_due.then(|| Pass::new(None));
             }
         }
         report(self.garbage(usage));
-        if let Some(pass) = &mut self.pass {
+        if may_run && let Some(pass) = &mut self.pass {
             pass.step(db, step_bytes)?;
             if pass.next_key == END {
                 let pause = SEARCH_PAUSE.max(SEARCH_PAUSE_FACTOR * pass.began.elapsed());
                 let usage = Usage::of(db)?;
-                let live_bytes = usage.live_blob_bytes();
-                *self = Self { live_bytes, pass: None, next_search: Instant::now() + pause };
+                (self.live_bytes, self.pass) = (usage.live_blob_bytes(), None);
+                self.next_search = Instant::now() + pause;
                 report(self.garbage(usage));
             }
         }
@@ -126,9 +132,16 @@ fn divide_disk(free_bytes: u64, table_bytes: u64) -> (u64, u64) {
 }
 
 /// The size of the files that a pass should empty, or `None` if no pass is due. Pushes stop after `push_room` bytes.
-fn bytes_to_empty(usage: Usage, live_bytes: u64, room: u64, push_room: u64) -> Option<u64> {
+fn bytes_to_empty(
+    usage: Usage,
+    live_bytes: u64,
+    room: u64,
+    push_room: u64,
+    stagger: u64,
+) -> Option<u64> {
     let share = |percent: u64| (live_bytes + usage.table_bytes) * percent / 100;
-    let limit = push_room.clamp(share(SCARCE_PERCENT), share(LIMIT_PERCENT));
+    let limit =
+        push_room.clamp(share(SCARCE_PERCENT), share(LIMIT_PERCENT - STAGGER_PERCENT * stagger));
     if usage.blob_bytes - live_bytes < limit.max(GARBAGE_BYTES_MIN) {
         return None;
     }
@@ -140,26 +153,36 @@ fn bytes_to_empty(usage: Usage, live_bytes: u64, room: u64, push_room: u64) -> O
 }
 
 /// The deletions that no compaction has merged with their rows.
+#[derive(Default)]
 struct Deletions {
     count: u64,
     all_rows: u64,
+    /// The size of the tables in which they were counted.
+    table_bytes: u64,
 }
 
 impl Deletions {
     /// RocksDB has the counts of all tables only while `max_open_files` is unlimited.
-    fn of(db: &DB) -> Result<Self, Fault> {
+    fn update(&mut self, db: &DB, usage: Usage) -> Result<(), Fault> {
+        // Listing many tables holds RocksDB's mutex for milliseconds, and every request needs it.
+        if usage.table_bytes == self.table_bytes {
+            return Ok(());
+        }
         let tables = tables(db, Column::State)?;
         let upper = tables.iter().filter(|table| table.level < LAST_LEVEL);
-        Ok(Deletions {
+        *self = Deletions {
             count: upper.map(|table| table.num_deletions).sum(),
             all_rows: tables.iter().map(|table| table.num_entries).sum(),
-        })
+            table_bytes: usage.table_bytes,
+        };
+        Ok(())
     }
 
     fn need_search(&self, usage: Usage, push_room: u64, waited: Duration) -> bool {
         let are_many = self.count >= self.all_rows * DELETED_PERCENT / 100;
-        self.count >= DELETIONS_MIN
-            && (are_many || lacks_room(usage, push_room) || waited >= DELETIONS_WAIT)
+        let days = waited.as_secs() / DELETIONS_WAIT.as_secs();
+        let have_waited = self.count.saturating_mul(days) >= self.all_rows / 100;
+        self.count >= DELETIONS_MIN && (are_many || lacks_room(usage, push_room) || have_waited)
     }
 }
 
@@ -237,8 +260,22 @@ fn a_pass_follows_the_possible_garbage_the_known_garbage_and_the_free_disk() {
     ] {
         let (garbage_bytes, blob_bytes) = (known_gib << 30, (90 + possible_gib) << 30);
         let usage = Usage { table_bytes: 10 << 30, blob_bytes, garbage_bytes, ..Usage::default() };
-        assert_eq!(bytes_to_empty(usage, 90 << 30, room_gib << 30, push_room_gib << 30), expected);
+        assert_eq!(
+            bytes_to_empty(usage, 90 << 30, room_gib << 30, push_room_gib << 30, 0),
+            expected
+        );
     }
+}
+
+#[test]
+fn replicas_begin_their_passes_one_after_another() {
+    let first_gib = |stagger| {
+        (0..100).find(|gib| {
+            let usage = Usage { blob_bytes: (100 + gib) << 30, ..Usage::default() };
+            bytes_to_empty(usage, 100 << 30, u64::MAX, u64::MAX, stagger).is_some()
+        })
+    };
+    assert_eq!([0, 1, 2].map(first_gib), [48, 46, 44].map(Some));
 }
 
 #[test]
@@ -249,16 +286,18 @@ fn passes_of_small_and_large_nodes_continue_in_the_default_reserve() {
 }
 
 #[test]
-fn a_small_share_of_deletions_waits_for_a_day_unless_the_disk_lacks_room() {
+fn a_small_share_of_deletions_waits_for_days_unless_the_disk_lacks_room() {
     let usage = Usage { table_bytes: 10 << 30, blob_bytes: 90 << 30, ..Usage::default() };
     for (count, push_room_gib, hours, expected) in [
         (99_999, 10, 23, false),
         (100_000, 10, 0, true),
         (1_000, 9, 0, true),
-        (1_000, 10, 24, true),
+        (10_000, 10, 24, true),
+        (1_000, 10, 239, false),
+        (1_000, 10, 240, true),
         (999, 9, 24, false),
     ] {
-        let deletions = Deletions { count, all_rows: 1_000_000 };
+        let deletions = Deletions { count, all_rows: 1_000_000, table_bytes: usage.table_bytes };
         let waited = Duration::from_secs(hours * 3_600);
         assert_eq!(deletions.need_search(usage, push_room_gib << 30, waited), expected, "{count}");
     }

@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use rocksdb::{
-    BlockBasedIndexType, BlockBasedOptions, Cache, ColumnFamilyDescriptor, DBCompressionType,
-    DBRecoveryMode, Options, ReadOptions, SliceTransform,
+    BlockBasedIndexType, BlockBasedOptions, Cache, ChecksumType, ColumnFamilyDescriptor,
+    DBCompressionType, DBRecoveryMode, Options, ReadOptions, SliceTransform,
 };
 use rustix::process::{Resource, getrlimit};
 
@@ -164,6 +164,8 @@ fn of_column(column: Column, memory: Memory, cache: &Cache) -> Options {
     table.set_block_size(16 << 10);
     // The file layout of RocksDB 8.6 and later; fixed, so that an upgrade does not change it.
     table.set_format_version(6);
+    // `super::table_file` verifies this kind.
+    table.set_checksum_type(ChecksumType::XXH3);
     table.set_cache_index_and_filter_blocks(true);
     table.set_pin_l0_filter_and_index_blocks_in_cache(true);
 

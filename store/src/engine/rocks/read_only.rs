@@ -5,12 +5,13 @@ use std::path::Path;
 use rocksdb::{DB, DBRecoveryMode};
 
 use super::lock::DirectoryLock;
+use super::message::Message;
 use super::{Memory, RocksEngine, open_fault, options};
 use crate::fault::Fault;
 
 fn has_damaged_log(directory: &Path) -> bool {
     let opened = RocksEngine::open_log_only(directory, Memory::default());
-    matches!(opened, Err(Fault::Open { source, .. }) if !source.to_string().contains(".sst"))
+    matches!(opened, Err(Fault::Open { source, .. }) if Message::parse(&source.to_string()).tables.is_empty())
 }
 
 impl RocksEngine {

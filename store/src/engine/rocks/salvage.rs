@@ -6,8 +6,8 @@
 //!
 //! RocksDB cannot drop a single file of level 0. The whole column is copied then. These are the few newest files.
 //!
-//! A blob file has values from all over the state, and RocksDB names neither a damaged one nor its keys. So the whole
-//! state is read, and only the unreadable rows are lost. A compaction then removes all pointers to their values.
+//! A damaged blob file stays until the collector empties it, and only its unreadable rows are lost. If the file is lost
+//! as a whole, finding them takes the whole state. A compaction then removes all pointers to the file.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -18,7 +18,11 @@ use rocksdb::{DB, LiveFile};
 use super::blobs::{self, Usage};
 use super::links::link_database;
 use super::lock::DirectoryLock;
-use super::{END, Memory, RocksEngine, disk_fault, handle, open_fault, options, tables};
+use super::message::Message;
+use super::unreadable::LostRows;
+use super::{
+    END, Memory, RocksEngine, all_keys, disk_fault, handle, open_fault, options, range_of, tables,
+};
 use crate::engine::{
     Batch, Column, Direction, Durability, Engine, EngineView, KeyRange, KeyRanges, successor,
 };
@@ -67,8 +71,7 @@ pub struct Salvage {
     memory: Memory,
     /// The damaged files of each column that has some.
     damaged: BTreeMap<Column, Vec<LiveFile>>,
-    /// The ranges of the state that cannot be read. `None` if no blob file is known to be damaged.
-    unreadable: Option<KeyRanges>,
+    lost_rows: LostRows,
 }
 
 /// The sound database, for checks and corrections. Open it again before it serves.
@@ -79,9 +82,9 @@ pub struct Salvaged {
 }
 
 impl Salvage {
-    /// Whether the text of a fault names a table file. RocksDB reports the file in no other way.
+    /// Whether the text of a fault names a table file.
     pub fn names_table(found: &str) -> bool {
-        found.contains(".sst")
+        !Message::parse(found).tables.is_empty()
     }
 
     /// Opens the database in which a fault with this text was `found`. Fails if its manifest or its write-ahead log is
@@ -89,16 +92,15 @@ impl Salvage {
     pub fn open(directory: &Path, memory: Memory, found: &str) -> Result<Self, Fault> {
         let old = RocksEngine::inspect(directory, memory)?;
         RocksEngine::open_log_only(directory, memory)?;
-        let mut found = found.to_owned();
-        let unreadable =
-            blobs::are_named_in(&found).then(|| old.unreadable_state(&mut found)).transpose()?;
-        let is_anywhere = found.contains("Corruption")
-            && unreadable.is_none()
-            && [".sst", ".log", "MANIFEST"].iter().all(|name| !found.contains(name));
+        let mut found = Message::parse(found);
+        let lost_rows = match found.concerns_blobs {
+            true => old.lost_in_blob_files(&mut found)?,
+            false => LostRows::default(),
+        };
         let is_damaged = |file: &LiveFile| {
             let on_disk = directory.join(file.name.trim_start_matches('/')).metadata();
             let has_its_size = on_disk.is_ok_and(|on_disk| on_disk.len() == file.size as u64);
-            is_anywhere || found.contains(&file.name) || !has_its_size
+            found.is_anywhere || found.names_table(&file.name) || !has_its_size
         };
         let mut damaged: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for column in Column::ALL {
@@ -106,13 +108,13 @@ impl Salvage {
                 damaged.entry(column).or_default().push(file);
             }
         }
-        Ok(Salvage { old, memory, damaged, unreadable })
+        Ok(Salvage { old, memory, damaged, lost_rows })
     }
 
     /// An estimate of the bytes that [`Salvage::copy_to`] writes.
     pub fn bytes(&self) -> Result<u64, Fault> {
         let usage = Usage::of(&self.old.db)?;
-        let mut bytes = if self.unreadable.is_some() { usage.table_bytes } else { 0 };
+        let mut bytes = if self.lost_rows.has_read_all { usage.table_bytes } else { 0 };
         for (column, damaged) in &self.damaged {
             let ranges = ranges_to_copy(damaged);
             for file in tables(&self.old.db, *column)? {
@@ -145,15 +147,14 @@ impl Salvage {
                 lost.entry(column).or_default().extend(self.copy(&engine, column, range)?);
             }
         }
-        if let Some(unreadable) = &self.unreadable {
-            let mut batch = Batch::new();
-            unreadable
-                .iter()
-                .for_each(|range| batch.delete_range(Column::State, &range.start, &range.end));
-            engine.write(batch, Durability::Unlogged)?;
-            // Replaced versions may point to the damage too.
+        let mut batch = Batch::new();
+        for range in self.lost_rows.keys.iter() {
+            batch.delete_range(Column::State, &range.start, &range.end);
+            lost.entry(Column::State).or_default().push(range.clone());
+        }
+        engine.write(batch, Durability::Unlogged)?;
+        if self.lost_rows.has_read_all {
             engine.compact(Column::State, &[], &END)?;
-            lost.entry(Column::State).or_default().extend(unreadable.iter().cloned());
         }
         let mut lost_in = |column| KeyRanges::from_iter(lost.remove(&column).unwrap_or_default());
         engine.gaps.load(&engine)?;
@@ -193,7 +194,7 @@ impl Salvage {
         db.drop_cf(column.name()).map_err(failed)?;
         db.create_cf(column.name(), &options::of_damaged_column(column, self.memory))
             .map_err(failed)?;
-        Ok((Vec::new(), END.to_vec()).into())
+        Ok(all_keys())
     }
 
     /// Replaces a range of the new database with the rows of the old one. Returns the parts that cannot be read.
@@ -246,11 +247,6 @@ impl Salvage {
         to.compact(column, &range.start, &range.end)?;
         Ok(lost)
     }
-}
-
-fn range_of(file: &LiveFile) -> KeyRange {
-    file.start_key.clone().unwrap_or_default()
-        ..file.end_key.as_deref().map_or(END.to_vec(), successor)
 }
 
 fn ranges_to_copy(damaged: &[LiveFile]) -> KeyRanges {

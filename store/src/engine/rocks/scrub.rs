@@ -1,71 +1,163 @@
-//! Reads the files of an open database past all caches.
+//! Verifies the files of an open database one by one, past all caches.
 //!
-//! RocksDB's C interface cannot verify a file or bypass the block cache. So a second instance reads a linked copy of
-//! the database. Opening it also verifies the manifest and the write-ahead log.
+//! The newest file comes first, so a scrub ends however fast new files appear. If the checksums of a file leave a doubt,
+//! a second instance of RocksDB reads the keys in question from a linked copy. Opening that instance also verifies the
+//! manifest and the write-ahead log.
 
-use std::path::Path;
+use std::collections::BTreeMap;
+use std::io;
+use std::ops::ControlFlow;
+use std::path::{Path, PathBuf};
 
-use rocksdb::DB;
+use rocksdb::{DB, LiveFile};
 
+use super::blob_file::{self, BlobChecker};
+use super::direct_file::DirectFile;
 use super::links::link_for_reading;
-use super::{END, Memory, disk_error, disk_fault, handle, open_fault, options, walk};
-use crate::engine::{Column, Direction, DiskError, Visit};
+use super::message::table_number;
+use super::table_file::{self, TableError};
+use super::{
+    Memory, all_keys, blobs, disk_error, disk_fault, handle, open_fault, options, range_of, tables,
+    walk,
+};
+use crate::engine::{Column, Direction, DiskError, KeyRanges};
 use crate::fault::Fault;
 
 const MEMORY: Memory = Memory { block_cache: 4 << 20, write_buffer: 4 << 20 };
+/// Bytes of files after which a step ends, so that its caller can store the progress.
+const STEP_BYTES: u64 = 1 << 30;
 
-pub(super) fn scan_files(
-    db: &DB,
+struct ListedFile {
+    path: PathBuf,
     column: Column,
-    from: &[u8],
-    visit: &mut Visit<'_>,
-) -> Result<(), Fault> {
+    bytes: u64,
+    /// `None` for a blob file.
+    table: Option<LiveFile>,
+}
+
+/// See [`crate::Engine::scrub`].
+pub(super) fn step(db: &DB, mut below: u64, go_on: &mut dyn FnMut() -> bool) -> Result<u64, Fault> {
+    if below == u64::MAX {
+        with_copy(db, &mut |_| Ok(true))?;
+    }
+    let (mut bytes, mut blobs) = (0, BlobChecker::default());
+    for (number, file) in list(db)?.range(..below).rev() {
+        if bytes >= STEP_BYTES || !go_on() {
+            return Ok(below);
+        }
+        let suspect = match file.suspect_keys(&mut blobs, &mut || _ = go_on()) {
+            // A compaction has replaced it.
+            Err(_) if !list(db)?.contains_key(number) => continue,
+            Err(error) => file.judge(error)?,
+            Ok(suspect) => suspect,
+        };
+        if !suspect.is_empty() && !with_copy(db, &mut |copy| file.read(copy, &suspect, go_on))? {
+            return Ok(below);
+        }
+        (below, bytes) = (*number, bytes + file.bytes);
+    }
+    Ok(0)
+}
+
+fn list(db: &DB) -> Result<BTreeMap<u64, ListedFile>, Fault> {
+    let mut files = BTreeMap::new();
+    for (number, bytes) in blobs::files(db)? {
+        let path = blob_file::path(db.path(), number);
+        files.insert(number, ListedFile { path, column: Column::State, bytes, table: None });
+    }
+    for column in Column::ALL {
+        for table in tables(db, column)? {
+            let path = db.path().join(table.name.trim_start_matches('/'));
+            let (number, bytes) = (table_number(&table.name), table.size as u64);
+            files.insert(number, ListedFile { path, column, bytes, table: Some(table) });
+        }
+    }
+    Ok(files)
+}
+
+impl ListedFile {
+    fn suspect_keys(
+        &self,
+        blobs: &mut BlobChecker,
+        pause: &mut dyn FnMut(),
+    ) -> Result<KeyRanges, TableError> {
+        let mut file = DirectFile::open(&self.path, pause)?;
+        match self.table {
+            Some(_) => table_file::verify(&mut file, self.bytes).map(|()| KeyRanges::default()),
+            None => Ok(blobs.suspect_keys(&mut file, self.bytes)?),
+        }
+    }
+
+    /// Turns an error into a fault, or into keys that RocksDB should try to read.
+    fn judge(&self, error: TableError) -> Result<KeyRanges, Fault> {
+        let text = format!("{}: {error}", self.path.display());
+        let source = match (error, &self.table) {
+            (TableError::Io(error), _) if error.kind() != io::ErrorKind::NotFound => {
+                DiskError::new(text)
+            }
+            (_, None) => return Ok(all_keys()),
+            (TableError::UnknownIndex, Some(table)) => {
+                return Ok(KeyRanges::from_iter([range_of(table)]));
+            }
+            _ => DiskError::damage(text),
+        };
+        Err(Fault::Disk { action: "scrub", column: self.column, source })
+    }
+
+    /// Returns false if it was interrupted.
+    fn read(
+        &self,
+        copy: &DB,
+        keys: &KeyRanges,
+        go_on: &mut dyn FnMut() -> bool,
+    ) -> Result<bool, Fault> {
+        let (column, forward) = (self.column, Direction::Forward);
+        for mut read in keys.iter().flat_map(|it| options::read_range(&it.start, &it.end, forward))
+        {
+            read.fill_cache(false);
+            read.set_readahead_size(256 << 10);
+            #[expect(deprecated, reason = "a compaction also fails on a table's deleted ranges")]
+            read.set_ignore_range_deletions(self.table.is_some());
+            let mut flow = ControlFlow::Continue(());
+            let pairs = copy.raw_iterator_cf_opt(handle(copy, column)?, read);
+            let walked = walk(pairs, forward, &mut |_, _| {
+                flow = if go_on() { flow } else { ControlFlow::Break(()) };
+                flow
+            });
+            walked.map_err(|cause| {
+                // The message names the original files, because the copy is about to go.
+                let text = format!("{}: {cause}", self.path.display()).replace(".scrub/", "/");
+                Fault::Disk { action: "scrub", column, source: disk_error(text) }
+            })?;
+            if flow.is_break() {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+}
+
+fn with_copy(db: &DB, read: &mut dyn FnMut(&DB) -> Result<bool, Fault>) -> Result<bool, Fault> {
     let copy = db.path().with_extension("scrub");
-    let failed = |cause| disk_fault("scrub", column, cause);
+    let failed = |cause| disk_fault("scrub", Column::State, cause);
     db.disable_file_deletions().map_err(failed)?;
     let linked = link_for_reading(db.path(), &copy);
     db.enable_file_deletions().map_err(failed)?;
-    let scanned = linked.and_then(|()| match scan(&copy, column, from, true, visit) {
+    let outcome = linked.and_then(|()| match open(&copy, true).and_then(|copy| read(&copy)) {
         // Some file systems have no direct I/O.
-        Err(fault) if fault.damage().is_none() => scan(&copy, column, from, false, visit),
-        scanned => scanned,
+        Err(fault) if fault.damage().is_none() => read(&open(&copy, false)?),
+        outcome => outcome,
     });
     // If this fails, the next scrub removes the copy.
     let _ = std::fs::remove_dir_all(&copy);
-    scanned
+    outcome
 }
 
-fn scan(
-    copy: &Path,
-    column: Column,
-    from: &[u8],
-    is_direct: bool,
-    visit: &mut Visit<'_>,
-) -> Result<(), Fault> {
+fn open(copy: &Path, is_direct: bool) -> Result<DB, Fault> {
     let db = options::open(copy, MEMORY).and_then(|(mut database, columns)| {
         database.set_max_open_files(options::few_files());
         database.set_use_direct_reads(is_direct);
         DB::open_cf_descriptors_read_only(&database, copy, columns, false)
     });
-    let db = db.map_err(|cause| open_fault(copy, cause))?;
-    let Some(mut read) = options::read_range(from, &END, Direction::Forward) else { return Ok(()) };
-    read.fill_cache(false);
-    read.set_readahead_size(256 << 10);
-    #[expect(
-        deprecated,
-        reason = "a scan skips deleted ranges, but a compaction fails on their damage"
-    )]
-    read.set_ignore_range_deletions(true);
-    walk(db.raw_iterator_cf_opt(handle(&db, column)?, read), Direction::Forward, visit).map_err(
-        |cause| {
-            // The message names the original file, because the copy is about to go.
-            let text = cause.as_ref().replace(".scrub/", "/");
-            let source = if disk_error(cause).is_damage() {
-                DiskError::damage(text)
-            } else {
-                DiskError::new(text)
-            };
-            Fault::Disk { action: "scrub", column, source }
-        },
-    )
+    db.map_err(|cause| open_fault(copy, cause))
 }

@@ -4,28 +4,62 @@ use std::ops::ControlFlow;
 
 use types::text::with_causes;
 
-use super::{END, RocksEngine};
-use crate::engine::{Column, Direction, EngineView, KeyRanges, successor};
+use super::blob_file::{self, BlobChecker};
+use super::direct_file::DirectFile;
+use super::message::Message;
+use super::{END, RocksEngine, all_keys, blobs};
+use crate::engine::{Column, Direction, EngineView, KeyRange, KeyRanges, successor};
 use crate::fault::Fault;
 
+/// The rows that damaged blob files have cost.
+#[derive(Default)]
+pub(super) struct LostRows {
+    pub(super) keys: KeyRanges,
+    /// Whether it took the whole state to find them.
+    pub(super) has_read_all: bool,
+}
+
 impl RocksEngine {
-    /// Reads the whole state. Adds the texts of the faults to `found`, because they name the damaged tables.
-    pub(super) fn unreadable_state(&self, found: &mut String) -> Result<KeyRanges, Fault> {
-        let (mut next, mut lost) = (Vec::new(), Vec::new());
-        loop {
-            let scanned =
-                self.scan(Column::State, &next.clone(), &END, Direction::Forward, &mut |key, _| {
+    /// Reads the rows around the damage in the named blob files, or in all if none is named. Adds the damaged tables that
+    /// it meets to `found`.
+    pub(super) fn lost_in_blob_files(&self, found: &mut Message) -> Result<LostRows, Fault> {
+        let (mut suspect, mut checker) = (KeyRanges::default(), BlobChecker::default());
+        for (number, bytes) in blobs::files(&self.db)? {
+            if found.blob_files.is_empty() || found.blob_files.contains(&number) {
+                let keys = DirectFile::open(&blob_file::path(self.db.path(), number), &mut || ())
+                    .and_then(|mut file| checker.suspect_keys(&mut file, bytes));
+                suspect = suspect.union(&keys.unwrap_or_else(|_| all_keys()));
+            }
+        }
+        let mut keys = self.unreadable_in(&suspect, found)?;
+        let rest = all_keys().without(&suspect);
+        let has_read_all = rest.is_empty() || keys.is_empty();
+        if keys.is_empty() {
+            // Otherwise the node could meet the same damage at each start.
+            keys = self.unreadable_in(&rest, found)?;
+        }
+        Ok(LostRows { keys, has_read_all })
+    }
+
+    fn unreadable_in(&self, keys: &KeyRanges, found: &mut Message) -> Result<KeyRanges, Fault> {
+        let mut lost = Vec::new();
+        for KeyRange { start, end } in keys.iter() {
+            let mut next = start.clone();
+            while let Err(fault) =
+                self.scan(Column::State, &next.clone(), end, Direction::Forward, &mut |key, _| {
                     next = successor(key);
                     ControlFlow::Continue(())
-                });
-            match scanned {
-                Ok(()) => return Ok(lost.into_iter().collect()),
-                Err(fault) if fault.damage().is_none() => return Err(fault),
-                Err(fault) => found.push_str(&with_causes(&fault)),
+                })
+            {
+                if fault.damage().is_none() {
+                    return Err(fault);
+                }
+                found.tables.extend(Message::parse(&with_causes(&fault)).tables);
+                let after = self.end_of_damage(Column::State, &next, end);
+                lost.push(std::mem::replace(&mut next, after.clone())..after);
             }
-            let end = self.end_of_damage(Column::State, &next, &END);
-            lost.push(std::mem::replace(&mut next, end.clone())..end);
         }
+        Ok(lost.into_iter().collect())
     }
 
     /// The key, at most `to`, from which a scan avoids the damage that one from `failed` meets.
@@ -42,7 +76,7 @@ impl RocksEngine {
     fn damage_at(&self, column: Column, from: &[u8], to: &[u8]) -> Option<String> {
         let stop = &mut |_: &[u8], _: &[u8]| ControlFlow::Break(());
         let text = with_causes(&self.scan(column, from, to, Direction::Forward, stop).err()?);
-        Some(text.rsplit_once('/').map_or("", |(_, place)| place).to_owned())
+        Some(Message::parse(&text).place)
     }
 }
 

@@ -1,0 +1,96 @@
+//! Verifies the checksums of a blob file from its start to its end. RocksDB reads only one value at a time.
+//!
+//! ```text
+//! 30 header | records, in the order of their keys | 28 footer, 4 its CRC
+//! record: 8 key length | 8 value length | 8 unused | 4 CRC of those | 4 CRC of key and value | key | value
+//! ```
+//!
+//! A damaged record may be garbage. So this module only names the keys that RocksDB should try to read.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use super::direct_file::{DirectFile, number};
+use super::{END, all_keys};
+use crate::engine::{KeyRanges, successor};
+
+const HEADER_BYTES: u64 = 30;
+const RECORD_HEADER_BYTES: u64 = 32;
+const FOOTER_BYTES: u64 = 32;
+/// The magic number and the version. The id of the column follows, and then zeros.
+const HEADER_START: [u8; 8] = [0x37, 0x8f, 0x24, 0, 1, 0, 0, 0];
+
+pub(super) fn path(directory: &Path, number: u64) -> PathBuf {
+    directory.join(format!("{number:06}.blob"))
+}
+
+/// Checks the blob files of one database.
+#[derive(Default)]
+pub(super) struct BlobChecker {
+    /// The id of the column in the last file. Headers have no checksum, but are all equal.
+    column: Option<u64>,
+}
+
+impl BlobChecker {
+    /// The ranges with all keys whose values in this file may be unreadable.
+    pub(super) fn suspect_keys(
+        &mut self,
+        file: &mut DirectFile<'_>,
+        record_bytes: u64,
+    ) -> io::Result<KeyRanges> {
+        let end = HEADER_BYTES + record_bytes;
+        if file.length != end + FOOTER_BYTES || !self.is_header(file.read(0, HEADER_BYTES)?) {
+            return Ok(all_keys());
+        }
+        let (mut offset, mut suspect) = (HEADER_BYTES, Vec::new());
+        let (mut last_key, mut is_after_damage) = (Vec::new(), false);
+        while offset < end {
+            let Some((key, length)) = read_record(file, offset)? else {
+                // The lengths may be damaged too, so only its checksums reveal the next record.
+                (offset, is_after_damage) = (offset + 1, true);
+                continue;
+            };
+            let previous = std::mem::replace(&mut last_key, key);
+            if std::mem::take(&mut is_after_damage) {
+                // With both neighbours, because a file can have several versions of a key.
+                suspect.push(previous..successor(&last_key));
+            }
+            offset += length;
+        }
+        if is_after_damage {
+            suspect.push(last_key..END.to_vec());
+        }
+        let has_footer = is_checked(file.read(end, FOOTER_BYTES)?, 28);
+        Ok(if has_footer { suspect.into_iter().collect() } else { all_keys() })
+    }
+
+    fn is_header(&mut self, header: &[u8]) -> bool {
+        let column = number(header, 8..12);
+        header.starts_with(&HEADER_START)
+            && header.ends_with(&[0; 18])
+            && self.column.replace(column).is_none_or(|other| other == column)
+    }
+}
+
+/// The key and the length of the intact record at this offset, if there is one.
+fn read_record(file: &mut DirectFile<'_>, offset: u64) -> io::Result<Option<(Vec<u8>, u64)>> {
+    let header = file.read(offset, RECORD_HEADER_BYTES)?;
+    if !is_checked(header, 24) {
+        return Ok(None);
+    }
+    let (key_length, expected) = (number(header, 0..8), number(header, 28..32));
+    let length = key_length.saturating_add(number(header, 8..16));
+    let pair = file.read(offset + RECORD_HEADER_BYTES, length)?;
+    let key = pair.get(..key_length as usize).filter(|_| checksum(pair) == expected);
+    Ok(key.map(|key| (key.to_vec(), RECORD_HEADER_BYTES + pair.len() as u64)))
+}
+
+/// Whether so many bytes are followed by their checksum.
+fn is_checked(bytes: &[u8], length: usize) -> bool {
+    bytes.get(..length).is_some_and(|start| checksum(start) == number(bytes, length..length + 4))
+}
+
+/// CRC-32C with RocksDB's mask.
+fn checksum(bytes: &[u8]) -> u64 {
+    crc32c::crc32c(bytes).rotate_right(15).wrapping_add(0xa282_ead8).into()
+}

@@ -1,0 +1,125 @@
+//! A scrub reads files in large pieces, and a repair reads only around the damage.
+
+use std::fs;
+use std::path::Path;
+
+use proptest::prelude::*;
+use store::engine::rocks::{RocksEngine, Salvage};
+use store::{Batch, Column, Durability, Engine};
+use types::text::with_causes;
+
+use crate::blobs::{blob_files, lost, write};
+use crate::salvage::{flip, salvaged, scrub};
+use crate::support::replica::{SMALL, directory};
+
+const ROWS: u16 = 2_000;
+
+/// Twenty blob files, each with bodies from all over the state.
+fn filled(database: &Path) -> RocksEngine {
+    let engine = RocksEngine::open(database, SMALL).unwrap();
+    (0..20).for_each(|first| write(&engine, (first..ROWS).step_by(20), 1));
+    engine.compact(Column::State, &[], &[0xff]).unwrap();
+    engine
+}
+
+/// By how much some work raises a counter of this thread's I/O.
+fn counted(name: &str, work: impl FnOnce()) -> u64 {
+    let read = || {
+        let text = fs::read_to_string("/proc/thread-self/io").unwrap();
+        text.lines().find_map(|line| line.strip_prefix(name)?[2..].parse::<u64>().ok()).unwrap()
+    };
+    let before = read();
+    work();
+    read() - before
+}
+
+#[test]
+fn a_scrub_reads_many_bodies_at_once_and_continues_where_it_stopped() {
+    let scratch = directory();
+    let engine = filled(&scratch.path().join("db"));
+    let mut below = u64::MAX;
+
+    let reads = counted("syscr", || {
+        for _ in 0..30 {
+            let mut is_first = true;
+            below = engine.scrub(below, &mut || std::mem::take(&mut is_first)).unwrap();
+        }
+    });
+
+    assert!(below == 0 && (20..100).contains(&reads), "{reads} reads, down to file {below}");
+}
+
+#[test]
+fn the_repair_of_a_body_reads_no_other_blob_file_whole_and_rewrites_no_table() {
+    let scratch = directory();
+    let old = scratch.path().join("db");
+    let engine = filled(&old);
+    let tables = engine.files(Column::State).unwrap();
+    flip(&blob_files(&old)[7], 50);
+    let found = with_causes(&scrub(&engine).unwrap_err());
+
+    let new = salvaged(engine, &old);
+    let bytes = counted("rchar", || drop(Salvage::open(&old, SMALL, &found).unwrap()));
+
+    assert!(bytes < 12 << 20, "{bytes}");
+    assert_eq!(lost(&new, ROWS, 1).len(), 1);
+    assert!(tables.iter().all(|table| new.files(Column::State).unwrap().contains(table)));
+}
+
+#[test]
+fn damage_of_a_replaced_body_stops_no_node() {
+    let scratch = directory();
+    let database = scratch.path().join("db");
+    let engine = filled(&database);
+    write(&engine, 900..1_100, 1);
+
+    flip(&blob_files(&database)[7], 50);
+
+    scrub(&engine).unwrap();
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(24))]
+
+    /// Half of the cases are near the end, which has the filter, the index and the footer.
+    #[test]
+    fn a_flipped_bit_anywhere_in_a_table_is_found(
+        rows in prop_oneof![0..3u32, 5_000..9_000u32],
+        column in proptest::sample::select(&[Column::State, Column::Log][..]),
+        from_end in prop_oneof![0..20_000usize, any::<usize>()],
+    ) {
+        let scratch = directory();
+        let database = scratch.path().join("db");
+        let engine = RocksEngine::open(&database, Default::default()).unwrap();
+        let mut batch = Batch::new();
+        batch.delete_range(column, &[1], &[2]);
+        (0..rows).for_each(|key| batch.put(column, &key.to_be_bytes(), &[7; 200]));
+        let durability = if column == Column::Log { Durability::Synced } else { Durability::Unlogged };
+        engine.write(batch, durability).unwrap();
+        engine.flush(column).unwrap();
+        scrub(&engine).unwrap();
+        let table = engine.files(column).unwrap().remove(0);
+
+        testkit::damage(&database.join(&table[1..]), |bytes| {
+            let at = bytes.len() - 1 - from_end % bytes.len();
+            bytes[at] ^= 1;
+        }).unwrap();
+
+        let fault = scrub(&engine).unwrap_err();
+        prop_assert!(fault.damage().is_some() && with_causes(&fault).contains(&table));
+    }
+
+    #[test]
+    fn zeros_in_a_blob_file_cost_only_the_bodies_that_they_touch(at in 30..200_000usize, length in 40..30_000usize) {
+        let scratch = directory();
+        let old = scratch.path().join("db");
+        let engine = RocksEngine::open(&old, SMALL).unwrap();
+        (0..2).for_each(|first| write(&engine, (first..60).step_by(2), 1));
+        testkit::damage(&blob_files(&old)[0], |bytes| bytes[at..at + length].fill(0)).unwrap();
+
+        let lost = lost(&salvaged(engine, &old), 60, 1);
+
+        let row = |offset: usize| 2 * ((offset - 30) / (32 + 2 + 8_192)) as u16;
+        prop_assert!(lost.iter().all(|key| key % 2 == 0 && (row(at)..=row(at + length)).contains(key)));
+    }
+}
