@@ -25,6 +25,8 @@ pub(crate) mod peers;
 
 /// Registers in one read of a search.
 const PAGE: usize = 1024;
+/// Requests that may wait for the disk at once. At 0.5 ms for a read, they make 64,000 reads a second.
+const READERS: usize = 32;
 
 /// The state that all services share.
 pub struct Context {
@@ -39,6 +41,7 @@ pub struct Context {
     pub metrics: Metrics,
     /// Limits CPU-bound work to the number of processors.
     processors: Semaphore,
+    readers: Semaphore,
     awaits_restore: AtomicBool,
 }
 
@@ -65,6 +68,7 @@ impl Context {
             clock,
             metrics,
             processors,
+            readers: Semaphore::new(READERS),
             awaits_restore: awaits_restore.into(),
         }
     }
@@ -216,15 +220,36 @@ impl Context {
         Ok(self.node.submit(group, operation, command).await??)
     }
 
+    /// Reads some rows of a wallet. A request that waits for the disk takes a thread, so this limits their number.
+    pub(crate) async fn read_rows<T>(&self, read: impl FnOnce() -> Result<T>) -> Result<T> {
+        let _reader = self.readers.acquire().await;
+        read()
+    }
+
+    /// As [`Context::read_rows`], for so many rows that they would delay connections even from memory.
+    pub(crate) async fn read_many_rows<T: Send + 'static>(
+        &self,
+        read: impl FnOnce() -> Result<T> + Send + 'static,
+    ) -> Result<T> {
+        run_on_pool(&self.readers, read).await
+    }
+
     /// Runs CPU-bound work on the blocking pool, so that it does not delay connections.
     pub(crate) async fn run_blocking<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> Result<T> + Send + 'static,
     ) -> Result<T> {
-        let _processor = self.processors.acquire().await;
-        let result = tokio::task::spawn_blocking(work).await;
-        result.unwrap_or_else(|error| Err(ServiceError::broken("blocking work", &error)))
+        run_on_pool(&self.processors, work).await
     }
+}
+
+async fn run_on_pool<T: Send + 'static>(
+    limit: &Semaphore,
+    work: impl FnOnce() -> Result<T> + Send + 'static,
+) -> Result<T> {
+    let _permit = limit.acquire().await;
+    let result = tokio::task::spawn_blocking(work).await;
+    result.unwrap_or_else(|error| Err(ServiceError::broken("blocking work", &error)))
 }
 
 /// Checks that a state may answer for a wallet. Nodes learn of a slot's move later than its groups.

@@ -203,12 +203,16 @@ impl Keys {
         member: MemberId,
     ) -> Result<WalletCipher> {
         check_owner(reader, &wallet)?;
+        let wrapped = self.cx.read_rows(|| Self::wrapped_key_for(reader, wallet, member)).await?;
+        self.open_cipher(wallet, &wrapped).await
+    }
+
+    fn wrapped_key_for(reader: &Reader, wallet: WalletId, member: MemberId) -> Result<Ciphertext> {
         check_reader(reader.membership(wallet)?, member)?;
-        let wrapped = match reader.data_key(wallet)? {
+        Ok(match reader.data_key(wallet)? {
             Some(wrapped) => wrapped,
             None => reader.min_membership(wallet)?.ok_or(Rejection::NotFound)?.data_key,
-        };
-        self.open_cipher(wallet, &wrapped).await
+        })
     }
 
     pub(crate) fn seal_health(&self) -> Vec<SealHealth> {

@@ -8,6 +8,7 @@ use futures::future::try_join_all;
 use proto::convert::detail_of;
 use proto::peer::MembersRequest;
 use proto::peer::members_request::Wallets;
+use store::Reader;
 use store::rows::decode_membership;
 use types::{GroupId, Locator, MemberId, Membership, Rejection, WalletId};
 
@@ -86,6 +87,12 @@ impl Context {
     /// Looks for the named wallets in this node's replica.
     pub async fn members_here(&self, group: GroupId, wallets: Wallets) -> Result<Found> {
         let reader = self.read(group).await?;
+        self.read_rows(|| Found::read(&reader, wallets)).await
+    }
+}
+
+impl Found {
+    fn read(reader: &Reader, wallets: Wallets) -> Result<Self> {
         let wallets = match wallets {
             Wallets::Wallet(id) => vec![WalletId::parse(&id)?],
             Wallets::Locator(locator) => reader.locator(Locator::parse(&locator)?)?,

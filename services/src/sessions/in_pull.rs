@@ -60,7 +60,7 @@ impl Sessions {
             self.cx.check_serving()?;
             self.keys.ensure_session_keys().await?;
             // A member's id fixes its key, so any state can accept a signature. Only the current one can refuse it.
-            match self.members_in_replica(wallet).map(verify) {
+            match self.members_in_replica(wallet).await.map(verify) {
                 Some(Ok(session)) => Ok(session),
                 _ => verify(self.cx.members_of(wallet).await?),
             }
@@ -69,9 +69,10 @@ impl Sessions {
     }
 
     /// `None` if this node has no readable replica of the wallet's group.
-    fn members_in_replica(&self, wallet: WalletId) -> Option<Option<Membership>> {
+    async fn members_in_replica(&self, wallet: WalletId) -> Option<Option<Membership>> {
         let node = &self.cx.node;
-        node.replica(node.group_of(&wallet)?).ok()?.membership(wallet).ok()
+        let reader = node.replica(node.group_of(&wallet)?).ok()?;
+        self.cx.read_rows(|| Ok(reader.membership(wallet)?)).await.ok()
     }
 
     /// Checks in a linearizable state that the member may read.

@@ -106,7 +106,8 @@ impl Wallets {
         }
         let recent = self.cx.read_recent(group, RECENT).await?;
         // A client that comes from a faster replica must not be shown less.
-        let reader = if held.is_reached(&recent)? { recent } else { self.cx.read(group).await? };
+        let is_reached = self.cx.read_rows(|| held.is_reached(&recent)).await?;
+        let reader = if is_reached { recent } else { self.cx.read(group).await? };
         let pull = self.begin(reader, held, session.member).await?;
         if pull.shown.seq < held.seq {
             return Err(ServiceError::Unavailable(
@@ -148,7 +149,8 @@ impl Wallets {
     pub(super) async fn begin(&self, reader: Reader, held: Held, member: MemberId) -> Result<Pull> {
         let wallet = held.wallet;
         let cipher = self.keys.cipher_for(&reader, wallet, member).await?;
-        let row = reader.wallet(wallet)?.ok_or(Rejection::NotFound)?;
+        let row =
+            self.cx.read_rows(|| Ok(reader.wallet(wallet)?)).await?.ok_or(Rejection::NotFound)?;
         let records = row.records;
         let head = row.head;
         let has_trail = !row.trail.is_empty();
@@ -170,7 +172,11 @@ impl Wallets {
             pull.add(Part::End(PullEnd { leader }));
             Ok(pull)
         };
-        if records <= LIGHT_RECORDS { begin() } else { self.cx.run_blocking(begin).await }
+        if records <= LIGHT_RECORDS {
+            self.cx.read_rows(begin).await
+        } else {
+            self.cx.run_blocking(begin).await
+        }
     }
 
     /// Whether the member of a session may use the reserve of pulls.
@@ -193,7 +199,10 @@ impl Wallets {
             let parts = pull.next_parts()?;
             Ok((parts, (!pull.steps.is_empty()).then_some(pull)))
         };
-        let more = if is_light { more() } else { self.cx.run_blocking(more).await };
+        let more = match is_light {
+            true => self.cx.read_rows(more).await,
+            false => self.cx.read_many_rows(more).await,
+        };
         if matches!(more, Err(ServiceError::Broken)) {
             self.cx.metrics.unopened.inc();
         }

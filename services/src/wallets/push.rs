@@ -196,11 +196,14 @@ impl Wallets {
     ) -> Result<Option<Validated>> {
         let wallet = commit.head.head().wallet;
         check_owner(&reader, &wallet)?;
-        let row = reader.wallet(wallet)?;
+        let read = || {
+            let Some(row) = reader.wallet(wallet)? else { return Ok((None, None)) };
+            Ok((Some(row), reader.data_key(wallet)?))
+        };
+        let (row, wrapped) = self.cx.read_rows(read).await?;
         let chain = row.as_ref().map_or(0, |row| row.head.head().links);
         let records = row.as_ref().map_or(0, |row| row.records as usize);
         // An erasure deletes the key, and need not change the head.
-        let wrapped = if row.is_some() { reader.data_key(wallet)? } else { None };
         let cached = row.filter(|_| wrapped.is_some()).and_then(|row| self.heads.get(&reader, row));
         let hashed_entries = match &cached {
             Some(stored) => {
@@ -222,7 +225,11 @@ impl Wallets {
             let valid = validate(&reader, stored, &commit, may_create)?;
             Ok(valid.map(|valid| Validated { valid, reader, wrapped }))
         };
-        if is_light { validate() } else { self.cx.run_blocking(validate).await }
+        if is_light {
+            self.cx.read_rows(validate).await
+        } else {
+            self.cx.run_blocking(validate).await
+        }
     }
 
     /// Builds the command, with records, links and the entry of the history encrypted by the wallet's data key.

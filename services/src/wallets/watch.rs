@@ -108,7 +108,7 @@ impl Wallets {
         *since_check = now;
         let reader = self.cx.read_recent(group, GUARD).await?;
         check_owner(&reader, &session.wallet)?;
-        check_reader(reader.membership(session.wallet)?, session.member)
+        self.cx.read_rows(|| check_reader(reader.membership(session.wallet)?, session.member)).await
     }
 }
 

@@ -28,7 +28,11 @@ impl Wallets {
             }
             Ok(pull)
         };
-        if is_light { shorten() } else { self.cx.run_blocking(shorten).await }
+        if is_light {
+            self.cx.read_rows(shorten).await
+        } else {
+            self.cx.run_blocking(shorten).await
+        }
     }
 }
 
