@@ -4,6 +4,7 @@
 mod error;
 pub mod open_files;
 mod policy;
+mod starting;
 
 pub use error::{Ending, RunError};
 
@@ -30,6 +31,7 @@ use net::{
 use raft::{Node, NodeConfig};
 use rustix::process::{Resource, Rlimit, setrlimit};
 use services::{Clock, Parts, Policy};
+use starting::Starting;
 use std::{
     fs::DirBuilder, io, net::SocketAddr, os::unix::fs::DirBuilderExt, sync::Arc, time::Duration,
 };
@@ -90,6 +92,7 @@ async fn serve(
     let notifier = Arc::new(Notifier::from_environment());
     let stamp = Stamp::of(&config.settings.tls);
     let (certificates, keyring, policy) = read_files(&config)?;
+    let starting = Starting::begin(config.metrics, notifier.clone()).await;
     let database = open_database(&config).await?;
     let mut registry = Registry::default();
     let peer_tls = certificates.peer.clone();
@@ -97,6 +100,7 @@ async fn serve(
     node.on_lasting_stall(|| signals::exit(UNAVAILABLE));
     signals.started();
     let Signals { drain, reload, .. } = signals;
+    starting.end().await;
     // Open the ports only now. While a node starts, callers get "connection refused" and try another node at once,
     // and do not wait on an open port that does not answer. Nodes that start together call each other first.
     let ports = match Ports::bind(&config).await {

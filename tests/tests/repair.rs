@@ -5,4 +5,5 @@ mod disks;
 mod gaps;
 mod replicas;
 mod restarts;
+mod slow_reads;
 mod stalls;

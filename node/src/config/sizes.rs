@@ -8,6 +8,8 @@ use crate::settings::Settings;
 /// The settings for which 0 means that they follow the machine.
 pub(super) const AUTOMATIC: [&str; 3] =
     ["memory.block_cache_mib", "memory.write_buffer_mib", "raft.log_mib"];
+/// The memory for requests, logs and write buffers, of which the cache takes no large share.
+const BASE_MIB: u64 = 1024;
 /// Assumed for a file system that reports no size.
 const UNKNOWN_DISK_BYTES: u64 = 2 << 30;
 
@@ -34,8 +36,8 @@ impl Sizes {
 
     fn new(settings: &Settings, memory_mib: u64, disk_mib: u64) -> Self {
         let or = |setting, default| if setting == 0 { default } else { setting };
-        // The operating system caches the files in the rest of the memory.
-        let block_cache_mib = (memory_mib / 16).clamp(4, 48).max(memory_mib / 256);
+        // The operating system caches the bodies in the rest of the memory.
+        let block_cache_mib = (memory_mib / 16).max(memory_mib.saturating_sub(BASE_MIB) / 4).max(4);
         // RocksDB reserves the size of a buffer on disk for each file of its write-ahead log, and for each flush.
         // Several of them must fit into the disk's reserve.
         let write_buffer_mib = (memory_mib / 64).clamp(8, 96).min((disk_mib / 256).max(2));
@@ -82,10 +84,11 @@ mod tests {
     fn sizes_follow_memory_and_disk_unless_they_are_set() {
         let mut settings = Settings::default();
         assert_eq!(sizes(&settings, 256, 1 << 20), [16, 8, 8]);
-        assert_eq!(sizes(&settings, 2 << 10, 1 << 20), [48, 32, 21]);
-        assert_eq!(sizes(&settings, 64 << 10, 1 << 20), [256, 96, 64]);
-        assert_eq!(sizes(&settings, 64 << 10, 4 << 10), [256, 16, 10]);
-        assert_eq!(sizes(&settings, 64 << 10, 300), [256, 2, 8]);
+        assert_eq!(sizes(&settings, 2 << 10, 1 << 20), [256, 32, 21]);
+        assert_eq!(sizes(&settings, 8 << 10, 1 << 20), [1_792, 96, 64]);
+        assert_eq!(sizes(&settings, 64 << 10, 1 << 20), [16_128, 96, 64]);
+        assert_eq!(sizes(&settings, 64 << 10, 4 << 10), [16_128, 16, 10]);
+        assert_eq!(sizes(&settings, 64 << 10, 300), [16_128, 2, 8]);
 
         (settings.memory.block_cache_mib, settings.memory.write_buffer_mib) = (5, 300);
         assert_eq!(sizes(&settings, 256, 256), [5, 300, 200]);

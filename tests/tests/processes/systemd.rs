@@ -74,7 +74,8 @@ async fn a_node_notifies_systemd_of_start_life_and_end() {
     let mut cluster = plan.shell_prefix(&prefix).create();
     cluster.spawn_node(0);
     // The first watchdog message may come before the node is ready.
-    let mut first: Vec<String> = (0..4).map(|_| receive()).collect();
+    let mut first: Vec<String> =
+        std::iter::repeat_with(receive).filter(|it| !it.starts_with("EXTEND_")).take(4).collect();
     first.retain(|message| message != "WATCHDOG=1");
     assert_eq!(first, ["READY=1"]);
     cluster.signal(0, Signal::TERM);
