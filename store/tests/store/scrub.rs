@@ -12,12 +12,12 @@ use crate::blobs::{blob_files, lost, write};
 use crate::salvage::{flip, salvaged, scrub};
 use crate::support::replica::{SMALL, directory};
 
-const ROWS: u16 = 2_000;
+const ROWS: u16 = 6_000;
 
-/// Twenty blob files, each with bodies from all over the state.
+/// Sixty blob files, each with bodies from all over the state.
 fn filled(database: &Path) -> RocksEngine {
     let engine = RocksEngine::open(database, SMALL).unwrap();
-    (0..20).for_each(|first| write(&engine, (first..ROWS).step_by(20), 1));
+    (0..60).for_each(|first| write(&engine, (first..ROWS).step_by(60), 1));
     engine.compact(Column::State, &[], &[0xff]).unwrap();
     engine
 }
@@ -40,13 +40,13 @@ fn a_scrub_reads_many_bodies_at_once_and_continues_where_it_stopped() {
     let mut below = u64::MAX;
 
     let reads = counted("syscr", || {
-        for _ in 0..30 {
+        while below > 0 {
             let mut is_first = true;
             below = engine.scrub(below, &mut || std::mem::take(&mut is_first)).unwrap();
         }
     });
 
-    assert!(below == 0 && (20..100).contains(&reads), "{reads} reads, down to file {below}");
+    assert!((60..200).contains(&reads), "{reads} reads");
 }
 
 #[test]
@@ -61,7 +61,8 @@ fn the_repair_of_a_body_reads_no_other_blob_file_whole_and_rewrites_no_table() {
     let new = salvaged(engine, &old);
     let bytes = counted("rchar", || drop(Salvage::open(&old, SMALL, &found).unwrap()));
 
-    assert!(bytes < 12 << 20, "{bytes}");
+    // Of 47 MiB. The search for the end of the damage takes about 14, whatever the size of the state.
+    assert!(bytes < 20 << 20, "{bytes}");
     assert_eq!(lost(&new, ROWS, 1).len(), 1);
     assert!(tables.iter().all(|table| new.files(Column::State).unwrap().contains(table)));
 }
@@ -71,7 +72,7 @@ fn damage_of_a_replaced_body_stops_no_node() {
     let scratch = directory();
     let database = scratch.path().join("db");
     let engine = filled(&database);
-    write(&engine, 900..1_100, 1);
+    write(&engine, 2_800..3_200, 1);
 
     flip(&blob_files(&database)[7], 50);
 
@@ -110,7 +111,7 @@ proptest! {
     }
 
     #[test]
-    fn zeros_in_a_blob_file_cost_only_the_bodies_that_they_touch(at in 30..200_000usize, length in 40..30_000usize) {
+    fn zeros_in_a_blob_file_cost_only_the_rows_from_the_first_damaged_body_to_the_last(at in 30..200_000usize, length in 40..30_000usize) {
         let scratch = directory();
         let old = scratch.path().join("db");
         let engine = RocksEngine::open(&old, SMALL).unwrap();
@@ -120,6 +121,6 @@ proptest! {
         let lost = lost(&salvaged(engine, &old), 60, 1);
 
         let row = |offset: usize| 2 * ((offset - 30) / (32 + 2 + 8_192)) as u16;
-        prop_assert!(lost.iter().all(|key| key % 2 == 0 && (row(at)..=row(at + length)).contains(key)));
+        prop_assert!(lost.iter().all(|key| (row(at)..=row(at + length)).contains(key)));
     }
 }

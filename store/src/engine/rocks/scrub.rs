@@ -37,9 +37,6 @@ struct ListedFile {
 
 /// See [`crate::Engine::scrub`].
 pub(super) fn step(db: &DB, mut below: u64, go_on: &mut dyn FnMut() -> bool) -> Result<u64, Fault> {
-    if below == u64::MAX {
-        with_copy(db, &mut |_| Ok(true))?;
-    }
     let (mut bytes, mut blobs) = (0, BlobChecker::default());
     for (number, file) in list(db)?.range(..below).rev() {
         if bytes >= STEP_BYTES || !go_on() {
@@ -56,6 +53,8 @@ pub(super) fn step(db: &DB, mut below: u64, go_on: &mut dyn FnMut() -> bool) -> 
         }
         (below, bytes) = (*number, bytes + file.bytes);
     }
+    // Last, because RocksDB does not name every damaged table that it opens.
+    with_copy(db, &mut |_| Ok(true))?;
     Ok(0)
 }
 
