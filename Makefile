@@ -111,9 +111,9 @@ fix: setup ## formats, and applies the suggestions of clippy
 fuzz: setup ## an hour of fuzzing; SECONDS_EACH=N for another time for each target
 	@bash xtask/fuzz.sh $(or $(SECONDS_EACH),225)
 
-jepsen: setup fault-tools ## a campaign of chaos, about an hour; SEED=N, NODES=5 for other sizes than 3,6, MINUTES=N for each nemesis, JOBS=1 for one size at a time
+jepsen: setup fault-tools ## a campaign of chaos, up to 90 minutes; SEED=N, NODES=5 for other sizes than 3,6, MINUTES=N for each nemesis, JOBS=N for sizes at a time
 	cargo build --release --locked --package holdfast-cli --package holdfast-jepsen
-	$(MAKE) --no-print-directory --jobs $(or $(JOBS),2) --keep-going SEED=$(or $(SEED),$(shell date +%s)) \
+	$(MAKE) --no-print-directory --jobs $(or $(JOBS),$$((($$(nproc) + 1) / 2))) --keep-going SEED=$(or $(SEED),$(shell date +%s)) \
 	    MINUTES=$(MINUTES) $(addprefix jepsen-on-,$(subst $(COMMA), ,$(NODES)))
 
 jepsen-on-%:
