@@ -142,6 +142,11 @@ pub trait Engine: EngineView {
         Ok(())
     }
 
+    /// The bytes of `State` that are only in memory. Its next flush needs them on the disk.
+    fn buffered_bytes(&self) -> u64 {
+        0
+    }
+
     /// Stores large values of `State` in blob files from now on. Call it at least once a second: it also collects
     /// their garbage, in steps that can take seconds.
     fn use_blob_files(&self, _collection: Collection<'_>) -> Result<(), Fault> {

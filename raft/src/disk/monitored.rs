@@ -100,6 +100,10 @@ impl<E: Engine + ?Sized> Engine for MonitoredEngine<E> {
         self.report(self.inner.compact(column, from, to))
     }
 
+    fn buffered_bytes(&self) -> u64 {
+        self.inner.buffered_bytes()
+    }
+
     /// A failure loses nothing.
     fn use_blob_files(&self, collection: store::engine::Collection<'_>) -> Result<(), Fault> {
         self.inner.use_blob_files(collection)

@@ -8,7 +8,6 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rustix::fs::statvfs;
 use store::engine::{Collection, Direction, Garbage, KeyRange};
 use store::formats::VOLUME_LEVEL;
 use store::keys::Prefix;
@@ -44,14 +43,11 @@ pub(super) fn start(node: &Arc<Inner>) {
 async fn collect_blobs(node: Arc<Inner>) {
     let uses_blob_files = node.env.cluster.level() >= VOLUME_LEVEL;
     let collect = move || {
-        let config = &node.env.config;
-        let [free, total] = statvfs(&config.directory).map_or([0; 2], |disk| {
-            [disk.f_bavail, disk.f_blocks].map(|blocks| blocks.saturating_mul(disk.f_frsize))
-        });
+        let space = node.env.disks.own();
         // A pass may use the reserve, because it frees more than it takes.
         node.env.engine.use_blob_files(Collection {
-            free_bytes: free,
-            reserve_bytes: config.maintenance.reserve(total),
+            free_bytes: space.free,
+            reserve_bytes: space.reserve,
             is_paused: node.env.is_paused(),
             stagger: node.env.stagger(),
             report: &|garbage| report(&node.env.metrics, garbage),

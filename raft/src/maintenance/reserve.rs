@@ -74,8 +74,15 @@ fn interval(room: u64) -> Duration {
 /// Returns the time until the next check.
 async fn check(node: &Inner) -> Duration {
     let env = &node.env;
-    let directory = env.config.directory.clone();
-    let look = move || -> io::Result<_> { Ok(bytes(&statvfs(&directory)?)) };
+    env.disks.age_arrivals();
+    let (directory, engine) = (env.config.directory.clone(), env.engine.clone());
+    let disk_free = env.metrics.disk_free.clone();
+    let look = move || -> io::Result<_> {
+        let buffered = engine.buffered_bytes();
+        let (free, total) = bytes(&statvfs(&directory)?);
+        disk_free.set(i64::try_from(free).unwrap_or(i64::MAX));
+        Ok((free.saturating_sub(buffered), total))
+    };
     let Some((free, total)) = measure(env.engine.blocks(), look).await else { return INTERVAL_MAX };
     let reserve = env.config.maintenance.reserve(total);
     note(env, free, reserve);
@@ -102,7 +109,6 @@ fn note(env: &Env, free: u64, reserve: u64) {
     let now = env.disks.own();
     let low = now.is_low();
     env.metrics.disk_room.set(now.signed_room());
-    env.metrics.disk_free.set(i64::try_from(free).unwrap_or(i64::MAX));
     env.metrics.disk_low.set(i64::from(low));
     if before.is_low() == low {
         return;

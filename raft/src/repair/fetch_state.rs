@@ -132,8 +132,9 @@ pub(crate) async fn download(
     progress: Progress<'_>,
 ) -> Result<(Box<SnapshotSink>, LogId), Failure> {
     let (env, blocks) = (peers.env.clone(), peers.env.engine.blocks());
+    let at_peer = env.disks.peer(from.id).and_then(|space| space.groups.get(&group).copied());
     run(blocks, move || {
-        let bytes = Reader::open(&*env.engine, group)?.stored_bytes()?;
+        let bytes = Reader::open(&*env.engine, group)?.stored_bytes()?.max(at_peer.unwrap_or(0));
         let lack = || {
             Failure::Peer(format!(
                 "this node's disk lacks room for {} MiB",
@@ -146,6 +147,7 @@ pub(crate) async fn download(
     let asked = FetchRequest { group: group.0, min_index, ..Default::default() };
     let (mut frames, mut sink, mut bytes) = (request(peers, from, asked).await?, Box::new(sink), 0);
     while let Some(frame) = next_frame(&mut frames).await? {
+        peers.env.disks.admit_frame(frame.len()).await.map_err(Failure::Peer)?;
         bytes += frame.len();
         sink = run(blocks, move || sink.frame(&frame).map(|()| sink)).await?;
         peers.env.metrics.peers.frames_received.inc();

@@ -2,17 +2,30 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
+use tokio::time::{sleep, timeout};
 use types::{GroupId, NodeId};
 
 /// A disk with this much free space is never full, however large its reserve.
 const FULL_BYTES_MAX: u64 = 512 << 20;
+/// The part of its free space that a node accepts between two measurements. It stores entries twice, and a flush of
+/// the log has them a third time.
+const ARRIVING_PART: u64 = 8;
+/// Pause before a frame of a copy is offered again.
+const RETRY: Duration = Duration::from_millis(20);
+/// Time limit for the room of one frame.
+const FRAME_WAIT: Duration = Duration::from_secs(5);
+
+/// The answer to bytes that [`Disks::admit`] has refused.
+pub(crate) const NO_ROOM: &str = "this node's disk is nearly full";
 
 /// One node's disk, in bytes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Space {
+    /// Without the bytes that the next flush of the state needs.
     pub(crate) free: u64,
     pub(crate) reserve: u64,
     /// The estimated sizes of the node's wallet groups.
@@ -63,6 +76,8 @@ impl Space {
 #[derive(Default)]
 pub(crate) struct Disks {
     own: ArcSwap<Space>,
+    /// The bytes from peers that the last measurement may lack.
+    arrived: Mutex<u64>,
     peers: Mutex<BTreeMap<NodeId, Arc<Space>>>,
 }
 
@@ -76,6 +91,34 @@ impl Disks {
         self.own.rcu(|own| update(Space::clone(own)))
     }
 
+    /// Whether this node takes so many bytes from a peer now. Senders know only an old measurement, and nothing of
+    /// each other. So the node slows them down as its disk fills, and a full one takes only what is small.
+    pub(crate) fn admit(&self, bytes: usize) -> bool {
+        let (own, mut arrived) = (self.own.load(), self.arrived.lock());
+        let after = arrived.saturating_add(bytes as u64);
+        let counted = if own.is_full() { after } else { *arrived };
+        let fits = own.reserve == 0 || counted <= own.free / ARRIVING_PART;
+        if fits {
+            *arrived = after;
+        }
+        fits
+    }
+
+    /// Waits until [`Disks::admit`] takes a frame of a copy.
+    pub(crate) async fn admit_frame(&self, bytes: usize) -> Result<(), String> {
+        let admitted = async {
+            while !self.admit(bytes) {
+                sleep(RETRY).await;
+            }
+        };
+        timeout(FRAME_WAIT, admitted).await.map_err(|_| NO_ROOM.to_owned())
+    }
+
+    /// Call it before each measurement. Some of the bytes that have arrived are not written yet.
+    pub(crate) fn age_arrivals(&self) {
+        *self.arrived.lock() /= 2;
+    }
+
     pub(crate) fn peer(&self, id: NodeId) -> Option<Arc<Space>> {
         self.peers.lock().get(&id).cloned()
     }
@@ -83,4 +126,19 @@ impl Disks {
     pub(crate) fn note_peer(&self, id: NodeId, space: Arc<Space>) {
         self.peers.lock().insert(id, space);
     }
+}
+
+#[test]
+fn a_flood_of_large_entries_leaves_room_for_a_revocation() {
+    const ENTRY: usize = 750_000;
+    let (disks, mut free) = (Disks::default(), 30_u64 << 20);
+    for _measurement in 0..100 {
+        disks.age_arrivals();
+        disks.update_own(|own| Space { free, reserve: 24 << 20, ..own });
+        let stored = 2 * ENTRY * (0..100).filter(|_| disks.admit(ENTRY)).count();
+        free = free.saturating_sub(stored as u64);
+    }
+
+    assert!(disks.own().is_full() && free > 4 << 20, "{free}");
+    assert!(disks.admit(100_000));
 }

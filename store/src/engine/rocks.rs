@@ -11,6 +11,7 @@ use std::ops::Deref;
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use rocksdb::properties::CUR_SIZE_ALL_MEM_TABLES;
 use rocksdb::{ColumnFamily, DB, DBRawIterator, FlushOptions, LiveFile, WriteBatch, WriteOptions};
 
 use super::{
@@ -170,6 +171,11 @@ impl Engine for RocksEngine {
         // RocksDB reports a failure at the next write.
         self.db.compact_range_cf(handle(&self.db, column)?, Some(from), Some(to));
         Ok(())
+    }
+
+    fn buffered_bytes(&self) -> u64 {
+        let read = |state| self.db.property_int_value_cf(state, CUR_SIZE_ALL_MEM_TABLES).ok()?;
+        handle(&self.db, Column::State).ok().and_then(read).unwrap_or(0)
     }
 
     fn use_blob_files(&self, collection: Collection<'_>) -> Result<(), Fault> {

@@ -18,6 +18,7 @@ use types::{GroupId, NodeInfo};
 use crate::node::Inner;
 use crate::node::report::Report;
 use crate::raft_types::TypeConfig;
+use crate::room::space::NO_ROOM;
 use crate::state_machine::Raft;
 use crate::state_machine::group_state::GroupState;
 use crate::transport::messages::decode_append;
@@ -61,6 +62,7 @@ pub(super) async fn serve(
             }
             Frame::Hello(_) | Frame::Response(_) => return,
         };
+        let bytes = request.body.len();
         let mut append = match decode_append(request.body) {
             Ok(append) => append,
             Err(error) => {
@@ -87,6 +89,12 @@ pub(super) async fn serve(
             tracing::error!(from = %from.id, group = request.group, error = %jump, "refusing an append");
             sessions.remove(&session);
             close(&out, session, &jump.to_string()).await;
+            continue;
+        }
+        let needs_room = GroupId(request.group).holds_wallets() && !append.entries.is_empty();
+        if needs_room && !node.env.disks.admit(bytes) {
+            sessions.remove(&session);
+            close(&out, session, NO_ROOM).await;
             continue;
         }
         if let Some(state) = open.state.upgrade() {

@@ -133,6 +133,7 @@ async fn collect(
                 return Err("the sender is fenced or removed".to_owned());
             }
             Some(Frame::Data(bytes)) => {
+                node.env.disks.admit_frame(bytes.len()).await?;
                 progress.add(bytes.len());
                 let Some(mut taken) = sink.sink.take() else {
                     return Err("the snapshot has failed already".to_owned());

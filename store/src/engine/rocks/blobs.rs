@@ -12,8 +12,6 @@ use crate::fault::Fault;
 /// The files of the state.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Usage {
-    /// In the write buffers, which a compaction flushes first.
-    pub(super) buffered_bytes: u64,
     pub(super) table_bytes: u64,
     pub(super) blob_files: u64,
     pub(super) blob_bytes: u64,
@@ -29,7 +27,6 @@ impl Usage {
             Err(cause) => Err(disk_fault("measure", Column::State, cause)),
         };
         Ok(Usage {
-            buffered_bytes: read(properties::CUR_SIZE_ALL_MEM_TABLES.as_str())?,
             table_bytes: read(properties::LIVE_SST_FILES_SIZE.as_str())?,
             blob_files: read("rocksdb.num-blob-files")?,
             blob_bytes: read("rocksdb.live-blob-file-size")?,

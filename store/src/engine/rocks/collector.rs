@@ -73,8 +73,7 @@ impl Collector {
         let Collection { free_bytes, reserve_bytes, is_paused, stagger, report } = collection;
         let usage = Usage::of(db)?;
         self.live_bytes = self.live_bytes.min(usage.live_blob_bytes());
-        let (step_bytes, room) =
-            divide_disk(free_bytes.saturating_sub(usage.buffered_bytes), usage.table_bytes);
+        let (step_bytes, room) = divide_disk(free_bytes, usage.table_bytes);
         let push_room = free_bytes.saturating_sub(reserve_bytes);
         let is_short =
             push_room <= self.garbage(usage).possible_bytes || lacks_room(usage, push_room);
@@ -85,7 +84,7 @@ impl Collector {
             if let Some(bytes) = bytes_to_empty(usage, self.live_bytes, room, push_room, stagger) {
                 self.pass = Pass::emptying(blobs::files(db)?, bytes, room);
             }
-            // RocksDB allocates new files ahead, so a search in the rest of the reserve could fill the disk.
+            // The rest of the reserve is for revocations, and a search may free nothing.
             let may_search = free_bytes >= reserve_bytes / 2 && Instant::now() >= self.next_search;
             if self.pass.is_none() && may_search {
                 self.deletions.update(db, usage)?;
@@ -126,7 +125,7 @@ fn lacks_room(usage: Usage, push_room: u64) -> bool {
 /// stop the node. It also rewrites the tables that overlap its ends, so large steps write less.
 fn divide_disk(free_bytes: u64, table_bytes: u64) -> (u64, u64) {
     let step_bytes = (free_bytes / 8).clamp(STEP_BYTES_MIN, COMPACTION_BYTES);
-    // RocksDB allocates more for a new table than it fills.
+    // Flushes add tables during the step.
     let rewritten_bytes = (table_bytes + table_bytes / 4).min(2 * step_bytes);
     (step_bytes, free_bytes.saturating_sub(rewritten_bytes) / 2)
 }

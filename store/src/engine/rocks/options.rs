@@ -46,7 +46,8 @@ pub(super) fn open(
     let columns = Column::ALL.map(|column| {
         ColumnFamilyDescriptor::new(column.name(), of_column(column, memory, &cache))
     });
-    let mut database = of_database(memory);
+    // Space that one file has allocated ahead is missing for the others on a disk that is nearly full.
+    let mut database = of_database(memory).get_options_from_string("allow_fallocate=false")?;
     if !lost_its_log(directory) {
         // A write-ahead log file without its end, followed by another file, is damage. The replay mode
         // below would take it for complete and continue with the next one (decision 0095). There is no
@@ -172,7 +173,7 @@ fn of_column(column: Column, memory: Memory, cache: &Cache) -> Options {
     let mut options = Options::default();
     options.set_write_buffer_size(memory.write_buffer);
     options.set_max_write_buffer_number(3);
-    // A compaction allocates each file ahead. The default of 64 MiB exceeds the reserve of a small disk.
+    // A compaction rewrites whole files. The default of 64 MiB exceeds the reserve of a small disk.
     options.set_target_file_size_base(memory.write_buffer.min(64 << 20) as u64);
     options.set_level_compaction_dynamic_level_bytes(true);
     // Damaged blocks must be detected during compaction.
