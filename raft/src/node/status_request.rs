@@ -163,13 +163,14 @@ impl Node {
         GroupStatus::of(group.id, leader, applied, membership, view)
     }
 
-    /// The status of a group on other nodes. Without a leader, it shows the planned replicas.
+    /// The status of a group that other nodes serve. Without a leader, it shows the planned replicas.
     async fn remote_status(&self, id: GroupId) -> GroupStatus {
+        let applied = self.inner.groups.get(id).and_then(|held| held.state.applied_index());
         if let Some((leader, summary)) = self.inner.groups.remote.ask(id).await {
             return GroupStatus::of(
                 id,
                 Some(leader),
-                None,
+                applied,
                 summary.membership.membership(),
                 summary.view,
             );
@@ -179,6 +180,6 @@ impl Node {
         let replicas: BTreeMap<_, _> =
             voters.filter_map(|id| Some((id.0, Replica { dc: self.node(*id)?.dc }))).collect();
         let planned = Membership::new(vec![replicas.keys().copied().collect()], replicas);
-        GroupStatus::of(id, None, None, &planned.unwrap_or_default(), GroupView::default())
+        GroupStatus::of(id, None, applied, &planned.unwrap_or_default(), GroupView::default())
     }
 }

@@ -19,9 +19,6 @@ const RETRY: Duration = Duration::from_millis(20);
 /// Time limit for the room of one frame.
 const FRAME_WAIT: Duration = Duration::from_secs(5);
 
-/// The answer to bytes that [`Disks::admit`] has refused.
-pub(crate) const NO_ROOM: &str = "this node's disk is nearly full";
-
 /// One node's disk, in bytes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Space {
@@ -92,12 +89,13 @@ impl Disks {
     }
 
     /// Whether this node takes so many bytes from a peer now. Senders know only an old measurement, and nothing of
-    /// each other. So the node slows them down as its disk fills, and a full one takes only what is small.
+    /// each other. So the node slows them down as its disk fills.
     pub(crate) fn admit(&self, bytes: usize) -> bool {
-        let (own, mut arrived) = (self.own.load(), self.arrived.lock());
-        let after = arrived.saturating_add(bytes as u64);
-        let counted = if own.is_full() { after } else { *arrived };
-        let fits = own.reserve == 0 || counted <= own.free / ARRIVING_PART;
+        let (own, mut arrived, bytes) = (self.own.load(), self.arrived.lock(), bytes as u64);
+        let after = arrived.saturating_add(bytes);
+        // Revocations may wait behind a large entry, so it must pass in the end.
+        let fits_alone = *arrived <= bytes / ARRIVING_PART && bytes < own.free / 2;
+        let fits = own.reserve == 0 || after <= own.free / ARRIVING_PART || fits_alone;
         if fits {
             *arrived = after;
         }
@@ -111,7 +109,9 @@ impl Disks {
                 sleep(RETRY).await;
             }
         };
-        timeout(FRAME_WAIT, admitted).await.map_err(|_| NO_ROOM.to_owned())
+        timeout(FRAME_WAIT, admitted)
+            .await
+            .map_err(|_| "the receiving disk is nearly full".to_owned())
     }
 
     /// Call it before each measurement. Some of the bytes that have arrived are not written yet.
@@ -129,16 +129,19 @@ impl Disks {
 }
 
 #[test]
-fn a_flood_of_large_entries_leaves_room_for_a_revocation() {
+fn a_flood_takes_over_a_second_for_half_of_the_reserve_and_never_fills_the_disk() {
     const ENTRY: usize = 750_000;
-    let (disks, mut free) = (Disks::default(), 30_u64 << 20);
-    for _measurement in 0..100 {
-        disks.age_arrivals();
-        disks.update_own(|own| Space { free, reserve: 24 << 20, ..own });
-        let stored = 2 * ENTRY * (0..100).filter(|_| disks.admit(ENTRY)).count();
-        free = free.saturating_sub(stored as u64);
-    }
+    let (disks, mut free) = (Disks::default(), 12_u64 << 20);
+    let mut flood = |measurements| {
+        for _ in 0..measurements {
+            disks.age_arrivals();
+            disks.update_own(|own| Space { free, reserve: 24 << 20, ..own });
+            free -= (2 * ENTRY * (0..100).filter(|_| disks.admit(ENTRY)).count()) as u64;
+        }
+        free
+    };
 
-    assert!(disks.own().is_full() && free > 4 << 20, "{free}");
-    assert!(disks.admit(100_000));
+    assert!(flood(4) > 6 << 20);
+    assert!(flood(100) < 2 * ENTRY as u64, "an entry that fits is refused");
+    assert!(disks.admit(10_000));
 }

@@ -128,6 +128,8 @@ async fn a_full_follower_stores_a_revocation_when_another_node_fails() {
         (lag >= 3).then_some(())
     })
     .await;
+    push_record(&mut phone, "a large part of its free space", vec![7; 2_500_000]).await;
+    assert!(site.cluster.status(2).await.unwrap().groups[GROUP as usize].applied > 0);
 
     site.cluster.kill(1);
 

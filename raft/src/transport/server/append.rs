@@ -18,7 +18,6 @@ use types::{GroupId, NodeInfo};
 use crate::node::Inner;
 use crate::node::report::Report;
 use crate::raft_types::TypeConfig;
-use crate::room::space::NO_ROOM;
 use crate::state_machine::Raft;
 use crate::state_machine::group_state::GroupState;
 use crate::transport::messages::decode_append;
@@ -94,7 +93,8 @@ pub(super) async fn serve(
         let needs_room = GroupId(request.group).holds_wallets() && !append.entries.is_empty();
         if needs_room && !node.env.disks.admit(bytes) {
             sessions.remove(&session);
-            close(&out, session, NO_ROOM).await;
+            let reason = format!("the disk of node {} is nearly full", node.env.config.name);
+            close(&out, session, &reason).await;
             continue;
         }
         if let Some(state) = open.state.upgrade() {
