@@ -38,8 +38,7 @@ impl Sizes {
         let or = |setting, default| if setting == 0 { default } else { setting };
         // The operating system caches the bodies in the rest of the memory.
         let block_cache_mib = (memory_mib / 16).max(memory_mib.saturating_sub(BASE_MIB) / 4).max(4);
-        // RocksDB reserves the size of a buffer on disk for each file of its write-ahead log, and for each flush.
-        // Several of them must fit into the disk's reserve.
+        // Several flushes must fit into the disk's reserve.
         let write_buffer_mib = (memory_mib / 64).clamp(8, 96).min((disk_mib / 256).max(2));
         let write_buffer_mib = or(settings.memory.write_buffer_mib, write_buffer_mib);
         Self {
