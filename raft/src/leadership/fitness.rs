@@ -73,7 +73,14 @@ pub(super) fn leaderships(node: &Inner) -> Vec<Arc<Group>> {
 pub(crate) fn report(node: &Inner, group: &Group) -> FitnessReport {
     let committed = group.report().now().local_committed.map_or(0, |id| id.index);
     let has_backlog = committed > group.state.applied_index().unwrap_or(0) + CAUGHT_UP;
-    let fit_for_ms = if has_backlog { 0 } else { node.balance.lock().fit_for().as_millis() as u64 };
+    // A successor has one election timeout to sync the log, and one for its vote.
+    let syncs_slowly =
+        node.env.metrics.log.times.latest() > Some(node.env.config.timing.heartbeat());
+    let fit_for_ms = if has_backlog || syncs_slowly {
+        0
+    } else {
+        node.balance.lock().fit_for().as_millis() as u64
+    };
     let leaderships = leaderships(node).len() as u64;
     FitnessReport { fitness: of_replica(node, group), fit_for_ms, leaderships }
 }

@@ -35,11 +35,12 @@ pub(crate) fn start(node: &Arc<Inner>) {
 async fn check(node: &Inner, group: &Group) {
     let Ok(last_attempt) = group.hand_over.try_lock().map(|last| *last) else { return };
     let leads = group.raft.is_leader();
-    if group.has_led.swap(leads, Ordering::Relaxed) && !leads {
+    let has_rested = last_attempt.is_none_or(|at| at.elapsed() >= RETRY);
+    // The election after a failed transfer says nothing about this node.
+    if group.has_led.swap(leads && has_rested, Ordering::Relaxed) && !leads {
         node.balance.lock().note_lost_election();
     }
     let has_lost = node.balance.lock().has_just_lost_election();
-    let has_rested = last_attempt.is_none_or(|at| at.elapsed() >= RETRY);
     let is_due = leads
         && match fitness::of_replica(node, group) {
             Fitness::Fit => has_lost && has_rested,

@@ -48,6 +48,13 @@ impl SyncTimes {
         took
     }
 
+    /// The duration of the last sync, or of the one in progress if that is longer. The median follows only after seconds.
+    pub(crate) fn latest(&self) -> Option<Duration> {
+        let times = self.0.lock();
+        let last = times.done.back().filter(|(at, _)| at.elapsed() <= WINDOW);
+        last.map(|(_, took)| *took).max(times.under_way.map(|since| since.elapsed()))
+    }
+
     /// The median of the last ten seconds, or the duration of a sync in progress that exceeds it and
     /// [`STUCK`]; `None` if there was no sync.
     pub(crate) fn median(&self) -> Option<Duration> {

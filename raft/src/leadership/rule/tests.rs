@@ -25,6 +25,7 @@ fn candidates() -> impl Strategy<Value = Vec<Candidate>> {
 fn preference() -> impl Strategy<Value = Preference> {
     prop_oneof![
         Just(Preference::Leader),
+        Just(Preference::Steady),
         (0..5_u64).prop_map(|id| Preference::Node(NodeId(id))),
         (0..8_u64).prop_map(Preference::FewerThan),
     ]
@@ -75,7 +76,7 @@ proptest! {
         if let Some(chosen) = chosen {
             prop_assert!(chosen.is_ready && chosen.fitness != Fitness::Refuses);
             let is_wanted = preference == Preference::Node(chosen.id)
-                || matches!(preference, Preference::FewerThan(_)) && chosen.is_steady;
+                || matches!(preference, Preference::FewerThan(_) | Preference::Steady) && chosen.is_steady;
             prop_assert!(chosen.fitness > leader || chosen.fitness == leader && is_wanted);
         }
         let after = chosen.map_or(leader, |it| it.fitness);

@@ -6,7 +6,7 @@ use store::engine::memory::Crash;
 use tokio::time::{Instant, sleep};
 use types::{GroupId, NodeId};
 
-use super::{CUT, ELECTS, Machine, Scenario, WALLETS, World, play, simulate};
+use super::{CUT, Clients, ELECTS, Machine, Scenario, WALLETS, World, new_wallet, play, simulate};
 use crate::simulation::shapes::both;
 use crate::{ClusterError, Fitness};
 
@@ -57,6 +57,29 @@ fn piled_up_leaderships_spread_in_small_and_large_clusters() {
             assert_leaderships_stay(world).await;
         });
     }
+}
+
+#[test]
+fn leaderships_do_not_spread_while_all_disks_are_slow() {
+    play_with_groups(3, async |world| {
+        sleep(ELECTS).await;
+        world.machines[1..].iter().for_each(|machine| limit(machine, Fitness::Impaired));
+        sleep(ELECTS).await;
+        for machine in &world.machines {
+            limit(machine, Fitness::Fit);
+            machine.disk.slow("syncs slowed by a scenario", 300, 310);
+        }
+        let (leader, clients) = (&world.machines[0], Clients::new(&world.machines, &world.stage));
+        let group_of = |wallet| leader.node().unwrap().group_of(&wallet);
+        let wallet =
+            (0..99).map(new_wallet).find(|it| group_of(it.wallet) == Some(WALLETS)).unwrap();
+        let pushes = async { while clients.push_on(leader, &wallet).await {} };
+
+        tokio::select! {
+            () = pushes => panic!("a push has failed"),
+            () = assert_leaderships_stay(world) => {}
+        }
+    });
 }
 
 #[test]
