@@ -46,6 +46,8 @@ async fn a_restore_needs_room_only_for_the_rows_that_the_cluster_lacks() {
     const RESERVE_MIB: u32 = 64;
     let mount = Scratch::new("holdfast-test").unwrap();
     let Some(disk) = testkit::available(SmallDisk::mount(mount.path(), 256)) else { return };
+    // The reserve takes at most 90 % of the disk.
+    disk.ballast().fill(8).unwrap();
     let lost = TestCluster::start(1).await;
     let (phone, code) = create_large_wallet(&lost, 160).await;
     lost.back_up().await;
@@ -58,13 +60,17 @@ async fn a_restore_needs_room_only_for_the_rows_that_the_cluster_lacks() {
     target.await_newest_level().await;
     let room = async || target.status(0).await?.nodes[0].room_bytes;
     let restore = || target.restore(&lost, "--without-journal");
+    // The room excludes the rows in up to three write buffers.
     let leave_room = async |mib: u32| {
-        until("the node has measured its disk", async || {
+        let buffered_mib = until("the node has measured its disk", async || {
             disk.leave_free(RESERVE_MIB + mib).unwrap();
-            let room_bytes = room().await?;
-            (room_bytes.abs_diff(i64::from(mib) << 20) < 1 << 19).then_some(())
+            let room_mib = u32::try_from((room().await? + (1 << 19)) >> 20).ok()?;
+            mib.checked_sub(room_mib).filter(|buffered_mib| *buffered_mib <= 12)
         })
         .await;
+        disk.leave_free(RESERVE_MIB + mib + buffered_mib).unwrap();
+        let has_room = |bytes: &i64| *bytes >= i64::from(mib - 1) << 20;
+        until("the node has that room", async || room().await.filter(has_room)).await;
     };
 
     leave_room(5).await;
