@@ -5,11 +5,21 @@ use std::{fs, io};
 
 use crate::fault::{DiskError, Fault};
 
+/// Only these files never change.
+const SHARED: [&str; 2] = [".sst", ".blob"];
+
+/// The size of the files that a durable copy cannot share.
+pub(super) fn unshared_bytes(database: &Path) -> u64 {
+    let files = fs::read_dir(database).into_iter().flatten().flatten();
+    let is_shared = |name: &str| SHARED.iter().any(|kind| name.ends_with(kind));
+    let unshared = files.filter(|file| !is_shared(&file.file_name().to_string_lossy()));
+    unshared.flat_map(|file| file.metadata()).map(|file| file.len()).sum()
+}
+
 /// Replaces `to` with a durable copy of the closed database in `from`.
 pub fn link_database(from: &Path, to: &Path) -> Result<(), Fault> {
     let sync = |path: &Path| fs::File::open(path)?.sync_all();
-    // Only these never change.
-    link(from, to, &[".sst", ".blob"])
+    link(from, to, &SHARED)
         .and_then(|()| fs::read_dir(to)?.try_for_each(|file| sync(&file?.path())))
         .and_then(|()| sync(to))
         .map_err(|cause| fault(to, cause))

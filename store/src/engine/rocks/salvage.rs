@@ -16,7 +16,7 @@ use std::path::Path;
 use rocksdb::{DB, LiveFile};
 
 use super::blobs::{self, Usage};
-use super::links::link_database;
+use super::links::{link_database, unshared_bytes};
 use super::lock::DirectoryLock;
 use super::message::Message;
 use super::unreadable::LostRows;
@@ -124,7 +124,7 @@ impl Salvage {
                 bytes += copied + if *column == Column::State { usage.share_of(copied) } else { 0 };
             }
         }
-        Ok(bytes)
+        Ok(bytes + unshared_bytes(self.old.db.path()))
     }
 
     /// Builds the sound database in `directory`, and makes it durable. Fails if rows of `Meta` are lost.
