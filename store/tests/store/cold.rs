@@ -1,4 +1,4 @@
-//! Reads give the same results whichever part of the database is in memory.
+//! Reads return the same rows from memory and from disk.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;

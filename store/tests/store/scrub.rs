@@ -61,7 +61,7 @@ fn the_repair_of_a_body_reads_no_other_blob_file_whole_and_rewrites_no_table() {
     let new = salvaged(engine, &old);
     let bytes = counted("rchar", || drop(Salvage::open(&old, SMALL, &found).unwrap()));
 
-    // Of 47 MiB. The search for the end of the damage takes about 14, whatever the size of the state.
+    // The state has 47 MiB. The search for the end of the damage reads a fixed amount, about 14 MiB.
     assert!(bytes < 20 << 20, "{bytes}");
     assert_eq!(lost(&new, ROWS, 1).len(), 1);
     assert!(tables.iter().all(|table| new.files(Column::State).unwrap().contains(table)));
