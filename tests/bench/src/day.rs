@@ -3,6 +3,7 @@
 //! Prints a table with a row for each step, and fails if a push has failed.
 
 pub(crate) mod growth;
+mod memory;
 mod meter;
 mod restore;
 mod table;
@@ -16,7 +17,8 @@ use anyhow::{Context, ensure};
 use ops::cluster::{Cluster, Scratch};
 use tokio::time::sleep;
 
-use crate::{holdfast::Holdfast, plan::Plan};
+use crate::{holdfast::Holdfast, plan::Plan, system::READY_WITHIN};
+use memory::MemoryLimits;
 use meter::Meter;
 use restore::Backup;
 use table::{print_header, print_row};
@@ -41,6 +43,9 @@ pub(crate) struct DayOptions {
     /// Seconds for which the cluster only serves pushes, and for which a node is away.
     #[arg(long, value_name = "S", default_value_t = 300)]
     day_seconds: u64,
+    /// Limit the memory of each node during that day, including its page cache. Needs root.
+    #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u64).range(64..=1 << 20))]
+    day_memory: Option<u64>,
     /// Run only these steps of the day.
     #[arg(
         long,
@@ -73,6 +78,7 @@ struct Day<'a> {
     system: Holdfast,
     plan: &'a Plan,
     options: &'a DayOptions,
+    limits: &'a MemoryLimits,
     meter: Meter,
     backup_bytes: u64,
 }
@@ -82,14 +88,34 @@ pub(crate) async fn measure(
     plan: &Plan,
     options: &DayOptions,
 ) -> anyhow::Result<()> {
+    let limits = &MemoryLimits::new(options.day_memory)?;
     for count in &options.day {
-        let scratch = Scratch::new("holdfast-bench")?;
-        let cluster = Cluster::start(&plan.cluster(program, &scratch)?).await?;
-        let meter = Meter::start(&cluster);
-        let system = Holdfast { program: program.to_owned(), cluster, _scratch: scratch };
-        Day { system, plan, options, meter, backup_bytes: 0 }.run(*count).await?;
+        let system = start_cluster(program, plan, limits, None).await?;
+        let meter = Meter::start(&system.cluster);
+        Day { system, plan, options, limits, meter, backup_bytes: 0 }.run(*count).await?;
     }
     Ok(())
+}
+
+async fn start_cluster(
+    program: &Path,
+    plan: &Plan,
+    limits: &MemoryLimits,
+    epoch_key: Option<&str>,
+) -> anyhow::Result<Holdfast> {
+    let scratch = Scratch::new("holdfast-bench")?;
+    let mut cluster = Cluster::create(&plan.cluster(program, &scratch)?)?;
+    limits.install(&mut cluster, program)?;
+    for n in 0..3 {
+        if let Some(epoch_key) = epoch_key {
+            fs::copy(epoch_key, cluster.nodes()[n].dir.join("epoch.key"))?;
+        }
+        cluster.start_node(n)?;
+        cluster.wait_answering(n, READY_WITHIN).await?;
+    }
+    cluster.bootstrap(plan.wallet_groups, 0, false).await?;
+    cluster.wait_settled(READY_WITHIN).await?;
+    Ok(Holdfast { program: program.to_owned(), cluster, _scratch: scratch })
 }
 
 impl Day<'_> {
@@ -152,7 +178,7 @@ impl Day<'_> {
             Step::Restore => {
                 let backup =
                     Backup { archive: &archive, epoch_key: &key, bytes: self.backup_bytes };
-                restore::measure(&mut self.system, backup, self.plan).await?;
+                restore::measure(&mut self.system, backup, self.plan, self.limits).await?;
             }
         }
         Ok(())

@@ -5,14 +5,11 @@ use std::io::Write;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use ops::cluster::{Cluster, Scratch};
-
+use super::memory::MemoryLimits;
 use super::meter::Meter;
+use super::start_cluster;
 use super::table::{mib, print_row};
 use crate::{holdfast::Holdfast, plan::Plan, workload::random_bytes};
-
-/// Time limit for the start of an empty cluster.
-const START: Duration = Duration::from_secs(60);
 
 pub(super) struct Backup<'a> {
     pub(super) archive: &'a str,
@@ -25,6 +22,7 @@ pub(super) async fn measure(
     lost: &mut Holdfast,
     backup: Backup<'_>,
     plan: &Plan,
+    limits: &MemoryLimits,
 ) -> anyhow::Result<()> {
     let journal = format!("{}-journal", backup.archive);
     lost.admin("journal", &[format!("--to={journal}")]).await?;
@@ -39,7 +37,7 @@ pub(super) async fn measure(
     ];
     let mut rounds = Vec::new();
     for _ in 0..plan.rounds {
-        let new = start_empty(&lost.program, backup.epoch_key, plan).await?;
+        let new = start_cluster(&lost.program, plan, limits, Some(backup.epoch_key)).await?;
         let copies = time_to_write(&new.cluster.dir().join("copies"), 3 * backup.bytes)?;
         let meter = Meter::start(&new.cluster);
         new.admin("restore", &arguments).await?;
@@ -53,19 +51,6 @@ pub(super) async fn measure(
         rounds.join(", ")
     );
     Ok(())
-}
-
-async fn start_empty(program: &Path, epoch_key: &str, plan: &Plan) -> anyhow::Result<Holdfast> {
-    let scratch = Scratch::new("holdfast-bench")?;
-    let mut cluster = Cluster::create(&plan.cluster(program, &scratch)?)?;
-    for n in 0..3 {
-        fs::copy(epoch_key, cluster.nodes()[n].dir.join("epoch.key"))?;
-        cluster.start_node(n)?;
-        cluster.wait_answering(n, START).await?;
-    }
-    cluster.bootstrap(0, 0, false).await?;
-    cluster.wait_settled(START).await?;
-    Ok(Holdfast { program: program.to_owned(), cluster, _scratch: scratch })
 }
 
 /// The file stays until the round ends, because freeing its blocks would keep the disk busy.
