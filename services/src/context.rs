@@ -205,7 +205,7 @@ impl Context {
     ) -> Result<Vec<Register>> {
         let reader = self.node.replica(GroupId::PUBLIC)?;
         let after = *last;
-        let page = self.run_blocking(move || Ok(reader.registers_after(after, PAGE)?)).await?;
+        let page = self.read_many_rows(move || Ok(reader.registers_after(after, PAGE)?)).await?;
         *last = page.last().map(|register| register.id).or(after);
         Ok(page)
     }

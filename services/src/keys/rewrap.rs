@@ -2,12 +2,15 @@
 //!
 //! It first makes the group refuse older epochs, and then searches the group until a whole pass finds nothing to do.
 //! The result holds while epoch, term and slots stay the same. Of slots that move, only those that arrive are searched. A
-//! new leader begins again. Requests that leave work behind cause no search: see [`super::unfinished`].
+//! pass that was paused or interrupted continues at its slot, and a new leader begins again. Requests that leave work
+//! behind cause no search: see [`super::unfinished`].
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
+use futures::future::join_all;
+use kms::KeyError;
 use proto::peer::KeySurvey;
 use proto::peer::task_request::Task;
 use store::Reader;
@@ -15,7 +18,7 @@ use store::command::{Rewrap, SystemCommand};
 use store::formats::AUDIT_LEVEL;
 use store::read::SlotKeys;
 use store::rows::{SlotsRow, Stage};
-use types::{GroupId, Slot};
+use types::{Ciphertext, GroupId, Slot, WalletId};
 
 use super::{Keys, TICK};
 use crate::clock::ticks;
@@ -23,6 +26,8 @@ use crate::error::{Result, ServiceError};
 
 /// Keys in one command, and slots in one read.
 pub(super) const BATCH: usize = 128;
+/// Keys that are at the seals at once. Requests need the seals too.
+const AT_ONCE: usize = 4;
 /// After a pass that fails, a group rests so many times as long as the pass took.
 const REST: u32 = 4;
 
@@ -33,6 +38,14 @@ pub(super) struct Sweep {
     /// At most so many keys are left.
     pending: u64,
     is_settled: bool,
+    pass: Pass,
+}
+
+/// A search of wallets.
+#[derive(Clone, Default)]
+struct Pass {
+    slots_left: Vec<Slot>,
+    has_found_work: bool,
 }
 
 /// The outcome of the work on some wallets.
@@ -170,49 +183,52 @@ impl Keys {
             self.cx.submit_repeatable(group, SystemCommand::RequireEpoch(basis.epoch)).await?;
         }
         let total = self.pending_in(&reader)?;
-        let settled = self.settled_slots(&reader)?.unwrap_or_default();
-        let slots = Vec::from_iter(
-            Slot::all().filter(|slot| basis.slots.has(*slot) && !settled.has(*slot)),
-        );
+        let mut pass = self.sweep_of(&reader)?.map(|sweep| sweep.pass).unwrap_or_default();
+        if pass.slots_left.is_empty() {
+            let settled = self.settled_slots(&reader)?.unwrap_or_default();
+            let slots = Slot::all().filter(|slot| basis.slots.has(*slot) && !settled.has(*slot));
+            pass = Pass { slots_left: slots.collect(), has_found_work: false };
+        }
         drop(reader);
-        let report = |pending, is_settled| {
-            self.sweeps.lock().insert(group, Sweep { basis: basis.clone(), pending, is_settled });
+        let report = |pending, is_settled, pass: &Pass| {
+            let sweep = Sweep { basis: basis.clone(), pending, is_settled, pass: pass.clone() };
+            self.sweeps.lock().insert(group, sweep);
         };
-        report(total, false);
-        let found = match group {
-            GroupId::PUBLIC if !has_rotated => 0,
+        report(total, false, &pass);
+        let has_found_work = match group {
+            GroupId::PUBLIC if !has_rotated => false,
             GroupId::PUBLIC => {
-                self.reencrypt_registers(basis.epoch, |left| report(left, false)).await?
+                self.reencrypt_registers(basis.epoch, |left| report(left, false, &pass)).await? > 0
             }
             _ => {
-                self.rewrap_slots(group, &slots, |done| report(total.saturating_sub(done), false))
-                    .await?
+                let report = |done, pass: &Pass| report(total.saturating_sub(done), false, pass);
+                self.rewrap_slots(group, pass, report).await?
             }
         };
-        report(0, found == 0);
+        report(0, !has_found_work, &Pass::default());
         Ok(())
     }
 
-    /// Returns how many keys and erasures needed work. One key that does not open holds up no other.
+    /// Returns whether a key or an erasure needed work. One key that does not open holds up no other.
     async fn rewrap_slots(
         &self,
         group: GroupId,
-        slots: &[Slot],
-        report: impl Fn(u64),
-    ) -> Result<u64> {
-        let mut found = 0;
+        mut pass: Pass,
+        report: impl Fn(u64, &Pass),
+    ) -> Result<bool> {
         let mut done = 0;
         let mut failure = None;
-        let mut left = slots;
-        while !left.is_empty() {
-            let (keys, read) = self.read_keys(self.cx.read(group).await?, left, BATCH).await?;
-            left = &left[read..];
+        while !pass.slots_left.is_empty() {
+            let reader = self.cx.read(group).await?;
+            let (keys, read) = self.read_keys(reader, &pass.slots_left, BATCH).await?;
             let settled = self.settle(group, keys).await?;
-            (found, done) = (found + settled.found, done + settled.rewrapped);
+            pass.slots_left.drain(..read);
+            pass.has_found_work |= settled.found > 0 || settled.failure.is_some();
+            done += settled.rewrapped;
             failure = settled.failure.or(failure);
-            report(done);
+            report(done, &pass);
         }
-        failure.map_or(Ok(found), Err)
+        failure.map_or(Ok(pass.has_found_work), Err)
     }
 
     /// Completes these erasures, deletes the records of these passphrases, and rewraps those of the keys that need it.
@@ -237,11 +253,15 @@ impl Keys {
         for batch in keys.chunks(BATCH) {
             self.cx.node.check_background(group)?;
             let mut rewraps = Vec::new();
-            for (wallet, old) in batch {
-                match self.cx.keyring.rewrap(*wallet, old).await {
-                    Ok(new) => rewraps.push(Rewrap { wallet: *wallet, old: old.clone(), new }),
-                    Err(error) if self.cx.keyring.is_failing().await => return Err(error.into()),
-                    Err(error) => settled.failure = Some(ServiceError::Key(error)),
+            for together in batch.chunks(AT_ONCE) {
+                for rewrap in join_all(together.iter().map(|key| self.rewrap(key))).await {
+                    match rewrap {
+                        Ok(rewrap) => rewraps.push(rewrap),
+                        Err(error) if self.cx.keyring.is_failing().await => {
+                            return Err(error.into());
+                        }
+                        Err(error) => settled.failure = Some(ServiceError::Key(error)),
+                    }
                 }
             }
             settled.rewrapped += rewraps.len() as u64;
@@ -250,6 +270,14 @@ impl Keys {
             }
         }
         Ok(settled)
+    }
+
+    async fn rewrap(
+        &self,
+        (wallet, old): &(WalletId, Ciphertext),
+    ) -> std::result::Result<Rewrap, KeyError> {
+        let new = self.cx.keyring.rewrap(*wallet, old).await?;
+        Ok(Rewrap { wallet: *wallet, old: old.clone(), new })
     }
 
     /// Reads the first of these slots, until they have `count` keys. Also returns how many it has read.
@@ -274,7 +302,7 @@ impl Keys {
             }
             Ok((all, read))
         };
-        self.cx.run_blocking(read).await
+        self.cx.read_many_rows(read).await
     }
 
     /// Asks the leader of a group whether its rewrap is done, and lets it open so many keys with each seal.
