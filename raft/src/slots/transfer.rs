@@ -8,7 +8,7 @@ use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::try_join_all;
+use futures::future::{try_join, try_join_all};
 use store::command::{Attempt, MoveStep, SystemCommand, SystemReply, TransferStep};
 use store::read::SlotCopy;
 use store::rows::{SlotMove, Stage};
@@ -161,21 +161,21 @@ impl Transfer<'_> {
         Ok(run_blocking(self.blocks(), move || copy.advance(reader).map(|()| copy)).await??)
     }
 
-    /// Sends the rows of one round.
-    async fn send(
-        &self,
-        attempt: Attempt,
-        mut copy: SlotCopy,
-        batch: &mut u64,
-    ) -> Outcome<SlotCopy> {
-        loop {
-            let rows;
-            (rows, copy) =
-                run_blocking(self.blocks(), move || (copy.next_batch(BATCH_BYTES), copy)).await?;
-            let Some(rows) = rows? else { return Ok(copy) };
-            self.step(self.running.to, attempt, TransferStep::Rows { batch: *batch, rows }).await?;
+    /// Sends the rows of one round. It reads each batch while the target stores the one before.
+    async fn send(&self, attempt: Attempt, copy: SlotCopy, batch: &mut u64) -> Outcome<SlotCopy> {
+        let mut next = self.read_batch(copy).await?;
+        while let (Some(rows), copy) = next {
+            let step = TransferStep::Rows { batch: *batch, rows };
+            ((), next) =
+                try_join(self.step(self.running.to, attempt, step), self.read_batch(copy)).await?;
             *batch += 1;
         }
+        Ok(next.1)
+    }
+
+    async fn read_batch(&self, mut copy: SlotCopy) -> Outcome<(Option<Vec<u8>>, SlotCopy)> {
+        let read = move || copy.next_batch(BATCH_BYTES).map(|rows| (rows, copy));
+        Ok(run_blocking(self.blocks(), read).await??)
     }
 
     async fn step(&self, group: GroupId, attempt: Attempt, step: TransferStep) -> Outcome {
