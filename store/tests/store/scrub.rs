@@ -56,13 +56,16 @@ fn the_repair_of_a_body_reads_no_other_blob_file_whole_and_rewrites_no_table() {
     let engine = filled(&old);
     let tables = engine.files(Column::State).unwrap();
     flip(&blob_files(&old)[7], 50);
-    let found = with_causes(&scrub(&engine).unwrap_err());
+    let read = |row: u16| engine.snapshot().get(Column::State, &row.to_be_bytes()).err();
+    let faults = [scrub(&engine).unwrap_err(), (0..ROWS).find_map(read).unwrap()];
 
     let new = salvaged(engine, &old);
-    let bytes = counted("rchar", || drop(Salvage::open(&old, SMALL, &found).unwrap()));
 
-    // The state has 47 MiB. The search for the end of the damage reads a fixed amount, about 14 MiB.
-    assert!(bytes < 20 << 20, "{bytes}");
+    for found in faults.iter().map(|fault| with_causes(fault)) {
+        let bytes = counted("rchar", || drop(Salvage::open(&old, SMALL, &found).unwrap()));
+        // Of 47 MiB. Most is the search for the end of the damage, whatever the size of the state.
+        assert!(bytes < 20 << 20, "{found}: {bytes}");
+    }
     assert_eq!(lost(&new, ROWS, 1).len(), 1);
     assert!(tables.iter().all(|table| new.files(Column::State).unwrap().contains(table)));
 }
@@ -111,7 +114,7 @@ proptest! {
     }
 
     #[test]
-    fn zeros_in_a_blob_file_cost_only_the_rows_from_the_first_damaged_body_to_the_last(at in 30..200_000usize, length in 40..30_000usize) {
+    fn zeros_in_a_blob_file_cost_only_the_damaged_bodies(at in 30..200_000usize, length in 40..30_000usize) {
         let scratch = directory();
         let old = scratch.path().join("db");
         let engine = RocksEngine::open(&old, SMALL).unwrap();
@@ -121,6 +124,6 @@ proptest! {
         let lost = lost(&salvaged(engine, &old), 60, 1);
 
         let row = |offset: usize| 2 * ((offset - 30) / (32 + 2 + 8_192)) as u16;
-        prop_assert!(lost.iter().all(|key| (row(at)..=row(at + length)).contains(key)));
+        prop_assert!(lost.iter().all(|key| key % 2 == 0 && (row(at)..=row(at + length)).contains(key)));
     }
 }

@@ -1,5 +1,9 @@
 //! Reads the texts of RocksDB's errors. Its C interface reports the place of a failure in no other way.
 
+/// The start of a key that a text may show: group, incarnation and slot, but no wallet.
+const SHOWN_KEY_BYTES: usize = 14;
+const FROM_KEY: &str = ", reading from key ";
+
 /// What the texts of one or more errors say.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Message {
@@ -10,6 +14,8 @@ pub(super) struct Message {
     /// The numbers of the named blob files. RocksDB names them only in errors of the operating system.
     pub(super) blob_files: Vec<u64>,
     pub(super) concerns_blobs: bool,
+    /// A key shortly before the unreadable body; see [`with_key`].
+    pub(super) from_key: Option<Vec<u8>>,
     /// Whether it reports a corruption, and not even the kind of the file.
     pub(super) is_anywhere: bool,
     /// The end of the last path, with the offset if there is one. It tells damaged blocks apart.
@@ -32,6 +38,9 @@ impl Message {
             tables,
             blob_files,
             concerns_blobs,
+            from_key: text.split_once(FROM_KEY).and_then(|(_, rest)| {
+                hex::decode(rest.split(|letter: char| !letter.is_ascii_hexdigit()).next()?).ok()
+            }),
             is_anywhere: is_corruption && !has_kind,
             place: text.rsplit_once('/').map_or("", |(_, place)| place).to_owned(),
         }
@@ -40,6 +49,14 @@ impl Message {
     pub(super) fn names_table(&self, name: &str) -> bool {
         self.tables.contains(&table_number(name))
     }
+}
+
+/// Adds the start of the key to the text of a failed read of a body, for which RocksDB names no place.
+pub(super) fn with_key(text: String, key: &[u8]) -> String {
+    if !Message::parse(&text).concerns_blobs {
+        return text;
+    }
+    text + FROM_KEY + &hex::encode(&key[..key.len().min(SHOWN_KEY_BYTES)])
 }
 
 /// The number in the name of a table, such as `/000012.sst`.
@@ -64,7 +81,8 @@ fn damage_is_told_from_other_errors_and_its_files_are_found() {
         Message::parse("IO error: While pread offset 0 len 30: /d/000009.blob: Input/output error");
     assert!(sector.is_damage && sector.concerns_blobs && sector.blob_files == [9]);
 
-    let body = Message::parse("Corruption: Blob CRC mismatch");
+    let body = Message::parse(&with_key("Corruption: Blob CRC mismatch".into(), &[7; 47]));
+    assert_eq!(body.from_key, Some(vec![7; 14]));
     assert!(body.concerns_blobs && body.blob_files.is_empty() && !body.is_anywhere);
 
     assert!(Message::parse("Corruption: bad entry in block").is_anywhere);

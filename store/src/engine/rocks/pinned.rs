@@ -10,7 +10,7 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 
 use super::blobs::Usage;
 use super::group_rows::{self, GroupRows, Rows};
-use super::{Database, disk_fault, gaps, handle, options, walk};
+use super::{Database, disk_error, gaps, handle, message, options, walk};
 use crate::engine::{Column, Direction, EngineView, KeyRanges, Visit, successor};
 use crate::fault::Fault;
 
@@ -47,7 +47,7 @@ impl Pinned {
             options.set_read_tier(tier);
             self.snapshot.borrow_dependent().get_cf_opt(handle, key, options)
         });
-        value.map_err(|cause| disk_fault("read", column, cause))
+        value.map_err(|cause| read_fault("read", column, key, cause))
     }
 
     fn read_range(
@@ -75,7 +75,8 @@ impl Pinned {
                 visit(key, value)
             })
         });
-        scanned.map_err(|cause| disk_fault("scan", column, cause))
+        let reached = last.as_deref().filter(|_| direction == Direction::Forward).unwrap_or(from);
+        scanned.map_err(|cause| read_fault("scan", column, reached, cause))
     }
 }
 
@@ -115,6 +116,10 @@ impl EngineView for Pinned {
     fn gaps(&self) -> KeyRanges {
         KeyRanges::clone(&self.gaps)
     }
+}
+
+fn read_fault(action: &'static str, column: Column, key: &[u8], cause: rocksdb::Error) -> Fault {
+    Fault::Disk { action, column, source: disk_error(message::with_key(cause.into_string(), key)) }
 }
 
 fn memory_first<T>(

@@ -1,13 +1,15 @@
 //! Finds the key ranges that damage has made unreadable. RocksDB reports only that a scan has failed.
 
+use std::fs;
 use std::ops::ControlFlow;
 
 use types::text::with_causes;
 
 use super::blob_file::{self, BlobChecker};
 use super::direct_file::DirectFile;
+use super::links::link_for_reading;
 use super::message::Message;
-use super::{END, RocksEngine, all_keys, blobs};
+use super::{END, Memory, RocksEngine, all_keys, blobs};
 use crate::engine::{Column, Direction, EngineView, KeyRange, KeyRanges, successor};
 use crate::fault::Fault;
 
@@ -23,6 +25,11 @@ impl RocksEngine {
     /// Reads the rows around the damage in the named blob files, or in all if none is named. Adds the damaged tables that
     /// it meets to `found`.
     pub(super) fn lost_in_blob_files(&self, found: &mut Message) -> Result<LostRows, Fault> {
+        if found.blob_files.is_empty()
+            && let Some(from) = &found.from_key
+        {
+            found.blob_files = self.file_of_damaged_body(from).unwrap_or_default();
+        }
         let (mut suspect, mut checker) = (KeyRanges::default(), BlobChecker::default());
         for (number, bytes) in blobs::files(&self.db)? {
             if found.blob_files.is_empty() || found.blob_files.contains(&number) {
@@ -41,16 +48,37 @@ impl RocksEngine {
         Ok(LostRows { keys, has_read_all })
     }
 
+    /// Finds the file of the first unreadable body from this key on. RocksDB names a blob file only if it is missing,
+    /// so this reads that row in a copy of the database that has none.
+    fn file_of_damaged_body(&self, from: &[u8]) -> Option<Vec<u64>> {
+        let (mut next, copy) = (from.to_vec(), self.db.path().with_extension("tables"));
+        self.read_on(&mut next, &END).err()?;
+        let mut read_in_copy = || {
+            link_for_reading(self.db.path(), &copy).ok()?;
+            for (number, _) in blobs::files(&self.db).ok()? {
+                fs::remove_file(blob_file::path(&copy, number)).ok()?;
+            }
+            RocksEngine::inspect(&copy, Memory::default()).ok()?.read_on(&mut next, &END).err()
+        };
+        let fault = read_in_copy();
+        // The next repair replaces a copy that stays.
+        let _ = fs::remove_dir_all(&copy);
+        Some(Message::parse(&with_causes(&fault?)).blob_files)
+    }
+
+    /// Reads the state up to `end`, and moves `next` past each readable row.
+    fn read_on(&self, next: &mut Vec<u8>, end: &[u8]) -> Result<(), Fault> {
+        self.scan(Column::State, &next.clone(), end, Direction::Forward, &mut |key, _| {
+            *next = successor(key);
+            ControlFlow::Continue(())
+        })
+    }
+
     fn unreadable_in(&self, keys: &KeyRanges, found: &mut Message) -> Result<KeyRanges, Fault> {
         let mut lost = Vec::new();
         for KeyRange { start, end } in keys.iter() {
             let mut next = start.clone();
-            while let Err(fault) =
-                self.scan(Column::State, &next.clone(), end, Direction::Forward, &mut |key, _| {
-                    next = successor(key);
-                    ControlFlow::Continue(())
-                })
-            {
+            while let Err(fault) = self.read_on(&mut next, end) {
                 if fault.damage().is_none() {
                     return Err(fault);
                 }
@@ -64,28 +92,33 @@ impl RocksEngine {
 
     /// The key, at most `to`, from which a scan avoids the damage that one from `failed` meets.
     pub(super) fn end_of_damage(&self, column: Column, failed: &[u8], to: &[u8]) -> Vec<u8> {
-        let block = self.damage_at(column, failed, to);
-        let end = end_of_block(failed, |from| {
-            let met = self.damage_at(column, from, to);
-            met.is_none() || (block.is_some() && met != block)
-        });
+        let end = match self.damage_at(column, failed, to) {
+            // Damaged bodies look alike, and intact rows lie between them. But a scan that ends before one succeeds.
+            Some(damage) if damage.concerns_blobs => {
+                first_key_after(failed, |end| self.damage_at(column, failed, end).is_some())
+            }
+            block => first_key_after(failed, |from| {
+                let met = self.damage_at(column, from, to);
+                met.is_none_or(|met| block.as_ref().is_some_and(|block| met.place != block.place))
+            }),
+        };
         end.min(to.to_vec())
     }
 
-    /// The file and offset at which a scan fails before its first row.
-    fn damage_at(&self, column: Column, from: &[u8], to: &[u8]) -> Option<String> {
+    /// The damage at which a scan fails before its first row.
+    fn damage_at(&self, column: Column, from: &[u8], to: &[u8]) -> Option<Message> {
         let stop = &mut |_: &[u8], _: &[u8]| ControlFlow::Break(());
         let text = with_causes(&self.scan(column, from, to, Direction::Forward, stop).err()?);
-        Some(Message::parse(&text).place)
+        Some(Message::parse(&text))
     }
 }
 
-/// Finds the end of a damaged block: the first key after `failed` whose scan does not meet it. The steps double until
-/// they pass the block, and are then halved.
-fn end_of_block(failed: &[u8], avoids_block: impl Fn(&[u8]) -> bool) -> Vec<u8> {
+/// Finds the first key after `failed` that lies behind the damage. The steps double until they pass it, and are then
+/// halved.
+fn first_key_after(failed: &[u8], is_behind: impl Fn(&[u8]) -> bool) -> Vec<u8> {
     let mut key = failed.to_vec();
     key.resize(END.len(), 0);
-    let is_past = |key: &[u8]| key > failed && avoids_block(key);
+    let is_past = |key: &[u8]| key > failed && is_behind(key);
     let mask = |bit: usize| 0x80u8 >> (bit % 8);
     let highest = (0..8 * END.len()).rev().find(|bit| {
         key[bit / 8] |= mask(*bit);
