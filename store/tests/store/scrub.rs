@@ -63,11 +63,44 @@ fn the_repair_of_a_body_reads_no_other_blob_file_whole_and_rewrites_no_table() {
 
     for found in faults.iter().map(|fault| with_causes(fault)) {
         let bytes = counted("rchar", || drop(Salvage::open(&old, SMALL, &found).unwrap()));
-        // Of 47 MiB. Most is the search for the end of the damage, whatever the size of the state.
+        // The state has 47 MiB. The search for the end of the damage reads a fixed amount.
         assert!(bytes < 20 << 20, "{found}: {bytes}");
     }
     assert_eq!(lost(&new, ROWS, 1).len(), 1);
     assert!(tables.iter().all(|table| new.files(Column::State).unwrap().contains(table)));
+}
+
+#[test]
+fn damage_that_a_collection_meets_is_searched_only_up_to_its_file() {
+    let scratch = directory();
+    let old = scratch.path().join("db");
+    drop(filled(&old));
+    flip(&blob_files(&old)[3], 50);
+
+    let found = "Corruption: Blob CRC mismatch";
+    let bytes = counted("rchar", || drop(Salvage::open(&old, SMALL, found).unwrap()));
+
+    assert!(bytes < 24 << 20, "{bytes}");
+}
+
+#[test]
+fn a_damaged_header_or_footer_costs_only_reads_of_that_blob_file() {
+    let scratch = directory();
+    let old = scratch.path().join("db");
+    let engine = filled(&old);
+    let file = &blob_files(&old)[7];
+
+    testkit::damage(file, |bytes| *bytes.last_mut().unwrap() ^= 1).unwrap();
+    let reads = counted("syscr", || scrub(&engine).unwrap());
+    assert!(reads < 1_000, "{reads} reads");
+
+    testkit::damage(file, |bytes| bytes[0] ^= 1).unwrap();
+    let found = with_causes(&scrub(&engine).unwrap_err());
+    let new = salvaged(engine, &old);
+    let bytes = counted("rchar", || drop(Salvage::open(&old, SMALL, &found).unwrap()));
+    assert!(bytes < 10 << 20, "{bytes}");
+    assert_eq!(lost(&new, ROWS, 1), Vec::from_iter((7..ROWS).step_by(60)));
+    scrub(&new).unwrap();
 }
 
 #[test]

@@ -39,10 +39,11 @@ impl BlobChecker {
         record_bytes: u64,
     ) -> io::Result<KeyRanges> {
         let end = HEADER_BYTES + record_bytes;
-        if file.length != end + FOOTER_BYTES || !self.is_header(file.read(0, HEADER_BYTES)?) {
+        if file.length != end + FOOTER_BYTES {
             return Ok(all_keys());
         }
-        let (mut offset, mut suspect) = (HEADER_BYTES, Vec::new());
+        let has_header = self.is_header(file.read(0, HEADER_BYTES)?);
+        let (mut offset, mut suspect, mut intact) = (HEADER_BYTES, Vec::new(), Vec::new());
         let (mut last_key, mut is_after_damage) = (Vec::new(), false);
         while offset < end {
             let Some((key, length)) = read_record(file, offset)? else {
@@ -50,6 +51,7 @@ impl BlobChecker {
                 (offset, is_after_damage) = (offset + 1, true);
                 continue;
             };
+            intact.push(key.clone());
             let previous = std::mem::replace(&mut last_key, key);
             if std::mem::take(&mut is_after_damage) {
                 // With both neighbours, because a file can have several versions of a key.
@@ -60,8 +62,11 @@ impl BlobChecker {
         if is_after_damage {
             suspect.push(last_key..END.to_vec());
         }
-        let has_footer = is_checked(file.read(end, FOOTER_BYTES)?, 28);
-        Ok(if has_footer { suspect.into_iter().collect() } else { all_keys() })
+        if !has_header || !is_checked(file.read(end, FOOTER_BYTES)?, 28) {
+            // RocksDB may refuse the whole file.
+            suspect.extend(intact.into_iter().map(|key| key.clone()..successor(&key)));
+        }
+        Ok(suspect.into_iter().collect())
     }
 
     fn is_header(&mut self, header: &[u8]) -> bool {

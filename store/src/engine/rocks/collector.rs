@@ -214,7 +214,7 @@ impl Pass {
             options.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
         }
         blobs::enable(db, oldest)?;
-        // RocksDB reports a failure at the next write.
+        // RocksDB reports damage at the next write. After a lack of space, the garbage stays for the next pass.
         db.compact_range_cf_opt(
             handle(db, Column::State)?,
             Some(&self.next_key),

@@ -22,30 +22,35 @@ pub(super) struct LostRows {
 }
 
 impl RocksEngine {
-    /// Reads the rows around the damage in the named blob files, or in all if none is named. Adds the damaged tables that
-    /// it meets to `found`.
+    /// Reads the rows around the damage in the named blob files. Adds the damaged tables that it meets to `found`.
+    ///
+    /// A collection names no file, but it reads only the oldest ones. So the search begins there, and ends at the first loss.
     pub(super) fn lost_in_blob_files(&self, found: &mut Message) -> Result<LostRows, Fault> {
         if found.blob_files.is_empty()
             && let Some(from) = &found.from_key
         {
             found.blob_files = self.file_of_damaged_body(from).unwrap_or_default();
         }
-        let (mut suspect, mut checker) = (KeyRanges::default(), BlobChecker::default());
+        let (mut lost, mut checker) = (LostRows::default(), BlobChecker::default());
         for (number, bytes) in blobs::files(&self.db)? {
-            if found.blob_files.is_empty() || found.blob_files.contains(&number) {
-                let keys = DirectFile::open(&blob_file::path(self.db.path(), number), &mut || ())
-                    .and_then(|mut file| checker.suspect_keys(&mut file, bytes));
-                suspect = suspect.union(&keys.unwrap_or_else(|_| all_keys()));
+            let is_searching = found.blob_files.is_empty() && lost.keys.is_empty();
+            if is_searching || found.blob_files.contains(&number) {
+                let suspect =
+                    DirectFile::open(&blob_file::path(self.db.path(), number), &mut || ())
+                        .and_then(|mut file| checker.suspect_keys(&mut file, bytes))
+                        .unwrap_or_else(|_| all_keys());
+                if suspect == all_keys() {
+                    return self.lost_anywhere(found);
+                }
+                lost.keys = lost.keys.union(&self.unreadable_in(&suspect, found)?);
             }
         }
-        let mut keys = self.unreadable_in(&suspect, found)?;
-        let rest = all_keys().without(&suspect);
-        let has_read_all = rest.is_empty() || keys.is_empty();
-        if keys.is_empty() {
-            // Otherwise the node could meet the same damage at each start.
-            keys = self.unreadable_in(&rest, found)?;
-        }
-        Ok(LostRows { keys, has_read_all })
+        // Without a loss, the node could meet the same damage at each start.
+        if lost.keys.is_empty() { self.lost_anywhere(found) } else { Ok(lost) }
+    }
+
+    fn lost_anywhere(&self, found: &mut Message) -> Result<LostRows, Fault> {
+        Ok(LostRows { keys: self.unreadable_in(&all_keys(), found)?, has_read_all: true })
     }
 
     /// Finds the file of the first unreadable body from this key on. RocksDB names a blob file only if it is missing,
@@ -94,9 +99,9 @@ impl RocksEngine {
     pub(super) fn end_of_damage(&self, column: Column, failed: &[u8], to: &[u8]) -> Vec<u8> {
         let end = match self.damage_at(column, failed, to) {
             // Damaged bodies look alike, and intact rows lie between them. But a scan that ends before one succeeds.
-            Some(damage) if damage.concerns_blobs => {
-                first_key_after(failed, |end| self.damage_at(column, failed, end).is_some())
-            }
+            Some(damage) if damage.concerns_blobs => first_key_after(failed, |end| {
+                end >= to || self.damage_at(column, failed, end).is_some()
+            }),
             block => first_key_after(failed, |from| {
                 let met = self.damage_at(column, from, to);
                 met.is_none_or(|met| block.as_ref().is_some_and(|block| met.place != block.place))
