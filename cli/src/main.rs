@@ -80,14 +80,8 @@ fn main() -> ExitCode {
 }
 
 fn run(command: Command, output: &Output) -> Result<(), Failure> {
-    let mut runtime = tokio::runtime::Builder::new_multi_thread();
     let is_node = matches!(command, Command::Node(_));
-    if is_node && std::env::var_os("TOKIO_WORKER_THREADS").is_none() {
-        // One processor is left for the threads that write the log and apply it.
-        let processors = std::thread::available_parallelism().map_or(1, usize::from);
-        runtime.worker_threads(processors.max(2) - 1);
-    }
-    let runtime = runtime.enable_all().build()?;
+    let runtime = tokio::runtime::Runtime::new()?;
     let outcome = runtime.block_on(async {
         match command {
             Command::Demo(args) => demo::run(args, output).await,

@@ -11,7 +11,7 @@ use std::{
 
 /// With more nodes than this, each wallet group is on some of them only.
 pub const VOTERS_MAX: usize = 5;
-/// On two cores a node would have one runtime thread, and no race between threads could occur.
+/// With few runtime threads, races between them would be rare.
 const THREADS_MIN: usize = 4;
 
 /// The means to inject faults that each node gets.
