@@ -243,10 +243,10 @@ impl Handlers {
         let this = self.clone();
         stream::spawn(self.limits.stall_max, until, held, |sender| async move {
             tokio::select! {
-                // A small pull is complete before its guard begins.
+                // A small pull is complete before its guard begins, and then does not allocate it.
                 biased;
                 sent = this.send(&sender, pull, to_frame) => sent,
-                error = this.wallets.guard_pull(&session) => {
+                error = async { Box::pin(this.wallets.guard_pull(&session)).await } => {
                     sender.discard();
                     Err(error.into())
                 }
