@@ -35,7 +35,9 @@ pub(crate) fn unpad(padded: &Secret) -> Result<Secret, CryptoError> {
     let length =
         usize::try_from(u32::from_be_bytes(*length)).map_err(|_| CryptoError::DoesNotOpen)?;
     let (data, zeros) = rest.split_at_checked(length).ok_or(CryptoError::DoesNotOpen)?;
-    if padded_size(length) != Some(padded.len()) || zeros.iter().any(|byte| *byte != 0) {
+    // Without an early exit, the compiler checks many bytes at once.
+    let set_bits = zeros.iter().fold(0, |bits, byte| bits | byte);
+    if padded_size(length) != Some(padded.len()) || set_bits != 0 {
         return Err(CryptoError::DoesNotOpen);
     }
     Ok(Secret::new(data.to_vec()))
