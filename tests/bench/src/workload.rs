@@ -54,7 +54,8 @@ pub(crate) const WORKLOADS: [Workload; 9] = [
     PULL_64,
     closed_loop("device_pull", Kind::DeviceRead, 64),
     closed_loop("idle", Kind::Idle, 0),
-    Workload { name: "push_3ms", rate: Some(500), is_delayed: true, ..PUSH_64 },
+    // Its slowest pushes must include those beside flushes and compactions.
+    Workload { name: "push_3ms", rate: Some(500), is_delayed: true, length: 6, ..PUSH_64 },
 ];
 
 /// The data over which the comparison spreads its operations.
