@@ -188,9 +188,15 @@ impl Lifecycle {
         // The first wallet is never erased, and is exported before the rotation.
         let slot = lock(&self.context.slots)[0].get().into();
         until(async || self.move_to(slot, FIRST_GROUP).await).await?;
-        self.schedule(365 * DAY_S).await?;
-        until(async || require(self.status().await?.backup_task.is_none(), "a task continues"))
-            .await?;
+        let every_s = 365 * DAY_S;
+        self.schedule(every_s).await?;
+        until(async || {
+            let status = self.status().await?;
+            // A node that lags does not know the last task of the old schedule either.
+            let is_current = status.backup_schedule.is_some_and(|it| it.every_s == every_s);
+            require(is_current && status.backup_task.is_none(), "a task continues")
+        })
+        .await?;
 
         let (exports, rotated) = (AtomicU32::new(0), Mutex::new(Err("no rotation".into())));
         let report = |progress| {
