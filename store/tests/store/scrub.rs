@@ -85,22 +85,23 @@ fn damage_that_a_collection_meets_is_searched_only_up_to_its_file() {
 
 #[test]
 fn a_damaged_header_or_footer_costs_only_reads_of_that_blob_file() {
-    let scratch = directory();
-    let old = scratch.path().join("db");
-    let engine = filled(&old);
-    let file = &blob_files(&old)[7];
+    for is_header in [true, false] {
+        let scratch = directory();
+        let old = scratch.path().join("db");
+        let engine = filled(&old);
+        let file = &blob_files(&old)[7];
+        let at = if is_header { 0 } else { file.metadata().unwrap().len() as usize - 1 };
+        testkit::damage(file, |bytes| bytes[at] ^= 1).unwrap();
+        let found = with_causes(&scrub(&engine).unwrap_err());
 
-    testkit::damage(file, |bytes| *bytes.last_mut().unwrap() ^= 1).unwrap();
-    let reads = counted("syscr", || scrub(&engine).unwrap());
-    assert!(reads < 1_000, "{reads} reads");
+        let new = salvaged(engine, &old);
 
-    testkit::damage(file, |bytes| bytes[0] ^= 1).unwrap();
-    let found = with_causes(&scrub(&engine).unwrap_err());
-    let new = salvaged(engine, &old);
-    let bytes = counted("rchar", || drop(Salvage::open(&old, SMALL, &found).unwrap()));
-    assert!(bytes < 10 << 20, "{bytes}");
-    assert_eq!(lost(&new, ROWS, 1), Vec::from_iter((7..ROWS).step_by(60)));
-    scrub(&new).unwrap();
+        let bytes = counted("rchar", || drop(Salvage::open(&old, SMALL, &found).unwrap()));
+        assert!(bytes < 10 << 20, "{bytes}");
+        assert_eq!(lost(&new, ROWS, 1), Vec::from_iter((7..ROWS).step_by(60)));
+        let reads = counted("syscr", || scrub(&new).unwrap());
+        assert!(reads < 1_000, "{reads} reads");
+    }
 }
 
 #[test]
