@@ -84,6 +84,7 @@ impl RocksEngine {
         let db = options::open(directory, memory)
             .and_then(|(database, columns)| DB::open_cf_descriptors(&database, directory, columns))
             .map_err(|cause| open_fault(directory, cause))?;
+        blobs::delete_unused(&db)?;
         let engine = RocksEngine::new(db, lock);
         engine.gaps.load(&engine)?;
         Ok(engine)

@@ -117,6 +117,19 @@ fn garbage_goes_before_a_compaction_has_found_it_and_growth_copies_no_body() {
 }
 
 #[test]
+fn a_start_deletes_the_blob_file_that_a_kill_has_cut_short() {
+    let scratch = directory();
+    write(&RocksEngine::open(scratch.path(), SMALL).unwrap(), 0..10, 1);
+    let in_use = blob_files(scratch.path());
+    fs::write(scratch.path().join("000099.blob"), &fs::read(&in_use[0]).unwrap()[..9_000]).unwrap();
+
+    let engine = RocksEngine::open(scratch.path(), SMALL).unwrap();
+
+    assert_eq!(blob_files(scratch.path()), in_use);
+    assert!(lost(&engine, 10, 1).is_empty());
+}
+
+#[test]
 fn files_that_wait_for_their_deletion_do_not_widen_a_pass() {
     let scratch = directory();
     let engine = with_known_garbage(scratch.path());

@@ -3,9 +3,12 @@
 //! A flush writes large values to a blob file, and the tables only point to them. A replaced value stays there as
 //! garbage, until [`super::collector`] frees it.
 
+use std::collections::BTreeSet;
+use std::fs;
+
 use rocksdb::{DB, properties};
 
-use super::{disk_fault, handle};
+use super::{blob_file, disk_fault, handle};
 use crate::engine::Column;
 use crate::fault::Fault;
 
@@ -56,6 +59,24 @@ pub(super) fn files(db: &DB) -> Result<Vec<(u64, u64)>, Fault> {
         field("blob_file_number:").zip(field("total_blob_bytes:"))
     };
     Ok(text.lines().filter_map(describe).collect())
+}
+
+/// Deletes the blob files that are not in use. RocksDB keeps those without a footer for ever, and a kill or a full disk
+/// leaves such files. Call it before [`enable`], while no new file is being written.
+pub(super) fn delete_unused(db: &DB) -> Result<(), Fault> {
+    let in_use = files(db)?.into_iter().map(|(number, _)| blob_file::path(db.path(), number));
+    let in_use = BTreeSet::from_iter(in_use);
+    // The list comes from a text, whose form another version of RocksDB may change.
+    if (in_use.len() as u64) < Usage::of(db)?.blob_files {
+        return Ok(());
+    }
+    for path in fs::read_dir(db.path()).into_iter().flatten().flatten().map(|file| file.path()) {
+        if path.extension().is_some_and(|end| end == "blob") && !in_use.contains(&path) {
+            // The next start tries again.
+            let _ = fs::remove_file(path);
+        }
+    }
+    Ok(())
 }
 
 /// Lets flushes and compactions write blob files, until the database closes. Compactions also copy the live values out
