@@ -84,7 +84,11 @@ fn rewrap_obstacle(keys: &KeysReply) -> Option<String> {
         return Some(format!("epoch {} lacks the seal {}", current.number, new.seal));
     }
     let old = keys.epochs.iter().find(|epoch| epoch.state == "in_use")?;
-    Some(format!("epoch {} still wraps data keys", old.number))
+    let reason = match keys.pending {
+        0 => "is in use until all groups confirm their rewrap while no slot moves",
+        _ => "still wraps data keys",
+    };
+    Some(format!("epoch {} {reason}", old.number))
 }
 
 pub(super) async fn run(
