@@ -48,6 +48,7 @@ pub(crate) mod identity;
 pub(crate) mod outbox;
 pub(crate) mod proposals;
 pub(crate) mod reads;
+mod reconnects;
 mod remote;
 pub(crate) mod report;
 mod shutdown;

@@ -108,7 +108,7 @@ impl Discovery {
         self.peers.env.tasks.spawn(async move {
             let mut pause = PAUSE_MIN;
             loop {
-                this.peers.unreachable.notified().await;
+                this.peers.events.unreachable.notified().await;
                 let others = this.peers.env.cluster.others().into_iter().map(|node| node.id);
                 let lost: BTreeSet<NodeId> =
                     others.filter(|id| this.peers.is_unreachable(*id)).collect();

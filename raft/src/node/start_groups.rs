@@ -10,7 +10,7 @@ use crate::force_quorum::{drive, forced_membership};
 use crate::membership::{new_groups, reconcile, replicas};
 use crate::node::identity::Assignment;
 use crate::node::outbox;
-use crate::node::{Inner, follow_system, heartbeats};
+use crate::node::{Inner, follow_system, heartbeats, reconnects};
 use crate::repair::fetch_state::is_needed;
 use crate::repair::{clean_up, replica};
 use crate::{leadership, maintenance, slots};
@@ -32,6 +32,7 @@ pub(crate) async fn start_groups(
     replicas::start(node, assignment.node, assignment.groups());
     new_groups::start(node);
     heartbeats::start(node);
+    reconnects::start(node);
     leadership::monitor::start(node);
     follow_system::start(node);
     reconcile::start(node);

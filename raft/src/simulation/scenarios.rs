@@ -25,6 +25,7 @@ mod elections;
 mod found;
 mod idle;
 mod leadership;
+mod restarts;
 
 /// The event counter for segments that a scenario's cut holds back.
 const CUT: &str = "segments held by a scenario";

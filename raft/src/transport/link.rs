@@ -60,6 +60,13 @@ enum State<P> {
     Down(Arc<str>),
 }
 
+/// What the links of a node report. One task waits for each event.
+#[derive(Default)]
+pub(crate) struct LinkEvents {
+    pub(crate) connected: Notify,
+    pub(crate) unreachable: Notify,
+}
+
 /// A link to one peer for one purpose.
 pub(crate) struct Link<P> {
     state: watch::Receiver<State<P>>,
@@ -68,12 +75,11 @@ pub(crate) struct Link<P> {
 }
 
 impl<P: Protocol> Link<P> {
-    /// Connects to a peer. `unreachable` is notified whenever that fails.
-    pub(crate) fn start(env: Arc<Env>, unreachable: Arc<Notify>, peer: NodeId) -> Self {
+    /// Connects to a peer. `events` gets the result of each attempt.
+    pub(crate) fn start(env: Arc<Env>, events: Arc<LinkEvents>, peer: NodeId) -> Self {
         let (state, seen) = watch::channel(State::Connecting);
         let (stop, reconnect_now) = (env.tasks.stopping.child_token(), Arc::new(Notify::new()));
-        let keeper =
-            Reconnector { env, unreachable, peer, state, reconnect_now: reconnect_now.clone() };
+        let keeper = Reconnector { env, events, peer, state, reconnect_now: reconnect_now.clone() };
         let stopped = stop.clone();
         let keeping = async move {
             tokio::select! { () = keeper.keep() => {}, () = stopped.cancelled() => {} }
@@ -110,7 +116,7 @@ impl<P: Protocol> Link<P> {
 
 struct Reconnector<P> {
     env: Arc<Env>,
-    unreachable: Arc<Notify>,
+    events: Arc<LinkEvents>,
     peer: NodeId,
     state: watch::Sender<State<P>>,
     reconnect_now: Arc<Notify>,
@@ -134,6 +140,7 @@ impl<P: Protocol> Reconnector<P> {
                     logged.clear();
                     metrics.connected(P::PURPOSE.name(), 1);
                     self.state.send_replace(State::Up(connection.clone()));
+                    self.events.connected.notify_one();
                     let reason = pump(connection.as_ref(), frames).await;
                     metrics.connected(P::PURPOSE.name(), -1);
                     tracing::info!(peer = %self.peer, link = ?P::PURPOSE, reason, "connection lost");
@@ -147,7 +154,7 @@ impl<P: Protocol> Reconnector<P> {
                         logged.clone_from(&reason);
                     }
                     self.state.send_replace(State::Down(reason.into()));
-                    self.unreachable.notify_one();
+                    self.events.unreachable.notify_one();
                 }
             }
             let jitter = rand::rng().random_range(0.75..1.25);

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use tokio::sync::{Notify, Semaphore};
+use tokio::sync::Semaphore;
 use tonic::transport::Channel;
 use types::{GroupId, NodeId, NodeInfo};
 
@@ -17,7 +17,7 @@ use crate::transport::acknowledged::Acknowledged;
 use crate::transport::connector::Connector;
 use crate::transport::control::{CallError, Control};
 use crate::transport::host::Purpose;
-use crate::transport::link::Link;
+use crate::transport::link::{Link, LinkEvents};
 use crate::transport::messages::{ControlKind, DiskHealth, NodeHealth};
 use crate::transport::session::Log;
 use crate::transport::transfers::Transfers;
@@ -29,8 +29,7 @@ const SNAPSHOTS: usize = 2;
 /// The peers that this node has connected to.
 pub(crate) struct Peers {
     pub(crate) env: Arc<Env>,
-    /// Notified whenever a peer cannot be reached.
-    pub(crate) unreachable: Arc<Notify>,
+    pub(crate) events: Arc<LinkEvents>,
     pub(crate) transfers: Transfers,
     known: Mutex<HashMap<NodeId, Arc<Peer>>>,
 }
@@ -51,7 +50,7 @@ impl Peers {
     pub(crate) fn new(env: Arc<Env>) -> Self {
         Peers {
             env,
-            unreachable: Arc::default(),
+            events: Arc::default(),
             transfers: Transfers::default(),
             known: Mutex::default(),
         }
@@ -76,8 +75,8 @@ impl Peers {
         );
         let lazy = |purpose| Connector::to(self.env.host.clone(), &node, purpose).connect_lazy();
         let peer = Arc::new(Peer {
-            control: Link::start(self.env.clone(), self.unreachable.clone(), id),
-            log: Link::start(self.env.clone(), self.unreachable.clone(), id),
+            control: Link::start(self.env.clone(), self.events.clone(), id),
+            log: Link::start(self.env.clone(), self.events.clone(), id),
             acknowledged,
             snapshot: lazy(Purpose::Snapshot),
             snapshots: Arc::new(Semaphore::new(SNAPSHOTS)),
