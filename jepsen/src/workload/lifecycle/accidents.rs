@@ -16,7 +16,9 @@ use ops::{
     backup::{self, ListedBackup, Phase, Progress, Signer},
     cluster::{Cluster, Options},
 };
-use proto::admin::{Group, TransferRequest, admin_client::AdminClient};
+use proto::admin::{
+    Group, TransferRequest, admin_client::AdminClient, schedule_backups_request::Change,
+};
 use rand::seq::IndexedRandom;
 use serde_json::{Value, json};
 use std::{
@@ -188,15 +190,7 @@ impl Lifecycle {
         // The first wallet is never erased, and is exported before the rotation.
         let slot = lock(&self.context.slots)[0].get().into();
         until(async || self.move_to(slot, FIRST_GROUP).await).await?;
-        let every_s = 365 * DAY_S;
-        self.schedule(every_s).await?;
-        until(async || {
-            let status = self.status().await?;
-            // A node that lags does not know the last task of the old schedule either.
-            let is_current = status.backup_schedule.is_some_and(|it| it.every_s == every_s);
-            require(is_current && status.backup_task.is_none(), "a task continues")
-        })
-        .await?;
+        self.end_scheduled_backups().await?;
 
         let (exports, rotated) = (AtomicU32::new(0), Mutex::new(Err("no rotation".into())));
         let report = |progress| {
@@ -222,6 +216,22 @@ impl Lifecycle {
         let spans = exports.into_inner() == 1
             && backup::find(&archive, &trust, None).await?.name == taken.name;
         Ok(json!({"epoch": epoch, "spans": spans, "destroyed": destroyed, "refusal": refusal}))
+    }
+
+    /// Waits until no scheduled backup runs or is due. A new schedule clears the report of the running one, so this
+    /// requests another, which ends after it.
+    async fn end_scheduled_backups(&self) -> Outcome {
+        self.schedule(364 * DAY_S).await?;
+        backup::schedule::change(&self.operator().nodes(), Change::Now(true)).await?;
+        // A node that shows this interval has also applied the request.
+        let every_s = 365 * DAY_S;
+        self.schedule(every_s).await?;
+        until(async || {
+            let status = self.status().await?;
+            let is_current = status.backup_schedule.is_some_and(|it| it.every_s == every_s);
+            require(is_current && !status.backup_requested, "a backup continues")
+        })
+        .await
     }
 
     /// Rotates, and waits until the cluster no longer uses this epoch.
