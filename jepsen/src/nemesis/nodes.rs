@@ -20,8 +20,8 @@ use std::{
 const UNSYNCED: &str = "unsynced";
 /// Interval between two changes of a clock.
 const CLOCK_STEP: Duration = Duration::from_millis(50);
-/// Log text of a node whose disk is low on space.
-const DISK_LOW: &str = "the disk is below its reserve";
+/// What a node logs about a full disk. After a failed write, its exit can take longer than the fault lasts.
+const DISK_FULL: [&str; 2] = ["the disk is below its reserve", "No space left on device"];
 /// Time in which a node must end after a failed sync.
 const ENDS_WITHIN: Duration = Duration::from_secs(10);
 
@@ -132,7 +132,8 @@ pub(super) fn disk_full(
         let mut noticed = 0;
         for (node, ballast, logged) in disks {
             let log = cluster.log_after(node, logged);
-            noticed += u64::from(cluster.pid(node).is_none() || log.contains(DISK_LOW));
+            let is_logged = DISK_FULL.iter().any(|text| log.contains(text));
+            noticed += u64::from(is_logged || cluster.pid(node).is_none());
             ballast.free().map_err(|error| Skipped(format!("free the disk: {error}")))?;
             cluster.release(&[node], step)?;
         }
