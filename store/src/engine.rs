@@ -142,6 +142,17 @@ pub trait Engine: EngineView {
         Ok(())
     }
 
+    /// Estimates the free space that [`Engine::compact`] needs for a range whose keys are all deleted. The
+    /// whole column has at most `kept_bytes` that are not deleted.
+    fn compaction_bytes(
+        &self,
+        _column: Column,
+        _deleted: &KeyRange,
+        _kept_bytes: u64,
+    ) -> Result<u64, Fault> {
+        Ok(0)
+    }
+
     /// The bytes of `State` that are only in memory. Its next flush needs them on the disk.
     fn buffered_bytes(&self) -> u64 {
         0

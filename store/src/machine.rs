@@ -17,7 +17,7 @@ use types::ids::GroupId;
 
 use crate::command::{Command, Reply};
 use crate::digest::StateDigest;
-use crate::engine::{Batch, Change, Column, Durability, Engine};
+use crate::engine::{Batch, Change, Column, Durability, Engine, KeyRange};
 use crate::entry::{Applied, Entry, Payload, Position};
 use crate::fault::Fault;
 use crate::keys::{Key, Prefix};
@@ -189,12 +189,13 @@ impl Machine {
         Ok(self.applied.position)
     }
 
-    /// Deletes the whole state and frees its space. After a crash the state is complete or empty.
-    pub fn delete(self) -> Result<(), Fault> {
+    /// Deletes the whole state and returns its range, whose space [`Engine::compact`] frees. After a crash the state is
+    /// complete or empty.
+    pub fn delete(self) -> Result<KeyRange, Fault> {
         incarnation::remove(&*self.engine, self.prefix)?;
         self.engine.flush(Column::State)?;
         let (from, to) = self.prefix.range();
-        self.engine.compact(Column::State, &from, &to)
+        Ok(from..to)
     }
 
     pub fn reader(&self) -> Result<Reader, Fault> {

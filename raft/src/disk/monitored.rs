@@ -7,7 +7,7 @@
 
 use std::sync::Arc;
 
-use store::engine::{Direction, KeyRanges, Visit};
+use store::engine::{Direction, KeyRange, KeyRanges, Visit};
 use store::{Batch, Column, Durability, Engine, EngineView, Fault};
 
 use crate::disk::shared_flush::SharedFlush;
@@ -98,6 +98,15 @@ impl<E: Engine + ?Sized> Engine for MonitoredEngine<E> {
 
     fn compact(&self, column: Column, from: &[u8], to: &[u8]) -> Result<(), Fault> {
         self.report(self.inner.compact(column, from, to))
+    }
+
+    fn compaction_bytes(
+        &self,
+        column: Column,
+        deleted: &KeyRange,
+        kept_bytes: u64,
+    ) -> Result<u64, Fault> {
+        self.report(self.inner.compaction_bytes(column, deleted, kept_bytes))
     }
 
     fn buffered_bytes(&self) -> u64 {

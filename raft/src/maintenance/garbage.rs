@@ -1,10 +1,14 @@
 //! Frees the disk space of data that was replaced or purged.
 //!
 //! The engine finds such data only when later writes cause a compaction. That suffices for single rows. But a snapshot
-//! replaces a whole state or is abandoned, and the log that was kept for a replica is purged at once.
+//! replaces a whole state or is abandoned, a replica moves away, and the log that was kept for a replica is purged at once.
+//!
+//! A compaction needs space before it frees any, and a disk that fills up stops the node. So one task runs these
+//! compactions in turn, and each waits until its copies fit. They may use the reserve.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
+use std::slice;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,13 +16,14 @@ use store::engine::{Collection, Direction, Garbage, KeyRange};
 use store::formats::VOLUME_LEVEL;
 use store::keys::Prefix;
 use store::{Column, Engine, Fault, Reader};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use crate::disk::run_blocking;
 use crate::error::with_causes;
 use crate::log::keys;
 use crate::metrics::NodeMetrics;
 use crate::node::Inner;
+use crate::repair::fetch_state::purged;
 
 /// Interval between steps of the collection in blob files.
 const COLLECT: Duration = Duration::from_millis(500);
@@ -35,8 +40,25 @@ type Pinned = BTreeMap<(Column, Vec<u8>), u64>;
 pub(super) fn start(node: &Arc<Inner>) {
     // An engine that does not block has no files.
     if node.env.engine.blocks() {
-        node.env.tasks.repeat(COLLECT, node.clone(), collect_blobs);
-        node.env.tasks.spawn(follow_deleted_ranges(node.clone()));
+        node.env.tasks.spawn(collect(node.clone()));
+    }
+}
+
+async fn collect(node: Arc<Inner>) {
+    let (mut pinned, mut searched) = (Pinned::new(), Instant::now());
+    loop {
+        collect_blobs(node.clone()).await;
+        if searched.elapsed() >= SEARCH {
+            let node = node.clone();
+            // A failure ends the node by itself.
+            let freed = run_blocking(true, move || {
+                free_deleted_replicas(&node)?;
+                free_deleted_ranges(&node, pinned)
+            });
+            pinned = freed.await.ok().and_then(Result::ok).unwrap_or_default();
+            searched = Instant::now();
+        }
+        sleep(COLLECT).await;
     }
 }
 
@@ -74,15 +96,43 @@ fn report(metrics: &NodeMetrics, garbage: Garbage) {
     }
 }
 
-/// A failure ends the node by itself.
-async fn follow_deleted_ranges(node: Arc<Inner>) {
-    let mut pinned = Pinned::new();
-    loop {
-        sleep(SEARCH).await;
-        let node = node.clone();
-        let freed = run_blocking(true, move || free_deleted_ranges(&node, pinned)).await;
-        pinned = freed.ok().and_then(Result::ok).unwrap_or_default();
+/// Compacts a deleted range, unless the node is stopping or the copies do not fit. Returns whether it has.
+fn compact(node: &Inner, column: Column, deleted: &KeyRange) -> Result<bool, Fault> {
+    let engine = &*node.env.engine;
+    let kept_bytes = match column {
+        // The tables of the log mix all groups, so one compaction drops the purged entries of each.
+        Column::Log => size_without(engine, column, &purged_ranges(node)?)?,
+        _ => size_without(engine, column, slice::from_ref(deleted))?,
+    };
+    let copied_bytes = engine.compaction_bytes(column, deleted, kept_bytes)?;
+    // Flushes and new entries need space meanwhile.
+    let fits = copied_bytes <= node.env.disks.own().free / 4 * 3;
+    if !fits || node.env.tasks.stopping.is_cancelled() {
+        return Ok(false);
     }
+    // A compaction ignores the deletions that are still in memory.
+    engine.flush(column)?;
+    engine.compact(column, &deleted.start, &deleted.end)?;
+    Ok(true)
+}
+
+/// The purged entries of each group, also of those that do not run here.
+fn purged_ranges(node: &Inner) -> Result<Vec<KeyRange>, Fault> {
+    let range = |id| {
+        let end = purged(&*node.env.engine, id)?.map_or(0, |last| last.index + 1);
+        Ok(keys::entry(id, 0)..keys::entry(id, end))
+    };
+    node.groups.ids().map(range).collect()
+}
+
+fn free_deleted_replicas(node: &Inner) -> Result<(), Fault> {
+    let deleted = std::mem::take(&mut *node.groups.deleted.lock());
+    for (column, range) in deleted {
+        if !compact(node, column, &range)? {
+            node.groups.deleted.lock().push((column, range));
+        }
+    }
+    Ok(())
 }
 
 fn free_deleted_ranges(node: &Inner, mut pinned: Pinned) -> Result<Pinned, Fault> {
@@ -93,29 +143,27 @@ fn free_deleted_ranges(node: &Inner, mut pinned: Pinned) -> Result<Pinned, Fault
         let left = pinned.entry((column, first.start.clone())).or_default();
         *left = bytes.min(*left);
         if bytes > bytes_min.max(2 * *left) {
-            for range in ranges.iter().take_while(|_| !node.env.tasks.stopping.is_cancelled()) {
+            for range in ranges {
                 // The ranges share files, so one compaction can free several.
-                if size(engine, column, [range])? > bytes_min / ranges.len() as u64 / 4 {
-                    engine.compact(column, &range.start, &range.end)?;
+                let is_large = size(engine, column, [range])? > bytes_min / ranges.len() as u64 / 4;
+                if is_large && !compact(node, column, range)? {
+                    return Ok(());
                 }
             }
             *left = size(engine, column, ranges)?;
         }
         Ok(())
     };
-    let (mut purged, mut kept) = (Vec::new(), Vec::new());
-    for (&id, group) in node.groups.all().iter() {
+    for &id in node.groups.all().keys() {
         let current = Reader::open(engine, id)?.prefix();
         let replaced = Prefix { incarnation: 0, ..current }.range().0..current.range().0;
         free(Column::State, &[replaced], 0)?;
         let abandoned = current.range().1..end_of_abandoned(engine, current);
         free(Column::State, &[abandoned], ABANDONED_BYTES_MIN)?;
-        let start = group.report().now().purged.map_or(0, |last| last.index + 1);
-        purged.push(keys::entry(id, 0)..keys::entry(id, start));
-        kept.push(keys::entry(id, start)..keys::entries_end(id));
     }
-    let room = node.env.disks.own().room();
-    let bytes_min = purged_bytes_min(size(engine, Column::Log, &kept)?, room);
+    let purged = purged_ranges(node)?;
+    let bytes_min =
+        purged_bytes_min(size_without(engine, Column::Log, &purged)?, node.env.disks.own().room());
     free(Column::Log, &purged, bytes_min.max(node.env.config.maintenance.log_bytes))?;
     Ok(pinned)
 }
@@ -132,6 +180,11 @@ fn size<'a>(
 ) -> Result<u64, Fault> {
     let view = engine.snapshot();
     ranges.into_iter().map(|range| view.size(column, &range.start, &range.end)).sum()
+}
+
+fn size_without(engine: &dyn Engine, column: Column, ranges: &[KeyRange]) -> Result<u64, Fault> {
+    let left_out = size(engine, column, ranges)?;
+    Ok(engine.snapshot().size(column, &[], &[0xff])?.saturating_sub(left_out))
 }
 
 /// Snapshots arrive in later incarnations. Those before the first one with a row were abandoned.

@@ -131,7 +131,7 @@ async fn has_left(groups: &Groups, group: &Group, own: NodeId) -> bool {
     false
 }
 
-/// Deletes the state of a stopped group, and the entries that led to it.
+/// Deletes the state of a stopped group, and the entries that led to it. The garbage collection frees their space.
 async fn delete(groups: &Groups, group: GroupId) -> Outcome {
     let sync_log = || groups.queue.push_and_wait(|done| Job::Sync { done });
     sync_log().await?;
@@ -145,7 +145,21 @@ async fn delete(groups: &Groups, group: GroupId) -> Outcome {
             .map(|at| (at, has_gaps))
     });
     let (applied, has_gaps) = applied.await?;
+    let log = keys::entry(group, 0)..keys::entries_end(group);
     if applied.is_none() && !has_gaps {
+        // The node may have stopped before it freed the space.
+        let left = with_engine(groups, move |engine| {
+            let (from, to) = Reader::open(&*engine, group)?.prefix().range();
+            let mut left = Vec::new();
+            for (column, range) in [(Column::State, from..to), (Column::Log, log)] {
+                if engine.snapshot().size(column, &range.start, &range.end)? > 0 {
+                    left.push((column, range));
+                }
+            }
+            Ok(left)
+        });
+        let left = left.await?;
+        groups.deleted.lock().extend(left);
         return Ok(());
     }
     // A state that is older than the start of the log must not move that start back.
@@ -156,13 +170,15 @@ async fn delete(groups: &Groups, group: GroupId) -> Outcome {
         groups.queue.push(Job::Purge { group, upto: log_id(&applied) })?;
         sync_log().await?;
     }
-    with_engine(groups, move |engine| {
-        machine.delete()?;
+    let state = with_engine(groups, move |engine| {
+        let state = machine.delete()?;
         // The tombstone would keep the write-ahead log, which has the entries too.
         engine.flush(Column::Meta)?;
-        engine.compact(Column::Log, &keys::entry(group, 0), &keys::entries_end(group))
+        engine.flush(Column::Log)?;
+        Ok(state)
     })
     .await?;
+    groups.deleted.lock().extend([(Column::State, state), (Column::Log, log)]);
     tracing::info!(%group, "replica deleted");
     Ok(())
 }

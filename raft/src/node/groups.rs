@@ -8,6 +8,7 @@ use futures::future::try_join_all;
 use futures::{StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
 use store::Column;
+use store::engine::KeyRange;
 use store::rows::GroupPlan;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
@@ -45,6 +46,8 @@ pub(crate) struct Groups {
     budget: ProposalBudget,
     /// Replica changes that a group's leader wants to make and cannot, with the reason.
     pub(crate) blocked: Mutex<BTreeMap<GroupId, String>>,
+    /// The ranges of deleted replicas that still take disk space.
+    pub(crate) deleted: Mutex<Vec<(Column, KeyRange)>>,
 }
 
 impl Groups {
@@ -65,6 +68,7 @@ impl Groups {
             writer: Mutex::new(writer),
             watermarks: Mutex::new(watermarks),
             blocked: Mutex::default(),
+            deleted: Mutex::default(),
         }
     }
 

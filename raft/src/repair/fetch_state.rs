@@ -234,7 +234,7 @@ fn install(
     Ok(machine.finish_install_with(*sink, log).map(drop)?)
 }
 
-fn purged(engine: &dyn Engine, group: GroupId) -> Result<Option<LogId>, Fault> {
+pub(crate) fn purged(engine: &dyn Engine, group: GroupId) -> Result<Option<LogId>, Fault> {
     value(engine, &keys::purged(group))
 }
 

@@ -170,7 +170,8 @@ fn prepare_state(old: &Salvage, engine: &Arc<RocksEngine>, group: GroupId) -> Re
     let has_whole_log = engine.get(Column::Log, &keys::purged(group))?.is_none()
         && read_entries(&**engine, group, &[], |_| ControlFlow::Continue(())).is_ok();
     if has_whole_log {
-        Machine::open_lost(engine.clone(), group)?.delete()?;
+        let deleted = Machine::open_lost(engine.clone(), group)?.delete()?;
+        engine.compact(Column::State, &deleted.start, &deleted.end)?;
     }
     Ok(unverified::set(&**engine, group, true)?)
 }

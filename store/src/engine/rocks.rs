@@ -23,6 +23,7 @@ use crate::fault::Fault;
 mod blob_file;
 mod blobs;
 mod collector;
+mod compaction;
 mod direct_file;
 mod gaps;
 mod group_rows;
@@ -172,6 +173,15 @@ impl Engine for RocksEngine {
         // RocksDB reports a failure at the next write.
         self.db.compact_range_cf(handle(&self.db, column)?, Some(from), Some(to));
         Ok(())
+    }
+
+    fn compaction_bytes(
+        &self,
+        column: Column,
+        deleted: &KeyRange,
+        kept_bytes: u64,
+    ) -> Result<u64, Fault> {
+        compaction::needed_bytes(&self.db, column, deleted, kept_bytes)
     }
 
     fn buffered_bytes(&self) -> u64 {

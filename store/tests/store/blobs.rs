@@ -177,6 +177,39 @@ fn the_collection_waits_while_the_disk_lacks_room_for_it() {
 }
 
 #[test]
+fn automatic_compactions_wait_while_a_full_disk_lacks_room_for_them() {
+    let scratch = directory();
+    let engine = RocksEngine::open(scratch.path(), Memory::default()).unwrap();
+    engine.use_blob_files(disk(0, 1 << 20)).unwrap();
+
+    // RocksDB stops the writes at 36 tables in level 0, until its compaction has ended.
+    (0..40).for_each(|version| write_as_before(&engine, 0..2, version));
+
+    assert_eq!(blob_files(scratch.path()).len(), 40);
+    engine.use_blob_files(disk(u64::MAX, 1 << 20)).unwrap();
+    block_until(|| blob_files(scratch.path()).len() == 1, || "no compaction runs".to_owned());
+}
+
+#[test]
+fn a_deleted_range_needs_room_for_the_tables_that_its_compaction_copies() {
+    let scratch = directory();
+    let memory = Memory { write_buffer: 1 << 20, ..Memory::default() };
+    let engine = RocksEngine::open(scratch.path(), memory).unwrap();
+    (1..=2).for_each(|version| write_as_before(&engine, 0..1_280, version));
+    engine.compact(Column::State, &[], &[0xff]).unwrap();
+    let deleted = vec![1]..vec![3];
+    let needed_mib = |kept_mib: u64| {
+        engine.compaction_bytes(Column::State, &deleted, kept_mib << 20).unwrap() >> 20
+    };
+
+    assert_eq!(needed_mib(10), 2);
+    write_as_before(&engine, [0, 1_279], 3);
+    assert_eq!([needed_mib(10), needed_mib(6)], [7, 6]);
+    let _reader = engine.snapshot();
+    assert_eq!(needed_mib(6), 10);
+}
+
+#[test]
 fn a_paused_collection_reports_its_garbage_and_frees_it_only_on_a_disk_that_is_short_of_room() {
     let scratch = directory();
     let engine = with_known_garbage(scratch.path());

@@ -4,10 +4,11 @@ use crate::cluster::{readiness::await_readyz, slots::add_photos};
 use client::{ClientError, Deadlines, Record, Wallet};
 use jepsen::inject::disk::SmallDisk;
 use ops::cluster::Scratch;
-use std::time::Duration;
+use std::{fs, time::Duration};
 use tests::{ClusterPlan, GROUP, TestCluster, admin, is_healthy, push_record, text, until, voters};
 
-/// Free MiB below the reserve of 32, and below half of it.
+const RESERVE: i64 = 32;
+/// Free MiB below the reserve, and below half of it.
 const LOW: u32 = 28;
 const FULL: u32 = 14;
 const AMPLE: u32 = 200;
@@ -21,9 +22,17 @@ struct Site {
 
 impl Site {
     async fn start(machines: usize) -> Option<Site> {
+        Self::start_with(machines, 1, |plan| plan).await
+    }
+
+    async fn start_with(
+        machines: usize,
+        groups: u32,
+        adjust: impl FnOnce(ClusterPlan) -> ClusterPlan,
+    ) -> Option<Site> {
         let mounts = Scratch::new("holdfast-test").unwrap();
         let mut plan = ClusterPlan::in_dcs(&["dc1", "dc2", "dc3"].repeat(2)[..machines])
-            .setting("disk.reserve_mib", 32)
+            .setting("disk.reserve_mib", RESERVE)
             .setting("disk.reserve_percent", 90);
         let mut disks = Vec::new();
         for node in 0..machines {
@@ -33,10 +42,37 @@ impl Site {
             plan = plan.node_setting(node, "data_dir", text(&disk.path().join("data")));
             disks.push(disk);
         }
-        let mut cluster = plan.with_metrics().create();
-        cluster.form(&[0, 1, 2], 1).await;
+        let mut cluster = adjust(plan).with_metrics().create();
+        cluster.form(&[0, 1, 2], groups).await;
         cluster.await_newest_level().await;
         Some(Site { cluster, disks, _mounts: mounts })
+    }
+
+    /// Six groups with 30 MiB of photos, which their logs still have too. The third node gets this reserve.
+    async fn with_long_logs(reserve_mib: i64) -> Option<Site> {
+        let adjust = |plan: ClusterPlan| {
+            plan.setting("raft.log_mib", 100).node_setting(2, "disk.reserve_mib", reserve_mib)
+        };
+        let site = Site::start_with(6, 6, adjust).await?;
+        for _ in 0..40 {
+            let (mut phone, _) = site.cluster.create_wallet("phone").await;
+            add_photos(&mut phone, 3).await;
+        }
+        site.cluster.await_equal_state().await;
+        Some(site)
+    }
+
+    /// The size of the node's database files with this extension.
+    fn stored_mib(&self, node: usize, extension: &str) -> u64 {
+        let files = fs::read_dir(self.disks[node].path().join("data/db")).unwrap().flatten();
+        let files = files.filter(|file| file.path().extension() == Some(extension.as_ref()));
+        files.flat_map(|file| file.metadata()).map(|file| file.len()).sum::<u64>() >> 20
+    }
+
+    fn assert_no_write_has_failed(&mut self, node: usize) {
+        assert_eq!(self.cluster.exit_code(node), None, "{}", self.cluster.log(node));
+        let log = fs::read_to_string(self.disks[node].path().join("data/db/LOG")).unwrap();
+        assert_eq!(log.lines().find(|line| line.contains("No space left")), None);
     }
 
     /// Resizes disks, and waits until their nodes have noticed.
@@ -155,6 +191,38 @@ async fn added_nodes_take_the_votes_of_nodes_without_room() {
     };
     site.cluster.await_status(0, "the cluster has grown on the new nodes", has_moved).await;
     push_record(&mut phone, "ticket", "room again").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-faults"]
+async fn a_full_node_frees_the_space_of_its_deleted_replicas() {
+    let Some(mut site) = Site::with_long_logs(RESERVE).await else { return };
+
+    site.leave_free(&[2], 8).await;
+    for node in 3..6 {
+        site.cluster.join(node).await;
+    }
+
+    site.cluster.await_log(2, "above its reserve again").await;
+    site.assert_no_write_has_failed(2);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-faults"]
+async fn the_log_of_a_deleted_replica_stays_until_its_compaction_fits() {
+    // With this reserve, the node keeps half of its replicas.
+    let Some(mut site) = Site::with_long_logs(2).await else { return };
+    let [bodies, tables] = ["blob", "sst"].map(|kind| site.stored_mib(2, kind));
+
+    site.disks[2].leave_free(8).unwrap();
+    for node in 3..6 {
+        site.cluster.join(node).await;
+    }
+
+    until("bodies are freed", async || (site.stored_mib(2, "blob") < bodies).then_some(())).await;
+    site.leave_free(&[2], AMPLE).await;
+    until("the log is freed", async || (site.stored_mib(2, "sst") < tables).then_some(())).await;
+    site.assert_no_write_has_failed(2);
 }
 
 #[tokio::test(flavor = "multi_thread")]

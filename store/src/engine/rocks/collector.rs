@@ -9,6 +9,8 @@
 //! That estimate misses deletions, and the garbage from before a restart. So passes also *search* for garbage: after
 //! deletions, and while the disk is at its reserve, where no push causes a compaction. RocksDB's own trigger on
 //! deletions would rewrite all tables after each flush with a moved slot.
+//!
+//! A disk at its reserve may lack the space for any compaction. RocksDB's own compactions of the state then wait too.
 
 use std::time::{Duration, Instant};
 
@@ -16,7 +18,7 @@ use rocksdb::{BottommostLevelCompaction, CompactOptions, DB};
 
 use super::blobs::{self, Usage};
 use super::options::COMPACTION_BYTES;
-use super::{END, handle, tables};
+use super::{END, disk_fault, handle, tables};
 use crate::engine::{Collection, Column, Garbage, successor};
 use crate::fault::Fault;
 
@@ -51,6 +53,7 @@ pub(super) struct Collector {
     pass: Option<Pass>,
     next_search: Instant,
     deletions: Deletions,
+    are_compactions_paused: bool,
 }
 
 struct Pass {
@@ -65,7 +68,13 @@ impl Collector {
     pub(super) fn start(db: &DB) -> Result<Self, Fault> {
         blobs::enable(db, 0)?;
         let (next_search, deletions) = (Instant::now(), Deletions::default());
-        Ok(Self { live_bytes: u64::MAX, pass: None, next_search, deletions })
+        Ok(Self {
+            live_bytes: u64::MAX,
+            pass: None,
+            next_search,
+            deletions,
+            are_compactions_paused: false,
+        })
     }
 
     /// Takes one step, if a pass is running or due. The pass ends early if the disk fills up.
@@ -78,6 +87,7 @@ impl Collector {
         let is_short =
             push_room <= self.garbage(usage).possible_bytes || lacks_room(usage, push_room);
         let may_run = is_short || !is_paused;
+        self.pause_compactions(db, room == 0 && free_bytes < reserve_bytes)?;
         if room == 0 {
             self.pass = None;
         } else if self.pass.is_none() && may_run {
@@ -105,6 +115,16 @@ impl Collector {
             }
         }
         Ok(())
+    }
+
+    fn pause_compactions(&mut self, db: &DB, is_paused: bool) -> Result<(), Fault> {
+        if std::mem::replace(&mut self.are_compactions_paused, is_paused) == is_paused {
+            return Ok(());
+        }
+        // The option takes effect even if RocksDB fails to write its file of options.
+        let option = ("disable_auto_compactions", &*is_paused.to_string());
+        db.set_options_cf(handle(db, Column::State)?, &[option])
+            .map_err(|cause| disk_fault("configure", Column::State, cause))
     }
 
     fn garbage(&self, usage: Usage) -> Garbage {
