@@ -5,7 +5,7 @@
 //! | [`crate::node::health`] | nodes exchange their disk health once a second; one with a full, slow or stalled disk does not lead |
 //! | [`reserve`] | the disk reserve: below it a node takes no pushes |
 //! | [`log_budget`] | purges the logs above a total size |
-//! | [`garbage`] | frees the space of replaced bodies, replaced states and purged logs |
+//! | [`garbage`] | frees the space of replaced bodies, and of [`deleted_ranges`] |
 //! | [`applied_marks`] | notes how far each log is applied, for a start after a crash |
 //! | [`digests`] | replicas compare their states; one that differs is fenced |
 //! | [`scrub`] | a node rereads its own disk and compares it with the applied state |
@@ -19,6 +19,7 @@ use std::sync::Arc;
 use crate::node::Inner;
 
 mod applied_marks;
+mod deleted_ranges;
 pub(crate) mod digests;
 pub(crate) mod fencing;
 mod garbage;

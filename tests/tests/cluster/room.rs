@@ -4,7 +4,12 @@ use crate::cluster::{readiness::await_readyz, slots::add_photos};
 use client::{ClientError, Deadlines, Record, Wallet};
 use jepsen::inject::disk::SmallDisk;
 use ops::cluster::Scratch;
-use std::{fs, time::Duration};
+use std::{fs, path::Path, time::Duration};
+use store::engine::{
+    Collection,
+    rocks::{Memory, RocksEngine},
+};
+use store::{Batch, Column, Durability, Engine};
 use tests::{ClusterPlan, GROUP, TestCluster, admin, is_healthy, push_record, text, until, voters};
 
 const RESERVE: i64 = 32;
@@ -64,9 +69,12 @@ impl Site {
 
     /// The size of the node's database files with this extension.
     fn stored_mib(&self, node: usize, extension: &str) -> u64 {
-        let files = fs::read_dir(self.disks[node].path().join("data/db")).unwrap().flatten();
-        let files = files.filter(|file| file.path().extension() == Some(extension.as_ref()));
-        files.flat_map(|file| file.metadata()).map(|file| file.len()).sum::<u64>() >> 20
+        let directory = self.disks[node].path().join("data/db");
+        files(&directory, extension)
+            .flat_map(|file| file.metadata())
+            .map(|file| file.len())
+            .sum::<u64>()
+            >> 20
     }
 
     fn assert_no_write_has_failed(&mut self, node: usize) {
@@ -95,6 +103,11 @@ impl Site {
                 .await;
         }
     }
+}
+
+fn files(directory: &Path, extension: &str) -> impl Iterator<Item = fs::DirEntry> {
+    let files = fs::read_dir(directory).unwrap().flatten();
+    files.filter(move |file| file.path().extension() == Some(extension.as_ref()))
 }
 
 async fn assert_push_is_refused(device: &mut Wallet) {
@@ -223,6 +236,33 @@ async fn the_log_of_a_deleted_replica_stays_until_its_compaction_fits() {
     site.leave_free(&[2], AMPLE).await;
     until("the log is freed", async || (site.stored_mib(2, "sst") < tables).then_some(())).await;
     site.assert_no_write_has_failed(2);
+}
+
+#[test]
+#[ignore = "make test-faults"]
+fn a_start_on_a_nearly_full_disk_leaves_compactions_to_the_collector() {
+    let mounts = Scratch::new("holdfast-test").unwrap();
+    let Some(disk) = testkit::available(SmallDisk::mount(&mounts.path().join("0"), FULL)) else {
+        return;
+    };
+    let flush_a_body = |engine: &RocksEngine| {
+        let mut batch = Batch::new();
+        batch.put(Column::State, b"body", &[7; 4_096]);
+        engine.write(batch, Durability::Unlogged).unwrap();
+        engine.flush(Column::State).unwrap();
+    };
+    let full =
+        Collection { free_bytes: 0, reserve_bytes: 1, is_paused: false, stagger: 0, report: &drop };
+    let engine = RocksEngine::open(disk.path(), Memory::default()).unwrap();
+    engine.use_blob_files(full).unwrap();
+    flush_a_body(&engine);
+    drop(engine);
+
+    let engine = RocksEngine::open(disk.path(), Memory::default()).unwrap();
+    // RocksDB stops the writes at 36 tables in level 0, until its compaction has ended.
+    (0..40).for_each(|_| flush_a_body(&engine));
+
+    assert_eq!(files(disk.path(), "sst").count(), 41);
 }
 
 #[tokio::test(flavor = "multi_thread")]

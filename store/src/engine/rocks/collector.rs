@@ -53,7 +53,8 @@ pub(super) struct Collector {
     pass: Option<Pass>,
     next_search: Instant,
     deletions: Deletions,
-    are_compactions_paused: bool,
+    /// `None` until the first step has decided it.
+    are_compactions_paused: Option<bool>,
 }
 
 struct Pass {
@@ -73,7 +74,7 @@ impl Collector {
             pass: None,
             next_search,
             deletions,
-            are_compactions_paused: false,
+            are_compactions_paused: None,
         })
     }
 
@@ -118,7 +119,7 @@ impl Collector {
     }
 
     fn pause_compactions(&mut self, db: &DB, is_paused: bool) -> Result<(), Fault> {
-        if std::mem::replace(&mut self.are_compactions_paused, is_paused) == is_paused {
+        if self.are_compactions_paused.replace(is_paused) == Some(is_paused) {
             return Ok(());
         }
         // The option takes effect even if RocksDB fails to write its file of options.

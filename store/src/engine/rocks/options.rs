@@ -6,6 +6,7 @@ use rocksdb::{
     BlockBasedIndexType, BlockBasedOptions, Cache, ChecksumType, ColumnFamilyDescriptor,
     DBCompressionType, DBRecoveryMode, Options, ReadOptions, SliceTransform,
 };
+use rustix::fs::statvfs;
 use rustix::process::{Resource, getrlimit};
 
 use crate::engine::{Column, Direction};
@@ -44,7 +45,10 @@ pub(super) fn open(
     // An LRU cache of this size has shards of at most 1 MiB, in which the filters of files evict each other.
     let cache = Cache::new_hyper_clock_cache(memory.block_cache, 0);
     let columns = Column::ALL.map(|column| {
-        ColumnFamilyDescriptor::new(column.name(), of_column(column, memory, &cache))
+        let mut options = of_column(column, memory, &cache);
+        options
+            .set_disable_auto_compactions(column == Column::State && awaits_collector(directory));
+        ColumnFamilyDescriptor::new(column.name(), options)
     });
     // Space that one file has allocated ahead is missing for the others on a disk that is nearly full.
     let mut database = of_database(memory).get_options_from_string("allow_fallocate=false")?;
@@ -90,11 +94,19 @@ pub(super) fn of_damaged_column(column: Column, memory: Memory) -> Options {
 /// such a database, although its process may have ended while creating it. Lost log files are detected by the
 /// database's manifest and by the durable watermarks of the `raft` crate.
 fn lost_its_log(directory: &Path) -> bool {
+    directory.join("CURRENT").is_file() && !has_file(directory, "log")
+}
+
+/// Whether an overdue compaction could fill the disk at the start. The collector of the blob files then decides whether
+/// compactions run.
+fn awaits_collector(directory: &Path) -> bool {
+    let free_bytes = statvfs(directory).map(|disk| disk.f_bavail.saturating_mul(disk.f_frsize));
+    free_bytes.is_ok_and(|bytes| bytes < COMPACTION_BYTES) && has_file(directory, "blob")
+}
+
+fn has_file(directory: &Path, extension: &str) -> bool {
     let mut files = std::fs::read_dir(directory).into_iter().flatten().flatten();
-    let is_log = |file: std::fs::DirEntry| {
-        Path::new(&file.file_name()).extension().is_some_and(|end| end == "log")
-    };
-    directory.join("CURRENT").is_file() && !files.any(is_log)
+    files.any(|file| file.path().extension().is_some_and(|end| end == extension))
 }
 
 /// Options to read one key: the checksum of every block is verified.
