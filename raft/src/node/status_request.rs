@@ -163,9 +163,11 @@ impl Node {
         GroupStatus::of(group.id, leader, applied, membership, view)
     }
 
-    /// The status of a group that other nodes serve. Without a leader, it shows the planned replicas.
+    /// The status of a group that other nodes serve. Without a leader, it shows the replicas that this node's own
+    /// replica knows, or else the planned ones.
     async fn remote_status(&self, id: GroupId) -> GroupStatus {
-        let applied = self.inner.groups.get(id).and_then(|held| held.state.applied_index());
+        let held = self.inner.groups.get(id);
+        let applied = held.as_ref().and_then(|held| held.state.applied_index());
         if let Some((leader, summary)) = self.inner.groups.remote.ask(id).await {
             return GroupStatus::of(
                 id,
@@ -174,6 +176,10 @@ impl Node {
                 summary.membership.membership(),
                 summary.view,
             );
+        }
+        let known = held.map(|held| held.report().now().membership_config.clone());
+        if let Some(known) = known.filter(|known| known.log_id().is_some()) {
+            return GroupStatus::of(id, None, applied, known.membership(), GroupView::default());
         }
         let metadata = self.inner.env.cluster.metadata.borrow().clone();
         let voters = metadata.placements.get(&id).into_iter().flat_map(|placed| &placed.voters);

@@ -192,7 +192,7 @@ fn groups_text(groups: &[Group]) -> String {
             group.id,
             group.term,
             if is_led { group.committed.to_string() } else { "?".into() },
-            group.applied,
+            if group.applied > 0 { group.applied.to_string() } else { "-".into() },
             if !is_led {
                 "?"
             } else if group.zero_loss {
