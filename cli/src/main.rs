@@ -24,7 +24,7 @@ use std::{process::ExitCode, time::Duration};
 const BLOCKING_WORK: Duration = Duration::from_secs(2);
 
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 /// Stores digital-identity wallets, encrypted on the device and replicated across data centres.
 ///
