@@ -53,12 +53,21 @@ impl Site {
         Some(Site { cluster, disks, _mounts: mounts })
     }
 
-    /// Six groups with 30 MiB of photos, which their logs still have too. The third node gets this reserve.
+    /// Five nodes with 30 MiB of photos, which their logs still have too. The third node gets this reserve. Replicas
+    /// move once the sixth joins.
     async fn with_long_logs(reserve_mib: i64) -> Option<Site> {
         let adjust = |plan: ClusterPlan| {
-            plan.setting("raft.log_mib", 100).node_setting(2, "disk.reserve_mib", reserve_mib)
+            // Six unoptimised nodes that copy their data share few cores.
+            plan.setting("raft.heartbeat_ms", 200)
+                .setting("raft.election_min_ms", 1000)
+                .setting("raft.election_max_ms", 1300)
+                .setting("raft.log_mib", 100)
+                .node_setting(2, "disk.reserve_mib", reserve_mib)
         };
-        let site = Site::start_with(6, 6, adjust).await?;
+        let mut site = Site::start_with(6, 6, adjust).await?;
+        for node in 3..5 {
+            site.cluster.join(node).await;
+        }
         for _ in 0..40 {
             let (mut phone, _) = site.cluster.create_wallet("phone").await;
             add_photos(&mut phone, 3).await;
@@ -212,9 +221,7 @@ async fn a_full_node_frees_the_space_of_its_deleted_replicas() {
     let Some(mut site) = Site::with_long_logs(RESERVE).await else { return };
 
     site.leave_free(&[2], 8).await;
-    for node in 3..6 {
-        site.cluster.join(node).await;
-    }
+    site.cluster.join(5).await;
 
     site.cluster.await_log(2, "above its reserve again").await;
     site.assert_no_write_has_failed(2);
@@ -228,9 +235,7 @@ async fn the_log_of_a_deleted_replica_stays_until_its_compaction_fits() {
     let [bodies, tables] = ["blob", "sst"].map(|kind| site.stored_mib(2, kind));
 
     site.disks[2].leave_free(8).unwrap();
-    for node in 3..6 {
-        site.cluster.join(node).await;
-    }
+    site.cluster.join(5).await;
 
     until("bodies are freed", async || (site.stored_mib(2, "blob") < bodies).then_some(())).await;
     site.leave_free(&[2], AMPLE).await;
