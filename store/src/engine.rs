@@ -59,6 +59,8 @@ pub type Visit<'a> = dyn FnMut(&[u8], &[u8]) -> ControlFlow<()> + 'a;
 /// The inputs of one step of the garbage collection.
 #[derive(Clone, Copy)]
 pub struct Collection<'a> {
+    /// Whether the cluster's format allows blob files.
+    pub uses_blob_files: bool,
     pub free_bytes: u64,
     /// The free bytes at which pushes stop.
     pub reserve_bytes: u64,
@@ -158,9 +160,9 @@ pub trait Engine: EngineView {
         0
     }
 
-    /// Stores large values of `State` in blob files from now on. Call it at least once a second: it also collects
-    /// their garbage, in steps that can take seconds.
-    fn use_blob_files(&self, _collection: Collection<'_>) -> Result<(), Fault> {
+    /// Takes a step of the garbage collection, which can last seconds. Call it at least once a second. It also turns
+    /// blob files on, and decides whether the disk has space for compactions of `State`.
+    fn collect_garbage(&self, _collection: Collection<'_>) -> Result<(), Fault> {
         Ok(())
     }
 

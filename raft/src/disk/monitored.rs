@@ -114,8 +114,8 @@ impl<E: Engine + ?Sized> Engine for MonitoredEngine<E> {
     }
 
     /// A failure loses nothing.
-    fn use_blob_files(&self, collection: store::engine::Collection<'_>) -> Result<(), Fault> {
-        self.inner.use_blob_files(collection)
+    fn collect_garbage(&self, collection: store::engine::Collection<'_>) -> Result<(), Fault> {
+        self.inner.collect_garbage(collection)
     }
 
     fn scrub(&self, below: u64, go_on: &mut dyn FnMut() -> bool) -> Result<u64, Fault> {

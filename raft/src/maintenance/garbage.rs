@@ -46,11 +46,11 @@ async fn collect(node: Arc<Inner>) {
 }
 
 async fn collect_blobs(node: Arc<Inner>) {
-    let uses_blob_files = node.env.cluster.level() >= VOLUME_LEVEL;
     let collect = move || {
         let space = node.env.disks.own();
         // A pass may use the reserve, because it frees more than it takes.
-        node.env.engine.use_blob_files(Collection {
+        node.env.engine.collect_garbage(Collection {
+            uses_blob_files: node.env.cluster.level() >= VOLUME_LEVEL,
             free_bytes: space.free,
             reserve_bytes: space.reserve,
             is_paused: node.env.is_paused(),
@@ -58,7 +58,7 @@ async fn collect_blobs(node: Arc<Inner>) {
             report: &|garbage| report(&node.env.metrics, garbage),
         })
     };
-    if uses_blob_files && let Ok(Err(fault)) = run_blocking(true, collect).await {
+    if let Ok(Err(fault)) = run_blocking(true, collect).await {
         tracing::warn!(
             error = with_causes(&fault),
             "the garbage in blob files could not be collected"

@@ -57,8 +57,7 @@ pub struct RocksEngine {
     db: Arc<Database>,
     gaps: Gaps,
     group_rows: GroupRows,
-    /// `None` while it writes no blob files.
-    collector: Mutex<Option<Collector>>,
+    collector: Mutex<Collector>,
 }
 
 /// The lock is dropped after the database has closed.
@@ -96,7 +95,7 @@ impl RocksEngine {
             db: Arc::new(Database { db, _lock }),
             gaps: Gaps::default(),
             group_rows: GroupRows::default(),
-            collector: Mutex::default(),
+            collector: Mutex::new(Collector::new()),
         }
     }
 
@@ -189,11 +188,8 @@ impl Engine for RocksEngine {
         handle(&self.db, Column::State).ok().and_then(read).unwrap_or(0)
     }
 
-    fn use_blob_files(&self, collection: Collection<'_>) -> Result<(), Fault> {
-        match &mut *self.collector.lock().unwrap_or_else(PoisonError::into_inner) {
-            Some(collector) => collector.step(&self.db, collection),
-            none => none.insert(Collector::start(&self.db)?).step(&self.db, collection),
-        }
+    fn collect_garbage(&self, collection: Collection<'_>) -> Result<(), Fault> {
+        self.collector.lock().unwrap_or_else(PoisonError::into_inner).step(&self.db, collection)
     }
 
     fn scrub(&self, below: u64, go_on: &mut dyn FnMut() -> bool) -> Result<u64, Fault> {

@@ -18,11 +18,18 @@ use crate::support::replica::{GROUP, Replica, SMALL, directory};
 const BODY_BYTES: usize = 8 << 10;
 
 pub(crate) fn disk(free_bytes: u64, reserve_bytes: u64) -> Collection<'static> {
-    Collection { free_bytes, reserve_bytes, is_paused: false, stagger: 0, report: &drop }
+    Collection {
+        uses_blob_files: true,
+        free_bytes,
+        reserve_bytes,
+        is_paused: false,
+        stagger: 0,
+        report: &drop,
+    }
 }
 
 pub(crate) fn write(engine: &RocksEngine, keys: impl IntoIterator<Item = u16>, version: u8) {
-    engine.use_blob_files(disk(u64::MAX, 0)).unwrap();
+    engine.collect_garbage(disk(u64::MAX, 0)).unwrap();
     write_as_before(engine, keys, version);
 }
 
@@ -91,7 +98,8 @@ fn steady_overwrites_keep_the_disk_below_one_and_a_half_times_the_data() {
         write(&engine, keys.by_ref().take(40), 1);
 
         let bodies = || bodies_on_disk(scratch.path());
-        let has_collected = || engine.use_blob_files(disk(u64::MAX, 0)).is_ok() && bodies() < 9_000;
+        let has_collected =
+            || engine.collect_garbage(disk(u64::MAX, 0)).is_ok() && bodies() < 9_000;
         block_until(has_collected, || format!("{} bodies are on disk", bodies()));
     }
 
@@ -106,11 +114,11 @@ fn garbage_goes_before_a_compaction_has_found_it_and_growth_copies_no_body() {
     write(&engine, 0..1_000, 1);
     let first = blob_files(scratch.path()).remove(0);
     write(&engine, 1_000..2_000, 2);
-    engine.use_blob_files(disk(u64::MAX, 0)).unwrap();
+    engine.collect_garbage(disk(u64::MAX, 0)).unwrap();
     assert!(first.exists());
 
     write(&engine, 0..1_000, 2);
-    engine.use_blob_files(disk(u64::MAX, 0)).unwrap();
+    engine.collect_garbage(disk(u64::MAX, 0)).unwrap();
 
     block_until(|| !first.exists(), || "the replaced bodies stay".to_owned());
     assert!(lost(&engine, 2_000, 2).is_empty());
@@ -137,7 +145,7 @@ fn files_that_wait_for_their_deletion_do_not_widen_a_pass() {
     fs::write(scratch.path().join("000001.blob"), []).unwrap();
     fs::write(scratch.path().join("000002.blob"), []).unwrap();
 
-    engine.use_blob_files(disk(u64::MAX, 0)).unwrap();
+    engine.collect_garbage(disk(u64::MAX, 0)).unwrap();
 
     block_until(|| !before[0].exists(), || "the garbage stays".to_owned());
     drop(engine);
@@ -147,7 +155,7 @@ fn files_that_wait_for_their_deletion_do_not_widen_a_pass() {
 #[test]
 fn the_size_of_a_group_with_many_wallets_counts_their_bodies() {
     let (mut replica, phone) = (Replica::on_disk(GROUP), device("phone"));
-    replica.engine.use_blob_files(disk(u64::MAX, 0)).unwrap();
+    replica.engine.collect_garbage(disk(u64::MAX, 0)).unwrap();
     replica.apply(&admin::bootstrap(Policy::default()));
     for number in 0..700 {
         let write = Edit::Write(record("scan"), vec![0; 16_000]);
@@ -168,11 +176,11 @@ fn the_collection_waits_while_the_disk_lacks_room_for_it() {
     let before = blob_files(scratch.path());
 
     for free_bytes in [0, 1 << 20] {
-        engine.use_blob_files(disk(free_bytes, 0)).unwrap();
+        engine.collect_garbage(disk(free_bytes, 0)).unwrap();
         assert_eq!(blob_files(scratch.path()), before);
     }
 
-    engine.use_blob_files(disk(64 << 20, 0)).unwrap();
+    engine.collect_garbage(disk(64 << 20, 0)).unwrap();
     block_until(|| !before[0].exists(), || "the garbage stays".to_owned());
 }
 
@@ -180,13 +188,13 @@ fn the_collection_waits_while_the_disk_lacks_room_for_it() {
 fn automatic_compactions_wait_while_a_full_disk_lacks_room_for_them() {
     let scratch = directory();
     let engine = RocksEngine::open(scratch.path(), Memory::default()).unwrap();
-    engine.use_blob_files(disk(0, 1 << 20)).unwrap();
+    engine.collect_garbage(disk(0, 1 << 20)).unwrap();
 
     // RocksDB stops the writes at 36 tables in level 0, until its compaction has ended.
     (0..40).for_each(|version| write_as_before(&engine, 0..2, version));
 
     assert_eq!(blob_files(scratch.path()).len(), 40);
-    engine.use_blob_files(disk(u64::MAX, 1 << 20)).unwrap();
+    engine.collect_garbage(disk(u64::MAX, 1 << 20)).unwrap();
     block_until(|| blob_files(scratch.path()).len() == 1, || "no compaction runs".to_owned());
 }
 
@@ -219,7 +227,7 @@ fn a_paused_collection_reports_its_garbage_and_frees_it_only_on_a_disk_that_is_s
             reports.borrow_mut().push((garbage.known_bytes >> 20, garbage.is_pass_running));
         };
         let disk = disk((64 << 20) + room_bytes, 64 << 20);
-        engine.use_blob_files(Collection { is_paused: true, report, ..disk }).unwrap();
+        engine.collect_garbage(Collection { is_paused: true, report, ..disk }).unwrap();
         reports.take()
     };
 
@@ -254,7 +262,7 @@ fn a_disk_at_its_reserve_is_freed_of_garbage_that_is_a_tenth_of_the_data() {
 
         let bodies = || bodies_on_disk(scratch.path());
         let expected = bodies() - 100;
-        let collect = || engine.use_blob_files(disk(RESERVE_BYTES, RESERVE_BYTES)).is_ok();
+        let collect = || engine.collect_garbage(disk(RESERVE_BYTES, RESERVE_BYTES)).is_ok();
         block_until(|| collect() && bodies() < expected, || format!("{garbage}: {}", bodies()));
 
         assert!(lost(&engine, 6_300, 1).is_empty());
@@ -272,7 +280,7 @@ fn deleted_bodies_leave_an_idle_disk_also_behind_files_without_garbage() {
     engine.flush(Column::State).unwrap();
 
     let bodies = || bodies_on_disk(scratch.path());
-    let has_collected = || engine.use_blob_files(disk(u64::MAX, 0)).is_ok() && bodies() < 1_550;
+    let has_collected = || engine.collect_garbage(disk(u64::MAX, 0)).is_ok() && bodies() < 1_550;
     block_until(has_collected, || format!("{} bodies are on disk", bodies()));
     assert!(lost(&engine, 1_000, 1).is_empty());
 }
@@ -370,7 +378,7 @@ fn damage_that_the_collection_meets_is_salvaged_as_that_of_the_state() {
         engine.write(batch, Durability::Buffered)
     };
 
-    engine.use_blob_files(disk(u64::MAX, 0)).unwrap();
+    engine.collect_garbage(disk(u64::MAX, 0)).unwrap();
     block_until(|| append().is_err(), || "the damage was not met".to_owned());
 
     let fault = append().unwrap_err();
@@ -378,7 +386,7 @@ fn damage_that_the_collection_meets_is_salvaged_as_that_of_the_state() {
     drop(engine);
     drop(Salvage::open(&old, SMALL, &with_causes(&fault)).unwrap().copy_to(&new).unwrap());
     let engine = RocksEngine::open(&new, SMALL).unwrap();
-    engine.use_blob_files(disk(u64::MAX, 0)).unwrap();
+    engine.collect_garbage(disk(u64::MAX, 0)).unwrap();
     block_until(|| !new.join(damaged.file_name().unwrap()).exists(), || "it stays".to_owned());
     assert_eq!(lost(&engine, 1_500, 1), [1]);
 }

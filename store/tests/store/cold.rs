@@ -23,7 +23,7 @@ fn key(row: u16) -> Vec<u8> {
 
 /// Tables with several partitions, in which newer versions and deletions hide older ones.
 fn fill(engine: &RocksEngine) -> BTreeMap<Vec<u8>, Vec<u8>> {
-    engine.use_blob_files(disk(u64::MAX, 0)).unwrap();
+    engine.collect_garbage(disk(u64::MAX, 0)).unwrap();
     let mut model = BTreeMap::new();
     for (version, step) in [(1, 1), (2, 3), (3, 5)] {
         let mut batch = Batch::new();

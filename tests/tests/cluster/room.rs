@@ -243,31 +243,37 @@ async fn the_log_of_a_deleted_replica_stays_until_its_compaction_fits() {
     site.assert_no_write_has_failed(2);
 }
 
-#[test]
+#[tokio::test]
 #[ignore = "make test-faults"]
-fn a_start_on_a_nearly_full_disk_leaves_compactions_to_the_collector() {
+async fn a_start_on_a_nearly_full_disk_leaves_compactions_to_the_collector() {
     let mounts = Scratch::new("holdfast-test").unwrap();
     let Some(disk) = testkit::available(SmallDisk::mount(&mounts.path().join("0"), FULL)) else {
         return;
     };
-    let flush_a_body = |engine: &RocksEngine| {
+    let engine = RocksEngine::open(disk.path(), Memory::default()).unwrap();
+    let tables = || files(disk.path(), "sst").count();
+
+    // With compactions, the twentieth flush would wait for one.
+    for _ in 0..40 {
         let mut batch = Batch::new();
-        batch.put(Column::State, b"body", &[7; 4_096]);
+        // RocksDB would only move tables with a single key.
+        batch.put(Column::State, b"first", b"value");
+        batch.put(Column::State, b"last", b"value");
         engine.write(batch, Durability::Unlogged).unwrap();
         engine.flush(Column::State).unwrap();
+    }
+    assert_eq!(tables(), 40);
+
+    let enlarged = Collection {
+        uses_blob_files: false,
+        free_bytes: u64::MAX,
+        reserve_bytes: 0,
+        is_paused: false,
+        stagger: 0,
+        report: &drop,
     };
-    let full =
-        Collection { free_bytes: 0, reserve_bytes: 1, is_paused: false, stagger: 0, report: &drop };
-    let engine = RocksEngine::open(disk.path(), Memory::default()).unwrap();
-    engine.use_blob_files(full).unwrap();
-    flush_a_body(&engine);
-    drop(engine);
-
-    let engine = RocksEngine::open(disk.path(), Memory::default()).unwrap();
-    // RocksDB stops the writes at 36 tables in level 0, until its compaction has ended.
-    (0..40).for_each(|_| flush_a_body(&engine));
-
-    assert_eq!(files(disk.path(), "sst").count(), 41);
+    engine.collect_garbage(enlarged).unwrap();
+    until("the tables are compacted", async || (tables() == 1).then_some(())).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -55,6 +55,7 @@ pub(super) struct Collector {
     deletions: Deletions,
     /// `None` until the first step has decided it.
     are_compactions_paused: Option<bool>,
+    are_blob_files_on: bool,
 }
 
 struct Pass {
@@ -65,30 +66,36 @@ struct Pass {
 }
 
 impl Collector {
-    /// Turns blob files on.
-    pub(super) fn start(db: &DB) -> Result<Self, Fault> {
-        blobs::enable(db, 0)?;
-        let (next_search, deletions) = (Instant::now(), Deletions::default());
-        Ok(Self {
+    pub(super) fn new() -> Self {
+        Self {
             live_bytes: u64::MAX,
             pass: None,
-            next_search,
-            deletions,
+            next_search: Instant::now(),
+            deletions: Deletions::default(),
             are_compactions_paused: None,
-        })
+            are_blob_files_on: false,
+        }
     }
 
     /// Takes one step, if a pass is running or due. The pass ends early if the disk fills up.
     pub(super) fn step(&mut self, db: &DB, collection: Collection<'_>) -> Result<(), Fault> {
-        let Collection { free_bytes, reserve_bytes, is_paused, stagger, report } = collection;
+        let Collection { uses_blob_files, free_bytes, reserve_bytes, is_paused, stagger, report } =
+            collection;
+        if uses_blob_files && !self.are_blob_files_on {
+            blobs::enable(db, 0)?;
+            self.are_blob_files_on = true;
+        }
         let usage = Usage::of(db)?;
         self.live_bytes = self.live_bytes.min(usage.live_blob_bytes());
         let (step_bytes, room) = divide_disk(free_bytes, usage.table_bytes);
+        self.pause_compactions(db, room == 0 && free_bytes < reserve_bytes)?;
+        if !uses_blob_files {
+            return Ok(());
+        }
         let push_room = free_bytes.saturating_sub(reserve_bytes);
         let is_short =
             push_room <= self.garbage(usage).possible_bytes || lacks_room(usage, push_room);
         let may_run = is_short || !is_paused;
-        self.pause_compactions(db, room == 0 && free_bytes < reserve_bytes)?;
         if room == 0 {
             self.pass = None;
         } else if self.pass.is_none() && may_run {

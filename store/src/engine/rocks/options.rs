@@ -94,19 +94,16 @@ pub(super) fn of_damaged_column(column: Column, memory: Memory) -> Options {
 /// such a database, although its process may have ended while creating it. Lost log files are detected by the
 /// database's manifest and by the durable watermarks of the `raft` crate.
 fn lost_its_log(directory: &Path) -> bool {
-    directory.join("CURRENT").is_file() && !has_file(directory, "log")
+    let mut files = std::fs::read_dir(directory).into_iter().flatten().flatten();
+    let has_log = files.any(|file| file.path().extension().is_some_and(|end| end == "log"));
+    directory.join("CURRENT").is_file() && !has_log
 }
 
-/// Whether an overdue compaction could fill the disk at the start. The collector of the blob files then decides whether
-/// compactions run.
+/// Whether an overdue compaction could fill the disk at the start. The collector then decides whether compactions
+/// run.
 fn awaits_collector(directory: &Path) -> bool {
     let free_bytes = statvfs(directory).map(|disk| disk.f_bavail.saturating_mul(disk.f_frsize));
-    free_bytes.is_ok_and(|bytes| bytes < COMPACTION_BYTES) && has_file(directory, "blob")
-}
-
-fn has_file(directory: &Path, extension: &str) -> bool {
-    let mut files = std::fs::read_dir(directory).into_iter().flatten().flatten();
-    files.any(|file| file.path().extension().is_some_and(|end| end == extension))
+    free_bytes.is_ok_and(|bytes| bytes < COMPACTION_BYTES)
 }
 
 /// Options to read one key: the checksum of every block is verified.
