@@ -190,7 +190,7 @@ fn groups_text(groups: &[Group]) -> String {
         text += &format!(
             "\n{:>5} {leader:<12} {:>5} {:>10} {:>10} {:<9} {:<16} {}",
             group.id,
-            group.term,
+            if group.term > 0 { group.term.to_string() } else { "?".into() },
             if is_led { group.committed.to_string() } else { "?".into() },
             if group.applied > 0 { group.applied.to_string() } else { "-".into() },
             if !is_led {
@@ -213,7 +213,9 @@ fn replicas_text(group: &Group) -> String {
         let learner = if replica.kind == "voter" { "" } else { " learner" };
         format!("{}{learner} ({}, {lag})", replica.name, replica.dc)
     });
-    each.collect::<Vec<_>>().join("  ")
+    // Without a leader or a replica of its own, a node knows only the plan.
+    let source = if group.leader.is_empty() && group.applied == 0 { "planned: " } else { "" };
+    format!("{source}{}", each.collect::<Vec<_>>().join("  "))
 }
 
 fn backup_text(note: Option<&BackupNote>) -> String {
@@ -266,4 +268,15 @@ fn groups_json(groups: &[Group]) -> Vec<Value> {
         })
     };
     groups.iter().map(group).collect()
+}
+
+#[test]
+fn a_group_without_a_leader_shows_only_what_the_node_knows() {
+    let row = |applied| {
+        let text = groups_text(&[Group { id: 5, applied, ..Group::default() }]);
+        Vec::from_iter(text.lines().skip(1).flat_map(str::split_whitespace)).join(" ")
+    };
+
+    assert_eq!(row(0), "5 none ? ? - ? planned:");
+    assert_eq!(row(104), "5 none ? ? 104 ?");
 }
