@@ -46,7 +46,8 @@ fn a_scrub_reads_many_bodies_at_once_and_continues_where_it_stopped() {
         }
     });
 
-    assert!((60..200).contains(&reads), "{reads} reads");
+    // Each of these steps reads one file, and the headers of two.
+    assert!((180..250).contains(&reads), "{reads} reads");
 }
 
 #[test]
@@ -85,12 +86,13 @@ fn damage_that_a_collection_meets_is_searched_only_up_to_its_file() {
 
 #[test]
 fn a_damaged_header_or_footer_costs_only_reads_of_that_blob_file() {
-    for is_header in [true, false] {
+    // The magic number, the column in the first file that a scrub reads, and the footer.
+    for (index, offset) in [(7_u16, Some(0)), (59, Some(8)), (7, None)] {
         let scratch = directory();
         let old = scratch.path().join("db");
         let engine = filled(&old);
-        let file = &blob_files(&old)[7];
-        let at = if is_header { 0 } else { file.metadata().unwrap().len() as usize - 1 };
+        let file = &blob_files(&old)[usize::from(index)];
+        let at = offset.unwrap_or(file.metadata().unwrap().len() as usize - 1);
         testkit::damage(file, |bytes| bytes[at] ^= 1).unwrap();
         let found = with_causes(&scrub(&engine).unwrap_err());
 
@@ -98,7 +100,7 @@ fn a_damaged_header_or_footer_costs_only_reads_of_that_blob_file() {
 
         let bytes = counted("rchar", || drop(Salvage::open(&old, SMALL, &found).unwrap()));
         assert!(bytes < 10 << 20, "{bytes}");
-        assert_eq!(lost(&new, ROWS, 1), Vec::from_iter((7..ROWS).step_by(60)));
+        assert_eq!(lost(&new, ROWS, 1), Vec::from_iter((index..ROWS).step_by(60)));
         let reads = counted("syscr", || scrub(&new).unwrap());
         assert!(reads < 1_000, "{reads} reads");
     }

@@ -7,12 +7,17 @@
 //!
 //! A damaged record may be garbage. So this module only names the keys that RocksDB should try to read.
 
-use std::io;
+use std::collections::BTreeSet;
+use std::fs::File;
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
+use rocksdb::DB;
+
 use super::direct_file::{DirectFile, number};
-use super::{END, all_keys};
+use super::{END, all_keys, blobs};
 use crate::engine::{KeyRanges, successor};
+use crate::fault::Fault;
 
 const HEADER_BYTES: u64 = 30;
 const RECORD_HEADER_BYTES: u64 = 32;
@@ -25,16 +30,25 @@ pub(super) fn path(directory: &Path, number: u64) -> PathBuf {
 }
 
 /// Checks the blob files of one database.
-#[derive(Default)]
 pub(super) struct BlobChecker {
-    /// The id of the column in the last file. Headers have no checksum, but are all equal.
+    /// The id of the column, if two files agree on it. Headers have no checksum, but are all equal.
     column: Option<u64>,
 }
 
 impl BlobChecker {
+    pub(super) fn new(db: &DB) -> Result<Self, Fault> {
+        let mut columns = blobs::files(db)?.into_iter().filter_map(|(file, _)| {
+            let mut header = [0; HEADER_BYTES as usize];
+            File::open(path(db.path(), file)).ok()?.read_exact(&mut header).ok()?;
+            column_of(&header)
+        });
+        let mut seen = BTreeSet::new();
+        Ok(BlobChecker { column: columns.find(|column| !seen.insert(*column)) })
+    }
+
     /// The ranges with all keys whose values in this file may be unreadable.
     pub(super) fn suspect_keys(
-        &mut self,
+        &self,
         file: &mut DirectFile<'_>,
         record_bytes: u64,
     ) -> io::Result<KeyRanges> {
@@ -42,7 +56,8 @@ impl BlobChecker {
         if file.length != end + FOOTER_BYTES {
             return Ok(all_keys());
         }
-        let has_header = self.is_header(file.read(0, HEADER_BYTES)?);
+        let has_header =
+            self.column.is_some() && self.column == column_of(file.read(0, HEADER_BYTES)?);
         let (mut offset, mut suspect, mut intact) = (HEADER_BYTES, Vec::new(), Vec::new());
         let (mut last_key, mut is_after_damage) = (Vec::new(), false);
         while offset < end {
@@ -68,13 +83,11 @@ impl BlobChecker {
         }
         Ok(suspect.into_iter().collect())
     }
+}
 
-    fn is_header(&mut self, header: &[u8]) -> bool {
-        let column = number(header, 8..12);
-        header.starts_with(&HEADER_START)
-            && header.ends_with(&[0; 18])
-            && self.column.replace(column).is_none_or(|other| other == column)
-    }
+/// The id of the column, unless the rest of the header is damaged.
+fn column_of(header: &[u8]) -> Option<u64> {
+    (header.starts_with(&HEADER_START) && header.ends_with(&[0; 18])).then(|| number(header, 8..12))
 }
 
 /// The key and the length of the intact record at this offset, if there is one.

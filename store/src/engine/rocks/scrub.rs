@@ -37,12 +37,12 @@ struct ListedFile {
 
 /// See [`crate::Engine::scrub`].
 pub(super) fn step(db: &DB, mut below: u64, go_on: &mut dyn FnMut() -> bool) -> Result<u64, Fault> {
-    let (mut bytes, mut blobs) = (0, BlobChecker::default());
+    let (mut bytes, blobs) = (0, BlobChecker::new(db)?);
     for (number, file) in list(db)?.range(..below).rev() {
         if bytes >= STEP_BYTES || !go_on() {
             return Ok(below);
         }
-        let suspect = match file.suspect_keys(&mut blobs, &mut || _ = go_on()) {
+        let suspect = match file.suspect_keys(&blobs, &mut || _ = go_on()) {
             // A compaction has replaced it.
             Err(_) if !list(db)?.contains_key(number) => continue,
             Err(error) => file.judge(error)?,
@@ -77,7 +77,7 @@ fn list(db: &DB) -> Result<BTreeMap<u64, ListedFile>, Fault> {
 impl ListedFile {
     fn suspect_keys(
         &self,
-        blobs: &mut BlobChecker,
+        blobs: &BlobChecker,
         pause: &mut dyn FnMut(),
     ) -> Result<KeyRanges, TableError> {
         let mut file = DirectFile::open(&self.path, pause)?;
