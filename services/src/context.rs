@@ -40,8 +40,8 @@ pub struct Context {
     /// The metrics of requests and services.
     pub metrics: Metrics,
     /// Limits CPU-bound work to the number of processors.
-    processors: Semaphore,
-    readers: Semaphore,
+    processors: Arc<Semaphore>,
+    readers: Arc<Semaphore>,
     awaits_restore: AtomicBool,
 }
 
@@ -67,8 +67,8 @@ impl Context {
             trust_domain,
             clock,
             metrics,
-            processors,
-            readers: Semaphore::new(READERS),
+            processors: Arc::new(processors),
+            readers: Arc::new(Semaphore::new(READERS)),
             awaits_restore: awaits_restore.into(),
         }
     }
@@ -244,12 +244,16 @@ impl Context {
 }
 
 async fn run_on_pool<T: Send + 'static>(
-    limit: &Semaphore,
+    limit: &Arc<Semaphore>,
     work: impl FnOnce() -> Result<T> + Send + 'static,
 ) -> Result<T> {
-    let _permit = limit.acquire().await;
-    let result = tokio::task::spawn_blocking(work).await;
-    result.unwrap_or_else(|error| Err(ServiceError::broken("blocking work", &error)))
+    let permit = limit.clone().acquire_owned().await;
+    let thread = tokio::task::spawn_blocking(move || {
+        // The work goes on if its caller gives up.
+        let _permit = permit;
+        work()
+    });
+    thread.await.unwrap_or_else(|error| Err(ServiceError::broken("blocking work", &error)))
 }
 
 /// Checks that a state may answer for a wallet. Nodes learn of a slot's move later than its groups.
@@ -259,4 +263,15 @@ pub(crate) fn check_owner(reader: &Reader, wallet: &WalletId) -> Result<()> {
 
 fn reject_if_restoring(reader: Reader) -> Result<Reader> {
     if reader.restoring()? { Err(ServiceError::Restoring) } else { Ok(reader) }
+}
+
+#[tokio::test]
+async fn abandoned_work_counts_against_its_limit_until_it_ends() {
+    let (limit, (release, held)) = (Arc::new(Semaphore::new(1)), std::sync::mpsc::channel());
+
+    futures::FutureExt::now_or_never(run_on_pool(&limit, move || Ok(held.recv())));
+
+    assert_eq!(limit.available_permits(), 0);
+    release.send(()).unwrap();
+    assert!(limit.acquire().await.is_ok());
 }
