@@ -9,7 +9,7 @@
 //! ends the node.
 
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures::{Stream, StreamExt};
@@ -37,7 +37,7 @@ pub(crate) mod snapshot;
 
 use apply_threads::ApplyThread;
 use group_state::GroupState;
-use snapshot::{Snapshot, SnapshotBuilder, SnapshotData};
+use snapshot::{PinnedState, Snapshot, SnapshotBuilder, SnapshotData};
 
 /// openraft's handle on one group.
 pub(crate) type Raft = openraft::Raft<TypeConfig, StateMachine>;
@@ -58,6 +58,8 @@ pub(crate) struct StateMachine {
     digest_entries: u64,
     /// When the first delayed snapshot became due.
     delayed_since: Option<Instant>,
+    /// The view that is being sent, as long as the log has all entries after it.
+    pinned: Weak<PinnedState>,
 }
 
 /// A batch of entries to apply.
@@ -134,6 +136,7 @@ impl StateMachine {
             last_run: None,
             digest_entries,
             delayed_since: None,
+            pinned: Weak::new(),
         }
     }
 
@@ -235,6 +238,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
+        self.pinned = Weak::new();
         let meta = self.settle().await.and_then(|()| self.meta());
         SnapshotBuilder { state: self.state.clone(), meta }
     }
@@ -245,6 +249,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         data: SnapshotData,
     ) -> Result<(), io::Error> {
         self.settle().await?;
+        self.pinned = Weak::new();
         self.last_index = meta.last_log_id.map(|id| id.index);
         let installed = data.install(&self.state).await;
         if self.last_index.is_some_and(|index| self.state.repair_includes(index + 1)) {
@@ -263,14 +268,19 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         Ok(())
     }
 
+    /// Returns the view of a running transfer if there is one, so that a retry can continue that transfer.
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, io::Error> {
         self.settle().await?;
         let meta = self.meta()?;
         if meta.last_log_id.is_none() {
             return Ok(None);
         }
-        let snapshot = SnapshotData::pin(&self.state).await?;
-        Ok(Some(Snapshot { meta, snapshot }))
+        let pinned = match self.pinned.upgrade() {
+            Some(pinned) => pinned,
+            None => Arc::new(PinnedState::new(&self.state, meta).await?),
+        };
+        self.pinned = Arc::downgrade(&pinned);
+        Ok(Some(Snapshot { meta: pinned.meta.clone(), snapshot: SnapshotData::Source(pinned) }))
     }
 }
 

@@ -43,7 +43,8 @@ async fn check(node: &Inner, group: &Group) {
     let has_lost = node.balance.lock().has_just_lost_election();
     let is_due = leads
         && match fitness::of_replica(node, group) {
-            Fitness::Fit => has_lost && has_rested,
+            // A successor would have to begin the snapshot again.
+            Fitness::Fit => has_lost && has_rested && !group.state.is_sending(),
             own => own <= Fitness::Impaired || has_rested,
         };
     if is_due {
@@ -57,6 +58,7 @@ async fn offer(node: &Inner, turn: usize) {
     let mut led = fitness::leaderships(node);
     let count = led.len() as u64;
     led.retain(|group| group.preferred_at.lock().is_none_or(|at| at.elapsed() >= balance::PAUSE));
+    led.retain(|group| !group.state.is_sending());
     if count > 1 && !led.is_empty() {
         hand_over(node, &led[turn % led.len()], Preference::FewerThan(count)).await;
     }

@@ -186,7 +186,7 @@ impl GroupState {
         self.sending.clone()
     }
 
-    pub(super) fn is_sending(&self) -> bool {
+    pub(crate) fn is_sending(&self) -> bool {
         Arc::strong_count(&self.sending) > 1
     }
 

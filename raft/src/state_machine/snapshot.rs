@@ -20,27 +20,40 @@ pub(crate) type Snapshot = openraft::alias::SnapshotOf<TypeConfig, SnapshotData>
 
 /// The contents of a snapshot, on the sending or the receiving side.
 pub(crate) enum SnapshotData {
-    /// A pinned view of the state, read frame by frame. While it exists, it delays compaction and log purges.
-    Source(Box<SnapshotSource>, Arc<()>),
+    Source(Arc<PinnedState>),
     /// All frames of a received snapshot, not installed yet.
     Received(Box<SnapshotSink>),
     /// No contents: the state is durable up to the position in the snapshot's meta.
     Built,
 }
 
-impl SnapshotData {
-    pub(crate) async fn pin(state: &Arc<GroupState>) -> io::Result<Self> {
+/// A pinned view of the state. While it exists, it delays compaction and log purges.
+pub(crate) struct PinnedState {
+    pub(super) meta: SnapshotMeta,
+    source: SnapshotSource,
+    _sending: Arc<()>,
+}
+
+impl PinnedState {
+    pub(super) async fn new(state: &Arc<GroupState>, meta: SnapshotMeta) -> io::Result<Self> {
         let source = state.with(|machine| machine.snapshot()).await?;
-        Ok(SnapshotData::Source(Box::new(source), state.begin_sending()))
+        Ok(PinnedState { meta, source, _sending: state.begin_sending() })
     }
 
+    /// Reads the view from its first frame.
+    pub(crate) fn frames(&self) -> Box<SnapshotSource> {
+        Box::new(self.source.clone())
+    }
+}
+
+impl SnapshotData {
     /// Replaces the group's state with this snapshot.
     pub(crate) async fn install(self, state: &Arc<GroupState>) -> io::Result<()> {
         let source = match self {
             SnapshotData::Received(sink) => {
                 return state.install(move |machine| machine.finish_install(*sink).map(drop)).await;
             }
-            SnapshotData::Source(source, _) => source,
+            SnapshotData::Source(pinned) => pinned.frames(),
             SnapshotData::Built => {
                 return Err(io::Error::other("install a snapshot that has no frames"));
             }

@@ -55,8 +55,8 @@ async fn a_panic_while_applying_ends_the_node() {
 #[tokio::test]
 async fn a_snapshot_waits_while_the_state_is_sent() {
     let mut machine = machine();
-    let one = SnapshotData::pin(&machine.state).await.unwrap();
-    let other = SnapshotData::pin(&machine.state).await.unwrap();
+    let one = PinnedState::new(&machine.state, SnapshotMeta::default()).await.unwrap();
+    let other = PinnedState::new(&machine.state, SnapshotMeta::default()).await.unwrap();
     assert!(machine.try_create_snapshot_builder(false).await.is_none());
     drop(one);
     assert!(machine.try_create_snapshot_builder(false).await.is_none());
@@ -65,11 +65,29 @@ async fn a_snapshot_waits_while_the_state_is_sent() {
     assert!(machine.try_create_snapshot_builder(false).await.is_some());
 }
 
+#[tokio::test]
+async fn transfers_share_a_view_until_they_end_or_the_log_may_be_purged() {
+    let mut machine = machine();
+    let snapshot_after = async |machine: &mut StateMachine, index| {
+        let log_id = LogId::new(leader_id(1, 1), index);
+        let entry = Entry { log_id, payload: EntryPayload::Blank };
+        machine.apply(futures::stream::iter([Ok((entry, None))])).await.unwrap();
+        let snapshot = machine.get_current_snapshot().await.unwrap().unwrap();
+        (snapshot.meta.last_log_id.unwrap().index, snapshot)
+    };
+
+    let _running = snapshot_after(&mut machine, 1).await;
+    assert_eq!(snapshot_after(&mut machine, 2).await.0, 1);
+    machine.get_snapshot_builder().await;
+    assert_eq!(snapshot_after(&mut machine, 3).await.0, 3);
+    assert_eq!(snapshot_after(&mut machine, 4).await.0, 4);
+}
+
 /// Back-to-back transfers must not let the log grow without bound.
 #[tokio::test]
 async fn a_snapshot_waits_for_a_limited_time() {
     let mut machine = machine();
-    let _sending = SnapshotData::pin(&machine.state).await.unwrap();
+    let _sending = PinnedState::new(&machine.state, SnapshotMeta::default()).await.unwrap();
     assert!(machine.try_create_snapshot_builder(false).await.is_none());
     machine.delayed_since =
         machine.delayed_since.and_then(|since| since.checked_sub(SNAPSHOT_DELAY_MAX));

@@ -20,6 +20,7 @@ use openraft::raft::{
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{OptionalSend, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use types::{GroupId, NodeId};
 
@@ -58,7 +59,18 @@ pub(crate) struct Network {
     appended: watch::Receiver<Option<LogId>>,
     append_deadline: Duration,
     heartbeat: bool,
+    transfer: Option<Transfer>,
 }
+
+/// A snapshot on its way. When a leader misses its majority for a moment, openraft drops the call and later repeats it.
+/// A large transfer that began again each time might never end.
+struct Transfer {
+    last: Option<LogId>,
+    /// The mutex only makes it `Sync`.
+    sending: Mutex<BoxFuture<'static, SnapshotResult>>,
+}
+
+type SnapshotResult = Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>>;
 
 impl NetworkFactory {
     fn network(&self, target: u64, heartbeat: bool) -> Network {
@@ -74,6 +86,7 @@ impl NetworkFactory {
             appended: self.appended.clone(),
             append_deadline: self.append_deadline,
             heartbeat,
+            transfer: None,
         }
     }
 }
@@ -135,30 +148,48 @@ impl Network {
         check_vote(&request, answer)
     }
 
-    /// Sends a snapshot while the peer has room. Otherwise waits for room, and fails so that openraft takes a new one.
+    /// Continues the transfer of this snapshot, or begins one.
     async fn send_snapshot(
-        &self,
-        peer: &Peer,
+        &mut self,
         vote: Vote,
         snapshot: Snapshot,
-    ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
-        let (peers, group, room) = (&*self.peers, self.ends.group, &self.room);
-        let failed = |reason| StreamingError::Unreachable(Unreachable::from_string(reason));
-        let (size, name) = (room.size().await, &peer.node.name);
-        let fits = room.check_snapshot(size).await;
-        if fits.ok_or_else(|| failed("the node does not report its room"))?.is_ok() {
-            let progress = peers.transfers.begin(format!("sending group {group} to {name}"), size);
-            tokio::select! {
-                biased;
-                sent = snapshot::send(peers, peer, self.ends, vote, snapshot, &progress) => return sent,
-                () = room.exhausted() => {}
-            }
-        } else {
-            // It pins old files, and delays purges.
-            drop(snapshot);
+        option: RPCOption,
+    ) -> SnapshotResult {
+        let last = snapshot.meta.last_log_id;
+        let interrupted = self.transfer.take().filter(|transfer| transfer.last == last);
+        let was_interrupted = interrupted.is_some();
+        let peer = self.peer().map_err(StreamingError::Unreachable)?;
+        // A transfer pins the state and delays purges, so none starts without a connection.
+        if !was_interrupted && peer.control.is_down() {
+            let reason = Unreachable::from_string("the last attempt to connect to the node failed");
+            return Err(StreamingError::Unreachable(reason));
         }
-        room.await_room().await;
-        Err(failed("the node had no room"))
+        let transfer = interrupted.unwrap_or_else(|| {
+            let sending =
+                snapshot::send_if_it_fits(self.room.clone(), peer, self.ends, vote, snapshot);
+            Transfer { last, sending: Mutex::new(Box::pin(sending)) }
+        });
+        let sent = self.transfer.insert(transfer).sending.get_mut().await;
+        self.transfer = None;
+        match sent? {
+            answer if was_interrupted && answer.vote == vote => self.confirm(vote, option).await,
+            answer => Ok(answer),
+        }
+    }
+
+    /// Asks whether the peer still follows this leader. openraft takes the answer to a snapshot as a confirmation from
+    /// after its latest call, but the answer to an interrupted transfer may be older.
+    async fn confirm(&mut self, vote: Vote, option: RPCOption) -> SnapshotResult {
+        let heartbeat = AppendEntriesRequest {
+            vote,
+            prev_log_id: None,
+            entries: Vec::new(),
+            leader_commit: None,
+        };
+        match self.append_entries(heartbeat, option).await? {
+            Err(AppendError::HigherVote(vote)) => Ok(SnapshotResponse::new(vote)),
+            _ => Ok(SnapshotResponse::new(vote)),
+        }
     }
 
     fn failure(&self, error: CallError, action: RPCTypes) -> RPCError<TypeConfig> {
@@ -269,17 +300,10 @@ impl RaftNetworkV2<TypeConfig> for Network {
         vote: Vote,
         snapshot: Snapshot,
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
-        _option: RPCOption,
-    ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
-        let peer = self.peer().map_err(StreamingError::Unreachable)?;
-        // A transfer pins the state and delays purges, so none starts without a connection.
-        if peer.control.is_down() {
-            let reason = Unreachable::from_string("the last attempt to connect to the node failed");
-            return Err(StreamingError::Unreachable(reason));
-        }
-        let sending = self.send_snapshot(&peer, vote, snapshot);
+        option: RPCOption,
+    ) -> SnapshotResult {
         tokio::select! {
-            sent = sending => sent,
+            sent = self.send_snapshot(vote, snapshot, option) => sent,
             closed = cancel => Err(StreamingError::Closed(closed)),
         }
     }

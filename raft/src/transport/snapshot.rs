@@ -4,6 +4,7 @@
 //! If the peer does not take a frame within [`STALL`], the transfer ends and openraft starts a new one.
 
 use std::future::Future;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{Stream, StreamExt};
@@ -28,6 +29,7 @@ use crate::state_machine::snapshot::{Snapshot, SnapshotData};
 use crate::transport::handshake;
 use crate::transport::messages::MESSAGE_BYTES;
 use crate::transport::peers::{Peer, Peers};
+use crate::transport::room::RoomCheck;
 use crate::transport::session::SessionRoute;
 use crate::transport::transfers::Progress;
 use crate::wire::bounds::check_term_jump;
@@ -42,8 +44,34 @@ const AHEAD: usize = 2;
 
 type Failure = StreamingError<TypeConfig>;
 
+/// Sends a snapshot while the peer has room. Otherwise waits for room, and fails so that openraft takes a new one.
+pub(super) async fn send_if_it_fits(
+    room: RoomCheck,
+    peer: Arc<Peer>,
+    ends: SessionRoute,
+    vote: Vote,
+    snapshot: Snapshot,
+) -> Result<SnapshotResponse<TypeConfig>, Failure> {
+    let (peers, group) = (&*room.peers, ends.group);
+    let (size, name) = (room.size().await, &peer.node.name);
+    let fits = room.check_snapshot(size).await;
+    if fits.ok_or_else(|| unreachable("the node does not report its room"))?.is_ok() {
+        let progress = peers.transfers.begin(format!("sending group {group} to {name}"), size);
+        tokio::select! {
+            biased;
+            sent = send(peers, &peer, ends, vote, snapshot, &progress) => return sent,
+            () = room.exhausted() => {}
+        }
+    } else {
+        // It pins old files, and delays purges.
+        drop(snapshot);
+    }
+    room.await_room().await;
+    Err(unreachable("the node had no room"))
+}
+
 /// Sends a snapshot and waits until the peer has installed or refused it.
-pub(crate) async fn send(
+async fn send(
     peers: &Peers,
     peer: &Peer,
     ends: SessionRoute,
@@ -51,7 +79,7 @@ pub(crate) async fn send(
     snapshot: Snapshot,
     progress: &Progress,
 ) -> Result<SnapshotResponse<TypeConfig>, Failure> {
-    let SnapshotData::Source(source, _sending) = snapshot.snapshot else {
+    let SnapshotData::Source(pinned) = snapshot.snapshot else {
         return Err(network("this snapshot has no frames"));
     };
     let cluster = &peers.env.cluster;
@@ -84,7 +112,7 @@ pub(crate) async fn send(
     if from != ends.to || !cluster.assignment().is_some_and(is_meant) {
         return Err(network("another node answered"));
     }
-    match sender.transfer(source, &mut replies).await? {
+    match sender.transfer(pinned.frames(), &mut replies).await? {
         snapshot_reply::Reply::Body(body) => {
             let answer: SnapshotResponse<TypeConfig> = decode(&body).map_err(network)?;
             check_term_jump(vote.leader_id.term, answer.vote.leader_id.term).map_err(network)?;

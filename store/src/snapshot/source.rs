@@ -1,6 +1,7 @@
 //! Sends a snapshot: reads the pinned state frame by frame.
 
 use std::ops::ControlFlow;
+use std::sync::Arc;
 
 use types::ids::GroupId;
 
@@ -14,8 +15,9 @@ use crate::read::Reader;
 ///
 /// It holds the engine's snapshot, and with it the space of everything that is overwritten meanwhile. Drop it
 /// as soon as the stream ends.
+#[derive(Clone)]
 pub struct SnapshotSource {
-    reader: Reader,
+    reader: Arc<Reader>,
     meta: SnapshotMeta,
     /// Number of frames returned.
     frames: u64,
@@ -24,6 +26,7 @@ pub struct SnapshotSource {
     stage: Stage,
 }
 
+#[derive(Clone)]
 enum Stage {
     Header,
     /// The first key that was not returned yet.
@@ -35,7 +38,7 @@ enum Stage {
 impl SnapshotSource {
     /// Pins the current state of `group`. Needs no [`crate::Machine`].
     pub fn open(engine: &dyn Engine, group: GroupId) -> Result<Self, Fault> {
-        let reader = Reader::open(engine, group)?;
+        let reader = Arc::new(Reader::open(engine, group)?);
         let applied = reader.applied_row()?;
         let meta = SnapshotMeta {
             group,
@@ -69,7 +72,7 @@ impl SnapshotSource {
 
     /// Builds the next frame of rows, or the last frame if no rows are left.
     fn rows_from(&mut self, from: &[u8]) -> Result<(Stage, Vec<u8>), Fault> {
-        let Reader { view, prefix, .. } = &self.reader;
+        let Reader { view, prefix, .. } = &*self.reader;
         let (applied, (_, to)) = (Key::Applied.encode(*prefix), prefix.range());
         let (mut payload, mut rows, mut next) = (Vec::new(), 0, Stage::End);
         view.scan(Column::State, from, &to, Direction::Forward, &mut |key, value| {

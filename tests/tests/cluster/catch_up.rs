@@ -2,7 +2,8 @@
 //! receives one.
 
 use crate::cluster::readiness::await_readyz;
-use ops::cluster::{admin::operator_tls, nodes::Nodes};
+use ops::cluster::{Signal, admin::operator_tls, nodes::Nodes};
+use proto::admin::StatusReply;
 use std::{
     io,
     net::SocketAddr,
@@ -12,12 +13,16 @@ use std::{
     },
     time::Duration,
 };
-use tests::{ClusterPlan, GROUP, Writers, eventually, verify};
+use tests::{ClusterPlan, GROUP, TestCluster, Writers, Written, eventually, verify};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt, copy},
     net::{TcpListener, TcpStream},
 };
 use types::Slot;
+
+const AWAY: usize = 2;
+const FRAMES: &str = "holdfast_snapshot_frames_received_total";
+const INSTALLED: &str = "holdfast_raft_snapshots_installed_total";
 
 /// Forwards connections. While `slow` is set, each stops after 2 MB.
 async fn forward(listener: TcpListener, to: SocketAddr, slow: Arc<AtomicBool>) {
@@ -45,20 +50,15 @@ async fn forward(listener: TcpListener, to: SocketAddr, slow: Arc<AtomicBool>) {
     }
 }
 
-/// A node misses ten times as many pushes as its group keeps in its log. It is killed between the first and the last
-/// frame of the snapshot that it then receives, starts again, and catches up with a snapshot.
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_node_catches_up_by_a_snapshot_although_it_was_killed() {
-    const AWAY: usize = 2;
-    const FRAMES: &str = "holdfast_snapshot_frames_received_total";
-    const INSTALLED: &str = "holdfast_raft_snapshots_installed_total";
+/// Lets a node miss ten times as many pushes as its group keeps in its log. Returns when the snapshot that it then
+/// receives is held between its first and its last frame.
+async fn begin_snapshot(slow: &Arc<AtomicBool>) -> (TestCluster, Vec<Written>) {
     let link = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = link.local_addr().unwrap().to_string();
     let plan = ClusterPlan::of(3).setting("raft.snapshot_entries", 100).with_metrics();
     // With seeds, the other nodes would find a way around the slow link.
     let plan = plan.setting("seeds", Vec::<String>::new());
     let mut cluster = plan.node_setting(AWAY, "advertise.peer", address).create();
-    let slow = Arc::new(AtomicBool::new(false));
     tokio::spawn(forward(link, cluster.nodes()[AWAY].peer.parse().unwrap(), slow.clone()));
     cluster.form(&[0, 1, 2], 2).await;
 
@@ -80,6 +80,37 @@ async fn a_node_catches_up_by_a_snapshot_although_it_was_killed() {
         cluster.metric(AWAY, FRAMES).await >= 2.0
     })
     .await;
+    (cluster, written)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_snapshot_continues_after_its_leader_has_missed_its_majority() {
+    let slow = Arc::default();
+    let (mut cluster, _) = begin_snapshot(&slow).await;
+    let leader = cluster.leader().await;
+    let follower = 1 - leader;
+    let begun = |cluster: &TestCluster| cluster.log(AWAY).matches("receiving a snapshot").count();
+    let before = begun(&cluster);
+
+    cluster.signal(follower, Signal::STOP);
+    cluster.signal(AWAY, Signal::STOP);
+    let is_alone = |status: &StatusReply| status.groups[GROUP as usize].leader.is_empty();
+    cluster.await_status(leader, "the leader misses its majority", is_alone).await;
+    // The follower stays paused, so no other node can take over.
+    cluster.signal(AWAY, Signal::CONT);
+    slow.store(false, Relaxed);
+
+    eventually("a snapshot is installed", async || cluster.metric(AWAY, INSTALLED).await >= 1.0)
+        .await;
+    assert_eq!(begun(&cluster), before);
+    cluster.signal(follower, Signal::CONT);
+    cluster.await_equal_state().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_node_catches_up_by_a_snapshot_although_it_was_killed() {
+    let slow = Arc::default();
+    let (mut cluster, written) = begin_snapshot(&slow).await;
     let status = cluster.status(0).await.unwrap();
     assert_eq!(cluster.metric(AWAY, INSTALLED).await, 0.0, "the kill comes before the last frame");
     assert!(!status.self_healing.unwrap().held, "a voter lacks its snapshot");
