@@ -12,12 +12,9 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
-use rocksdb::DB;
-
 use super::direct_file::{DirectFile, number};
-use super::{END, all_keys, blobs};
+use super::{END, all_keys};
 use crate::engine::{KeyRanges, successor};
-use crate::fault::Fault;
 
 const HEADER_BYTES: u64 = 30;
 const RECORD_HEADER_BYTES: u64 = 32;
@@ -36,14 +33,15 @@ pub(super) struct BlobChecker {
 }
 
 impl BlobChecker {
-    pub(super) fn new(db: &DB) -> Result<Self, Fault> {
-        let mut columns = blobs::files(db)?.into_iter().filter_map(|(file, _)| {
+    /// Takes the number and size of each blob file.
+    pub(super) fn new(directory: &Path, files: &[(u64, u64)]) -> Self {
+        let mut columns = files.iter().filter_map(|(file, _)| {
             let mut header = [0; HEADER_BYTES as usize];
-            File::open(path(db.path(), file)).ok()?.read_exact(&mut header).ok()?;
+            File::open(path(directory, *file)).ok()?.read_exact(&mut header).ok()?;
             column_of(&header)
         });
         let mut seen = BTreeSet::new();
-        Ok(BlobChecker { column: columns.find(|column| !seen.insert(*column)) })
+        BlobChecker { column: columns.find(|column| !seen.insert(*column)) }
     }
 
     /// The ranges with all keys whose values in this file may be unreadable.
