@@ -8,7 +8,7 @@
 //! file, in the order of writing, as [`super`] guarantees.
 
 use std::ops::Deref;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use rocksdb::properties::CUR_SIZE_ALL_MEM_TABLES;
@@ -37,6 +37,7 @@ mod read_only;
 mod salvage;
 mod scrub;
 mod table_file;
+mod table_repair;
 mod unreadable;
 
 use collector::Collector;
@@ -248,6 +249,10 @@ fn tables(db: &DB, column: Column) -> Result<Vec<LiveFile>, Fault> {
 
 fn all_keys() -> KeyRanges {
     (Vec::new(), END.to_vec()).into()
+}
+
+fn path_of(database: &Path, table: &LiveFile) -> PathBuf {
+    database.join(table.name.trim_start_matches('/'))
 }
 
 fn range_of(table: &LiveFile) -> KeyRange {

@@ -1,15 +1,16 @@
 //! A salvaged database has every readable row, no older version of any row, and gaps for the rest.
 
 use std::ops::ControlFlow;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 use proptest::prelude::*;
 use store::engine::Direction;
-use store::engine::rocks::{RocksEngine, Salvage};
+use store::engine::rocks::{Memory, RocksEngine, Salvage};
 use store::{Batch, Column, Durability, Engine, EngineView, Fault};
 use types::text::with_causes;
 
+use crate::blobs::{self, blob_files};
 use crate::support::replica::{SMALL, directory};
 
 const ROWS: u16 = 1000;
@@ -25,6 +26,10 @@ fn write_table(
     keys.for_each(|key| batch.put(Column::State, &key.to_be_bytes(), &[version; 500]));
     engine.write(batch, Durability::Unlogged).unwrap();
     engine.flush(Column::State).unwrap();
+    newest_table(engine, at)
+}
+
+fn newest_table(engine: &RocksEngine, at: &Path) -> PathBuf {
     at.join(&engine.files(Column::State).unwrap().into_iter().max().unwrap()[1..])
 }
 
@@ -82,6 +87,65 @@ proptest! {
         prop_assert!((1..=34 * places.len()).contains(&lost), "{lost}");
         prop_assert!(files.iter().all(|file| file.exists()));
     }
+
+    #[test]
+    fn no_replaced_or_deleted_row_returns_from_below_a_damaged_block(
+        places in proptest::collection::btree_set(prop_oneof![Just(0), Just(96), 0..97u64], 1..4),
+        is_compacted: bool,
+    ) {
+        let scratch = directory();
+        let old = scratch.path().join("db");
+        let engine = RocksEngine::open(&old, Memory::default()).unwrap();
+        write_table(&engine, &old, 0..ROWS, 1);
+        // A compaction keeps both versions for this reader.
+        let reader = engine.snapshot();
+        let mut batch = Batch::new();
+        batch.delete_range(Column::State, &[1], &[2]);
+        (0..ROWS).step_by(3).for_each(|key| batch.delete(Column::State, &key.to_be_bytes()));
+        engine.write(batch, Durability::Unlogged).unwrap();
+        write_table(&engine, &old, (1..ROWS).step_by(3), 2);
+        if is_compacted {
+            engine.compact(Column::State, &[], &[9]).unwrap();
+        }
+        let read = |engine: &RocksEngine, key: u16| engine.get(Column::State, &key.to_be_bytes());
+        let before = Vec::from_iter((0..ROWS).map(|key| read(&engine, key).unwrap()));
+        places.iter().for_each(|percent| flip(&newest_table(&engine, &old), *percent));
+        drop(reader);
+
+        let new = salvaged(engine, &old);
+
+        // A failed compaction would fail the next write.
+        new.compact(Column::State, &[], &[9]).unwrap();
+        write_table(&new, &old, [u16::MAX].into_iter(), 3);
+        let mut lost = 0;
+        for (key, before) in (0..ROWS).zip(before) {
+            match read(&new, key) {
+                Err(Fault::Gap) => lost += 1,
+                value => prop_assert_eq!(value.unwrap(), before, "row {}", key),
+            }
+        }
+        prop_assert!(lost <= 60 * places.len(), "{lost}");
+    }
+}
+
+/// The newest tables have keys from all over the state.
+#[test]
+fn a_damaged_block_of_a_new_table_costs_no_copy_of_the_other_bodies() {
+    let scratch = directory();
+    let old = scratch.path().join("db");
+    let engine = RocksEngine::open(&old, Memory::default()).unwrap();
+    blobs::write(&engine, 0..ROWS, 1);
+    engine.compact(Column::State, &[], &[9]).unwrap();
+    flip(&write_table(&engine, &old, (0..ROWS).step_by(2), 2), 50);
+
+    let new = salvaged(engine, &old);
+
+    let files = blob_files(&old.with_extension("new"));
+    let files = files.iter().map(|file| file.metadata().unwrap());
+    let copied_bytes: u64 = files.filter(|file| file.nlink() == 1).map(|file| file.len()).sum();
+    assert!(copied_bytes < 64 << 10, "{copied_bytes}");
+    assert_eq!(new.gaps().iter().len(), 1);
+    assert_eq!(new.get(Column::State, &[0, 1]).unwrap(), Some(vec![1; 8 << 10]));
 }
 
 #[test]

@@ -30,7 +30,7 @@ pub(super) fn link_for_reading(from: &Path, to: &Path) -> Result<(), Fault> {
     link(from, to, &[".sst", ".blob", ".log"]).map_err(|cause| fault(to, cause))
 }
 
-fn fault(copy: &Path, cause: io::Error) -> Fault {
+pub(super) fn fault(copy: &Path, cause: io::Error) -> Fault {
     Fault::Open { path: copy.display().to_string(), source: DiskError::new(cause) }
 }
 

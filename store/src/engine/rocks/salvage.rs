@@ -1,10 +1,12 @@
 //! Builds a sound database from a damaged one, which stays as it is.
 //!
-//! The new database shares all intact table files with the old one. It lacks the damaged files, and the rows in their
+//! The new database shares all intact table files with the old one. It lacks the damaged blocks, and the rows in their
 //! key ranges are copied from the old database, with verified checksums. A block that cannot be read may have the
 //! newest version of any key in its range, so that whole range is lost.
 //!
-//! RocksDB cannot drop a single file of level 0. The whole column is copied then. These are the few newest files.
+//! A table of the state stays if only data blocks are damaged ([`super::table_repair`]). Other damaged tables are dropped,
+//! and their whole key range is copied. RocksDB cannot drop one of the few newest tables, those of level 0, so the
+//! whole column is copied for them.
 //!
 //! A damaged blob file stays until the collector empties it, and only its unreadable rows are lost. If the file is lost
 //! as a whole, finding them takes the whole state. A compaction then removes all pointers to the file.
@@ -16,12 +18,14 @@ use std::path::Path;
 use rocksdb::{DB, LiveFile};
 
 use super::blobs::{self, Usage};
-use super::links::{link_database, unshared_bytes};
+use super::links::{self, link_database, unshared_bytes};
 use super::lock::DirectoryLock;
 use super::message::Message;
+use super::table_repair::TableRepair;
 use super::unreadable::LostRows;
 use super::{
-    END, Memory, RocksEngine, all_keys, disk_fault, handle, open_fault, options, range_of, tables,
+    END, Memory, RocksEngine, all_keys, disk_fault, handle, open_fault, options, path_of, range_of,
+    tables,
 };
 use crate::engine::{
     Batch, Column, Direction, Durability, Engine, EngineView, KeyRange, KeyRanges, successor,
@@ -69,9 +73,15 @@ impl RocksEngine {
 pub struct Salvage {
     old: RocksEngine,
     memory: Memory,
-    /// The damaged files of each column that has some.
-    damaged: BTreeMap<Column, Vec<LiveFile>>,
+    /// Has only the columns with damaged tables.
+    damaged: BTreeMap<Column, DamagedTables>,
     lost_rows: LostRows,
+}
+
+#[derive(Default)]
+struct DamagedTables {
+    repaired: Vec<TableRepair>,
+    dropped: Vec<LiveFile>,
 }
 
 /// The sound database, for checks and corrections. Open it again before it serves.
@@ -98,14 +108,21 @@ impl Salvage {
             false => LostRows::default(),
         };
         let is_damaged = |file: &LiveFile| {
-            let on_disk = directory.join(file.name.trim_start_matches('/')).metadata();
+            let on_disk = path_of(directory, file).metadata();
             let has_its_size = on_disk.is_ok_and(|on_disk| on_disk.len() == file.size as u64);
             found.is_anywhere || found.names_table(&file.name) || !has_its_size
         };
-        let mut damaged: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        let mut damaged: BTreeMap<_, DamagedTables> = BTreeMap::new();
         for column in Column::ALL {
             for file in tables(&old.db, column)?.into_iter().filter(is_damaged) {
-                damaged.entry(column).or_default().push(file);
+                let damaged = damaged.entry(column).or_default();
+                match (column == Column::State)
+                    .then(|| TableRepair::plan(directory, &file))
+                    .flatten()
+                {
+                    Some(repair) => damaged.repaired.push(repair),
+                    None => damaged.dropped.push(file),
+                }
             }
         }
         Ok(Salvage { old, memory, damaged, lost_rows })
@@ -116,7 +133,8 @@ impl Salvage {
         let usage = Usage::of(&self.old.db)?;
         let mut bytes = if self.lost_rows.has_read_all { usage.table_bytes } else { 0 };
         for (column, damaged) in &self.damaged {
-            let ranges = ranges_to_copy(damaged);
+            let ranges = damaged.ranges_to_copy();
+            bytes += damaged.repaired.iter().map(|repair| repair.file.size as u64).sum::<u64>();
             for file in tables(&self.old.db, *column)? {
                 let KeyRange { start, end } = range_of(&file);
                 let copied =
@@ -130,12 +148,17 @@ impl Salvage {
     /// Builds the sound database in `directory`, and makes it durable. Fails if rows of `Meta` are lost.
     pub fn copy_to(&self, directory: &Path) -> Result<Salvaged, Fault> {
         link_database(self.old.db.path(), directory)?;
+        for repair in self.damaged.values().flat_map(|damaged| &damaged.repaired) {
+            repair
+                .write(self.old.db.path(), directory)
+                .map_err(|cause| links::fault(directory, cause))?;
+        }
         let db = options::open_damaged(directory, self.memory)
             .and_then(|(database, columns)| DB::open_cf_descriptors(&database, directory, columns));
         let mut db = db.map_err(|cause| open_fault(directory, cause))?;
         let mut dropped = Vec::new();
-        for (column, files) in &self.damaged {
-            dropped.push((*column, self.drop_files(&mut db, *column, files)?));
+        for (column, damaged) in &self.damaged {
+            dropped.push((*column, self.drop_files(&mut db, *column, damaged)?));
         }
         if Usage::of(&self.old.db)?.blob_files > 0 {
             blobs::enable(&db, 0)?;
@@ -179,8 +202,9 @@ impl Salvage {
         &self,
         db: &mut DB,
         column: Column,
-        files: &[LiveFile],
+        damaged: &DamagedTables,
     ) -> Result<KeyRanges, Fault> {
+        let files = &damaged.dropped;
         let failed = |cause| disk_fault("drop a file of", column, cause);
         for file in files {
             if let (Some(first), Some(last)) = (&file.start_key, &file.end_key) {
@@ -189,7 +213,7 @@ impl Salvage {
         }
         let is_damaged = |left: &LiveFile| files.iter().any(|file| file.name == left.name);
         if !tables(db, column)?.iter().any(is_damaged) {
-            return Ok(ranges_to_copy(files));
+            return Ok(damaged.ranges_to_copy());
         }
         db.drop_cf(column.name()).map_err(failed)?;
         db.create_cf(column.name(), &options::of_damaged_column(column, self.memory))
@@ -208,7 +232,7 @@ impl Salvage {
             if column.is_logged() { Durability::Buffered } else { Durability::Unlogged };
         let (mut next, mut lost, mut batch) = (range.start.clone(), Vec::new(), Batch::new());
         if !to.files(column)?.is_empty() {
-            // Older versions may show where a file was dropped.
+            // Older versions may show where a block or a file was dropped.
             batch.delete_range(column, &range.start, &range.end);
         }
         while next < range.end {
@@ -249,8 +273,12 @@ impl Salvage {
     }
 }
 
-fn ranges_to_copy(damaged: &[LiveFile]) -> KeyRanges {
-    let range =
-        |file: &LiveFile| if file.level == 0 { Vec::new()..END.to_vec() } else { range_of(file) };
-    damaged.iter().map(range).collect()
+impl DamagedTables {
+    fn ranges_to_copy(&self) -> KeyRanges {
+        let range = |file: &LiveFile| {
+            if file.level == 0 { Vec::new()..END.to_vec() } else { range_of(file) }
+        };
+        let repaired = self.repaired.iter().flat_map(|repair| repair.keys.iter().cloned());
+        self.dropped.iter().map(range).chain(repaired).collect()
+    }
 }

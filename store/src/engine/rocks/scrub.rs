@@ -17,8 +17,8 @@ use super::links::link_for_reading;
 use super::message::table_number;
 use super::table_file::{self, TableError};
 use super::{
-    Memory, all_keys, blobs, disk_error, disk_fault, handle, open_fault, options, range_of, tables,
-    walk,
+    Memory, all_keys, blobs, disk_error, disk_fault, handle, open_fault, options, path_of,
+    range_of, tables, walk,
 };
 use crate::engine::{Column, Direction, DiskError, KeyRanges};
 use crate::fault::Fault;
@@ -66,7 +66,7 @@ fn list(db: &DB) -> Result<BTreeMap<u64, ListedFile>, Fault> {
     }
     for column in Column::ALL {
         for table in tables(db, column)? {
-            let path = db.path().join(table.name.trim_start_matches('/'));
+            let path = path_of(db.path(), &table);
             let (number, bytes) = (table_number(&table.name), table.size as u64);
             files.insert(number, ListedFile { path, column, bytes, table: Some(table) });
         }
@@ -95,7 +95,7 @@ impl ListedFile {
                 DiskError::new(text)
             }
             (_, None) => return Ok(all_keys()),
-            (TableError::UnknownIndex, Some(table)) => {
+            (TableError::UnknownFormat, Some(table)) => {
                 return Ok(KeyRanges::from_iter([range_of(table)]));
             }
             _ => DiskError::damage(text),

@@ -1,14 +1,19 @@
-//! Verifies the checksums of all blocks of a table. A scan by RocksDB would also read each body from its blob file.
+//! Reads the blocks of a table, and verifies their checksums. A scan by RocksDB would also read each body from its
+//! blob file.
 //!
 //! [`super::options`] fixes the format at version 6:
 //!
 //! ```text
 //! data blocks | partitions of the filter and the index | their top levels, properties | metaindex | 53 footer
 //! block: contents | 1 compression | 4 checksum
+//! contents: entries | 4 for the offset of each entry with a whole key | 4 number of those offsets
+//! entry: bytes shared with the previous key | length of its rest | length of the value | rest of the key | value
 //! footer: 5 markers | 4 checksum | 4 salt of all checksums | 4 length of the metaindex | 36 zeros and markers
 //! ```
 
+use std::collections::BTreeMap;
 use std::io;
+use std::ops::Range;
 
 use twox_hash::XxHash3_64;
 
@@ -16,49 +21,54 @@ use super::direct_file::{DirectFile, number};
 
 const FOOTER_BYTES: u64 = 53;
 const TRAILER_BYTES: u64 = 5;
+const UNCOMPRESSED: u8 = 0;
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum TableError {
     #[error("wrong checksum at offset {0}")]
     Damaged(u64),
-    /// Tables of the first formats may have a compressed index.
-    #[error("only RocksDB can read the index")]
-    UnknownIndex,
+    /// Tables of the first formats may have compressed blocks.
+    #[error("only RocksDB can decode a block")]
+    UnknownFormat,
     #[error(transparent)]
     Io(#[from] io::Error),
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Block {
-    offset: u64,
-    length: u64,
+pub(super) struct Block {
+    pub(super) offset: u64,
+    pub(super) length: u64,
 }
 
-struct Table<'a, 'b> {
+/// A key, and the place of its value in the contents of the block.
+pub(super) type Entry = (Vec<u8>, Range<usize>);
+
+pub(super) struct Table<'a, 'b> {
     file: &'a mut DirectFile<'b>,
     salt: u32,
 }
 
+/// The places of a table's blocks.
+#[derive(Default)]
+pub(super) struct Layout {
+    /// In the order of their keys.
+    pub(super) data: Vec<Block>,
+    /// The blocks that the metaindex names.
+    pub(super) named: BTreeMap<Vec<u8>, Block>,
+}
+
 /// Verifies a table that should have this length.
 pub(super) fn verify(file: &mut DirectFile<'_>, length: u64) -> Result<(), TableError> {
-    let (mut table, metaindex) = Table::open(file, length)?;
-    let mut blocks = Vec::new();
-    for (name, block) in table.entries(metaindex, true)? {
-        if name == b"rocksdb.index" {
-            blocks.extend(table.data_blocks(block)?);
-        } else if name.starts_with(b"partitionedfilter.") {
-            blocks.extend(table.listed_in(block)?);
-        } else {
-            blocks.push(block);
-        }
-    }
-    blocks.sort_unstable();
-    blocks.into_iter().try_for_each(|block| table.read(block).map(drop))
+    let (mut table, layout) = Table::open(file, length)?;
+    table.verify(layout.data)
 }
 
 impl<'a, 'b> Table<'a, 'b> {
-    /// Also returns the place of the metaindex.
-    fn open(file: &'a mut DirectFile<'b>, length: u64) -> Result<(Self, Block), TableError> {
+    /// Opens a table that should have this length, and verifies all but its data blocks.
+    pub(super) fn open(
+        file: &'a mut DirectFile<'b>,
+        length: u64,
+    ) -> Result<(Self, Layout), TableError> {
         let offset = length.saturating_sub(FOOTER_BYTES);
         let mut footer = file.read(offset, FOOTER_BYTES)?.to_vec();
         let (expected, salt) = (number(&footer, 5..9), number(&footer, 9..13) as u32);
@@ -68,7 +78,52 @@ impl<'a, 'b> Table<'a, 'b> {
         }
         let length = number(&footer, 13..17);
         let metaindex = Block { offset: offset.saturating_sub(length + TRAILER_BYTES), length };
-        Ok((Table { file, salt }, metaindex))
+        let mut table = Table { file, salt };
+        let layout = table.layout(metaindex)?;
+        Ok((table, layout))
+    }
+
+    /// The verified contents of a block other than an index, and its entries.
+    pub(super) fn entries(&mut self, block: Block) -> Result<(&[u8], Vec<Entry>), TableError> {
+        let contents = self.contents(block)?;
+        Ok((contents, decode_entries(contents).ok_or(TableError::UnknownFormat)?))
+    }
+
+    /// Completes new contents for a block with their checksum.
+    pub(super) fn encode(&self, block: Block, mut bytes: Vec<u8>) -> Vec<u8> {
+        bytes.push(UNCOMPRESSED);
+        let checksum = checksum(&bytes, self.salt, block.offset).unwrap_or(0) as u32;
+        bytes.extend(checksum.to_le_bytes());
+        bytes
+    }
+
+    fn layout(&mut self, metaindex: Block) -> Result<Layout, TableError> {
+        let (mut layout, mut others) = (Layout::default(), Vec::new());
+        let (contents, entries) = self.entries(metaindex)?;
+        for (name, value) in entries {
+            let block = decode_place(&mut &contents[value]).ok_or(TableError::UnknownFormat)?;
+            layout.named.insert(name, block);
+        }
+        for (name, &block) in &layout.named {
+            if name == b"rocksdb.index" {
+                layout.data = self.data_blocks(block)?;
+            } else if name.starts_with(b"partitionedfilter.") {
+                others.extend(self.listed_in(block)?);
+            } else {
+                others.push(block);
+            }
+        }
+        self.verify(others)?;
+        Ok(layout)
+    }
+
+    fn verify(&mut self, mut blocks: Vec<Block>) -> Result<(), TableError> {
+        blocks.sort_unstable();
+        blocks.into_iter().try_for_each(|block| self.read(block).map(drop))
+    }
+
+    fn contents(&mut self, block: Block) -> Result<&[u8], TableError> {
+        self.read(block)?.strip_suffix(&[UNCOMPRESSED]).ok_or(TableError::UnknownFormat)
     }
 
     /// The verified contents of a block, followed by the byte for its compression.
@@ -92,36 +147,47 @@ impl<'a, 'b> Table<'a, 'b> {
     }
 
     fn listed_in(&mut self, index: Block) -> Result<Vec<Block>, TableError> {
-        Ok(self.entries(index, false)?.into_iter().map(|(_, block)| block).collect())
-    }
-
-    fn entries(
-        &mut self,
-        index: Block,
-        has_value_lengths: bool,
-    ) -> Result<Vec<(Vec<u8>, Block)>, TableError> {
-        let uncompressed = self.read(index)?.strip_suffix(&[0]);
-        let entries = uncompressed.and_then(|contents| decode_index(contents, has_value_lengths));
-        entries.ok_or(TableError::UnknownIndex)
+        decode_index(self.contents(index)?).ok_or(TableError::UnknownFormat)
     }
 }
 
-/// An index has its entries, the offset of each, and their number. No key shares its start with the one before.
-fn decode_index(contents: &[u8], has_value_lengths: bool) -> Option<Vec<(Vec<u8>, Block)>> {
-    let (rest, count) = contents.split_last_chunk()?;
-    let offset_bytes = (u32::from_le_bytes(*count) as usize).checked_mul(4)?;
-    let mut rest = &rest[..rest.len().checked_sub(offset_bytes)?];
-    let mut entries = Vec::new();
+fn decode_entries(contents: &[u8]) -> Option<Vec<Entry>> {
+    let all = without_offsets(contents)?;
+    let (mut rest, mut key, mut entries) = (all, Vec::new(), Vec::new());
+    while !rest.is_empty() {
+        key.truncate(varint(&mut rest)? as usize);
+        let (key_length, value_length) = (varint(&mut rest)? as usize, varint(&mut rest)? as usize);
+        key.extend(rest.split_off(..key_length)?);
+        let start = all.len() - rest.len();
+        rest.split_off(..value_length)?;
+        entries.push((key.clone(), start..start + value_length));
+    }
+    Some(entries)
+}
+
+/// The entries of an index have whole keys, and no lengths of their values.
+fn decode_index(contents: &[u8]) -> Option<Vec<Block>> {
+    let (mut rest, mut blocks) = (without_offsets(contents)?, Vec::new());
     while !rest.is_empty() {
         varint(&mut rest).filter(|shared| *shared == 0)?;
         let key_length = varint(&mut rest)? as usize;
-        if has_value_lengths {
-            varint(&mut rest)?;
-        }
-        let key = rest.split_off(..key_length)?.to_vec();
-        entries.push((key, Block { offset: varint(&mut rest)?, length: varint(&mut rest)? }));
+        rest.split_off(..key_length)?;
+        blocks.push(decode_place(&mut rest)?);
     }
-    Some(entries)
+    Some(blocks)
+}
+
+/// A block without offsets has no entries, however long it is.
+fn without_offsets(contents: &[u8]) -> Option<&[u8]> {
+    let (rest, count) = contents.split_last_chunk()?;
+    match u32::from_le_bytes(*count) as usize {
+        0 => Some(&[]),
+        count => rest.get(..rest.len().checked_sub(count.checked_mul(4)?)?),
+    }
+}
+
+fn decode_place(bytes: &mut &[u8]) -> Option<Block> {
+    Some(Block { offset: varint(bytes)?, length: varint(bytes)? })
 }
 
 fn varint(bytes: &mut &[u8]) -> Option<u64> {

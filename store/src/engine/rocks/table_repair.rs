@@ -1,0 +1,100 @@
+//! Copies a table with empty blocks in place of its damaged data blocks.
+//!
+//! RocksDB can then read and compact the table again. The lost entries may have replaced or deleted older rows, so the
+//! caller must write their key ranges again.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::path::Path;
+
+use rocksdb::LiveFile;
+
+use super::direct_file::DirectFile;
+use super::table_file::{Block, Table, TableError};
+use super::{path_of, range_of};
+use crate::engine::{KeyRanges, successor};
+
+/// RocksDB appends a sequence number and a type to each key in a data block.
+const KEY_SUFFIX_BYTES: usize = 8;
+
+pub(super) struct TableRepair {
+    pub(super) file: LiveFile,
+    /// Includes all keys of the damaged blocks.
+    pub(super) keys: KeyRanges,
+    /// The bytes of the new blocks, by offset.
+    blocks: BTreeMap<u64, Vec<u8>>,
+}
+
+impl TableRepair {
+    /// Reads a table of the database. `None` unless some data blocks are damaged, and all other blocks can be decoded.
+    pub(super) fn plan(database: &Path, file: &LiveFile) -> Option<Self> {
+        let no_pause = &mut || ();
+        let mut direct = DirectFile::open(&path_of(database, file), no_pause).ok()?;
+        let (mut table, layout) = Table::open(&mut direct, file.size as u64).ok()?;
+        let (mut blocks, mut keys, mut entry_count) = (BTreeMap::new(), Vec::new(), 0);
+        let (mut last_key, mut is_in_damage) = (range_of(file).start, false);
+        for block in layout.data {
+            let entries = match table.entries(block) {
+                Err(TableError::Damaged(_)) => {
+                    let empty = vec![0; file.size.min(block.length as usize)];
+                    blocks.insert(block.offset, table.encode(block, empty));
+                    is_in_damage = true;
+                    continue;
+                }
+                read => read.ok()?.1,
+            };
+            entry_count += entries.len();
+            for (mut key, _) in entries {
+                key.truncate(key.len().checked_sub(KEY_SUFFIX_BYTES)?);
+                // The damaged blocks may have other versions of both neighbours.
+                if is_in_damage {
+                    keys.push(last_key..successor(&key));
+                }
+                (last_key, is_in_damage) = (key, false);
+            }
+        }
+        if is_in_damage {
+            keys.push(last_key..range_of(file).end);
+        }
+        if let Some(&deleted_ranges) = layout.named.get(&b"rocksdb.range_del"[..]) {
+            entry_count += table.entries(deleted_ranges).ok()?.1.len();
+        }
+        let properties = *layout.named.get(&b"rocksdb.properties"[..])?;
+        blocks.insert(properties.offset, with_entry_count(&mut table, properties, entry_count)?);
+        let keys = KeyRanges::from_iter(keys);
+        (!keys.is_empty()).then(|| TableRepair { file: file.clone(), keys, blocks })
+    }
+
+    /// Replaces the table in a linked copy of the database, durably. Reads no damaged block, because its sector may be bad.
+    pub(super) fn write(&self, database: &Path, copy: &Path) -> io::Result<()> {
+        let path = path_of(copy, &self.file);
+        fs::remove_file(&path)?;
+        let (mut old, mut new) =
+            (File::open(path_of(database, &self.file))?, File::create_new(path)?);
+        let mut copy_up_to = |new: &mut File, end: u64| {
+            let start = old.seek(SeekFrom::Start(new.stream_position()?))?;
+            io::copy(&mut (&old).take(end.saturating_sub(start)), new)
+        };
+        for (&offset, block) in &self.blocks {
+            copy_up_to(&mut new, offset)?;
+            new.write_all(block)?;
+        }
+        copy_up_to(&mut new, self.file.size as u64)?;
+        new.sync_all()?;
+        File::open(copy)?.sync_all()
+    }
+}
+
+/// A compaction fails unless it reads as many entries as the properties say. The new number is a varint that is padded
+/// to the length of the old one.
+fn with_entry_count(table: &mut Table, properties: Block, mut count: usize) -> Option<Vec<u8>> {
+    let (contents, entries) = table.entries(properties).ok()?;
+    let (_, value) = entries.into_iter().find(|(name, _)| name == b"rocksdb.num.entries")?;
+    let mut contents = contents.to_vec();
+    for byte in &mut contents[value] {
+        *byte = *byte & 0x80 | count as u8 & 0x7f;
+        count >>= 7;
+    }
+    Some(table.encode(properties, contents))
+}
