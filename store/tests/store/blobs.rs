@@ -3,6 +3,7 @@
 use std::cell::RefCell;
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
 
 use store::engine::rocks::{Memory, RocksEngine, Salvage};
 use store::engine::{Collection, Garbage};
@@ -283,6 +284,31 @@ fn deleted_bodies_leave_an_idle_disk_also_behind_files_without_garbage() {
     let has_collected = || engine.collect_garbage(disk(u64::MAX, 0)).is_ok() && bodies() < 1_550;
     block_until(has_collected, || format!("{} bodies are on disk", bodies()));
     assert!(lost(&engine, 1_000, 1).is_empty());
+}
+
+#[test]
+fn the_wait_of_a_few_deletions_outlasts_a_restart() {
+    let scratch = directory();
+    let engine = RocksEngine::open(scratch.path(), Memory::default()).unwrap();
+    let mut batch = Batch::new();
+    (0..=u16::MAX).for_each(|key| batch.put(Column::State, &key.to_be_bytes(), &[1]));
+    engine.write(batch, Durability::Unlogged).unwrap();
+    engine.compact(Column::State, &[], &[0xff; 3]).unwrap();
+    delete(&engine, 0..1_000);
+    engine.flush(Column::State).unwrap();
+    let tables = engine.files(Column::State).unwrap();
+    drop(engine);
+    let searches_after_hours = |hours| {
+        for table in &tables {
+            let file = fs::File::open(scratch.path().join(&table[1..])).unwrap();
+            file.set_modified(SystemTime::now() - Duration::from_hours(hours)).unwrap();
+        }
+        let engine = RocksEngine::open(scratch.path(), Memory::default()).unwrap();
+        engine.collect_garbage(disk(u64::MAX, 0)).unwrap();
+        engine.files(Column::State).unwrap() != tables
+    };
+
+    assert_eq!([23, 25].map(searches_after_hours), [false, true]);
 }
 
 /// Each flush also has rows of all other slots, so its compaction would rewrite every table.

@@ -12,13 +12,14 @@
 //!
 //! A disk at its reserve may lack the space for any compaction. RocksDB's own compactions of the state then wait too.
 
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use rocksdb::{BottommostLevelCompaction, CompactOptions, DB};
 
 use super::blobs::{self, Usage};
+use super::message::table_number;
 use super::options::COMPACTION_BYTES;
-use super::{END, disk_fault, handle, tables};
+use super::{END, disk_fault, handle, path_of, tables};
 use crate::engine::{Collection, Column, Garbage, successor};
 use crate::fault::Fault;
 
@@ -106,7 +107,7 @@ impl Collector {
             let may_search = free_bytes >= reserve_bytes / 2 && Instant::now() >= self.next_search;
             if self.pass.is_none() && may_search {
                 self.deletions.update(db, usage)?;
-                let waited = self.next_search.elapsed();
+                let waited = self.deletions.waited();
                 let is_due = push_room == 0 || self.deletions.need_search(usage, push_room, waited);
                 self.pass = is_due.then(|| Pass::new(None));
             }
@@ -186,6 +187,8 @@ struct Deletions {
     all_rows: u64,
     /// The size of the tables in which they were counted.
     table_bytes: u64,
+    /// When the table of median age was written. A pass rewrites most tables, so this time outlasts restarts.
+    since: Option<SystemTime>,
 }
 
 impl Deletions {
@@ -195,14 +198,23 @@ impl Deletions {
         if usage.table_bytes == self.table_bytes {
             return Ok(());
         }
-        let tables = tables(db, Column::State)?;
+        let mut tables = tables(db, Column::State)?;
+        tables.sort_by_cached_key(|table| table_number(&table.name));
+        let median = tables.get(tables.len() / 2).map(|table| path_of(db.path(), table));
         let upper = tables.iter().filter(|table| table.level < LAST_LEVEL);
         *self = Deletions {
             count: upper.map(|table| table.num_deletions).sum(),
             all_rows: tables.iter().map(|table| table.num_entries).sum(),
             table_bytes: usage.table_bytes,
+            since: median.and_then(|path| path.metadata().ok()?.modified().ok()),
         };
         Ok(())
+    }
+
+    /// A wrong clock causes an early search, in whichever direction it was corrected.
+    fn waited(&self) -> Duration {
+        let distance = |since: SystemTime| since.elapsed().unwrap_or_else(|ahead| ahead.duration());
+        self.since.map(distance).unwrap_or_default()
     }
 
     fn need_search(&self, usage: Usage, push_room: u64, waited: Duration) -> bool {
@@ -324,7 +336,7 @@ fn a_small_share_of_deletions_waits_for_days_unless_the_disk_lacks_room() {
         (1_000, 10, 240, true),
         (999, 9, 24, false),
     ] {
-        let deletions = Deletions { count, all_rows: 1_000_000, table_bytes: usage.table_bytes };
+        let deletions = Deletions { count, all_rows: 1_000_000, ..Deletions::default() };
         let waited = Duration::from_secs(hours * 3_600);
         assert_eq!(deletions.need_search(usage, push_room_gib << 30, waited), expected, "{count}");
     }
