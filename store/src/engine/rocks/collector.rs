@@ -211,7 +211,7 @@ impl Deletions {
         Ok(())
     }
 
-    /// A wrong clock causes an early search, in whichever direction it was corrected.
+    /// A time in the future counts like one in the past, so a wrong clock cannot postpone a search for years.
     fn waited(&self) -> Duration {
         let distance = |since: SystemTime| since.elapsed().unwrap_or_else(|ahead| ahead.duration());
         self.since.map(distance).unwrap_or_default()
