@@ -46,8 +46,23 @@ fn a_scrub_reads_many_bodies_at_once_and_continues_where_it_stopped() {
         }
     });
 
-    // Each of these steps reads one file, and the headers of two.
+    // Each of these steps reads one file, and the end of a table.
     assert!((180..250).contains(&reads), "{reads} reads");
+}
+
+#[test]
+fn a_scrub_reads_the_only_blob_file_in_large_pieces_and_checks_its_column() {
+    let scratch = directory();
+    let database = scratch.path().join("db");
+    let engine = RocksEngine::open(&database, Default::default()).unwrap();
+    write(&engine, 0..400, 1);
+    let [file] = blob_files(&database).try_into().unwrap();
+
+    let reads = counted("syscr", || scrub(&engine).unwrap());
+    testkit::damage(&file, |bytes| bytes[8] ^= 1).unwrap();
+
+    assert!(reads < 100, "{reads} reads");
+    assert!(scrub(&engine).unwrap_err().damage().is_some());
 }
 
 #[test]

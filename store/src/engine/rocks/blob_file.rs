@@ -7,14 +7,15 @@
 //!
 //! A damaged record may be garbage. So this module only names the keys that RocksDB should try to read.
 
-use std::collections::BTreeSet;
-use std::fs::File;
-use std::io::{self, Read};
+use std::io;
 use std::path::{Path, PathBuf};
 
+use rocksdb::DB;
+
 use super::direct_file::{DirectFile, number};
-use super::{END, all_keys};
-use crate::engine::{KeyRanges, successor};
+use super::{END, all_keys, path_of, table_file, tables};
+use crate::engine::{Column, KeyRanges, successor};
+use crate::fault::Fault;
 
 const HEADER_BYTES: u64 = 30;
 const RECORD_HEADER_BYTES: u64 = 32;
@@ -28,20 +29,18 @@ pub(super) fn path(directory: &Path, number: u64) -> PathBuf {
 
 /// Checks the blob files of one database.
 pub(super) struct BlobChecker {
-    /// The id of the column, if two files agree on it. Headers have no checksum, but are all equal.
+    /// The id of the column that headers must name. They have no checksum, so it comes from an intact table.
     column: Option<u64>,
 }
 
 impl BlobChecker {
-    /// Takes the number and size of each blob file.
-    pub(super) fn new(directory: &Path, files: &[(u64, u64)]) -> Self {
-        let mut columns = files.iter().filter_map(|(file, _)| {
-            let mut header = [0; HEADER_BYTES as usize];
-            File::open(path(directory, *file)).ok()?.read_exact(&mut header).ok()?;
-            column_of(&header)
+    pub(super) fn new(db: &DB) -> Result<Self, Fault> {
+        let column = tables(db, Column::State)?.iter().find_map(|table| {
+            let no_pause = &mut || ();
+            let mut file = DirectFile::open(&path_of(db.path(), table), no_pause).ok()?;
+            table_file::column_id(&mut file, table.size as u64)
         });
-        let mut seen = BTreeSet::new();
-        BlobChecker { column: columns.find(|column| !seen.insert(*column)) }
+        Ok(BlobChecker { column })
     }
 
     /// The ranges with all keys whose values in this file may be unreadable.

@@ -37,7 +37,7 @@ struct ListedFile {
 
 /// See [`crate::Engine::scrub`].
 pub(super) fn step(db: &DB, mut below: u64, go_on: &mut dyn FnMut() -> bool) -> Result<u64, Fault> {
-    let (mut bytes, blobs) = (0, BlobChecker::new(db.path(), &blobs::files(db)?));
+    let (mut bytes, blobs) = (0, BlobChecker::new(db)?);
     for (number, file) in list(db)?.range(..below).rev() {
         if bytes >= STEP_BYTES || !go_on() {
             return Ok(below);

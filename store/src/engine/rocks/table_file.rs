@@ -63,6 +63,19 @@ pub(super) fn verify(file: &mut DirectFile<'_>, length: u64) -> Result<(), Table
     table.verify(layout.data)
 }
 
+/// RocksDB's id of the table's column, unless the table is unreadable.
+pub(super) fn column_id(file: &mut DirectFile<'_>, length: u64) -> Option<u64> {
+    let (mut table, layout) = Table::open(file, length).ok()?;
+    let (contents, value) = table.property(layout.properties()?, "rocksdb.column.family.id")?;
+    varint(&mut &contents[value])
+}
+
+impl Layout {
+    pub(super) fn properties(&self) -> Option<Block> {
+        self.named.get(&b"rocksdb.properties"[..]).copied()
+    }
+}
+
 impl<'a, 'b> Table<'a, 'b> {
     /// Opens a table that should have this length, and verifies all but its data blocks.
     pub(super) fn open(
@@ -87,6 +100,13 @@ impl<'a, 'b> Table<'a, 'b> {
     pub(super) fn entries(&mut self, block: Block) -> Result<(&[u8], Vec<Entry>), TableError> {
         let contents = self.contents(block)?;
         Ok((contents, decode_entries(contents).ok_or(TableError::UnknownFormat)?))
+    }
+
+    /// The verified contents of the block of properties, and the place of this one's value in them.
+    pub(super) fn property(&mut self, block: Block, name: &str) -> Option<(&[u8], Range<usize>)> {
+        let (contents, entries) = self.entries(block).ok()?;
+        let (_, value) = entries.into_iter().find(|(key, _)| key == name.as_bytes())?;
+        Some((contents, value))
     }
 
     /// Completes new contents for a block with their checksum.

@@ -34,7 +34,7 @@ impl TableRepair {
         let (mut table, layout) = Table::open(&mut direct, file.size as u64).ok()?;
         let (mut blocks, mut keys, mut entry_count) = (BTreeMap::new(), Vec::new(), 0);
         let (mut last_key, mut is_in_damage) = (range_of(file).start, false);
-        for block in layout.data {
+        for &block in &layout.data {
             let entries = match table.entries(block) {
                 Err(TableError::Damaged(_)) => {
                     let empty = vec![0; file.size.min(block.length as usize)];
@@ -60,7 +60,7 @@ impl TableRepair {
         if let Some(&deleted_ranges) = layout.named.get(&b"rocksdb.range_del"[..]) {
             entry_count += table.entries(deleted_ranges).ok()?.1.len();
         }
-        let properties = *layout.named.get(&b"rocksdb.properties"[..])?;
+        let properties = layout.properties()?;
         blocks.insert(properties.offset, with_entry_count(&mut table, properties, entry_count)?);
         let keys = KeyRanges::from_iter(keys);
         (!keys.is_empty()).then(|| TableRepair { file: file.clone(), keys, blocks })
@@ -89,8 +89,7 @@ impl TableRepair {
 /// A compaction fails unless it reads as many entries as the properties say. The new number is a varint that is padded
 /// to the length of the old one.
 fn with_entry_count(table: &mut Table, properties: Block, mut count: usize) -> Option<Vec<u8>> {
-    let (contents, entries) = table.entries(properties).ok()?;
-    let (_, value) = entries.into_iter().find(|(name, _)| name == b"rocksdb.num.entries")?;
+    let (contents, value) = table.property(properties, "rocksdb.num.entries")?;
     let mut contents = contents.to_vec();
     for byte in &mut contents[value] {
         *byte = *byte & 0x80 | count as u8 & 0x7f;

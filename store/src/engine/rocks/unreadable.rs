@@ -31,9 +31,8 @@ impl RocksEngine {
         {
             found.blob_files = self.file_of_damaged_body(from).unwrap_or_default();
         }
-        let files = blobs::files(&self.db)?;
-        let (mut lost, checker) = (LostRows::default(), BlobChecker::new(self.db.path(), &files));
-        for (number, bytes) in files {
+        let (mut lost, checker) = (LostRows::default(), BlobChecker::new(&self.db)?);
+        for (number, bytes) in blobs::files(&self.db)? {
             let is_searching = found.blob_files.is_empty() && lost.keys.is_empty();
             if is_searching || found.blob_files.contains(&number) {
                 let suspect =
