@@ -220,12 +220,13 @@ impl RocksEngine {
 
     /// Converts the error of a write, sync or flush. After a compaction met a damaged file, RocksDB fails
     /// every write with this error, in every column. The fault names the column that the file belongs to.
+    /// Without a file it names the state, whose salvage also checks the log.
     fn write_fault(&self, action: &'static str, written: Column, cause: rocksdb::Error) -> Fault {
         let message = Message::parse(cause.as_ref());
         let has_damage = |column: &Column| {
             let tables = self.files(*column).unwrap_or_default();
             tables.iter().any(|table| message.names_table(table))
-                || *column == Column::State && message.concerns_blobs
+                || *column == Column::State && (message.concerns_blobs || message.is_anywhere)
         };
         let column = Column::ALL.into_iter().find(|column| message.is_damage && has_damage(column));
         disk_fault(action, column.unwrap_or(written), cause)

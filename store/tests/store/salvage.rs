@@ -128,6 +128,47 @@ proptest! {
     }
 }
 
+#[test]
+fn a_repaired_table_of_deletions_can_be_compacted() {
+    // The first table loses its only block.
+    for (deletions, percent) in [(10, 0), (ROWS, 50)] {
+        let scratch = directory();
+        let old = scratch.path().join("db");
+        let engine = RocksEngine::open(&old, Memory::default()).unwrap();
+        write_table(&engine, &old, 0..ROWS, 1);
+        let mut batch = Batch::new();
+        (0..deletions).for_each(|key| batch.delete(Column::State, &key.to_be_bytes()));
+        engine.write(batch, Durability::Unlogged).unwrap();
+        engine.flush(Column::State).unwrap();
+        let damaged = newest_table(&engine, &old);
+        flip(&damaged, percent);
+
+        let new = salvaged(engine, &old);
+
+        new.compact(Column::State, &[], &[9]).unwrap();
+        write_table(&new, &old, [u16::MAX].into_iter(), 3);
+        let tables = new.files(Column::State).unwrap();
+        assert!(!tables.iter().any(|name| damaged.ends_with(&name[1..])), "{deletions}");
+    }
+}
+
+#[test]
+fn many_damaged_blocks_of_a_table_share_one_compaction() {
+    let scratch = directory();
+    let old = scratch.path().join("db");
+    let engine = RocksEngine::open(&old, Memory::default()).unwrap();
+    let table = write_table(&engine, &old, 0..ROWS, 1);
+    (0..95).step_by(5).for_each(|percent| flip(&table, percent));
+
+    let new = salvaged(engine, &old);
+
+    // Each flush and each compaction takes a file number.
+    let number = |table: PathBuf| table.file_stem()?.to_str()?.parse::<u64>().ok();
+    let files = number(newest_table(&new, &old)).unwrap() - number(table).unwrap();
+    assert_eq!(new.gaps().iter().len(), 19);
+    assert!(files < 19, "{files}");
+}
+
 /// The newest tables have keys from all over the state.
 #[test]
 fn a_damaged_block_of_a_new_table_costs_no_copy_of_the_other_bodies() {

@@ -169,6 +169,9 @@ impl Salvage {
             for range in ranges.iter() {
                 lost.entry(column).or_default().extend(self.copy(&engine, column, range)?);
             }
+            engine.flush(column)?;
+            // Many new files in level 0 would stop the node's writes.
+            ranges.iter().try_for_each(|range| engine.compact(column, &range.start, &range.end))?;
         }
         let mut batch = Batch::new();
         for range in self.lost_rows.keys.iter() {
@@ -266,9 +269,6 @@ impl Salvage {
                 }
             }
         }
-        to.flush(column)?;
-        // Many new files in level 0 would stop the node's writes.
-        to.compact(column, &range.start, &range.end)?;
         Ok(lost)
     }
 }

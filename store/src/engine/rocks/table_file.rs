@@ -66,8 +66,7 @@ pub(super) fn verify(file: &mut DirectFile<'_>, length: u64) -> Result<(), Table
 /// RocksDB's id of the table's column, unless the table is unreadable.
 pub(super) fn column_id(file: &mut DirectFile<'_>, length: u64) -> Option<u64> {
     let (mut table, layout) = Table::open(file, length).ok()?;
-    let (contents, value) = table.property(layout.properties()?, "rocksdb.column.family.id")?;
-    varint(&mut &contents[value])
+    table.property(layout.properties()?, "rocksdb.column.family.id").map(|(id, _)| id)
 }
 
 impl Layout {
@@ -102,11 +101,11 @@ impl<'a, 'b> Table<'a, 'b> {
         Ok((contents, decode_entries(contents).ok_or(TableError::UnknownFormat)?))
     }
 
-    /// The verified contents of the block of properties, and the place of this one's value in them.
-    pub(super) fn property(&mut self, block: Block, name: &str) -> Option<(&[u8], Range<usize>)> {
+    /// A number from the block of properties, and its place in the contents.
+    pub(super) fn property(&mut self, block: Block, name: &str) -> Option<(u64, Range<usize>)> {
         let (contents, entries) = self.entries(block).ok()?;
         let (_, value) = entries.into_iter().find(|(key, _)| key == name.as_bytes())?;
-        Some((contents, value))
+        Some((varint(&mut &contents[value.clone()])?, value))
     }
 
     /// Completes new contents for a block with their checksum.

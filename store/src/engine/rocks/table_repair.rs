@@ -86,14 +86,17 @@ impl TableRepair {
     }
 }
 
-/// A compaction fails unless it reads as many entries as the properties say. The new number is a varint that is padded
-/// to the length of the old one.
-fn with_entry_count(table: &mut Table, properties: Block, mut count: usize) -> Option<Vec<u8>> {
-    let (contents, value) = table.property(properties, "rocksdb.num.entries")?;
-    let mut contents = contents.to_vec();
-    for byte in &mut contents[value] {
-        *byte = *byte & 0x80 | count as u8 & 0x7f;
-        count >>= 7;
+/// A compaction fails unless it reads as many entries as the properties say. RocksDB takes the number of deletions
+/// instead if that is larger, so this lowers both. Each new varint is padded to the length of the old one.
+fn with_entry_count(table: &mut Table, properties: Block, entry_count: usize) -> Option<Vec<u8>> {
+    let mut contents = table.entries(properties).ok()?.0.to_vec();
+    for name in ["rocksdb.num.entries", "rocksdb.deleted.keys"] {
+        let (old, place) = table.property(properties, name)?;
+        let mut count = old.min(entry_count as u64);
+        for byte in &mut contents[place] {
+            *byte = *byte & 0x80 | count as u8 & 0x7f;
+            count >>= 7;
+        }
     }
     Some(table.encode(properties, contents))
 }
