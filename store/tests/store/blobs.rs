@@ -304,8 +304,14 @@ fn the_wait_of_a_few_deletions_outlasts_a_restart() {
             file.set_modified(SystemTime::now() - Duration::from_hours(hours)).unwrap();
         }
         let engine = RocksEngine::open(scratch.path(), Memory::default()).unwrap();
+        // Each restart adds a small table.
+        for key in 0..3 {
+            delete(&engine, key..key + 1);
+            engine.flush(Column::State).unwrap();
+        }
+        let before = engine.files(Column::State).unwrap();
         engine.collect_garbage(disk(u64::MAX, 0)).unwrap();
-        engine.files(Column::State).unwrap() != tables
+        engine.files(Column::State).unwrap() != before
     };
 
     assert_eq!([23, 25].map(searches_after_hours), [false, true]);

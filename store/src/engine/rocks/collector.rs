@@ -187,7 +187,7 @@ struct Deletions {
     all_rows: u64,
     /// The size of the tables in which they were counted.
     table_bytes: u64,
-    /// When the table of median age was written. A pass rewrites most tables, so this time outlasts restarts.
+    /// Half of the rows are in tables of at least this age. A pass rewrites most rows, so this time outlasts restarts.
     since: Option<SystemTime>,
 }
 
@@ -200,13 +200,18 @@ impl Deletions {
         }
         let mut tables = tables(db, Column::State)?;
         tables.sort_by_cached_key(|table| table_number(&table.name));
-        let median = tables.get(tables.len() / 2).map(|table| path_of(db.path(), table));
+        let (all_rows, mut older_rows) = (tables.iter().map(|table| table.num_entries).sum(), 0);
+        let median = tables.iter().find(|table| {
+            older_rows += table.num_entries;
+            2 * older_rows > all_rows
+        });
         let upper = tables.iter().filter(|table| table.level < LAST_LEVEL);
         *self = Deletions {
             count: upper.map(|table| table.num_deletions).sum(),
-            all_rows: tables.iter().map(|table| table.num_entries).sum(),
+            all_rows,
             table_bytes: usage.table_bytes,
-            since: median.and_then(|path| path.metadata().ok()?.modified().ok()),
+            since: median
+                .and_then(|table| path_of(db.path(), table).metadata().ok()?.modified().ok()),
         };
         Ok(())
     }
