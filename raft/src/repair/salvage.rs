@@ -45,7 +45,28 @@ impl From<Fault> for Failure {
 }
 
 /// Builds a sound database in `to` from the one in `from`, in which the node `found` damage.
+///
+/// The checks of the new database may meet further damaged tables. The salvage then begins again, and includes them.
 pub(super) fn salvage(
+    directory: &Path,
+    from: &Path,
+    to: &Path,
+    memory: Memory,
+    found: &str,
+) -> Result<(), Failure> {
+    let mut found = found.to_owned();
+    loop {
+        match salvage_once(directory, from, to, memory, &found) {
+            Err(Failure::Lost(met)) if Salvage::names_table(&met) && !found.contains(&met) => {
+                tracing::warn!(reason = met, "the repair has met further damage");
+                found = format!("{found}; {met}");
+            }
+            outcome => return outcome,
+        }
+    }
+}
+
+fn salvage_once(
     directory: &Path,
     from: &Path,
     to: &Path,
@@ -158,11 +179,12 @@ fn prepare_state(old: &Salvage, engine: &Arc<RocksEngine>, group: GroupId) -> Re
     }
     let opened =
         Machine::open(engine.clone(), group).and_then(|state| check_positions(state.applied()));
-    // The next start meets the damage of another file again, and salvages that file.
-    if opened.is_err_and(|fault| {
-        fault.damage() == Some(Damage::State) && !Salvage::names_table(&with_causes(&fault))
-    }) {
-        engine.add_gaps(&(applied.clone(), successor(&applied)).into())?;
+    match opened {
+        Err(fault) if Salvage::names_table(&with_causes(&fault)) => return Err(fault.into()),
+        Err(fault) if fault.damage() == Some(Damage::State) => {
+            engine.add_gaps(&(applied.clone(), successor(&applied)).into())?;
+        }
+        _ => {}
     }
     if Reader::open(&**engine, group)?.gaps().is_empty() {
         return Ok(());

@@ -89,6 +89,27 @@ fn a_damaged_state_is_dropped_and_the_log_kept() {
     assert!(RocksEngine::is_in(&directory.path().join("db.damaged-1")), "the old files stay");
 }
 
+#[test]
+fn one_start_repairs_all_damaged_tables_that_hide_the_position() {
+    let directory = used_directory();
+    let engine = RocksEngine::open(&directory.path().join(DATABASE), MEMORY).unwrap();
+    for version in 0..2 {
+        let mut batch = Batch::new();
+        [0, 9].iter().for_each(|key| batch.put(Column::State, &[*key], &[version; 20]));
+        engine.write(batch, Durability::Unlogged).unwrap();
+        engine.flush(Column::State).unwrap();
+    }
+    drop(engine);
+    let tables = files(directory.path(), Column::State);
+    tables.iter().for_each(|table| flip(table, 10));
+    Note::found(Damage::State, tables[0].display().to_string()).save(directory.path()).unwrap();
+
+    let opened = open(directory.path(), MEMORY).unwrap();
+
+    assert!(opened.quarantine.is_none(), "{:?}", opened.quarantine);
+    store::Machine::open(opened.engine, GROUP).unwrap();
+}
+
 /// Without its log files a node is in quarantine, in this start and every later one, with the same next
 /// incarnation.
 #[test]
