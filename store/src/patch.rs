@@ -75,14 +75,14 @@ impl Reader {
 }
 
 /// Names the content of a gap for operators. It names slots, because wallet ids must not reach logs.
-pub fn describe(gap: &KeyRange) -> String {
+pub fn describe(gap: &KeyRange) -> Vec<String> {
     const LAST_SLOT: u16 = 4095;
     let slot = |key: &[u8]| u16::from_be_bytes([0, 1].map(|at| key.get(at).copied().unwrap_or(0)));
-    let own = "rows of the group itself, such as its audit log";
+    let own = "rows of the group itself, such as its audit log".to_owned();
     match (slot(&gap.start), slot(&gap.end)) {
-        (first, _) if first > LAST_SLOT => own.to_owned(),
-        (first, u16::MAX) => format!("wallets in slots {first} to {LAST_SLOT} and {own}"),
-        (first, last) if first == last => format!("wallets in slot {first}"),
-        (first, last) => format!("wallets in slots {first} to {}", last.min(LAST_SLOT)),
+        (first, _) if first > LAST_SLOT => vec![own],
+        (first, u16::MAX) => vec![format!("wallets in slots {first} to {LAST_SLOT}"), own],
+        (first, last) if first == last => vec![format!("wallets in slot {first}")],
+        (first, last) => vec![format!("wallets in slots {first} to {}", last.min(LAST_SLOT))],
     }
 }

@@ -152,7 +152,7 @@ impl Repair<'_> {
     }
 
     fn describe(&self, gaps: &KeyRanges) -> String {
-        let mut names: Vec<_> = gaps.iter().map(patch::describe).collect();
+        let mut names: Vec<_> = gaps.iter().flat_map(patch::describe).collect();
         names.dedup();
         match names.len() {
             0 if self.group.state.condition.differs() => {
