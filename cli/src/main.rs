@@ -2,6 +2,7 @@
 //! unavailable, 4 integrity violation.
 
 mod advice;
+mod allocator;
 mod bench;
 mod command;
 mod demo;
@@ -22,9 +23,6 @@ use std::{process::ExitCode, time::Duration};
 
 /// Time for the blocking work of a node that has shut down. A compaction can take minutes, and is safe to abandon.
 const BLOCKING_WORK: Duration = Duration::from_secs(2);
-
-#[global_allocator]
-static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 /// Stores digital-identity wallets, encrypted on the device and replicated across data centres.
 ///
@@ -81,6 +79,8 @@ fn main() -> ExitCode {
 
 fn run(command: Command, output: &Output) -> Result<(), Failure> {
     let is_node = matches!(command, Command::Node(_));
+    #[cfg(target_env = "gnu")]
+    allocator::limit_arenas();
     let runtime = tokio::runtime::Runtime::new()?;
     let outcome = runtime.block_on(async {
         match command {

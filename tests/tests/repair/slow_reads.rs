@@ -54,3 +54,22 @@ async fn a_follower_reads_the_rows_of_several_pushes_at_once() {
     .await;
     cluster.await_equal_state().await;
 }
+
+/// Each arena keeps its own free memory, so many of them double the memory of a busy leader.
+#[cfg(target_env = "gnu")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn the_threads_of_a_node_share_few_arenas() {
+    const ARENA_ALIGNMENT: u64 = 64 << 20;
+    let cluster = ClusterPlan::of(1).start().await;
+    cluster.create_wallet("phone").await;
+
+    let maps = format!("/proc/{}/maps", cluster.nodes()[0].pid().unwrap());
+    let maps = std::fs::read_to_string(maps).unwrap();
+
+    // An arena ends with its unused part, which is not accessible.
+    let unused = maps.lines().filter(|line| line.contains(" ---p "));
+    let ends =
+        unused.filter_map(|line| u64::from_str_radix(line.split(['-', ' ']).nth(1)?, 16).ok());
+    let arenas = ends.filter(|end| end % ARENA_ALIGNMENT == 0).count();
+    assert!(arenas <= 4, "{arenas}");
+}
