@@ -286,14 +286,19 @@ fn deleted_bodies_leave_an_idle_disk_also_behind_files_without_garbage() {
     assert!(lost(&engine, 1_000, 1).is_empty());
 }
 
-#[test]
-fn the_wait_of_a_few_deletions_outlasts_a_restart() {
-    let scratch = directory();
-    let engine = RocksEngine::open(scratch.path(), Memory::default()).unwrap();
+fn with_many_small_rows(database: &Path) -> RocksEngine {
+    let engine = RocksEngine::open(database, Memory::default()).unwrap();
     let mut batch = Batch::new();
     (0..=u16::MAX).for_each(|key| batch.put(Column::State, &key.to_be_bytes(), &[1]));
     engine.write(batch, Durability::Unlogged).unwrap();
     engine.compact(Column::State, &[], &[0xff; 3]).unwrap();
+    engine
+}
+
+#[test]
+fn the_wait_of_a_few_deletions_outlasts_a_restart() {
+    let scratch = directory();
+    let engine = with_many_small_rows(scratch.path());
     delete(&engine, 0..1_000);
     engine.flush(Column::State).unwrap();
     let tables = engine.files(Column::State).unwrap();
@@ -321,11 +326,7 @@ fn the_wait_of_a_few_deletions_outlasts_a_restart() {
 #[test]
 fn slots_that_move_away_during_pushes_do_not_each_rewrite_the_tables() {
     let scratch = directory();
-    let engine = RocksEngine::open(scratch.path(), Memory::default()).unwrap();
-    let mut batch = Batch::new();
-    (0..=u16::MAX).for_each(|key| batch.put(Column::State, &key.to_be_bytes(), &[1]));
-    engine.write(batch, Durability::Unlogged).unwrap();
-    engine.compact(Column::State, &[], &[0xff; 3]).unwrap();
+    let engine = with_many_small_rows(scratch.path());
     let tables = || engine.files(Column::State).unwrap();
     let table = tables().remove(0);
     let move_away = |slot: u16| {
