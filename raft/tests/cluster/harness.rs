@@ -1,5 +1,6 @@
 //! Nodes that tests can start, stop and query.
 
+use std::fs::File;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -8,8 +9,8 @@ use net::PeerTls;
 use net::listener::{self, ConnectionLimits};
 use net::metrics::Registry;
 use raft::{
-    ClusterError, MaintenanceConfig, NewCluster, Node, NodeConfig, Opened, OperationId, StartError,
-    Timing, peer_routes,
+    ClusterError, MaintenanceConfig, NewCluster, Node, NodeConfig, OperationId, StartError, Timing,
+    peer_routes,
 };
 use store::command::SystemCommand;
 use store::engine::rocks::Memory;
@@ -17,7 +18,7 @@ use store::formats::Levels;
 use store::{Caller, Command, Policy, Reply};
 use tempfile::TempDir;
 use testkit::certificates::Certificate;
-use testkit::wait::{until, within};
+use testkit::wait::within;
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -112,22 +113,11 @@ impl Machine {
         }
     }
 
-    /// Opens the directory. A real process closes its database when it ends; here the last reader does, which may
-    /// take a moment after the node has stopped.
-    async fn open(&self) -> Result<Opened, StartError> {
-        let memory = Memory { block_cache: 8 << 20, write_buffer: 8 << 20 };
-        until("the directory is free", async || {
-            let opened = raft::open(self.directory.path(), memory);
-            let is_locked = opened
-                .as_ref()
-                .is_err_and(|error| format!("{error:?}").contains("it is open already"));
-            (!is_locked).then_some(opened)
-        })
-        .await
-    }
-
     pub async fn start(&mut self) -> Result<(), StartError> {
-        let opened = self.open().await?;
+        // A start that failed may have left it open.
+        self.wait_until_closed().await;
+        let memory = Memory { block_cache: 8 << 20, write_buffer: 8 << 20 };
+        let opened = raft::open(self.directory.path(), memory)?;
         let mut registry = Registry::default();
         let node = Node::start(self.config(), opened, self.tls.clone(), &mut registry).await?;
         let listener = TcpListener::bind(&self.address).await.unwrap();
@@ -147,6 +137,14 @@ impl Machine {
             running.end.cancel();
             running.serving.await.unwrap();
         }
+        self.wait_until_closed().await;
+    }
+
+    /// A real process closes its database when it ends. Here the last reader does, on a thread that all nodes share.
+    /// If the directory were deleted meanwhile, RocksDB would hold that thread for a second after each failed write.
+    async fn wait_until_closed(&self) {
+        let Ok(database) = File::open(self.directory.path().join("db")) else { return };
+        within(PATIENCE, "the database is closed", async || database.try_lock().is_ok()).await;
     }
 
     /// Replaces the directory with an empty one.
@@ -155,15 +153,9 @@ impl Machine {
         self.directory = tempfile::tempdir().unwrap();
     }
 
-    /// Stops the node, and waits until its database is closed. Until then, a compaction writes and deletes files.
-    async fn close(&mut self) {
-        self.stop(Duration::ZERO).await;
-        drop(self.open().await.unwrap());
-    }
-
     /// Stops the node, and returns a copy of its directory.
     pub async fn copy_when_stopped(&mut self) -> TempDir {
-        self.close().await;
+        self.stop(Duration::ZERO).await;
         let copy = tempfile::tempdir().unwrap();
         copy_files(self.directory.path(), copy.path());
         copy
