@@ -17,8 +17,8 @@ use store::rows::Register;
 use types::{Ciphertext, GroupId, MemberId, Rejection, WalletId};
 
 use crate::clock::ticks;
-use crate::context::members::check_reader;
-use crate::context::{Context, check_owner};
+use crate::context::Context;
+use crate::context::members::check_access;
 use crate::error::{Result, ServiceError};
 
 pub(crate) mod cipher;
@@ -202,13 +202,21 @@ impl Keys {
         wallet: WalletId,
         member: MemberId,
     ) -> Result<WalletCipher> {
-        check_owner(reader, &wallet)?;
-        let wrapped = self.cx.read_rows(|| Self::wrapped_key_for(reader, wallet, member)).await?;
+        self.cx.read_rows(|| check_access(reader, wallet, member)).await?;
+        self.cipher_of(reader, wallet).await
+    }
+
+    /// The outer encryption of a wallet, for a caller that has checked the member's access.
+    pub(crate) async fn cipher_of(
+        &self,
+        reader: &Reader,
+        wallet: WalletId,
+    ) -> Result<WalletCipher> {
+        let wrapped = self.cx.read_rows(|| Self::wrapped_key_of(reader, wallet)).await?;
         self.open_cipher(wallet, &wrapped).await
     }
 
-    fn wrapped_key_for(reader: &Reader, wallet: WalletId, member: MemberId) -> Result<Ciphertext> {
-        check_reader(reader.membership(wallet)?, member)?;
+    fn wrapped_key_of(reader: &Reader, wallet: WalletId) -> Result<Ciphertext> {
         Ok(match reader.data_key(wallet)? {
             Some(wrapped) => wrapped,
             None => reader.min_membership(wallet)?.ok_or(Rejection::NotFound)?.data_key,

@@ -4,10 +4,12 @@ use std::time::{Duration, Instant};
 
 use proto::v1::pull_reply::Part;
 use proto::v1::{PullReply, PullRequest};
-use store::Policy;
+use raft::OperationId;
+use store::command::{Rewrap, SystemCommand};
+use store::{Caller, Policy};
 use tonic::{Status, Streaming};
 use types::commit::RecordHeader;
-use types::{Entries, HeadHash, RecordId, SignedHead, SignedLink};
+use types::{Entries, HeadHash, RecordId, RequestId, SignedHead, SignedLink};
 
 use crate::support::client::{Held, pull_all};
 use crate::support::cluster::Cluster;
@@ -115,6 +117,25 @@ async fn a_pull_shows_the_whole_wallet_or_the_changes_since_a_head() {
         let numbers = links.iter().map(|link| SignedLink::try_from(link).unwrap().link().n);
         assert!(numbers.eq((from..).take(expected)));
     }
+}
+
+/// Few data keys are in a node's cache, so each of these pulls would otherwise call the HSM.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pull_without_changes_does_not_unwrap_the_data_key() {
+    let (cluster, owner, held) = Cluster::with_wallet().await;
+    let (wallet, node) = (owner.wallet(), &cluster.node);
+    let group = node.group_of(&wallet).unwrap();
+    let old = node.read(group).await.unwrap().data_key(wallet).unwrap().unwrap();
+    let mut unusable = old.as_bytes().to_vec();
+    *unusable.last_mut().unwrap() ^= 1;
+    let rewrap = SystemCommand::Rewrap(vec![Rewrap { wallet, old, new: unusable.into() }]);
+    let operation = OperationId { caller: Caller::named("test"), request: RequestId::ZERO };
+    node.submit(group, operation, rewrap).await.unwrap().unwrap();
+
+    let pulled = pull(&cluster, &held, since(&owner)).await;
+
+    assert!(pulled.unchanged);
+    assert_eq!(code(cluster.pull(&held).await), "internal");
 }
 
 #[tokio::test(flavor = "multi_thread")]

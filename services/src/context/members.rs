@@ -12,8 +12,8 @@ use store::Reader;
 use store::rows::decode_membership;
 use types::{GroupId, Locator, MemberId, Membership, Rejection, WalletId};
 
-use super::Context;
 use super::peers::{Connection, PeerError};
+use super::{Context, check_owner};
 use crate::error::{Code, NO_ANSWER, Result, ServiceError};
 
 /// The wallets that a group has found.
@@ -106,6 +106,12 @@ impl Found {
         }
         Ok(found)
     }
+}
+
+/// Checks that this state may answer for a wallet, and that `member` may read the wallet.
+pub(crate) fn check_access(reader: &Reader, wallet: WalletId, member: MemberId) -> Result<()> {
+    check_owner(reader, &wallet)?;
+    check_reader(reader.membership(wallet)?, member)
 }
 
 /// Checks that `member` may read a wallet with this membership.

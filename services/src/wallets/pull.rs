@@ -1,7 +1,9 @@
 //! Pulls: the changes of a wallet since a head, or its links.
 //!
-//! A pull pins the state at its start. It reads and decrypts that state part by part on the blocking pool, so
-//! neither a large wallet nor a slow client needs more memory than one part.
+//! A pull pins the state at its start. It reads and decrypts that state part by part, so neither a large wallet nor a
+//! slow client needs more memory than one part.
+//!
+//! Most pulls find no change. They read only the members and the head, and need neither the data key nor its seal.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -13,13 +15,14 @@ use proto::v1::{HeadTrail, LinksRequest, PullEnd, PullRequest, PullStart};
 use store::Reader;
 use store::formats::is_large;
 use store::read::Changes;
-use store::rows::LinkRow;
+use store::rows::{LinkRow, WalletRow};
 use types::prefer::{Prefer, Resume};
 use types::{Entry, HeadHash, MemberId, RecordId, Rejection, SignedHead, WalletId};
 
 use super::Wallets;
 use super::push::LIGHT_RECORDS;
 use crate::admission::reserve::is_senior;
+use crate::context::members::check_access;
 use crate::error::{Result, ServiceError};
 use crate::keys::cipher::WalletCipher;
 
@@ -46,7 +49,8 @@ pub(super) struct Held {
 /// A pull in progress: its pinned state, and the steps that are left.
 pub struct Pull {
     reader: Reader,
-    cipher: WalletCipher,
+    /// `None` if the pull shows only the head.
+    cipher: Option<WalletCipher>,
     /// The state of the client once it has this pull.
     pub(super) shown: Held,
     steps: VecDeque<Step>,
@@ -136,7 +140,7 @@ impl Wallets {
         let shown = Held { wallet, seq: 0, head: HeadHash::ZERO, links: covered };
         Ok(Pull {
             reader,
-            cipher,
+            cipher: Some(cipher),
             shown,
             steps: steps.into(),
             resume: None,
@@ -148,28 +152,34 @@ impl Wallets {
     /// Starts a pull of the state in `reader`.
     pub(super) async fn begin(&self, reader: Reader, held: Held, member: MemberId) -> Result<Pull> {
         let wallet = held.wallet;
-        let cipher = self.keys.cipher_for(&reader, wallet, member).await?;
-        let row =
-            self.cx.read_rows(|| Ok(reader.wallet(wallet)?)).await?.ok_or(Rejection::NotFound)?;
-        let records = row.records;
-        let head = row.head;
-        let has_trail = !row.trail.is_empty();
-        let seq = head.head().seq;
-        let links = head.head().links;
-        let shown = Held { wallet, seq, head: head.hash(), links };
+        let read = || {
+            check_access(&reader, wallet, member)?;
+            Ok(reader.wallet(wallet)?.ok_or(Rejection::NotFound)?)
+        };
+        let WalletRow { head, records, trail, .. } = self.cx.read_rows(read).await?;
+        let shown =
+            Held { wallet, seq: head.head().seq, head: head.hash(), links: head.head().links };
         let mut pull = Pull {
             reader,
-            cipher,
+            cipher: None,
             shown,
             steps: VecDeque::new(),
             resume: None,
             is_at_large_record: false,
             is_remedy: false,
         };
-        let leader = self.leader_hint(&wallet);
+        let end = PullEnd { leader: self.leader_hint(&wallet) };
+        let unchanged = shown.head == held.head && shown.links == held.links;
+        // A client that holds a newer head than this state gets the older head, and decides for itself.
+        if unchanged || shown.seq < held.seq {
+            pull.add(Part::Start(PullStart { head: Some((&head).into()), unchanged, full: false }));
+            pull.add(Part::End(end));
+            return Ok(pull);
+        }
+        pull.cipher = Some(self.keys.cipher_of(&pull.reader, wallet).await?);
         let begin = move || {
-            pull.plan(held, &head, has_trail)?;
-            pull.add(Part::End(PullEnd { leader }));
+            pull.plan_changes(held, &head, !trail.is_empty())?;
+            pull.add(Part::End(end));
             Ok(pull)
         };
         if records <= LIGHT_RECORDS {
@@ -211,19 +221,12 @@ impl Wallets {
 }
 
 impl Pull {
-    fn plan(&mut self, held: Held, head: &SignedHead, has_trail: bool) -> Result<()> {
-        let Held { wallet, seq: held_seq, head: held_head, links } = held;
+    fn plan_changes(&mut self, held: Held, head: &SignedHead, has_trail: bool) -> Result<()> {
+        let Held { wallet, seq: held_seq, links, .. } = held;
         let present = self.shown;
-        let unchanged = present.head == held_head && present.links == links;
-        let head = Some(head.into());
-        // A client that holds a newer head than this state gets the older head, and decides for itself.
-        if unchanged || present.seq < held_seq {
-            self.add(Part::Start(PullStart { head, unchanged, full: false }));
-            return Ok(());
-        }
         let changes = self.reader.changes_since(wallet, held_seq)?;
         let full = matches!(changes, Changes::All(_));
-        self.add(Part::Start(PullStart { head, unchanged, full }));
+        self.add(Part::Start(PullStart { head: Some(head.into()), unchanged: false, full }));
         // The trail goes back to a head that a device signed, or to the client's own head.
         let trail = if has_trail { self.reader.trail(wallet)? } else { Vec::new() };
         let trail: Vec<_> =
@@ -262,6 +265,10 @@ impl Pull {
 
     fn add(&mut self, part: Part) {
         self.steps.push_back(Step::Ready(part));
+    }
+
+    fn cipher(&self) -> Result<&WalletCipher> {
+        self.cipher.as_ref().ok_or_else(|| missing("the data key"))
     }
 
     /// Number of rows that the remaining steps read.
@@ -309,14 +316,14 @@ impl Pull {
             Step::Ready(part) => Ok(Some(part)),
             Step::Links { next, end } if next < end => {
                 let row = self.reader.link(wallet, next)?.ok_or_else(|| missing("a link"))?;
-                let link = self.cipher.open_link(next, &row.sealed)?;
+                let link = self.cipher()?.open_link(next, &row.sealed)?;
                 self.steps.push_front(Step::Links { next: next + 1, end });
                 Ok(Some(Part::Link((&link).into())))
             }
             Step::JournalLinks(mut rows) => {
                 let Some((n, row)) = rows.pop_front() else { return Ok(None) };
                 self.steps.push_front(Step::JournalLinks(rows));
-                Ok(Some(Part::Link((&self.cipher.open_link(n, &row.sealed)?).into())))
+                Ok(Some(Part::Link((&self.cipher()?.open_link(n, &row.sealed)?).into())))
             }
             Step::HeadHashes { next, last } if next == last => {
                 Ok(Some(Part::HeadHashes(self.shown.head.as_bytes().to_vec().into())))
@@ -343,7 +350,7 @@ impl Pull {
                     self.steps.push_front(Step::Envelopes(changed));
                     return Ok(None);
                 }
-                let mut envelope = self.cipher.open_record(&id, version, &stored)?;
+                let mut envelope = self.cipher()?.open_record(&id, version, &stored)?;
                 if let Some(rest) = resume.and_then(|resume| envelope.get(resume.bytes..)) {
                     envelope = Resume::continuation(&id, rest);
                 }

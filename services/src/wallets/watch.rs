@@ -18,7 +18,7 @@ use super::Wallets;
 use super::pull::{Held, Pull, RECENT};
 use crate::clock::ticks;
 use crate::context::check_owner;
-use crate::context::members::check_reader;
+use crate::context::members::check_access;
 use crate::error::{Result, ServiceError};
 
 /// How often the guard checks the member, and the largest age of the state in which it does.
@@ -107,8 +107,7 @@ impl Wallets {
         }
         *since_check = now;
         let reader = self.cx.read_recent(group, GUARD).await?;
-        check_owner(&reader, &session.wallet)?;
-        self.cx.read_rows(|| check_reader(reader.membership(session.wallet)?, session.member)).await
+        self.cx.read_rows(|| check_access(&reader, session.wallet, session.member)).await
     }
 }
 
@@ -122,8 +121,8 @@ impl Watch {
             changes.borrow_and_update();
             let reader = node.replica(self.group)?;
             check_owner(&reader, &self.held.wallet)?;
-            let head = reader.wallet(self.held.wallet)?.map(|row| row.head.hash());
-            if head.is_some_and(|head| head != self.held.head) {
+            let row = self.wallets.cx.read_rows(|| Ok(reader.wallet(self.held.wallet)?)).await?;
+            if row.is_some_and(|row| row.head.hash() != self.held.head) {
                 let pull = self.wallets.begin(reader, self.held, self.session.member).await?;
                 // Otherwise this replica is behind the state in which the watch began, and will catch up.
                 if pull.shown.seq > self.held.seq {
