@@ -190,6 +190,40 @@ fn a_damaged_block_of_a_new_table_costs_no_copy_of_the_other_bodies() {
 }
 
 #[test]
+fn a_damaged_filter_costs_no_row_and_a_damaged_index_only_those_of_its_partition() {
+    // The table ends with 25 KB of filter, 16 KB of index in four partitions, and its properties.
+    for (from_end, expected_lost) in [(30_000, 0..1), (9_000, 1..8_000)] {
+        let scratch = directory();
+        let old = scratch.path().join("db");
+        let engine = RocksEngine::open(&old, Memory::default()).unwrap();
+        let keys = || (0..20_000_u32).map(u32::to_be_bytes);
+        for version in [1, 2] {
+            let mut batch = Batch::new();
+            keys().for_each(|key| batch.put(Column::State, &key, &[version; 200]));
+            engine.write(batch, Durability::Unlogged).unwrap();
+            engine.flush(Column::State).unwrap();
+        }
+        let flip = |bytes: &mut Vec<u8>| *bytes.iter_mut().nth_back(from_end).unwrap() ^= 1;
+        testkit::damage(&newest_table(&engine, &old), flip).unwrap();
+
+        let new = salvaged(engine, &old);
+
+        let is_lost = |key: &[u8; 4]| match new.get(Column::State, key) {
+            Err(Fault::Gap) => true,
+            value => {
+                assert_eq!(value.unwrap(), Some(vec![2; 200]), "row {key:?}");
+                false
+            }
+        };
+        let lost = keys().filter(is_lost).count();
+        assert!(expected_lost.contains(&lost), "{from_end}: {lost}");
+        new.compact(Column::State, &[], &[9]).unwrap();
+        write_table(&new, &old, [u16::MAX].into_iter(), 3);
+        assert_eq!(keys().filter(is_lost).count(), lost);
+    }
+}
+
+#[test]
 fn intact_files_of_other_key_ranges_are_not_copied() {
     for is_missing in [false, true] {
         let scratch = directory();

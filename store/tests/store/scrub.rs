@@ -122,6 +122,24 @@ fn a_damaged_header_or_footer_costs_only_reads_of_that_blob_file() {
 }
 
 #[test]
+fn missing_and_truncated_blob_files_cost_no_read_of_the_other_bodies() {
+    let scratch = directory();
+    let old = scratch.path().join("db");
+    let engine = filled(&old);
+    let files = blob_files(&old);
+    fs::remove_file(&files[7]).unwrap();
+    testkit::truncate(&files[30], 500);
+    let found = with_causes(&scrub(&engine).unwrap_err());
+
+    let new = salvaged(engine, &old);
+
+    let bytes = counted("rchar", || drop(Salvage::open(&old, SMALL, &found).unwrap()));
+    assert!(bytes < 10 << 20, "{bytes}");
+    let expected = (0..ROWS).filter(|key| [7, 30].contains(&(key % 60)));
+    assert_eq!(lost(&new, ROWS, 1), Vec::from_iter(expected));
+}
+
+#[test]
 fn damage_of_a_replaced_body_stops_no_node() {
     let scratch = directory();
     let database = scratch.path().join("db");

@@ -27,6 +27,11 @@ pub(super) fn path(directory: &Path, number: u64) -> PathBuf {
     directory.join(format!("{number:06}.blob"))
 }
 
+/// The length of an intact file with so many bytes of records.
+pub(super) fn length(record_bytes: u64) -> u64 {
+    HEADER_BYTES + record_bytes + FOOTER_BYTES
+}
+
 /// Checks the blob files of one database.
 pub(super) struct BlobChecker {
     /// The id of the column that headers must name. They have no checksum, so it comes from an intact table.
@@ -49,10 +54,10 @@ impl BlobChecker {
         file: &mut DirectFile<'_>,
         record_bytes: u64,
     ) -> io::Result<KeyRanges> {
-        let end = HEADER_BYTES + record_bytes;
-        if file.length != end + FOOTER_BYTES {
+        if file.length != length(record_bytes) {
             return Ok(all_keys());
         }
+        let end = HEADER_BYTES + record_bytes;
         let has_header =
             self.column.is_some() && self.column == column_of(file.read(0, HEADER_BYTES)?);
         let (mut offset, mut suspect, mut intact) = (HEADER_BYTES, Vec::new(), Vec::new());

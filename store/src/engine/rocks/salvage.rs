@@ -4,12 +4,12 @@
 //! key ranges are copied from the old database, with verified checksums. A block that cannot be read may have the
 //! newest version of any key in its range, so that whole range is lost.
 //!
-//! A table of the state stays if only data blocks are damaged ([`super::table_repair`]). Other damaged tables are dropped,
-//! and their whole key range is copied. RocksDB cannot drop one of the few newest tables, those of level 0, so the
-//! whole column is copied for them.
+//! A table of the state stays if zeros can replace its damaged blocks ([`super::table_repair`]). Other damaged tables are
+//! dropped, and their whole key range is copied. RocksDB cannot drop one of the few newest tables, those of level 0, so
+//! the whole column is copied for them.
 //!
 //! A damaged blob file stays until the collector empties it, and only its unreadable rows are lost. If the file is lost
-//! as a whole, finding them takes the whole state. A compaction then removes all pointers to the file.
+//! as a whole, the tables name those rows. A compaction then removes all pointers to the file.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -131,7 +131,7 @@ impl Salvage {
     /// An estimate of the bytes that [`Salvage::copy_to`] writes.
     pub fn bytes(&self) -> Result<u64, Fault> {
         let usage = Usage::of(&self.old.db)?;
-        let mut bytes = if self.lost_rows.has_read_all { usage.table_bytes } else { 0 };
+        let mut bytes = if self.lost_rows.needs_compaction { usage.table_bytes } else { 0 };
         for (column, damaged) in &self.damaged {
             let ranges = damaged.ranges_to_copy();
             bytes += damaged.repaired.iter().map(|repair| repair.file.size as u64).sum::<u64>();
@@ -179,7 +179,7 @@ impl Salvage {
             lost.entry(Column::State).or_default().push(range.clone());
         }
         engine.write(batch, Durability::Unlogged)?;
-        if self.lost_rows.has_read_all {
+        if self.lost_rows.needs_compaction {
             engine.compact(Column::State, &[], &END)?;
         }
         let mut lost_in = |column| KeyRanges::from_iter(lost.remove(&column).unwrap_or_default());

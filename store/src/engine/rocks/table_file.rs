@@ -8,10 +8,12 @@
 //! block: contents | 1 compression | 4 checksum
 //! contents: entries | 4 for the offset of each entry with a whole key | 4 number of those offsets
 //! entry: bytes shared with the previous key | length of its rest | length of the value | rest of the key | value
+//! key in a data block: key of the row | 1 type | 7 sequence number
+//! value of a body in a blob file: 1 type | number of the file | place in the file
 //! footer: 5 markers | 4 checksum | 4 salt of all checksums | 4 length of the metaindex | 36 zeros and markers
 //! ```
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::Range;
 
@@ -22,6 +24,9 @@ use super::direct_file::{DirectFile, number};
 const FOOTER_BYTES: u64 = 53;
 const TRAILER_BYTES: u64 = 5;
 const UNCOMPRESSED: u8 = 0;
+pub(super) const KEY_SUFFIX_BYTES: usize = 8;
+/// The type of a key whose value is in a blob file.
+const IN_BLOB_FILE: u8 = 0x11;
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum TableError {
@@ -51,8 +56,10 @@ pub(super) struct Table<'a, 'b> {
 /// The places of a table's blocks.
 #[derive(Default)]
 pub(super) struct Layout {
-    /// In the order of their keys.
+    /// In the order of their keys. A damaged partition of the index takes the place of the blocks that it has listed.
     pub(super) data: Vec<Block>,
+    /// The partitions of the filter.
+    pub(super) filters: Vec<Block>,
     /// The blocks that the metaindex names.
     pub(super) named: BTreeMap<Vec<u8>, Block>,
 }
@@ -60,7 +67,29 @@ pub(super) struct Layout {
 /// Verifies a table that should have this length.
 pub(super) fn verify(file: &mut DirectFile<'_>, length: u64) -> Result<(), TableError> {
     let (mut table, layout) = Table::open(file, length)?;
+    table.verify(layout.filters)?;
     table.verify(layout.data)
+}
+
+/// The keys of a table whose values are in one of these blob files.
+pub(super) fn keys_in_blob_files(
+    file: &mut DirectFile<'_>,
+    length: u64,
+    numbers: &BTreeSet<u64>,
+) -> Result<Vec<Vec<u8>>, TableError> {
+    let ((mut table, layout), mut keys) = (Table::open(file, length)?, Vec::new());
+    for block in layout.data {
+        let (contents, entries) = table.entries(block)?;
+        for (key, value) in entries {
+            if let Some((key, [IN_BLOB_FILE, ..])) = key.split_last_chunk::<KEY_SUFFIX_BYTES>()
+                && let Some(mut pointer) = contents[value].get(1..)
+                && varint(&mut pointer).is_some_and(|number| numbers.contains(&number))
+            {
+                keys.push(key.to_vec());
+            }
+        }
+    }
+    Ok(keys)
 }
 
 /// RocksDB's id of the table's column, unless the table is unreadable.
@@ -76,7 +105,7 @@ impl Layout {
 }
 
 impl<'a, 'b> Table<'a, 'b> {
-    /// Opens a table that should have this length, and verifies all but its data blocks.
+    /// Opens a table that should have this length, and verifies all blocks but those of its data and its filter.
     pub(super) fn open(
         file: &'a mut DirectFile<'b>,
         length: u64,
@@ -127,7 +156,7 @@ impl<'a, 'b> Table<'a, 'b> {
             if name == b"rocksdb.index" {
                 layout.data = self.data_blocks(block)?;
             } else if name.starts_with(b"partitionedfilter.") {
-                others.extend(self.listed_in(block)?);
+                layout.filters = self.listed_in(block)?;
             } else {
                 others.push(block);
             }
@@ -136,7 +165,7 @@ impl<'a, 'b> Table<'a, 'b> {
         Ok(layout)
     }
 
-    fn verify(&mut self, mut blocks: Vec<Block>) -> Result<(), TableError> {
+    pub(super) fn verify(&mut self, mut blocks: Vec<Block>) -> Result<(), TableError> {
         blocks.sort_unstable();
         blocks.into_iter().try_for_each(|block| self.read(block).map(drop))
     }
@@ -161,7 +190,10 @@ impl<'a, 'b> Table<'a, 'b> {
         if listed.first().is_none_or(|first| first.offset == 0) {
             return Ok(listed);
         }
-        let partitions = listed.into_iter().map(|partition| self.listed_in(partition));
+        let partitions = listed.into_iter().map(|partition| match self.listed_in(partition) {
+            Err(TableError::Damaged(_)) => Ok(vec![partition]),
+            blocks => blocks,
+        });
         Ok(partitions.collect::<Result<Vec<_>, _>>()?.concat())
     }
 

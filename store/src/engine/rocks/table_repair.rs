@@ -1,7 +1,8 @@
-//! Copies a table with empty blocks in place of its damaged data blocks.
+//! Copies a table with zeros in place of its damaged data blocks, and of the damaged partitions of its index and filter.
 //!
-//! RocksDB can then read and compact the table again. The lost entries may have replaced or deleted older rows, so the
-//! caller must write their key ranges again.
+//! RocksDB can then read and compact the table again. It takes zeros for a block without entries, and for a filter that
+//! matches every key. The lost entries may have replaced or deleted older rows, so the caller must write their key
+//! ranges again.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -11,12 +12,9 @@ use std::path::Path;
 use rocksdb::LiveFile;
 
 use super::direct_file::DirectFile;
-use super::table_file::{Block, Table, TableError};
+use super::table_file::{Block, KEY_SUFFIX_BYTES, Table, TableError};
 use super::{path_of, range_of};
 use crate::engine::{KeyRanges, successor};
-
-/// RocksDB appends a sequence number and a type to each key in a data block.
-const KEY_SUFFIX_BYTES: usize = 8;
 
 pub(super) struct TableRepair {
     pub(super) file: LiveFile,
@@ -27,18 +25,23 @@ pub(super) struct TableRepair {
 }
 
 impl TableRepair {
-    /// Reads a table of the database. `None` unless some data blocks are damaged, and all other blocks can be decoded.
+    /// Reads a table of the database. `None` unless it has damage, and zeros can replace all of that.
     pub(super) fn plan(database: &Path, file: &LiveFile) -> Option<Self> {
         let no_pause = &mut || ();
         let mut direct = DirectFile::open(&path_of(database, file), no_pause).ok()?;
         let (mut table, layout) = Table::open(&mut direct, file.size as u64).ok()?;
         let (mut blocks, mut keys, mut entry_count) = (BTreeMap::new(), Vec::new(), 0);
         let (mut last_key, mut is_in_damage) = (range_of(file).start, false);
+        let zeros = |block: Block| vec![0; file.size.min(block.length as usize)];
+        for &filter in &layout.filters {
+            if table.verify(vec![filter]).is_err() {
+                blocks.insert(filter.offset, table.encode(filter, zeros(filter)));
+            }
+        }
         for &block in &layout.data {
             let entries = match table.entries(block) {
                 Err(TableError::Damaged(_)) => {
-                    let empty = vec![0; file.size.min(block.length as usize)];
-                    blocks.insert(block.offset, table.encode(block, empty));
+                    blocks.insert(block.offset, table.encode(block, zeros(block)));
                     is_in_damage = true;
                     continue;
                 }
@@ -57,13 +60,15 @@ impl TableRepair {
         if is_in_damage {
             keys.push(last_key..range_of(file).end);
         }
+        if blocks.is_empty() {
+            return None;
+        }
         if let Some(&deleted_ranges) = layout.named.get(&b"rocksdb.range_del"[..]) {
             entry_count += table.entries(deleted_ranges).ok()?.1.len();
         }
         let properties = layout.properties()?;
         blocks.insert(properties.offset, with_entry_count(&mut table, properties, entry_count)?);
-        let keys = KeyRanges::from_iter(keys);
-        (!keys.is_empty()).then(|| TableRepair { file: file.clone(), keys, blocks })
+        Some(TableRepair { file: file.clone(), keys: KeyRanges::from_iter(keys), blocks })
     }
 
     /// Replaces the table in a linked copy of the database, durably. Reads no damaged block, because its sector may be bad.

@@ -1,5 +1,6 @@
 //! Finds the key ranges that damage has made unreadable. RocksDB reports only that a scan has failed.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::ops::ControlFlow;
 
@@ -9,7 +10,8 @@ use super::blob_file::{self, BlobChecker};
 use super::direct_file::DirectFile;
 use super::links::link_for_reading;
 use super::message::Message;
-use super::{END, Memory, RocksEngine, all_keys, blobs};
+use super::table_file::{self, TableError};
+use super::{END, Memory, RocksEngine, all_keys, blobs, path_of, range_of, tables};
 use crate::engine::{Column, Direction, EngineView, KeyRange, KeyRanges, successor};
 use crate::fault::Fault;
 
@@ -17,8 +19,8 @@ use crate::fault::Fault;
 #[derive(Default)]
 pub(super) struct LostRows {
     pub(super) keys: KeyRanges,
-    /// Whether it took the whole state to find them.
-    pub(super) has_read_all: bool,
+    /// Whether all tables must be compacted. A collection could otherwise follow an outdated pointer into a lost file.
+    pub(super) needs_compaction: bool,
 }
 
 impl RocksEngine {
@@ -31,8 +33,18 @@ impl RocksEngine {
         {
             found.blob_files = self.file_of_damaged_body(from).unwrap_or_default();
         }
+        let (complete, incomplete): (Vec<_>, _) =
+            blobs::files(&self.db)?.into_iter().partition(|(number, bytes)| {
+                let on_disk = blob_file::path(self.db.path(), *number).metadata();
+                on_disk.is_ok_and(|on_disk| on_disk.len() == blob_file::length(*bytes))
+            });
         let (mut lost, checker) = (LostRows::default(), BlobChecker::new(&self.db)?);
-        for (number, bytes) in blobs::files(&self.db)? {
+        if !incomplete.is_empty() {
+            let numbers = incomplete.iter().map(|(number, _)| *number).collect();
+            let keys = self.unreadable_in(&self.keys_in_blob_files(&numbers)?, found)?;
+            lost = LostRows { keys, needs_compaction: true };
+        }
+        for (number, bytes) in complete {
             let is_searching = found.blob_files.is_empty() && lost.keys.is_empty();
             if is_searching || found.blob_files.contains(&number) {
                 let suspect =
@@ -50,7 +62,24 @@ impl RocksEngine {
     }
 
     fn lost_anywhere(&self, found: &mut Message) -> Result<LostRows, Fault> {
-        Ok(LostRows { keys: self.unreadable_in(&all_keys(), found)?, has_read_all: true })
+        Ok(LostRows { keys: self.unreadable_in(&all_keys(), found)?, needs_compaction: true })
+    }
+
+    /// Only the tables know the keys of a missing or truncated blob file. Includes the range of each unreadable table.
+    fn keys_in_blob_files(&self, numbers: &BTreeSet<u64>) -> Result<KeyRanges, Fault> {
+        let mut ranges = Vec::new();
+        for table in tables(&self.db, Column::State)? {
+            let keys = DirectFile::open(&path_of(self.db.path(), &table), &mut || ())
+                .map_err(TableError::Io)
+                .and_then(|mut file| {
+                    table_file::keys_in_blob_files(&mut file, table.size as u64, numbers)
+                });
+            match keys {
+                Ok(keys) => ranges.extend(keys.iter().map(|key| key.clone()..successor(key))),
+                Err(_) => ranges.push(range_of(&table)),
+            }
+        }
+        Ok(ranges.into_iter().collect())
     }
 
     /// Finds the file of the first unreadable body from this key on. RocksDB names a blob file only if it is missing,
