@@ -54,6 +54,20 @@ impl Devices {
     }
 }
 
+/// The wallets that each client pulls in turn.
+pub(crate) struct Sessions(Vec<VecDeque<Reader>>);
+
+impl Sessions {
+    pub(crate) async fn pull(self, load: &Load) -> anyhow::Result<Figures> {
+        let pull = |mut readers: VecDeque<Reader>| async move {
+            readers[0].pull().await?;
+            readers.rotate_left(1);
+            Ok(readers)
+        };
+        load::run(load, self.0, pull).await
+    }
+}
+
 impl Fleet {
     /// Starts a cluster, and creates the wallets.
     pub(crate) async fn start(
@@ -111,7 +125,12 @@ impl Fleet {
         Ok(())
     }
 
-    async fn push(&self, load: &Load, clients: usize, records: usize) -> anyhow::Result<Figures> {
+    pub(crate) async fn push(
+        &self,
+        load: &Load,
+        clients: usize,
+        records: usize,
+    ) -> anyhow::Result<Figures> {
         let clients = connect(&self.devices.client, clients).await?;
         let clients = clients.into_iter().map(|own| (own, self.devices.clone())).collect();
         let push = move |(own, devices): (Arc<Connections>, Arc<Devices>)| async move {
@@ -121,7 +140,13 @@ impl Fleet {
         load::run(load, clients, push).await
     }
 
-    async fn pull(&self, load: &Load, clients: usize) -> anyhow::Result<Figures> {
+    /// Opens the sessions of each client, before a measurement of pulls.
+    pub(crate) async fn sessions(
+        &self,
+        load: &Load,
+        clients: usize,
+        finds_change: bool,
+    ) -> anyhow::Result<Sessions> {
         let sessions = SESSIONS_PER_SECOND * load.duration.as_secs() as usize;
         let per_client = sessions.min(self.devices.order.wallets) / clients;
         let open_sessions = |own: Arc<Connections>| {
@@ -133,22 +158,15 @@ impl Fleet {
                     // Nothing has changed, so this pull opens the session and reads no record.
                     device.pull().await?;
                     let (node, credentials) = own.take_pass().context("a pull earned no pass")?;
-                    readers.push_back(Reader {
-                        credentials,
-                        since: device.first_head.clone(),
-                        node,
-                    });
+                    let since =
+                        if finds_change { device.first_head.clone() } else { device.head()? };
+                    readers.push_back(Reader { credentials, since, finds_change, node });
                 }
                 Ok(readers)
             })
         };
         let connections = connect(&self.devices.client, clients).await?;
-        let pull = |mut readers: VecDeque<Reader>| async move {
-            readers[0].pull().await?;
-            readers.rotate_left(1);
-            Ok(readers)
-        };
-        load::run(load, for_each(clients, connections, open_sessions).await?, pull).await
+        Ok(Sessions(for_each(clients, connections, open_sessions).await?))
     }
 
     async fn connect_and_sync(
@@ -212,7 +230,7 @@ impl System for Fleet {
             };
             let figures = match kind {
                 Kind::Write(records) => self.push(&load, clients, records).await,
-                Kind::Read => self.pull(&load, clients).await,
+                Kind::Read => self.sessions(&load, clients, true).await?.pull(&load).await,
                 Kind::DeviceWrite | Kind::DeviceRead => {
                     self.connect_and_sync(&load, clients, kind).await
                 }

@@ -17,13 +17,25 @@ use crate::compare::median;
 use crate::fleet::Fleet;
 use crate::holdfast::Holdfast;
 use crate::plan::Plan;
-use crate::system::{READY_WITHIN, System};
+use crate::system::READY_WITHIN;
 use crate::text::{commit, machine, number};
-use crate::workload::{PULL_64, PUSH_64, Spread, Workload};
+use crate::workload::Spread;
 
 /// A node with five million wallets and 8 GiB has a cache of 1,792 MiB.
 const WALLETS_PER_MIB: u32 = 2_800;
 const CACHE_MIB_MIN: u32 = 4;
+const CLIENTS: usize = 64;
+const WORKLOADS: [(&str, Operation); 3] = [
+    ("push_64", Operation::Push),
+    ("unchanged_64", Operation::Pull { finds_change: false }),
+    ("pull_64", Operation::Pull { finds_change: true }),
+];
+
+#[derive(Clone, Copy)]
+enum Operation {
+    Push,
+    Pull { finds_change: bool },
+}
 
 pub(crate) struct SlowReads {
     wallets: u32,
@@ -49,17 +61,17 @@ impl SlowReads {
         let (system, disks) = start(program, plan, spread).await?;
         let fleet = Fleet::fill(system, plan, spread).await?;
         let mut pairs = Vec::new();
-        for workload in [PUSH_64, PULL_64] {
+        for (name, operation) in WORKLOADS {
             let mut rounds = vec![[Sample::default(); 2]; plan.rounds as usize];
             for (round, pair) in rounds.iter_mut().enumerate() {
                 for side in [round % 2, 1 - round % 2] {
                     let latency = [Duration::ZERO, NETWORK_DISK][side];
                     disks.iter().for_each(|disk| disk.set_read_latency(latency));
-                    pair[side] = sample(&fleet, &disks, workload, plan).await?;
-                    eprintln!("  {} {latency:?}: {:.0}/s", workload.name, pair[side].per_second);
+                    pair[side] = sample(&fleet, &disks, operation, plan).await?;
+                    eprintln!("  {name} {latency:?}: {:.0}/s", pair[side].per_second);
                 }
             }
-            pairs.push((workload.name, rounds));
+            pairs.push((name, rounds));
         }
         Ok(SlowReads { wallets: spread.wallets, pairs })
     }
@@ -109,13 +121,18 @@ async fn start(
 async fn sample(
     fleet: &Fleet,
     disks: &[Stall],
-    workload: Workload,
+    operation: Operation,
     plan: &Plan,
 ) -> anyhow::Result<Sample> {
     let reads = || disks.iter().map(Stall::slow_reads).sum::<u64>();
     let load = Load { duration: Duration::from_secs(plan.seconds), rate: None, nodes: None };
-    let before = reads();
-    let Some(figures) = fleet.run(workload, load).await? else { return Ok(Sample::default()) };
+    let (before, figures) = match operation {
+        Operation::Push => (reads(), fleet.push(&load, CLIENTS, 1).await?),
+        Operation::Pull { finds_change } => {
+            let sessions = fleet.sessions(&load, CLIENTS, finds_change).await?;
+            (reads(), sessions.pull(&load).await?)
+        }
+    };
     let reads = (reads() - before) as f64 / figures.operations as f64;
     let mut lag = 0;
     for node in 0..disks.len() {

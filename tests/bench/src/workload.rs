@@ -41,7 +41,6 @@ const fn closed_loop(name: &'static str, kind: Kind, clients: usize) -> Workload
 }
 
 pub(crate) const PUSH_64: Workload = closed_loop("push_64", Kind::Write(1), 64);
-pub(crate) const PULL_64: Workload = closed_loop("pull_64", Kind::Read, 64);
 
 /// Heavy writes come first, so that their compactions end before reads and idle nodes are measured.
 pub(crate) const WORKLOADS: [Workload; 9] = [
@@ -51,7 +50,7 @@ pub(crate) const WORKLOADS: [Workload; 9] = [
     closed_loop("records16_64", Kind::Write(16), 64),
     closed_loop("push_1", Kind::Write(1), 1),
     closed_loop("device_push", Kind::DeviceWrite, 64),
-    PULL_64,
+    closed_loop("pull_64", Kind::Read, 64),
     closed_loop("device_pull", Kind::DeviceRead, 64),
     closed_loop("idle", Kind::Idle, 0),
     // Its slowest pushes must include those beside flushes and compactions.

@@ -12,7 +12,7 @@ pub(super) struct Device {
     store: MemoryStore,
     /// `None` after [`Device::connect_and_push`], because a store serves one open wallet at a time.
     wallet: Option<SharedWallet>,
-    /// The head before the push of record 0. Every pull starts there, and so returns a changed record.
+    /// The head before the push of record 0. A pull that starts there returns a changed record.
     pub(super) first_head: Summary,
     /// The local copy at that head.
     first_copy: Vec<RowChange>,
@@ -46,6 +46,10 @@ impl Device {
             self.wallet = Some(open(client, &self.store).await?);
         }
         Ok(())
+    }
+
+    pub(super) fn head(&self) -> anyhow::Result<Summary> {
+        Ok(self.wallet()?.summary()?)
     }
 
     pub(super) async fn push(&self, records: usize) -> anyhow::Result<()> {

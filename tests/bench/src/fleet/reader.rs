@@ -32,8 +32,9 @@ struct PullReply {
 
 pub(super) struct Reader {
     pub(super) credentials: MetadataMap,
-    /// The head after which one record has changed.
     pub(super) since: Summary,
+    /// Whether one record has changed since that head, or none.
+    pub(super) finds_change: bool,
     pub(super) node: Channel,
 }
 
@@ -53,7 +54,8 @@ impl Reader {
         while let Some(frame) = frames.message().await? {
             records += usize::from(frame.envelope.is_some());
         }
-        ensure!(records == 1, "a pull returned {records} records instead of one");
+        let expected = usize::from(self.finds_change);
+        ensure!(records == expected, "a pull returned {records} records instead of {expected}");
         Ok(())
     }
 }
