@@ -140,6 +140,19 @@ fn missing_and_truncated_blob_files_cost_no_read_of_the_other_bodies() {
 }
 
 #[test]
+fn a_missing_file_of_replaced_bodies_costs_a_scrub_no_read_of_the_other_bodies() {
+    let scratch = directory();
+    let database = scratch.path().join("db");
+    let engine = filled(&database);
+    write(&engine, (7..ROWS).step_by(60), 2);
+    fs::remove_file(&blob_files(&database)[7]).unwrap();
+
+    let reads = counted("syscr", || scrub(&engine).unwrap());
+
+    assert!(reads < 1_000, "{reads} reads");
+}
+
+#[test]
 fn damage_of_a_replaced_body_stops_no_node() {
     let scratch = directory();
     let database = scratch.path().join("db");

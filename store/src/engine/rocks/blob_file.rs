@@ -7,13 +7,15 @@
 //!
 //! A damaged record may be garbage. So this module only names the keys that RocksDB should try to read.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 
 use rocksdb::DB;
 
 use super::direct_file::{DirectFile, number};
-use super::{END, all_keys, path_of, table_file, tables};
+use super::table_file::{self, TableError};
+use super::{END, all_keys, path_of, range_of, tables};
 use crate::engine::{Column, KeyRanges, successor};
 use crate::fault::Fault;
 
@@ -30,6 +32,31 @@ pub(super) fn path(directory: &Path, number: u64) -> PathBuf {
 /// The length of an intact file with so many bytes of records.
 pub(super) fn length(record_bytes: u64) -> u64 {
     HEADER_BYTES + record_bytes + FOOTER_BYTES
+}
+
+/// The keys with values in files that cannot name them, such as missing ones. Reads all tables of the state, and
+/// includes the range of each unreadable one. `None` if `go_on` has ended the search.
+pub(super) fn keys_from_tables(
+    db: &DB,
+    numbers: &BTreeSet<u64>,
+    go_on: &mut dyn FnMut() -> bool,
+) -> Result<Option<KeyRanges>, Fault> {
+    let mut ranges = Vec::new();
+    for table in tables(db, Column::State)? {
+        if !go_on() {
+            return Ok(None);
+        }
+        let keys = DirectFile::open(&path_of(db.path(), &table), &mut || _ = go_on())
+            .map_err(TableError::Io)
+            .and_then(|mut file| {
+                table_file::keys_in_blob_files(&mut file, table.size as u64, numbers)
+            });
+        match keys {
+            Ok(keys) => ranges.extend(keys.iter().map(|key| key.clone()..successor(key))),
+            Err(_) => ranges.push(range_of(&table)),
+        }
+    }
+    Ok(Some(ranges.into_iter().collect()))
 }
 
 /// Checks the blob files of one database.

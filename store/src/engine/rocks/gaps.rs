@@ -61,18 +61,18 @@ pub(super) fn check_key(gaps: &KeyRanges, column: Column, key: &[u8]) -> Result<
 
 /// Returns the parts of the gaps that a batch closes. Fails if it writes into another part.
 pub(super) fn check_batch(gaps: &KeyRanges, batch: &Batch) -> Result<KeyRanges, Fault> {
-    let mut closed = KeyRanges::default();
+    let mut closed = Vec::new();
     for change in batch.changes() {
-        match change {
-            Change::Put { column, key, .. } | Change::Delete { column, key } => {
-                if !closed.contains(key) {
-                    check_key(gaps, *column, key)?;
-                }
-            }
-            Change::DeleteRange { column: Column::State, from, to } => {
-                closed = closed.union(&gaps.within(from, to));
-            }
-            Change::DeleteRange { .. } => {}
+        if let Change::DeleteRange { column: Column::State, from, to } = change {
+            closed.extend(gaps.within(from, to).iter().cloned());
+        }
+    }
+    let closed = KeyRanges::from_iter(closed);
+    for change in batch.changes() {
+        if let Change::Put { column, key, .. } | Change::Delete { column, key } = change
+            && !closed.contains(key)
+        {
+            check_key(gaps, *column, key)?;
         }
     }
     Ok(closed)

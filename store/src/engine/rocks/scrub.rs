@@ -42,12 +42,18 @@ pub(super) fn step(db: &DB, mut below: u64, go_on: &mut dyn FnMut() -> bool) -> 
         if bytes >= STEP_BYTES || !go_on() {
             return Ok(below);
         }
-        let suspect = match file.suspect_keys(&blobs, &mut || _ = go_on()) {
+        let mut suspect = match file.suspect_keys(&blobs, &mut || _ = go_on()) {
             // A compaction has replaced it.
             Err(_) if !list(db)?.contains_key(number) => continue,
             Err(error) => file.judge(error)?,
             Ok(suspect) => suspect,
         };
+        if suspect == all_keys() {
+            let Some(keys) = blob_file::keys_from_tables(db, &[*number].into(), go_on)? else {
+                return Ok(below);
+            };
+            suspect = keys;
+        }
         if !suspect.is_empty() && !with_copy(db, &mut |copy| file.read(copy, &suspect, go_on))? {
             return Ok(below);
         }

@@ -10,8 +10,7 @@ use super::blob_file::{self, BlobChecker};
 use super::direct_file::DirectFile;
 use super::links::link_for_reading;
 use super::message::Message;
-use super::table_file::{self, TableError};
-use super::{END, Memory, RocksEngine, all_keys, blobs, path_of, range_of, tables};
+use super::{END, Memory, RocksEngine, all_keys, blobs};
 use crate::engine::{Column, Direction, EngineView, KeyRange, KeyRanges, successor};
 use crate::fault::Fault;
 
@@ -38,48 +37,34 @@ impl RocksEngine {
                 let on_disk = blob_file::path(self.db.path(), *number).metadata();
                 on_disk.is_ok_and(|on_disk| on_disk.len() == blob_file::length(*bytes))
             });
-        let (mut lost, checker) = (LostRows::default(), BlobChecker::new(&self.db)?);
-        if !incomplete.is_empty() {
-            let numbers = incomplete.iter().map(|(number, _)| *number).collect();
-            let keys = self.unreadable_in(&self.keys_in_blob_files(&numbers)?, found)?;
-            lost = LostRows { keys, needs_compaction: true };
-        }
+        let mut lost_files = BTreeSet::from_iter(incomplete.into_iter().map(|(number, _)| number));
+        let (mut keys, checker) = (KeyRanges::default(), BlobChecker::new(&self.db)?);
         for (number, bytes) in complete {
-            let is_searching = found.blob_files.is_empty() && lost.keys.is_empty();
+            let is_searching =
+                found.blob_files.is_empty() && keys.is_empty() && lost_files.is_empty();
             if is_searching || found.blob_files.contains(&number) {
                 let suspect =
                     DirectFile::open(&blob_file::path(self.db.path(), number), &mut || ())
                         .and_then(|mut file| checker.suspect_keys(&mut file, bytes))
                         .unwrap_or_else(|_| all_keys());
                 if suspect == all_keys() {
-                    return self.lost_anywhere(found);
+                    lost_files.insert(number);
+                } else {
+                    keys = keys.union(&self.unreadable_in(&suspect, found)?);
                 }
-                lost.keys = lost.keys.union(&self.unreadable_in(&suspect, found)?);
             }
+        }
+        if !lost_files.is_empty()
+            && let Some(suspect) = blob_file::keys_from_tables(&self.db, &lost_files, &mut || true)?
+        {
+            keys = keys.union(&self.unreadable_in(&suspect, found)?);
         }
         // Without a loss, the node could meet the same damage at each start.
-        if lost.keys.is_empty() { self.lost_anywhere(found) } else { Ok(lost) }
-    }
-
-    fn lost_anywhere(&self, found: &mut Message) -> Result<LostRows, Fault> {
-        Ok(LostRows { keys: self.unreadable_in(&all_keys(), found)?, needs_compaction: true })
-    }
-
-    /// Only the tables know the keys of a missing or truncated blob file. Includes the range of each unreadable table.
-    fn keys_in_blob_files(&self, numbers: &BTreeSet<u64>) -> Result<KeyRanges, Fault> {
-        let mut ranges = Vec::new();
-        for table in tables(&self.db, Column::State)? {
-            let keys = DirectFile::open(&path_of(self.db.path(), &table), &mut || ())
-                .map_err(TableError::Io)
-                .and_then(|mut file| {
-                    table_file::keys_in_blob_files(&mut file, table.size as u64, numbers)
-                });
-            match keys {
-                Ok(keys) => ranges.extend(keys.iter().map(|key| key.clone()..successor(key))),
-                Err(_) => ranges.push(range_of(&table)),
-            }
+        if keys.is_empty() {
+            let keys = self.unreadable_in(&all_keys(), found)?;
+            return Ok(LostRows { keys, needs_compaction: true });
         }
-        Ok(ranges.into_iter().collect())
+        Ok(LostRows { keys, needs_compaction: !lost_files.is_empty() })
     }
 
     /// Finds the file of the first unreadable body from this key on. RocksDB names a blob file only if it is missing,
