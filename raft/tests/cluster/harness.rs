@@ -130,7 +130,8 @@ impl Machine {
         Ok(())
     }
 
-    /// Stops the node. Without time for a hand-over, it stops as if its cable had been pulled.
+    /// Stops the node. Without time for a hand-over, it stops as if its cable had been pulled. Drop its clones and its
+    /// readers first, because this waits until the database is closed.
     pub async fn stop(&mut self, hand_over: Duration) {
         if let Some(running) = self.running.take() {
             running.node.shutdown(hand_over).await;

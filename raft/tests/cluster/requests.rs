@@ -66,6 +66,7 @@ async fn a_leader_without_a_majority_answers_recent_reads_only() {
     assert_eq!(stale.err(), Some(ReadError::Unavailable));
     let recent = node.read_recent(WALLETS, Duration::from_secs(600)).await.unwrap();
     assert_eq!(recent.policy().unwrap().tombstones, 111);
+    drop((recent, node));
     cluster.stop().await;
 }
 
@@ -185,9 +186,7 @@ async fn retries_through_lost_leaders_have_one_effect() {
         nodes[lost].lock().unwrap().take();
         cluster.machines[lost].stop(Duration::ZERO).await;
         cluster.leader(WALLETS).await;
-        // The directory is free once the last client has dropped the node.
-        within(PATIENCE, "the node starts", async || cluster.machines[lost].start().await.is_ok())
-            .await;
+        cluster.machines[lost].start().await.unwrap();
         *nodes[lost].lock().unwrap() = Some(cluster.node(lost).clone());
     }
     done.cancel();
@@ -195,6 +194,7 @@ async fn retries_through_lost_leaders_have_one_effect() {
     for client in clients {
         answered += client.await.unwrap();
     }
+    drop(nodes);
     cluster.get(0, WALLETS).await;
     assert_eq!(counted(&cluster, 0) - before, answered, "one effect for each that was answered");
     cluster.agree().await;
