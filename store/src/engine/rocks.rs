@@ -9,7 +9,7 @@
 
 use std::ops::Deref;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use rocksdb::properties::CUR_SIZE_ALL_MEM_TABLES;
 use rocksdb::{ColumnFamily, DB, DBRawIterator, FlushOptions, LiveFile, WriteBatch, WriteOptions};
@@ -37,6 +37,7 @@ mod progress;
 mod read_only;
 mod salvage;
 mod scrub;
+mod spares;
 mod table_file;
 mod table_repair;
 mod unreadable;
@@ -50,6 +51,7 @@ use message::Message;
 pub use options::Memory;
 use pinned::Pinned;
 pub use salvage::{Salvage, Salvaged};
+use spares::Spares;
 
 /// Above every key, and longer than any.
 const END: [u8; 72] = [0xff; 72];
@@ -60,6 +62,7 @@ pub struct RocksEngine {
     gaps: Gaps,
     group_rows: GroupRows,
     collector: Mutex<Collector>,
+    spares: Mutex<Spares>,
 }
 
 /// The lock is dropped after the database has closed.
@@ -98,6 +101,7 @@ impl RocksEngine {
             gaps: Gaps::default(),
             group_rows: GroupRows::default(),
             collector: Mutex::new(Collector::new()),
+            spares: Mutex::default(),
         }
     }
 
@@ -167,7 +171,11 @@ impl Engine for RocksEngine {
         options.set_wait(true);
         self.db
             .flush_cf_opt(handle(&self.db, column)?, &options)
-            .map_err(|cause| self.write_fault("flush", column, cause))
+            .map_err(|cause| self.write_fault("flush", column, cause))?;
+        if column == Column::State {
+            self.spares().update(&self.db);
+        }
+        Ok(())
     }
 
     fn compact(&self, column: Column, from: &[u8], to: &[u8]) -> Result<(), Fault> {
@@ -191,6 +199,10 @@ impl Engine for RocksEngine {
     }
 
     fn collect_garbage(&self, collection: Collection<'_>) -> Result<(), Fault> {
+        // The other half is for the writes until the next step.
+        self.spares().room_bytes =
+            collection.free_bytes.saturating_sub(collection.reserve_bytes) / 2;
+        self.spares().update(&self.db);
         self.collector.lock().unwrap_or_else(PoisonError::into_inner).step(&self.db, collection)
     }
 
@@ -204,6 +216,10 @@ impl Engine for RocksEngine {
 }
 
 impl RocksEngine {
+    fn spares(&self) -> MutexGuard<'_, Spares> {
+        self.spares.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn convert(&self, batch: &Batch) -> Result<WriteBatch, Fault> {
         // RocksDB adds to each change a tag, the column and two lengths.
         let bytes = batch.size_bytes() + 16 * batch.changes().len();

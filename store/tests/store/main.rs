@@ -27,4 +27,5 @@ mod scripts;
 mod scrub;
 mod slots;
 mod snapshots;
+mod spares;
 mod support;

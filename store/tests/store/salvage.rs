@@ -17,10 +17,10 @@ use crate::blobs::{self, blob_files};
 use crate::scrub::counted;
 use crate::support::replica::{SMALL, directory};
 
-const ROWS: u16 = 1000;
+pub(crate) const ROWS: u16 = 1000;
 
 /// Writes one table file with these rows, and returns it.
-fn write_table(
+pub(crate) fn write_table(
     engine: &RocksEngine,
     at: &Path,
     keys: impl Iterator<Item = u16>,
@@ -63,7 +63,7 @@ pub(crate) fn salvaged(damaged: RocksEngine, old: &Path) -> RocksEngine {
 }
 
 /// Counts the rows in gaps. All others must have this version.
-fn count_lost(view: &dyn EngineView, version: u8) -> usize {
+pub(crate) fn count_lost(view: &dyn EngineView, version: u8) -> usize {
     let is_lost = |key: &u16| match view.get(Column::State, &key.to_be_bytes()) {
         Err(Fault::Gap) => true,
         value => {

@@ -127,6 +127,31 @@ async fn three_damaged_nodes_fetch_only_their_lost_rows_from_each_other() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn all_nodes_lose_their_small_newest_tables_and_fetch_nothing() {
+    let (mut cluster, mut written) = stopped_cluster().await;
+    let tables = |cluster: &TestCluster, node| table_files(&cluster.database(node), Column::State);
+    (0..3).for_each(|node| cluster.spawn_node(node));
+    let Written { wallet, records, .. } = &mut written[0];
+    let (name, body) = records.iter_mut().next().unwrap();
+    *body = vec![7; 100];
+    push_record(wallet, name, body.clone()).await;
+    cluster.await_equal_state().await;
+    cluster.stop().await;
+    for node in 0..3 {
+        fs::remove_file(tables(&cluster, node).iter().max().unwrap()).unwrap();
+        find_damage(&mut cluster, node).await;
+    }
+
+    (0..3).for_each(|node| cluster.spawn_node(node));
+
+    await_repaired(&cluster).await;
+    for node in 0..3 {
+        assert!(!cluster.log(node).contains(" fetched"), "{}", cluster.log(node));
+        written[0].verify(&cluster, &[cluster.nodes()[node].endpoint.clone()]).await;
+    }
+}
+
 /// The second node is ahead and takes unchanged rows from the first. The first needs rows that were overwritten since,
 /// and then copies the whole group. The third stays off.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]

@@ -29,10 +29,8 @@ pub fn own_bytes(copy: &Path) -> u64 {
 
 /// The size of the files that a durable copy cannot share.
 pub(super) fn unshared_bytes(database: &Path) -> u64 {
-    let files = fs::read_dir(database).into_iter().flatten().flatten();
     let is_shared = |name: &str| SHARED.iter().any(|kind| name.ends_with(kind));
-    let unshared = files.filter(|file| !is_shared(&file.file_name().to_string_lossy()));
-    unshared.flat_map(|file| file.metadata()).map(|file| file.len()).sum()
+    listing(database).iter().filter(|(name, _)| !is_shared(name)).map(|(_, bytes)| bytes).sum()
 }
 
 /// Replaces `to` with a durable copy of the closed database in `from`.

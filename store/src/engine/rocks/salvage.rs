@@ -1,4 +1,5 @@
-//! Builds a sound database from a damaged one, which stays as it is.
+//! Builds a sound database from a damaged one. That stays as it is, except that [`super::spares`] replace their
+//! damaged tables first.
 //!
 //! The new database shares all intact table files with the old one. It lacks the damaged blocks, and the rows in their
 //! key ranges are copied from the old database, with verified checksums. A block that cannot be read may have the
@@ -14,7 +15,7 @@
 //! Both the search and the copy continue after a restart ([`super::progress`]), and compactions keep what they have done.
 //! The search notes its progress in the old directory, and the copy in the new one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::{fs, io};
 
@@ -29,7 +30,7 @@ use super::table_repair::TableRepair;
 use super::unreadable::LostRows;
 use super::{
     END, Memory, RocksEngine, all_keys, disk_fault, handle, open_fault, options, path_of, range_of,
-    tables,
+    spares, tables,
 };
 use crate::engine::{Batch, Column, Durability, Engine, EngineView, KeyRange, KeyRanges};
 use crate::fault::Fault;
@@ -101,6 +102,7 @@ impl Salvage {
     /// Opens the database in which a fault with this text was `found`. Fails if its manifest or its write-ahead log is
     /// damaged, or if a file of the log is missing.
     pub fn open(directory: &Path, memory: Memory, found: &str) -> Result<Self, Fault> {
+        let replaced = use_spares(directory, memory)?;
         let old = RocksEngine::inspect(directory, memory)?;
         RocksEngine::open_log_only(directory, memory)?;
         let mut progress = Progress::load(directory, memory);
@@ -110,6 +112,8 @@ impl Salvage {
             true => old.lost_in_blob_files(&mut found, &mut progress)?,
             false => LostRows::default(),
         };
+        found.tables.retain(|table| !replaced.contains(table));
+        found.is_anywhere &= replaced.is_empty();
         let is_damaged = |file: &LiveFile| {
             found.is_anywhere || found.names_table(&file.name) || !is_complete(directory, file)
         };
@@ -269,6 +273,14 @@ impl Salvage {
             .map_err(failed)?;
         Ok(all_keys())
     }
+}
+
+/// Returns the numbers of the tables that their spares have replaced. A fault names only the first damaged table, and
+/// a second one would fail the scans of the salvage, so this checks all that have a spare.
+fn use_spares(directory: &Path, memory: Memory) -> Result<BTreeSet<u64>, Fault> {
+    let locked = RocksEngine::inspect(directory, memory)?;
+    spares::replace_damaged(directory, &tables(&locked.db, Column::State)?)
+        .map_err(|cause| links::fault(directory, cause))
 }
 
 fn is_complete(database: &Path, table: &LiveFile) -> bool {

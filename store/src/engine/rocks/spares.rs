@@ -1,0 +1,130 @@
+//! Keeps a spare copy of each table whose loss would cost many more rows than it has.
+//!
+//! Only a table itself knows which rows it has replaced or deleted, so damage costs all rows of a key range. Keys are
+//! hashes, and each sorted run spans nearly all of them: a table of level 0, or a whole other level. Without a spare,
+//! the loss of a run of 3 KB would therefore cost the whole state.
+//!
+//! `000012.spare` has the bytes of `000012.sst`. It is verified only before its use. If it is missing or damaged, the
+//! rows come from the peers.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File};
+use std::io::{self, BufWriter, Read};
+use std::path::Path;
+
+use rocksdb::properties::CURRENT_SUPER_VERSION_NUMBER;
+use rocksdb::{DB, LiveFile};
+
+use super::direct_file::DirectFile;
+use super::message::table_number;
+use super::{handle, links, path_of, table_file, tables};
+use crate::engine::Column;
+
+/// A sorted run has spares if the state has this many times its rows. Larger runs would cost too many writes.
+const SPARSENESS: u64 = 32;
+/// One update begins no further copy after this many bytes, because flushes wait for it.
+const UPDATE_BYTES: u64 = 64 << 20;
+const BUFFER_BYTES: usize = 1 << 20;
+const SPARE: &str = "spare";
+const UNFINISHED: &str = "unfinished.spare";
+/// An empty file with this extension says that the spare has replaced its table.
+const REPLACED: &str = "replaced";
+
+#[derive(Default)]
+pub(super) struct Spares {
+    /// The bytes that new spares may take.
+    pub(super) room_bytes: u64,
+    /// RocksDB's version of the state's files at the last update.
+    version: Option<u64>,
+    /// The size of the first table that the last update has left for later.
+    next_bytes: Option<u64>,
+}
+
+impl Spares {
+    /// Deletes the spares that no table needs, and copies the tables that lack one, the newest first.
+    ///
+    /// The node works without spares, so a failed update only waits for the next change of the tables.
+    pub(super) fn update(&mut self, db: &DB) {
+        let read = |state| db.property_int_value_cf(state, CURRENT_SUPER_VERSION_NUMBER).ok()?;
+        let version = handle(db, Column::State).ok().and_then(read);
+        if version != self.version || self.next_bytes.is_some_and(|next| next <= self.room_bytes) {
+            (self.version, self.next_bytes) = (version, self.copy_tables(db).unwrap_or(None));
+        }
+    }
+
+    /// Returns the size of the first table that it leaves for later.
+    fn copy_tables(&mut self, db: &DB) -> io::Result<Option<u64>> {
+        let tables = sparse_tables(tables(db, Column::State).map_err(io::Error::other)?);
+        let spare_of = |table| path_of(db.path(), table).with_extension(SPARE);
+        let mut missing = BTreeSet::from_iter(tables.iter().map(spare_of));
+        for file in fs::read_dir(db.path())? {
+            let path = file?.path();
+            if path.extension().is_some_and(|end| end == SPARE) && !missing.remove(&path) {
+                fs::remove_file(path)?;
+            }
+        }
+        let mut copied_bytes = 0;
+        for table in tables.iter().filter(|table| missing.contains(&spare_of(table))) {
+            let bytes = table.size as u64;
+            if copied_bytes >= UPDATE_BYTES || bytes > self.room_bytes {
+                return Ok(Some(bytes));
+            }
+            // A compaction may have replaced the table.
+            links::unless_missing(copy(&path_of(db.path(), table), &spare_of(table)))?;
+            self.room_bytes -= bytes;
+            copied_bytes += bytes;
+        }
+        Ok(None)
+    }
+}
+
+/// The tables that need a spare, the newest first.
+fn sparse_tables(mut tables: Vec<LiveFile>) -> Vec<LiveFile> {
+    let run_of =
+        |table: &LiveFile| (table.level, (table.level == 0).then(|| table_number(&table.name)));
+    let mut rows = BTreeMap::<_, u64>::new();
+    for table in &tables {
+        *rows.entry(run_of(table)).or_default() += table.num_entries;
+    }
+    let all_rows: u64 = rows.values().sum();
+    tables.retain(|table| rows[&run_of(table)] < all_rows / SPARSENESS);
+    tables.sort_by_cached_key(|table| Reverse(table_number(&table.name)));
+    tables
+}
+
+fn copy(table: &Path, spare: &Path) -> io::Result<()> {
+    let unfinished = spare.with_file_name(UNFINISHED);
+    // Between two values of the type `File`, XFS and Btrfs would share the sectors instead of copying them.
+    let from: &mut dyn Read = &mut File::open(table)?;
+    let mut to = BufWriter::with_capacity(BUFFER_BYTES, File::create(&unfinished)?);
+    io::copy(from, &mut to)?;
+    to.into_inner()?.sync_data()?;
+    fs::rename(unfinished, spare)
+}
+
+/// Replaces each damaged table of a closed database with its spare, if that is intact.
+///
+/// Returns the numbers of the replaced tables, with those of an interrupted call.
+pub(super) fn replace_damaged(database: &Path, tables: &[LiveFile]) -> io::Result<BTreeSet<u64>> {
+    let mut replaced = BTreeSet::new();
+    for table in tables {
+        let path = path_of(database, table);
+        let [spare, marker] = [SPARE, REPLACED].map(|end| path.with_extension(end));
+        let is_intact = |path: &Path| {
+            DirectFile::open(path, &mut || ()).is_ok_and(|mut file| {
+                let length = table.size as u64;
+                file.length == length && table_file::verify(&mut file, length).is_ok()
+            })
+        };
+        if spare.exists() && !is_intact(&path) && is_intact(&spare) {
+            File::create(&marker)?;
+            fs::rename(spare, &path)?;
+            File::open(database)?.sync_all()?;
+        }
+        if marker.exists() && is_intact(&path) {
+            replaced.insert(table_number(&table.name));
+        }
+    }
+    Ok(replaced)
+}
