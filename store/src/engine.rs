@@ -168,7 +168,7 @@ pub trait Engine: EngineView {
     }
 
     /// Takes a step of the garbage collection, which can last seconds. Call it at least once a second. It also turns
-    /// blob files on, and decides whether the disk has space for compactions and spare tables of `State`.
+    /// blob files on, and decides whether the disk has space for spare tables and for compactions of `State`.
     fn collect_garbage(&self, _collection: Collection<'_>) -> Result<(), Fault> {
         Ok(())
     }

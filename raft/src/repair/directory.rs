@@ -177,7 +177,9 @@ impl NodeDirectory<'_> {
         self.discard(&copy_of(&kept))?;
         self.rename(&kept, &database)?;
         self.save(&Note { task: Task::Verify, reason })?;
-        tracing::info!("log, votes and all readable rows are kept; lost rows come from the peers");
+        tracing::info!(
+            "log, votes and all readable rows are kept; any lost rows come from the peers"
+        );
         self.open()
     }
 

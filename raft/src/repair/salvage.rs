@@ -87,6 +87,9 @@ fn salvage_once(
         .map_err(|error| Failure::Lost(with_causes(&error)))?;
     let identity = identity.read().ok_or(Failure::Lost("the node's identity is damaged".into()))?;
     let old = Salvage::open(from, memory, found)?;
+    for table in &old.replaced {
+        tracing::info!(table, "damaged table replaced by its spare, without a lost row");
+    }
     let bytes = old.bytes()?;
     // An interrupted copy has taken some of that room already. Its links in `to` would hide that.
     let (copy, _) = (copy_of(to), Salvage::discard(to));

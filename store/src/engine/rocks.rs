@@ -172,9 +172,7 @@ impl Engine for RocksEngine {
         self.db
             .flush_cf_opt(handle(&self.db, column)?, &options)
             .map_err(|cause| self.write_fault("flush", column, cause))?;
-        if column == Column::State {
-            self.spares().update(&self.db);
-        }
+        self.spares().update(&self.db);
         Ok(())
     }
 
@@ -207,7 +205,7 @@ impl Engine for RocksEngine {
     }
 
     fn scrub(&self, below: u64, go_on: &mut dyn FnMut() -> bool) -> Result<u64, Fault> {
-        scrub::step(&self.db, below, go_on)
+        scrub::step(&self.db, below, go_on).inspect(|_| self.spares().recheck())
     }
 
     fn snapshot(&self) -> Arc<dyn EngineView> {

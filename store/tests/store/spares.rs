@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use store::engine::rocks::{Memory, RocksEngine, Salvage, own_bytes};
-use store::{Column, Engine};
+use store::{Batch, Column, Durability, Engine, EngineView};
 use types::text::with_causes;
 
 use crate::blobs::disk;
@@ -83,4 +83,40 @@ fn a_spare_waits_for_room_and_goes_with_its_table() {
     engine.compact(Column::State, &[], &[9]).unwrap();
     engine.collect_garbage(disk(2 << 30, 1 << 30)).unwrap();
     assert!(spares(scratch.path()).is_empty());
+}
+
+#[test]
+fn a_scrub_renews_a_damaged_spare() {
+    let scratch = directory();
+    let (engine, table) = with_small_table(scratch.path(), u64::MAX);
+    engine.collect_garbage(disk(u64::MAX, 0)).unwrap();
+    for damage in DAMAGES {
+        damage(&table.with_extension("spare"));
+
+        scrub(&engine).unwrap();
+        engine.collect_garbage(disk(u64::MAX, 0)).unwrap();
+
+        assert_eq!(fs::read(table.with_extension("spare")).unwrap(), fs::read(&table).unwrap());
+    }
+}
+
+#[test]
+fn small_tables_of_the_other_columns_have_spares_and_a_repair_keeps_the_unused_ones() {
+    for (column, damage) in
+        [Column::Log, Column::Meta].into_iter().flat_map(|of| DAMAGES.map(|damage| (of, damage)))
+    {
+        let scratch = directory();
+        let [old, new] = ["db", "db.new"].map(|name| scratch.path().join(name));
+        let (engine, intact) = with_small_table(&old, u64::MAX);
+        let mut batch = Batch::new();
+        batch.put(column, b"vote", &[7]);
+        engine.write(batch, Durability::Synced).unwrap();
+        engine.flush(column).unwrap();
+        damage(&old.join(&engine.files(column).unwrap()[0][1..]));
+
+        let engine = salvaged(engine, &old);
+
+        assert_eq!(engine.get(column, b"vote").unwrap(), Some(vec![7]));
+        assert!(new.join(intact.with_extension("spare").file_name().unwrap()).exists());
+    }
 }

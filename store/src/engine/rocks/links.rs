@@ -8,9 +8,9 @@ use std::{fs, io};
 use crate::fault::{DiskError, Fault};
 
 /// Only these files never change.
-const SHARED: [&str; 2] = [".sst", ".blob"];
+const SHARED: [&str; 3] = [".sst", ".blob", ".spare"];
 /// The files of a database, by a part of their names. Each kind is listed after the files that name it.
-const KINDS: [&str; 6] = ["CURRENT", "IDENTITY", "MANIFEST-", ".sst", ".blob", ".log"];
+const KINDS: [&str; 7] = ["CURRENT", "IDENTITY", "MANIFEST-", ".sst", ".blob", ".spare", ".log"];
 
 /// The names and lengths of a database's files. Every change by RocksDB shows in them.
 pub(super) fn listing(database: &Path) -> BTreeMap<String, u64> {
@@ -44,7 +44,7 @@ pub fn link_database(from: &Path, to: &Path) -> Result<(), Fault> {
 
 /// Replaces `to` with a copy that must only be read. The database may be open, but must not delete files meanwhile.
 pub(super) fn link_for_reading(from: &Path, to: &Path) -> Result<(), Fault> {
-    link(from, to, &[".sst", ".blob", ".log"]).map_err(|cause| fault(to, cause))
+    link(from, to, &[".sst", ".blob", ".spare", ".log"]).map_err(|cause| fault(to, cause))
 }
 
 pub(super) fn fault(copy: &Path, cause: io::Error) -> Fault {

@@ -78,6 +78,8 @@ pub struct Salvage {
     /// Has only the columns with damaged tables.
     damaged: BTreeMap<Column, DamagedTables>,
     lost_rows: LostRows,
+    /// The numbers of the tables that their spares have replaced.
+    pub replaced: BTreeSet<u64>,
 }
 
 #[derive(Default)]
@@ -129,7 +131,7 @@ impl Salvage {
                 }
             }
         }
-        Ok(Salvage { old, memory, found: text, damaged, lost_rows })
+        Ok(Salvage { old, memory, found: text, damaged, lost_rows, replaced })
     }
 
     /// An estimate of the bytes that [`Salvage::copy_to`] writes.
@@ -279,8 +281,8 @@ impl Salvage {
 /// a second one would fail the scans of the salvage, so this checks all that have a spare.
 fn use_spares(directory: &Path, memory: Memory) -> Result<BTreeSet<u64>, Fault> {
     let locked = RocksEngine::inspect(directory, memory)?;
-    spares::replace_damaged(directory, &tables(&locked.db, Column::State)?)
-        .map_err(|cause| links::fault(directory, cause))
+    let tables = locked.db.live_files().map_err(|cause| open_fault(directory, cause))?;
+    spares::replace_damaged(directory, &tables).map_err(|cause| links::fault(directory, cause))
 }
 
 fn is_complete(database: &Path, table: &LiveFile) -> bool {

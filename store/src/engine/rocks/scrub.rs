@@ -61,6 +61,9 @@ pub(super) fn step(db: &DB, mut below: u64, go_on: &mut dyn FnMut() -> bool) -> 
         if !suspect.is_empty() && !with_copy(db, &mut |copy| file.read(copy, &suspect, go_on))? {
             return Ok(below);
         }
+        if let Some(table) = &file.table {
+            super::spares::scrub(db.path(), table, &mut || _ = go_on());
+        }
         (below, bytes) = (*number, bytes + file.bytes);
     }
     // Last, because RocksDB does not name every damaged table that it opens.

@@ -2,10 +2,9 @@
 //!
 //! Only a table itself knows which rows it has replaced or deleted, so damage costs all rows of a key range. Keys are
 //! hashes, and each sorted run spans nearly all of them: a table of level 0, or a whole other level. Without a spare,
-//! the loss of a run of 3 KB would therefore cost the whole state.
+//! the loss of a run of 3 KB would therefore cost the whole state. So would that of a table with the node's votes.
 //!
-//! `000012.spare` has the bytes of `000012.sst`. It is verified only before its use. If it is missing or damaged, the
-//! rows come from the peers.
+//! `000012.spare` has the bytes of `000012.sst`. The scrub verifies it, and so does the repair that uses it.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,11 +17,13 @@ use rocksdb::{DB, LiveFile};
 
 use super::direct_file::DirectFile;
 use super::message::table_number;
-use super::{handle, links, path_of, table_file, tables};
+use super::{handle, links, path_of, table_file};
 use crate::engine::Column;
 
-/// A sorted run has spares if the state has this many times its rows. Larger runs would cost too many writes.
+/// A sorted run has spares if the database has this many times its rows. Larger runs would cost too many writes.
 const SPARSENESS: u64 = 32;
+/// Larger tables of the log hold entries for an absent node, which a spare would write a third time.
+const LOG_TABLE_BYTES_MAX: usize = 8 << 20;
 /// One update begins no further copy after this many bytes, because flushes wait for it.
 const UPDATE_BYTES: u64 = 64 << 20;
 const BUFFER_BYTES: usize = 1 << 20;
@@ -35,8 +36,8 @@ const REPLACED: &str = "replaced";
 pub(super) struct Spares {
     /// The bytes that new spares may take.
     pub(super) room_bytes: u64,
-    /// RocksDB's version of the state's files at the last update.
-    version: Option<u64>,
+    /// RocksDB's version of each column's files at the last update.
+    version: [Option<u64>; Column::ALL.len()],
     /// The size of the first table that the last update has left for later.
     next_bytes: Option<u64>,
 }
@@ -46,16 +47,21 @@ impl Spares {
     ///
     /// The node works without spares, so a failed update only waits for the next change of the tables.
     pub(super) fn update(&mut self, db: &DB) {
-        let read = |state| db.property_int_value_cf(state, CURRENT_SUPER_VERSION_NUMBER).ok()?;
-        let version = handle(db, Column::State).ok().and_then(read);
+        let read = |column| db.property_int_value_cf(column, CURRENT_SUPER_VERSION_NUMBER).ok()?;
+        let version = Column::ALL.map(|column| handle(db, column).ok().and_then(read));
         if version != self.version || self.next_bytes.is_some_and(|next| next <= self.room_bytes) {
             (self.version, self.next_bytes) = (version, self.copy_tables(db).unwrap_or(None));
         }
     }
 
+    /// Makes the next update look for missing spares, even if no table has changed.
+    pub(super) fn recheck(&mut self) {
+        self.next_bytes = Some(0);
+    }
+
     /// Returns the size of the first table that it leaves for later.
     fn copy_tables(&mut self, db: &DB) -> io::Result<Option<u64>> {
-        let tables = sparse_tables(tables(db, Column::State).map_err(io::Error::other)?);
+        let tables = sparse_tables(db.live_files().map_err(io::Error::other)?);
         let spare_of = |table| path_of(db.path(), table).with_extension(SPARE);
         let mut missing = BTreeSet::from_iter(tables.iter().map(spare_of));
         for file in fs::read_dir(db.path())? {
@@ -81,14 +87,19 @@ impl Spares {
 
 /// The tables that need a spare, the newest first.
 fn sparse_tables(mut tables: Vec<LiveFile>) -> Vec<LiveFile> {
-    let run_of =
-        |table: &LiveFile| (table.level, (table.level == 0).then(|| table_number(&table.name)));
+    let run_of = |table: &LiveFile| {
+        let number = (table.level == 0).then(|| table_number(&table.name));
+        (table.column_family_name.clone(), table.level, number)
+    };
     let mut rows = BTreeMap::<_, u64>::new();
     for table in &tables {
         *rows.entry(run_of(table)).or_default() += table.num_entries;
     }
     let all_rows: u64 = rows.values().sum();
     tables.retain(|table| rows[&run_of(table)] < all_rows / SPARSENESS);
+    tables.retain(|table| {
+        table.column_family_name != Column::Log.name() || table.size <= LOG_TABLE_BYTES_MAX
+    });
     tables.sort_by_cached_key(|table| Reverse(table_number(&table.name)));
     tables
 }
@@ -103,6 +114,22 @@ fn copy(table: &Path, spare: &Path) -> io::Result<()> {
     fs::rename(unfinished, spare)
 }
 
+fn is_intact(path: &Path, table: &LiveFile, pause: &mut dyn FnMut()) -> bool {
+    let length = table.size as u64;
+    DirectFile::open(path, pause).is_ok_and(|mut file| {
+        file.length == length && table_file::verify(&mut file, length).is_ok()
+    })
+}
+
+/// Deletes the spare of a table if it is damaged.
+pub(super) fn scrub(database: &Path, table: &LiveFile, pause: &mut dyn FnMut()) {
+    let spare = path_of(database, table).with_extension(SPARE);
+    if spare.exists() && !is_intact(&spare, table, pause) {
+        // The next scrub tries again.
+        let _ = fs::remove_file(spare);
+    }
+}
+
 /// Replaces each damaged table of a closed database with its spare, if that is intact.
 ///
 /// Returns the numbers of the replaced tables, with those of an interrupted call.
@@ -111,12 +138,7 @@ pub(super) fn replace_damaged(database: &Path, tables: &[LiveFile]) -> io::Resul
     for table in tables {
         let path = path_of(database, table);
         let [spare, marker] = [SPARE, REPLACED].map(|end| path.with_extension(end));
-        let is_intact = |path: &Path| {
-            DirectFile::open(path, &mut || ()).is_ok_and(|mut file| {
-                let length = table.size as u64;
-                file.length == length && table_file::verify(&mut file, length).is_ok()
-            })
-        };
+        let is_intact = |path: &Path| is_intact(path, table, &mut || ());
         if spare.exists() && !is_intact(&path) && is_intact(&spare) {
             File::create(&marker)?;
             fs::rename(spare, &path)?;
