@@ -58,6 +58,12 @@ impl Harm {
         }
     }
 
+    /// Whether the link between two nodes is cut in either direction.
+    pub(super) fn separates(&self, one: &str, other: &str) -> bool {
+        self.links.contains(&format!("{one}>{other}"))
+            || self.links.contains(&format!("{other}>{one}"))
+    }
+
     /// Whether every group has a majority of voters that are healthy and can reach each other.
     pub(super) fn leaves_majority(&self, run: &Run) -> bool {
         let voters = &run.nodes;

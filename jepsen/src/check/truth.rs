@@ -12,9 +12,10 @@ use super::{
 };
 use crate::{
     faults::faults,
-    history::{History, Probe, Status},
+    history::{History, Leader, Probe, Status},
     verdict::Verdict,
 };
+use std::collections::BTreeMap;
 
 /// How long a statement may be out of date: the 5 s of `/readyz`, and a second for a busy machine.
 const BOUND_NS: u64 = 6 * SECOND_NS;
@@ -23,6 +24,7 @@ pub(super) fn check(history: &History) -> Verdict {
     let (mut findings, run, stretches) = (Findings::default(), history.run(), stretches(history));
     let probes: Vec<(u64, Probe)> = history.of_harness("probe").collect();
     let statuses: Vec<(u64, Status)> = history.of_harness("status").collect();
+    let leaders: Vec<(u64, Leader)> = history.of_harness("leader").collect();
     let faults = faults(history);
     for node in &run.nodes {
         let probes: Vec<_> = probes.iter().filter(|(_, probe)| probe.node == *node).collect();
@@ -64,11 +66,19 @@ pub(super) fn check(history: &History) -> Verdict {
         }) {
             fail("ready: /readyz says yes, and the node serves no pull", period);
         }
+        // No probe pulls from groups 0 and 1, or from added groups. A node cannot serve those without their leaders.
+        let misses_a_leader = |probe: &Probe, harm: &Harm| {
+            let known = leaders.iter().take_while(|(time, _)| *time <= probe.since);
+            let current = BTreeMap::from_iter(known.map(|(_, of)| (of.group, &of.node)));
+            current.into_values().flatten().any(|leader| harm.separates(node, leader))
+        };
+        let denies = |probe: &Probe, harm: &Harm| {
+            probe.live == Some(false) || probe.ready == Some(false) && !misses_a_leader(probe, harm)
+        };
         // A harmed node may serve reads and no writes.
-        let denies = |probe: &Probe| probe.ready == Some(false) || probe.live == Some(false);
-        for period in
-            periods(&|probe, harm| denies(probe) && probe.failed == 0 && !harm.nodes.contains(node))
-        {
+        for period in periods(&|probe, harm| {
+            denies(probe, harm) && probe.failed == 0 && !harm.nodes.contains(node)
+        }) {
             fail("unready: a probe says no, and the node serves every pull", period);
         }
 

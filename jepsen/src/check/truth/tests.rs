@@ -9,6 +9,7 @@ const NODES: [&str; 3] = ["n1", "n2", "n3"];
 fn verdict((fault, target): (&str, &str), seconds: u64, changes: &Value) -> Verdict {
     let mut story = HistoryBuilder::new("once");
     story.nemesis("run", json!({"nodes": NODES}));
+    story.nemesis("leader", json!({"group": 1, "node": "n2", "term": 1}));
     for second in 0..=seconds {
         if second == 1 {
             story.nemesis(
@@ -52,6 +53,13 @@ fn a_healthy_node_that_serves_must_say_so() {
         expect(&verdict(("hang-write", "n3"), 5, &changes), "pass");
         expect(&verdict(("hang-write", "n1"), 8, &changes), "pass");
     }
+}
+
+#[test]
+fn only_a_cut_link_to_a_leader_excuses_a_node_that_is_not_ready() {
+    expect(&verdict(("cut-bridge", "n1>n2"), 8, &json!({"ready": false})), "pass");
+    expect(&verdict(("cut-bridge", "n1>n3"), 8, &json!({"ready": false})), "fail: n1: unready");
+    expect(&verdict(("cut-bridge", "n1>n2"), 8, &json!({"live": false})), "fail: n1: unready");
 }
 
 #[test]
