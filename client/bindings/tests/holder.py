@@ -50,6 +50,8 @@ class Holder(Test):
         self.assertEqual((json.loads(result)["result"], "Gabler" in result), ("valid", True))
         self.assertEqual(wallet.batch_info(received.name).unused, received.copies - 1)
         self.assertEqual([entry.outcome for entry in wallet.transactions()], [holdfast.Outcome.SENT])
+        self.assertEqual(wallet.delete_transactions([entry.id for entry in wallet.transactions()]), 1)
+        self.assertEqual((wallet.transactions(), wallet.batch_info(received.name).unused), ([], received.copies - 1))
         with self.fails("Unavailable", "attester_failed") as caught:
             holder.receive(holder.offer(call(ISSUER["url"] + "/control/offers", {"attested_keys": True})))
         self.assertIn(f"no 10 keys for {ISSUER['url']}", str(caught.exception))

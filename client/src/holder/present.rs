@@ -115,7 +115,11 @@ impl Holder {
         }
         let (openid4vp::Received { request, chain, name, is_registered, .. }, time_s) =
             self.fetch_request(link).await?;
-        self.locally(|wallet| Ok(wallet.separate_batches()?)).await?;
+        self.locally(|wallet| {
+            wallet.update_log_index()?;
+            Ok(wallet.separate_batches()?)
+        })
+        .await?;
         timeout(STATUS_TIMEOUT, self.check_stale_lists(&request)).await.transpose()?;
         let (anchors, (choices, optional)) = self
             .locally(|wallet| {
@@ -222,7 +226,7 @@ impl Holder {
     /// A replica first claims the copies in the cluster, and sends nothing if that fails.
     pub async fn present(&self, presentation: Presentation) -> Result<Option<String>> {
         let Presentation { request, asking, choices: agreed, may_borrow, .. } = presentation;
-        let (id, has_attester) = (entry_id(), self.agent.has_attester());
+        let (key, has_attester) = (entry_key(), self.agent.has_attester());
         let names = Vec::from_iter(agreed.iter().map(|choice| choice.disclosure.name.clone()));
         let time_s = self.agent.time_at(&request.response_uri).await;
         // Another presentation may have taken the copies meanwhile.
@@ -242,7 +246,7 @@ impl Holder {
             if let Some(borrowed) = choices.iter().find(|one| one.needs_permission && !may_borrow) {
                 return Err(HolderError::ShareUsed(borrowed.disclosure.name.clone()));
             }
-            wallet.log_presentation(&id, &entry(wallet, &asking, &choices, Outcome::Unknown))?;
+            wallet.log_presentation(&key, &entry(wallet, &asking, &choices, Outcome::Unknown))?;
             Ok(choices)
         };
         let choices = self.write_log(names.clone(), take).await?;
@@ -260,7 +264,7 @@ impl Holder {
             Err(_) => (Outcome::Declined, "nothing was sent"),
         };
         // The verifier's answer counts, even if the log keeps an unknown outcome.
-        let logged = self.log(&id, &asking, &choices, outcome);
+        let logged = self.write_log(Vec::new(), |wallet| Ok(wallet.log_outcome(&key, outcome)?));
         let _ = Deadline::without_progress(OUTCOME_TIMEOUT).scope(logged).await;
         answer.map_err(|error| error.with_outcome(effect))
     }
@@ -276,22 +280,14 @@ impl Holder {
         presentation: Presentation,
     ) -> Result<Option<String>> {
         let Presentation { request, asking, choices, .. } = presentation;
-        self.log(&entry_id(), &asking, &choices, Outcome::Declined).await?;
+        let key = entry_key();
+        let log = |wallet: &mut Wallet| {
+            Ok(wallet
+                .log_presentation(&key, &entry(wallet, &asking, &choices, Outcome::Declined))?)
+        };
+        self.write_log(Vec::new(), log).await?;
         self.respond(&request, &Answer::Error { code: "access_denied".into(), description: None })
             .await
-    }
-
-    async fn log(
-        &self,
-        id: &str,
-        asking: &Verifier,
-        choices: &[Choice],
-        outcome: Outcome,
-    ) -> Result<()> {
-        let step = |wallet: &mut Wallet| {
-            Ok(wallet.log_presentation(id, &entry(wallet, asking, choices, outcome))?)
-        };
-        self.write_log(Vec::new(), step).await
     }
 
     async fn sign(&self, request: &Request, choices: &[Choice]) -> Result<VpToken> {
@@ -326,8 +322,8 @@ impl Holder {
     }
 }
 
-/// Ids sort by time.
-fn entry_id() -> String {
+/// Keys sort by time.
+fn entry_key() -> String {
     let time_us = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_micros());
     format!("{time_us:016x}-{}", new_id())
 }
@@ -349,6 +345,7 @@ fn entry(wallet: &Wallet, verifier: &Verifier, choices: &[Choice], outcome: Outc
         }
     };
     LogEntry {
+        id: String::new(),
         time_s: clock::now_s(),
         device: wallet.device(),
         verifier: short(&verifier.client_id),

@@ -65,8 +65,8 @@ pub(super) fn resembles(record: &Record, query: &CredentialQuery) -> bool {
 }
 
 pub(super) fn records(wallet: &Wallet) -> Result<Vec<Record>> {
-    let records = wallet.records()?.flatten().filter_map(|info| info.record);
-    Ok(records.filter(|record| !record.policy.is_empty()).collect())
+    let records = wallet.readable_records()?.filter_map(|info| info.record);
+    Ok(records.filter(|record| !record.is_reserved() && !record.policy.is_empty()).collect())
 }
 
 /// Answers a query. Among equal credentials, a preferred one wins, then one with an unused copy, then the first by name.

@@ -28,6 +28,23 @@ impl Local {
         Ok(ids)
     }
 
+    /// Like [`Local::record_ids`], each with a number that changes with the stored value. Decrypts nothing.
+    #[cfg(feature = "credentials")]
+    pub(crate) fn fingerprints(&self) -> Result<std::collections::BTreeMap<RecordId, u64>> {
+        let mut all = std::collections::BTreeMap::new();
+        let mut add = |id: &[u8; 16], row: &[u8]| {
+            // An entry ends with a hash, and an encrypted value with its tag.
+            let start = if self.cipher.key.is_some() { row.len().saturating_sub(32) } else { 0 };
+            let hash = types::hash::tagged_16("holdfast/1 fingerprint", &[id, &row[start..]]);
+            all.insert(RecordId::from_bytes(*id), u128::from_be_bytes(hash) as u64);
+            Ok(())
+        };
+        self.tables.scan(PRIVATE, &[], &mut add)?;
+        self.tables.scan(ENTRIES, &[], |id, row| add(id, row))?;
+        self.tables.scan(WORK, &[], add)?;
+        Ok(all)
+    }
+
     /// Returns one record, or `None` if it does not exist or was deleted here.
     pub(crate) fn record(&self, id: &RecordId) -> Result<Option<RecordInfo>> {
         let base = self.at_head(id)?;

@@ -16,6 +16,7 @@ use tests::{ClusterPlan, PATIENCE};
 use crate::lifecycle::support::{ERIKA, World, query};
 
 mod copies;
+mod log;
 mod policies;
 mod replicas;
 mod undo;

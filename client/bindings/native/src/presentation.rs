@@ -157,6 +157,9 @@ pub struct LogEntry {
     pub is_trusted: bool,
     pub outcome: Outcome,
     pub credentials: Vec<Logged>,
+    /// For `delete_transactions`.
+    #[cfg_attr(not(target_family = "wasm"), uniffi(default = ""))]
+    pub id: String,
 }
 
 #[cfg_attr(not(target_family = "wasm"), derive(uniffi::Enum))]
@@ -185,6 +188,7 @@ impl SharedWallet {
             claims,
         };
         let convert = |entry: client::LogEntry| LogEntry {
+            id: entry.id,
             time_s: entry.time_s,
             device: entry.device.to_string(),
             verifier: entry.verifier,
@@ -199,6 +203,12 @@ impl SharedWallet {
             credentials: entry.credentials.into_iter().map(logged).collect(),
         };
         Ok(self.0.transactions()?.into_iter().map(convert).collect())
+    }
+
+    /// Deletes the entries with these ids from that log, and returns how many it has found. Their copies stay used. The
+    /// next push deletes them for all devices.
+    pub async fn delete_transactions(&self, ids: Vec<String>) -> Result<u64, SdkError> {
+        self.change(move |wallet| Ok(wallet.delete_transactions(&ids)? as u64)).await
     }
 
     /// Keeps the certificates that make verifiers trusted, from a file in PEM or DER.

@@ -13,8 +13,8 @@ use serde::{Deserialize, Serialize};
 use sync::random::rng;
 use sync::record::{Conflict, Record};
 
+use super::leases;
 use super::survey::{Held, Survey};
-use super::{leases, presentations};
 use crate::credential::batch::{self, Batch, Reading, Readings};
 use crate::credential::filing::{FIELD_VALID_FROM, FIELD_VALID_UNTIL, Filing, REISSUE};
 use crate::error::Result;
@@ -65,24 +65,17 @@ fn readings_note(batch: &Batch) -> String {
 }
 
 impl Wallet {
-    /// All records, also reserved ones. A damaged record is reported where the user reads it.
-    pub(super) fn readable_records(&self) -> Result<impl Iterator<Item = RecordInfo>> {
-        Ok(self.local.record_ids()?.into_iter().filter_map(|id| self.local.record(&id).ok()?))
-    }
-
     /// Reads all received credentials that this device has.
     pub(crate) fn survey(&self) -> Result<Survey> {
         self.survey_at(clock::now_s())
     }
 
     pub(crate) fn survey_at(&self, now_s: u64) -> Result<Survey> {
-        let (mut held, mut log, mut unsent_log) = (Vec::new(), BTreeMap::new(), Vec::new());
+        let (mut held, (mut log, records)) = (Vec::new(), self.log_index()?);
         let (mut versions, mut leased) = (self.renewals()?.unsent, Vec::new());
-        for RecordInfo { id, record, changed, .. } in self.readable_records()? {
-            let Some(record) = record else { continue };
-            let entries = presentations::entries(&record);
-            unsent_log.extend((changed && !entries.is_empty()).then(|| record.name.clone()));
-            log.extend(entries);
+        for (fingerprint, info) in records {
+            log.add(fingerprint, &info);
+            let RecordInfo { id, record: Some(record), changed, .. } = info else { continue };
             let Some(mut batch) = self.stored_batch(&record)? else { continue };
             if record.name.starts_with(leases::PREFIX) {
                 let aside = record.conflicts.iter().filter_map(Conflict::record);
@@ -132,15 +125,10 @@ impl Wallet {
             held.readings = self.readings(&held.batch)?;
         }
         held.sort_by(|one, other| one.name.cmp(&other.name));
-        let sent =
-            log.into_values().filter(|entry| entry.outcome != presentations::Outcome::Declined);
         Ok(Survey {
             held,
-            uses: sent
-                .flat_map(|entry| entry.credentials)
-                .filter_map(|logged| logged.copy)
-                .collect(),
-            unsent_log,
+            unsent_log: log.unsent(),
+            uses: log.into_uses(),
             membership: self.known()?.membership.clone(),
             device: self.device().to_string(),
             now_s,

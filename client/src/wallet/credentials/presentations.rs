@@ -4,26 +4,31 @@
 //! scope store them. Except on a replica, an entry is a local change until the next push. The entries also tell which
 //! copies are used.
 
-use std::collections::BTreeMap;
 use std::ops::Deref;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use sync::record::{Conflict, Record};
 use types::MemberId;
 
 use crate::credential::Moment;
 use crate::error::{Refusal, Result};
+use crate::wallet::Wallet;
 use crate::wallet::api::handles::Credentials;
 use crate::wallet::exchange::connection::ERASED_NOTE;
-use crate::wallet::{PAGES, Wallet};
 
-const PAGE_ENTRIES: usize = 100;
+mod deletion;
+mod index;
+mod page;
+#[cfg(test)]
+mod tests;
 
 /// One request of a verifier that the user has answered.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct LogEntry {
+    /// Names the entry for [`crate::SharedWallet::delete_transactions`], on all devices. It is not serialized.
+    #[serde(skip)]
+    pub id: String,
     /// Unix seconds, by the clock of the device.
     pub time_s: u64,
     /// The device that answered.
@@ -82,16 +87,6 @@ mod as_text {
     }
 }
 
-/// The entries of a record by id, also those that a merge has set aside. Other records have none.
-pub(in crate::wallet) fn entries(record: &Record) -> BTreeMap<String, LogEntry> {
-    if !record.name.starts_with(PAGES) {
-        return BTreeMap::new();
-    }
-    let aside = record.conflicts.iter().filter_map(Conflict::record).flat_map(|page| page.fields);
-    let parse = |(id, entry): (String, String)| Some((id, serde_json::from_str(&entry).ok()?));
-    aside.chain(record.fields.clone()).filter_map(parse).collect()
-}
-
 impl Wallet {
     pub(super) fn knows_of_erasure(&self) -> Result<bool> {
         Ok(self.known()?.membership.erased() || self.local.note(ERASED_NOTE)? == Some(true))
@@ -108,24 +103,6 @@ impl Wallet {
         } else {
             Ok(())
         }
-    }
-
-    /// Adds an entry, or replaces the one with this id. Ids sort by time.
-    pub(crate) fn log_presentation(&mut self, id: &str, entry: &LogEntry) -> Result<()> {
-        for number in 1_u64.. {
-            let name = format!("{PAGES}/{}/{number}", self.device());
-            let mut page = self.find_record(&name)?.unwrap_or_else(|| Record::new(PAGES, name, []));
-            if page.fields.len() < PAGE_ENTRIES || page.fields.contains_key(id) {
-                page.fields.insert(id.to_owned(), json!(entry).to_string());
-                return self.put_any(page);
-            }
-        }
-        Ok(())
-    }
-
-    fn log_entries(&self) -> Result<BTreeMap<String, LogEntry>> {
-        let records = self.readable_records()?.filter_map(|info| info.record);
-        Ok(records.flat_map(|record| entries(&record)).collect())
     }
 
     /// The entries as transactions of TS10, section 3.1. A request does not state the verifier's legal identifier.

@@ -17,8 +17,8 @@ const LEAD_MAX_S: i64 = 30 * 86_400;
 
 pub(crate) struct Survey {
     pub(crate) held: Vec<Held>,
-    /// The issue and the index of the copy in each known presentation.
-    pub(super) uses: Vec<(String, usize)>,
+    /// Issues, with the index of the copy in each known presentation. An issue may occur several times.
+    pub(super) uses: Vec<(String, Vec<usize>)>,
     /// Records of the transaction log that wait for a push.
     pub(crate) unsent_log: Vec<String>,
     pub(crate) membership: Membership,
@@ -172,7 +172,7 @@ impl Survey {
     /// The number of known uses of each copy.
     pub(crate) fn uses(&self, issue: &Issue) -> Vec<usize> {
         let mut counts = BTreeMap::<usize, usize>::new();
-        for (_, index) in self.uses.iter().filter(|(id, _)| *id == issue.id) {
+        for index in self.uses.iter().filter(|(id, _)| *id == issue.id).flat_map(|(_, used)| used) {
             *counts.entry(*index).or_default() += 1;
         }
         (0..issue.copies.len()).map(|index| counts.get(&index).copied().unwrap_or(0)).collect()

@@ -230,11 +230,13 @@ impl Wallet {
         let name_rows: Vec<_> = heads.fresh.iter().filter_map(name_row).flatten().collect();
         changed.retain(|name| !name.starts_with(RESERVED_PREFIX));
         changed.sort_unstable();
+        #[cfg(feature = "credentials")]
+        let may_revive = self.may_revive_log_entries(&heads.fresh, &changes)?;
         self.note_withdrawals(&known, &fresh, &heads.fresh)?;
         self.rename_private(&changed)?;
         // Store the results before the update. After a kill between the two, the next pull repeats the merge.
         self.local.note_merged(&merged)?;
-        self.local.apply(&Update {
+        let update = Update {
             known: &known,
             links: &links,
             head_hashes: &head_hashes,
@@ -243,7 +245,11 @@ impl Wallet {
             removed: &removed,
             changes: &self.local.replace_changes(changed_ids, changes)?,
             settles_pending: accepted.is_some(),
-        })?;
+        };
+        #[cfg(feature = "credentials")]
+        self.apply_without_deleted_entries(&update, may_revive)?;
+        #[cfg(not(feature = "credentials"))]
+        self.local.apply(&update)?;
         self.set_known(known);
         Ok(PullReport { seq, changed, removed: removed.len(), ..PullReport::default() })
     }

@@ -70,6 +70,37 @@ async fn nothing_is_sent_without_consent_and_the_log_has_every_answer() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn deleted_entries_leave_all_devices_and_their_copies_stay_used() {
+    let world = World::start().await;
+    let phone = Device::create(&world).await;
+    phone.receive(&world.offer()).await;
+    for claim in ["given_name", "family_name"] {
+        phone.present(&world, Format::SdJwt, claim).await;
+    }
+    phone.json(&["push"]).await;
+    let tablet = Device::add(&world, "tablet").await;
+    let first = phone.json(&["transactions"]).await["transactions"][0]["id"].take();
+    let first = first.as_str().unwrap();
+    let log = async |flags: &[&str]| tablet.run(&[&["transactions"], flags].concat()).await;
+    assert!(tablet.text(&["transactions"]).await.contains(first));
+
+    log(&["--delete", first, "typo"]).await.failed(1, "nothing was deleted");
+    assert_eq!(log(&["--delete", first, "--delete-all"]).await.code, 2);
+    assert_eq!(log(&["--delete-older-than", "1d"]).await.succeeded()["deleted"], 0);
+    assert_eq!(log(&["--delete", first]).await.succeeded()["deleted"], 1);
+    let expire = async || log(&["--delete-older-than", "0s"]).await.succeeded()["deleted"] == 1;
+    tests::eventually("the second entry is old enough", expire).await;
+    tablet.json(&["push"]).await;
+    phone.present(&world, Format::SdJwt, "family_name").await;
+    phone.json(&["push"]).await;
+
+    assert_eq!(phone.json(&["transactions", "--delete-all"]).await["deleted"], 1);
+    assert_eq!(phone.json(&["transactions"]).await["transactions"], json!([]));
+    phone.present(&world, Format::SdJwt, "family_name").await;
+    assert_eq!(phone.listed().await["batch"]["unused"], 6);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn devices_present_different_copies_while_the_cluster_is_down() {
     let mut world = World::with(1, Settings { batch_size: 6, ..Settings::default() }).await;
     let phone = Device::create(&world).await;

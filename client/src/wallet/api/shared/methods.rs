@@ -219,6 +219,9 @@ changes! { wallet:
     /// Imports the intact items of a damaged file. [`Imported::skipped`] names the others.
     pub fn import_available(file: &[u8], password: &str) -> Result<Imported, AccessError>
         => wallet.transfer_mut().import_available(file, password);
+    /// Deletes the [presentations](SharedWallet::transactions) with these ids from the log, and returns how many it has
+    /// found. Their copies stay used. The next push deletes them for all devices. This cannot be undone.
+    pub fn delete_transactions(ids: &[String]) -> Result<usize> => wallet.delete_log_entries(ids);
     /// Replaces the transaction log. It is synchronized like a record.
     pub fn set_transaction_log(transactions: &[Value]) -> Result<()>
         => wallet.transfer_mut().set_transaction_log(transactions);
