@@ -7,6 +7,7 @@
 mod history;
 mod page;
 mod probe;
+mod wallet;
 
 use crate::layout::now_s;
 use axum::{Router, body::Bytes, response::Html, routing::get};

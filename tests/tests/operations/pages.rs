@@ -144,3 +144,34 @@ async fn the_status_page_shows_an_outage_keeps_it_and_reveals_nothing_else() {
     assert!(page.contains("content-security-policy: default-src 'none'; style-src 'self';"));
     check_accessibility(&cluster, "status").await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_probes_keep_one_wallet_through_kills_and_restarts_and_add_no_device() {
+    let plan = ClusterPlan::of(1).with_metrics().setting("status_page.probe_s", 1);
+    let mut cluster = plan.start().await;
+    let await_probes = async |cluster: &TestCluster| {
+        let page = async || http::send(cluster, http::get("/status")).await.text;
+        tests::eventually("the probes succeed", async || page().await.contains("Everything works"))
+            .await;
+    };
+    cluster.create_wallet("the first user").await;
+    let keys = cluster.data(0).join("probe.wallet");
+    let first = until("the creation has begun", async || fs::read(&keys).ok()).await;
+
+    for _ in 0..2 {
+        cluster.kill(0);
+        cluster.start_node(0).await;
+        await_probes(&cluster).await;
+    }
+    cluster.stop_node(0).await;
+    cluster.start_node(0).await;
+    await_probes(&cluster).await;
+
+    assert!(fs::read(&keys).unwrap() == first);
+    let wallets = async || cluster.metric(0, "holdfast_wallets").await;
+    tests::eventually("two wallets are counted", async || wallets().await == 2.0).await;
+    let code = String::from_utf8_lossy(&first);
+    let code = client::RecoveryCode::parse(code.lines().next().unwrap()).unwrap();
+    let members = cluster.add_device(&code, "test").await.members().list().unwrap();
+    assert_eq!(members.len(), 3, "the probe, its code and this device");
+}

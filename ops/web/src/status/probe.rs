@@ -1,8 +1,10 @@
-//! Reads, writes and recovers a wallet, through the public endpoints of the cluster and with the client of devices.
+//! Reads and writes a wallet, and opens it with its recovery code, through the public endpoints of the cluster and with
+//! the client of devices.
 //!
-//! The wallet's keys are in memory only. Each recovery makes its chain of links longer, so recoveries are rarer than the
-//! other probes, and a new wallet replaces the old one from time to time.
+//! The node keeps one wallet for its whole life, so the probes must add little to it. Each push leaves a head hash, so
+//! writes have a minimum interval. A wallet's links are limited, so the probe of recovery adds no device.
 
+use super::wallet::{self, Outcome};
 use client::{
     AccessError, Class, Client, ClientError, CreateOptions, Keep, Protection, Record,
     RecoverOptions, RecoveryCode, Settings, SharedWallet, Storage,
@@ -14,15 +16,15 @@ use node::{
     settings::RegistrationMode,
 };
 use proto::admin::{InviteRequest, admin_client::AdminClient};
-use std::{error::Error, time::Duration};
+use std::time::Duration;
 
 /// A slower operation counts as failed.
 const TIMEOUT: Duration = Duration::from_secs(5);
 const ROUNDS_PER_RECOVERY: u32 = 10;
-const ROUNDS_PER_WALLET: u32 = 1_500;
+/// The local copy grows with each push, until it is loaded again.
+const ROUNDS_PER_LOAD: u32 = 1_500;
+const WRITE_INTERVAL_S: u64 = 60;
 const RECORD: &str = "probe";
-
-type Outcome<T = ()> = Result<T, Box<dyn Error>>;
 
 pub(super) struct Probe {
     local: Local,
@@ -46,11 +48,15 @@ impl Probe {
     pub(super) async fn run(&mut self) -> [bool; 3] {
         let mut is_spent = false;
         if self.wallet.is_none() {
-            self.wallet = attempt("create", self.create(), &mut is_spent).await;
+            self.wallet = attempt("open", self.open(), &mut is_spent).await;
         }
         let Some(wallet) = &mut self.wallet else { return [false; 3] };
         wallet.rounds += 1;
-        let writes = attempt("write", wallet.write(&self.local), &mut is_spent).await.is_some();
+        let probe_s = self.local.config.settings.status_page.probe_s.max(1);
+        let is_due = u64::from(wallet.rounds) % WRITE_INTERVAL_S.div_ceil(probe_s) == 0
+            || wallet.results.contains(&false);
+        let writes =
+            !is_due || attempt("write", wallet.write(&self.local), &mut is_spent).await.is_some();
         let reads = attempt("read", async { Ok(wallet.device.pull().await?) }, &mut is_spent)
             .await
             .is_some();
@@ -59,13 +65,21 @@ impl Probe {
             || wallet.results.contains(&false);
         let recovers =
             !is_due || attempt("recover", wallet.recover(), &mut is_spent).await.is_some();
-        wallet.results = [reads, writes, recovers];
+        // A recovery ends with a write.
+        wallet.results = [reads, writes, recovers && writes];
         let results = wallet.results;
-        self.wallet.take_if(|wallet| is_spent || (wallet.rounds >= ROUNDS_PER_WALLET && writes));
+        self.wallet.take_if(|wallet| is_spent || (wallet.rounds >= ROUNDS_PER_LOAD && writes));
         results
     }
 
-    async fn create(&self) -> Outcome<ProbeWallet> {
+    async fn open(&self) -> Outcome<ProbeWallet> {
+        let client = connect(settings(&self.local)?)?;
+        let data_dir = &self.local.config.settings.data_dir;
+        let (device, code) = wallet::open(&client, data_dir, self.create_options()).await?;
+        Ok(ProbeWallet { device, code, rounds: 0, results: [false; 3] })
+    }
+
+    async fn create_options(&self) -> Outcome<CreateOptions> {
         let mut options = CreateOptions::new("status probe", Protection::FileMode);
         let cluster = self.local.cluster_state().and_then(|state| state.cluster().ok()?);
         options.region = cluster
@@ -84,17 +98,7 @@ impl Probe {
             options.registration_token =
                 admin.invite(InviteRequest { valid_s: 600 }).await?.into_inner().token;
         }
-        let client = connect(settings(&self.local)?)?;
-        let new = client.new_wallet(Storage::Memory, options).await?;
-        let code = new.codes().and_then(|codes| codes.recovery.as_ref());
-        let code = code.and_then(|code| RecoveryCode::parse(code.reveal().as_str()).ok());
-        let device = new.create().await?;
-        Ok(ProbeWallet {
-            device,
-            code: code.ok_or("the wallet has no recovery code")?,
-            rounds: 0,
-            results: [false; 3],
-        })
+        Ok(options)
     }
 }
 
@@ -107,18 +111,16 @@ impl ProbeWallet {
         Ok(())
     }
 
-    /// Recovers the wallet on a new device, which revokes that of the last recovery.
+    /// Finds, verifies and decrypts the wallet as a recovery does.
     async fn recover(&self) -> Outcome {
-        let keep = Keep::Devices(vec![self.device.device()]);
         let options = RecoverOptions {
             device_name: "recovered".into(),
             protection: Protection::FileMode,
-            keep,
+            keep: Keep::All,
             wallet: None,
         };
         let recovery = connect(self.device.settings()?)?.recovery(Storage::Memory, &self.code);
-        let (recovered, _) = recovery.open(options).await?;
-        recovered.get(RECORD)?;
+        recovery.plan(&options).await?;
         Ok(())
     }
 }
@@ -132,7 +134,7 @@ fn settings(local: &Local) -> Outcome<Settings> {
     Ok(Settings { endpoints, ca_pem: std::fs::read_to_string(&local.config.settings.tls.ca)? })
 }
 
-/// Sets `is_spent` after an error that the same wallet would get again.
+/// Sets `is_spent` after an error that the same local copy would get again.
 async fn attempt<T>(
     probe: &str,
     operation: impl Future<Output = Outcome<T>>,
