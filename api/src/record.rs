@@ -3,6 +3,7 @@
 //! It stands behind the gate and before all handlers, for gRPC and HTTP, and follows the rules in the table of methods.
 //! A leaf shows the request without its fields of bytes: those are secrets, wallet ids, or bulk.
 
+use std::borrow::Cow;
 use std::sync::LazyLock;
 
 use axum::body::Body;
@@ -11,6 +12,7 @@ use axum::middleware::Next;
 use axum::response::Response;
 use prost::Message;
 use prost_reflect::{DescriptorPool, DynamicMessage, Kind, MessageDescriptor, ReflectMessage};
+use proto::admin::ExtractWalletRequest;
 use serde_json::Value;
 use services::admission::limits::{MESSAGE_MAX, SMALL_MESSAGE_MAX};
 use services::error::{Result, ServiceError};
@@ -24,6 +26,7 @@ use crate::grpc::Handlers;
 use crate::http::{json, schema};
 
 const REQUEST_ID: &str = "request_id";
+const EXTRACT: &str = "/holdfast.admin.v1.Admin/ExtractWallet";
 
 pub(crate) async fn record(
     State(handlers): State<Handlers>,
@@ -78,7 +81,7 @@ async fn pass(
             if let Some(([0, length @ ..], rest)) = body.split_first_chunk::<5>()
                 && let Some(message) = rest.get(..u32::from_be_bytes(*length) as usize)
             {
-                describe(&mut described, message)?;
+                describe(&mut described, &without_page(method, message)?)?;
                 if rule.second_person == SecondPerson::IfShorter
                     && admin
                         .shortens_retention(Message::decode(message).unwrap_or_default())
@@ -92,6 +95,16 @@ async fn pass(
     };
     let is_readable = rule.audit == Audit::Batched || !described.arguments.is_null();
     Ok((request, if is_readable { admin.record(described).await? } else { None }))
+}
+
+/// All pages of an extract count as one request, so that they share its approval and its leaf.
+fn without_page<'a>(method: &Method, message: &'a [u8]) -> Result<Cow<'a, [u8]>> {
+    if method.path != EXTRACT {
+        return Ok(message.into());
+    }
+    let request = ExtractWalletRequest::decode(message)
+        .map_err(|error| ServiceError::Malformed(error.to_string()))?;
+    Ok(ExtractWalletRequest { page: Vec::new(), ..request }.encode_to_vec().into())
 }
 
 fn describe(request: &mut StaffRequest, message: &[u8]) -> Result<()> {

@@ -19,7 +19,7 @@ const WALLET: &[Group] = &[
     ("Manage records", &["list", "get", "put", "set", "delete", "export", "policy", "scope"]),
     ("Sync with other devices", &["push", "pull", "watch", "settle", "undo"]),
     ("Add and revoke devices", &["devices", "join", "pair", "add-device", "revoke", "reencrypt"]),
-    ("Recover after a loss", &["recover", "set-passphrase", "new-code"]),
+    ("Recover after a loss", &["recover", "restore", "set-passphrase", "new-code"]),
     ("Check and repair what the servers hold", &["history", "compare", "heal", "unreadable"]),
     ("Move or erase a wallet", &["export-wallet", "import-wallet", "erase", "certificate"]),
 ];

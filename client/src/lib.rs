@@ -170,7 +170,7 @@ pub use wallet::{
     RecoveryReport, RecoverySecrets, Revoker, SavedState, SharedWallet, Summary, Transaction,
     TransactionError, Unreadable, Wallet, Watch,
 };
-pub use wallet::{Batch, DeviceChanges, Replaced, Snapshot};
+pub use wallet::{Batch, DeviceChanges, ExtractListing, Replaced, Snapshot};
 #[cfg(feature = "credentials")]
 pub use wallet::{BatchInfo, Credentials, Imported, LogEntry, Logged, Outcome, Transfer};
 #[cfg(feature = "passphrase")]

@@ -55,6 +55,7 @@ pub use members::devices::Device;
 pub use members::join::{JoinOptions, Joining};
 pub use members::lost::Exposure;
 pub use members::pairing::PairingRequest;
+pub use records::extract::ExtractListing;
 pub(crate) use records::index::is_entry;
 pub use records::undo::{DeviceChanges, Replaced};
 pub use records::unreadable::Unreadable;

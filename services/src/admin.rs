@@ -31,6 +31,7 @@ mod background;
 mod backup;
 mod bars;
 mod evidence;
+mod extract;
 mod forced_quorum;
 mod keys;
 mod nodes;

@@ -128,6 +128,7 @@ pub const METHODS: &[Method] = &[
     staff("/holdfast.admin.v1.Admin/NoteBackup", true, Backup, Before, Never),
     staff("/holdfast.admin.v1.Admin/NoteJournal", true, Backup, Batched, Never),
     staff("/holdfast.admin.v1.Admin/OpenKeys", false, Backup, Batched, Never),
+    staff("/holdfast.admin.v1.Admin/ExtractWallet", true, Backup, Before, Always),
     staff("/holdfast.admin.v1.Admin/ScheduleBackups", true, Backup, Before, IfShorter),
     staff("/holdfast.admin.v1.Admin/Unlock", true, ManageKeys, Later, Never),
     staff("/holdfast.admin.v1.Admin/UnlockShare", true, ManageKeys, Later, Never),

@@ -207,6 +207,9 @@ impl Services {
             Task::Writers(task) => history.writers_here(wallet()?, task).await?.encode_to_vec(),
             Task::Erasure(_) => history.erasure_here(wallet()?).await?.encode_to_vec(),
             Task::Inspect(_) => history.inspect_here(wallet()?).await?.encode_to_vec(),
+            Task::Extract(request) => {
+                Box::pin(admin.extract_here(wallet()?, actor, &request)).await?.encode_to_vec()
+            }
             Task::Prove(place) => log.prove_here(place).await?.encode_to_vec(),
             Task::LogFile(path) => log.log_file_here(group, &path).await?.encode_to_vec(),
             Task::Survey(count) => keys.survey_here(group, count).await?.encode_to_vec(),

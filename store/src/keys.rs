@@ -188,7 +188,7 @@ impl Key {
     }
 
     /// Decodes the row that this node stored under the key.
-    pub(crate) fn decode_row<T: DeserializeOwned>(&self, value: &[u8]) -> Result<T, Fault> {
+    pub fn decode_row<T: DeserializeOwned>(&self, value: &[u8]) -> Result<T, Fault> {
         let (column, kind) = (Column::State, self.kind());
         codec::decode(value).map_err(|source| Fault::Corrupt { column, kind, source })
     }

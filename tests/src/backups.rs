@@ -1,8 +1,9 @@
 //! The archive of a test cluster, restores from it, and the key epochs that backups need.
 
-use crate::{ClusterPlan, Finished, TestCluster, admin, text, until};
+use crate::{ClusterPlan, Finished, TestCluster, admin, text, two_operators, until};
 use serde_json::Value;
 use std::path::PathBuf;
+use types::WalletId;
 
 const ARCHIVE: &str = "archive";
 
@@ -62,6 +63,27 @@ impl TestCluster {
     /// The same with the journal in that archive.
     pub async fn restore_with_journal(&self, lost: &TestCluster, options: &str) -> Finished {
         self.restore(lost, &format!("--journal {} {options}", text(&lost.archive()))).await
+    }
+
+    /// The arguments of `admin` that write a wallet from the newest backup to [`TestCluster::extract_file`].
+    pub fn extract_arguments(&self, wallet: WalletId) -> String {
+        let paths = [self.archive(), self.ca(), self.extract_file()];
+        let [from, ca, out] = paths.each_ref().map(|path| text(path));
+        format!(
+            "backup extract {wallet} --from {from} --backup-ca {ca} --out {out} --reason ticket-7"
+        )
+    }
+
+    pub fn extract_file(&self) -> PathBuf {
+        self.scratch().join("wallet.extract")
+    }
+
+    /// Lets two operators extract a wallet from the newest backup of `source`.
+    pub async fn extract(&self, source: &TestCluster, wallet: WalletId) -> Vec<u8> {
+        two_operators(self, &source.extract_arguments(wallet)).await.succeeded();
+        let file = std::fs::read(source.extract_file()).unwrap();
+        std::fs::remove_file(source.extract_file()).unwrap();
+        file
     }
 
     /// Waits until no key is wrapped under the epoch before the current one.

@@ -4,6 +4,7 @@ mod bars;
 mod bucket;
 mod certificates;
 mod drills;
+mod extracts;
 mod guards;
 mod keys;
 mod layers;

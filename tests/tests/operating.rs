@@ -50,6 +50,7 @@ procedures! {
     certificate_renewal: [CREATE, AUTHORITY, WALLET, "network.md"],
     capacity: [CREATE, WALLET, "capacity.md"],
     scheduled_backups: [CREATE, WALLET, "backups.md#schedule", "backups.md#drills", "backups.md#restore"],
+    one_wallet: [CREATE, AUTHORITY, WALLET, "backups.md#schedule", "backups.md#one-wallet"],
     manual_backups_and_rescue: [CREATE, WALLET, "backups.md#manual-backups", "backups.md#rescue"],
     two_data_centres: ["failures.md"],
     unlock: ["keys.md#unlock"],

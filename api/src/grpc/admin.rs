@@ -137,6 +137,13 @@ impl Admin for Handlers {
         reply(self.admin.open_keys(request.get_ref()).await)
     }
 
+    async fn extract_wallet(
+        &self,
+        request: Request<ExtractWalletRequest>,
+    ) -> Reply<ExtractWalletReply> {
+        reply(self.admin.extract_wallet(&from_gate(&request)?, request.into_inner()).await)
+    }
+
     async fn schedule_backups(&self, request: Request<ScheduleBackupsRequest>) -> Reply<Done> {
         done(self.admin.schedule_backups(&from_gate(&request)?, request.into_inner()).await)
     }

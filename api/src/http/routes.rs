@@ -101,6 +101,7 @@ pub(crate) const ROUTES: &[Route] = &[
     route(Method::POST, "/v1/admin/invitations", "/holdfast.admin.v1.Admin/Invite", Form::Object),
     route(Method::POST, "/v1/admin/wallets/{wallet}/checks", "/holdfast.admin.v1.Admin/CheckWallet", Form::Object),
     route(Method::POST, "/v1/admin/wallets/{wallet}/inspections", "/holdfast.admin.v1.Admin/InspectWallet", Form::Object),
+    route(Method::POST, "/v1/admin/wallets/{wallet}/extract", "/holdfast.admin.v1.Admin/ExtractWallet", Form::Object),
     route(Method::POST, "/v1/admin/wallets/{wallet}/erasure", "/holdfast.admin.v1.Admin/EraseWallet", Form::Object),
     route(Method::GET, "/v1/admin/keys", "/holdfast.admin.v1.Admin/Keys", Form::Object),
     route(Method::POST, "/v1/admin/keys/epochs", "/holdfast.admin.v1.Admin/RotateKeys", Form::Object),

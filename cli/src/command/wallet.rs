@@ -24,6 +24,7 @@ mod records;
 mod recover;
 mod region;
 mod renew;
+mod restore;
 mod session;
 mod set_passphrase;
 mod sync;
@@ -89,6 +90,8 @@ enum WalletCommand {
     Settle(records::SettleArgs),
     /// List, restore or purge the values that were replaced or deleted in the last 30 days.
     Undo(undo::UndoArgs),
+    /// List or restore deleted and overwritten records, from an extract of the operator's backup.
+    Restore(restore::RestoreArgs),
     /// Send the changes of this device.
     Push {
         /// Write the cluster's signed receipt for the last commit to this new file.
@@ -171,6 +174,7 @@ async fn run_command(
         WalletCommand::Delete(args) => profile.change(records::delete, &args, output).await,
         WalletCommand::Settle(args) => profile.change(records::settle, &args, output).await,
         WalletCommand::Undo(args) => profile.change(undo::run, &args, output).await,
+        WalletCommand::Restore(args) => profile.change(restore::run, &args, output).await,
         WalletCommand::Status { trust_anchors } => {
             list::refresh(&profile.open()?, trust_anchors.as_deref(), output).await
         }

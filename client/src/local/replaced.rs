@@ -324,7 +324,7 @@ impl Local {
 
 /// The record of an imported device-bound credential is useless without its file, which no other device can remove.
 /// The record of a received one tells where to get it again.
-fn is_worth_keeping(record: &Record, next: Option<&Record>) -> bool {
+pub(crate) fn is_worth_keeping(record: &Record, next: Option<&Record>) -> bool {
     !record.is_reserved()
         && (record.policy != REISSUE || record.kind == BATCH_KIND)
         && !next.is_some_and(|next| stays_in(record, next))

@@ -10,6 +10,7 @@ use types::RecordId;
 mod bound;
 pub(super) mod deletions;
 pub(super) mod edit;
+pub(super) mod extract;
 pub(super) mod index;
 mod sharing;
 pub(super) mod undo;

@@ -29,6 +29,7 @@ mod abandoned;
 mod control;
 mod convergence;
 mod deletions;
+mod extracts;
 mod forks;
 mod formats;
 mod hostile;

@@ -1,14 +1,15 @@
-//! Compatibility test of the formats outside of envelopes: key files in clear, session tokens and audit tokens. The
-//! frozen file is never edited.
+//! Compatibility test of the formats outside of envelopes: key files in clear, session tokens, audit tokens and
+//! extracts. The frozen files are never edited.
 
 use std::sync::Arc;
 
 use rand::{SeedableRng, rngs::StdRng};
-use types::{LinkHash, Secret, WalletId};
+use types::{LinkHash, RecordId, Secret, SignedHead, WalletId, layout::Reader};
 
+use crate::extract::{Part, encrypt_part};
 use crate::server::{DataKey, EpochKey, ServerKeyring};
 use crate::session::{Session, SessionRefused};
-use crate::{DeviceKeys, MemberKeys, SoftwareMember};
+use crate::{DeviceKeys, MemberKeys, SoftwareMember, WalletKey};
 
 fn seeded(seed: u64) -> StdRng {
     StdRng::seed_from_u64(seed)
@@ -48,4 +49,25 @@ fn formats_in_clear_are_written_and_read_as_frozen() {
     assert_eq!(Session::check(&keyring, &token, 1_700_000_899), Ok(session));
     let expired = Session::check(&keyring, &token, 1_700_000_900);
     assert_eq!(expired, Err(SessionRefused::Expired));
+}
+
+#[test]
+fn an_extract_is_written_and_read_as_frozen() {
+    let [phone, revoked] = [1, 2].map(|seed| SoftwareMember::generate_device(&mut seeded(seed)));
+    let (wallet, id) = (WalletId::from_bytes([7; 32]), phone.id());
+    let head = [b"HFhd\x01\x00\x01", &[7; 172][..], id.as_bytes(), &[0; 8]].concat();
+    let head = SignedHead::parse(&head, &[&id.as_bytes()[..], &[1; 64]].concat()).unwrap();
+    let key = WalletKey::generate(&mut seeded(3), wallet);
+    let envelopes = vec![key.encrypt_record(&mut seeded(4), &RecordId::ZERO, 1, b"card").unwrap()];
+
+    let file = encrypt_part(&mut seeded(5), &[phone.member()], &head, &envelopes).unwrap();
+
+    assert_eq!(hex::encode(&file), include_str!("../vectors/v001_extract.hex").replace('\n', ""));
+    let read = |bytes| Part::read(&mut Reader::new("extract", bytes), id);
+    let part = read(&file).unwrap();
+    assert_eq!(part.open(&phone, &wallet).unwrap(), (head, envelopes));
+    assert!(part.open(&revoked, &wallet).is_err());
+    assert!(part.open(&phone, &WalletId::from_bytes([8; 32])).is_err());
+    assert!((0..file.len()).all(|len| read(&file[..len]).is_err()));
+    assert!(read(b"HFwx\x02\x00\x01").is_err_and(|error| error.is_update()));
 }

@@ -10,6 +10,7 @@
 //!           Handle and passphrase: a member whose keys need the cluster               opaque
 //!           Pairing: a channel to a new device                                        pairing
 //!           exports, Migration Objects, signatures of issuers                         export, jwe, issuer
+//!           one wallet from a backup, for its present members                         extract
 //!           proofs, presentations and their encrypted responses                       jws, jwk, ecdh_es
 //!           secrets and names as people type and save them                            typed
 //!           DeviceKeys, LocalKey, StateKey: at rest                                   device_keys, local, state_key
@@ -37,6 +38,7 @@ mod envelope;
 mod error;
 pub mod es256;
 pub mod export;
+pub mod extract;
 #[cfg(test)]
 mod frozen;
 mod hazmat;

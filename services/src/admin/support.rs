@@ -46,12 +46,14 @@ impl AdminService {
 
 /// The wallet, and the action with its reason.
 fn parse(request: &WalletRequest, action: &str) -> Result<(WalletId, String)> {
-    let WalletRequest { wallet, reason, .. } = request;
+    let action = with_reason(action, &request.reason)?;
+    Ok((WalletId::parse(&request.wallet)?, action))
+}
+
+/// An action as the wallet's history shows it.
+pub(super) fn with_reason(action: &str, reason: &str) -> Result<String> {
     if reason.len() > REASON_MAX || reason.contains(char::is_control) {
         return Err(ServiceError::malformed("a reason is one line of at most 200 bytes"));
     }
-    Ok((
-        WalletId::parse(wallet)?,
-        if reason.is_empty() { action.to_owned() } else { format!("{action} ({reason})") },
-    ))
+    Ok(if reason.is_empty() { action.to_owned() } else { format!("{action} ({reason})") })
 }

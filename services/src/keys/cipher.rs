@@ -61,6 +61,17 @@ impl WalletCipher {
         Ok(self.key.open(&self.wallet, &place, encrypted)?)
     }
 
+    /// Decrypts any version of a record. A caller has sent it, so a failure is no fault of this node.
+    pub(crate) fn open_backed_up_record(
+        &self,
+        id: &RecordId,
+        encrypted: &Ciphertext,
+    ) -> Option<Vec<u8>> {
+        let version = types::Envelope::parse(encrypted.as_bytes()).ok()?.header.version;
+        let place = OuterPlace { table: BODIES, key: id.as_bytes(), version };
+        self.key.open(&self.wallet, &place, encrypted).ok()
+    }
+
     /// Encrypts an activity at a head, and returns it with its leaf.
     pub(crate) fn encrypt_activity(
         &self,

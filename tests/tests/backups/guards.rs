@@ -9,7 +9,7 @@ use services::methods::METHODS;
 use tests::{ClusterPlan, TestCluster};
 
 /// The methods for staff that write, and the data that each can destroy for good. A new method must be added here.
-const DESTROYS: [(&str, &str); 28] = [
+const DESTROYS: [(&str, &str); 29] = [
     ("Bootstrap", ""), // Nodes of a cluster refuse it.
     ("Join", ""),
     ("Remove", ""), // The other nodes have its replicas first.
@@ -38,6 +38,7 @@ const DESTROYS: [(&str, &str); 28] = [
     ("CheckWallet", ""),
     ("InspectWallet", ""),
     ("EraseWallet", "a wallet"),
+    ("ExtractWallet", "the effect of an owner's deletions"),
 ];
 
 #[test]

@@ -219,6 +219,13 @@ async fn read(archive: &str) {
     target.restore_with_journal(cluster, "").await.succeeded();
     released.check(&target.add_device(&released.code(), "new phone").await, &[]);
 
+    // One wallet from that backup.
+    let file = target.extract(cluster, phone.id()).await;
+    let phone = phone.into_shared();
+    let name = released.expected["records"].as_object().unwrap().keys().next_back().unwrap();
+    phone.delete(name).await.unwrap();
+    assert_eq!(phone.list_extract(&file).await.unwrap().deleted, [name.as_str()], "{archive}");
+
     // A rescue from the directories as that release left them.
     fs::remove_dir_all(cluster.archive()).unwrap();
     let nodes = fs::read_dir(released.dir.join("unopened")).unwrap();

@@ -75,7 +75,7 @@ mod system {
         let Some((provider, cluster)) = Provider::start(plan).await else { return };
         let observe = "Identity Status Nodes Groups Slots Limits Keys";
         let operate = "Roles Invite Bootstrap Join Remove Drain Transfer Recover MoveSlot ResizeGroups SetLimits HoldSlots Export Journal Restore \
-                       PauseBackground HoldFormatLevel NoteBackup NoteJournal OpenKeys ScheduleBackups Unlock UnlockShare RotateKeys DestroyEpoch DrillKeys GrantRole RevokeRole Bar Unbar Bars";
+                       PauseBackground HoldFormatLevel NoteBackup NoteJournal OpenKeys ExtractWallet ScheduleBackups Unlock UnlockShare RotateKeys DestroyEpoch DrillKeys GrantRole RevokeRole Bar Unbar Bars";
         let ada = provider.staff("ada", true).await;
         let reached = async || {
             let mut reached = BTreeSet::new();

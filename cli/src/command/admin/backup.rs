@@ -8,6 +8,7 @@ use super::{
     schedule,
 };
 use crate::{failure::Failure, output::Output};
+use atomic_file::{Access, Draft};
 use clap::Subcommand;
 use indicatif::HumanBytes;
 use ops::backup::{
@@ -55,6 +56,8 @@ enum BackupCommand {
     Now,
     /// Write a backup and a journal from the directory of a stopped node, without a cluster.
     Rescue(rescue::RescueArgs),
+    /// Write one wallet from a backup to a file that only its owner can read. Needs two people.
+    Extract(ExtractArgs),
 }
 
 /// Whose signatures count.
@@ -85,6 +88,21 @@ struct SourceArgs {
     backup: Option<String>,
     #[command(flatten)]
     signers: SignerArgs,
+}
+
+/// Arguments of `holdfast admin backup extract`.
+#[derive(Debug, clap::Args)]
+struct ExtractArgs {
+    /// The wallet's id.
+    wallet: types::WalletId,
+    #[command(flatten)]
+    source: SourceArgs,
+    /// Why you ask, such as a ticket number. The audit log and the owner see it.
+    #[arg(long, value_name = "TEXT")]
+    reason: String,
+    /// The new file for the owner, who reads it with `wallet restore`.
+    #[arg(long, value_name = "FILE")]
+    out: PathBuf,
 }
 
 /// Arguments of `holdfast admin journal`.
@@ -140,6 +158,9 @@ pub(super) async fn run(
             schedule::request(&Connection::new(operator)?.nodes, output).await
         }
         (Some(BackupCommand::Rescue(args)), None) => rescue::run(args, operator, output).await,
+        (Some(BackupCommand::Extract(args)), None) => {
+            extract(args, &Connection::new(operator)?, output).await
+        }
         _ => Err(Failure::usage("--to takes a backup; it does not go with a further command")),
     }
 }
@@ -218,6 +239,36 @@ async fn verify(
             "rows": drilled.rows, "wallets": drilled.wallets, "leaves": drilled.leaves, "keys": drilled.keys,
             "bytes": drilled.bytes, "restore_ms": drilled.restore_ms,
         }),
+    );
+    Ok(())
+}
+
+async fn extract(
+    args: ExtractArgs,
+    connection: &Connection,
+    output: &Output,
+) -> Result<(), Failure> {
+    let ExtractArgs { wallet, source, reason, out } = args;
+    // A failure after the request would use up the approval.
+    if out.exists() {
+        return Err(Failure::usage(format!("{} exists; name another file", out.display())));
+    }
+    let unwritable =
+        |error| Failure::usage(format!("{} cannot be written: {error}", out.display()));
+    let draft = Draft::with_random_name(&out, Access::Private).map_err(unwritable)?;
+    let trust = source.signers.trust(|| Ok(connection.ca.clone()))?;
+    let archive = Archive::open(&source.from)?;
+    let found = backup::find(&archive, &trust, source.backup.as_deref()).await?;
+    let backup::Extract { seq, file } =
+        backup::extract(&archive, &found, wallet, &reason, &connection.nodes).await?;
+    draft.write(&file).and_then(Draft::commit_new).map_err(unwritable)?;
+    output.result(
+        format!(
+            "{} has head {seq} of the wallet, from {}; its owner reads it with `holdfast wallet restore`",
+            out.display(),
+            found.name
+        ),
+        &json!({ "extract": out.to_string_lossy(), "backup": found.name, "seq": seq, "bytes": file.len() }),
     );
     Ok(())
 }

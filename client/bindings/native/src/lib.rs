@@ -16,6 +16,7 @@ pub mod callbacks;
 pub mod cluster;
 pub mod credentials;
 pub mod error;
+pub mod extract;
 #[cfg(not(target_family = "wasm"))]
 pub mod files;
 pub mod holder;

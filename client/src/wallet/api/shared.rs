@@ -29,6 +29,7 @@ use crate::wallet::exchange::connection::Connection;
 use crate::wallet::heal::automatic::AutomaticHealing;
 use crate::wallet::{PartialPush, PullReport, PushReport, SavedState, Wallet};
 
+mod extract;
 mod group;
 mod methods;
 mod open;

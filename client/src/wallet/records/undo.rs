@@ -13,7 +13,7 @@ use crate::naming::{BATCH_KIND, REISSUE, with_remark};
 use crate::wallet::Wallet;
 
 /// Remark in the name of a value that cannot take the place of the present one.
-const RESTORED: &str = "restored";
+pub(super) const RESTORED: &str = "restored";
 
 /// A value that a record had on this device within the last 30 days.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -93,14 +93,8 @@ impl Wallet {
         if let Some(name) = successor.as_ref().filter(|name| **name != record.name) {
             return Ok(name.clone());
         }
-        record.conflicts.retain(|it| it.record().is_none_or(|value| value.kind != BATCH_KIND));
-        if record.kind == BATCH_KIND
-            && record.policy != REISSUE
-            && !self.make_restorable(&mut record)?
-        {
-            let problem = "is a received credential that this program cannot restore";
-            return Err(Usage::Record { name: record.name, problem }.into());
-        }
+        drop_conflicting_batches(&mut record);
+        self.retire_spent_parts(&mut record)?;
         // The present record stays where its policy has put it. Another received credential stays too, because a second
         // undo would not return its tokens.
         if self.is_elsewhere(&record.name)?
@@ -119,6 +113,15 @@ impl Wallet {
             wallet.replace_record(present, record)?;
             wallet.drop_unreadable(&name).map(|_| name)
         })?
+    }
+
+    /// Takes from an earlier value of a received credential the copies and tokens that may have been used since.
+    pub(super) fn retire_spent_parts(&self, record: &mut Record) -> Result<()> {
+        if record.kind == BATCH_KIND && record.policy != REISSUE && !self.make_restorable(record)? {
+            let problem = "is a received credential that this program cannot restore";
+            return Err(Usage::Record { name: record.name.clone(), problem }.into());
+        }
+        Ok(())
     }
 
     /// Whether the wallet has a kept value again.
@@ -223,10 +226,15 @@ impl Wallet {
     }
 }
 
+/// Received credentials among the conflicts of an earlier value may be spent.
+pub(super) fn drop_conflicting_batches(record: &mut Record) {
+    record.conflicts.retain(|it| it.record().is_none_or(|value| value.kind != BATCH_KIND));
+}
+
 /// This build cannot read received credentials, so it neither restores nor replaces them.
 #[cfg(not(feature = "credentials"))]
 impl Wallet {
-    fn successor_of(&self, _: &Record) -> Result<Option<String>> {
+    pub(super) fn successor_of(&self, _: &Record) -> Result<Option<String>> {
         Ok(None)
     }
 

@@ -99,7 +99,7 @@ impl Wallet {
         Ok(!ids.is_empty())
     }
 
-    fn unreadable_named(&self, name: &str) -> Result<Vec<RecordId>> {
+    pub(super) fn unreadable_named(&self, name: &str) -> Result<Vec<RecordId>> {
         let mut ids = Vec::new();
         for name in typed::spellings(name) {
             for id in self.local.named(&name)? {

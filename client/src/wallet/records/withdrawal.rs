@@ -97,6 +97,16 @@ impl Wallet {
         Ok(self.local.set_note(NOTE, &all)?)
     }
 
+    /// The former ids of the records that active devices keep to themselves.
+    pub(super) fn withdrawn_by_active_devices(&self) -> Result<BTreeSet<RecordId>> {
+        let mut ids = BTreeSet::new();
+        for state in self.known()?.membership.active_members() {
+            let device = self.find_record(&Record::of_device(&state.id, "").name)?;
+            ids.extend(device.iter().flat_map(listed).flat_map(str::parse::<RecordId>));
+        }
+        Ok(ids)
+    }
+
     fn withdrawals(&self) -> Result<Vec<Withdrawal>> {
         Ok(self.local.note(NOTE)?.unwrap_or_default())
     }

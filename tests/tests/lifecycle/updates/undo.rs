@@ -133,3 +133,24 @@ async fn an_undo_on_a_stale_device_revives_no_token_that_another_has_spent() {
     assert!(matches!(phone.holder.renew("pid").await, Ok(Update::NeedsLogin { .. })));
     assert_eq!(world.issuer.counters().reuses, 0);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_credential_from_a_backup_revives_no_used_copy_and_no_spent_token() {
+    let world = World::start().await;
+    world.cluster.await_newest_level().await;
+    let (phone, _) = Device::with(&world, OfferOptions::default()).await;
+    world.cluster.back_up().await;
+    let file = world.cluster.extract(&world.cluster, phone.wallet.id()).await;
+    let restore = async || phone.wallet.restore_extract(&file, &["pid".into()]).await.unwrap();
+    phone.present(&world).await;
+    phone.renews("pid").await;
+    assert!(restore().await.is_empty(), "the wallet has the renewed credential");
+    phone.destroy(true).await;
+
+    assert_eq!(restore().await, ["pid"]);
+
+    assert!(restore().await.is_empty());
+    assert!(matches!(phone.holder.renew("pid").await, Ok(Update::NeedsLogin { .. })));
+    assert_eq!(world.issuer.counters().reuses, 0);
+    phone.has_no_copy(&world).await;
+}
