@@ -39,10 +39,9 @@ impl Node {
             let _ = groups.queue.push(Job::Stop);
             let engine = env.engine.clone();
             let columns: &[Column] = match env.fatal.raised() {
-                // Optional, because the log is on disk. It avoids reapplying entries at the next start.
-                None => &[Column::State],
-                // The memory may have the only intact copy of what a damaged log file holds.
-                Some(End::Damaged(..)) => &[Column::State, Column::Log, Column::Meta],
+                // RocksDB would flush them when it closes, but those tables would get no spares. After damage, the
+                // memory may have the only intact copy of what a log file holds.
+                None | Some(End::Damaged(..)) => &[Column::State, Column::Log, Column::Meta],
                 Some(_) => &[],
             };
             let ended = run_blocking(env.engine.blocks(), move || {

@@ -130,7 +130,6 @@ async fn three_damaged_nodes_fetch_only_their_lost_rows_from_each_other() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn all_nodes_lose_their_small_newest_tables_and_fetch_nothing() {
     let (mut cluster, mut written) = stopped_cluster().await;
-    let tables = |cluster: &TestCluster, node| table_files(&cluster.database(node), Column::State);
     (0..3).for_each(|node| cluster.spawn_node(node));
     let Written { wallet, records, .. } = &mut written[0];
     let (name, body) = records.iter_mut().next().unwrap();
@@ -139,7 +138,10 @@ async fn all_nodes_lose_their_small_newest_tables_and_fetch_nothing() {
     cluster.await_equal_state().await;
     cluster.stop().await;
     for node in 0..3 {
-        fs::remove_file(tables(&cluster, node).iter().max().unwrap()).unwrap();
+        let database = cluster.database(node);
+        for tables in Column::ALL.map(|column| table_files(&database, column)) {
+            fs::remove_file(tables.iter().max().unwrap()).unwrap();
+        }
         find_damage(&mut cluster, node).await;
     }
 
