@@ -80,7 +80,7 @@ groups:
           runbook: docs/runbooks.md#holdfastreplicalagging
       - alert: HoldfastCertificateExpiring
         expr: >-
-          holdfast_certificate_expiry_timestamp_seconds{certificate="ca"} - time() < 730 * 86400
+          holdfast_certificate_expiry_timestamp_seconds{certificate=~"ca|cross"} - time() < 730 * 86400
           or holdfast_certificate_expiry_timestamp_seconds{certificate="node"} - time() < 30 * 86400
           or holdfast_certificate_expiry_timestamp_seconds - time() < 7 * 86400
         for: 15m

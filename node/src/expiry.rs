@@ -7,7 +7,7 @@ use time::OffsetDateTime;
 const AHEAD_S: u64 = 30 * 24 * 3600;
 /// The same for publicly trusted certificates. They are short-lived, and ACME clients renew them 15 to 30 days ahead.
 const PUBLIC_AHEAD_S: u64 = 7 * 24 * 3600;
-/// The same for the authority: from then on, new certificates would outlive it.
+/// The same for the authority and its cross-certificates: from then on, new certificates would outlive them.
 const AUTHORITY_AHEAD_S: u64 = 730 * 24 * 3600;
 
 /// Holder of a certificate.
@@ -21,6 +21,8 @@ pub enum Holder<'a> {
     Operator(&'a str),
     /// The cluster's CA.
     Authority,
+    /// A cross-certificate that the node of this name presents, or else one in the cluster's `ca.pem`.
+    Cross(Option<&'a str>),
 }
 
 /// Returns a warning if the certificate expires within 30 days (a public one: 7, the authority: 730) or has expired. `dir`
@@ -33,7 +35,7 @@ pub fn warning(holder: Holder<'_>, ends_s: u64, dir: &str) -> Option<String> {
 fn warning_at(now_s: u64, holder: Holder<'_>, ends_s: u64, dir: &str) -> Option<String> {
     let ahead_s = match holder {
         Holder::Public(_) => PUBLIC_AHEAD_S,
-        Holder::Authority => AUTHORITY_AHEAD_S,
+        Holder::Authority | Holder::Cross(_) => AUTHORITY_AHEAD_S,
         Holder::Node(_) | Holder::Operator(_) => AHEAD_S,
     };
     // 0 means that the expiry could not be read.
@@ -67,6 +69,12 @@ fn warning_at(now_s: u64, holder: Holder<'_>, ends_s: u64, dir: &str) -> Option<
              each ca.pem to its machine. Devices keep working. If you have made the CA yourself, renew it with the same \
              name and key"
         ),
+        Holder::Cross(node) => format!(
+            "a cross-certificate {} {expires}, and its end locks out devices with the earlier root: sign a new one with \
+             that root's key, and add it to ca.pem in {dir}. If no device has that root, remove the old one from there \
+             instead. Then run `{renew} --operator`, and copy each node.pem and node.key to its machine",
+            node.map_or("in ca.pem".to_owned(), |name| format!("of node {name}"))
+        ),
     })
 }
 
@@ -86,6 +94,11 @@ mod tests {
                 ends_s - 730 * day_s,
                 Holder::Authority,
                 ["CA certificate expires", "renew --dir DIR`"],
+            ),
+            (
+                ends_s - 730 * day_s,
+                Holder::Cross(Some("a")),
+                ["cross-certificate of node a expires", "sign a new one"],
             ),
             (ends_s - 7 * day_s, Holder::Public("a"), ["of node a expires", "tls.public_cert"]),
             (

@@ -46,6 +46,8 @@ pub struct Machine {
     pub certificate_ends_s: u64,
     /// Expiry of the CA certificate, in Unix seconds.
     pub authority_ends_s: u64,
+    /// First expiry of a cross-certificate, in Unix seconds, if the node presents one.
+    pub cross_certificate_ends_s: Option<u64>,
     /// Expiry of the publicly trusted certificate, in Unix seconds, if the node has one.
     pub public_certificate_ends_s: Option<u64>,
     /// How far the clock is ahead of the median of the nodes that answered, within half a second.
@@ -108,6 +110,7 @@ impl Machine {
             open_files_needed: config.settings.limits.connections + RESERVED as u64,
             certificate_ends_s: ends.node_ends_s,
             authority_ends_s: ends.authority_ends_s,
+            cross_certificate_ends_s: Some(ends.cross_ends_s).filter(|ends_s| *ends_s > 0),
             public_certificate_ends_s: Some(ends.public_ends_s).filter(|ends_s| *ends_s > 0),
             clock_offset_s: (!answered.is_empty()).then(|| services::median(answered)),
             routes: addresses.into_iter().zip(offsets.into_iter().map(Result::err)).collect(),

@@ -49,7 +49,7 @@ impl ProgramMetrics {
         .by(&["certificate"])
         .in_unit(Unit::Seconds)
         .shows(&[SelfHealing])
-        .alert("less than 30 days ahead, 7 for `public`, or 730 for `ca`: renew it, as `admin status` says");
+        .alert("less than 30 days ahead, 7 for `public`, or 730 for `ca` and `cross`: renew it, as `admin status` says");
         let export = MetricInfo::new(
             "audit_export_failing",
             "1 if this node exports the audit log, and its last attempt has failed",
@@ -64,10 +64,17 @@ impl ProgramMetrics {
 
     /// Sets the expiry of the certificates in use.
     pub(crate) fn set_expiry(&self, ends: CertificateExpiry) {
-        let own = [("ca", ends.authority_ends_s), ("node", ends.node_ends_s)];
-        let public = (ends.public_ends_s > 0).then_some(("public", ends.public_ends_s));
-        for (certificate, ends_s) in own.into_iter().chain(public) {
-            self.set_end(certificate, i64::try_from(ends_s).unwrap_or(i64::MAX));
+        for (certificate, ends_s) in [
+            ("ca", ends.authority_ends_s),
+            ("node", ends.node_ends_s),
+            ("cross", ends.cross_ends_s),
+            ("public", ends.public_ends_s),
+        ] {
+            if ends_s > 0 {
+                self.set_end(certificate, i64::try_from(ends_s).unwrap_or(i64::MAX));
+            } else {
+                self.expiry.remove(&[("certificate", certificate.to_owned())]);
+            }
         }
     }
 

@@ -65,9 +65,11 @@ pub(crate) async fn monitor(
 /// Logs a warning for each certificate in use that expires soon.
 fn warn_of_expiry(certificates: &Certificates) {
     let (own, ends) = (certificates.peer.own(), certificates.peer.certificates());
-    for (holder, ends_s) in
-        [(Holder::Node(&own.name), ends.node_ends_s), (Holder::Authority, ends.authority_ends_s)]
-    {
+    for (holder, ends_s) in [
+        (Holder::Node(&own.name), ends.node_ends_s),
+        (Holder::Authority, ends.authority_ends_s),
+        (Holder::Cross(Some(&own.name)), ends.cross_ends_s),
+    ] {
         if let Some(warning) = warning(holder, ends_s, "DIR") {
             warn!("{warning}; DIR is the directory that `holdfast cluster new` wrote");
         }

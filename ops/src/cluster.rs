@@ -26,7 +26,7 @@ mod wait;
 pub use description::{Description, NodeDescription};
 pub use files::PreparedNode;
 pub use hosts::{
-    RealHosts, Renewed, add, authority_warning, extend_root, operator, prepare, renew,
+    RealHosts, Renewed, add, authority_warnings, extend_root, operator, prepare, renew,
 };
 pub use plan::NodePlan;
 pub use replacement::{Replacement, prepare_replacement};

@@ -100,6 +100,11 @@ pub fn of_machine(machine: &Machine) -> Vec<Finding> {
     for (holder, whose, ends_s) in [
         (Holder::Node(&machine.name), "the node's", Some(machine.certificate_ends_s)),
         (Holder::Authority, "the authority's", Some(machine.authority_ends_s)),
+        (
+            Holder::Cross(Some(&machine.name)),
+            "the cross-certificate",
+            machine.cross_certificate_ends_s,
+        ),
         (Holder::Public(&machine.name), "the public one", machine.public_certificate_ends_s),
     ] {
         let Some(ends_s) = ends_s else { continue };

@@ -98,9 +98,9 @@ impl Node {
 
     /// Expiry of the certificates in use.
     pub fn certificates(&self) -> Certificates {
-        let CertificateExpiry { node_ends_s, authority_ends_s, public_ends_s } =
+        let CertificateExpiry { node_ends_s, authority_ends_s, cross_ends_s, public_ends_s } =
             self.inner.env.tls.certificates();
-        Certificates { node_ends_s, authority_ends_s, public_ends_s }
+        Certificates { node_ends_s, authority_ends_s, cross_ends_s, public_ends_s }
     }
 
     /// This node's registry entry; `None` before it joins a cluster.

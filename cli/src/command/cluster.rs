@@ -7,7 +7,7 @@ mod replace;
 use crate::{escape::shell_word, failure::Failure, output::Output, passphrase::new_passphrase};
 use clap::Subcommand;
 use ops::cluster::{
-    NodePlan, PreparedNode, RealHosts, add, authority_warning, extend_root, operator,
+    NodePlan, PreparedNode, RealHosts, add, authority_warnings, extend_root, operator,
     plan::{PEER_PORT, PUBLIC_PORT},
     prepare, renew,
 };
@@ -146,7 +146,7 @@ pub(crate) fn run(command: ClusterCommand, output: &Output) -> Result<(), Failur
             output.result(text, &json!({ "dir": dir, "renewed": renewed, "extended": extended }));
         }
     }
-    if let Some(warning) = signs_in.as_deref().and_then(authority_warning) {
+    for warning in signs_in.as_deref().map(authority_warnings).unwrap_or_default() {
         output.warning(&warning);
     }
     Ok(())

@@ -87,6 +87,21 @@ pub fn ends_s(certificate: &CertificateDer<'_>) -> u64 {
     ends.ok().and_then(|ends| u64::try_from(ends).ok()).unwrap_or(0)
 }
 
+/// Expiry of the first root among trusted certificates, or of the first certificate if none is a root.
+pub fn root_ends_s(trusted: &[CertificateDer<'_>]) -> u64 {
+    trusted.iter().find(|found| is_root(found)).or(trusted.first()).map_or(0, ends_s)
+}
+
+/// First expiry of the certificates between the leaf of a chain and its root; 0 if there are none.
+pub(crate) fn cross_ends_s(chain: &[CertificateDer<'_>]) -> u64 {
+    chain.iter().skip(1).filter(|link| !is_root(link)).map(ends_s).min().unwrap_or(0)
+}
+
+fn is_root(certificate: &CertificateDer<'_>) -> bool {
+    let parsed = X509Certificate::from_der(certificate);
+    parsed.is_ok_and(|(_, parsed)| parsed.subject().as_raw() == parsed.issuer().as_raw())
+}
+
 fn split(uri: &str) -> Option<(&str, IdentityKind, &str)> {
     let mut parts = uri.strip_prefix("spiffe://")?.split('/');
     let (cluster, kind, name) = (parts.next()?, parts.next()?, parts.next()?);

@@ -21,7 +21,7 @@ use rustls::{
     SignatureScheme, version,
 };
 
-use crate::certificate::{ConnectionIdentity, IdentityKind, ends_s};
+use crate::certificate::{ConnectionIdentity, IdentityKind, cross_ends_s, ends_s, root_ends_s};
 
 /// A node's certificates, and the CA that its peers' certificates must be signed by. Clones share them.
 #[derive(Clone)]
@@ -35,8 +35,7 @@ pub struct PeerTls {
 /// The certificates in use, without the server's settings.
 struct Current {
     own: Arc<ConnectionIdentity>,
-    node_ends_s: u64,
-    authority_ends_s: u64,
+    expiry: CertificateExpiry,
     client: Arc<ClientConfig>,
 }
 
@@ -45,6 +44,8 @@ struct Current {
 pub struct CertificateExpiry {
     pub node_ends_s: u64,
     pub authority_ends_s: u64,
+    /// Of the cross-certificate that ends first; 0 if the node presents none.
+    pub cross_ends_s: u64,
     /// Of the publicly trusted certificate; 0 if the node has none.
     pub public_ends_s: u64,
 }
@@ -126,9 +127,8 @@ impl PeerTls {
 
     /// Expiry of the certificates in use.
     pub fn certificates(&self) -> CertificateExpiry {
-        let Current { node_ends_s, authority_ends_s, .. } = **self.current.load();
         let public_ends_s = self.public_ends_s.load(Ordering::Relaxed);
-        CertificateExpiry { node_ends_s, authority_ends_s, public_ends_s }
+        CertificateExpiry { public_ends_s, ..self.current.load().expiry }
     }
 
     /// Sets the expiry of the publicly trusted certificate. Nodes report it to each other, but never present it.
@@ -150,7 +150,12 @@ fn build(
             "it must name a node of this cluster (spiffe://{cluster}/node/NAME) and its data centre (subject OU)"
         )));
     }
-    let (node_ends_s, authority_ends_s) = (ends_s(leaf), roots.first().map_or(0, ends_s));
+    let expiry = CertificateExpiry {
+        node_ends_s: ends_s(leaf),
+        authority_ends_s: root_ends_s(&roots),
+        cross_ends_s: cross_ends_s(&chain),
+        public_ends_s: 0,
+    };
     let mut store = RootCertStore::empty();
     for root in roots {
         store.add(root).map_err(TlsError::Roots)?;
@@ -180,7 +185,7 @@ fn build(
         .map_err(TlsError::Key)?;
     server.alpn_protocols = vec![b"h2".to_vec()];
     let (own, client) = (Arc::new(own), Arc::new(client));
-    Ok((Current { own, node_ends_s, authority_ends_s, client }, server))
+    Ok((Current { own, expiry, client }, server))
 }
 
 /// Verifies a peer's certificate chain, dates and usage as usual, and that it names a node of the cluster

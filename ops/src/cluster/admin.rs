@@ -1,6 +1,9 @@
 //! Connects to a node as operator, with mutual TLS.
 
-use net::{ConnectionIdentity, certificate::ends_s};
+use net::{
+    ConnectionIdentity,
+    certificate::{ends_s, root_ends_s},
+};
 use node::{
     error::FileError,
     expiry::{Holder, warning},
@@ -44,12 +47,13 @@ impl OperatorFiles {
     /// Warnings if the operator's or the CA certificate expires soon. `dir` is the directory written by
     /// `holdfast cluster new`, as it appears in commands.
     pub fn expiry_warnings(&self, dir: &str) -> Vec<String> {
-        let first = |file| certificates(file).ok()?.into_iter().next();
-        let own = first(&self.cert).and_then(|own| {
-            let name = ConnectionIdentity::of(&own).ok()?.name;
-            warning(Holder::Operator(&name), ends_s(&own), dir)
+        let [chain, trusted] =
+            [&self.cert, &self.ca].map(|file| certificates(file).unwrap_or_default());
+        let own = chain.first().and_then(|own| {
+            let name = ConnectionIdentity::of(own).ok()?.name;
+            warning(Holder::Operator(&name), ends_s(own), dir)
         });
-        let authority = first(&self.ca).and_then(|ca| warning(Holder::Authority, ends_s(&ca), dir));
+        let authority = warning(Holder::Authority, root_ends_s(&trusted), dir);
         own.into_iter().chain(authority).collect()
     }
 }

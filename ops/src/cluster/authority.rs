@@ -12,6 +12,7 @@ use rcgen::{
     Issuer, KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, SanType, SerialNumber,
 };
 use rustls_pki_types::{CertificateDer, pem::PemObject};
+use std::cmp::Reverse;
 use std::time::{Duration, SystemTime};
 use types::Secret;
 use zeroize::Zeroizing;
@@ -107,6 +108,8 @@ impl Authority {
 
     fn with_key(cluster: &str, certificate: String, key: KeyPair) -> Result<Authority, PlanError> {
         let mut all = parse_all(&certificate);
+        // A root counts before its cross-certificates, and a renewed certificate before the one that it replaces.
+        all.sort_by_key(|found| Reverse((found.is_root(), found.validity[1])));
         let own = all.iter().find(|found| found.public_key == key.public_key_raw()).cloned();
         let own = own.ok_or_else(|| PlanError(WRONG_KEY.to_owned()))?;
         let (mut chain, mut name) = (Vec::new(), own.subject.clone());
@@ -121,11 +124,14 @@ impl Authority {
         Ok(Authority { cluster: cluster.to_owned(), certificate, issuer, own, chain })
     }
 
-    /// When the signing key's certificate or a part of its chain ends, in Unix seconds.
-    pub(super) fn ends_s(&self) -> u64 {
-        let end =
-            self.chain.iter().fold(self.own.validity[1], |end, link| end.min(link.validity[1]));
-        end.unix_timestamp().max(1).unsigned_abs()
+    /// When the signing key's root ends, in Unix seconds; `None` for an intermediate authority.
+    pub(super) fn root_ends_s(&self) -> Option<u64> {
+        self.own.is_root().then(|| self.own.ends_s())
+    }
+
+    /// When the first certificate of its chain ends, in Unix seconds.
+    pub(super) fn cross_ends_s(&self) -> Option<u64> {
+        self.chain.iter().map(Parsed::ends_s).min()
     }
 
     /// Signs the root again with a later end, if that is due. `None` also for a root that Holdfast has not made, because
@@ -208,6 +214,10 @@ impl Authority {
 }
 
 impl Parsed {
+    fn ends_s(&self) -> u64 {
+        self.validity[1].unix_timestamp().max(1).unsigned_abs()
+    }
+
     fn is_root(&self) -> bool {
         self.subject == self.issuer
     }
@@ -295,7 +305,7 @@ mod tests {
 
         assert!(file.starts_with(&format!("# two roots\n{}", other.certificate())));
         let new = Authority::load("example", file, &key_of(&old)).unwrap();
-        assert!(new.ends_s() > old.ends_s() + 28 * 365 * 86_400);
+        assert!(new.own.ends_s() > old.own.ends_s() + 28 * 365 * 86_400);
         assert_eq!(
             (&new.own.subject, new.own.validity[0]),
             (&old.own.subject, old.own.validity[0])

@@ -298,10 +298,15 @@ pub fn extend_root(dir: &Path) -> Result<Vec<PathBuf>, ClusterError> {
     Ok(changed)
 }
 
-/// A warning if the certificates that the cluster in `dir` signs now outlive its authority.
-pub fn authority_warning(dir: &Path) -> Option<String> {
-    let ends_s = Existing::load(dir).ok()?.authority.ends_s();
-    expiry::warning(Holder::Authority, ends_s, &dir.display().to_string())
+/// Warnings if the certificates that the cluster in `dir` signs now outlive its root or a cross-certificate.
+pub fn authority_warnings(dir: &Path) -> Vec<String> {
+    let Ok(Existing { authority, .. }) = Existing::load(dir) else { return Vec::new() };
+    let ends = [
+        (Holder::Authority, authority.root_ends_s()),
+        (Holder::Cross(None), authority.cross_ends_s()),
+    ];
+    let dir = dir.display().to_string();
+    ends.into_iter().filter_map(|(holder, ends_s)| expiry::warning(holder, ends_s?, &dir)).collect()
 }
 
 /// The name in each `operator-NAME.key` of `dir`.

@@ -243,6 +243,7 @@ impl Report {
             reachable: reply.is_some() || self.evidence.status.heard.contains(&node.id),
             certificate_ends_s: known(certificates.node_ends_s),
             authority_ends_s: known(certificates.authority_ends_s),
+            cross_certificate_ends_s: known(certificates.cross_ends_s),
             public_certificate_ends_s: known(certificates.public_ends_s),
             voters_without: self.voters_without.get(&node.id).copied(),
             room_bytes: condition.and_then(|it| it.room_bytes),

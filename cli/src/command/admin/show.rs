@@ -247,6 +247,7 @@ fn node_json(node: &Node) -> Value {
         "id": node.id, "name": node.name, "dc": node.dc, "role": node.role, "peer": node.peer,
         "endpoint": node.endpoint, "state": node.state, "reachable": node.reachable,
         "certificate_ends_s": node.certificate_ends_s, "authority_ends_s": node.authority_ends_s,
+        "cross_certificate_ends_s": node.cross_certificate_ends_s,
         "public_certificate_ends_s": node.public_certificate_ends_s,
         "voters_without": node.voters_without,
     })

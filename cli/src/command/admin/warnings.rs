@@ -16,6 +16,7 @@ pub(super) fn of_nodes(nodes: &[Node], files: Option<&OperatorFiles>) -> Vec<Str
     let certificates = serving.flat_map(|node| {
         [
             (Holder::Node(&node.name), node.certificate_ends_s),
+            (Holder::Cross(Some(&node.name)), node.cross_certificate_ends_s),
             (Holder::Public(&node.name), node.public_certificate_ends_s),
         ]
     });

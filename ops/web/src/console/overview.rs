@@ -199,7 +199,12 @@ fn certificates(status: &StatusReply) -> Markup {
                             br; "public: " (expires(Holder::Public(&node.name), node.public_certificate_ends_s))
                         }
                     }
-                    td { (expires(Holder::Authority, node.authority_ends_s)) }
+                    td {
+                        (expires(Holder::Authority, node.authority_ends_s))
+                        @if node.cross_certificate_ends_s.is_some() {
+                            br; "cross-certificate: " (expires(Holder::Cross(None), node.cross_certificate_ends_s))
+                        }
+                    }
                 }
             }
         },
