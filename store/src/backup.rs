@@ -19,6 +19,7 @@ use crate::codec::DecodeError;
 use crate::snapshot::SnapshotRefused;
 
 pub mod chunk;
+mod drill;
 mod group;
 mod journal;
 mod key_use;
@@ -31,11 +32,12 @@ mod summary;
 mod tests;
 
 pub use chunk::ChunkRef;
+pub use drill::DrillProgress;
 pub use group::{GroupCheck, GroupExport};
 pub use journal::{GroupReach, Reach, Segment};
 pub use key_use::KeyUse;
-pub use layer::Layer;
-pub use manifest::{GroupBackup, Manifest, Unfinished};
+pub use layer::{Embedded, Layer};
+pub use manifest::{GroupBackup, Manifest, ManifestParser, Unfinished};
 pub use rescue::{Replica, Rescue, Unreadable};
 pub use signed::{SignedFile, SignedKind};
 pub use summary::GroupSummary;

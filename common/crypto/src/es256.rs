@@ -144,7 +144,7 @@ impl SoftwareKey {
 }
 
 /// Whether `s` is at most `(n − 1) / 2`. Big-endian numbers of one length compare as bytes do.
-fn is_low(signature: &Signature) -> bool {
+pub(crate) fn is_low(signature: &Signature) -> bool {
     signature[32..] <= HALF_ORDER[..]
 }
 

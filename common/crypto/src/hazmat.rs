@@ -20,6 +20,8 @@ use aws as backend;
 #[cfg(target_family = "wasm")]
 use rustcrypto as backend;
 
+#[cfg(not(target_family = "wasm"))]
+pub(crate) use aws::MessageHash;
 pub(crate) use backend::{
     AgreementKey, SigningKey, encrypt_gcm, encrypt_gcm_128, expand, hmac, on_curve, open_gcm,
     open_gcm_128, pbkdf2, scalar_of_pkcs8, unwrap_key, verify, verify_scheme, wrap_key,

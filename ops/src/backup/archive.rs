@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::error::Error;
 use std::fmt::Display;
 use std::fs::DirBuilder;
+use std::ops::Range;
 use std::os::unix::fs::DirBuilderExt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,7 +22,8 @@ use object_store::client::{ClientConfigKey, HttpError, HttpErrorKind};
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::{
-    GetOptions, ObjectStore, ObjectStoreExt, PutMode, PutOptions, PutPayload, RetryConfig,
+    GetOptions, GetResult, ObjectStore, ObjectStoreExt, PutMode, PutOptions, PutPayload,
+    RetryConfig,
 };
 use tokio::time::{Instant, sleep};
 
@@ -37,6 +39,8 @@ const RETRY_FOR: Duration = Duration::from_secs(60);
 const FILE_MAX: u64 = 1 << 30;
 /// Pause between two attempts to write a file.
 const PAUSE: Duration = Duration::from_millis(200);
+/// Number of files that a bucket deletes in one request.
+pub(super) const DELETE_BATCH: usize = 1_000;
 
 /// An archive. Clones share the connection.
 #[derive(Clone)]
@@ -164,19 +168,33 @@ impl Archive {
         file: &str,
         version: Option<String>,
     ) -> Result<Option<Bytes>> {
-        let options = GetOptions { version, ..GetOptions::default() };
-        let got = match self.store.get_opts(&self.path(file), options).await {
-            Ok(got) if got.meta.size > FILE_MAX => {
-                return Err(BackupError::damaged(
-                    file,
-                    format!("it has more than {FILE_MAX} bytes"),
-                ));
-            }
-            Ok(got) => got,
-            Err(object_store::Error::NotFound { .. }) => return Ok(None),
-            Err(error) => return Err(self.failed("read", file)(error)),
-        };
+        let Some(got) = self.request(file, version).await? else { return Ok(None) };
         got.bytes().await.map(Some).map_err(self.failed("read", file))
+    }
+
+    /// The length of a file, and its bytes unless it has more than `max`; `None` if it is missing.
+    pub(super) async fn get_if_short(&self, file: &str, max: u64) -> Result<Option<(u64, Bytes)>> {
+        let Some(got) = self.request(file, None).await? else { return Ok(None) };
+        let length = got.meta.size;
+        let bytes = if length > max { Ok(Bytes::new()) } else { got.bytes().await };
+        Ok(Some((length, bytes.map_err(self.failed("read", file))?)))
+    }
+
+    /// Reads a part of a file.
+    pub(super) async fn get_range(&self, file: &str, range: Range<u64>) -> Result<Bytes> {
+        self.store.get_range(&self.path(file), range).await.map_err(self.failed("read", file))
+    }
+
+    async fn request(&self, file: &str, version: Option<String>) -> Result<Option<GetResult>> {
+        let options = GetOptions { version, ..GetOptions::default() };
+        match self.store.get_opts(&self.path(file), options).await {
+            Ok(got) if got.meta.size > FILE_MAX => {
+                Err(BackupError::damaged(file, format!("it has more than {FILE_MAX} bytes")))
+            }
+            Ok(got) => Ok(Some(got)),
+            Err(object_store::Error::NotFound { .. }) => Ok(None),
+            Err(error) => Err(self.failed("read", file)(error)),
+        }
     }
 
     /// Reads a file that must exist.

@@ -37,20 +37,22 @@ pub(super) struct CheckedGroup {
     sizes: RowSizes,
 }
 
-/// Reads every chunk and every row of a backup. Checks hashes, order and format, and compares the totals with the
-/// manifest.
+/// Reads every chunk and every row of these groups of a backup, and of group 0. Checks hashes, order and format, and
+/// compares the totals with the manifest.
 pub(super) async fn check(
     archive: &Archive,
     name: &str,
     manifest: &Manifest,
+    groups: &[&GroupBackup],
     report: Report<'_>,
 ) -> Result<Checked> {
     let file = manifest_file(name);
     let (mut system, mut slots) = (None, None);
     let (mut keys, mut sizes) = (KeyUse::default(), BTreeMap::new());
-    report(Progress::Pass(manifest.bytes()));
+    let groups = Vec::from_iter(manifest.groups.iter().take(1).chain(groups.iter().copied()));
+    report(Progress::Pass(groups.iter().map(|group| group.bytes).fold(0, u64::saturating_add)));
     let check = |backup| check_group(archive, &file, backup, report);
-    let mut checks = stream::iter(&manifest.groups).map(check).buffered(PARALLEL_GROUPS);
+    let mut checks = stream::iter(groups).map(check).buffered(PARALLEL_GROUPS);
     while let Some(checked) = checks.try_next().await? {
         let Some(found) = checked.cluster.filter(|found| found.cluster == manifest.cluster) else {
             return Err(other_cluster(&file, checked.group));

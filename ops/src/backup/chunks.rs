@@ -1,8 +1,9 @@
 //! Reads and writes the files that are named by their hash: chunks, and lists of chunks.
 
 use bytes::Bytes;
+use futures::stream::{self, BoxStream, StreamExt};
 use store::backup::chunk::Chunk;
-use store::backup::{BackupRefused, ChunkRef, Layer, file_hash};
+use store::backup::{BackupRefused, ChunkRef, Embedded, Layer, file_hash};
 use tokio::task::JoinError;
 
 use super::archive::{Archive, Put};
@@ -43,10 +44,23 @@ impl ChunkCounts {
 /// Reads a chunk, and checks its length and hash.
 pub(super) async fn read(archive: &Archive, name: ChunkRef) -> Result<Bytes> {
     let file = chunk_file(&name.hash);
-    let bytes = archive.expect(&file).await?;
+    verify(&file, name, archive.expect(&file).await?).await
+}
+
+async fn read_list(
+    archive: &Archive,
+    list: ChunkRef,
+    embedded: Option<&Embedded>,
+) -> Result<Bytes> {
+    let Some(Embedded { file, range }) = embedded else { return read(archive, list).await };
+    let bytes = Embedded::to_list(&archive.get_range(file, range.clone()).await?);
+    verify(file, list, bytes.into()).await
+}
+
+async fn verify(file: &str, name: ChunkRef, bytes: Bytes) -> Result<Bytes> {
     let (hash, bytes) = compute(move || (file_hash(&bytes), bytes)).await;
     if bytes.len() != name.length as usize || hash != name.hash {
-        return Err(BackupError::damaged(&file, BackupRefused::Hash.to_string()));
+        return Err(BackupError::damaged(file, BackupRefused::Hash.to_string()));
     }
     Ok(bytes)
 }
@@ -55,8 +69,10 @@ pub(super) async fn read(archive: &Archive, name: ChunkRef) -> Result<Bytes> {
 pub(super) async fn of_layer(archive: &Archive, layer: &Layer) -> Result<Vec<ChunkRef>> {
     match layer {
         Layer::Inline(chunks) => Ok(chunks.clone()),
-        Layer::Listed { list, .. } => Layer::parse_list(&read(archive, *list).await?)
-            .map_err(|error| BackupError::damaged(&chunk_file(&list.hash), error)),
+        Layer::Listed { list, embedded, .. } => {
+            Layer::parse_list(&read_list(archive, *list, embedded.as_ref()).await?)
+                .map_err(|error| BackupError::damaged(&chunk_file(&list.hash), error))
+        }
     }
 }
 
@@ -75,11 +91,16 @@ pub(super) async fn ensure(archive: &Archive, chunk: Chunk) -> Result<(u64, Put)
     Ok((length, Put::Written))
 }
 
-/// Moves the long lists of these layers to files.
+/// Moves the long lists of these layers to files, also those that an earlier manifest embeds.
 pub(super) async fn store_lists(archive: &Archive, layers: &mut [Layer]) -> Result<ChunkCounts> {
     let mut counts = ChunkCounts::default();
-    for list in layers.iter_mut().filter_map(Layer::move_long_list) {
-        counts.count(ensure(archive, list).await?);
+    for layer in layers {
+        if matches!(layer, Layer::Listed { embedded: Some(_), .. }) {
+            *layer = Layer::Inline(of_layer(archive, layer).await?);
+        }
+        if let Some(list) = layer.move_long_list() {
+            counts.count(ensure(archive, list).await?);
+        }
     }
     Ok(counts)
 }
@@ -97,6 +118,18 @@ pub(super) fn folder(first: u8) -> String {
 /// Hashing takes most of the time, so it runs on other threads.
 pub(super) async fn compute<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     joined(tokio::task::spawn_blocking(work).await).await
+}
+
+/// Runs `count` reads at once, and returns their results in order. They go on while the caller works, so they cannot time
+/// out meanwhile.
+pub(super) fn read_ahead<'a, F>(
+    reads: impl Iterator<Item = F> + Send + 'a,
+    count: usize,
+) -> BoxStream<'a, F::Output>
+where
+    F: Future<Output: Send> + Send + 'static,
+{
+    stream::iter(reads).map(tokio::spawn).buffered(count).then(joined).boxed()
 }
 
 /// The value of a task that has ended.

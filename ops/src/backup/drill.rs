@@ -3,21 +3,23 @@
 //! The temporary cluster is one node process with a new epoch key, and is always removed at the end. The real key stays
 //! with its holder, which only says whether it opens a sample of the data keys.
 //!
-//! If the temporary directory cannot hold all groups, they are restored in turns, each into a new cluster.
+//! If the temporary directory cannot hold all groups, they are restored in turns, each into a new cluster. A scheduled drill
+//! keeps its turns short, because the next leader repeats the interrupted one.
 
 use std::path::{Path, PathBuf};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use futures::future::{FutureExt, LocalBoxFuture};
 use node::error::FileError;
-use store::backup::{GroupBackup, GroupExport};
+use store::backup::{DrillProgress, GroupBackup, GroupExport};
 
 use super::archive::Archive;
+use super::check::PARALLEL_GROUPS;
 use super::error::{BackupError, Damage, Result};
 use super::keys::{self, KeySource};
 use super::manifests::{Backup, manifest_file};
 use super::restore::{Journal, VerifiedBackup, read_export, restored_groups};
-use super::signatures::Trust;
+use super::signatures::{Signer, Trust};
 use super::{Phase, Progress, Report};
 use crate::cluster::admin::operator_tls;
 use crate::cluster::nodes::Nodes;
@@ -25,6 +27,7 @@ use crate::cluster::{Cluster, ClusterError, Options, operator};
 use directory::DrillDirectory;
 
 mod directory;
+mod progress;
 
 /// Share of a disk that a drill leaves free. Kubernetes evicts pods below 15 %. On a disk that is fuller already, a
 /// drill takes a tenth of the free space.
@@ -67,17 +70,36 @@ pub fn drill<'a>(
     program: PathBuf,
     report: Report<'a>,
 ) -> LocalBoxFuture<'a, Result<DrillReport>> {
-    async move {
-        let scratch = || DrillDirectory::create().map_err(|error| FileError::at("TMPDIR", error));
+    let drill = Drill { archive, backup, trust, keys: source, program, report };
+    async move { drill.run(DrillProgress::default(), None).await }.boxed_local()
+}
+
+pub(super) struct Drill<'a> {
+    pub(super) archive: &'a Archive,
+    pub(super) backup: &'a Backup,
+    pub(super) trust: &'a Trust,
+    pub(super) keys: KeySource<'a>,
+    pub(super) program: PathBuf,
+    pub(super) report: Report<'a>,
+}
+
+impl Drill<'_> {
+    /// As [`drill`], but continues an interrupted drill of the same backup. With a signer, it saves its own progress.
+    pub(super) async fn resume(&self, signer: Option<&Signer>) -> Result<DrillReport> {
+        let saved = progress::load(self.archive, self.trust, self.backup).await?;
+        let outcome = self.run(saved, signer).boxed_local().await;
+        if matches!(outcome, Ok(_) | Err(BackupError::Damaged { .. } | BackupError::Keys(_))) {
+            progress::delete(self.archive).await;
+        }
+        outcome
+    }
+
+    async fn run(&self, mut done: DrillProgress, signer: Option<&Signer>) -> Result<DrillReport> {
+        let Drill { archive, backup, report, .. } = *self;
         let groups = Vec::from_iter(restored_groups(backup));
+        let (passed, open) = groups.split_at(done.groups as usize);
         let room = room(scratch()?.path())?.min(archive.room(&std::env::temp_dir()));
-        let turns = turns(&groups, room)?;
-        let began = Instant::now();
-        let verified =
-            VerifiedBackup::read(archive, backup, &Journal::Waived, trust, report).await?;
-        let keys = keys::open(&verified.keys, source).await?.all()?;
-        let mut took = began.elapsed();
-        let region = verified.regions.first().copied().unwrap_or_default();
+        let mut turns = turns(open, room)?;
         if turns.len() > 1 {
             let note = format!(
                 "TMPDIR cannot hold all groups at once, so the drill takes {} turns",
@@ -85,22 +107,26 @@ pub fn drill<'a>(
             );
             report(Progress::Note(note));
         }
-        for groups in turns {
-            let scratch = scratch()?;
-            let cluster =
-                start(program.clone(), scratch.path(), backup.manifest.wallet_groups, region);
-            let cluster = cluster.await.map_err(|error| BackupError::Drill(Box::new(error)))?;
-            // The restore would lift a bar of its operator's name, and the rows would differ.
-            let files = operator(cluster.dir(), &format!("drill-{:x}", rand::random::<u64>()));
-            let files = files.map_err(|error| BackupError::Drill(Box::new(error)))?;
-            let nodes = Nodes::new(cluster.endpoints(), operator_tls(&files)?);
+        if signer.is_some() {
+            turns = turns.into_iter().flat_map(|turn| turn.chunks(PARALLEL_GROUPS)).collect();
+        }
+        // Group 1 has the list of key epochs, which every turn needs.
+        let (mut epochs, mut keys) = (None, 0);
+        if let Some(public) = passed.first() {
+            tracing::info!(groups = passed.len(), "continuing an unfinished drill");
+            epochs = self.verify(&[*public]).await?.keys.list;
+        }
+        for turn in turns {
             let began = Instant::now();
-            verified.restore(&nodes, verified.check_target(&nodes).await?, groups, report).await?;
-            took += began.elapsed();
-            report(Progress::Pass(groups.iter().map(|group| group.bytes).sum()));
-            for expected in groups {
-                report(Progress::Group(Phase::Compare, expected.meta.group));
-                compare(&nodes, backup, expected, report).await?;
+            let mut verified = self.verify(turn).await?;
+            epochs = epochs.or(verified.keys.list.take());
+            verified.keys.list.clone_from(&epochs);
+            keys += keys::open(&verified.keys, self.keys).await?.all()?;
+            let took = began.elapsed() + self.restore_and_compare(&verified, turn).await?;
+            done.restore_ms = done.restore_ms.saturating_add(took.as_millis() as u64);
+            done.groups += turn.len() as u32;
+            if let Some(signer) = signer.filter(|_| (done.groups as usize) < groups.len()) {
+                progress::save(archive, signer, done).await;
             }
         }
         Ok(DrillReport {
@@ -110,10 +136,44 @@ pub fn drill<'a>(
             leaves: groups.iter().map(|group| group.summary.leaves).sum(),
             keys,
             bytes: backup.manifest.bytes(),
-            restore_ms: took.as_millis() as u64,
+            restore_ms: done.restore_ms,
         })
     }
-    .boxed_local()
+
+    async fn verify(&self, groups: &[&GroupBackup]) -> Result<VerifiedBackup<'_>> {
+        let Drill { archive, backup, trust, report, .. } = *self;
+        VerifiedBackup::read(archive, backup, groups, &Journal::Waived, trust, report).await
+    }
+
+    /// Returns the time of the restore.
+    async fn restore_and_compare(
+        &self,
+        verified: &VerifiedBackup<'_>,
+        groups: &[&GroupBackup],
+    ) -> Result<Duration> {
+        let Drill { backup, report, .. } = *self;
+        let (scratch, region) = (scratch()?, verified.regions.first().copied().unwrap_or_default());
+        let cluster =
+            start(self.program.clone(), scratch.path(), backup.manifest.wallet_groups, region);
+        let cluster = cluster.await.map_err(|error| BackupError::Drill(Box::new(error)))?;
+        // The restore would lift a bar of its operator's name, and the rows would differ.
+        let files = operator(cluster.dir(), &format!("drill-{:x}", rand::random::<u64>()));
+        let files = files.map_err(|error| BackupError::Drill(Box::new(error)))?;
+        let nodes = Nodes::new(cluster.endpoints(), operator_tls(&files)?);
+        let began = Instant::now();
+        verified.restore(&nodes, verified.check_target(&nodes).await?, groups, report).await?;
+        let took = began.elapsed();
+        report(Progress::Pass(groups.iter().map(|group| group.bytes).sum()));
+        for expected in groups {
+            report(Progress::Group(Phase::Compare, expected.meta.group));
+            compare(&nodes, backup, expected, report).await?;
+        }
+        Ok(took)
+    }
+}
+
+fn scratch() -> Result<DrillDirectory, FileError> {
+    DrillDirectory::create().map_err(|error| FileError::at("TMPDIR", error))
 }
 
 /// The bytes that a drill may write in a directory.

@@ -42,7 +42,7 @@ pub enum BackupError {
 }
 
 /// Damage of a file in an archive.
-#[derive(Debug, thiserror::Error)]
+#[derive(Clone, Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct Damage(String);
 

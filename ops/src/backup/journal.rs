@@ -11,13 +11,15 @@
 
 use std::cmp::Reverse;
 
+use futures::future::{self, join_all};
+use futures::{StreamExt, TryStreamExt, stream};
 use proto::admin::{JournalReply, JournalRequest};
 use store::backup::{GroupReach, Reach, Segment, SignedFile, SignedKind, file_hash};
 use store::rows::JournalOffsets;
 use tonic::Code;
 use types::{ClusterId, GroupId, Slot};
 
-use super::archive::{Archive, Put};
+use super::archive::{Archive, DELETE_BATCH, Put};
 use super::error::{BackupError, Damage, Result};
 use super::shape::{ClusterShape, other_cluster};
 use super::signatures::{Signer, Trust};
@@ -35,6 +37,10 @@ const CLOSED: &str = "the journal has changes that the cluster has lost, as afte
                       cannot be continued; keep it, and write a backup and a journal to new archives \
                       (docs/operating/failures.md)";
 const SUFFIX: &str = ".facts";
+/// Groups that are asked at once. A node admits 16 admin requests by default, and operators need some of them.
+const PARALLEL_PAGES: usize = 4;
+/// Groups whose folders are listed at once.
+const PARALLEL_FOLDERS: usize = 16;
 const GROUPS_MAX: u32 = GroupId::FIRST_WALLET.0 + Slot::COUNT as u32;
 
 /// Appends to the journal of one cluster. Only one writer at a time may use a journal.
@@ -57,6 +63,16 @@ pub struct JournalRound {
     pub has_gap: bool,
     /// The journal is complete up to this time, in Unix milliseconds.
     pub reaches_ms: u64,
+}
+
+/// The result of a round in one group.
+#[derive(Default)]
+struct GroupRound {
+    written: JournalRound,
+    /// Whether a wallet has left the group.
+    has_moved: bool,
+    /// The number of groups that the cluster has.
+    groups: u32,
 }
 
 impl JournalWriter {
@@ -103,8 +119,20 @@ impl JournalWriter {
         // A wallet may move to a group that was read before, or to a new one.
         let mut has_moved = true;
         while std::mem::take(&mut has_moved) {
-            for end in &mut ends {
-                while self.append_page(end, nodes, signer, round, &mut has_moved).await? {}
+            for ends in ends.chunks_mut(PARALLEL_PAGES) {
+                // A failure cancels no write, which could otherwise arrive during the next round.
+                let appends = join_all(
+                    ends.iter_mut().map(|end| self.append(end, nodes, signer, round.reaches_ms)),
+                );
+                let results = appends.await;
+                for result in results {
+                    let group = result?;
+                    round.deltas += group.written.deltas;
+                    round.segments += group.written.segments;
+                    round.has_gap |= group.written.has_gap;
+                    has_moved |= group.has_moved;
+                    self.shape.groups = self.shape.groups.max(group.groups.min(GROUPS_MAX));
+                }
             }
             if ends.len() < journaled_groups(self.shape.groups).count() {
                 ends = self.read_ends().await?;
@@ -153,14 +181,26 @@ impl JournalWriter {
         })
     }
 
-    /// Appends one page of one group. Returns whether there are more.
-    async fn append_page(
-        &mut self,
+    async fn append(
+        &self,
         end: &mut GroupReach,
         nodes: &Nodes,
         signer: &Signer,
-        round: &mut JournalRound,
-        has_moved: &mut bool,
+        created_ms: u64,
+    ) -> Result<GroupRound> {
+        let mut round = GroupRound::default();
+        while self.append_page(end, nodes, signer, created_ms, &mut round).await? {}
+        Ok(round)
+    }
+
+    /// Appends one page of one group. Returns whether there are more.
+    async fn append_page(
+        &self,
+        end: &mut GroupReach,
+        nodes: &Nodes,
+        signer: &Signer,
+        created_ms: u64,
+        round: &mut GroupRound,
     ) -> Result<bool> {
         let (cluster, group, from) = (self.shape.cluster, end.group, end.next);
         let request = JournalRequest { group: group.0, from, accepts_gap: true };
@@ -171,7 +211,7 @@ impl JournalWriter {
         if found != cluster {
             return Err(other_cluster(&nodes.endpoints().join(", "), found, cluster));
         }
-        self.shape.groups = self.shape.groups.max(reply.groups.min(GROUPS_MAX));
+        round.groups = round.groups.max(reply.groups);
         if reply.ends_earlier {
             // The group will use these offsets again, and nothing would show that later.
             self.archive.put(&closed_file(cluster), group.to_string().into_bytes()).await?;
@@ -180,10 +220,10 @@ impl JournalWriter {
         if reply.next <= from {
             return Ok(false);
         }
-        let (next, created_ms, count) = (reply.next, round.reaches_ms, reply.facts.len() as u64);
+        let (next, count) = (reply.next, reply.facts.len() as u64);
         let (from, before) =
             if reply.start > from { (reply.start, Segment::AFTER_GAP) } else { (from, end.last) };
-        round.has_gap |= before == Segment::AFTER_GAP;
+        round.written.has_gap |= before == Segment::AFTER_GAP;
         let deltas = reply.facts;
         let segment = Segment { cluster, group, from, next, before, created_ms, deltas };
         let file = segment_file(cluster, group, from, next);
@@ -202,9 +242,9 @@ impl JournalWriter {
             self.archive.put(&file, signed).await?;
         }
         *end = GroupReach { group, next, last };
-        round.deltas += count;
-        round.segments += 1;
-        *has_moved |= reply.moved;
+        round.written.deltas += count;
+        round.written.segments += 1;
+        round.has_moved |= reply.moved;
         Ok(reply.more)
     }
 
@@ -218,25 +258,28 @@ impl JournalWriter {
         for group in journaled_groups(self.shape.groups) {
             let known = reach.iter().flat_map(|reach| &reach.groups).find(|at| at.group == group);
             let known = known.copied().unwrap_or(GroupReach { group, next: 0, last: [0; 32] });
-            ends.push(self.read_end(known).await?);
+            ends.push(self.read_end(known));
         }
-        Ok(ends)
+        stream::iter(ends).buffered(PARALLEL_FOLDERS).try_collect().await
     }
 
     /// Follows the chain from the end that the reach file names. Later segments exist if a writer was killed before it
     /// wrote that file. Those that continue another chain are from a round in which the file system was exchanged.
     async fn read_end(&self, known: GroupReach) -> Result<GroupReach> {
         let (archive, cluster, group) = (&self.archive, self.shape.cluster, known.group);
-        let ranges = segments(archive, cluster, group).await?;
+        let mut listed = segments(archive, cluster, group, known.next).await?;
         // The chain of a deposed leader's successor may branch off before the known end.
-        let later = ranges.iter().filter(|(_, next)| *next > known.next);
+        let later = listed.ranges.iter().filter(|(_, next)| *next > known.next);
         let branch = later.map(|(from, _)| *from).fold(known.next, u64::min);
+        if branch < known.next {
+            listed = segments(archive, cluster, group, branch).await?;
+        }
         // Each segment as the end before it, its own end, and whether the segments before it are trimmed.
         let mut steps = Vec::new();
-        for &range in ranges.iter().filter(|(_, next)| *next >= branch) {
+        for &range in &listed.ranges {
             let (last, segment) = open_segment(archive, &self.trust, cluster, group, range).await?;
             let before = GroupReach { group, next: segment.from, last: segment.before };
-            let is_oldest = known.next > 0 && range == ranges[0];
+            let is_oldest = known.next > 0 && Some(range) == listed.first;
             steps.push((before, GroupReach { group, next: segment.next, last }, is_oldest));
         }
         let mut chain = vec![GroupReach { group, next: 0, last: [0; 32] }];
@@ -255,8 +298,8 @@ impl JournalWriter {
         chain.retain(|end| end.next > known.next || *end == known);
         // Of several that reach as far, readers take the first.
         let furthest = chain.into_iter().min_by_key(|end| Reverse(end.next));
-        furthest.ok_or_else(|| match ranges.last() {
-            Some(&(from, next)) => {
+        furthest.ok_or_else(|| match listed.last {
+            Some((from, next)) => {
                 let damage = format!("the reach file names another end, at {}", known.next);
                 BackupError::damaged(&segment_file(cluster, group, from, next), damage)
             }
@@ -272,16 +315,32 @@ pub(super) async fn trim(
     cluster: ClusterId,
     offsets: &JournalOffsets,
 ) -> Result<()> {
-    for end in
-        open_reach(archive, trust, cluster).await?.map(|reach| reach.groups).unwrap_or_default()
-    {
-        for (from, next) in segments(archive, cluster, end.group).await? {
-            if next <= offsets.of(end.group) && next < end.next {
-                archive.delete(&segment_file(cluster, end.group, from, next)).await?;
-            }
-        }
-    }
-    Ok(())
+    let ends = open_reach(archive, trust, cluster).await?.map(|reach| reach.groups);
+    let trims = stream::iter(ends.unwrap_or_default()).map(|end| {
+        delete_segments(
+            archive,
+            cluster,
+            end.group,
+            offsets.of(end.group).min(end.next.saturating_sub(1)),
+        )
+    });
+    trims.buffer_unordered(PARALLEL_FOLDERS).try_collect().await
+}
+
+/// Deletes the segments of a group that end at or before `until`.
+async fn delete_segments(
+    archive: &Archive,
+    cluster: ClusterId,
+    group: GroupId,
+    until: u64,
+) -> Result<()> {
+    let folder = folder(cluster, group);
+    let files = archive.files_in(&folder).try_filter_map(|(name, _)| {
+        let file = |(from, next)| (next <= until).then(|| segment_file(cluster, group, from, next));
+        future::ready(parse_name(cluster, group, &name).map(|range| range.and_then(file)))
+    });
+    let batches = files.try_chunks(DELETE_BATCH).map_err(|failed| failed.1);
+    batches.try_for_each(|batch| archive.delete_all(batch)).await
 }
 
 /// The groups that have a journal: all but group 0.
@@ -333,23 +392,45 @@ fn expect_cluster(found: ClusterId, expected: ClusterId) -> Result<(), Damage> {
     }
 }
 
-/// Start and end positions of a group's segments, from their file names, in order.
+/// Start and end positions of a group's segments, from their file names.
+#[derive(Default)]
+struct SegmentList {
+    /// The requested ones, in order.
+    ranges: Vec<(u64, u64)>,
+    /// The first and the last of all.
+    first: Option<(u64, u64)>,
+    last: Option<(u64, u64)>,
+}
+
+/// Lists the segments that end at or after `since`. A busy group adds 17,000 files a day, so the others take no memory.
 async fn segments(
     archive: &Archive,
     cluster: ClusterId,
     group: GroupId,
-) -> Result<Vec<(u64, u64)>> {
-    let folder = folder(cluster, group);
-    let files = archive.list(&folder).await?;
-    let segments = files.iter().filter_map(|file| Some((file, file.strip_suffix(SUFFIX)?)));
-    let parsed = segments.map(|(file, name)| {
-        let range = name.split_once('-');
-        range
-            .and_then(|(from, next)| Some((from.parse().ok()?, next.parse().ok()?)))
-            .filter(|&(from, next)| segment_file(cluster, group, from, next).ends_with(file))
-            .ok_or_else(|| BackupError::damaged(&format!("{folder}/{file}"), "it was renamed"))
-    });
-    parsed.collect()
+    since: u64,
+) -> Result<SegmentList> {
+    let (folder, mut list) = (folder(cluster, group), SegmentList::default());
+    let mut files = archive.files_in(&folder).boxed();
+    while let Some((name, _)) = files.try_next().await? {
+        let Some(range) = parse_name(cluster, group, &name)? else { continue };
+        list.first = Some(list.first.map_or(range, |first| first.min(range)));
+        list.last = list.last.max(Some(range));
+        list.ranges.extend((range.1 >= since).then_some(range));
+    }
+    list.ranges.sort_unstable();
+    Ok(list)
+}
+
+/// The positions in the name of a segment; `None` for other files.
+fn parse_name(cluster: ClusterId, group: GroupId, file: &str) -> Result<Option<(u64, u64)>> {
+    let Some(name) = file.strip_suffix(SUFFIX) else { return Ok(None) };
+    name.split_once('-')
+        .and_then(|(from, next)| Some((from.parse().ok()?, next.parse().ok()?)))
+        .filter(|&(from, next)| segment_file(cluster, group, from, next).ends_with(file))
+        .map(Some)
+        .ok_or_else(|| {
+            BackupError::damaged(&format!("{}/{file}", folder(cluster, group)), "it was renamed")
+        })
 }
 
 fn folder(cluster: ClusterId, group: GroupId) -> String {

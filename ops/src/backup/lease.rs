@@ -51,8 +51,11 @@ impl<'a> Lease<'a> {
     pub(super) async fn check(&self) -> Result<()> {
         let problem =
             "the backup was stalled for so long that its chunks may be deleted; take it again";
-        let first = self.archive.get(&self.file(0)).await?;
-        first.map(drop).ok_or_else(|| self.archive.unavailable(problem))
+        if self.has_ended().await? { Err(self.archive.unavailable(problem)) } else { Ok(()) }
+    }
+
+    pub(super) async fn has_ended(&self) -> Result<bool> {
+        Ok(self.archive.get(&self.file(0)).await?.is_none())
     }
 
     async fn renew(&self, renewals: &mut u64) -> Infallible {

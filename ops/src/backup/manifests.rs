@@ -5,14 +5,20 @@
 
 use std::collections::HashMap;
 
-use store::backup::{Manifest, SignedFile, SignedKind, file_hash};
+use futures::TryStreamExt;
+use futures::stream::BoxStream;
+use store::backup::Manifest;
 use time::OffsetDateTime;
 use types::ClusterId;
 
 use super::archive::Archive;
-use super::error::{BackupError, Damage, Result};
+use super::chunks::read_ahead;
+use super::error::{BackupError, Result};
 use super::signatures::Trust;
 use super::{Progress, Report};
+use reader::{HashedManifest, ManifestReader};
+
+mod reader;
 
 /// Folder of the manifests.
 pub(super) const FOLDER: &str = "backups";
@@ -113,9 +119,8 @@ pub(super) async fn newest_of(
 /// The archive cannot be read or is empty.
 pub async fn list(archive: &Archive, trust: &Trust) -> Result<Vec<ListedBackup>> {
     let mut listed = Vec::new();
-    for Entry { name, opened, is_scheduled, .. } in catalogue(archive, trust).await? {
-        let opened = if is_scheduled { open(archive, trust, &name).await } else { opened };
-        let manifest = opened.map(|(_, manifest)| without_layers(manifest));
+    for Entry { name, opened, refusal, .. } in catalogue(archive, trust).await? {
+        let manifest = refusal.map_or(opened, Err).map(|(_, manifest)| manifest);
         listed.push(ListedBackup { name, manifest });
     }
     if listed.is_empty() { Err(no_backup(archive)) } else { Ok(listed) }
@@ -133,6 +138,8 @@ pub(super) struct Entry {
     pub(super) opened: Result<([u8; 32], Manifest)>,
     /// Whether a node has signed it.
     pub(super) is_scheduled: bool,
+    /// Why the caller does not trust that node.
+    refusal: Option<BackupError>,
     /// The hash of its file.
     pub(super) hash: [u8; 32],
     /// When it began, but not after a backup that follows it; `None` if only its name says so.
@@ -155,28 +162,41 @@ impl Entry {
     }
 }
 
-/// A manifest of an earlier format names every chunk itself, so only one at a time may keep its layers.
-fn without_layers(mut manifest: Manifest) -> Manifest {
-    manifest.groups.iter_mut().for_each(|group| group.layers = Vec::new());
-    manifest
+/// Opens the manifests of these backups, several at once. A missing one has no reader.
+pub(super) fn readers<'a>(
+    archive: &'a Archive,
+    names: &'a [String],
+) -> BoxStream<'a, Result<(String, Option<ManifestReader>)>> {
+    let reads = names.iter().map(|name| {
+        let (reader, name) =
+            (ManifestReader::open(archive.clone(), manifest_file(name)), name.clone());
+        async move { Ok((name, reader.await?)) }
+    });
+    read_ahead(reads, reader::PARALLEL)
 }
 
 /// Reads all manifests, oldest first.
 pub(super) async fn catalogue(archive: &Archive, trust: &Trust) -> Result<Vec<Entry>> {
     let (mut entries, [operators, all]) =
         (Vec::new(), [false, true].map(|nodes| trust.clone().with_nodes(nodes)));
-    for name in names(archive).await? {
-        let file = manifest_file(&name);
+    let names = names(archive).await?;
+    let mut readers = readers(archive, &names);
+    while let Some((name, reader)) = readers.try_next().await? {
         // It may have expired since it was listed.
-        let Some(bytes) = archive.get(&file).await? else { continue };
-        let by_operator = parse(&operators, &name, &bytes);
-        let is_by_operator = by_operator.is_ok();
-        let opened = by_operator.or_else(|_| parse(&all, &name, &bytes));
-        let opened = opened.map(|(hash, manifest)| (hash, without_layers(manifest)));
-        let is_scheduled = opened.is_ok() && !is_by_operator;
+        let Some(reader) = reader else { continue };
+        let file = reader.read_hashed(|group| group.layers = Vec::new()).await?;
+        let opened = verify(&all, &name, &file);
+        let is_scheduled = opened.is_ok() && file.verify(&operators).is_err();
+        let refusal = if is_scheduled { verify(trust, &name, &file).err() } else { None };
         let time_ms = opened.as_ref().ok().map(|(_, manifest)| manifest.created_ms);
-        let opened = opened.map_err(|damage| BackupError::damaged(&file, damage));
-        entries.push(Entry { name, opened, is_scheduled, hash: file_hash(&bytes), time_ms });
+        entries.push(Entry {
+            name,
+            opened,
+            is_scheduled,
+            refusal,
+            hash: file.hasher.hash(),
+            time_ms,
+        });
     }
     entries.sort_by_key(|entry| {
         entry.manifest().map(|manifest| (manifest.cluster, manifest.position()))
@@ -229,34 +249,36 @@ pub(super) async fn open(
     trust: &Trust,
     name: &str,
 ) -> Result<([u8; 32], Manifest)> {
-    let file = manifest_file(name);
-    let bytes = archive.expect(&file).await?;
-    parse(trust, name, &bytes).map_err(|damage| BackupError::damaged(&file, damage))
+    verify(trust, name, &expect(archive, name).await?.read_hashed(|_| {}).await?)
 }
 
 /// Reads a manifest that another authority may have signed.
 pub(super) async fn unverified(archive: &Archive, name: &str) -> Result<Manifest> {
-    let file = manifest_file(name);
-    let bytes = archive.expect(&file).await?;
-    let signed = SignedFile::parse(SignedKind::Manifest, &bytes);
-    let manifest = signed.and_then(|signed| Manifest::parse(signed.content));
-    manifest.map_err(|error| BackupError::damaged(&file, error))
+    expect(archive, name).await?.read(|_| {}).await
 }
 
-/// As [`open`], for bytes in memory.
-pub(super) fn parse(
-    trust: &Trust,
-    name: &str,
-    bytes: &[u8],
-) -> Result<([u8; 32], Manifest), Damage> {
-    let signed = SignedFile::parse(SignedKind::Manifest, bytes)?;
-    let manifest = Manifest::parse(signed.content)?;
-    trust.verify(&signed, manifest.created_ms)?;
-    let hash = file_hash(bytes);
+/// Checks that [`open`] will accept this file.
+pub(super) async fn check_new(trust: &Trust, name: &str, bytes: Vec<u8>) -> Result<()> {
+    let reader = ManifestReader::of(manifest_file(name), bytes.into());
+    verify(trust, name, &reader.read_hashed(|_| {}).await?).map(drop)
+}
+
+async fn expect(archive: &Archive, name: &str) -> Result<ManifestReader> {
+    ManifestReader::open(archive.clone(), manifest_file(name)).await?.ok_or_else(|| missing(name))
+}
+
+pub(super) fn missing(name: &str) -> BackupError {
+    BackupError::damaged(&manifest_file(name), "it is missing")
+}
+
+fn verify(trust: &Trust, name: &str, file: &HashedManifest) -> Result<([u8; 32], Manifest)> {
+    let (path, hash) = (manifest_file(name), file.hasher.hash());
+    let manifest = file.verify(trust).map_err(|damage| BackupError::damaged(&path, damage))?;
     if name != name_of(manifest.created_ms, &hash) {
-        return Err("its name does not match its content; it was renamed or exchanged".into());
+        let damage = "its name does not match its content; it was renamed or exchanged";
+        return Err(BackupError::damaged(&path, damage));
     }
-    Ok((hash, manifest))
+    Ok((hash, manifest.clone()))
 }
 
 /// Path of a backup's manifest.

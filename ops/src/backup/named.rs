@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use futures::{StreamExt, TryStreamExt, stream};
-use store::backup::Layer;
+use store::backup::{GroupBackup, Layer};
 
 use super::archive::Archive;
 use super::error::Result;
@@ -23,35 +23,61 @@ pub(super) struct NamedChunks {
     pub(super) folders: RangeInclusive<u8>,
     /// Sorted once the set is complete.
     prefixes: Vec<u64>,
+    /// The hashes of the lists that were read.
+    lists: BTreeSet<[u8; 32]>,
 }
 
 impl NamedChunks {
-    /// Reads all manifests and lists of these backups, for the folders from `first` on.
+    /// Reads all manifests and lists of these backups, and the layers of an unfinished one, for the folders from `first` on.
     pub(super) async fn read(
         archive: &Archive,
         backups: &[String],
+        unfinished: &[Layer],
         first: u8,
         capacity: usize,
     ) -> Result<Self> {
-        let mut named =
-            NamedChunks { folders: first..=u8::MAX, prefixes: Vec::with_capacity(capacity) };
-        let mut known_lists = BTreeSet::new();
-        for name in backups {
-            let manifest = manifests::unverified(archive, name).await?;
-            let mut layers = Vec::from_iter(manifest.groups.iter().flat_map(|group| &group.layers));
-            layers.retain(|layer| match layer {
-                Layer::Listed { list, .. } => known_lists.insert(list.hash),
-                Layer::Inline(_) => true,
-            });
-            let lists = stream::iter(layers).map(|layer| chunks::of_layer(archive, layer));
-            let mut lists = lists.buffer_unordered(PARALLEL_LISTS);
-            while let Some(list) = lists.try_next().await? {
-                list.iter().for_each(|chunk| named.insert(&chunk.hash));
-            }
+        let mut named = NamedChunks {
+            folders: first..=u8::MAX,
+            prefixes: Vec::with_capacity(capacity),
+            lists: BTreeSet::new(),
+        };
+        let mut lists = unfinished.to_vec();
+        lists.retain(|layer| named.add_layer(layer));
+        named.add_lists(archive, &lists).await?;
+        let mut readers = manifests::readers(archive, backups);
+        while let Some((name, reader)) = readers.try_next().await? {
+            let keep_new_lists =
+                |group: &mut GroupBackup| group.layers.retain(|layer| named.add_layer(layer));
+            let manifest =
+                reader.ok_or_else(|| manifests::missing(&name))?.read(keep_new_lists).await?;
+            let lists = Vec::from_iter(manifest.groups.into_iter().flat_map(|group| group.layers));
+            named.add_lists(archive, &lists).await?;
         }
-        known_lists.iter().for_each(|hash| named.insert(hash));
         named.prefixes.sort_unstable();
         Ok(named)
+    }
+
+    /// Returns whether the layer has a list that must still be read.
+    fn add_layer(&mut self, layer: &Layer) -> bool {
+        match layer {
+            Layer::Inline(chunks) => {
+                chunks.iter().for_each(|chunk| self.insert(&chunk.hash));
+                false
+            }
+            Layer::Listed { list, .. } => {
+                self.insert(&list.hash);
+                self.lists.insert(list.hash)
+            }
+        }
+    }
+
+    async fn add_lists(&mut self, archive: &Archive, layers: &[Layer]) -> Result<()> {
+        let lists = stream::iter(layers).map(|layer| chunks::of_layer(archive, layer));
+        let mut lists = lists.buffer_unordered(PARALLEL_LISTS);
+        while let Some(list) = lists.try_next().await? {
+            list.iter().for_each(|chunk| self.insert(&chunk.hash));
+        }
+        Ok(())
     }
 
     pub(super) fn contains(&self, hash: &[u8; 32]) -> bool {

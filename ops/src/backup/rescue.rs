@@ -99,7 +99,8 @@ pub fn rescue<'a>(
             groups,
             epochs: Some(epochs),
         };
-        check(&archive, "new", &manifest, report).await?;
+        let groups = Vec::from_iter(manifest.groups.iter().skip(1));
+        check(&archive, "new", &manifest, &groups, report).await?;
         let (name, _) = write_manifest(&archive, None, signer, trust, &manifest).await?;
         let groups = Vec::from_iter(rescue.replicas.iter().map(|(group, replica)| RescuedGroup {
             group: group.0,

@@ -70,13 +70,13 @@ pub fn restore<'a>(
     report: Report<'a>,
 ) -> LocalBoxFuture<'a, Result<RestoreReport>> {
     async move {
-        let verified = VerifiedBackup::read(archive, backup, journal, trust, report).await?;
+        let groups = Vec::from_iter(restored_groups(backup));
+let verified = VerifiedBackup::read(archive, backup, &groups, journal, trust, report).await?;
         let target = verified.check_target(nodes).await?;
         let opened = keys::open(&verified.keys, KeySource::Cluster(nodes)).await?;
         if opened.opened == 0 {
             opened.all()?;
         }
-        let groups = Vec::from_iter(restored_groups(backup));
         let restored = verified.restore(nodes, target, &groups, report).await;
         if matches!(&restored, Err(BackupError::Request(error)) if error.has_code("disk_full")) {
             let note = "the restore has stopped at the disk reserve; enlarge the disks that `holdfast admin status` \
@@ -109,10 +109,11 @@ pub(super) struct VerifiedBackup<'a> {
 }
 
 impl<'a> VerifiedBackup<'a> {
-    /// Reads and verifies everything, without writing.
+    /// Reads and verifies these groups and the journal, without writing.
     pub(super) async fn read(
         archive: &'a Archive,
         backup: &'a Backup,
+        groups: &[&GroupBackup],
         journal: &Journal,
         trust: &'a Trust,
         report: Report<'_>,
@@ -128,7 +129,7 @@ impl<'a> VerifiedBackup<'a> {
             )));
         }
         let Checked { cluster, slots, mut keys, sizes } =
-            check(archive, &backup.name, manifest, report).await?;
+            check(archive, &backup.name, manifest, groups, report).await?;
         let journal = match journal {
             Journal::In(archive) => {
                 Some(VerifiedJournal::read(archive, trust, manifest, &mut keys, report).await?)
@@ -226,9 +227,13 @@ impl<'a> VerifiedBackup<'a> {
             return Err(BackupError::damaged(&manifest_file(&self.backup.name), damage));
         }
         if let Some(journal) = &self.journal {
-            for facts in batches(journal.deltas(self.trust, &self.slots, group).await?) {
-                upload.step(Step::Facts(RestoreFacts { facts })).await?;
-            }
+            let send = async |deltas| {
+                for facts in batches(deltas) {
+                    upload.step(Step::Facts(RestoreFacts { facts })).await?;
+                }
+                Ok(())
+            };
+            journal.replay(self.trust, &self.slots, group, send).await?;
         }
         let (rows, digest) = (backup.summary.restored_rows, backup.summary.restored.to_bytes());
         let finish = RestoreFinish { rows, digest: digest.to_vec() };

@@ -76,8 +76,9 @@ pub(super) async fn expire(
         }
     }
     let journal = journal.filter(|_| !expired.is_empty());
-    for file in expired.into_iter().rev() {
-        archive.delete(&file).await?;
+    expired.reverse();
+    archive.delete_all(expired.clone()).await?;
+    for file in expired {
         tracing::info!(file, "expired backup deleted");
     }
     Ok(journal)

@@ -1,8 +1,8 @@
 //! Carries out the cluster's schedule on the leader of group 0: backups, their expiry, restore drills, and the journal.
 //!
 //! The schedule is replicated state; the archives are settings of the node. A node drops its work when it loses the
-//! leadership. Its successor finds the last backup in the archive, and continues an unfinished one. Tasks report their start
-//! and end to the cluster, so that every node shows them.
+//! leadership. Its successor finds the last backup in the archive, and continues an unfinished backup or drill. Tasks report
+//! their start and end to the cluster, so that every node shows them.
 
 use std::time::Duration;
 
@@ -15,6 +15,7 @@ use store::rows::{Schedule, ScheduleRow};
 use tokio::sync::Mutex;
 use tokio::time::sleep;
 
+use super::drill::Drill;
 use super::error::Result;
 use super::journal::{self, VerifiedJournal};
 use super::reserve::Reserve;
@@ -204,7 +205,7 @@ impl Leader<'_> {
                 expired.map(|()| taken.is_resumed)
             }
             Err(error) => {
-                // After other failures, the next attempt reuses the chunks.
+                // The archive may be full. The finished groups stay for the next attempt.
                 if matches!(error, BackupError::Archive(_)) {
                     self.sweep(true).await;
                 }
@@ -259,9 +260,11 @@ impl Leader<'_> {
         let (archive, trust, keys) =
             (self.archive()?, self.trust()?, KeySource::Cluster(&self.nodes));
         let outcome = async {
-            let drilled = super::drill(&archive, &backup, &trust, keys, program, &log).await?;
+            let (archive, backup, trust) = (&archive, &backup, &trust);
+            let drill = Drill { archive, backup, trust, keys, program, report: &log };
+            let drilled = drill.resume(self.signer().ok().as_ref()).await?;
             let (journal, keys) = (self.journal_archive()?, &mut KeyUse::default());
-            match VerifiedJournal::read(&journal, &trust, &backup.manifest, keys, &log).await {
+            match VerifiedJournal::read(&journal, trust, &backup.manifest, keys, &log).await {
                 // The cluster itself knows how far the journal reaches.
                 Ok(_) | Err(BackupError::Refused(_)) => Ok(drilled),
                 Err(error) => Err(error),

@@ -69,10 +69,22 @@ impl Trust {
 
     /// Verifies that an operator signed this file, with a certificate that was valid at `at_ms` (Unix milliseconds).
     pub(super) fn verify(&self, file: &SignedFile<'_>, at_ms: u64) -> Result<(), Damage> {
+        self.verify_with(file, at_ms, |key| {
+            archive::verify(key, file.covered, file.signature).is_ok()
+        })
+    }
+
+    /// As [`Trust::verify`], but the caller checks the signature with the signer's key.
+    pub(super) fn verify_with(
+        &self,
+        file: &SignedFile<'_>,
+        at_ms: u64,
+        is_signed_by: impl FnOnce(&PublicKey) -> bool,
+    ) -> Result<(), Damage> {
         let intermediates: Vec<_> = file.intermediates().map(CertificateDer::from).collect();
         let certificate = CertificateDer::from(file.certificate);
         let public = self.operator(&certificate, &intermediates, at_ms)?;
-        archive::verify(&public, file.covered, file.signature).map_err(|_| {
+        is_signed_by(&public).then_some(()).ok_or_else(|| {
             "its signature does not verify; it was changed, or its signature removed".into()
         })
     }
@@ -142,7 +154,10 @@ impl Signer {
     }
 
     /// Returns a file with `content`, the certificate chain and the signature.
-    pub(super) fn sign(&self, kind: SignedKind, content: &[u8]) -> Result<Vec<u8>, Damage> {
+    ///
+    /// # Errors
+    /// The content or the chain is too long.
+    pub fn sign(&self, kind: SignedKind, content: &[u8]) -> Result<Vec<u8>, Damage> {
         let mut file = SignedFile::to_cover(kind, content, &self.chain)?;
         let signature = archive::sign(&mut rand::rng(), &self.key, &file);
         file.extend_from_slice(&signature.map_err(|_| "it cannot be signed")?);

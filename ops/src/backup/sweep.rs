@@ -1,4 +1,5 @@
-//! Deletes the chunks that no manifest names: those of expired, deleted and failed backups.
+//! Deletes the chunks that no manifest names: those of expired, deleted and failed backups. The [unfinished] backup
+//! keeps the chunks of its finished groups.
 //!
 //! A sweep writes nothing. It deletes no chunk while a backup holds a [lease], or if a manifest cannot be parsed. Earlier
 //! releases take no lease, so a chunk stays until two manifests have followed it, unless the archive may be full. The
@@ -11,9 +12,10 @@ use std::time::Duration;
 
 use futures::{StreamExt, TryStreamExt, future, stream};
 use hex::FromHex;
+use store::backup::Layer;
 use tokio::time::Instant;
 
-use super::archive::Archive;
+use super::archive::{Archive, DELETE_BATCH};
 use super::chunks::{self, PARALLEL};
 use super::error::Result;
 use super::named::{self, NamedChunks};
@@ -21,8 +23,6 @@ use super::{lease, manifests, unfinished};
 
 /// Leases end after this time without a renewal.
 pub(super) const ABANDONED_AFTER: Duration = lease::RENEW.saturating_mul(10);
-/// Number of chunks that are deleted between two checks for new backups. A bucket takes them in one request.
-const BATCH: usize = 1_000;
 
 /// The sweeps of one leader, which takes no backup during them.
 #[derive(Default)]
@@ -44,7 +44,9 @@ impl Sweeper {
         self.end_abandoned_leases(archive).await?;
         delete_partial_chunks(archive).await?;
         let written_by_ms = if may_be_full { i64::MAX } else { second_newest_ms(archive).await? };
-        let sweep = Sweep { archive, backups: manifests::names(archive).await?, written_by_ms };
+        let (backups, unfinished) =
+            (manifests::names(archive).await?, unfinished::layers(archive).await?);
+        let sweep = Sweep { archive, backups, unfinished, written_by_ms };
         if !sweep.run().await? {
             tracing::info!("unused chunks stay for now, because another backup may need them");
             self.postponed = Some(Instant::now());
@@ -81,6 +83,7 @@ async fn second_newest_ms(archive: &Archive) -> Result<i64> {
 struct Sweep<'a> {
     archive: &'a Archive,
     backups: Vec<String>,
+    unfinished: Vec<Layer>,
     /// Later chunks stay.
     written_by_ms: i64,
 }
@@ -90,11 +93,19 @@ impl Sweep<'_> {
         if !self.is_alone().await? {
             return Ok(false);
         }
-        unfinished::delete(self.archive).await?;
+        if self.unfinished.is_empty() {
+            unfinished::delete(self.archive).await?;
+        }
         let mut next_folder = Some(0);
         while let Some(first) = next_folder {
-            let named =
-                NamedChunks::read(self.archive, &self.backups, first, named::CAPACITY).await?;
+            let named = NamedChunks::read(
+                self.archive,
+                &self.backups,
+                &self.unfinished,
+                first,
+                named::CAPACITY,
+            )
+            .await?;
             let folders =
                 stream::iter(named.folders.clone()).map(|folder| self.clear(folder, &named));
             if !folders.buffer_unordered(PARALLEL).try_all(future::ready).await? {
@@ -113,7 +124,8 @@ impl Sweep<'_> {
                 hash.filter(|hash| written_ms <= self.written_by_ms && !named.contains(hash));
             future::ok(hash.as_ref().map(chunks::chunk_file))
         });
-        let mut batches = std::pin::pin!(unnamed.try_chunks(BATCH).map_err(|failed| failed.1));
+        let mut batches =
+            std::pin::pin!(unnamed.try_chunks(DELETE_BATCH).map_err(|failed| failed.1));
         while let Some(batch) = batches.try_next().await? {
             if !self.is_alone().await? {
                 return Ok(false);
@@ -124,10 +136,11 @@ impl Sweep<'_> {
         Ok(true)
     }
 
-    /// Checks in this order, because a backup writes its manifest before it ends its lease.
+    /// Checks in this order, because a backup writes its progress and its manifest before it ends its lease.
     async fn is_alone(&self) -> Result<bool> {
         Ok(self.archive.list(lease::FOLDER).await?.is_empty()
-            && manifests::names(self.archive).await? == self.backups)
+            && manifests::names(self.archive).await? == self.backups
+            && unfinished::layers(self.archive).await? == self.unfinished)
     }
 }
 

@@ -56,13 +56,15 @@ pub fn take<'a>(
 ) -> LocalBoxFuture<'a, Result<TakeReport>> {
     async move {
         let shape = ClusterShape::of(nodes).await?;
-        let writer = BackupWriter { archive, nodes, signer, trust, report, shape, resumes: false };
-        writer.take(Lease::new(archive)).await
+        let lease = &Lease::new(archive);
+        let writer =
+            BackupWriter { archive, nodes, signer, trust, report, lease, shape, resumes: false };
+        lease.hold(writer.take()).await
     }
     .boxed_local()
 }
 
-/// As [`take`], but continues the backup that a former leader has left. Its groups may then be older than the call.
+/// As [`take`], but continues a failed or interrupted backup. Its groups may then be older than the call.
 pub(super) async fn take_scheduled(
     archive: &Archive,
     nodes: &Nodes,
@@ -73,14 +75,10 @@ pub(super) async fn take_scheduled(
     let shape = ClusterShape::of(nodes).await?;
     // The sweep of an earlier program would not delete the progress with the chunks.
     let resumes = shape.has_layers();
-    let writer = BackupWriter { archive, nodes, signer, trust, report, shape, resumes };
-    let taken = writer.take(Lease::of_schedule(archive)).await;
-    // Requests fail around a change of leader. Other failures may come from the saved groups, and would repeat.
-    if !matches!(taken, Err(BackupError::Request(_))) {
-        // The sweep tries again.
-        let _ = unfinished::delete(archive).await;
-    }
-    taken
+    let lease = &Lease::of_schedule(archive);
+    lease
+        .hold(BackupWriter { archive, nodes, signer, trust, report, lease, shape, resumes }.take())
+        .await
 }
 
 struct BackupWriter<'a> {
@@ -89,18 +87,15 @@ struct BackupWriter<'a> {
     signer: &'a Signer,
     trust: &'a Trust,
     report: Report<'a>,
+    lease: &'a Lease<'a>,
     shape: ClusterShape,
     /// Whether the backup saves its progress, and continues from saved progress.
     resumes: bool,
 }
 
 impl BackupWriter<'_> {
-    async fn take(&self, lease: Lease<'_>) -> Result<TakeReport> {
-        lease.hold(self.take_leased(&lease)).await
-    }
-
-    async fn take_leased(&self, lease: &Lease<'_>) -> Result<TakeReport> {
-        let BackupWriter { archive, nodes, signer, trust, report, shape, .. } = *self;
+    async fn take(&self) -> Result<TakeReport> {
+        let BackupWriter { archive, nodes, signer, trust, report, lease, shape, resumes } = *self;
         let created_ms = super::now_ms();
         let entries = manifests::catalogue(archive, trust).await?;
         let empty = Manifest {
@@ -130,7 +125,13 @@ impl BackupWriter<'_> {
         let epochs = manifest.epochs.unwrap_or_default();
         manifest.epochs = ClusterShape::of(nodes).await?.has_archives().then_some(epochs);
         manifest.groups.sort_by_key(|backup| backup.meta.group);
-        let (name, hash) = write_manifest(archive, Some(lease), signer, trust, &manifest).await?;
+        let written = write_manifest(archive, Some(lease), signer, trust, &manifest).await;
+        // An invalid manifest may come from the saved groups, and would repeat.
+        if resumes && !matches!(written, Err(BackupError::Archive(_))) {
+            // The next backup replaces a file that stays.
+            let _ = unfinished::delete(archive).await;
+        }
+        let (name, hash) = written?;
         let is_resumed = manifest.created_ms != created_ms;
         Ok(TakeReport { name, hash, manifest, epochs, chunks, is_resumed })
     }
@@ -197,11 +198,17 @@ impl BackupWriter<'_> {
         epochs.include(group.epochs.last);
         backup.manifest.groups.push(group.backup);
         counts.add(group.counts);
-        if self.resumes {
-            unfinished::save(self.archive, self.signer, backup).await
-        } else {
-            Ok(())
+        if self.resumes { self.save(backup).await } else { Ok(()) }
+    }
+
+    /// A sweep that has ended the lease may have deleted the chunks of the last group, also during a stalled write.
+    async fn save(&self, backup: &Unfinished) -> Result<()> {
+        self.lease.check().await?;
+        unfinished::save(self.archive, self.signer, backup).await?;
+        if self.lease.has_ended().await? {
+            unfinished::delete(self.archive).await?;
         }
+        Ok(())
     }
 }
 
@@ -218,7 +225,7 @@ pub(super) async fn write_manifest(
     let hash = file_hash(&file);
     let name = name_of(manifest.created_ms, &hash);
     let path = manifest_file(&name);
-    manifests::parse(trust, &name, &file).map_err(|damage| BackupError::damaged(&path, damage))?;
+    manifests::check_new(trust, &name, file.clone()).await?;
     let check_lease = async || match lease {
         Some(lease) => lease.check().await,
         None => Ok(()),
@@ -232,7 +239,7 @@ pub(super) async fn write_manifest(
         archive.delete(&path).await?;
         return Err(error);
     }
-    if manifests::open(archive, trust, &name).await?.1 != *manifest {
+    if manifests::open(archive, trust, &name).await?.0 != hash {
         return Err(BackupError::damaged(&path, "the archive returns another manifest"));
     }
     Ok((name, hash))

@@ -155,7 +155,8 @@ impl TestArchive {
     /// Runs all checks that a restore makes before its first write.
     async fn verify(&self, name: Option<&str>) -> Result<Backup, BackupError> {
         let found = find(&self.archive, &self.trust, name).await?;
-        check(&self.archive, &found.name, &found.manifest, &silent).await?;
+        let groups = Vec::from_iter(restore::restored_groups(&found));
+        check(&self.archive, &found.name, &found.manifest, &groups, &silent).await?;
         Ok(found)
     }
 

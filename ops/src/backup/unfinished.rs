@@ -1,8 +1,8 @@
-//! Keeps the finished groups of a scheduled backup in the archive, so that the next leader continues with the others.
+//! Keeps the finished groups of a scheduled backup in the archive, so that the next attempt continues with the others.
 //!
-//! No manifest names their chunks, so a [sweep](super::sweep) deletes this file before any chunk.
+//! A [sweep](super::sweep) keeps their chunks, or deletes this file first.
 
-use store::backup::{SignedFile, SignedKind, Unfinished};
+use store::backup::{Layer, SignedFile, SignedKind, Unfinished};
 
 use super::archive::Archive;
 use super::error::{BackupError, Result};
@@ -33,6 +33,20 @@ pub(super) async fn load(
         let age_ms = new.manifest.created_ms.abs_diff(saved.manifest.created_ms);
         origin(saved) == origin(new) && age_ms < AGE_MAX_MS
     }))
+}
+
+/// The layers of the saved groups; none if the file is damaged or too old to be continued.
+pub(super) async fn layers(archive: &Archive) -> Result<Vec<Layer>> {
+    let saved = archive.get(FILE).await?.and_then(|bytes| {
+        Unfinished::parse(SignedFile::parse(SignedKind::Unfinished, &bytes).ok()?.content).ok()
+    });
+    let saved =
+        saved.filter(|saved| super::now_ms().abs_diff(saved.manifest.created_ms) < AGE_MAX_MS);
+    Ok(saved
+        .into_iter()
+        .flat_map(|saved| saved.manifest.groups)
+        .flat_map(|group| group.layers)
+        .collect())
 }
 
 pub(super) async fn delete(archive: &Archive) -> Result<()> {

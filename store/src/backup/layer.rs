@@ -8,6 +8,8 @@
 //!
 //! The lowest layer, the base, has all rows. In later ones, an empty value deletes its key.
 
+use std::ops::Range;
+
 use types::layout::{FormatError, Reader, Writer};
 
 use super::chunk::{self, Chunk, ChunkRef};
@@ -21,8 +23,22 @@ const INLINE_MAX: usize = 64;
 pub enum Layer {
     /// The manifest names the chunks, in order.
     Inline(Vec<ChunkRef>),
-    /// A file names them. It is stored like a chunk.
-    Listed { list: ChunkRef, bytes: u64 },
+    /// A file names them. It is stored like a chunk, unless it is `embedded`.
+    Listed { list: ChunkRef, bytes: u64, embedded: Option<Embedded> },
+}
+
+/// The place of a long list within a manifest. Another manifest may name that list only once it has a file of its own.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Embedded {
+    pub file: String,
+    pub range: Range<u64>,
+}
+
+impl Embedded {
+    /// The list's own file, from the bytes in the range.
+    pub fn to_list(bytes: &[u8]) -> Vec<u8> {
+        Writer::default().magic(LIST_MAGIC).bytes(bytes).finish()
+    }
 }
 
 impl Layer {
@@ -50,8 +66,18 @@ impl Layer {
         let bytes = write_chunks(Writer::default().magic(LIST_MAGIC), chunks).finish();
         let (length, rows) = (bytes.len() as u32, chunks.len() as u32);
         let list = ChunkRef { hash: file_hash(&bytes), length, rows };
-        *self = Layer::Listed { list, bytes: self.bytes() };
+        *self = Layer::Listed { list, bytes: self.bytes(), embedded: None };
         Some(Chunk { name: list, bytes })
+    }
+
+    /// Frees the memory of a long list that ends at this offset of a file, and notes its place.
+    pub fn leave_long_list(&mut self, file: &str, end: u64) {
+        if let Some(Chunk { name: list, bytes }) = self.move_long_list() {
+            let length = (bytes.len() - Embedded::to_list(&[]).len()) as u64;
+            let embedded =
+                Embedded { file: file.to_owned(), range: end.saturating_sub(length)..end };
+            *self = Layer::Listed { list, bytes: self.bytes(), embedded: Some(embedded) };
+        }
     }
 
     /// Parses the file of a [`Layer::Listed`].
@@ -65,7 +91,7 @@ impl Layer {
     pub(super) fn write(&self, writer: Writer) -> Writer {
         match self {
             Layer::Inline(chunks) => write_chunks(writer.u8(0), chunks),
-            Layer::Listed { list, bytes } => write_reference(writer.u8(1), list).u64(*bytes),
+            Layer::Listed { list, bytes, .. } => write_reference(writer.u8(1), list).u64(*bytes),
         }
     }
 
@@ -75,6 +101,7 @@ impl Layer {
             1 => Ok(Layer::Listed {
                 list: read_reference(reader)?,
                 bytes: reader.u64("bytes of a layer")?,
+                embedded: None,
             }),
             other => Err(reader.unknown("kind of layer", other.into(), 1)),
         }

@@ -84,7 +84,8 @@ impl Unfinished {
     pub fn parse(bytes: &[u8]) -> Result<Self, FormatError> {
         let mut reader = Reader::new("unfinished backup", bytes);
         reader.magic(UNFINISHED_MAGIC)?;
-        let (moves, manifest) = (reader.u64("moves")?, Manifest::read(&mut reader)?);
+        let moves = reader.u64("moves")?;
+        let manifest = ManifestParser::read_groups(&mut reader)?.read_end(&mut reader)?;
         reader.finish().map(|()| Unfinished { moves, manifest })
     }
 }
@@ -122,44 +123,8 @@ impl Manifest {
     /// Fails if the bytes are not exactly one manifest, have a newer format, or miss a group.
     pub fn parse(bytes: &[u8]) -> Result<Self, FormatError> {
         let mut reader = Reader::new("manifest of a backup", bytes);
-        let manifest = Manifest::read(&mut reader)?;
-        let all = 0..u64::from(manifest.wallet_groups) + u64::from(GroupId::FIRST_WALLET.0);
-        let found = manifest.groups.iter().map(|group| u64::from(group.meta.group.0));
-        reader.require(found.eq(all), "groups", "every group of the cluster, in order")?;
+        let manifest = ManifestParser::read_groups(&mut reader)?.finish(&mut reader)?;
         reader.finish().map(|()| manifest)
-    }
-
-    fn read(reader: &mut Reader<'_>) -> Result<Self, FormatError> {
-        let magic = reader.fixed::<4>("magic")?;
-        reader.require(magic == *MAGIC, "magic", "that of a manifest")?;
-        let format = reader.u8("format")?;
-        if !(1..=WITH_LAYERS).contains(&format) {
-            return Err(reader.unknown("format", format.into(), WITH_LAYERS.into()));
-        }
-        let cluster = ClusterId::from_bytes(reader.fixed("cluster")?);
-        let created_ms = reader.u64("time")?;
-        let before = reader.fixed("manifest before")?;
-        let length = reader.u8("release length")?;
-        let release = std::str::from_utf8(reader.bytes("release", length.into())?);
-        reader.require(release.is_ok(), "release", "text")?;
-        let release = release.unwrap_or_default().to_owned();
-        let wallet_groups = reader.u32("wallet groups")?;
-        reader.require(wallet_groups > 0, "wallet groups", "at least one")?;
-        let mut groups = Vec::new();
-        for _ in 0..reader.u32("groups")? {
-            groups.push(GroupBackup::read(reader, format)?);
-        }
-        let epochs = match format >= WITH_EPOCHS {
-            true => Some(EpochRange {
-                first: reader.u32("first epoch")?,
-                last: reader.u32("last epoch")?,
-            }),
-            false => None,
-        };
-        let manifest =
-            Manifest { cluster, created_ms, before, release, wallet_groups, groups, epochs };
-        reader.require(format == manifest.format(), "format", "the oldest one that fits")?;
-        Ok(manifest)
     }
 
     /// The last entry of group 0 in the backup. It orders the backups of one cluster.
@@ -180,6 +145,83 @@ impl Manifest {
     /// The size of its rows in bytes.
     pub fn bytes(&self) -> u64 {
         self.groups.iter().fold(0, |sum, group| group.bytes.saturating_add(sum))
+    }
+}
+
+/// Parses a manifest group by group, so that the caller can free their lists. A step that lacks bytes can be repeated.
+pub struct ManifestParser {
+    manifest: Manifest,
+    format: u8,
+    group_count: u32,
+    needs_layers: bool,
+}
+
+impl ManifestParser {
+    pub fn begin(reader: &mut Reader<'_>) -> Result<Self, FormatError> {
+        let magic = reader.fixed::<4>("magic")?;
+        reader.require(magic == *MAGIC, "magic", "that of a manifest")?;
+        let format = reader.u8("format")?;
+        if !(1..=WITH_LAYERS).contains(&format) {
+            return Err(reader.unknown("format", format.into(), WITH_LAYERS.into()));
+        }
+        let cluster = ClusterId::from_bytes(reader.fixed("cluster")?);
+        let created_ms = reader.u64("time")?;
+        let before = reader.fixed("manifest before")?;
+        let length = reader.u8("release length")?;
+        let release = std::str::from_utf8(reader.bytes("release", length.into())?);
+        reader.require(release.is_ok(), "release", "text")?;
+        let release = release.unwrap_or_default().to_owned();
+        let wallet_groups = reader.u32("wallet groups")?;
+        reader.require(wallet_groups > 0, "wallet groups", "at least one")?;
+        let (groups, group_count) = (Vec::new(), reader.u32("groups")?);
+        let manifest =
+            Manifest { cluster, created_ms, before, release, wallet_groups, groups, epochs: None };
+        Ok(ManifestParser { manifest, format, group_count, needs_layers: false })
+    }
+
+    /// Reads the next group, which the caller must [`push`](Self::push). `None` after the last one.
+    pub fn read_group(
+        &mut self,
+        reader: &mut Reader<'_>,
+    ) -> Result<Option<GroupBackup>, FormatError> {
+        if self.manifest.groups.len() == self.group_count as usize {
+            return Ok(None);
+        }
+        let group = GroupBackup::read(reader, self.format)?;
+        self.needs_layers |= group.only_chunks().is_none();
+        Ok(Some(group))
+    }
+
+    pub fn push(&mut self, group: GroupBackup) {
+        self.manifest.groups.push(group);
+    }
+
+    /// Reads the fields after the groups. Fails if a group is missing.
+    pub fn finish(&mut self, reader: &mut Reader<'_>) -> Result<Manifest, FormatError> {
+        let manifest = self.read_end(reader)?;
+        let all = 0..u64::from(manifest.wallet_groups) + u64::from(GroupId::FIRST_WALLET.0);
+        let found = manifest.groups.iter().map(|group| u64::from(group.meta.group.0));
+        reader.require(found.eq(all), "groups", "every group of the cluster, in order")?;
+        Ok(manifest)
+    }
+
+    fn read_groups(reader: &mut Reader<'_>) -> Result<Self, FormatError> {
+        let mut parser = Self::begin(reader)?;
+        while let Some(group) = parser.read_group(reader)? {
+            parser.push(group);
+        }
+        Ok(parser)
+    }
+
+    fn read_end(&mut self, reader: &mut Reader<'_>) -> Result<Manifest, FormatError> {
+        if self.format >= WITH_EPOCHS {
+            let (first, last) = (reader.u32("first epoch")?, reader.u32("last epoch")?);
+            self.manifest.epochs = Some(EpochRange { first, last });
+        }
+        let is_oldest = self.needs_layers == (self.format == WITH_LAYERS);
+        reader.require(is_oldest, "format", "the oldest one that fits")?;
+        let groups = std::mem::take(&mut self.manifest.groups);
+        Ok(Manifest { groups, ..self.manifest.clone() })
     }
 }
 

@@ -3,7 +3,7 @@
 //! ```text
 //! file = "HFbs" ‖ fmt 01 ‖ kind u8 ‖ length u32 ‖ content
 //!        ‖ certificates u8 × ( length u16 ‖ DER ), the operator's first ‖ signature 64           big-endian
-//! kind: 1 manifest, 2 segment of a journal, 3 reach of a journal, 4 unfinished backup
+//! kind: 1 manifest, 2 segment of a journal, 3 reach of a journal, 4 unfinished backup, 5 progress of a drill
 //! signature = Sig("holdfast/1 archive", all before it)
 //! ```
 //!
@@ -23,6 +23,7 @@ pub enum SignedKind {
     Segment = 2,
     Reach = 3,
     Unfinished = 4,
+    Drill = 5,
 }
 
 /// A parsed signed file.
@@ -70,11 +71,25 @@ impl<'a> SignedFile<'a> {
     /// Fails if the bytes are not exactly one signed file, or have a newer format or another kind.
     pub fn parse(kind: SignedKind, bytes: &'a [u8]) -> Result<Self, FormatError> {
         let mut reader = Reader::new(WHAT, bytes);
+        let length = Self::read_start(kind, &mut reader)?;
+        let content = reader.bytes("content", length as usize)?;
+        Ok(SignedFile { content, ..Self::read_end(reader, bytes)? })
+    }
+
+    /// Reads the fields before the content, and returns its length.
+    pub fn read_start(kind: SignedKind, reader: &mut Reader<'_>) -> Result<u32, FormatError> {
         reader.magic(MAGIC)?;
         let found = reader.u8("kind")?;
         reader.require(found == kind as u8, "kind", "that of the file's path")?;
-        let length = reader.u32("length")?;
-        let content = reader.bytes("content", length as usize)?;
+        reader.u32("length")
+    }
+
+    /// Parses the bytes after the content. The caller must hash the file itself, because `covered` lacks its start.
+    pub fn parse_end(bytes: &'a [u8]) -> Result<Self, FormatError> {
+        Self::read_end(Reader::new("signature of a backup", bytes), bytes)
+    }
+
+    fn read_end(mut reader: Reader<'a>, bytes: &'a [u8]) -> Result<Self, FormatError> {
         let count = reader.u8("certificates")?;
         let allowed = (1..=CERTIFICATES_MAX).contains(&usize::from(count));
         reader.require(allowed, "certificates", "the operator's, and at most seven more")?;
@@ -87,7 +102,7 @@ impl<'a> SignedFile<'a> {
         let signature = reader.array("signature")?;
         reader.finish()?;
         let (covered, rest) = (&bytes[..end], &bytes[start..end]);
-        Ok(SignedFile { content, covered, certificate, rest, signature })
+        Ok(SignedFile { content: &[], covered, certificate, rest, signature })
     }
 
     /// The certificates between the operator's and the authority.

@@ -19,7 +19,9 @@ use node::config::Config;
 use prost::Message;
 use proto::v1;
 use store::audit::AuditRecord;
-use store::backup::{Layer, Manifest, Reach, Segment, SignedFile, SignedKind, Unfinished, chunk};
+use store::backup::{
+    DrillProgress, Layer, Manifest, Reach, Segment, SignedFile, SignedKind, Unfinished, chunk,
+};
 use store::engine::memory::MemoryEngine;
 use store::keys::Key;
 use store::{Command, Machine, Reply};
@@ -141,6 +143,7 @@ pub fn backups(data: &[u8]) {
         let _ = store::keys::Key::decode_bare(key);
     }
     let _ = Layer::parse_list(data);
+    let _ = DrillProgress::parse(data);
     if let Ok(unfinished) = Unfinished::parse(data) {
         assert_eq!(unfinished.encode(), data, "an unfinished backup has one form");
     }

@@ -1,7 +1,10 @@
 //! Backups that upload only the changed rows, and continue after a kill of their leader.
 
 use crate::backups::{admin, bodies, create_large_wallet, text};
-use std::{fs, path::Path};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
 use store::backup::{Manifest, SignedFile, SignedKind, Unfinished};
 use tests::{ClusterPlan, TestCluster, push_record, until};
 
@@ -10,6 +13,14 @@ fn newest_manifest(archive: &Path) -> Option<Manifest> {
     let file = files.iter().rfind(|file| file.extension().is_some_and(|end| end == "manifest"))?;
     let bytes = fs::read(file).unwrap();
     Some(Manifest::parse(SignedFile::parse(SignedKind::Manifest, &bytes).unwrap().content).unwrap())
+}
+
+/// The first chunk of a group in the newest backup.
+fn first_chunk(archive: &Path, group: usize) -> PathBuf {
+    let newest = newest_manifest(archive).unwrap();
+    let store::backup::Layer::Inline(chunks) = &newest.groups[group].layers[0] else { panic!() };
+    let name = hex::encode(chunks[0].hash);
+    archive.join("rows").join(&name[..2]).join(name)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -58,10 +69,7 @@ async fn the_next_leader_keeps_the_finished_groups_and_then_meets_the_request() 
     let archive = cluster.archive();
     let (mut phone, code) = cluster.create_wallet("phone").await;
     cluster.back_up().await;
-    let first = newest_manifest(&archive).unwrap();
-    let store::backup::Layer::Inline(chunks) = &first.groups[1].layers[0] else { panic!() };
-    let name = hex::encode(chunks[0].hash);
-    let (chunk, aside) = (archive.join("rows").join(&name[..2]).join(name), archive.join("aside"));
+    let (chunk, aside) = (first_chunk(&archive, 1), archive.join("aside"));
     fs::rename(&chunk, &aside).unwrap();
     rustix::fs::mkfifoat(rustix::fs::CWD, &chunk, rustix::fs::Mode::RUSR).unwrap();
     admin(&cluster, "backup now").await.succeeded();
@@ -90,4 +98,61 @@ async fn the_next_leader_keeps_the_finished_groups_and_then_meets_the_request() 
     let target = TestCluster::start_for_restore(&cluster, 1).await;
     target.restore(&cluster, "--scheduled --without-journal").await.succeeded();
     assert!(bodies(&target.add_device(&code, "tablet").await) == bodies(&phone));
+}
+
+/// The archive cannot read a chunk of group 1, which is a link to itself.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_keeps_its_finished_groups_through_a_failure_of_the_archive() {
+    let cluster = ClusterPlan::of(1).with_archive().start().await;
+    let archive = cluster.archive();
+    let (mut phone, _) = cluster.create_wallet("phone").await;
+    cluster.back_up().await;
+    push_record(&mut phone, "note", "in a layer").await;
+    let (chunk, aside) = (first_chunk(&archive, 1), archive.join("aside"));
+    fs::rename(&chunk, &aside).unwrap();
+    std::os::unix::fs::symlink(&chunk, &chunk).unwrap();
+    admin(&cluster, "backup now").await.succeeded();
+    let failure = until("the backup fails", async || {
+        cluster.status(0).await?.backup_task.filter(|task| !task.error.is_empty())
+    })
+    .await;
+
+    fs::rename(&aside, &chunk).unwrap();
+
+    cluster.await_status(0, "the end of the backup", |status| !status.backup_requested).await;
+    let from = format!("--scheduled --from {}", text(&archive));
+    let listed = admin(&cluster, &format!("backup list {from}")).await.succeeded();
+    let resumed = &listed["backups"][1];
+    assert!(
+        resumed["contents"]["created_ms"].as_u64().unwrap() < failure.time_ms,
+        "it began again"
+    );
+    let verify = format!("backup verify {from} --backup {}", resumed["backup"].as_str().unwrap());
+    admin(&cluster, &verify).await.succeeded();
+}
+
+/// A pipe stops the drill in its second turn. After the kill, a pipe would stop a repetition of the first.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_drill_continues_after_a_kill_of_its_leader() {
+    let mut cluster = ClusterPlan::of(1).fixed_groups(4).with_archive().start().await;
+    let (archive, aside) = (cluster.archive(), cluster.scratch().join("aside"));
+    cluster.create_wallet("phone").await;
+    admin(&cluster, "backup schedule --every 365d --drill-every 0").await.succeeded();
+    cluster.back_up_now(0).await;
+    let [early, late] = [2, 5].map(|group| first_chunk(&archive, group));
+    let block = |chunk: &Path| {
+        fs::rename(chunk, &aside).unwrap();
+        rustix::fs::mkfifoat(rustix::fs::CWD, chunk, rustix::fs::Mode::RUSR).unwrap();
+    };
+    block(&late);
+    admin(&cluster, "backup schedule --drill-every 1h").await.succeeded();
+    until("the first turn has passed", async || archive.join("drill").exists().then_some(())).await;
+
+    cluster.kill(0);
+    fs::rename(&aside, &late).unwrap();
+    block(&early);
+    cluster.start_node(0).await;
+
+    cluster.await_status(0, "the drill", |status| status.backup_verified.is_some()).await;
+    assert!(!archive.join("drill").exists());
 }

@@ -8,7 +8,7 @@ use aws_lc_rs::key_wrap::{AES_128, AesKek, KeyWrap};
 use aws_lc_rs::signature::{
     ECDSA_P256_SHA256_FIXED, ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair,
 };
-use aws_lc_rs::{agreement, hkdf, rand as lc_rand, signature};
+use aws_lc_rs::{agreement, digest, hkdf, rand as lc_rand, signature};
 use rand::CryptoRng;
 use types::Secret;
 
@@ -154,6 +154,30 @@ pub(crate) fn verify(
 ) -> bool {
     let key = signature::UnparsedPublicKey::new(&ECDSA_P256_SHA256_FIXED, public);
     is_uncompressed(public) && key.verify(message, signature).is_ok()
+}
+
+/// SHA-256 (FIPS 180-4) of a message that arrives in parts.
+pub(crate) struct MessageHash(digest::Context);
+
+impl MessageHash {
+    pub(crate) fn new() -> Self {
+        Self(digest::Context::new(&digest::SHA256))
+    }
+
+    pub(crate) fn update(&mut self, part: &[u8]) {
+        self.0.update(part);
+    }
+
+    pub(crate) fn hash(&self) -> [u8; 32] {
+        let hash = self.0.clone().finish();
+        std::array::from_fn(|at| hash.as_ref()[at])
+    }
+
+    /// As [`verify`], for the message so far.
+    pub(crate) fn verify(&self, public: &[u8; POINT_LEN], signature: &[u8; SIGNATURE_LEN]) -> bool {
+        let key = signature::UnparsedPublicKey::new(&ECDSA_P256_SHA256_FIXED, public);
+        is_uncompressed(public) && key.verify_digest(&self.0.clone().finish(), signature).is_ok()
+    }
 }
 
 /// Verifies a signature of an issuer or an authority. The key may also be wrapped in a `SubjectPublicKeyInfo`.

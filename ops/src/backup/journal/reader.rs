@@ -2,10 +2,14 @@
 //!
 //! A wallet that moved after the backup has deltas in the journals of several groups. All of them go to the group that
 //! has its slot in the backup.
+//!
+//! The verification keeps one hash for each run of segments. The replay reads the runs again, one at a time.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
+use futures::TryStreamExt;
+use futures::stream::BoxStream;
 use store::backup::{KeyUse, Manifest, Segment};
 use store::journal::MembershipDelta;
 use store::rows::{Register, SlotMapRow};
@@ -13,11 +17,15 @@ use types::{ClusterId, GroupId, Slot};
 
 use super::{journaled_groups, open_reach, open_segment, reach_file, segment_file, segments};
 use crate::backup::archive::Archive;
+use crate::backup::chunks::{PARALLEL, read_ahead};
 use crate::backup::error::{BackupError, Result};
 use crate::backup::manifests::time_text;
 use crate::backup::signatures::Trust;
 use crate::backup::{Phase, Progress, Report};
 use node::error::with_causes;
+
+/// A run ends with the segment that brings its deltas to this size.
+const RUN_BYTES: usize = 4 << 20;
 
 /// Extent of a verified journal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,17 +44,33 @@ pub struct JournalReach {
 pub(in crate::backup) struct VerifiedJournal {
     archive: Archive,
     cluster: ClusterId,
-    segments: Vec<SegmentRef>,
+    /// By group and position.
+    runs: Vec<Run>,
     pub(in crate::backup) reach: JournalReach,
 }
 
-/// Positions and hash of a segment.
-struct SegmentRef {
+/// Consecutive segments of a group that fit into memory together.
+struct Run {
     group: GroupId,
-    range: (u64, u64),
+    from: u64,
+    next: u64,
+    /// The hash of its last segment, which covers the earlier ones.
     hash: [u8; 32],
-    /// The slots of its wallets.
-    slots: BTreeSet<Slot>,
+    bytes: usize,
+    /// The slots of its wallets, each with the pass that has deltas for it.
+    slots: BTreeSet<(Pass, Slot)>,
+}
+
+/// A wallet enters the journal of each new group with all its links. After those deltas, only the last group knows further
+/// links, and has them in order. So a replay in two passes leaves no gap, wherever the wallet has moved.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Pass {
+    AllLinks,
+    Others,
+}
+
+fn pass_and_slot(delta: &MembershipDelta) -> (Pass, Slot) {
+    (if delta.first == 0 { Pass::AllLinks } else { Pass::Others }, Slot::of(&delta.wallet()))
 }
 
 impl VerifiedJournal {
@@ -73,7 +97,7 @@ impl VerifiedJournal {
         let mut journal = VerifiedJournal {
             archive: archive.clone(),
             cluster,
-            segments: Vec::new(),
+            runs: Vec::new(),
             reach: JournalReach {
                 reaches_ms,
                 deltas: 0,
@@ -92,7 +116,7 @@ impl VerifiedJournal {
             journal.read_group(trust, group, starts.of(group), end, keys).await?;
         }
         // Groups are exported one after the other, so a journal may be behind in one and ahead in another.
-        if is_behind && journal.segments.is_empty() {
+        if is_behind && journal.runs.is_empty() {
             let until = time_text(reaches_ms);
             let reason = format!("ends at {until}, before the backup");
             return Err(BackupError::Refused(too_short(archive, &reason)));
@@ -111,26 +135,28 @@ impl VerifiedJournal {
         keys: &mut KeyUse,
     ) -> Result<()> {
         let (archive, cluster) = (&self.archive, self.cluster);
-        let mut ranges = segments(archive, cluster, group).await?;
-        let first = ranges.first().map_or(0, |range| range.0);
-        ranges.retain(|(_, next)| *next > start);
-        ranges.sort_by_key(|(_, next)| Reverse(*next));
+        let listed = segments(archive, cluster, group, start.saturating_add(1)).await?;
+        let first = listed.first.map_or(0, |range| range.0);
+        let mut opened = self.open_backwards(trust, group, listed.ranges);
         // From the end backwards: the range of the last segment of the chain, and the hash of the one before it.
         let mut earliest: Option<((u64, u64), [u8; 32])> = None;
         let mut is_complete = end.0 <= start;
-        for range in ranges {
-            let (hash, segment) = open_segment(archive, trust, cluster, group, range).await?;
+        while let Some((hash, segment)) = opened.try_next().await? {
+            let range @ (from, next) = (segment.from, segment.next);
             is_complete |= (segment.next, hash) == end;
             if earliest.is_some_and(|((from, _), before)| (from, before) != (segment.next, hash)) {
                 continue;
             }
             earliest = Some((range, segment.before));
-            let (file, mut slots) =
-                (segment_file(cluster, group, range.0, range.1), BTreeSet::new());
+            let file = segment_file(cluster, group, from, next);
+            let open = self.runs.pop_if(|run| run.group == group && run.bytes < RUN_BYTES);
+            let mut run =
+                open.unwrap_or(Run { group, from, next, hash, bytes: 0, slots: BTreeSet::new() });
             for bytes in &segment.deltas {
+                run.bytes += bytes.len();
                 if group.holds_wallets() {
                     let delta = decode(&file, bytes)?;
-                    slots.insert(Slot::of(&delta.wallet()));
+                    run.slots.insert(pass_and_slot(&delta));
                     keys.add_delta(&delta);
                 } else {
                     let register = Register::decode(bytes);
@@ -141,9 +167,9 @@ impl VerifiedJournal {
                 }
             }
             self.reach.deltas += segment.deltas.len() as u64;
-            self.segments.push(SegmentRef { group, range, hash, slots });
+            self.runs.push(Run { from, ..run });
         }
-        self.segments.sort_by_key(|segment| (segment.group, segment.range));
+        self.runs.sort_by_key(|run| (run.group, run.from));
         if let Some(((from, next), before)) = earliest.filter(|((from, _), _)| *from > start) {
             if from == first || before == Segment::AFTER_GAP {
                 let reason = format!(
@@ -162,41 +188,83 @@ impl VerifiedJournal {
         Err(BackupError::damaged(&reach_file(cluster), damage))
     }
 
-    /// Reads the membership deltas of one group again, and checks that the segments have not changed since verification.
-    pub(in crate::backup) async fn deltas(
+    /// Reads the deltas for one group again, and gives them to `apply` in parts of a few MiB. In this order, the deltas of a
+    /// wallet leave no gap.
+    pub(in crate::backup) async fn replay(
         &self,
         trust: &Trust,
         slots: &SlotMapRow,
         owner: GroupId,
-    ) -> Result<Vec<Vec<u8>>> {
-        let is_owned = |slot: &Slot| slots.group(*slot) == Some(owner);
-        let mut deltas = Vec::new();
-        for segment in self
-            .segments
-            .iter()
-            .filter(|segment| segment.group == owner || segment.slots.iter().any(is_owned))
-        {
-            let &SegmentRef { group, range, .. } = segment;
-            let (hash, found) =
-                open_segment(&self.archive, trust, self.cluster, group, range).await?;
-            let file = segment_file(self.cluster, group, range.0, range.1);
-            if hash != segment.hash {
-                return Err(BackupError::damaged(&file, "it was exchanged after its verification"));
-            }
-            for bytes in found.deltas {
-                if owner == GroupId::PUBLIC {
-                    deltas.push((0, bytes));
-                    continue;
-                }
-                let delta = decode(&file, &bytes)?;
-                if is_owned(&Slot::of(&delta.wallet())) {
-                    deltas.push((delta.first, bytes));
+        mut apply: impl AsyncFnMut(Vec<Vec<u8>>) -> Result<()>,
+    ) -> Result<()> {
+        for pass in [Pass::AllLinks, Pass::Others] {
+            let is_wanted =
+                |(of, slot): &(Pass, Slot)| *of == pass && slots.group(*slot) == Some(owner);
+            let mut runs = Vec::from_iter(self.runs.iter().filter(|run| match owner {
+                GroupId::PUBLIC => run.group == owner && pass == Pass::Others,
+                _ => run.slots.iter().any(is_wanted),
+            }));
+            // The other groups got their wallets later, and have the newer data keys.
+            runs.sort_by_key(|run| run.group != owner);
+            for runs in runs.chunk_by(|one, next| one.group == next.group) {
+                let listed =
+                    segments(&self.archive, self.cluster, runs[0].group, runs[0].from).await?;
+                for run in runs {
+                    let mut deltas = self.read_run(trust, run, &listed.ranges).await?;
+                    // The verification has decoded the same bytes.
+                    deltas.retain(|bytes| {
+                        owner == GroupId::PUBLIC
+                            || MembershipDelta::decode(bytes)
+                                .is_ok_and(|delta| is_wanted(&pass_and_slot(&delta)))
+                    });
+                    apply(deltas).await?;
                 }
             }
         }
-        // In this order, the deltas of a wallet leave no gap.
-        deltas.sort_by_key(|(first, _)| *first);
-        Ok(deltas.into_iter().map(|(_, bytes)| bytes).collect())
+        Ok(())
+    }
+
+    /// The deltas of a run in order. Fails if a segment has changed since its verification.
+    async fn read_run(
+        &self,
+        trust: &Trust,
+        run: &Run,
+        ranges: &[(u64, u64)],
+    ) -> Result<Vec<Vec<u8>>> {
+        let ranges = ranges.iter().filter(|(from, next)| *from >= run.from && *next <= run.next);
+        let mut opened = self.open_backwards(trust, run.group, ranges.copied().collect());
+        let (mut expected, mut deltas) = ((run.next, run.hash), Vec::new());
+        while let Some((hash, segment)) = opened.try_next().await? {
+            if (segment.next, hash) == expected {
+                expected = (segment.from, segment.before);
+                deltas.extend(segment.deltas.into_iter().rev());
+            }
+        }
+        if expected.0 != run.from {
+            let damage = format!(
+                "the segment that ends at {} was removed or exchanged after its verification",
+                expected.0
+            );
+            return Err(BackupError::damaged(&super::folder(self.cluster, run.group), damage));
+        }
+        deltas.reverse();
+        Ok(deltas)
+    }
+
+    /// Reads these segments with their hashes, several at once, beginning with the one that ends last.
+    fn open_backwards(
+        &self,
+        trust: &Trust,
+        group: GroupId,
+        mut ranges: Vec<(u64, u64)>,
+    ) -> BoxStream<'static, Result<([u8; 32], Segment)>> {
+        ranges.sort_by_key(|(_, next)| Reverse(*next));
+        let (archive, trust, cluster) = (self.archive.clone(), trust.clone(), self.cluster);
+        let reads = ranges.into_iter().map(move |range| {
+            let (archive, trust) = (archive.clone(), trust.clone());
+            async move { open_segment(&archive, &trust, cluster, group, range).await }
+        });
+        read_ahead(reads, PARALLEL)
     }
 }
 

@@ -9,7 +9,7 @@ use store::rows::Register;
 use store::{Fault, MembershipDelta};
 use types::{ClusterId, GroupId};
 
-use super::{reach_file, segment_file, segments};
+use super::{delete_segments, reach_file, segment_file};
 use crate::backup::archive::Archive;
 use crate::backup::error::{BackupError, Result};
 use crate::backup::signatures::Signer;
@@ -47,9 +47,7 @@ pub(in crate::backup) async fn write(
     };
     let (mut groups, mut problems) = (Vec::new(), Vec::new());
     for group in rescue.groups().skip(1) {
-        for (from, next) in segments(archive, cluster, group).await? {
-            archive.delete(&segment_file(cluster, group, from, next)).await?;
-        }
+        delete_segments(archive, cluster, group, u64::MAX).await?;
         let Some(replica) = rescue.replicas.get(&group) else {
             groups.push(GroupReach { group, next: 0, last: [0; 32] });
             continue;

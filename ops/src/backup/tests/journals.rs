@@ -1,6 +1,8 @@
 //! Attacks on journals.
 
 use store::backup::{GroupReach, Reach, Segment, SignedKind, file_hash};
+use store::{MembershipDelta, rows::SlotMapRow};
+use types::{Ciphertext, LinkHash, Slot, Suite, WalletId};
 
 use super::*;
 use crate::backup::journal::{VerifiedJournal, reach_file, segment_file};
@@ -16,17 +18,22 @@ impl TestArchive {
         tail
     }
 
-    fn append(&self, mut tail: GroupReach, ends: &[u64], created_ms: u64) -> GroupReach {
-        for &next in ends {
-            let (from, before) = (tail.next, tail.last);
-            let deltas = Vec::new();
-            let segment =
-                Segment { cluster: CLUSTER, group: GROUP, from, next, before, created_ms, deltas };
-            let signed = self.signer.sign(SignedKind::Segment, &segment.encode()).unwrap();
-            tail = GroupReach { group: GROUP, next, last: file_hash(&signed) };
-            self.put(&segment_file(CLUSTER, GROUP, from, next), &signed);
-        }
-        tail
+    fn append(&self, tail: GroupReach, ends: &[u64], created_ms: u64) -> GroupReach {
+        ends.iter().fold(tail, |tail, next| self.add_segment(tail, *next, Vec::new(), created_ms))
+    }
+
+    fn add_segment(
+        &self,
+        tail: GroupReach,
+        next: u64,
+        deltas: Vec<Vec<u8>>,
+        created_ms: u64,
+    ) -> GroupReach {
+        let GroupReach { group, next: from, last: before } = tail;
+        let segment = Segment { cluster: CLUSTER, group, from, next, before, created_ms, deltas };
+        let signed = self.signer.sign(SignedKind::Segment, &segment.encode()).unwrap();
+        self.put(&segment_file(CLUSTER, group, from, next), &signed);
+        GroupReach { group, next, last: file_hash(&signed) }
     }
 
     fn reach(&self, tail: GroupReach, created_ms: u64) {
@@ -173,4 +180,56 @@ async fn a_late_segment_of_a_deposed_leader_does_no_harm() {
 
         archive.read(&manifest).await.unwrap();
     }
+}
+
+/// A delta of 1 MiB that begins at this link.
+fn large_delta(first: u32) -> Vec<u8> {
+    let membership = serde_json::json!({
+        "wallet": WalletId::from_bytes([1; 32]), "links": first + 1, "last_link": LinkHash::from_bytes([2; 32]),
+        "generation": 1, "rotation_due": false, "erased": false, "min_suite": Suite::LATEST, "members": [],
+    });
+    let (membership, data_key) =
+        (serde_json::from_value(membership).unwrap(), Ciphertext::new(vec![0; 1 << 20]));
+    MembershipDelta { first, links: Vec::new(), membership, data_key }.encode()
+}
+
+#[tokio::test]
+async fn a_replay_holds_a_few_segments_and_begins_with_the_arrivals_of_a_wallet() {
+    let (test, manifest, created_ms) = archive_and_manifest().await;
+    let write = |group, firsts: &[u32]| {
+        let none = GroupReach { group, next: 0, last: [0; 32] };
+        firsts.iter().fold(none, |tail, first| {
+            // A deposed leader has left this one.
+            test.add_segment(tail, tail.next + 9, Vec::new(), created_ms);
+            test.add_segment(tail, tail.next + 10, vec![large_delta(*first)], created_ms)
+        })
+    };
+    // The wallet moves to group 3 and back.
+    let groups = vec![
+        write(GroupId::PUBLIC, &[]),
+        write(GROUP, &[1, 2, 0, 5, 6, 7, 8, 9]),
+        write(GroupId(3), &[0, 3, 4]),
+    ];
+    let reach = Reach { cluster: CLUSTER, created_ms, groups }.encode();
+    test.put(&reach_file(CLUSTER), &test.signer.sign(SignedKind::Reach, &reach).unwrap());
+    let TestArchive { archive, trust, .. } = &test;
+    let journal =
+        VerifiedJournal::read(archive, trust, &manifest, &mut Default::default(), &silent)
+            .await
+            .unwrap();
+    let slots = SlotMapRow { spans: vec![(Slot::all().max().unwrap(), GROUP)] };
+
+    let mut parts = Vec::new();
+    let note = async |deltas: Vec<Vec<u8>>| {
+        parts.push(Vec::from_iter(
+            deltas.iter().map(|it| MembershipDelta::decode(it).unwrap().first),
+        ));
+        Ok(())
+    };
+    journal.replay(trust, &slots, GROUP, note).await.unwrap();
+
+    assert_eq!(parts, [&[0][..], &[0], &[1, 2, 5], &[6, 7, 8, 9], &[3, 4]]);
+    write(GROUP, &[4]);
+    let changed = journal.replay(trust, &slots, GROUP, async |_| Ok(())).await;
+    assert!(damaged(changed.unwrap_err()).1.contains("ends at 10 was removed or exchanged"));
 }

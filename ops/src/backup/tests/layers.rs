@@ -104,7 +104,8 @@ async fn sets_of_any_capacity_cover_every_named_chunk_and_list() {
     for (capacity, least_sets) in [(4, 200), (300, 7), (3_000, 1)] {
         let (mut next, mut sets) = (Some(0), 0);
         while let Some(first) = next {
-            let named = NamedChunks::read(&test.archive, &backups, first, capacity).await.unwrap();
+            let named =
+                NamedChunks::read(&test.archive, &backups, &[], first, capacity).await.unwrap();
             for number in (0..2_100).filter(|number| named.folders.contains(&hash(*number)[0])) {
                 assert_eq!(named.contains(&hash(number)), number < 2_000);
             }
@@ -135,4 +136,42 @@ async fn an_unfinished_backup_continues_only_if_nothing_has_happened_since() {
     assert_eq!(load(&test.trust, |new| new.moves += 1).await, None);
     assert_eq!(load(&test.trust, |new| new.manifest.before = [1; 32]).await, None);
     assert_eq!(load(&TestArchive::new().trust, |_| {}).await, None);
+}
+
+#[tokio::test]
+async fn the_long_lists_of_an_old_manifest_stay_in_its_file_until_a_backup_builds_on_them() {
+    let mut test = TestArchive::new();
+    test.take().await;
+    let TestArchive { archive, signer, trust, .. } = &test;
+    let mut manifest = test.verify(None).await.unwrap().manifest;
+    let chunk =
+        |number: u32| ChunkRef { hash: file_hash(&number.to_be_bytes()), length: 1, rows: 1 };
+    let lists =
+        [0..65, 100..60_000, 60_000..90_000].map(|numbers| Vec::from_iter(numbers.map(chunk)));
+    for (group, list) in manifest.groups.iter_mut().zip(&lists) {
+        group.layers = vec![Layer::Inline(list.clone())];
+    }
+    let (name, hash) = write_manifest(archive, None, signer, trust, &manifest).await.unwrap();
+    let file = manifests::manifest_file(&name);
+
+    let found = find(archive, trust, Some(&name)).await.unwrap();
+
+    assert_eq!(found.hash, hash);
+    let embedded = Vec::from_iter(found.manifest.groups.into_iter().flat_map(|group| group.layers));
+    assert!(embedded.iter().all(|layer| matches!(layer, Layer::Listed { embedded: Some(_), .. })));
+    let named =
+        NamedChunks::read(archive, std::slice::from_ref(&name), &[], 0, 100_000).await.unwrap();
+    assert!(lists.iter().flatten().all(|chunk| named.contains(&chunk.hash)));
+    let mut stored = embedded.clone();
+    chunks::store_lists(archive, &mut stored).await.unwrap();
+
+    let mut bytes = fs::read(test.path(&file)).unwrap();
+    let at = bytes.windows(32).rposition(|hash| hash == chunk(89_000).hash).unwrap();
+    bytes[at] ^= 1;
+    fs::write(test.path(&file), bytes).unwrap();
+    assert_eq!(damaged(chunks::of_layer(archive, &embedded[2]).await.unwrap_err()).0, file);
+    assert!(damaged(find(archive, trust, Some(&name)).await.unwrap_err()).1.contains("signature"));
+    for (layer, list) in stored.iter().zip(lists) {
+        assert!(chunks::of_layer(archive, layer).await.unwrap() == list);
+    }
 }

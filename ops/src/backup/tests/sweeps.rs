@@ -46,7 +46,7 @@ async fn unnamed_chunks_go_after_two_further_backups_unless_a_manifest_is_unread
 }
 
 #[tokio::test]
-async fn a_sweep_ends_the_lease_and_the_progress_of_a_former_leader_at_once() {
+async fn a_sweep_ends_the_lease_of_a_former_leader_and_damaged_progress_at_once() {
     let (test, needed) = with_unnamed_chunks().await;
     for file in ["running/schedule.1-0", "unfinished"] {
         test.archive.put(file, Vec::new()).await.unwrap();
@@ -113,4 +113,25 @@ async fn each_killed_backup_loses_its_lease_in_time_and_its_partial_files() {
 
     sweeper.sweep(&test.archive, false).await.unwrap();
     assert!(!partial.exists());
+}
+
+#[tokio::test]
+async fn an_unfinished_backup_keeps_its_chunks_until_it_is_too_old() {
+    let (mut test, needed) = with_unnamed_chunks().await;
+    let name = test.take().await;
+    let manifest = test.verify(None).await.unwrap().manifest;
+    fs::remove_file(test.path(&manifests::manifest_file(&name))).unwrap();
+    let mut saved = store::backup::Unfinished { moves: 0, manifest };
+    unfinished::save(&test.archive, &test.signer, &saved).await.unwrap();
+
+    Sweeper::default().sweep(&test.archive, true).await.unwrap();
+
+    assert!(unfinished::load(&test.archive, &test.trust, &saved).await.unwrap().is_some());
+    for group in &saved.manifest.groups {
+        check::check_group(&test.archive, &name, group, &silent).await.unwrap();
+    }
+    saved.manifest.created_ms -= 3 * 86_400_000;
+    unfinished::save(&test.archive, &test.signer, &saved).await.unwrap();
+    Sweeper::default().sweep(&test.archive, true).await.unwrap();
+    assert_eq!(test.files(), needed);
 }

@@ -1,6 +1,6 @@
 //! Level 11: manifests with layers, lists of chunks, and unfinished backups.
 
-use store::backup::{ChunkRef, GroupBackup, Layer, Manifest, Unfinished};
+use store::backup::{ChunkRef, DrillProgress, GroupBackup, Layer, Manifest, Unfinished};
 use store::rows::EpochRange;
 use types::ids::{ClusterId, GroupId};
 
@@ -53,4 +53,13 @@ fn a_new_base_is_due_at_twice_the_size_of_the_rows_or_after_thirty_layers() {
 
     assert!(continues(&[10, 9]) && !continues(&[10, 10]));
     assert!(continues(&[0; 30]) && !continues(&[0; 31]));
+}
+
+#[test]
+fn the_progress_of_a_drill_has_its_frozen_bytes() {
+    let progress = DrillProgress { backup: [8; 32], created_ms: 1, groups: 2, restore_ms: 3 };
+    let frozen =
+        ["4846626401", &"08".repeat(32), "0000000000000001", "00000002", "0000000000000003"];
+    assert_eq!(hex::encode(progress.encode()), frozen.concat());
+    assert_eq!(DrillProgress::parse(&progress.encode()).unwrap(), progress);
 }
