@@ -11,7 +11,7 @@ use super::findings::Findings;
 use crate::{
     history::{History, Operation, Phase, Type},
     verdict::Verdict,
-    workload::lifecycle::{CLUSTER, MIXED},
+    workload::lifecycle::{CLUSTER, LAYERS_MIN, MIXED},
 };
 use serde::Deserialize;
 use std::collections::BTreeSet;
@@ -57,6 +57,12 @@ struct Backups {
 struct LastBackup {
     spans: bool,
     destroyed: bool,
+    interrupted: bool,
+}
+
+#[derive(Deserialize)]
+struct Restored {
+    layers: usize,
 }
 
 /// Judges the cluster, and each wallet once the cluster is restored.
@@ -125,15 +131,30 @@ fn accidents(cluster: &[Operation<'_>], findings: &mut Findings) {
                 .filter(|nodes| nodes.admitted > 0)
                 .map(|_| "admitted: a node serves a barred operator"),
             "last-backup" => match findings.value(line, answer) {
-                Some(LastBackup { spans: true, destroyed: true }) => {
+                Some(LastBackup { spans: true, destroyed: true, .. }) => {
                     Some("destroyed: the newest backup needs an epoch that is destroyed")
                 }
                 Some(LastBackup { spans: false, .. }) => {
                     findings.unclear(format!("line {line}: the newest backup spans no rotation"));
                     None
                 }
+                Some(LastBackup { interrupted: false, .. }) => {
+                    findings.unclear(format!("line {line}: no kill has interrupted a layer"));
+                    None
+                }
                 _ => None,
             },
+            "restore" => {
+                if findings
+                    .value::<Restored>(line, answer)
+                    .is_some_and(|restored| restored.layers < LAYERS_MIN)
+                {
+                    findings.unclear(format!(
+                        "line {line}: the restore merges no chain with deleted rows"
+                    ));
+                }
+                None
+            }
             _ => None,
         };
         if let Some(rule) = broken {

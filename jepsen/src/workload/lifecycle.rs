@@ -8,6 +8,7 @@
 //! | operators are barred, and try every node | under the faults, and around the restore | [`bars`] |
 //! | further machines join and are removed | under the faults | [`machine`] |
 //! | a joined machine leads, its clock jumps, and a backup spans a rotation | after healing | [`accidents`] |
+//! | the leader is killed while it writes a layer with deleted rows | before the last backup | [`layers`] |
 //! | wallets change after the last backup; the cluster is lost and restored | at the end | [`disaster`] |
 //!
 //! The seed shuffles the operations. The clients continue after the faults until each kind has succeeded once.
@@ -15,6 +16,7 @@
 mod accidents;
 mod bars;
 mod disaster;
+mod layers;
 mod machine;
 mod owner;
 mod staff;
@@ -63,6 +65,8 @@ pub(crate) const MIXED: [&str; 15] = [
 ];
 /// Key of the operations that concern no wallet.
 pub(crate) const CLUSTER: &str = "lifecycle-cluster";
+/// The restore must merge so many layers of a wallet group, with its base.
+pub(crate) const LAYERS_MIN: usize = 3;
 /// Interval between two looks at a condition.
 const POLL: Duration = Duration::from_millis(100);
 /// Number of wallets that are in use at one time.

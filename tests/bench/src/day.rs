@@ -2,6 +2,7 @@
 //!
 //! Prints a table with a row for each step, and fails if a push has failed.
 
+pub(crate) mod archive;
 pub(crate) mod growth;
 pub(crate) mod layers;
 mod memory;

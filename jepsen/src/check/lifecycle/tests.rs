@@ -44,14 +44,14 @@ fn right() -> Vec<Line> {
     lines.push(ok("", "", "healed", Value::Null));
     lines.extend(["replace", "clock-ahead", "lead"].map(|op| step(op, Value::Null)));
     lines.extend([
-        step("last-backup", json!({"spans": true, "destroyed": false})),
+        step("last-backup", json!({"spans": true, "destroyed": false, "interrupted": true})),
         ok("late join", CLUSTER, "join", Value::Null),
         push("push after backup", "a", "v3"),
         push("", "b", "v4"),
         ok("", KEPT, "add", json!({"device": "d3"})),
         ok("new passphrase", KEPT, "passphrase", json!({"passphrase": 1})),
         step("recoverable", Value::Null),
-        step("restore", Value::Null),
+        step("restore", json!({"layers": 3})),
         refused("", KEPT, "intrude", json!({"device": "d0"})),
         refused("intrude", KEPT, "intrude", json!({"device": "d2"})),
         ok("recover", KEPT, "recover", state(json!({"a": "v2"}))),
@@ -156,6 +156,8 @@ fn a_run_that_lacks_an_operation_proves_nothing() {
         ("foreign-key", None, json!({}), "unknown: no `foreign-key` has succeeded"),
         ("second list", None, json!({}), "unknown: no scheduled backup"),
         ("last-backup", OK, json!({"spans": false}), "unknown: spans no rotation"),
+        ("last-backup", OK, json!({"interrupted": false}), "unknown: no kill has interrupted"),
+        ("restore", OK, json!({"layers": 2}), "unknown: merges no chain"),
         ("intrude", None, json!({}), "unknown: no `intrude` of d2"),
         ("intrude", FAIL, json!({"refused": false}), "unknown: has no answer"),
         ("heal", None, json!({}), "unknown: no `heal` of d3"),

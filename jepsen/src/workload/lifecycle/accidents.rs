@@ -38,20 +38,20 @@ use tokio::{
 use tonic::transport::Channel;
 
 /// Stands for a step of the plan when an accident keeps a node down.
-const ACCIDENT: usize = usize::MAX;
+pub(super) const ACCIDENT: usize = usize::MAX;
 /// Time for a node to do what it must not do.
 const TEMPTED: Duration = Duration::from_secs(1);
 const DAY_S: u64 = 86_400;
 /// More than backups and epochs are kept by default, and less than certificates last.
 const AHEAD_MS: i64 = 40 * 86_400_000;
 
-fn voters(group: &Group) -> Vec<&String> {
+pub(super) fn voters(group: &Group) -> Vec<&String> {
     let voters = group.replicas.iter().filter(|replica| replica.kind == "voter");
     voters.map(|voter| &voter.name).collect()
 }
 
 impl Lifecycle {
-    async fn group(&self, id: u32) -> Outcome<Group> {
+    pub(super) async fn group(&self, id: u32) -> Outcome<Group> {
         let groups = self.operator().groups().await;
         Ok(groups.into_iter().find(|group| group.id == id).ok_or("no node reports the group")?)
     }
@@ -125,7 +125,10 @@ impl Lifecycle {
 
     /// Makes a machine the leader of group 0, which follows the schedule and writes the journal.
     pub(super) async fn lead(&self, machine: &Machine) -> Outcome<Value> {
-        let name = &machine.files.name;
+        self.make_leader(&machine.files.name).await
+    }
+
+    pub(super) async fn make_leader(&self, name: &str) -> Outcome<Value> {
         until(async || {
             if self.group(0).await?.leader != *name {
                 self.transfer(0, name).await?;
@@ -181,7 +184,10 @@ impl Lifecycle {
 
     /// Takes the last backup, and rotates before the export of its last group. Then two operators ask for the
     /// destruction of the epoch in which the backup began.
-    pub(super) async fn back_up_across_rotation(&self, cluster: &TestCluster) -> Outcome<Value> {
+    pub(super) async fn back_up_across_rotation(
+        &self,
+        cluster: &mut TestCluster,
+    ) -> Outcome<Value> {
         let epoch = until(async || match &self.epochs().await?[..] {
             [current] => Ok(current.number),
             _ => self.destroy_oldest().await.and(Err("older epochs remain".into())),
@@ -191,6 +197,7 @@ impl Lifecycle {
         let slot = lock(&self.context.slots)[0].get().into();
         until(async || self.move_to(slot, FIRST_GROUP).await).await?;
         self.end_scheduled_backups().await?;
+        let interrupted = Box::pin(self.add_layers(cluster)).await?;
 
         let (exports, rotated) = (AtomicU32::new(0), Mutex::new(Err("no rotation".into())));
         let report = |progress| {
@@ -215,12 +222,14 @@ impl Lifecycle {
         // An export that was repeated, or a backup that came later, needs the new epoch only.
         let spans = exports.into_inner() == 1
             && backup::find(&archive, &trust, None).await?.name == taken.name;
-        Ok(json!({"epoch": epoch, "spans": spans, "destroyed": destroyed, "refusal": refusal}))
+        Ok(
+            json!({"epoch": epoch, "spans": spans, "destroyed": destroyed, "refusal": refusal, "interrupted": interrupted}),
+        )
     }
 
     /// Waits until no scheduled backup runs or is due. A new schedule clears the report of the running one, so this
     /// requests another, which ends after it.
-    async fn end_scheduled_backups(&self) -> Outcome {
+    pub(super) async fn end_scheduled_backups(&self) -> Outcome {
         self.schedule(364 * DAY_S).await?;
         backup::schedule::change(&self.operator().nodes(), Change::Now(true)).await?;
         // A node that shows this interval has also applied the request.

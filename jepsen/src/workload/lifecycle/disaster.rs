@@ -114,7 +114,8 @@ impl Lifecycle {
         let nodes = Operator::new(&new.operator(), [node])?.nodes();
         let newest = backup::find(&archive, &trust, None).await?;
         let report = backup::restore(&archive, &newest, &journal, &trust, &nodes, &|_| ()).await?;
-        Ok(json!({"backup": newest.name, "wallets": report.wallets}))
+        let layers = self.longest_chain_with_deletions(&newest.manifest, |group| &group.layers)?;
+        Ok(json!({"backup": newest.name, "wallets": report.wallets, "layers": layers}))
     }
 
     /// Lets the owners of all wallets, and the holders of all lost devices, use the restored cluster.
