@@ -101,11 +101,19 @@ pub(super) async fn revoke(
             "its changes are not known yet; after `pull`, `undo` lists the earlier values",
         );
     }
+    // A tombstone names no author, and the last writer of its page may only have added an entry.
+    let deleted_transactions = wallet.deleted_transactions()?;
+    if deleted_transactions > 0 {
+        output.text(format!(
+            "Presentations deleted from the log: {deleted_transactions}. If you did not delete them all, {device} may have hidden its use of your credentials; tell their issuers"
+        ));
+    }
     if output.is_json() {
         output.value(&json!({
             "revoked": id.to_string(), "could_read": exposure.records, "deleted": exposure.deleted,
             "further_records": exposure.further_records, "bound_elsewhere": exposure.bound_elsewhere,
             "approved": paired, "issuers": exposure.issuers, "changed": changed, "changes": changes,
+            "deleted_transactions": deleted_transactions,
         }));
     }
     if wallet.revoked_by(id)?.is_none() {

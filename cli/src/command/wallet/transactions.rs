@@ -89,8 +89,11 @@ fn list(wallet: &Snapshot, output: &Output) -> Result<(), Failure> {
             "credentials": credentials, "id": entry.id,
         }));
     }
+    let deleted = wallet.deleted_transactions()?;
     if output.is_json() {
-        output.value(&json!({ "transactions": values }));
+        output.value(&json!({ "transactions": values, "deleted_transactions": deleted }));
+    } else if deleted > 0 {
+        output.text(format!("presentations deleted from this log: {deleted}"));
     } else if values.is_empty() {
         output.text("no presentations; those of other devices arrive with their `push`");
     }

@@ -211,6 +211,11 @@ impl SharedWallet {
         self.change(move |wallet| Ok(wallet.delete_transactions(&ids)? as u64)).await
     }
 
+    /// The number of entries that any device has deleted from that log. Show it after the loss of a device.
+    pub fn deleted_transactions(&self) -> Result<u64, SdkError> {
+        Ok(self.0.deleted_transactions()? as u64)
+    }
+
     /// Keeps the certificates that make verifiers trusted, from a file in PEM or DER.
     pub async fn set_verifier_anchors(&self, file: Vec<u8>) -> Result<(), SdkError> {
         let anchors = parse_anchors(&file)?;

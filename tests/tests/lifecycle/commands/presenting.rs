@@ -101,6 +101,25 @@ async fn deleted_entries_leave_all_devices_and_their_copies_stay_used() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_owner_learns_of_the_entries_that_a_stolen_device_has_deleted() {
+    let world = World::start().await;
+    let stolen = Device::create(&world).await;
+    stolen.receive(&world.offer()).await;
+    let tablet = Device::add(&world, "tablet").await;
+    assert!(tablet.text(&["transactions"]).await.contains("no presentations"));
+    stolen.present(&world, Format::SdJwt, "given_name").await;
+    stolen.json(&["transactions", "--delete-all"]).await;
+    stolen.json(&["push"]).await;
+
+    let report = tablet.text(&["lost", "phone"]).await;
+
+    assert!(report.contains("Presentations deleted from the log: 1."), "{report}");
+    let log = tablet.text(&["transactions"]).await;
+    assert!(log.contains("deleted from this log: 1") && !log.contains("no presentations"), "{log}");
+    assert_eq!(tablet.json(&["transactions"]).await["deleted_transactions"], 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn devices_present_different_copies_while_the_cluster_is_down() {
     let mut world = World::with(1, Settings { batch_size: 6, ..Settings::default() }).await;
     let phone = Device::create(&world).await;

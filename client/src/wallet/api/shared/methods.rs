@@ -162,6 +162,8 @@ reads! { wallet:
     pub fn batch_info(record: &Record) -> Result<Option<BatchInfo>> => wallet.credentials().batch(record);
     /// The presentations of all devices, oldest first.
     pub fn transactions() -> Result<Vec<LogEntry>> => wallet.credentials().transactions();
+    /// The number of presentations that any device has deleted from the log. Show it after the loss of a device.
+    pub fn deleted_transactions() -> Result<usize> => wallet.count_deleted_log_entries();
     /// The Migration Object for the credentials that this device stores, and its new password.
     pub fn migration_object() -> Result<(String, Password)> => wallet.transfer().migration_object();
     /// A sentence about each credential that the Migration Object lacks, and each record that may be one.

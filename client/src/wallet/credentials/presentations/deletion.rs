@@ -38,6 +38,11 @@ impl Wallet {
         Ok(entries.map(|(key, entry)| (key.clone(), entry.clone())).collect())
     }
 
+    /// See [`crate::SharedWallet::deleted_transactions`].
+    pub(in crate::wallet) fn count_deleted_log_entries(&self) -> Result<usize> {
+        Ok(deleted(&self.log_pages()?).len())
+    }
+
     /// See [`crate::SharedWallet::delete_transactions`]. Also removes the deleted entries that have come back.
     pub(in crate::wallet) fn delete_log_entries(&mut self, ids: &[String]) -> Result<usize> {
         let (pages, chosen) = (self.log_pages()?, BTreeSet::from_iter(ids));
