@@ -17,8 +17,9 @@ use crate::context::check_owner;
 use crate::error::{Result, ServiceError};
 use crate::keys::cipher::WalletCipher;
 
-const OTHER_HISTORY: &str =
-    "the backup's head of this wallet is not in its present history; choose another backup";
+const OTHER_HISTORY: &str = "the backup has changes of this wallet that are not in its present history, as after a restore \
+     of an older backup; choose a backup from before those changes with `--backup`, or let the owner run \
+     `holdfast wallet heal` on a device that has them";
 const DOES_NOT_OPEN: &str = "the records open neither with the wallet's present data key nor with that of the backup, \
      whose epoch may be destroyed; choose a newer backup";
 
@@ -55,7 +56,7 @@ impl AdminService {
             return Err(Rejection::Erased.into());
         }
         if reader.head_hash(wallet, seq)?.is_none_or(|row| row.hash != head.hash()) {
-            return Err(ServiceError::malformed(OTHER_HISTORY));
+            return Err(ServiceError::Refused(OTHER_HISTORY.into()));
         }
         // A rotation only wraps the data key again. A wallet that a device has healed from nothing has a new one.
         let mut ciphers = vec![self.keys.cipher_of(&reader, wallet).await?];
@@ -83,7 +84,7 @@ fn open_page(ciphers: &[WalletCipher], page: &[u8]) -> Result<Vec<Vec<u8>>> {
         let id = RecordId::from_bytes(page.fixed("record id")?);
         let body = Ciphertext::from(page.sized("body")?.to_vec());
         let opened = ciphers.iter().find_map(|cipher| cipher.open_backed_up_record(&id, &body));
-        envelopes.push(opened.ok_or_else(|| ServiceError::malformed(DOES_NOT_OPEN))?);
+        envelopes.push(opened.ok_or_else(|| ServiceError::Refused(DOES_NOT_OPEN.into()))?);
     }
     Ok(envelopes)
 }

@@ -1,6 +1,7 @@
 //! Two operators get one wallet out of a backup, and only its present members can read it.
 
 use crate::backups::{admin, bodies, create_large_wallet, rotate, text, two_operators};
+use crate::custody::retention::{await_expiry, overwrite, set_retention};
 use client::{Keep, SharedWallet, Storage, Wallet};
 use crypto::extract::Part;
 use std::fs;
@@ -37,6 +38,12 @@ async fn one_wallet_returns_on_a_new_phone_after_a_rotation_and_the_others_stay_
     let mut expected = bodies(&stolen);
     stolen.delete("photo 1").unwrap();
     push_record(&mut stolen, "card", "newer").await;
+    // The expiry packs the backup's head.
+    let last = overwrite(&mut stolen, 40).await;
+    expected.insert("count".into(), b"last".into());
+    set_retention(&cluster, "1s").await;
+    await_expiry(&mut stolen, last - 1).await;
+    set_retention(&cluster, "forever").await;
     push_record(&mut other, "card", "after the backup").await;
     let before = (other.summary().unwrap(), other.audit().history().await.unwrap().len());
     let options = recover_options("new phone", Keep::None);
@@ -152,4 +159,25 @@ async fn a_healed_wallet_with_a_new_data_key_reads_a_backup_of_the_lost_cluster(
     let file = cluster.extract(&lost, phone.id()).await;
 
     assert_eq!(restore_all(&phone, &file).await, ["card (restored)"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_outside_the_present_history_is_refused_until_the_wallet_is_healed() {
+    let lost = TestCluster::start(1).await;
+    lost.await_newest_level().await;
+    let (mut phone, _) = lost.create_wallet("phone").await;
+    lost.back_up().await;
+    let cluster = TestCluster::start_for_restore(&lost, 0).await;
+    cluster.restore(&lost, "--without-journal").await.succeeded();
+    push_record(&mut phone, "card", "only in the lost cluster").await;
+    lost.back_up().await;
+
+    let refused = two_operators(&cluster, &lost.extract_arguments(phone.id())).await;
+
+    assert!(!format!("{refused:?}").contains("malformed"), "{refused:?}");
+    refused.failed(1, "holdfast wallet heal");
+    phone.reconnect(cluster.settings()).unwrap();
+    let phone = phone.into_shared();
+    phone.heal("", false).await.unwrap();
+    cluster.extract(&lost, phone.id()).await;
 }
