@@ -119,6 +119,8 @@ pub struct TestCluster {
     pub wallet_groups: u32,
     /// Tables that their nodes must find and replace.
     pub(crate) damaged_tables: Vec<DamagedTable>,
+    /// Nodes with a damaged blob file, each with the number of scrubs that it had finished before.
+    pub(crate) damaged_blobs: Vec<(usize, usize)>,
     /// Exits that no fault explains.
     pub unexpected_exits: Vec<String>,
 }
@@ -151,6 +153,7 @@ impl TestCluster {
             program,
             wallet_groups: options.wallet_groups,
             damaged_tables: Vec::new(),
+            damaged_blobs: Vec::new(),
             unexpected_exits: Vec::new(),
             states: Vec::new(),
         };

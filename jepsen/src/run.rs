@@ -277,7 +277,7 @@ async fn heal(
     running: &mut Running,
 ) -> Result<(), String> {
     if let Some(cluster) = cluster {
-        let complete = cluster.wait_complete(HEALS_WITHIN).await.map_err(|it| it.to_string())?;
+        let complete = cluster.wait_healed(HEALS_WITHIN).await.map_err(|it| it.to_string())?;
         complete.map_err(|missing| format!("the cluster did not heal: {missing}"))?;
     }
     // Let clients end their pending operations.

@@ -27,6 +27,29 @@ impl TestCluster {
         }
     }
 
+    /// As [`TestCluster::wait_complete`], after each node has also read its damaged blob files. Such a file may stay, so
+    /// only a whole scrub shows that. The first one to finish may have begun before the damage.
+    pub(crate) async fn wait_healed(
+        &mut self,
+        within: Duration,
+    ) -> Result<Result<(), String>, HarnessError> {
+        let since = Instant::now();
+        for (node, before) in self.damaged_blobs.clone() {
+            while self.finished_scrubs(node) < before + 2 {
+                if since.elapsed() > within {
+                    return Ok(Err(format!("{} has not scrubbed its blob files", self.name(node))));
+                }
+                self.supervise()?;
+                tokio::time::sleep(Duration::from_millis(100)).await;
+            }
+        }
+        self.wait_complete(within.saturating_sub(since.elapsed())).await
+    }
+
+    pub(crate) fn finished_scrubs(&self, node: usize) -> usize {
+        self.log_after(node, 0).matches("scrub finished").count()
+    }
+
     async fn missing(&self) -> Option<String> {
         if let Some(table) = self.damaged_tables.iter().find(|table| table.is_in_place()) {
             return Some(format!("the damaged table {} is not replaced", table.file.display()));

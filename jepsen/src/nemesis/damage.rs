@@ -136,6 +136,8 @@ fn damage_any(
     let harmed = bytes::damage(file, damage, random).map_err(HarnessError::file(file))?;
     if bytes::is_table(file) {
         note_table(cluster, file)?;
+    } else if ending == ".blob" {
+        cluster.damaged_blobs.push((node, cluster.finished_scrubs(node)));
     }
     Ok(harmed)
 }
