@@ -134,7 +134,7 @@ impl Service {
             // A task of its own: the others read the disk, and may hang with it.
             let mut health = JoinSet::new();
             health.spawn(this.clone().report_health());
-            until.run_until_cancelled(this.handlers.admin.run_background()).await;
+            until.run_until_cancelled(this.handlers.run_background()).await;
             health.shutdown().await;
         }
         .boxed()
@@ -166,6 +166,11 @@ impl Service {
     /// Gets a notification when a caller waits for the scheduled journal.
     pub fn journal_wake(&self) -> JournalWake {
         self.handlers.journal_wake()
+    }
+
+    /// The places of the audit leaves that have expired.
+    pub fn audit_exports(&self) -> &services::Exports {
+        &self.handlers.log.exports
     }
 
     /// Marks the node as not ready, because it is about to leave. It still serves requests.

@@ -152,11 +152,11 @@ groups:
           summary: "{{ $labels.instance }} cannot renew the token of its seal {{ $labels.seal }}."
           runbook: docs/runbooks.md#holdfastsealtokenexpiring
       - alert: HoldfastAuditExportFailing
-        expr: max by (job) (holdfast_audit_export_failing) == 1
+        expr: max by (job) (holdfast_audit_export_failing) == 1 or max by (job) (holdfast_audit_export_unverified) == 1
         for: 15m
         labels: {service: holdfast, priority: P2}
         annotations:
-          summary: "The audit log is not exported."
+          summary: "The audit log is not exported, or its export is incomplete."
           runbook: docs/runbooks.md#holdfastauditexportfailing
       - alert: HoldfastEpochOld
         expr: time() - max by (job) (holdfast_oldest_epoch_timestamp_seconds > 0) > 29 * 86400

@@ -13,6 +13,7 @@ use hyper_util::{
 };
 use net::{ConnectionIdentity, IdentityKind};
 use raft::Node;
+pub use services::ReadExport;
 use services::error::ServiceError;
 use std::{io, sync::Arc, time::Duration};
 use store::Reader;
@@ -81,6 +82,16 @@ impl Local {
         self.tasks.spawn_blocking(move || {
             Handle::current().block_on(draining.run_until_cancelled(task(local)))
         });
+    }
+
+    /// Lets the node read expired audit leaves from the exports in its settings.
+    pub fn read_audit_exports(&self, open: impl Fn(&str) -> ReadExport) {
+        let (settings, exports) = (&self.config.settings.audit, self.service.audit_exports());
+        if !settings.export_to.is_empty() {
+            exports.current.get_or_init(|| open(&settings.export_to));
+        }
+        let earlier = settings.earlier_exports.iter().map(|place| open(place));
+        exports.earlier.get_or_init(|| earlier.collect());
     }
 
     /// Shows in the metrics whether the last export of the audit log has failed.

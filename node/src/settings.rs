@@ -242,6 +242,7 @@ settings! {
         #[serde(alias = "witnesses")]
         cosigners: Vec<String> = Vec::new();
         export_to: String = String::new();
+        earlier_exports: Vec<String> = Vec::new();
         export_s: u64 = 300, 1..=DAY_S;
         retain_days: u64 = 3_653, 1..=36_500;
     }

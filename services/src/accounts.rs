@@ -4,8 +4,7 @@
 //! decrypts nothing and adds no device. Its code never leaves the cluster, so the provider gets no key. The binding
 //! holds while the revoker is an active member, which every device can see.
 //!
-//! The wallets of an account are an encrypted register, found by the blinded subject:
-//! `wallet 32 ‖ length u8 ‖ code` each.
+//! The wallets of an account are an encrypted register, found by the blinded subject.
 
 use std::sync::Arc;
 
@@ -16,17 +15,16 @@ use proto::v1::{BindRequest, BoundWallet, BoundWallets, Invitation, RevokeDevice
 use rand::RngExt;
 use store::formats::AUDIT_LEVEL;
 use store::rows::Retention;
-use types::layout::{Reader, Writer};
 use types::{
-    Commit, CommitRefused, Entries, FormatError, Frontier, Head, HeadHash, Link, LinkPayload,
-    MemberKind, MemberState, Membership, Rejection, Revoke, Secret, WalletId,
+    Commit, CommitRefused, Entries, Frontier, Head, HeadHash, Link, LinkPayload, MemberKind,
+    MemberState, Membership, Rejection, Revoke, WalletId,
 };
 
 use crate::auth::Account;
 use crate::context::{Context, check_owner};
 use crate::error::{Code, Result, ServiceError};
 use crate::invitations::Invitations;
-use crate::keys::Keys;
+use crate::keys::{Keys, bindings};
 use crate::registers::{Loaded, Registers, register_id};
 use crate::wallets::Wallets;
 use crate::wallets::history::History;
@@ -98,8 +96,7 @@ impl Accounts {
     }
 
     /// The binding, if its revoker is active. A revoker code on paper is from the genesis, and must not allow erasure.
-    async fn binding(&self, wallet: WalletId, code: &str) -> Result<Option<Binding>> {
-        let Ok(code) = RevokerCode::parse(code) else { return Ok(None) };
+    async fn binding(&self, wallet: WalletId, code: RevokerCode) -> Result<Option<Binding>> {
         let id = code.member_keys().id();
         let members = self.cx.members_of(wallet).await?;
         Ok(members
@@ -110,13 +107,9 @@ impl Accounts {
     async fn bindings(&self, account: &Account) -> Result<(Loaded, Vec<Binding>)> {
         let stored =
             self.registers.load(register_id("account", &self.blind(account).await?)).await?;
-        let mut reader = Reader::new("account", stored.value.expose());
         let mut bindings = Vec::new();
-        while reader.remaining() > 0 {
-            let broken = |error: FormatError| ServiceError::broken("read an account", &error);
-            let wallet = WalletId::from_bytes(reader.fixed("wallet").map_err(broken)?);
-            let code = reader.text("code").map_err(broken)?;
-            bindings.extend(self.binding(wallet, &code).await?);
+        for (wallet, code) in bindings::parse(&stored.value).ok_or(ServiceError::Broken)? {
+            bindings.extend(self.binding(wallet, code).await?);
         }
         Ok((stored, bindings))
     }
@@ -133,7 +126,9 @@ impl Accounts {
     /// Binds a wallet to an account.
     pub async fn bind(&self, account: &Account, request: &BindRequest) -> Result<BoundWallet> {
         let wallet = WalletId::parse(&request.wallet)?;
-        let new = self.binding(wallet, &request.revoker_code).await?.ok_or(ServiceError::Denied)?;
+        let code = RevokerCode::parse(&request.revoker_code).map_err(|_| ServiceError::Denied)?;
+        let new = self.binding(wallet, code).await?.ok_or(ServiceError::Denied)?;
+        self.history.admit_note(wallet, ACTOR)?;
         self.history
             .note(wallet, ACTOR, kms::rng().random(), "bind the wallet to an account")
             .await?;
@@ -146,11 +141,8 @@ impl Accounts {
                     "an account has at most {WALLETS_MAX} wallets; unbind or erase one"
                 )));
             }
-            let write = |writer: Writer, binding: &Binding| {
-                writer.bytes(binding.members.wallet()).text(binding.code.reveal().as_str())
-            };
-            let value =
-                Secret::new(bindings.iter().chain([&new]).fold(Writer::default(), write).finish());
+            let all = bindings.iter().chain([&new]);
+            let value = bindings::encode(all.map(|of| (of.members.wallet(), &of.code)));
             if self.registers.swap(&old, value.expose(), Retention::Journaled).await? {
                 return Ok(new.to_message());
             }

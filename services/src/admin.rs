@@ -42,6 +42,7 @@ mod readiness;
 pub(crate) mod record;
 mod recoverable;
 pub(crate) mod report;
+mod retention;
 mod row_order;
 mod schedule;
 mod slots;

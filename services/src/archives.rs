@@ -138,6 +138,7 @@ impl Archives {
         let restore = reader.restore()?;
         Ok(GroupPosition {
             journal_end,
+            leaves: reader.audit_size()?,
             // The first links of every wallet are an entry.
             in_use: group.holds_wallets() && (journal_end > 0 || reader.counters()?.wallets > 0),
             restored_from: restore

@@ -21,6 +21,7 @@ use crate::context::Context;
 use crate::context::members::check_access;
 use crate::error::{Result, ServiceError};
 
+pub(crate) mod bindings;
 pub(crate) mod cipher;
 mod commitment;
 mod erasure;

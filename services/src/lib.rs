@@ -8,7 +8,7 @@
 //!
 //! ```text
 //! Accounts   AdminService
-//! Wallets    Sessions      Passphrases
+//! Wallets    Sessions      Passphrases   Expiry
 //! History    Invitations   Mailboxes     Authenticator
 //! AuditLog   Registers
 //! Keys       Archives      StatusCache
@@ -28,6 +28,7 @@ mod clock;
 mod context;
 pub mod error;
 mod event;
+mod expiry;
 mod invitations;
 mod keys;
 mod logs;
@@ -55,7 +56,7 @@ pub use clock::{Clock, ticks};
 pub use context::peers::{Connection, PeerError};
 pub use invitations::Registration;
 pub use keys::Rotation;
-pub use logs::{Cosigner, LogPolicy};
+pub use logs::{Cosigner, Exports, LogPolicy, ReadExport};
 pub use metrics::{Metrics, StreamCount};
 pub use roles::{Audit, Permission, Role, Rule, SecondPerson};
 pub use services::{Parts, Policy, Services};

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use audit::checkpoint::{Checkpoint, Index};
 use audit::proof::Proof;
-use audit::tile::{self, HEIGHT, Tile};
+use audit::tile::{HEIGHT, Tile};
 use audit::{AuditRecord, NoteSigner, activity};
 use bytes::Bytes;
 use futures::future::join_all;
@@ -17,15 +17,19 @@ use parking_lot::Mutex;
 use proto::peer::task_request::Task;
 use proto::peer::{File, LeafPlace};
 use store::Reader;
-use types::GroupId;
+use types::tree::inclusion_proof;
+use types::{GroupId, TreeHash};
 
 use crate::context::Context;
 use crate::error::{Code, Result, ServiceError};
 use crate::keys::Keys;
 
 mod cosigner;
+mod expiry;
+mod exports;
 
 pub use cosigner::Cosigner;
+pub use exports::{Exports, ReadExport};
 
 /// Time for which a cosigned checkpoint is served, so that readers cannot flood the cosigners.
 const COSIGNED_FRESH: Duration = Duration::from_secs(1);
@@ -60,12 +64,14 @@ pub struct AuditLog {
     cx: Arc<Context>,
     keys: Arc<Keys>,
     policy: LogPolicy,
+    /// The places of the leaves that have expired.
+    pub exports: Exports,
     cosigned: Mutex<BTreeMap<GroupId, LastCosigned>>,
 }
 
 impl AuditLog {
     pub(crate) fn new(cx: Arc<Context>, keys: Arc<Keys>, policy: LogPolicy) -> Self {
-        Self { cx, keys, policy, cosigned: Mutex::default() }
+        Self { cx, keys, policy, exports: Exports::default(), cosigned: Mutex::default() }
     }
 
     /// Whether the log is served without credentials.
@@ -115,15 +121,14 @@ impl AuditLog {
         {
             return Err(not_found("tile yet"));
         }
-        let content = self.cx.run_blocking(move || match tile.level {
-            None => Ok(tile::bundle(&reader.audit_leaves(tile.range())?)),
-            Some(level) => Ok(reader
-                .audit_hashes(level * HEIGHT as u8, tile.range())?
-                .iter()
-                .flat_map(|hash| *hash.as_bytes())
-                .collect()),
-        });
-        Ok(File { content: content.await?.into() })
+        let content = match tile.level {
+            None | Some(0) => self.exports.bundle(&reader, tile.range().start).await?.file(tile),
+            Some(level) => {
+                let hashes = reader.audit_hashes(level * HEIGHT as u8, tile.range())?;
+                hashes.iter().flat_map(|hash| *hash.as_bytes()).collect()
+            }
+        };
+        Ok(File { content: content.into() })
     }
 
     /// A checkpoint of at least `size_min` leaves, with the signatures of the cosigners that answer. Returns the
@@ -139,6 +144,7 @@ impl AuditLog {
         let cosigners = &self.policy.cosigners;
         let reader = self.cx.read(group).await?;
         let checkpoint = checkpoint_of(&reader)?;
+        let size_min = size_min.max(reader.audit_start()?);
         let is_usable = |known: &&Cosigned| {
             known.has_all_cosigners && known.checkpoint == checkpoint
                 || !cosigners.is_empty()
@@ -151,11 +157,9 @@ impl AuditLog {
         let note = checkpoint.sign(&signer);
         let old = last.as_ref().map_or(0, |last| last.checkpoint.size);
         let text = checkpoint.text(signer.verifier());
-        let lines = join_all(
-            cosigners
-                .iter()
-                .map(|cosigner| cosigner.cosign(&reader, old, &checkpoint, &text, &note)),
-        )
+        let lines = join_all(cosigners.iter().map(|cosigner| {
+            cosigner.cosign(&reader, &self.exports, old, &checkpoint, &text, &note)
+        }))
         .await;
         let mut cosigned =
             Cosigned { checkpoint, note, time: Instant::now(), has_all_cosigners: true };
@@ -182,29 +186,52 @@ impl AuditLog {
     pub(crate) async fn prove_here(&self, place: LeafPlace) -> Result<File> {
         let group = GroupId(place.group);
         let reader = self.cx.read(group).await?;
-        let searched = place.clone();
-        let index = self.cx.run_blocking(move || find_leaf(&reader, &searched)).await?;
+        let (index, leaf) = self.find_leaf(&reader, &place).await?;
         let (reader, size, checkpoint) =
             self.cosigned_checkpoint(group, index.saturating_add(1)).await?;
-        let proof = proof_in(&reader, index, size, checkpoint, place.opening)?;
+        let path = self.path_of(&reader, index, size).await?;
+        let proof = Proof { leaf, opening: place.opening, index, path, checkpoint };
         Ok(File { content: proof.to_string().into() })
     }
 
     /// The proof of a recent leaf in this state, without waiting for cosigners.
-    pub(crate) fn prove_at_once(
+    pub(crate) async fn prove_at_once(
         &self,
         reader: &Reader,
         signer: &NoteSigner,
         place: LeafPlace,
     ) -> Result<Proof> {
         let checkpoint = checkpoint_of(reader)?;
-        proof_in(
-            reader,
-            find_leaf(reader, &place)?,
-            checkpoint.size,
-            checkpoint.sign(signer),
-            place.opening,
-        )
+        let (index, leaf) = self.find_leaf(reader, &place).await?;
+        let path = self.path_of(reader, index, checkpoint.size).await?;
+        Ok(Proof { leaf, opening: place.opening, index, path, checkpoint: checkpoint.sign(signer) })
+    }
+
+    /// Returns the number of a leaf, and its bytes.
+    async fn find_leaf(&self, reader: &Reader, place: &LeafPlace) -> Result<(u64, Vec<u8>)> {
+        let token = activity::token(&place.opening);
+        let mut number = place.from;
+        while number - place.from < SEARCH_MAX {
+            let leaves = self.exports.leaves_from(reader, number).await?;
+            if leaves.is_empty() {
+                break;
+            }
+            for leaf in leaves {
+                if place.opening.is_empty()
+                    || AuditRecord::parse(&leaf).is_ok_and(|leaf| leaf.token == token)
+                {
+                    return Ok((number, leaf));
+                }
+                number += 1;
+            }
+            tokio::task::yield_now().await;
+        }
+        Err(not_found("action"))
+    }
+
+    async fn path_of(&self, reader: &Reader, index: u64, size: u64) -> Result<Vec<TreeHash>> {
+        let subtrees = self.exports.subtrees_around(reader, index).await?;
+        inclusion_proof(subtrees, index, size)?.ok_or_else(|| not_found("leaf"))
     }
 }
 
@@ -215,37 +242,4 @@ fn checkpoint_of(reader: &Reader) -> Result<Checkpoint> {
         size,
         root: reader.audit_root(size)?.ok_or(ServiceError::Broken)?,
     })
-}
-
-fn find_leaf(reader: &Reader, place: &LeafPlace) -> Result<u64> {
-    if place.opening.is_empty() {
-        return Ok(place.from);
-    }
-    let token = activity::token(&place.opening);
-    let end = reader.audit_size()?.min(place.from.saturating_add(SEARCH_MAX));
-    for first in (place.from..end).step_by(64) {
-        let leaves = reader.audit_leaves(first..first + 64)?;
-        if let Some(found) = leaves
-            .iter()
-            .filter_map(|leaf| AuditRecord::parse(leaf).ok())
-            .find(|leaf| leaf.token == token)
-        {
-            return Ok(found.number);
-        }
-    }
-    Err(not_found("action"))
-}
-
-fn proof_in(
-    reader: &Reader,
-    index: u64,
-    size: u64,
-    checkpoint: String,
-    opening: String,
-) -> Result<Proof> {
-    let (leaf, path) = reader
-        .audit_leaf(index)?
-        .zip(reader.audit_inclusion(index, size)?)
-        .ok_or_else(|| not_found("leaf"))?;
-    Ok(Proof { leaf, opening, index, path, checkpoint })
 }

@@ -1,5 +1,6 @@
 //! Metrics of requests and services. No label names a wallet or a caller.
 
+use std::ops::Range;
 use std::sync::atomic::{AtomicI64, AtomicU64};
 use std::time::Duration;
 
@@ -41,11 +42,13 @@ pub struct Metrics {
     pub(crate) ready: IntGauge,
     pub(crate) voting: IntGauge,
     pub(crate) paused: IntGauge,
+    pub(crate) export_unverified: IntGauge,
     pub(crate) level_held: IntGauge,
     pub(crate) self_healing: IntGauge,
     pub(crate) recoverable: IntGauge,
     pub(crate) journal_reach: FloatGauge,
     leaves: Family<[Label<u32>; 1], IntGauge>,
+    expired_leaves: Family<[Label<u32>; 1], IntGauge>,
     wallets: Family<[Label<u32>; 1], IntGauge>,
     backup_taken: FloatGauge,
     backup_verified: FloatGauge,
@@ -124,6 +127,9 @@ impl Metrics {
             paused: MetricInfo::new("background_paused", "1 while an operator has paused the background work")
                 .alert("1 for a day: the cluster does not grow, rewrap, drill or scrub")
                 .register(registry),
+            export_unverified: MetricInfo::new("audit_export_unverified", "1 while old leaves of a group that this node leads cannot be read back from the export")
+                .alert("1 for 15 minutes: the export is incomplete, and leaves do not expire")
+                .register(registry),
             level_held: MetricInfo::new("format_level_held", "1 while an operator holds the format level")
                 .alert("1 for a week: finish the upgrade, or go back")
                 .register(registry),
@@ -147,6 +153,12 @@ impl Metrics {
                 .shows(&[Audited])
                 .alert("it decreases, or differs between idle nodes")
                 .register(registry),
+            expired_leaves: MetricInfo::new(
+                "audit_expired_leaves",
+                "Leaves of the group's audit log that only its export has",
+            )
+            .by(&["group"])
+            .register(registry),
             wallets: MetricInfo::new("wallets", "Wallets of the group")
                 .by(&["group"])
                 .register(registry),
@@ -261,16 +273,20 @@ impl Metrics {
         self.pending_keys.set(pending.try_into().unwrap_or(i64::MAX));
     }
 
-    /// Sets the number of audit leaves and wallets of a group on this node.
-    pub(crate) fn group_size(&self, group: GroupId, leaves: u64, wallets: u64) {
-        for (gauge, count) in [(&self.leaves, leaves), (&self.wallets, wallets)] {
+    /// Sets the stored audit leaves and the number of wallets of a group on this node.
+    pub(crate) fn group_size(&self, group: GroupId, leaves: Range<u64>, wallets: u64) {
+        for (gauge, count) in [
+            (&self.expired_leaves, leaves.start),
+            (&self.leaves, leaves.end),
+            (&self.wallets, wallets),
+        ] {
             gauge.get_or_create(&[("group", group.0)]).set(count.try_into().unwrap_or(i64::MAX));
         }
     }
 
     /// Removes the sizes of a group that this node does not hold.
     pub(crate) fn remove_group(&self, group: GroupId) {
-        for gauge in [&self.leaves, &self.wallets] {
+        for gauge in [&self.expired_leaves, &self.leaves, &self.wallets] {
             gauge.remove(&[("group", group.0)]);
         }
     }

@@ -22,6 +22,7 @@ use crate::auth::oidc::OidcPolicy;
 use crate::clock::Clock;
 use crate::context::Context;
 use crate::error::{Result, ServiceError};
+use crate::expiry::Expiry;
 use crate::invitations::{Invitations, Registration};
 use crate::keys::{Keys, Rotation};
 use crate::logs::{AuditLog, LogPolicy};
@@ -104,6 +105,7 @@ pub struct Services {
     pub invitations: Arc<Invitations>,
     pub history: Arc<History>,
     pub wallets: Arc<Wallets>,
+    expiry: Expiry,
     pub sessions: Sessions,
     pub mailboxes: Mailboxes,
     pub passphrases: Passphrases,
@@ -116,7 +118,7 @@ pub struct Services {
 }
 
 impl Services {
-    /// Builds the services. The caller runs [`AdminService::run_background`] beside them.
+    /// Builds the services. The caller runs [`Services::run_background`] beside them.
     pub fn new(parts: Parts) -> Self {
         let Parts { node, keyring, trust_domain, policy, clock, mut registry } = parts;
         let Policy { registration, limits, status, staff, owners, rotation, log, shared, .. } =
@@ -149,6 +151,7 @@ impl Services {
             Wallets::new(cx.clone(), keys.clone(), invitations.clone(), history.clone(), &limits);
         let wallets = Arc::new(wallets);
         Self {
+            expiry: Expiry::new(cx.clone(), keys.clone(), archives.clone(), log.clone()),
             sessions: Sessions::new(cx.clone(), keys.clone(), history.clone(), &limits),
             mailboxes: Mailboxes::new(cx.clone(), registers.clone()),
             passphrases: Passphrases::new(cx.clone(), registers.clone(), history.clone(), &limits),
@@ -184,6 +187,11 @@ impl Services {
         }
     }
 
+    /// Runs the background tasks of all services. Never returns.
+    pub async fn run_background(&self) {
+        tokio::join!(self.admin.run_background(), self.expiry.run());
+    }
+
     /// Gets a notification when a caller waits for the scheduled journal.
     pub fn journal_wake(&self) -> JournalWake {
         Arc::clone(&self.archives.journal_wake)
@@ -212,6 +220,7 @@ impl Services {
             }
             Task::Prove(place) => log.prove_here(place).await?.encode_to_vec(),
             Task::LogFile(path) => log.log_file_here(group, &path).await?.encode_to_vec(),
+            Task::ExportedLeaves(of) => log.exported_leaves(GroupId(of)).await?.encode_to_vec(),
             Task::Survey(count) => keys.survey_here(group, count).await?.encode_to_vec(),
             Task::Probe(epochs) => keys.probe_here(&epochs).await?.encode_to_vec(),
             Task::Destroy(_) => keys.destroy_here().await?.encode_to_vec(),

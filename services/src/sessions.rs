@@ -19,6 +19,7 @@ use crate::admission::recoveries::RecoveryRate;
 use crate::admission::reserve::Headroom;
 use crate::clock::sleep_to_multiple;
 use crate::context::Context;
+use crate::context::members::check_known;
 use crate::error::{Result, ServiceError};
 use crate::keys::Keys;
 use crate::wallets::history::History;
@@ -167,6 +168,7 @@ async fn pad_denial_latency<T>(work: impl Future<Output = Result<T>>) -> Result<
 impl SignedChallenge {
     /// The membership, if one of its active members signed.
     fn signed_by_member_of(&self, members: Option<Membership>) -> Result<Membership> {
+        check_known(members.as_ref())?;
         let found = members.as_ref().and_then(|members| members.member(&self.challenge.member));
         let Some(state) = found else {
             self.spend_verification_time();

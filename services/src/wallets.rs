@@ -14,6 +14,7 @@ use crate::invitations::Invitations;
 use crate::keys::Keys;
 
 mod contender;
+mod head_budget;
 mod head_cache;
 mod heal;
 pub(crate) mod history;
@@ -24,6 +25,7 @@ mod turns;
 mod validate;
 pub(crate) mod watch;
 
+use head_budget::HeadBudget;
 use head_cache::HeadCache;
 use history::History;
 use turns::Turns;
@@ -38,6 +40,7 @@ pub struct Wallets {
     invitations: Arc<Invitations>,
     history: Arc<History>,
     heads: HeadCache,
+    budget: HeadBudget,
     /// Pushes being replicated.
     pushes: KeyedPool<WalletId>,
     turns: Turns,
@@ -61,6 +64,7 @@ impl Wallets {
             invitations,
             history,
             heads: HeadCache::default(),
+            budget: HeadBudget::default(),
             pushes: KeyedPool::new("pushes of this wallet", limits.pushes_per_wallet),
             turns: Turns::default(),
             call_turns: turns::CallTurns::default(),

@@ -9,12 +9,14 @@ use types::Ciphertext;
 use types::ids::HeadHash;
 use types::rejection::Rejection;
 
+mod expiry;
 mod groups;
 mod push;
 mod slots;
 mod system;
 mod wallet;
 
+pub use expiry::{ExpiredHistory, ExpiryStep};
 pub use groups::{GroupStep, RestoredSlots};
 pub use push::{Base, LinkWrite, Push, RecordWrite};
 pub use slots::{Attempt, MoveStep, MovedWallet, TransferStep};

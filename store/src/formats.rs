@@ -20,6 +20,7 @@
 //! | audit leaves | [`crate::audit`] | `tests/formats/v001_audit.hex` |
 //! | chunks, manifests, journal segments | [`crate::backup`] | `tests/formats/v001_backup.hex` |
 //! | layers, lists of chunks, unfinished backups | [`crate::backup`] | `tests/formats/v011_layers.hex` |
+//! | expiry of histories, forgotten wallets | [`crate::command`], [`crate::rows`] | `tests/formats/v012_expiry.hex` |
 //!
 //! Values and commands begin with their version. A release reads every version from [`OLDEST`] to [`CURRENT`]
 //! and writes the current one. A new field needs a new version, and a new command or table a new level, each with its
@@ -28,10 +29,10 @@
 
 use types::{Envelope, WrappedKey, layout::Reader, padding::PADDED_STEP};
 
-use crate::command::{Command, SystemCommand};
+use crate::command::{Command, SystemCommand, WalletStep};
 use crate::journal::MembershipDelta;
 use crate::keys::Key;
-use crate::rows::{ArchiveNote, Register};
+use crate::rows::{ArchiveNote, Register, decode_membership};
 use crate::snapshot::format::read_rows;
 
 /// The format level of a new cluster.
@@ -59,9 +60,12 @@ pub const CONTROL_LEVEL: u8 = 9;
 pub const VOLUME_LEVEL: u8 = 10;
 /// From this level on, backups have layers. Earlier programs could not expire them. It changes no rows and no commands.
 pub const LAYER_LEVEL: u8 = 11;
+/// From this level on, histories and audit leaves expire, erased wallets lose their members, and a leaf has the time of
+/// its proposer.
+pub const EXPIRY_LEVEL: u8 = 12;
 
 /// The newest format level that this release knows. It reads and writes all formats up to this level.
-pub const LEVEL: u8 = LAYER_LEVEL;
+pub const LEVEL: u8 = EXPIRY_LEVEL;
 
 /// The format levels that a program knows. A cluster begins a level when all its nodes run programs that know
 /// it, and never goes back. Commands that need a level are not proposed before.
@@ -102,6 +106,12 @@ pub fn level_of(command: &SystemCommand) -> u8 {
         ) => AUDIT_LEVEL,
         Ok(Key::Register(Register::BARS)) => CONTROL_LEVEL,
         Ok(Key::HistoryNode(..)) => CONTROL_LEVEL,
+        Ok(Key::HeadPack(..) | Key::Expired(_) | Key::RetentionTime | Key::AuditStart) => {
+            EXPIRY_LEVEL
+        }
+        Ok(Key::Membership(_)) if decode_membership(value).is_ok_and(|row| row.is_forgotten()) => {
+            EXPIRY_LEVEL
+        }
         Ok(Key::JournalStart) => RECOVERABLE_LEVEL,
         Ok(Key::Body(..)) if is_large(value.len()) => REGISTER_LEVEL,
         Ok(Key::Register(_)) => REGISTER_LEVEL,
@@ -110,6 +120,14 @@ pub fn level_of(command: &SystemCommand) -> u8 {
     let is_new =
         |delta: &MembershipDelta| delta.is_erasure() || WrappedKey::has_parts(&delta.data_key);
     match command {
+        SetRetention(_)
+        | Expiry(_)
+        | UseProposerTime
+        | DropLocators(..)
+        | Wallet(_, WalletStep::Expire(_) | WalletStep::Forget) => EXPIRY_LEVEL,
+        RestoreDeltas { deltas, .. } if deltas.iter().any(|of| of.membership.is_forgotten()) => {
+            EXPIRY_LEVEL
+        }
         NoteArchive { note: ArchiveNote::Size { .. }, .. } => VOLUME_LEVEL,
         ChangeBars { .. } | WithdrawApprovals(_) | ApproveUntil { .. } => CONTROL_LEVEL,
         RestoreRegisters { registers, .. }

@@ -21,6 +21,7 @@ use types::ids::{
 use types::layout::{FormatError, Problem, Reader, Writer};
 use types::membership::Membership;
 use types::node::NodeInfo;
+use types::tree::Frontier;
 
 use crate::admin_request::Caller;
 use crate::codec::{self, DecodeError};
@@ -105,8 +106,12 @@ tables! {
     13 Erasure(wallet: WalletRef) = ErasureRow, "an erasure";
     14 Touched(wallet: WalletRef) = u64, "changes during a move"; // Counts those without a new head.
     15 HistoryNode(wallet: WalletRef, level: u8, index: u64) = TreeHash, "a subtree of a history"; // May be missing.
+    16 HeadPack(wallet: WalletRef, pack: u64) = HeadPackRow, "a pack of head hashes";
+    17 Expired(wallet: WalletRef) = ExpiredRow, "the expiry of a history";
 
     // Rows of the group.
+    30 RetentionTime = u64, "the retention time"; // In group 1, in seconds; 0 for ever.
+    31 AuditStart = Frontier, "the expired audit leaves"; // Sorts before the leaves, whose tree it begins.
     32 Applied = AppliedRow, "the applied position"; // Holds the digest and is not part of it.
     33 Counters = GroupCountersRow, "the group's counters";
     34 Policy = Policy, "the policy";
@@ -150,8 +155,12 @@ tables! {
     66 Groups = GroupsRow, "the changes of groups";
     // A row of group 1 that is not restored.
     67 OwnBars = Bars, "the bars from before a restore";
-    // A row of group 0.
+    // Rows of group 0.
     68 RestoreTime = RestoreTimeRow, "the time of a restore";
+    69 Age = AgeRow, "the age of the audit logs";
+    // Rows of the group that are not restored.
+    70 ExpiryPass = ExpiryPassRow, "the progress of the expiry";
+    71 UsesProposerTime = bool, "the source of audit times";
 }
 
 impl Key {
@@ -241,7 +250,7 @@ impl Prefix {
         seq: u64,
     ) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
         let starts = [Key::HeadHash(wallet, seq), Key::Activity(wallet, seq, 0)];
-        (1..Key::Applied.table()).map(move |table| {
+        (1..=Key::Expired(wallet).table()).map(move |table| {
             let from = self.start().u16(wallet.slot.get()).u8(table).bytes(wallet.id).finish();
             let to = [&from[..], &[0xff; KEY_MAX]].concat();
             let start = starts.iter().find(|start| start.table() == table);

@@ -35,6 +35,7 @@ mod bookkeeping;
 mod bootstrap;
 mod epochs;
 mod error;
+mod expiry;
 mod groups;
 mod guards;
 mod min_membership;

@@ -22,6 +22,7 @@ use crate::incarnation;
 use crate::keys::{Key, Prefix, bare};
 use crate::rows::{AppliedRow, WalletRow};
 
+mod expiry;
 mod group;
 mod keys;
 mod sizes;

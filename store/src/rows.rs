@@ -12,6 +12,7 @@ use crate::codec::{self, DecodeError, count};
 mod access;
 mod archives;
 mod bars;
+mod expiry;
 mod group;
 mod register;
 mod restore_time;
@@ -29,6 +30,7 @@ pub use archives::{
     ArchiveFacts, ArchiveNote, ArchivesRow, BackupFacts, EpochRange, JournalFacts, JournalOffsets,
 };
 pub use bars::{Bar, Bars, StaffId, StaffKind};
+pub use expiry::{AgeMark, AgeRow, ExpiredRow, ExpiryPassRow, HeadPackRow};
 pub use group::{
     AppliedRow, AuditLeafRow, GroupCountersRow, JournalRow, LocatorRow, MembershipAt, ReceiptRow,
     RestoreRow, RowSequence,

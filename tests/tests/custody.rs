@@ -9,6 +9,7 @@ mod export;
 mod hsm;
 mod log;
 mod provider;
+pub(crate) mod retention;
 mod roles;
 mod rotation;
 mod schedule;

@@ -176,7 +176,7 @@ async fn only_challenges_are_answered_without_credentials() {
             count += 1;
         }
     }
-    assert_eq!(count, 69);
+    assert_eq!(count, 70);
 }
 
 #[tokio::test(flavor = "multi_thread")]

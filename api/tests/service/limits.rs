@@ -290,6 +290,21 @@ async fn requests_that_are_too_large_are_rejected_before_replication() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_wallet_without_a_budget_for_heads_can_still_revoke() {
+    let (cluster, mut owner, _) = Cluster::with_wallet().await;
+    cluster.limit(&owner.wallet(), Policy { wallet_bytes: 1 << 20, ..Policy::default() }).await;
+    let stolen = cluster.add_device(&mut owner).await;
+    for lost in [65_536, 32_766] {
+        cluster.push(&owner.heal(lost)).await.unwrap();
+    }
+
+    cluster.push(&owner.change(Change::revoke(&stolen))).await.unwrap();
+
+    let error = detail(&cluster.push(&owner.heal(1_000)).await.unwrap_err());
+    assert!(error.code == "busy" && error.retry_after_ms > 1_000_000, "{error:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_wallet_cannot_exceed_its_quota_but_always_shrink() {
     let (cluster, mut owner, _) = Cluster::with_wallet().await;
     let policy = Policy { wallet_records: 16, wallet_bytes: 1 << 20, ..Policy::default() };

@@ -64,8 +64,8 @@ enum WalletCommand {
         #[command(flatten)]
         holder: renew::HolderArgs,
     },
-    /// Show the log of presentations: when, to whom, and which claims.
-    Transactions,
+    /// Show the log of presentations: when, to whom, and which claims. Or delete entries.
+    Transactions(transactions::TransactionsArgs),
     /// Store an opaque file under a name. `push` sends it.
     Put(records::PutArgs),
     /// Write a stored file to standard output.
@@ -167,7 +167,7 @@ async fn run_command(
         WalletCommand::Renew { name, holder } => {
             renew::run(profile, name.as_deref(), &holder, output).await
         }
-        WalletCommand::Transactions => transactions::run(&profile.open_to_read()?, output),
+        WalletCommand::Transactions(args) => transactions::run(profile, &args, output).await,
         WalletCommand::Put(args) => profile.change(records::put, &args, output).await,
         WalletCommand::Get(args) => records::get(profile, &args, output),
         WalletCommand::List => list::run(&profile.open_to_read()?, output),

@@ -149,6 +149,26 @@ impl Membership {
         self.erased = true;
     }
 
+    /// The rest that servers keep of an erased wallet: its id, and the number of links, which orders the journal.
+    #[must_use]
+    pub const fn forgotten(&self) -> Self {
+        Self {
+            wallet: self.wallet,
+            links: self.links,
+            last_link: LinkHash::ZERO,
+            generation: 0,
+            rotation_due: false,
+            erased: true,
+            min_suite: Suite::P256,
+            members: Vec::new(),
+        }
+    }
+
+    /// Whether this is the result of [`Membership::forgotten`].
+    pub const fn is_forgotten(&self) -> bool {
+        self.members.is_empty()
+    }
+
     /// Checks the rules for every link: its place in the chain, its wallet, its suite, and whether its kind
     /// may stand here.
     fn check_position(&self, link: &Link) -> Result<(), LinkRefused> {

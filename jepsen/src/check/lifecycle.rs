@@ -16,10 +16,12 @@ use crate::{
 use serde::Deserialize;
 use std::collections::BTreeSet;
 
-/// The steps that must succeed at the first attempt.
-const STEPS: [&str; 10] = [
+/// The steps that must succeed once, and never fail.
+const STEPS: [&str; 12] = [
     "schedule",
     "foreign-key",
+    "retention",
+    "wake",
     "replace",
     "clock-ahead",
     "last-backup",
@@ -40,6 +42,12 @@ struct ForeignKey {
 #[derive(Deserialize)]
 struct RestoreStep {
     accepted: bool,
+}
+
+#[derive(Deserialize)]
+struct Expiry {
+    early: usize,
+    lost: usize,
 }
 
 #[derive(Deserialize)]
@@ -122,6 +130,10 @@ fn accidents(cluster: &[Operation<'_>], findings: &mut Findings) {
                 .value::<ForeignKey>(line, answer)
                 .filter(|node| !node.locked || node.serves || !node.leads.is_empty())
                 .map(|_| "foreign: a node with another key is unlocked, serves or leads"),
+            "expire" => findings
+                .value::<Expiry>(line, answer)
+                .filter(|missing| missing.early + missing.lost > 0)
+                .map(|_| "forgotten: a history lacks a young or permanent action"),
             "restore-step" => findings
                 .value::<RestoreStep>(line, answer)
                 .filter(|step| step.accepted)

@@ -6,6 +6,7 @@
 //! | owners push, add and lose devices, set passphrases and erase | under the faults | [`owner`] |
 //! | operators rotate, destroy, back up, move slots, and send a restore step | under the faults | [`staff`] |
 //! | operators are barred, and try every node | under the faults, and around the restore | [`bars`] |
+//! | histories and audit leaves expire | under the faults | [`expiry`] |
 //! | further machines join and are removed | under the faults | [`machine`] |
 //! | a joined machine leads, its clock jumps, and a backup spans a rotation | after healing | [`accidents`] |
 //! | the leader is killed while it writes a layer with deleted rows | before the last backup | [`layers`] |
@@ -16,6 +17,7 @@
 mod accidents;
 mod bars;
 mod disaster;
+mod expiry;
 mod layers;
 mod machine;
 mod owner;
@@ -74,6 +76,7 @@ const OWNERS: usize = 2;
 /// The archives, in the directory of the cluster.
 const BACKUPS: &str = "archive/backups";
 const JOURNAL: &str = "archive/journal";
+const AUDIT: &str = "archive/audit";
 
 /// Result of a step, or of a part of it.
 type Outcome<T = ()> = Result<T, Box<dyn Error + Send + Sync>>;
@@ -97,8 +100,11 @@ pub(crate) struct Lifecycle {
 
 /// The settings that the nodes of a cluster in this directory need.
 pub(crate) fn settings(dir: &Path) -> Overrides {
-    let archives = [("backup.to", BACKUPS), ("backup.journal_to", JOURNAL)];
-    archives.map(|(key, path)| (key.to_owned(), dir.join(path).display().to_string().into())).into()
+    let archives =
+        [("backup.to", BACKUPS), ("backup.journal_to", JOURNAL), ("audit.export_to", AUDIT)];
+    let archives = archives.map(|(key, path)| (key, dir.join(path).display().to_string().into()));
+    let all = archives.into_iter().chain([("audit.export_s", 2.into())]);
+    all.map(|(key, value)| (key.to_owned(), value)).collect()
 }
 
 impl Lifecycle {
@@ -129,6 +135,11 @@ impl Lifecycle {
         self.step("schedule", self.begin_schedule()).await;
         self.step("foreign-key", self.start_with_foreign_key(cluster, &mut first)).await;
         lock(&self.owners).push(first);
+        let mut writer = None;
+        self.step("retention", self.begin_expiry(&mut writer)).await;
+        if let Some(writer) = writer {
+            running.spawn(expiry::run(self.clone(), writer));
+        }
         for number in 0..OWNERS {
             running.spawn(owner::run(self.clone(), number));
         }

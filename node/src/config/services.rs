@@ -108,6 +108,9 @@ impl Checker<'_> {
                 self.invalid("audit.cosigners", problem, "a list of \"URL KEY\"")
             })?;
         }
+        for place in &mut audit.earlier_exports {
+            self.archive("audit.earlier_exports", place)?;
+        }
         self.archive("audit.export_to", &mut audit.export_to)
     }
 

@@ -44,6 +44,9 @@ impl Config {
         ] {
             *archive = without_detours(archive);
         }
+        for archive in &mut settings.audit.earlier_exports {
+            *archive = without_detours(archive);
+        }
         let all = Table::try_from(&settings).unwrap_or_default();
         let is_file =
             |key: &str| FILE_SETTINGS.iter().any(|file| key.ends_with(&format!(".{file}")));

@@ -4,14 +4,15 @@
 //! checkpoint that it finds. The export reads the log like any auditor, and no push waits for it.
 
 use std::collections::BTreeMap;
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use audit::checkpoint::{Checkpoint, Index};
-use audit::tile::Tile;
+use audit::tile::{Tile, WIDTH};
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use node::error::with_causes;
-use node::local::Local;
+use node::local::{Local, ReadExport};
 use tokio::time::sleep;
 use types::GroupId;
 
@@ -27,6 +28,7 @@ const RETRY: Duration = Duration::from_secs(30);
 
 /// Exports the log whenever this node leads group 0. Returns only if no export is configured.
 pub async fn run(local: Local) {
+    local.read_audit_exports(reader_of);
     let settings = &local.config.settings.audit;
     // No certificate can have this name.
     let source = Source::Node(Nodes::local(
@@ -51,6 +53,19 @@ pub async fn run(local: Local) {
             () = local.until_leads(false) => local.note_audit_export(false),
         }
     }
+}
+
+/// Opens an export at its first use, because the leader may not have created it yet.
+fn reader_of(place: &str) -> ReadExport {
+    let (place, opened) = (place.to_owned(), OnceLock::<Archive>::new());
+    Box::new(move |file| {
+        let archive = match opened.get() {
+            Some(archive) => Ok(archive),
+            None => Archive::open(&place).map(|archive| opened.get_or_init(|| archive)),
+        };
+        let archive = archive.cloned().map_err(|error| with_causes(&error));
+        Box::pin(async move { archive?.get(&file).await.map_err(|error| with_causes(&error)) })
+    })
 }
 
 /// Exports what is new. `exported` remembers the last checkpoint of each group. One group does not stop the others.
@@ -124,8 +139,17 @@ impl Copy {
             }
             old = Some(found.size);
         }
-        let copy = async |tile| {
-            self.write_once(&log.file(tile), log.source.expect(&log.file(tile)).await?).await
+        let copy = async |tile: Tile| {
+            let file = log.file(tile);
+            match log.source.get(&file).await? {
+                Some(content) => self.write_once(&file, content).await,
+                // The loss of an earlier export must not keep new leaves out of this one.
+                None if tile.level <= Some(0) && tile.width == WIDTH => {
+                    tracing::error!(file, "the export lacks expired leaves that no export has");
+                    Ok(())
+                }
+                None => Err(BackupError::damaged(&file, "it is missing")),
+            }
         };
         stream::iter(Tile::added(old.unwrap_or(0), size))
             .map(copy)
@@ -156,7 +180,7 @@ impl Copy {
 
     fn forked(&self, file: &str) -> BackupError {
         self.archive.refused(format!(
-            "{file} contradicts this cluster's log; keep the export as evidence, and after a restore export to a new place"
+            "{file} contradicts this cluster's log; keep the export as evidence, and after a restore export to a new place, and add this one to audit.earlier_exports"
         ))
     }
 }

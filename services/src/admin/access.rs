@@ -3,6 +3,7 @@
 use proto::admin::{RoleRequest, RolesReply, SetLimitsRequest, Subject, WalletLimits};
 use store::Policy;
 use store::command::SystemCommand;
+use store::formats::EXPIRY_LEVEL;
 use store::rows::{Bars, RoleRow, StaffId, StaffKind, Switch};
 use types::GroupId;
 
@@ -87,7 +88,8 @@ impl AdminService {
     pub async fn limits(&self) -> Result<WalletLimits> {
         let Policy { wallet_bytes: bytes, wallet_records: records, wallet_links: links, .. } =
             self.policy().await?;
-        Ok(WalletLimits { bytes, records, links })
+        let history_s = self.cx.node.replica(GroupId::PUBLIC)?.retention_s()?;
+        Ok(WalletLimits { bytes, records, links, history_s })
     }
 
     /// Changes the limits group by group, and last in the one that shows them.
@@ -96,7 +98,10 @@ impl AdminService {
         operator: &Operator,
         request: SetLimitsRequest,
     ) -> Result<WalletLimits> {
-        let WalletLimits { bytes, records, links } = request.limits.unwrap_or_default();
+        let WalletLimits { bytes, records, links, history_s } = request.limits.unwrap_or_default();
+        if history_s.is_some() {
+            self.cx.node.require_level(EXPIRY_LEVEL).await?;
+        }
         let old = self.policy().await?;
         let most = Policy::default();
         if bytes > most.wallet_bytes || records > most.wallet_records || links > most.wallet_links {
@@ -115,6 +120,9 @@ impl AdminService {
         let groups = self.cx.wallet_groups().await?;
         for group in groups.iter().copied().chain([GroupId::PUBLIC]) {
             self.submit(group, operation, SystemCommand::SetPolicy(policy.clone())).await?;
+        }
+        if let Some(retention) = history_s.map(SystemCommand::SetRetention) {
+            self.submit(GroupId::PUBLIC, operation.step("retention", 0), retention).await?;
         }
         if !self.cx.has_only_wallet_groups(groups.len()).await? {
             return Err(ServiceError::Unavailable("new groups may lack these limits; try again"));

@@ -21,8 +21,8 @@ const CHECKS_PER_EXPIRY: u64 = 24;
 const SLOW_METRICS: Duration = Duration::from_secs(5);
 
 impl AdminService {
-    /// Runs the background tasks of all services. Never returns.
-    pub async fn run_background(&self) {
+    /// Runs the background tasks of administration and keys. Never returns.
+    pub(crate) async fn run_background(&self) {
         tokio::join!(
             self.update_slow_metrics(),
             self.update_quick_metrics(),
@@ -33,6 +33,7 @@ impl AdminService {
             self.archives.trim_journals(),
             self.expire_invitations(),
             self.remember_bars(),
+            self.use_proposer_time(),
         );
     }
 
@@ -88,8 +89,9 @@ impl AdminService {
             for group in node.groups() {
                 if let Ok(reader) = node.replica(group)
                     && let Ok(size) = reader.counters()
+                    && let Ok(start) = reader.audit_start()
                 {
-                    metrics.group_size(group, size.leaves, size.wallets);
+                    metrics.group_size(group, start..size.leaves, size.wallets);
                 } else {
                     metrics.remove_group(group);
                 }

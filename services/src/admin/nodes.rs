@@ -30,8 +30,10 @@ impl AdminService {
             policy: store::Policy::default(),
         };
         // This node keeps the draft of the cluster on disk, which makes a retry idempotent under any request id.
-        let cluster = self.cx.node.bootstrap(self.operation(operator, &[])?, &cluster).await?;
-        self.keys.commit_key_of_new_cluster().await;
+        let (operation, is_first) = (self.operation(operator, &[])?, self.cx.own_id().is_none());
+        let cluster = self.cx.node.bootstrap(operation, &cluster).await?;
+        let retention = self.begin_retention(operation, is_first);
+        tokio::join!(self.keys.commit_key_of_new_cluster(), retention).1?;
         Ok(BootstrapReply {
             cluster: cluster.as_bytes().to_vec(),
             nodes: self.report(false).await.nodes(),

@@ -125,3 +125,12 @@ pub(crate) fn check_reader(members: Option<Membership>, member: MemberId) -> Res
         None => Err(Rejection::MemberInactive.into()),
     }
 }
+
+/// Refuses every caller of an erased wallet that no longer knows its members. Its certificate is public anyway.
+pub(crate) fn check_known(members: Option<&Membership>) -> Result<()> {
+    if members.is_some_and(Membership::is_forgotten) {
+        Err(Rejection::Erased.into())
+    } else {
+        Ok(())
+    }
+}

@@ -1,14 +1,16 @@
 //! Erases a wallet by deleting its data key, and then its rows.
 //!
 //! Backups and old files still have the key, wrapped. So the erasure is final when the epochs that wrapped it are
-//! destroyed.
+//! destroyed. The rewrap before that removes the wallet's head, members and locators, and its account's binding.
 
 use audit::activity::{Activity, token};
+use futures::future::try_join_all;
 use proto::peer::task_request::Task;
 use rand::RngExt;
 use store::AuditLeaf;
 use store::command::{SystemCommand, SystemReply, WalletStep};
-use types::{HeadHash, MemberKind, Rejection, WalletId};
+use store::formats::EXPIRY_LEVEL;
+use types::{GroupId, HeadHash, MemberKind, Membership, Rejection, WalletId};
 
 use super::Keys;
 use super::unfinished::Unfinished;
@@ -65,5 +67,27 @@ impl Keys {
             self.note_erasure(row.epoch);
         }
         Ok(erased? == SystemReply::Done)
+    }
+
+    pub(super) fn can_forget(&self) -> bool {
+        self.cx.node.level() >= EXPIRY_LEVEL
+    }
+
+    /// Deletes the locators, heads and members of erased wallets. Returns how many wallets it has worked on.
+    pub(super) async fn forget(&self, group: GroupId, erased: Vec<Membership>) -> Result<u64> {
+        if erased.is_empty() || !self.can_forget() {
+            return Ok(0);
+        }
+        // Each group in which a wallet has been keeps its locators.
+        let groups = self.cx.wallet_groups().await?;
+        for members in &erased {
+            let locators = members.members().iter().filter_map(|state| state.member.locator());
+            let drop = SystemCommand::DropLocators(members.wallet(), locators.copied().collect());
+            try_join_all(groups.iter().map(|of| self.cx.submit_repeatable(*of, drop.clone())))
+                .await?;
+            let forget = SystemCommand::Wallet(members.wallet(), WalletStep::Forget);
+            self.cx.submit_repeatable(group, forget).await?;
+        }
+        Ok(erased.len() as u64)
     }
 }

@@ -1,13 +1,14 @@
 //! Moves the registers of group 1 to the current epoch, page by page and in batches.
 
+use futures::future::try_join_all;
 use kms::{KeyError, ProviderError};
 use store::command::SystemCommand;
 use store::formats::RECOVERABLE_LEVEL;
 use store::rows::{Register, Retention};
-use types::GroupId;
+use types::{GroupId, Secret};
 
-use super::Keys;
 use super::rewrap::BATCH;
+use super::{Keys, bindings};
 use crate::error::{Code, Result, ServiceError};
 
 impl Keys {
@@ -33,8 +34,8 @@ impl Keys {
             let behind = last.map_or(0, |id| u64::from(id.as_bytes()[0])) + 1;
             report(found * (256 - behind) / behind + page.len() as u64);
             for batch in page.chunks(BATCH) {
-                let reencrypted =
-                    Vec::from_iter(batch.iter().filter_map(|old| self.reencrypt(old)));
+                let reencrypted = try_join_all(batch.iter().map(|old| self.reencrypt(old))).await?;
+                let reencrypted = Vec::from_iter(reencrypted.into_iter().flatten());
                 failed += batch.len() - reencrypted.len();
                 self.store_reencrypted(reencrypted).await?;
             }
@@ -47,13 +48,27 @@ impl Keys {
         Ok(found)
     }
 
-    fn reencrypt(&self, old: &Register) -> Option<Register> {
+    /// `None` if the register does not open.
+    async fn reencrypt(&self, old: &Register) -> Result<Option<Register>> {
         let keys = &self.cx.keyring.service;
         let id = old.id;
-        let version = old.version.checked_add(1)?;
-        let value = keys.open_register(id, old.version, old.value.as_bytes()).ok()?;
-        let value = keys.encrypt_register(&mut kms::rng(), id, version, value.expose()).ok()?;
-        Some(Register { id, version, value: value.into() })
+        let value = keys.open_register(id, old.version, old.value.as_bytes()).ok();
+        let Some((value, version)) = value.zip(old.version.checked_add(1)) else { return Ok(None) };
+        let value = self.without_erased_wallets(value).await?;
+        let value = keys.encrypt_register(&mut kms::rng(), id, version, value.expose()).ok();
+        Ok(value.map(|value| Register { id, version, value: value.into() }))
+    }
+
+    /// Removes erased wallets from the register of an account. A wallet does not know its account.
+    async fn without_erased_wallets(&self, value: Secret) -> Result<Secret> {
+        let Some(bound) = bindings::parse(&value) else { return Ok(value) };
+        let mut kept = Vec::new();
+        for (wallet, code) in &bound {
+            if !self.cx.members_of(*wallet).await?.is_some_and(|members| members.erased()) {
+                kept.push((*wallet, code));
+            }
+        }
+        Ok(bindings::encode(kept.into_iter()))
     }
 
     /// Skips the registers that have changed meanwhile: the change has encrypted them anew.

@@ -66,6 +66,7 @@ struct Basis {
     restored: bool,
     searches: u64,
     can_delete_passphrases: bool,
+    can_forget: bool,
 }
 
 impl Keys {
@@ -85,6 +86,7 @@ impl Keys {
             restored,
             searches: self.searches.load(Ordering::Relaxed),
             can_delete_passphrases: self.can_delete_passphrases(),
+            can_forget: self.can_forget(),
         }))
     }
 
@@ -233,7 +235,7 @@ impl Keys {
 
     /// Completes these erasures, deletes the records of these passphrases, and rewraps those of the keys that need it.
     pub(super) async fn settle(&self, group: GroupId, read: SlotKeys) -> Result<Settled> {
-        let SlotKeys { mut keys, erasures, erased_epoch, ended_passphrases } = read;
+        let SlotKeys { mut keys, erasures, to_forget, erased_epoch, ended_passphrases } = read;
         self.note_erasure(erased_epoch);
         keys.retain(|(wallet, wrapped)| {
             !self.cx.keyring.is_settled(wrapped) && !erasures.contains(wallet)
@@ -247,6 +249,11 @@ impl Keys {
             }
         }
         match Box::pin(self.delete_passphrases(ended_passphrases)).await {
+            // Only the members lead to the records of passphrases.
+            Ok(0) => match Box::pin(self.forget(group, to_forget)).await {
+                Ok(found) => settled.found += found,
+                Err(error) => settled.failure = Some(error),
+            },
             Ok(found) => settled.found += found,
             Err(error) => settled.failure = Some(error),
         }
@@ -292,10 +299,11 @@ impl Keys {
             let mut all = SlotKeys::default();
             let mut read = 0;
             while read < slots.len() && all.keys.len() < count {
-                let SlotKeys { keys, erasures, erased_epoch, ended_passphrases } =
+                let SlotKeys { keys, erasures, to_forget, erased_epoch, ended_passphrases } =
                     reader.slot_keys(slots[read])?;
                 all.keys.extend(keys);
                 all.erasures.extend(erasures);
+                all.to_forget.extend(to_forget);
                 all.ended_passphrases.extend(ended_passphrases);
                 all.erased_epoch = all.erased_epoch.max(erased_epoch);
                 read += 1;

@@ -7,6 +7,9 @@ use audit::checkpoint::{Checkpoint, hash_lines};
 use net::outbound;
 use reqwest::{Client, StatusCode};
 use store::Reader;
+use types::tree::consistency_proof;
+
+use super::exports::Exports;
 
 /// Two attempts end before a client gives up.
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -39,14 +42,18 @@ impl Cosigner {
     pub(super) async fn cosign(
         &self,
         reader: &Reader,
+        exports: &Exports,
         mut old: u64,
         checkpoint: &Checkpoint,
         text: &str,
         note: &str,
     ) -> Result<String, String> {
         for _ in 0..2 {
-            let proof = reader
-                .audit_consistency(old, checkpoint.size)
+            // The proof from an empty log needs no leaf.
+            let last_seen = old.checked_sub(1).unwrap_or(checkpoint.size);
+            let subtrees = exports.subtrees_around(reader, last_seen).await;
+            let subtrees = subtrees.map_err(|error| error.to_string())?;
+            let proof = consistency_proof(subtrees, old, checkpoint.size)
                 .map_err(|fault| fault.to_string())?;
             let proof = proof.ok_or_else(|| {
                 format!("it has seen {old} leaves, and the log has {}", checkpoint.size)

@@ -12,7 +12,7 @@ use types::{Challenge, ChallengeUse, MemberKind, Membership, Rejection, WalletId
 
 use super::nonce::CHALLENGE_S;
 use super::{SESSION_S, Sessions, UNUSED_KEY, pad_denial_latency};
-use crate::context::members::check_reader;
+use crate::context::members::{check_known, check_reader};
 use crate::error::{Result, ServiceError};
 
 /// Differs from the tag of challenges, so that a server cannot have its own binding signed as a nonce.
@@ -45,6 +45,7 @@ impl Sessions {
         }
         let message = signed_message(TAG, signed);
         let verify = |members: Option<Membership>| {
+            check_known(members.as_ref())?;
             let found = members.as_ref().and_then(|members| members.member(&member));
             let device = found.filter(|state| state.member.kind() == MemberKind::Device);
             let public = device.map_or_else(|| UNUSED_KEY.public(), |state| state.member.sign());

@@ -22,6 +22,8 @@ use types::{
     Commit, GroupId, LinkPayload, Locator, MemberId, MemberKind, Rejection, SignedHead, WalletId,
 };
 
+use crate::admission::rate::{KeyedRate, Rate};
+use crate::context::members::check_known;
 use crate::context::{Context, check_owner};
 use crate::error::{Result, ServiceError};
 use crate::keys::Keys;
@@ -38,6 +40,8 @@ const LINKS_MAX: usize = 16;
 const RECOVERY_WAITS: Duration = Duration::from_millis(400);
 /// Time for which a node then keeps trying.
 const NOTE_TRIED: Duration = Duration::from_secs(3600);
+/// Actions without a commit that a node records for one actor and wallet. They never expire.
+const NOTES: Rate = Rate { burst: 32, every: Duration::from_secs(3600) };
 
 /// A commit in words. It names nothing that the server does not see anyway.
 pub(super) fn describe(commit: &Commit) -> String {
@@ -62,16 +66,28 @@ pub(super) fn describe(commit: &Commit) -> String {
     if parts.is_empty() { "change nothing".to_owned() } else { parts.join(", ") }
 }
 
+/// Whether this text is from [`describe`], for a commit that neither heals nor has links.
+pub(crate) fn is_plain_write(action: &str) -> bool {
+    ["write ", "delete ", "change nothing"].iter().any(|start| action.starts_with(start))
+}
+
 /// Records the actions on wallets, and gives evidence of them.
 pub struct History {
     cx: Arc<Context>,
     keys: Arc<Keys>,
     log: Arc<AuditLog>,
+    notes: KeyedRate<(WalletId, String)>,
 }
 
 impl History {
     pub(crate) fn new(cx: Arc<Context>, keys: Arc<Keys>, log: Arc<AuditLog>) -> Self {
-        Self { cx, keys, log }
+        Self { cx, keys, log, notes: KeyedRate::per_key(NOTES) }
+    }
+
+    /// Counts an action against the budget of its actor, so no actor can hide the actions of another one.
+    pub(crate) fn admit_note(&self, wallet: WalletId, actor: &str) -> Result<()> {
+        let taken = self.notes.take((wallet, actor.to_owned()), Instant::now().into_std());
+        taken.map_err(|wait| ServiceError::too_fast("actions on this wallet", wait))
     }
 
     /// Adds an action to a wallet's history. A retry repeats the random `id`.
@@ -96,6 +112,7 @@ impl History {
         let group = self.cx.group_of(&wallet)?;
         let reader = self.cx.read(group).await?;
         check_owner(&reader, &wallet)?;
+        check_known(reader.membership(wallet)?.as_ref())?;
         let head = reader.wallet(wallet)?.ok_or(Rejection::NotFound)?.head;
         let wrapped = reader.data_key(wallet)?.ok_or(Rejection::Erased)?;
         let cipher = self.keys.open_cipher(wallet, &wrapped).await?;
@@ -109,6 +126,10 @@ impl History {
 
     async fn note_patiently(&self, wallets: &[WalletId], actor: &str, action: &str) {
         for wallet in wallets {
+            // The history shows this actor at least once an hour, and the action itself is not refused.
+            if self.admit_note(*wallet, actor).is_err() {
+                continue;
+            }
             let began = Instant::now();
             let id = kms::rng().random();
             while let Err(error) = self.note(*wallet, actor, id, action).await {
@@ -221,7 +242,8 @@ impl History {
         Ok(self.log.prove(place).await?.to_string())
     }
 
-    /// The receipt of a stored push, at its leader. `None` if it erased the wallet or is older than format level 6.
+    /// The receipt of a stored push, at its leader. `None` if it erased the wallet, has expired, or is older than format
+    /// level 6.
     pub(super) async fn receipt(&self, head: &SignedHead) -> Result<Option<String>> {
         let wallet = head.head().wallet;
         let seq = head.head().seq;
@@ -237,7 +259,7 @@ impl History {
         let cipher = self.keys.open_cipher(wallet, &wrapped).await?;
         let (_, place) = cipher.open_activity(&encrypted, seq, &head.hash())?;
         let proof = if GroupId(place.group) == group {
-            self.log.prove_at_once(&reader, &signer, place)?
+            self.log.prove_at_once(&reader, &signer, place).await?
         } else {
             self.log.prove(place).await?
         };
@@ -261,11 +283,11 @@ impl History {
     pub(crate) async fn inspect_here(&self, wallet: WalletId) -> Result<WalletFacts> {
         let reader = self.cx.read(self.cx.group_of(&wallet)?).await?;
         check_owner(&reader, &wallet)?;
-        let (row, members) =
-            reader.wallet(wallet)?.zip(reader.membership(wallet)?).ok_or(Rejection::NotFound)?;
+        let members = reader.membership(wallet)?.ok_or(Rejection::NotFound)?;
         if members.erased() {
             return Ok(WalletFacts { state: "erased".into(), ..WalletFacts::default() });
         }
+        let row = reader.wallet(wallet)?.ok_or(Rejection::NotFound)?;
         let has_device =
             members.active_members().any(|state| state.member.kind() == MemberKind::Device);
         let facts = |state: &types::MemberState| MemberFacts {

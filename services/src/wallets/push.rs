@@ -153,11 +153,21 @@ impl Wallets {
         {
             return Err(full);
         }
+        self.check_budget(&validated.reader, &commit)?;
         // Taken after validation, because strangers could otherwise use up a wallet's permits. Commits with links
         // need no permit, so a device that floods its wallet cannot prevent its own revocation.
         let _permit = commit.links.is_empty().then(|| self.pushes.take(wallet)).transpose()?;
         let encrypted = self.encrypt(commit, validated).await?;
         self.propose(group, wallet, encrypted, began).await
+    }
+
+    fn check_budget(&self, reader: &Reader, commit: &Commit) -> Result<()> {
+        let head = commit.head.head();
+        let heads = head.seq - 1 - commit.between.len() as u64..head.seq;
+        let (has_links, quota_bytes) = (!commit.links.is_empty(), reader.policy()?.wallet_bytes);
+        let admitted =
+            self.budget.admit(head.wallet, heads, has_links, quota_bytes, Instant::now());
+        admitted.map_err(|wait| ServiceError::too_fast("commits to this wallet", wait))
     }
 
     /// Checks the rules that do not depend on the wallet: the shape of the commit and the format level.

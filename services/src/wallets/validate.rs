@@ -47,7 +47,9 @@ pub(super) fn validate(
     let content = commit.content_hash();
     // Later heads have no hash yet.
     let is_past = stored.as_ref().is_some_and(|stored| head.seq <= stored.row.head.head().seq);
-    if is_past
+    let is_forgotten = stored.is_none()
+        && reader.membership(head.wallet)?.is_some_and(|members| members.is_forgotten());
+    if (is_past || is_forgotten)
         && let Some(earlier) = reader.head_hash(head.wallet, head.seq)?
         && earlier.hash == commit.head.hash()
     {
@@ -55,6 +57,9 @@ pub(super) fn validate(
             Some(earlier) if earlier != content => Err(Rejection::RequestReused.into()),
             _ => Ok(None),
         };
+    }
+    if is_forgotten {
+        return Err(Rejection::Erased.into());
     }
     if stored.is_none() && !may_create {
         return Err(Rejection::NotFound.into());

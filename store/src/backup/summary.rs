@@ -138,6 +138,10 @@ impl SummaryBuilder {
                 let head = row.head.head().hash();
                 summary.heads.add(PairHash::of(wallet.id().as_bytes(), head.as_bytes()));
             }
+            Key::AuditStart => {
+                self.audit = codec::decode(value).map_err(unreadable)?;
+                summary.leaves = self.audit.size();
+            }
             Key::AuditLeaf(number) => {
                 let row: AuditLeafRow = codec::decode(value).map_err(unreadable)?;
                 if *number != summary.leaves {

@@ -2,9 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 use types::Ciphertext;
-use types::ids::{ClusterId, GroupId, Incarnation, NodeId, RequestId, WalletId};
+use types::ids::{ClusterId, GroupId, Incarnation, Locator, NodeId, RequestId, WalletId};
 use types::node::{NodeState, Role};
 
+use super::expiry::ExpiryStep;
 use super::groups::{GroupStep, RestoredSlots};
 use super::slots::{Attempt, MoveStep, TransferStep};
 use super::wallet::{Rewrap, WalletStep};
@@ -111,6 +112,14 @@ pub enum SystemCommand {
     WithdrawApprovals(Vec<Caller>),
     /// As `ApproveAttempt`, with a certificate that expires at this time. A first approval ends with it.
     ApproveUntil { action: [u8; 32], ends_ms: u64, text: String },
+    /// Sets the retention time of histories in group 1, in seconds; 0 for ever.
+    SetRetention(u64),
+    /// Measures the age of histories, or deletes a part of them.
+    Expiry(ExpiryStep),
+    /// From now on, each leaf has the time of its proposer, even if an earlier leaf has a later one.
+    UseProposerTime,
+    /// Removes an erased wallet from these locators, also in a group that it has left.
+    DropLocators(WalletId, Vec<Locator>),
 }
 
 /// The initial configuration of a cluster.

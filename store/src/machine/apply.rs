@@ -3,7 +3,7 @@
 use super::error::{ApplyError, Outcome, refuse};
 use super::view::View;
 use super::{
-    access, archives, bars, bookkeeping, bootstrap, epochs, groups, guards, moves, nodes,
+    access, archives, bars, bookkeeping, bootstrap, epochs, expiry, groups, guards, moves, nodes,
     placement, push, receipts, registers, restore, settings, transfer, wallet,
 };
 use crate::admin_request::AdminRequest;
@@ -55,6 +55,9 @@ fn admin(view: &mut View<'_>, request: &AdminRequest, command: &SystemCommand) -
         TrimJournal(before) => return archives::trim_journal(view, *before),
         EndAttempt(attempt) => return access::end_attempt(view, *attempt),
         WithdrawApprovals(callers) => return access::withdraw(view, callers),
+        UseProposerTime => return settings::use_proposer_time(view),
+        Expiry(step) => return expiry::apply(view, step),
+        DropLocators(id, locators) => return wallet::drop_locators(view, *id, locators),
         FinishRestore { .. } => {}
         _ => guards::check_open(view)?,
     }
@@ -74,7 +77,7 @@ fn admin(view: &mut View<'_>, request: &AdminRequest, command: &SystemCommand) -
     if let Some(earlier) = receipts::earlier(view, &counters, request, content)? {
         return Ok(earlier);
     }
-    let time_ms = bookkeeping::advance(&mut counters, request.time_ms);
+    let time_ms = bookkeeping::advance(view, &mut counters, request.time_ms)?;
     let reply = match command {
         Bootstrap(bootstrap) => bootstrap::begin(view, bootstrap),
         RegisterNode(node) => nodes::register(view, node),
@@ -82,6 +85,7 @@ fn admin(view: &mut View<'_>, request: &AdminRequest, command: &SystemCommand) -
         SetNodeState { node, state } => nodes::set_state(view, *node, *state),
         SetPlacement(placement) => placement::set(view, placement),
         SetPolicy(policy) => settings::set_policy(view, policy),
+        SetRetention(seconds) => settings::set_retention(view, *seconds),
         AllowSingleDc(allow) => settings::allow_single_dc(view, *allow),
         AddEpoch { epoch, commitment } => settings::add_epoch(view, *epoch, *commitment, time_ms),
         DestroyEpoch { epoch } => settings::destroy_epoch(view, *epoch, time_ms),
@@ -140,6 +144,9 @@ fn admin(view: &mut View<'_>, request: &AdminRequest, command: &SystemCommand) -
         | TrimJournal(_)
         | EndAttempt(_)
         | WithdrawApprovals(_)
+        | UseProposerTime
+        | Expiry(_)
+        | DropLocators(..)
         | Transfer(..) => Ok(SystemReply::Done),
     }?;
     receipts::keep(view, &mut counters, request, content, &reply)?;

@@ -19,10 +19,31 @@ pub(super) fn policy(view: &mut View<'_>) -> Result<Policy, Fault> {
     Ok(view.get(&Key::Policy)?.unwrap_or_default())
 }
 
-/// Advances the group's clock to `stamp_ms` if that is later, and returns its time.
-pub(super) fn advance(counters: &mut GroupCountersRow, stamp_ms: u64) -> u64 {
-    counters.time_ms = counters.time_ms.max(stamp_ms);
-    counters.time_ms
+/// Sets the group's clock for a command, and returns its time.
+///
+/// Before format level 12, the clock never went back, so one wrong clock dated all later leaves. Entries from then must
+/// still have their old result.
+pub(super) fn advance(
+    view: &mut View<'_>,
+    counters: &mut GroupCountersRow,
+    stamp_ms: u64,
+) -> Result<u64, Fault> {
+    if stamp_ms >= counters.time_ms || view.get(&Key::UsesProposerTime)? == Some(true) {
+        counters.time_ms = stamp_ms;
+    }
+    Ok(counters.time_ms)
+}
+
+/// Appends the leaf of an action on a wallet, and returns its number.
+pub(super) fn record_action(
+    view: &mut View<'_>,
+    leaf: &AuditLeaf,
+    time_ms: u64,
+) -> Result<u64, Fault> {
+    let mut counters = counters(view)?;
+    advance(view, &mut counters, time_ms)?;
+    record(view, &mut counters, AuditKind::Push, leaf, "")?;
+    Ok(counters.leaves - 1)
 }
 
 /// Appends the audit leaf of a command that was just applied, with the group's current time, and stores the
@@ -77,7 +98,7 @@ pub(super) fn journal(
 
 /// Indexes the locators of the members that were added in link `first_link` or later.
 ///
-/// A locator is never removed. So a client with a replaced recovery code still finds the wallet and learns
+/// Only an erasure removes one. So a client with a replaced recovery code still finds the wallet and learns
 /// there that the code was replaced. A stranger who knows a locator could claim it for other wallets. The
 /// number of wallets per locator is therefore limited, and the oldest ones stay.
 pub(super) fn index_locators(

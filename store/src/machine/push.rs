@@ -15,7 +15,7 @@ use types::{Ciphertext, WrappedKey};
 use super::error::{ApplyError, Outcome, refused};
 use super::view::View;
 use super::wallet::is_writable;
-use super::{bookkeeping, guards, min_membership};
+use super::{bookkeeping, expiry, guards, min_membership};
 use crate::audit::AuditKind;
 use crate::command::{Push, Reply};
 use crate::fault::Fault;
@@ -54,7 +54,7 @@ pub(super) fn apply(
     let stored: Option<WalletRow> = view.get(&Key::Wallet(wallet))?;
     // A head that is stored is the receipt of the push that brought it. None is above the current head.
     let receipt: Option<HeadHashRow> = match &stored {
-        Some(row) if seq <= row.head.head().seq => view.get(&Key::HeadHash(wallet, seq))?,
+        Some(row) if seq <= row.head.head().seq => expiry::head_hash(view, wallet, seq)?,
         _ => None,
     };
     match receipt {
@@ -86,7 +86,7 @@ fn check(
 ) -> Outcome<Accepted> {
     let present = match &stored {
         Some(_) => Some(view.expect::<Membership>(&Key::Membership(wallet))?),
-        None => None,
+        None => view.get(&Key::Membership(wallet))?,
     };
     check_base(push, stored.as_ref(), present.as_ref())?;
     check_chain(push, stored.as_ref())?;
@@ -118,12 +118,12 @@ fn check_base(
     present: Option<&Membership>,
 ) -> Outcome<()> {
     let (head, base) = match (stored, push.base) {
+        _ if present.is_some_and(Membership::erased) => {
+            return Err(Rejection::Erased.into());
+        }
         (None, None) if push.data_key.is_some() => return Ok(()),
         (None, None) => return Err(malformed("a first push without a data key")),
         (None, Some(_)) => return Err(Rejection::NotFound.into()),
-        (Some(_), _) if present.is_some_and(Membership::erased) => {
-            return Err(Rejection::Erased.into());
-        }
         (Some(_), None) => return Err(Rejection::Exists.into()),
         (Some(stored), Some(base)) => (stored.head, base),
     };
@@ -182,7 +182,7 @@ fn check_signer(
 fn write(view: &mut View<'_>, push: &Push, accepted: Accepted) -> Result<(), Fault> {
     let Accepted { wallet, stored, membership, by_device, min, policy, totals } = accepted;
     let mut counters = bookkeeping::counters(view)?;
-    let time_ms = bookkeeping::advance(&mut counters, push.time_ms);
+    let time_ms = bookkeeping::advance(view, &mut counters, push.time_ms)?;
     let first_link = stored.as_ref().map_or(0, |row| row.head.head().links);
 
     if let (None, Some(data_key)) = (&stored, &push.data_key) {

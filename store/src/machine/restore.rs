@@ -70,6 +70,7 @@ pub(super) fn begin(view: &mut View<'_>, backup: [u8; 32]) -> Outcome {
     view.delete(&Key::JournalStart);
     view.delete(&Key::Counters);
     view.delete(&Key::Policy);
+    view.delete(&Key::RetentionTime);
     let restore = RestoreRow {
         backup,
         restored: RowSequence::default(),
@@ -165,7 +166,9 @@ fn raise_min_membership(view: &mut View<'_>, delta: &MembershipDelta) -> Outcome
         return Ok(());
     }
     if delta.is_erasure() {
-        wallet::shred(view, wallet, delta.membership.clone())?;
+        // The backup's members lead to its locators, which must go too.
+        let known = wallet::membership(view, wallet)?.filter(|_| delta.membership.is_forgotten());
+        wallet::shred(view, wallet, known.unwrap_or_else(|| delta.membership.clone()))?;
         return Ok(());
     }
     if WrappedKey::has_parts(&delta.data_key) {

@@ -20,6 +20,16 @@ pub(super) fn set_policy(view: &mut View<'_>, policy: &Policy) -> Outcome {
     Ok(SystemReply::Done)
 }
 
+pub(super) fn set_retention(view: &mut View<'_>, seconds: u64) -> Outcome {
+    view.put(&Key::RetentionTime, &seconds);
+    Ok(SystemReply::Done)
+}
+
+pub(super) fn use_proposer_time(view: &mut View<'_>) -> Outcome {
+    view.put(&Key::UsesProposerTime, &true);
+    Ok(SystemReply::Done)
+}
+
 /// Refuses limits with which a cluster could not operate.
 pub(super) fn check_policy(policy: &Policy) -> Outcome<()> {
     if let Some((name, floor)) = policy.below_floor() {
@@ -139,7 +149,7 @@ pub(super) fn change_schedule(
     [group_ms, proposed_ms]: [u64; 2],
 ) -> Outcome {
     cluster(view)?;
-    // The group's clock never returns from a jump ahead. Programs below this level store it all the same.
+    // The group's clock may be stuck in the future. Programs below this level store it all the same.
     let time_ms =
         if level_of(view, &Key::Level)? < RECOVERABLE_LEVEL { group_ms } else { proposed_ms };
     let mut row: ScheduleRow = view.get(&Key::Schedule)?.unwrap_or_default();

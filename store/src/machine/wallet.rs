@@ -1,18 +1,18 @@
-//! Changes of a wallet without a new head: activities and erasure.
+//! Changes of a wallet without a new head: activities, expiry and erasure.
 //!
-//! An erased wallet keeps its head and its members, so that it refuses them by name and cannot be created again.
+//! An erased wallet keeps its head and its members until the next key epoch. After that, it has a membership without
+//! members, which refuses all requests, the proof of its erasure, and the receipt of its last push.
 
-use types::{Ciphertext, Membership, Rejection, WalletId, WrappedKey};
+use types::{Ciphertext, Locator, Membership, Rejection, WalletId, WrappedKey};
 
 use super::error::{Outcome, refuse};
 use super::view::View;
-use super::{bookkeeping, guards, min_membership};
-use crate::audit::{AuditKind, AuditLeaf};
+use super::{bookkeeping, expiry, guards, min_membership};
 use crate::command::{SystemReply, WalletStep};
 use crate::fault::Fault;
 use crate::keys::{Key, WalletRef};
 use crate::rows::{
-    ErasureRow, MinMembershipRow, RestoreRow, SlotsRow, Stage, TransferRow, WalletRow,
+    ErasureRow, LocatorRow, MinMembershipRow, RestoreRow, SlotsRow, Stage, TransferRow, WalletRow,
 };
 use crate::snapshot::format::FRAME_TARGET;
 
@@ -24,14 +24,23 @@ pub(super) fn apply(view: &mut View<'_>, id: WalletId, step: &WalletStep, time_m
     guards::check_open(view)?;
     let members = membership(view, wallet)?.ok_or(Rejection::NotFound)?;
     let reply = match step {
-        WalletStep::Note { .. } if members.erased() => return Err(Rejection::Erased.into()),
+        WalletStep::Note { .. } | WalletStep::Expire(_) if members.erased() => {
+            return Err(Rejection::Erased.into());
+        }
+        WalletStep::Expire(_) if is_moving(view, wallet)? => return Ok(SystemReply::Unchanged),
+        WalletStep::Expire(expired) => {
+            let current = head_seq(view, wallet)?;
+            expiry::expire_history(view, wallet, current, expired, time_ms)?
+        }
+        WalletStep::Forget if is_moving(view, wallet)? => return Ok(SystemReply::Unfinished),
+        WalletStep::Forget => forget(view, wallet, &members)?,
         WalletStep::Note { seq, id, activity, leaf } => {
             let key = Key::Activity(wallet, *seq, *id);
             if *id == 0 {
                 refuse!("malformed", "activity 0 is that of the push");
             } else if view.get::<Ciphertext>(&key)?.is_none() {
                 view.put_new(&key, activity);
-                record(view, leaf, time_ms)?;
+                bookkeeping::record_action(view, leaf, time_ms)?;
             }
             SystemReply::Done
         }
@@ -40,7 +49,7 @@ pub(super) fn apply(view: &mut View<'_>, id: WalletId, step: &WalletStep, time_m
                 Some(row) => row,
                 None => {
                     let epoch = shred(view, wallet, members)?.max(guards::lowest_epoch(view)?);
-                    let leaf = record(view, leaf, time_ms)?;
+                    let leaf = bookkeeping::record_action(view, leaf, time_ms)?;
                     ErasureRow {
                         group: view.group(),
                         leaf,
@@ -95,14 +104,6 @@ pub(super) fn membership(
         Some(min) => Ok(Some(min.membership)),
         None => view.get(&Key::Membership(wallet)),
     }
-}
-
-/// Appends a leaf, and returns its number.
-fn record(view: &mut View<'_>, leaf: &AuditLeaf, time_ms: u64) -> Result<u64, Fault> {
-    let mut counters = bookkeeping::counters(view)?;
-    bookkeeping::advance(&mut counters, time_ms);
-    bookkeeping::record(view, &mut counters, AuditKind::Push, leaf, "")?;
-    Ok(counters.leaves - 1)
 }
 
 /// Deletes the data key, marks the members as erased, and adds that to the journal. Returns the epoch of the key.
@@ -165,4 +166,36 @@ fn purge(view: &mut View<'_>, wallet: WalletRef) -> Result<bool, Fault> {
         is_done &= view.first_keys_in(from..to, 1)?.iter().all(|(_, key)| is_kept(key));
     }
     Ok(is_done)
+}
+
+fn forget(view: &mut View<'_>, wallet: WalletRef, members: &Membership) -> Outcome {
+    if !view.get::<ErasureRow>(&Key::Erasure(wallet))?.is_some_and(|row| row.is_purged) {
+        refuse!("malformed", "the erasure of this wallet is not complete");
+    }
+    let membership = members.forgotten();
+    if let Some(min) = min_membership::of(view, wallet)? {
+        view.put(&Key::MinMembership(wallet), &MinMembershipRow { membership, ..min });
+    } else if head_seq(view, wallet)? > 0 {
+        let mut counters = bookkeeping::counters(view)?;
+        counters.wallets = counters.wallets.saturating_sub(1);
+        view.put(&Key::Counters, &counters);
+        view.put(&Key::Membership(wallet), &membership);
+        view.delete(&Key::Wallet(wallet));
+    }
+    view.delete(&Key::Touched(wallet));
+    Ok(SystemReply::Done)
+}
+
+pub(super) fn drop_locators(
+    view: &mut View<'_>,
+    wallet: WalletId,
+    locators: &[Locator],
+) -> Outcome {
+    guards::check_open(view)?;
+    for key in locators.iter().copied().map(Key::Locator) {
+        let mut row = view.get::<LocatorRow>(&key)?.unwrap_or_default();
+        row.wallets.retain(|other| *other != wallet);
+        if row.wallets.is_empty() { view.delete(&key) } else { view.put(&key, &row) }
+    }
+    Ok(SystemReply::Done)
 }

@@ -5,7 +5,7 @@ use std::ops::{ControlFlow, Range};
 
 use types::Ciphertext;
 use types::ids::{Locator, RegisterId, RequestId, Slot, TreeHash, WalletId};
-use types::tree::{consistency_proof, inclusion_proof, leaf_hash, tree_hash};
+use types::tree::{leaf_hash, tree_hash};
 
 use super::Reader;
 use crate::admin_request::Caller;
@@ -123,27 +123,7 @@ impl Reader {
         if size > self.audit_size()? {
             Ok(None)
         } else {
-            tree_hash(self.subtrees(), size).map(Some)
-        }
-    }
-
-    /// The RFC 6962 audit path of a leaf in the tree over the first `size` leaves; `None` if there are fewer
-    /// leaves or the tree does not contain this one.
-    pub fn audit_inclusion(&self, number: u64, size: u64) -> Result<Option<Vec<TreeHash>>, Fault> {
-        if size > self.audit_size()? {
-            Ok(None)
-        } else {
-            inclusion_proof(self.subtrees(), number, size)
-        }
-    }
-
-    /// The RFC 6962 proof that the tree over the first `size` leaves extends the one over the first `old`;
-    /// `None` if there are fewer leaves, or `old` is greater than `size`.
-    pub fn audit_consistency(&self, old: u64, size: u64) -> Result<Option<Vec<TreeHash>>, Fault> {
-        if size > self.audit_size()? {
-            Ok(None)
-        } else {
-            consistency_proof(self.subtrees(), old, size)
+            tree_hash(self.audit_subtrees(), size).map(Some)
         }
     }
 
@@ -255,8 +235,9 @@ impl Reader {
         Ok(MembershipDelta { first, links, membership, data_key })
     }
 
-    /// The hashes of the audit tree's complete subtrees, by level and index: every one is a row.
-    fn subtrees(&self) -> impl Fn(u32, u64) -> Result<TreeHash, Fault> {
+    /// The hashes of the audit tree's complete subtrees, by level and index. Each is a row, unless it lies within an
+    /// entry bundle that has expired.
+    pub fn audit_subtrees(&self) -> impl Fn(u32, u64) -> Result<TreeHash, Fault> {
         |level, index| match level {
             0 => {
                 self.expect(&Key::AuditLeaf(index)).map(|leaf: AuditLeafRow| leaf_hash(&leaf.bytes))

@@ -17,6 +17,8 @@ pub struct SlotKeys {
     pub keys: Vec<(WalletId, Ciphertext)>,
     /// Erased wallets that still lack their certificate or have rows to delete.
     pub erasures: Vec<WalletId>,
+    /// The members of wallets that were erased in an earlier epoch. They must go before that epoch is destroyed.
+    pub to_forget: Vec<Membership>,
     /// The last epoch that may have wrapped the key of an erased wallet; 0 without one.
     pub erased_epoch: u32,
     /// The passphrases that were revoked or erased. Group 1 may still have their records.
@@ -53,25 +55,29 @@ impl Reader {
         let id = |key: Key| key.wallet().map_or(WalletId::ZERO, WalletRef::id);
         let mut keys = self.collect(range(Key::DataKey), |key, wrapped| (id(key), wrapped))?;
         let mut ended_passphrases = Vec::new();
-        let mut erased = self.collect(range(Key::Membership), |key, members: Membership| {
+        let mut erased = self.collect(range(Key::Membership), |_, members: Membership| {
             ended_passphrases.extend(members.ended_passphrases());
-            members.erased().then(|| id(key))
+            members.erased().then_some(members)
         })?;
         for min in self.collect(range(Key::MinMembership), |_, min: MinMembershipRow| min)? {
             let wallet = min.membership.wallet();
             ended_passphrases.extend(min.membership.ended_passphrases());
-            erased.push(min.membership.erased().then_some(wallet));
+            erased.push(min.membership.erased().then_some(min.membership));
             keys.extend((!min.data_key.as_bytes().is_empty()).then_some((wallet, min.data_key)));
         }
-        let (mut erasures, mut erased_epoch) = (Vec::new(), 0);
-        for wallet in erased.into_iter().flatten() {
-            let row = self.erasure(wallet)?;
-            erased_epoch = erased_epoch.max(row.as_ref().map_or(0, |row| row.epoch));
-            if !row.is_some_and(|row| row.is_purged) {
-                erasures.push(wallet);
+        let mut found = SlotKeys { keys, ended_passphrases, ..SlotKeys::default() };
+        for members in erased.into_iter().flatten() {
+            let row = self.erasure(members.wallet())?;
+            found.erased_epoch = found.erased_epoch.max(row.as_ref().map_or(0, |row| row.epoch));
+            match row.filter(|row| row.is_purged) {
+                None => found.erasures.push(members.wallet()),
+                Some(row) if !members.is_forgotten() && row.epoch < self.min_epoch()? => {
+                    found.to_forget.push(members);
+                }
+                Some(_) => {}
             }
         }
-        Ok(SlotKeys { keys, erasures, erased_epoch, ended_passphrases })
+        Ok(found)
     }
 
     /// The next `count` permanent registers after this one, or the first ones.

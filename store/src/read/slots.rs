@@ -54,7 +54,7 @@ impl Reader {
         let describe = |members: Membership| MovedWallet {
             wallet: members.wallet(),
             links: members.links(),
-            has_head: true,
+            has_head: !members.is_forgotten(),
             has_min_membership: false,
             locators: members
                 .members()

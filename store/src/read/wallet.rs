@@ -15,7 +15,8 @@ use crate::engine::Direction;
 use crate::fault::Fault;
 use crate::keys::{Key, WalletRef};
 use crate::rows::{
-    EntryRow, HeadHashRow, LinkRow, MinMembershipRow, RemovalRow, TombstoneRow, WalletRow,
+    EntryRow, HeadHashRow, HeadPackRow, LinkRow, MinMembershipRow, RemovalRow, TombstoneRow,
+    WalletRow,
 };
 
 /// The state that a push is checked against.
@@ -128,7 +129,8 @@ impl Reader {
     pub fn changes_since(&self, id: WalletId, seq: u64) -> Result<Changes, Fault> {
         let wallet = WalletRef::of(id);
         let row = self.wallet(id)?;
-        // A head that a healing commit only named may have had records that never arrived here.
+        // A head that a healing commit only named may have had records that never arrived here. A packed head
+        // may be such a one.
         let was_lost = row.as_ref().is_some_and(|row| (1..row.head.head().seq).contains(&seq))
             && self.head_hash(id, seq)?.is_some_and(|head| head.content.is_none());
         if was_lost || row.as_ref().is_some_and(|row| seq < row.forgotten) {
@@ -157,7 +159,12 @@ impl Reader {
 
     /// The hash of the head with sequence number `seq`, and of the commit that was pushed with it.
     pub fn head_hash(&self, wallet: WalletId, seq: u64) -> Result<Option<HeadHashRow>, Fault> {
-        self.get(&Key::HeadHash(WalletRef::of(wallet), seq))
+        let wallet = WalletRef::of(wallet);
+        if let Some(row) = self.get(&Key::HeadHash(wallet, seq))? {
+            return Ok(Some(row));
+        }
+        let pack = self.get::<HeadPackRow>(&Key::HeadPack(wallet, HeadPackRow::number_of(seq)))?;
+        Ok(pack.map(|pack| pack.row_of(seq)))
     }
 
     /// The hashes of the heads from `first` to `last`, both included, as far as they exist.
@@ -169,7 +176,16 @@ impl Reader {
     ) -> Result<Vec<HeadHash>, Fault> {
         let wallet = WalletRef::of(wallet);
         let range = (Key::HeadHash(wallet, first), Key::HeadHash(wallet, last));
-        self.collect(range, |_, row: HeadHashRow| row.hash)
+        let newer = self.collect(range, |_, row: HeadHashRow| row.hash)?;
+        let first = first.max(1);
+        let count = last.saturating_sub(first - 1) as usize;
+        if newer.len() == count {
+            return Ok(newer);
+        }
+        let packs = [first, last].map(|seq| Key::HeadPack(wallet, HeadPackRow::number_of(seq)));
+        let packed = self.collect(packs.into(), |_, pack: HeadPackRow| pack.0)?;
+        let packed = packed.into_iter().flatten().skip(((first - 1) % HeadPackRow::HEADS) as usize);
+        Ok(packed.take(count).chain(newer).collect())
     }
 
     /// The hash of a complete subtree of a wallet's history, by level and index as in [`types::tree`]. Small subtrees,

@@ -36,7 +36,7 @@ pub struct MembershipAt {
 /// The group's clock and counters.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupCountersRow {
-    /// The latest time that a command carried, in Unix milliseconds. Never decreases.
+    /// The time of the last audit leaf, in Unix milliseconds.
     pub time_ms: u64,
     /// Number of audit leaves.
     #[serde(deserialize_with = "count::any")]

@@ -67,8 +67,8 @@ pub struct EntryRow {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HeadHashRow {
     pub hash: HeadHash,
-    /// The hash of the commit that was pushed with it; `None` for a head that a healing commit named and that
-    /// was never pushed here.
+    /// The hash of the commit that was pushed with it; `None` for a packed head, and for one that a healing commit
+    /// named and that was never pushed here.
     pub content: Option<[u8; 32]>,
 }
 

@@ -4,9 +4,12 @@ use store::Reply;
 use store::audit::{AuditKind, AuditRecord};
 use store::command::SystemCommand;
 use types::ids::GroupId;
-use types::tree::{Frontier, leaf_hash, verify_consistency, verify_inclusion};
+use types::tree::{
+    Frontier, consistency_proof, inclusion_proof, leaf_hash, verify_consistency, verify_inclusion,
+};
 
 use crate::support::admin::{changed, node, request};
+use crate::support::custody::leaves;
 use crate::support::history::{World, write};
 use crate::support::replica::{GROUP, Replica};
 
@@ -27,16 +30,16 @@ fn every_leaf_and_every_earlier_tree_are_proven_in_every_tree() {
     assert_eq!((reader.audit_leaf(21).unwrap(), reader.audit_root(22).unwrap()), (None, None));
     let mut frontier = Frontier::EMPTY;
     let root = |size| reader.audit_root(size).unwrap().unwrap();
-    for size in 0..=22 {
+    for size in 0..=21 {
         for other in 0..=22 {
-            let inclusion = reader.audit_inclusion(other, size).unwrap();
-            assert_eq!(inclusion.is_some(), other < size && size <= 21);
+            let inclusion = inclusion_proof(reader.audit_subtrees(), other, size).unwrap();
+            assert_eq!(inclusion.is_some(), other < size);
             if let Some(proof) = inclusion {
                 let leaf = leaf_hash(&reader.audit_leaf(other).unwrap().unwrap());
                 verify_inclusion(&leaf, other, size, &root(size), &proof).unwrap();
             }
-            let consistency = reader.audit_consistency(other, size).unwrap();
-            assert_eq!(consistency.is_some(), other <= size && size <= 21);
+            let consistency = consistency_proof(reader.audit_subtrees(), other, size).unwrap();
+            assert_eq!(consistency.is_some(), other <= size);
             if let Some(proof) = consistency {
                 verify_consistency(other, &root(other), size, &root(size), &proof).unwrap();
             }
@@ -75,7 +78,7 @@ fn a_push_leaves_one_leaf_and_a_retry_or_a_refusal_none() {
 }
 
 #[test]
-fn the_clock_never_goes_back() {
+fn the_clock_goes_back_only_once_the_group_uses_the_time_of_the_proposer() {
     let mut replica = group(3);
     let late = replica.reader().counters().unwrap().time_ms;
     let early = request(9, 3, SystemCommand::AllowSingleDc(true));
@@ -83,6 +86,11 @@ fn the_clock_never_goes_back() {
     let reader = replica.reader();
     let leaf = AuditRecord::parse(&reader.audit_leaf(3).unwrap().unwrap()).unwrap();
     assert_eq!((reader.counters().unwrap().time_ms, leaf.time_ms), (late, late));
+
+    replica.admin(SystemCommand::UseProposerTime);
+    let early = request(10, 4, SystemCommand::AllowSingleDc(true));
+    replica.apply(&changed(early, |request| request.time_ms = 5));
+    assert_eq!(leaves(&replica)[4].time_ms, 5);
 }
 
 #[test]

@@ -53,7 +53,7 @@ fn read_all(reader: &Reader, world: &World) -> Result<(), Fault> {
     reader.epochs()?;
     let size = reader.audit_size()?.min(100);
     reader.audit_root(size)?;
-    reader.audit_inclusion(0, size)?;
+    types::tree::inclusion_proof(reader.audit_subtrees(), 0, size)?;
     for wallet in world.wallets.keys() {
         reader.stored(*wallet)?;
         reader.data_key(*wallet)?;

@@ -3,7 +3,7 @@
 use proptest::collection::vec;
 use proptest::prelude::*;
 use store::Reply;
-use store::command::SystemCommand;
+use store::command::{SystemCommand, WalletStep};
 use store::engine::memory::Crash;
 use store::rows::ErasureRow;
 use test_wallet::{Draft, Edit, device, record};
@@ -74,6 +74,39 @@ fn an_erasure_deletes_the_rows_of_one_wallet_and_keeps_its_proof() {
     assert_eq!(group.apply(&described(&Draft::in_group(vec![device("phone")]), &[], 4).0), ERASED);
     assert_eq!(group.admin(note(wallet, 2, 1)), ERASED);
     group.check();
+}
+
+#[test]
+fn a_forgotten_wallet_stays_refused_after_a_move_and_after_restores() {
+    let (mut group, draft) = group_with_wallet();
+    let (wallet, older) = (draft.wallet, rows_of(&group));
+    let forget = || SystemCommand::Wallet(wallet, WalletStep::Forget);
+    let due = |group: &Replica| group.reader().wallet_keys(wallet).unwrap().to_forget.len();
+    assert_eq!(code(group.admin(forget())), "malformed");
+    group.admin(erase(wallet, "opening"));
+    assert_eq!(due(&group), 0);
+    group.admin(SystemCommand::RequireEpoch(2));
+    assert_eq!(due(&group), 1);
+
+    assert_eq!([forget(), forget()].map(|step| group.admin(step)), [DONE, DONE]);
+
+    let from_backup = restored(&rows_of(&group), Vec::new());
+    let mut from_journal = restored(&older, deltas_since(&group, &older));
+    from_journal.admin(erase(wallet, "complete"));
+    from_journal.admin(SystemCommand::RequireEpoch(2));
+    assert_eq!((due(&from_journal), from_journal.admin(forget())), (1, DONE));
+    let mut groups = [group, Replica::fresh(GroupId(3))];
+    let mut leader = Leader::new(&groups, 1, Slot::of(&wallet), 0);
+    while leader.step_with(&mut groups, Replica::admin) {}
+    let [_, moved] = groups;
+    for mut group in [from_backup, from_journal, moved] {
+        assert_eq!((tables(&group, wallet), due(&group)), (vec![2, 7, 13], 0));
+        assert_eq!(group.reader().counters().unwrap().wallets, 0);
+        for draft in [&draft, &Draft::in_group(vec![device("phone")])] {
+            assert_eq!(group.apply(&described(draft, &[], 2).0), ERASED);
+        }
+        group.check();
+    }
 }
 
 #[test]

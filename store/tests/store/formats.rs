@@ -26,6 +26,7 @@ use crate::{backups, restore, slots};
 mod archives;
 mod bars;
 mod custody;
+mod expiry;
 mod groups;
 mod independent;
 mod keys;

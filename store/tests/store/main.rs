@@ -14,6 +14,7 @@ mod disks;
 mod engines;
 mod epochs;
 mod erasure;
+mod expiry;
 mod formats;
 mod levels;
 mod model;

@@ -4,6 +4,7 @@
 
 pub(crate) mod archive;
 pub(crate) mod growth;
+pub(crate) mod history;
 pub(crate) mod layers;
 mod memory;
 mod meter;

@@ -7,9 +7,12 @@ use serde_json::json;
 use sha2::{Digest, Sha256};
 use std::{fs, path::PathBuf, process::Command};
 use store::formats::{
-    AUDIT_LEVEL, CONTROL_LEVEL, MOVE_LEVEL, REGISTER_LEVEL, SCHEDULE_LEVEL, VOLUME_LEVEL,
+    AUDIT_LEVEL, CONTROL_LEVEL, EXPIRY_LEVEL, MOVE_LEVEL, REGISTER_LEVEL, SCHEDULE_LEVEL,
+    VOLUME_LEVEL,
 };
-use tests::{ClusterPlan, admin, push_record, recover_options, set_passphrase};
+use tests::{
+    ClusterPlan, admin, eventually, push_record, recover_options, set_passphrase, two_operators,
+};
 
 #[tokio::main]
 #[allow(deprecated, reason = "covers the calls of released programs")]
@@ -75,6 +78,20 @@ pub(crate) async fn run(program: PathBuf, archive: String) {
     if cluster.status(0).await.unwrap().format_level >= CONTROL_LEVEL.into() {
         admin(&cluster, "bar leaver").await.succeeded();
         expected["bars"] = admin(&cluster, "bars").await.succeeded();
+    }
+    if cluster.status(0).await.unwrap().format_level >= EXPIRY_LEVEL.into() {
+        for count in 0..40 {
+            push_record(&mut first, "licence", [count]).await;
+        }
+        let last = push_record(&mut first, "licence", licence.as_str()).await;
+        two_operators(&cluster, "limits --history 1s").await.succeeded();
+        eventually("the history has expired", async || {
+            let history = first.audit().history().await.unwrap();
+            history.iter().any(|action| action.actor == "cluster" && action.seq == last - 1)
+        })
+        .await;
+        let limits = two_operators(&cluster, "limits --history 30d").await.succeeded();
+        expected["history_s"] = limits["history_s"].clone();
     }
     // From level 11 on, the second backup has layers.
     for command in ["backup", "backup", "journal"] {

@@ -5,6 +5,7 @@
 //! backup` left. `expected.json` has the SHA-256 of each file in the wallet, and the recovery code.
 //! Before the start, certificates are renewed and ports replaced, as an operator would do. The data is unchanged.
 
+use crate::custody::retention;
 use audit::evidence::Evidence;
 use client::Wallet;
 use crypto::RecoveryCode;
@@ -169,6 +170,19 @@ async fn kills_while_released_bodies_move_to_blob_files_lose_nothing() {
     released.check(&released.cluster.add_device(&released.code(), "new phone").await, &[]);
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn the_history_of_an_upgraded_cluster_expires_once_two_operators_choose_a_time() {
+    let released = Released::start(FORMAT_1).await;
+    let (mut phone, mut tablet) = (released.device("phone"), released.device("tablet"));
+    let last = retention::overwrite(&mut phone, 40).await;
+
+    retention::set_retention(&released.cluster, "1s").await;
+
+    retention::await_expiry(&mut phone, last - 1).await;
+    tablet.pull().await.unwrap();
+    released.check(&tablet, &["count"]);
+}
+
 #[allow(deprecated, reason = "covers the calls of released programs")]
 async fn read(archive: &str) {
     let released = Released::start(archive).await;
@@ -213,11 +227,16 @@ async fn read(archive: &str) {
     released.check(&recovered, &[]);
     cluster.await_equal_state().await;
 
+    // Only a cluster that began at the level of the expiry has a retention time. A restore brings the same.
+    let retention_s = released.expected.get("history_s").cloned().unwrap_or(0.into());
+    assert_eq!(admin(cluster, "limits").await.succeeded()["history_s"], retention_s);
+
     // The backup, on a new cluster.
     let target = TestCluster::start_for_restore(cluster, 0).await;
     fs::rename(released.dir.join("backup"), cluster.archive()).unwrap();
     target.restore_with_journal(cluster, "").await.succeeded();
     released.check(&target.add_device(&released.code(), "new phone").await, &[]);
+    assert_eq!(admin(&target, "limits").await.succeeded()["history_s"], retention_s);
 
     // One wallet from that backup.
     let file = target.extract(cluster, phone.id()).await;

@@ -116,6 +116,38 @@ mod system {
         assert_refused(stolen.pull().await, "NotActive");
     }
 
+    #[tokio::test(flavor = "multi_thread")]
+    #[ignore = "make test-system"]
+    async fn a_rotation_removes_an_erased_wallet_from_its_account() {
+        use crate::custody::{admin, await_epochs, erasure::stored_rows, restart};
+        use store::{keys::Key, rows::Register};
+        let Some((provider, mut cluster)) = Provider::start(ClusterPlan::of(1)).await else {
+            return;
+        };
+        let account_bytes = async |cluster: &mut tests::TestCluster| {
+            cluster.stop().await;
+            let is_account =
+                |key: &Key| matches!(key, Key::Register(id) if *id != Register::EPOCHS);
+            let row = stored_rows(cluster).into_iter().find(|(key, _)| is_account(key));
+            restart(cluster).await;
+            row.unwrap().1.len()
+        };
+        let ada = provider.account(&cluster, "ada").await;
+        let (mut kept, code) = cluster.create_wallet("kept").await;
+        kept.ownership().bind(&code, &ada).await.unwrap();
+        let with_one = account_bytes(&mut cluster).await;
+        let (mut erased, code) = cluster.create_wallet("erased").await;
+        erased.ownership().bind(&code, &ada).await.unwrap();
+        assert!(account_bytes(&mut cluster).await > with_one);
+        erased.ownership().erase(&code).await.unwrap();
+
+        admin(&cluster, "keys rotate").await.succeeded();
+        await_epochs(&cluster, &["unused", "current"]).await;
+
+        assert_eq!(ada.wallets().await.unwrap()[0].devices, [kept.device()]);
+        assert_eq!(account_bytes(&mut cluster).await, with_one);
+    }
+
     /// Attacks 16 and 67.
     #[tokio::test(flavor = "multi_thread")]
     #[ignore = "make test-system"]

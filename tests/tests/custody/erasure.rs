@@ -6,7 +6,13 @@ use crate::custody::{
 };
 use client::erasure_certificate;
 use serde_json::Value;
-use tests::{ClusterPlan, TestCluster, push_record, until};
+use std::ops::ControlFlow;
+use store::{
+    Column, EngineView,
+    engine::{Direction, rocks::RocksEngine},
+    keys::Key,
+};
+use tests::{ClusterPlan, TestCluster, push_record, set_passphrase, until};
 use types::WalletId;
 
 /// The verified statements of a wallet's certificate.
@@ -79,4 +85,46 @@ async fn an_erasure_survives_the_restore_of_an_older_backup() {
     restored.succeeded();
     target.add_device(&kept, "tablet").await;
     assert_refused(target.try_add_device(&code, "thief", &target.endpoints()).await, "Refused");
+}
+
+/// The rows of a stopped node.
+pub(crate) fn stored_rows(cluster: &TestCluster) -> Vec<(Key, Vec<u8>)> {
+    let engine = RocksEngine::open(&cluster.database(0), Default::default()).unwrap();
+    let mut rows = Vec::new();
+    let mut collect = |key: &[u8], value: &[u8]| {
+        rows.push((Key::decode(key).unwrap().1, [key, value].concat()));
+        ControlFlow::Continue(())
+    };
+    engine.scan(Column::State, &[], &[0xff], Direction::Forward, &mut collect).unwrap();
+    rows
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_final_erasure_leaves_only_its_refusal_its_proof_and_its_receipt() {
+    let mut cluster = ClusterPlan::of(1).wallet_groups(2).start().await;
+    let (mut phone, code) = cluster.create_wallet("phone").await;
+    let (mut tablet, id) = (cluster.add_device(&code, "tablet").await, phone.id());
+    set_passphrase(&mut phone, &code, client::propose_passphrase().as_str()).await;
+    cluster.move_wallet(id).await;
+    phone.ownership().erase(&code).await.unwrap();
+
+    admin(&cluster, "keys rotate").await.succeeded();
+    await_epochs(&cluster, &["unused", "current"]).await;
+    two_operators(&cluster, "keys destroy 1").await.succeeded();
+
+    assert_ne!(certified(&cluster, id).await["final"], "not yet");
+    tablet.reconnect(cluster.settings()).unwrap();
+    assert_refused(tablet.pull().await, "Erased");
+    assert_refused(tablet.heal("", true).await, "Erased");
+    cluster.stop().await;
+    let mut rows = stored_rows(&cluster);
+    rows.retain(|(key, _)| !matches!(key, Key::Journal(_)));
+    let kinds_with = |part: &[u8]| {
+        let rows = rows.iter().filter(|(_, bytes)| memchr::memmem::find(bytes, part).is_some());
+        Vec::from_iter(rows.map(|(key, _)| key.kind()))
+    };
+    assert_eq!(kinds_with(id.as_bytes()), ["a membership", "a head hash", "an erasure"]);
+    assert_eq!(kinds_with(phone.device().as_bytes()), [""; 0]);
+    let registers = rows.iter().filter(|(key, _)| matches!(key, Key::Register(_)));
+    assert_eq!(registers.count(), 1, "only the list of epochs");
 }

@@ -83,6 +83,7 @@ async fn a_request_that_cannot_wait_for_its_leaf_gets_it_after_a_crash() {
 
 mod system {
     use super::*;
+    use crate::custody::{restart, retention, set_table};
 
     #[tokio::test(flavor = "multi_thread")]
     #[ignore = "make test-system"]
@@ -108,9 +109,11 @@ mod system {
             Some(fs::read_to_string(dir.join("cosigner.log")).ok()?.split_once('\n')?.0.to_owned())
         })
         .await;
-        let cluster = plan
+        let cosigners = vec![format!("http://{} {cosigner}", port.address())];
+        let mut cluster = plan
+            .with_metrics()
             .setting("audit.public", true)
-            .setting("audit.cosigners", vec![format!("http://{} {cosigner}", port.address())])
+            .setting("audit.cosigners", cosigners.clone())
             .start()
             .await;
         // The cosigner must know the key before the first checkpoint is read: its refusal would be served for a second.
@@ -127,13 +130,13 @@ mod system {
         assert_eq!(origins.as_array().unwrap().len(), 3);
 
         let trust = format!("--ca {} --log-key {key} --witness {cosigner}", text(&cluster.ca()));
-        let verify = async |endpoint: &str| {
-            cli(&cluster, &format!("audit verify --from {endpoint}/audit {trust}")).await
+        let verify = async |cluster: &TestCluster, endpoint: &str| {
+            cli(cluster, &format!("audit verify --from {endpoint}/audit {trust}")).await
         };
         let writers = Writers::start(&cluster, 4, 10).await;
         for endpoint in cluster.endpoints() {
             writers.await_pushes(100).await;
-            verify(&endpoint).await.succeeded();
+            verify(&cluster, &endpoint).await.succeeded();
         }
         writers.stop().await;
         for endpoint in cluster.endpoints() {
@@ -156,11 +159,27 @@ mod system {
             http::post("/audit/2/checkpoint", "connection: close\r\ncontent-length: 0\r\n", "");
         assert_eq!(http::send(&cluster, post).await.statuses(), [405]);
 
+        // The cosigner is away until the last leaf that it has seen has expired.
+        let export = dir.join("export").display().to_string();
+        let mut settings = toml::toml! { public = true export_to = export export_s = 1 };
+        let seen = lines(audit(&cluster, "list --group 2").await).len() as f64;
+        set_table(&cluster, "audit", Some(settings.clone()));
+        restart(&mut cluster).await;
+        retention::overwrite(&mut cluster.create_wallet("phone").await.0, 256).await;
+        retention::set_retention(&cluster, "1s").await;
+        eventually("leaves expire", async || retention::expired_leaves(&cluster).await > seen)
+            .await;
+        settings.insert("cosigners".into(), cosigners.into());
+        set_table(&cluster, "audit", Some(settings));
+        restart(&mut cluster).await;
+        let is_cosigned = async || verify(&cluster, &cluster.endpoints()[0]).await.code == 0;
+        eventually("the cosigner has caught up", is_cosigned).await;
+
         // Without the cosigner the cluster goes on, and auditors see that its signature is missing.
         process.kill().await.unwrap();
         cluster.create_wallet("without a cosignature").await;
         let (first, missing) = (&cluster.endpoints()[0], "the cosignature of witness.test");
-        eventually(missing, async || verify(first).await.out.contains(missing)).await;
+        eventually(missing, async || verify(&cluster, first).await.out.contains(missing)).await;
     }
 
     /// Attack 90.

@@ -2,6 +2,7 @@
 
 mod calls;
 
+use crate::custody::retention::{await_expiry, overwrite, set_retention};
 use crate::embedding::{connect, create, data_key};
 use calls::{Device, READS, WRITES, only};
 use client::{Protection, Record, RecoveryCode, Settings, Storage};
@@ -108,6 +109,26 @@ mod platforms {
             Box::pin(share_through_every_call(&program)).await;
             Box::pin(free_a_stuck_commit(&program)).await;
         }
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    #[ignore = "make test-platforms"]
+    async fn a_released_device_syncs_and_recovers_a_wallet_whose_history_has_expired() {
+        let (program, cluster) = (build_released("0eb9ab1").await, TestCluster::start(1).await);
+        let (mut phone, code) = cluster.create_wallet("phone").await;
+        let add = |name| OldDevice::add(&program, &cluster, &cluster.endpoints()[0], name, &code);
+        let mut absent = add("absent");
+        absent.call("push", Some("old")).await;
+        phone.pull().await.unwrap();
+        phone.delete(NAME).unwrap();
+        let last = overwrite(&mut phone, 300).await;
+
+        set_retention(&cluster, "1s").await;
+        await_expiry(&mut phone, last - 1).await;
+
+        assert_eq!(absent.call("get", None).await, None);
+        absent.call("push", Some("new")).await;
+        assert_eq!(add("recovered").call("get", None).await.as_deref(), Some("new"));
     }
 
     async fn free_a_stuck_commit(program: &Path) {

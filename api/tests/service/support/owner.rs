@@ -145,6 +145,17 @@ impl Owner {
         commit
     }
 
+    /// Builds a healing commit that names so many made-up heads, and updates the held state.
+    pub fn heal(&mut self, lost: usize) -> Commit {
+        let between = vec![self.head.hash(); lost];
+        self.history.append_heads(&between);
+        let commit = Commit { between, ..self.draft(Change::default()) };
+        let commit = with_head(&commit, &self.phone, |head| head.seq += lost as u64);
+        self.head = commit.head;
+        self.history.append_heads([&self.head.hash()]);
+        commit
+    }
+
     /// A commit with one link that the phone signs, even if the phone may not do that.
     pub fn forced(&mut self, payload: LinkPayload) -> Commit {
         let links = vec![link(Some(&self.membership), &[&self.phone], payload)];

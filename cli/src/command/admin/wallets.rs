@@ -13,6 +13,8 @@ use serde_json::json;
 use std::time::Duration;
 use types::WalletId;
 
+const DAY_S: u64 = 24 * 3600;
+
 #[derive(Debug, clap::Args)]
 pub(super) struct InviteArgs {
     /// How long the token is valid.
@@ -31,6 +33,17 @@ pub(super) struct LimitsArgs {
     /// Changes of members and keys.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     links: Option<u32>,
+    /// How long plain writes stay in its history, and exported audit leaves on the nodes: such as 90d, or forever.
+    #[arg(long, value_name = "TIME", value_parser = parse_retention_s)]
+    history: Option<u64>,
+}
+
+fn parse_retention_s(text: &str) -> Result<u64, &'static str> {
+    match humantime::parse_duration(text).map(|time| time.as_secs()) {
+        Ok(seconds @ 1..) => Ok(seconds),
+        _ if text == "forever" => Ok(0),
+        _ => Err("give a time such as 90d, or forever"),
+    }
 }
 
 #[derive(Debug, Subcommand)]
@@ -76,16 +89,28 @@ pub(super) async fn limits(
         bytes: args.bytes.unwrap_or(0),
         records: args.records.unwrap_or(0),
         links: args.links.unwrap_or(0),
+        history_s: args.history,
     };
-    let WalletLimits { bytes, records, links } = if new == WalletLimits::default() {
+    let WalletLimits { bytes, records, links, history_s } = if new == WalletLimits::default() {
         nodes.ask(LimitsRequest {}, async |mut node, request| node.limits(request).await).await?
     } else {
         let request = SetLimitsRequest { limits: Some(new), request_id: new_request_id() };
         nodes.ask(request, async |mut node, request| node.set_limits(request).await).await?
     };
+    if args.history.is_some() && history_s.is_none() {
+        return Err(Failure::refused("the node has ignored --history; upgrade all nodes first"));
+    }
+    let history_s = history_s.unwrap_or(0);
+    let history = match history_s {
+        0 => "never expires".to_owned(),
+        _ if history_s % DAY_S == 0 => format!("expires after {}d", history_s / DAY_S),
+        _ => {
+            format!("expires after {}", humantime::format_duration(Duration::from_secs(history_s)))
+        }
+    };
     output.result(
-        format!("each wallet may have {bytes} bytes, {records} records and {links} links"),
-        &json!({ "bytes": bytes, "records": records, "links": links }),
+        format!("each wallet may have {bytes} bytes, {records} records and {links} links; its history {history}"),
+        &json!({ "bytes": bytes, "records": records, "links": links, "history_s": history_s }),
     );
     Ok(())
 }

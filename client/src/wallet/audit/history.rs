@@ -33,7 +33,8 @@ pub struct Action {
 }
 
 impl AuditTrail<'_> {
-    /// Pulls, and lists all actions on this wallet, oldest first.
+    /// Pulls, and lists the actions on this wallet, oldest first. If plain writes have expired, one action of `cluster`
+    /// stands in the place of the last one, and says so.
     pub async fn history(&mut self) -> Result<Vec<Action>> {
         self.wallet.refresh().await?;
         let last = self.wallet.known()?.head.head().seq;

@@ -26,6 +26,8 @@ fn right() -> Vec<Line> {
         step("foreign-key", json!({"locked": true, "leads": [], "serves": false})),
         step("restore-step", json!({"accepted": false})),
         step("bar", json!({"admitted": 0})),
+        step("retention", json!(null)),
+        step("wake", json!(null)),
         step("last-bar", json!(null)),
         step("barred", json!({"admitted": 0})),
         list("first list", json!(["b1", "b2"])),

@@ -157,6 +157,13 @@ pub(super) fn row(key: &Key) -> Shape {
         Key::Grants => List(&Fields(&[Raw(16), Bytes, Number])),
         Key::Groups => Fields(&[Maybe(&Number), Maybe(&Fields(&[Number, List(&Number)]))]),
         Key::RestoreTime => Fields(&[Number; 3]),
+        Key::HeadPack(..) => Fields(&[Bytes; 32]),
+        Key::Expired(_) => Fields(&[Number; 3]),
+        Key::RetentionTime => Number,
+        Key::AuditStart => HISTORY,
+        Key::Age => Fields(&[Number, List(&AGE_MARK)]),
+        Key::ExpiryPass => Fields(&[Number; 2]),
+        Key::UsesProposerTime => Byte,
         Key::OwnBars => List(&Fields(&[STAFF, STAFF, Number])),
         Key::Approvals => List(&Fields(&[Raw(32), Raw(16), Byte, Number])),
     }
@@ -184,8 +191,13 @@ const SCHEDULE: Shape = Fields(&[Number; 4]);
 const RUN: Shape = Fields(&[Bytes; 3]);
 const ROLES: Shape = Fields(&[Bytes, Bytes, List(&Bytes)]);
 const STAFF: Shape = Fields(&[Bytes, Choice(&[NONE; 2])]);
-const WALLET_STEP: Shape =
-    Choice(&[Fields(&[Number, Number, Bytes, Raw(32)]), Fields(&[Bytes, Raw(32)])]);
+const WALLET_STEP: Shape = Choice(&[
+    Fields(&[Number, Number, Bytes, Raw(32)]),
+    Fields(&[Bytes, Raw(32)]),
+    Fields(&[List(&Number), Maybe(&Fields(&[Bytes, Raw(32)])), Number]),
+    NONE,
+]);
+const AGE_MARK: Shape = Fields(&[Number, List(&Fields(&[Number; 2]))]);
 const BACKUP: Shape = Fields(&[Raw(32), Number, Number, Number, List(&Number)]);
 const REACH: Shape = Fields(&[Number, List(&Number)]);
 const ARCHIVE: Shape = Fields(&[Maybe(&BACKUP), Byte, Maybe(&Raw(32)), Maybe(&REACH)]);
@@ -245,6 +257,10 @@ const SYSTEM: Shape = Choice(&[
     Fields(&[STAFF, List(&STAFF), Byte]),
     List(&Raw(16)),
     Fields(&[Raw(32), Number, Bytes]),
+    Number,
+    Choice(&[Fields(&[Number, AGE_MARK, Number]), Fields(&[Number; 2]), Number]),
+    NONE,
+    Fields(&[Bytes, List(&Bytes)]),
 ]);
 
 pub(super) const COMMAND: Shape =
