@@ -22,8 +22,8 @@ use crate::engine::Column;
 
 /// A sorted run has spares if the database has this many times its rows. Larger runs would cost too many writes.
 const SPARSENESS: u64 = 32;
-/// Larger tables of the log hold entries for an absent node, which a spare would write a third time.
-const LOG_TABLE_BYTES_MAX: usize = 8 << 20;
+/// Larger tables of the log may hold entries for an absent node, which a spare would write a third time.
+const LOG_TABLE_BYTES_MAX: usize = 1 << 20;
 /// One update begins no further copy after this many bytes, because flushes wait for it.
 const UPDATE_BYTES: u64 = 64 << 20;
 const BUFFER_BYTES: usize = 1 << 20;
