@@ -35,8 +35,9 @@ async fn a_foreign_page_changes_nothing_with_the_certificate_of_an_operator() {
     assert!(posts.len() > 10, "{posts:?}");
 
     for path in &posts {
-        // Operators have no access to single wallets.
-        let refusal = if path.contains("/wallets/") { 403 } else { 415 };
+        // Operators have no access to single wallets, except in backups.
+        let refusal =
+            if path.contains("/wallets/") && !path.ends_with("/extract") { 403 } else { 415 };
         for (header, body) in [("", ""), ("", "{}"), ("content-type: text/plain\r\n", "{}")] {
             assert_eq!(send("POST", path, header, body).await, [refusal], "{path} {header} {body}");
         }
