@@ -80,14 +80,14 @@ async fn schemathesis_finds_nothing() {
         let output = output.expect("schemathesis ends").unwrap();
         let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
         assert!(output.status.success(), "{text}");
-        for part in [format!("Selected: {count}/69"), format!("Tested: {count}")] {
+        for part in [format!("Selected: {count}/70"), format!("Tested: {count}")] {
             assert!(text.contains(&part), "{text}");
         }
     };
     let thorough = "--phases examples,coverage,fuzzing --max-examples 3";
     tokio::join!(
         check(false, "--exclude-path-regex", 27, thorough),
-        check(true, "--include-path-regex", 39, thorough),
-        check(false, "--include-path-regex", 39, "--phases fuzzing --max-examples 1"),
+        check(true, "--include-path-regex", 40, thorough),
+        check(false, "--include-path-regex", 40, "--phases fuzzing --max-examples 1"),
     );
 }
