@@ -8,9 +8,11 @@
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::fmt::Display;
-use std::fs::DirBuilder;
+use std::fs::{self, DirBuilder};
+use std::io;
 use std::ops::Range;
 use std::os::unix::fs::DirBuilderExt;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -306,6 +308,10 @@ impl Archive {
 
     /// Names of the files of a folder, sorted, without those in subfolders.
     pub(crate) async fn list(&self, folder: &str) -> Result<Vec<String>> {
+        if self.bucket.is_none() {
+            let listed = list_directory(std::path::Path::new(&self.location).join(folder)).await;
+            return listed.map_err(|error| self.unavailable(format!("list {folder}: {error}")));
+        }
         let listed = self.store.list_with_delimiter(Some(&self.path(folder))).await;
         let listed = match listed {
             Ok(listed) => listed,
@@ -317,6 +323,29 @@ impl Archive {
         names.sort_unstable();
         Ok(names)
     }
+}
+
+/// The library leaves out each file that it cannot examine. A sweep would then delete the chunks of such a manifest.
+async fn list_directory(directory: PathBuf) -> io::Result<Vec<String>> {
+    let list = move || {
+        let entries = match fs::read_dir(directory) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+            entries => entries?,
+        };
+        let mut names = Vec::new();
+        for entry in entries {
+            let entry = entry?;
+            let name = entry.file_name().to_string_lossy().into_owned();
+            // The library writes `NAME#N`, and renames it.
+            let is_partial = name.rsplit_once('#').is_some_and(|(_, n)| n.parse::<u64>().is_ok());
+            if !is_partial && !entry.file_type()?.is_dir() {
+                names.push(name);
+            }
+        }
+        names.sort_unstable();
+        Ok(names)
+    };
+    tokio::task::spawn_blocking(list).await?
 }
 
 /// Whether the file may exist although the write failed: the store reports that it exists, or did not

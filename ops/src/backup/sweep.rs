@@ -1,9 +1,10 @@
 //! Deletes the chunks that no manifest names: those of expired, deleted and failed backups. The [unfinished] backup
 //! keeps the chunks of its finished groups.
 //!
-//! A sweep writes nothing. It deletes no chunk while a backup holds a [lease], or if a manifest cannot be parsed. Earlier
-//! releases take no lease, so a chunk stays until two manifests have followed it, unless the archive may be full. The
-//! times of the archive's files decide that, so a new leader needs no knowledge of earlier sweeps.
+//! A sweep writes nothing. It deletes no chunk while a backup holds a [lease], if a manifest cannot be parsed, or if it
+//! finds none: their folder may just be unmounted. Earlier releases take no lease, so a chunk stays until two manifests
+//! have followed it, unless the archive may be full. The times of the archive's files decide that, so a new leader needs no
+//! knowledge of earlier sweeps.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -46,6 +47,9 @@ impl Sweeper {
         let written_by_ms = if may_be_full { i64::MAX } else { second_newest_ms(archive).await? };
         let (backups, unfinished) =
             (manifests::names(archive).await?, unfinished::layers(archive).await?);
+        if backups.is_empty() {
+            return Ok(());
+        }
         let sweep = Sweep { archive, backups, unfinished, written_by_ms };
         if !sweep.run().await? {
             tracing::info!("unused chunks stay for now, because another backup may need them");

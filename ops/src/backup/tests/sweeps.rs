@@ -46,6 +46,24 @@ async fn unnamed_chunks_go_after_two_further_backups_unless_a_manifest_is_unread
 }
 
 #[tokio::test]
+async fn chunks_stay_while_a_manifest_or_their_folder_is_out_of_reach() {
+    let (mut test, _) = with_unnamed_chunks().await;
+    test.grow(10);
+    let manifest = manifests::manifest_file(&test.take().await);
+    let (before, aside) = (test.files(), test.path("aside"));
+
+    for hidden in [manifests::FOLDER, &manifest].map(|name| test.path(name)) {
+        fs::rename(&hidden, &aside).unwrap();
+        std::os::unix::fs::symlink(test.path("unmounted"), &hidden).unwrap();
+        let _ = Sweeper::default().sweep(&test.archive, true).await;
+        fs::remove_file(&hidden).unwrap();
+        fs::rename(&aside, &hidden).unwrap();
+
+        assert_eq!(test.files(), before, "{hidden:?}");
+    }
+}
+
+#[tokio::test]
 async fn a_sweep_ends_the_lease_of_a_former_leader_and_damaged_progress_at_once() {
     let (test, needed) = with_unnamed_chunks().await;
     for file in ["running/schedule.1-0", "unfinished"] {
