@@ -147,7 +147,7 @@ impl Leader<'_> {
         // A task that a former leader has left, or that has failed, is repeated.
         let is_unfinished = |task| row.run.as_ref().is_some_and(|(run, _)| run.task == task);
         if !is_unfinished("backup") && self.sweeper.lock().await.is_due() {
-            self.sweep(false).await;
+            self.sweep(false).await.unwrap_or_else(warn_of_space);
         }
         if !row.is_requested && schedule.every_s == 0 && schedule.drill_every_s == 0 {
             return Some(());
@@ -166,8 +166,10 @@ impl Leader<'_> {
             || is_unrecorded
             || is_unfinished("backup")
             || is_due(schedule, *last_ms, now_ms());
+        let mut cleanup = Ok(());
         if is_backup_due {
-            let is_resumed = self.run_task("backup", self.back_up(last_ms)).await?;
+            let is_resumed;
+            (is_resumed, cleanup) = self.run_task("backup", self.back_up(last_ms)).await?;
             // The end of a backup clears the request, so one that may have come meanwhile stays open instead.
             if (is_resumed || !row.is_requested) && self.row().is_requested {
                 return Some(());
@@ -183,6 +185,8 @@ impl Leader<'_> {
             self.run_task("drill", self.drill()).await?;
             self.report(Change::Finish("drill".into())).await?;
         }
+        // Last, because the status shows one task. Only the next backup repeats the cleanup.
+        self.report_failure("cleanup", cleanup).await;
         Some(())
     }
 
@@ -193,30 +197,28 @@ impl Leader<'_> {
     }
 
     /// Frees space before and after the backup, also after a failed one. A failure to do so prevents no backup. Returns
-    /// whether the backup had begun before the call.
-    async fn back_up(&self, last_ms: &mut u64) -> Result<bool> {
+    /// whether the backup had begun before the call, and the outcome of the cleanup after it.
+    async fn back_up(&self, last_ms: &mut u64) -> Result<(bool, Result<()>)> {
         if let Some(newest) = self.newest().await? {
             self.expire(&newest.manifest).await.unwrap_or_else(warn_of_space);
         }
         match self.take(last_ms).await {
             Ok(taken) => {
                 let expired = self.expire(&taken.manifest).await;
-                self.sweep(false).await;
-                expired.map(|()| taken.is_resumed)
+                Ok((taken.is_resumed, expired.and(self.sweep(false).await)))
             }
             Err(error) => {
                 // The archive may be full. The finished groups stay for the next attempt.
                 if matches!(error, BackupError::Archive(_)) {
-                    self.sweep(true).await;
+                    self.sweep(true).await.unwrap_or_else(warn_of_space);
                 }
                 Err(error)
             }
         }
     }
 
-    async fn sweep(&self, may_be_full: bool) {
-        let swept = async { self.sweeper.lock().await.sweep(&self.archive()?, may_be_full).await };
-        swept.await.unwrap_or_else(warn_of_space);
+    async fn sweep(&self, may_be_full: bool) -> Result<()> {
+        self.sweeper.lock().await.sweep(&self.archive()?, may_be_full).await
     }
 
     async fn take(&self, last_ms: &mut u64) -> Result<TakeReport> {

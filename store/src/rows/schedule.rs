@@ -16,7 +16,7 @@ pub struct Schedule {
 /// A task of the schedule that runs, or has failed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TaskRun {
-    /// `backup`, `drill` or `journal`.
+    /// `backup`, `cleanup`, `drill` or `journal`.
     pub task: String,
     /// Name of the node that runs it.
     pub node: String,

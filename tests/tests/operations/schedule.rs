@@ -106,6 +106,28 @@ async fn a_failure_shows_in_the_status_until_the_task_succeeds() {
     assert_eq!(cluster.run_admin(&["status"]).await.succeeded()["backup_schedule"], off);
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_failed_cleanup_shows_in_the_status_and_neither_repeats_the_backup_nor_stops_the_drill() {
+    let cluster = ClusterPlan::of(1).with_archive().start().await;
+    cluster.create_wallet("phone").await;
+    let folder = cluster.archive().join("backups");
+    std::fs::create_dir_all(&folder).unwrap();
+    std::fs::write(folder.join("2026.manifest"), "it could need any chunk").unwrap();
+
+    admin(&cluster, "backup schedule --every 365d --keep 3650d --drill-every 1h").await.succeeded();
+
+    let status = until("a failure", async || {
+        let status = cluster.status(0).await?;
+        (!status.backup_task.as_ref()?.error.is_empty()).then_some(status)
+    })
+    .await;
+    let task = status.backup_task.unwrap();
+    assert!(task.task == "cleanup" && task.error.contains("2026.manifest"), "{task:?}");
+    assert!(status.backup_verified.is_some());
+    std::fs::remove_file(folder.join("2026.manifest")).unwrap();
+    cluster.back_up_now(0).await;
+}
+
 /// Answers to writes, in turn. 0 drops the response; 409 refuses; 500 and 503 come after the server has stored.
 const FAULTS: [u16; 8] = [0, 200, 409, 200, 500, 200, 503, 200];
 
