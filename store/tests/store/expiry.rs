@@ -100,7 +100,9 @@ fn a_push_leaves_at_most_48_bytes_and_backups_keep_the_root_of_the_audit_tree() 
         let (mut group, wallet, _) = group_with_heads(heads);
         let root = group.reader().audit_root(heads).unwrap();
         assert_eq!(group.admin(expire(wallet, 100)), DONE);
-        while group.admin(expire(wallet, heads)) == UNFINISHED {}
+        while group.admin(expire(wallet, heads)) == UNFINISHED {
+            group.restart(Crash::Power);
+        }
         let leaves = |first| SystemCommand::Expiry(ExpiryStep::Leaves { first });
         for first in (0..heads).step_by(256).flat_map(|first| [first, 0]) {
             assert_eq!(group.admin(leaves(first)), DONE);

@@ -190,6 +190,9 @@ async fn wrong_clocks_and_a_flood_expire_nothing_early_and_date_no_later_leaf() 
         clock.turn(days * DAY_MS).unwrap();
         eventually("leaves have the node's time", async || {
             overwrite(&mut phone, 50).await;
+            let history = phone.audit().history().await.unwrap();
+            let is_kept = history.iter().any(|it| it.seq == first && it.actor != "cluster");
+            assert!(is_kept || began.elapsed().as_secs() >= 10, "{history:?}");
             expected.contains(&leaf_days().await)
         })
         .await;
