@@ -193,9 +193,8 @@ async fn run_command(
             migration::export(&profile.open()?, &args, output).await
         }
         WalletCommand::ImportWallet(args) => profile.change(migration::import, &args, output).await,
-        WalletCommand::Push { receipt: None } => sync::push(&profile.open()?, output).await,
-        WalletCommand::Push { receipt: Some(file) } => {
-            sync::push_with_receipt(&profile.open()?, &file, output).await
+        WalletCommand::Push { receipt } => {
+            sync::push(&profile.open()?, receipt.as_deref(), output).await
         }
         WalletCommand::History => history::list(&profile.open()?, output).await,
         WalletCommand::Account(args) => account::run(profile, args, output).await,

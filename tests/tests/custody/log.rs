@@ -1,7 +1,9 @@
 //! The audit log as owners, auditors, cosigners and foreign programs see it.
 
 use crate::custody::provider::{Provider, admin_as, complete};
-use crate::custody::{admin, audit, cli, lines, log_key, text, verify_text, wallet};
+use crate::custody::{
+    admin, audit, cli, holdfast, lines, log_key, target, text, verify_text, wallet,
+};
 use proto::admin::StatusReply;
 use std::{collections::BTreeSet, fs, process::Command};
 use store::formats::AUDIT_LEVEL;
@@ -9,6 +11,23 @@ use tests::{
     ClusterPlan, GROUP, TestCluster, Writers, eventually, free_port, http, push_record, run,
     set_passphrase, tools, until,
 };
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_closed_pipe_loses_no_receipt() {
+    let cluster = TestCluster::start(1).await;
+    cluster.await_newest_level().await;
+    wallet(&cluster, "create --no-passphrase --name phone").await.succeeded();
+    fs::write(cluster.scratch().join("file"), "B").unwrap();
+    wallet(&cluster, "put licence file").await.succeeded();
+    let mut push =
+        holdfast(&cluster, &format!("wallet {} push --receipt receipt", target(&cluster)));
+    let (_, closed) = std::io::pipe().unwrap();
+
+    assert!(push.stdout(closed).status().unwrap().success());
+
+    let receipt = fs::read_to_string(cluster.scratch().join("receipt")).unwrap();
+    verify_text(&cluster, &receipt, &log_key(&cluster).await).await.succeeded();
+}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn receipts_and_proofs_are_verified_offline() {

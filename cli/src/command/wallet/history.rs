@@ -94,7 +94,7 @@ pub(super) async fn heal(
 if !wallet.omitted()?.is_empty() {
 output.warning("this device returned only the records in its scope; merge on the other devices too");
 }
-            sync::push(wallet, output).await?;
+            sync::push(wallet, None, output).await?;
         }
     }
     Ok(())

@@ -30,12 +30,23 @@ pub(super) struct WatchArgs {
     delay: Option<Duration>,
 }
 
-pub(super) async fn push(wallet: &SharedWallet, output: &Output) -> Result<(), Failure> {
+/// Writes the `receipt` before any result, because a closed pipe ends the program.
+pub(super) async fn push(
+    wallet: &SharedWallet,
+    receipt: Option<&Path>,
+    output: &Output,
+) -> Result<(), Failure> {
     refile(wallet, output).await?;
+    if let Some(file) = receipt {
+        // The receipt comes once, so the file must be writable before the push.
+        write_secret(file, b"")?;
+        wallet.request_receipts()?;
+    }
     let pushed = wallet.push_or_explain().await;
+    let saved = receipt.map_or(Ok(()), |file| save_receipt(wallet, file, output));
     super::migration::update(wallet, output).await;
     let partial = match pushed {
-        Ok(report) => return show_pushed(wallet, &report, &[], &Value::Null, output),
+        Ok(report) => return show_pushed(wallet, &report, &[], &Value::Null, output).and(saved),
         Err(partial) => partial,
     };
     let over = partial
@@ -46,18 +57,10 @@ pub(super) async fn push(wallet: &SharedWallet, output: &Output) -> Result<(), F
     if over.is_some() || report.commits > 0 || report.merged != MergeReport::default() {
         show_pushed(wallet, report, &partial.unsent, &over.into(), output)?;
     }
-    Err(partial.error.into())
+    saved.and(Err(partial.error.into()))
 }
 
-pub(super) async fn push_with_receipt(
-    wallet: &SharedWallet,
-    file: &Path,
-    output: &Output,
-) -> Result<(), Failure> {
-    // The receipt comes once, so the file must be writable before the push.
-    write_secret(file, b"")?;
-    wallet.request_receipts()?;
-    let pushed = push(wallet, output).await;
+fn save_receipt(wallet: &SharedWallet, file: &Path, output: &Output) -> Result<(), Failure> {
     match wallet.take_receipts()?.pop() {
         Some(receipt) => std::fs::write(file, receipt)?,
         None => {
@@ -65,10 +68,9 @@ pub(super) async fn push_with_receipt(
             output.warning("there is no receipt: nothing was pushed, or the cluster is too old");
         }
     }
-    pushed
+    Ok(())
 }
 
-/// Shows the pushed and the unsent records.
 fn show_pushed(
     wallet: &SharedWallet,
     report: &PushReport,
