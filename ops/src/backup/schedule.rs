@@ -184,8 +184,11 @@ impl Leader<'_> {
         if (is_unfinished("drill") || is_drill_due || needs_rate) && !self.local.is_paused() {
             self.run_task("drill", self.drill()).await?;
             self.report(Change::Finish("drill".into())).await?;
+            if is_unfinished("cleanup") && !is_backup_due {
+                cleanup = self.clean_up(&self.newest().await.ok().flatten()?.manifest).await;
+            }
         }
-        // Last, because the status shows one task. Only the next backup repeats the cleanup.
+        // Last, because the status shows one task, and a drill replaces an earlier failure there.
         self.report_failure("cleanup", cleanup).await;
         Some(())
     }
@@ -203,10 +206,7 @@ impl Leader<'_> {
             self.expire(&newest.manifest).await.unwrap_or_else(warn_of_space);
         }
         match self.take(last_ms).await {
-            Ok(taken) => {
-                let expired = self.expire(&taken.manifest).await;
-                Ok((taken.is_resumed, expired.and(self.sweep(false).await)))
-            }
+            Ok(taken) => Ok((taken.is_resumed, self.clean_up(&taken.manifest).await)),
             Err(error) => {
                 // The archive may be full. The finished groups stay for the next attempt.
                 if matches!(error, BackupError::Archive(_)) {
@@ -215,6 +215,11 @@ impl Leader<'_> {
                 Err(error)
             }
         }
+    }
+
+    async fn clean_up(&self, newest: &Manifest) -> Result<()> {
+        let expired = self.expire(newest).await;
+        expired.and(self.sweep(false).await)
     }
 
     async fn sweep(&self, may_be_full: bool) -> Result<()> {

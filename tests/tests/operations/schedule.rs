@@ -114,18 +114,23 @@ async fn a_failed_cleanup_shows_in_the_status_and_neither_repeats_the_backup_nor
     std::fs::create_dir_all(&folder).unwrap();
     std::fs::write(folder.join("2026.manifest"), "it could need any chunk").unwrap();
 
-    admin(&cluster, "backup schedule --every 365d --keep 3650d --drill-every 1h").await.succeeded();
+    admin(&cluster, "backup schedule --every 365d --keep 3650d --drill-every 3s").await.succeeded();
 
-    let status = until("a failure", async || {
-        let status = cluster.status(0).await?;
-        (!status.backup_task.as_ref()?.error.is_empty()).then_some(status)
-    })
-    .await;
-    let task = status.backup_task.unwrap();
-    assert!(task.task == "cleanup" && task.error.contains("2026.manifest"), "{task:?}");
-    assert!(status.backup_verified.is_some());
+    let mut drilled = None;
+    for _ in 0..2 {
+        let status = until("a drill and a failure", async || {
+            let status = cluster.status(0).await?;
+            let has_failed = !status.backup_task.as_ref()?.error.is_empty();
+            (has_failed && status.backup_verified != drilled).then_some(status)
+        })
+        .await;
+        let task = status.backup_task.unwrap();
+        assert!(task.task == "cleanup" && task.error.contains("2026.manifest"), "{task:?}");
+        drilled = status.backup_verified;
+    }
+    assert_eq!(testkit::files_below(&folder).unwrap().len(), 2);
     std::fs::remove_file(folder.join("2026.manifest")).unwrap();
-    cluster.back_up_now(0).await;
+    cluster.await_status(0, "a cleanup", |status| status.backup_task.is_none()).await;
 }
 
 /// Answers to writes, in turn. 0 drops the response; 409 refuses; 500 and 503 come after the server has stored.
