@@ -2,7 +2,7 @@
 
 use super::list::{names_text, quote_invisible, time_text, waiting_text};
 use crate::{failure::Failure, output::Output};
-use client::{ExtractListing, SharedWallet};
+use client::{ClientError, ExtractListing, Refusal, SharedWallet};
 use node::error::FileError;
 use serde_json::json;
 use std::{fs::File, io::Read, path::PathBuf};
@@ -42,7 +42,15 @@ pub(super) async fn run(
         }
         names = [listing.deleted, listing.overwritten].concat();
     }
-    let restored = output.waiting("the cluster", wallet.restore_extract(&file, &names)).await?;
+    let restored = match output.waiting("the cluster", wallet.restore_extract(&file, &names)).await
+    {
+        Err(ClientError::Refused(Refusal::NoSuchRecord(name))) => {
+            return Err(Failure::refused(format!(
+                "the extract has no record {name:?} to restore; without names, `restore` lists its records"
+            )));
+        }
+        restored => restored?,
+    };
     let waiting = wallet.summary()?.changes;
     let text = match restored.is_empty() {
         true => "nothing was restored: the wallet has these values".to_owned(),
