@@ -20,6 +20,8 @@ const QUIET: Duration = Duration::from_secs(6);
 const LASTS: (Duration, Duration) = (Duration::from_secs(3), Duration::from_secs(12));
 /// Minimum and maximum time between two faults.
 const PAUSE: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(6));
+/// Time with running nodes that a fault needs to take effect.
+const TAKES_EFFECT: Duration = Duration::from_secs(1);
 /// Minimum duration of a fault of the clients' links. The pause after it is at least half as long.
 const CLIENT_LASTS_MIN: Duration = Duration::from_secs(2);
 
@@ -251,6 +253,17 @@ pub struct Step {
     pub seed: u64,
 }
 
+impl Step {
+    /// Whether it stops all nodes for so long that `other` would find none running.
+    fn hides(&self, other: &Step) -> bool {
+        matches!(self.kind, FaultKind::Kill | FaultKind::Pause | FaultKind::Power)
+            && self.target == Target::All
+            && self != other
+            && self.at < other.at + TAKES_EFFECT
+            && other.at + other.lasts < self.at + self.lasts + TAKES_EFFECT
+    }
+}
+
 impl Plan {
     /// The plan of a run of this length.
     pub fn new(nemesis: Nemesis, seed: u64, length: Duration) -> Plan {
@@ -283,7 +296,8 @@ impl Plan {
             }
         }
         steps.sort_by_key(|step| step.at);
-        Plan(steps)
+        let is_visible = |step: &&Step| !steps.iter().any(|stop| stop.hides(step));
+        Plan(steps.iter().filter(is_visible).cloned().collect())
     }
 
     /// Adds faults of the clients' links, and leaves the other steps as they are. Each kind first hits the links to

@@ -20,6 +20,25 @@ fn a_seed_gives_one_plan_with_quiet_times_at_both_ends() {
 }
 
 #[test]
+fn a_mix_overlaps_stops_of_all_nodes_and_has_no_fault_within_one() {
+    let end = |step: &Step| step.at + step.lasts;
+    let stops_all = |step: &&Step| {
+        step.target == Target::All && ["kill", "pause", "power"].contains(&&*step.kind.name())
+    };
+    let mut overlaps = 0;
+    for seed in 0..100 {
+        let Plan(steps) = Plan::new(Nemesis::Mix, seed, Duration::from_secs(120));
+        for stop in steps.iter().filter(stops_all) {
+            for step in steps.iter().filter(|step| *step != stop) {
+                assert!(step.at < stop.at || end(step) > end(stop), "{step:?} within {stop:?}");
+                overlaps += usize::from(step.at < end(stop) && stop.at < end(step));
+            }
+        }
+    }
+    assert!(overlaps > 100, "{overlaps}");
+}
+
+#[test]
 fn client_faults_leave_the_plan_of_a_seed_as_it_is() {
     let (kinds, length) = (ClientFault::value_variants(), Duration::from_secs(15));
     let plan = Plan::new(Nemesis::Partition, 7, length);
