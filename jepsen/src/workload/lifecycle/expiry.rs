@@ -11,7 +11,8 @@ use tokio::time::sleep;
 use tonic::transport::Channel;
 use types::Slot;
 
-const RETENTION: Duration = Duration::from_secs(3);
+/// The nodes take up to 3 s to expire an old write. A time near that would hide an early expiry.
+const RETENTION: Duration = Duration::from_secs(6);
 /// Writes between two looks at the history.
 const WRITES: usize = 10;
 const PAUSE: Duration = Duration::from_millis(200);
