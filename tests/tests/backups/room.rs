@@ -4,7 +4,7 @@ use crate::backups::{admin, bodies, create_large_wallet, text, two_operators};
 use jepsen::inject::disk::SmallDisk;
 use ops::cluster::Scratch;
 use std::fs;
-use tests::{ClusterPlan, TestCluster, until};
+use tests::{ClusterPlan, TestCluster, damage::blob_files, until};
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make test-faults"]
@@ -77,10 +77,12 @@ async fn a_restore_needs_room_only_for_the_rows_that_the_cluster_lacks() {
     restore().await.failed(1, "node n1 lacks 3");
     // A group refuses exports once its restore has begun.
     target.back_up().await;
-    // The 40 MiB of rows fit, until the disk shrinks in the middle.
+    // The 40 MiB of rows fit, until the disk shrinks in the middle. The rest must fit into less, with 20 MiB of log.
     leave_room(42).await;
     let shrink = async {
-        until("rows arrive", async || room().await.filter(|bytes| *bytes < 20 << 20)).await;
+        let files = || blob_files(&disk.path().join("data/db")).into_iter().flat_map(fs::metadata);
+        let stored = || files().map(|file| file.len()).sum::<u64>();
+        until("half of the rows arrive", async || (stored() >= 20 << 20).then_some(())).await;
         disk.leave_free(RESERVE_MIB / 2).unwrap();
     };
     let (stopped, ()) = tokio::join!(restore(), shrink);
