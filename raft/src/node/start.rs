@@ -1,6 +1,7 @@
 //! Node startup.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -69,7 +70,10 @@ impl Node {
         registry: &mut Registry,
     ) -> BoxFuture<'_, Result<Node, StartError>> {
         Box::pin(async move {
-            let node = Node { inner: Arc::new(open(host, config, opened, tls, registry)?) };
+            let (directory, fatal) = (config.directory.clone(), FatalSignal::new());
+            let failed = |error| note_damage(&directory, &fatal, error);
+            let inner = open(host, config, opened, tls, fatal.clone(), registry).map_err(failed)?;
+            let node = Node { inner: Arc::new(inner) };
             let inner = Arc::downgrade(&node.inner);
             registry.refresh_with(move || {
                 if let Some(node) = inner.upgrade() {
@@ -81,18 +85,18 @@ impl Node {
             reserve::start(&node.inner).await;
             let Err(error) = run(&node.inner).await else { return Ok(node) };
             node.shutdown(Duration::ZERO).await;
-            let Env { config, fatal, .. } = &*node.inner.env;
-            // openraft reports a failed read as text only; the fatal signal has the cause.
-            let damage = match (error.damage(), fatal.raised()) {
-                (Some(damage), _) => Some((damage, with_causes(&error))),
-                (None, Some(End::Damaged(damage, found))) => Some((damage, found)),
-                (None, _) => None,
-            };
-            Err(match damage {
-                Some((damage, found)) => leave_note(&config.directory, damage, found),
-                None => error,
-            })
+            Err(failed(error))
         })
+    }
+}
+
+/// Leaves a note for the next start if this one has failed on damage. Returns the error to report.
+fn note_damage(directory: &Path, fatal: &FatalSignal, error: StartError) -> StartError {
+    // openraft reports a failed read as text only; the fatal signal has the cause.
+    match (error.damage(), fatal.raised()) {
+        (Some(damage), _) => leave_note(directory, damage, with_causes(&error)),
+        (None, Some(End::Damaged(damage, found))) => leave_note(directory, damage, found),
+        (None, _) => error,
     }
 }
 
@@ -102,10 +106,10 @@ fn open(
     config: NodeConfig,
     opened: Opened,
     tls: PeerTls,
+    fatal: FatalSignal,
     registry: &mut Registry,
 ) -> Result<Inner, StartError> {
     let Opened { engine, quarantine } = opened;
-    let fatal = FatalSignal::new();
     let metrics = NodeMetrics::register(registry);
     metrics.damage_found.set(last_damage(&config.directory));
     let disk = Arc::new(StallDetector::default());

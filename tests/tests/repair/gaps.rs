@@ -154,6 +154,20 @@ async fn all_nodes_lose_their_small_newest_tables_and_fetch_nothing() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_start_that_cannot_read_the_cluster_metadata_leads_to_a_repair() {
+    let (mut cluster, _) = stopped_cluster().await;
+    let tables = table_files(&cluster.database(0), Column::Meta);
+    tables.iter().for_each(|table| testkit::flip_bit(table, 0));
+
+    let (code, log) = cluster.run_node(0).await;
+    assert!(code == 4 && log.contains("cluster metadata"), "{code}: {log}");
+    (0..3).for_each(|node| cluster.spawn_node(node));
+
+    await_repaired(&cluster).await;
+    assert!(cluster.log(0).contains("replaced by its spare"), "{}", cluster.log(0));
+}
+
 /// The second node is ahead and takes unchanged rows from the first. The first needs rows that were overwritten since,
 /// and then copies the whole group. The third stays off.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
