@@ -13,6 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use rocksdb::properties::CUR_SIZE_ALL_MEM_TABLES;
 use rocksdb::{ColumnFamily, DB, DBRawIterator, FlushOptions, LiveFile, WriteBatch, WriteOptions};
+use tempfile::TempDir;
 
 use super::{
     Batch, Change, Collection, Column, Direction, DiskError, Durability, Engine, EngineView,
@@ -65,10 +66,12 @@ pub struct RocksEngine {
     spares: Mutex<Spares>,
 }
 
-/// The lock is dropped after the database has closed.
+/// The lock and the links are dropped after the database has closed.
 struct Database {
     db: DB,
     _lock: Option<DirectoryLock>,
+    /// Only for a reader that needs spares.
+    _links: Option<TempDir>,
 }
 
 impl Deref for Database {
@@ -96,8 +99,12 @@ impl RocksEngine {
     }
 
     fn new(db: DB, _lock: Option<DirectoryLock>) -> Self {
+        RocksEngine::of(Database { db, _lock, _links: None })
+    }
+
+    fn of(database: Database) -> Self {
         RocksEngine {
-            db: Arc::new(Database { db, _lock }),
+            db: Arc::new(database),
             gaps: Gaps::default(),
             group_rows: GroupRows::default(),
             collector: Mutex::new(Collector::new()),

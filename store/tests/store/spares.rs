@@ -59,6 +59,26 @@ fn no_damage_of_small_tables_costs_a_row_or_a_copy_of_the_state() {
 }
 
 #[test]
+fn a_reader_of_a_stopped_database_uses_spares_and_changes_no_file() {
+    for (number, damage) in DAMAGES.iter().enumerate() {
+        let scratch = directory();
+        let (engine, table) = with_small_table(scratch.path(), u64::MAX);
+        drop(engine);
+        damage(&table);
+        let read = |file: PathBuf| (fs::read(&file).unwrap(), file);
+        let files =
+            || Vec::from_iter(testkit::files_below(scratch.path()).unwrap().into_iter().map(read));
+        let before = files();
+
+        let engine = RocksEngine::open_read_only(scratch.path(), false).unwrap();
+
+        assert_eq!(count_lost(&engine, 2), 0, "damage {number}");
+        drop(engine);
+        assert!(files() == before, "damage {number}");
+    }
+}
+
+#[test]
 fn a_damaged_spare_brings_back_no_older_row() {
     for damage in DAMAGES {
         let scratch = directory();

@@ -239,6 +239,29 @@ async fn a_damaged_table_costs_only_its_slots_and_needs_consent() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn damaged_tables_with_spares_cost_no_record() {
+    let mut lost = TestCluster::start(1).await;
+    let (mut phone, code) = lost.create_wallet("phone").await;
+    for number in 0..900 {
+        phone.put(Record::new("opaque", number.to_string(), "small")).unwrap();
+    }
+    phone.push().await.unwrap();
+    lost.stop().await;
+    lost.start_node(0).await;
+    push_record(&mut phone, "licence", "B").await;
+    lost.stop().await;
+    for tables in [Column::State, Column::Log].map(|of| table_files(&lost.database(0), of)) {
+        let newest = tables.iter().max().unwrap();
+        assert!(newest.with_extension("spare").exists(), "{newest:?}");
+        testkit::flip_bit(newest, 0);
+    }
+
+    rescue(&lost, &[lost.data(0)], &[]).await.succeeded();
+
+    assert_eq!(bodies(&restore(&lost).await.add_device(&code, "tablet").await), bodies(&phone));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_log_that_lost_its_end_needs_consent() {
     let mut lost = TestCluster::start(1).await;
     let (mut phone, _) = lost.create_wallet("phone").await;

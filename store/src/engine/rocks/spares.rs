@@ -4,16 +4,18 @@
 //! hashes, and each sorted run spans nearly all of them: a table of level 0, or a whole other level. Without a spare,
 //! the loss of a run of 3 KB would therefore cost the whole state. So would that of a table with the node's votes.
 //!
-//! `000012.spare` has the bytes of `000012.sst`. The scrub verifies it, and so does the repair that uses it.
+//! `000012.spare` has the bytes of `000012.sst`. The scrub verifies it, and so does the repair or rescue that uses it.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Read};
+use std::os::unix::fs::symlink;
 use std::path::Path;
 
 use rocksdb::properties::CURRENT_SUPER_VERSION_NUMBER;
 use rocksdb::{DB, LiveFile};
+use tempfile::TempDir;
 
 use super::direct_file::DirectFile;
 use super::message::table_number;
@@ -130,6 +132,14 @@ pub(super) fn scrub(database: &Path, table: &LiveFile, pause: &mut dyn FnMut()) 
     }
 }
 
+/// Whether a table is damaged, and its spare is intact.
+fn needs_spare(database: &Path, table: &LiveFile) -> bool {
+    let is_intact = |path: &Path| is_intact(path, table, &mut || ());
+    let path = path_of(database, table);
+    let spare = path.with_extension(SPARE);
+    spare.exists() && !is_intact(&path) && is_intact(&spare)
+}
+
 /// Replaces each damaged table of a closed database with its spare, if that is intact.
 ///
 /// Returns the numbers of the replaced tables, with those of an interrupted call.
@@ -138,15 +148,36 @@ pub(super) fn replace_damaged(database: &Path, tables: &[LiveFile]) -> io::Resul
     for table in tables {
         let path = path_of(database, table);
         let [spare, marker] = [SPARE, REPLACED].map(|end| path.with_extension(end));
-        let is_intact = |path: &Path| is_intact(path, table, &mut || ());
-        if spare.exists() && !is_intact(&path) && is_intact(&spare) {
+        if needs_spare(database, table) {
             File::create(&marker)?;
             fs::rename(spare, &path)?;
             File::open(database)?.sync_all()?;
         }
-        if marker.exists() && is_intact(&path) {
+        if marker.exists() && is_intact(&path, table, &mut || ()) {
             replaced.insert(table_number(&table.name));
         }
     }
     Ok(replaced)
+}
+
+/// As [`replace_damaged`], in a temporary folder of links to the files of the database, which stays as it is.
+///
+/// Returns `None` if no table needs its spare.
+pub(super) fn replace_in_links(
+    database: &Path,
+    tables: &[LiveFile],
+) -> io::Result<Option<TempDir>> {
+    let damaged = Vec::from_iter(tables.iter().filter(|table| needs_spare(database, table)));
+    if damaged.is_empty() {
+        return Ok(None);
+    }
+    let (links, database) = (TempDir::with_prefix("holdfast-")?, fs::canonicalize(database)?);
+    for file in fs::read_dir(database)? {
+        let file = file?;
+        symlink(file.path(), links.path().join(file.file_name()))?;
+    }
+    for link in damaged.iter().map(|table| path_of(links.path(), table)) {
+        fs::rename(link.with_extension(SPARE), link)?;
+    }
+    Ok(Some(links))
 }
