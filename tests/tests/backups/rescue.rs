@@ -12,6 +12,10 @@ use types::{GroupId, Slot};
 
 /// Rescues into the archive of the cluster. The command gets no endpoints.
 pub(crate) async fn rescue(lost: &TestCluster, data: &[PathBuf], options: &[&str]) -> Finished {
+    tests::run(rescue_command(lost, data, options)).await
+}
+
+fn rescue_command(lost: &TestCluster, data: &[PathBuf], options: &[&str]) -> Command {
     let (mut command, operator) = (Command::new(binary()), lost.operator());
     command.args(["--json", "admin", "backup", "rescue", "--to"]).arg(lost.archive()).args(options);
     command
@@ -22,7 +26,7 @@ pub(crate) async fn rescue(lost: &TestCluster, data: &[PathBuf], options: &[&str
         .arg("--key")
         .arg(operator.key);
     command.args(data.iter().flat_map(|directory| ["--data", text(directory)]));
-    tests::run(command).await
+    command
 }
 
 async fn restore(lost: &TestCluster) -> TestCluster {
@@ -255,7 +259,10 @@ async fn damaged_tables_with_spares_cost_no_record() {
         assert!(newest.with_extension("spare").exists(), "{newest:?}");
         testkit::flip_bit(newest, 0);
     }
+    let mut without_links = rescue_command(&lost, &[lost.data(0)], &[]);
+    without_links.env("TMPDIR", lost.scratch().join("missing"));
 
+    tests::run(without_links).await.failed(1, "set TMPDIR");
     rescue(&lost, &[lost.data(0)], &[]).await.succeeded();
 
     assert_eq!(bodies(&restore(&lost).await.add_device(&code, "tablet").await), bodies(&phone));

@@ -171,8 +171,10 @@ pub(super) fn replace_in_links(
     if damaged.is_empty() {
         return Ok(None);
     }
-    let (links, database) = (TempDir::with_prefix("holdfast-")?, fs::canonicalize(database)?);
-    for file in fs::read_dir(database)? {
+    let links = TempDir::with_prefix("holdfast-").map_err(|cause| {
+        io::Error::other(format!("link its spares: {cause}; set TMPDIR to a writable directory"))
+    })?;
+    for file in fs::read_dir(fs::canonicalize(database)?)? {
         let file = file?;
         symlink(file.path(), links.path().join(file.file_name()))?;
     }
