@@ -63,15 +63,27 @@ pub struct RocksEngine {
     gaps: Gaps,
     group_rows: GroupRows,
     collector: Mutex<Collector>,
-    spares: Mutex<Spares>,
 }
 
 /// The lock and the links are dropped after the database has closed.
 struct Database {
     db: DB,
+    spares: Mutex<Spares>,
     _lock: Option<DirectoryLock>,
     /// Only for a reader that needs spares.
     _links: Option<TempDir>,
+}
+
+impl Database {
+    fn spares(&self) -> MutexGuard<'_, Spares> {
+        self.spares.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Drop for Database {
+    fn drop(&mut self) {
+        self.spares().finish(&self.db);
+    }
 }
 
 impl Deref for Database {
@@ -99,7 +111,7 @@ impl RocksEngine {
     }
 
     fn new(db: DB, _lock: Option<DirectoryLock>) -> Self {
-        RocksEngine::of(Database { db, _lock, _links: None })
+        RocksEngine::of(Database { db, spares: Mutex::default(), _lock, _links: None })
     }
 
     fn of(database: Database) -> Self {
@@ -108,7 +120,6 @@ impl RocksEngine {
             gaps: Gaps::default(),
             group_rows: GroupRows::default(),
             collector: Mutex::new(Collector::new()),
-            spares: Mutex::default(),
         }
     }
 
@@ -179,7 +190,7 @@ impl Engine for RocksEngine {
         self.db
             .flush_cf_opt(handle(&self.db, column)?, &options)
             .map_err(|cause| self.write_fault("flush", column, cause))?;
-        self.spares().update(&self.db);
+        self.db.spares().update(&self.db);
         Ok(())
     }
 
@@ -205,14 +216,14 @@ impl Engine for RocksEngine {
 
     fn collect_garbage(&self, collection: Collection<'_>) -> Result<(), Fault> {
         // The other half is for the writes until the next step.
-        self.spares().room_bytes =
+        self.db.spares().room_bytes =
             collection.free_bytes.saturating_sub(collection.reserve_bytes) / 2;
-        self.spares().update(&self.db);
+        self.db.spares().update(&self.db);
         self.collector.lock().unwrap_or_else(PoisonError::into_inner).step(&self.db, collection)
     }
 
     fn scrub(&self, below: u64, go_on: &mut dyn FnMut() -> bool) -> Result<u64, Fault> {
-        scrub::step(&self.db, below, go_on).inspect(|_| self.spares().recheck())
+        scrub::step(&self.db, below, go_on).inspect(|_| self.db.spares().recheck())
     }
 
     fn snapshot(&self) -> Arc<dyn EngineView> {
@@ -221,10 +232,6 @@ impl Engine for RocksEngine {
 }
 
 impl RocksEngine {
-    fn spares(&self) -> MutexGuard<'_, Spares> {
-        self.spares.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn convert(&self, batch: &Batch) -> Result<WriteBatch, Fault> {
         // RocksDB adds to each change a tag, the column and two lengths.
         let bytes = batch.size_bytes() + 16 * batch.changes().len();

@@ -106,6 +106,19 @@ fn a_spare_waits_for_room_and_goes_with_its_table() {
 }
 
 #[test]
+fn a_table_that_is_written_while_the_database_closes_gets_a_spare() {
+    let scratch = directory();
+    let (engine, _) = with_small_table(scratch.path(), u64::MAX);
+    let mut batch = Batch::new();
+    batch.put(Column::State, b"last", b"row");
+    engine.write(batch, Durability::Unlogged).unwrap();
+
+    drop(engine);
+
+    assert_eq!(spares(scratch.path()).len(), 2);
+}
+
+#[test]
 fn a_scrub_renews_a_damaged_spare() {
     let scratch = directory();
     let (engine, table) = with_small_table(scratch.path(), u64::MAX);

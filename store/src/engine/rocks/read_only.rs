@@ -43,7 +43,12 @@ impl RocksEngine {
             DB::open_cf_descriptors_read_only(&database, directory, columns, false)
         });
         let db = db.map_err(|cause| open_fault(directory, cause))?;
-        let engine = RocksEngine::of(Database { db, _lock: lock, _links: linked });
+        let engine = RocksEngine::of(Database {
+            db,
+            spares: Default::default(),
+            _lock: lock,
+            _links: linked,
+        });
         engine.gaps.load(&engine)?;
         Ok(engine)
     }

@@ -56,6 +56,14 @@ impl Spares {
         }
     }
 
+    /// The last update of a database that writes spares. RocksDB flushes and compacts until it is stopped.
+    pub(super) fn finish(&mut self, db: &DB) {
+        if self.room_bytes > 0 {
+            db.cancel_all_background_work(true);
+            self.update(db);
+        }
+    }
+
     /// Makes the next update look for missing spares, even if no table has changed.
     pub(super) fn recheck(&mut self) {
         self.next_bytes = Some(0);
