@@ -11,7 +11,7 @@ use client::{
 use futures::{StreamExt, future::join_all};
 use issuer::{Content, Format, OfferOptions, Settings};
 use serde_json::{Value, json};
-use tests::{ClusterPlan, PATIENCE};
+use tests::{ClusterPlan, PATIENCE, eventually};
 
 use crate::lifecycle::support::{ERIKA, World, query};
 
@@ -373,7 +373,12 @@ async fn a_renewal_writes_the_credential_once_also_while_another_device_watches(
 
     world.issuer.update(ERIKA, json!({ "family_name": "Gabler" })).await.unwrap();
     while !matches!(next(&mut updates).await, Update::Renewed { .. }) {}
-    phone.wallet.pull().await.unwrap();
+    // A device reports its new copies before it shares them, and has the lease until then.
+    eventually("the phone has the renewed credential", async || {
+        phone.wallet.pull().await.unwrap();
+        version() > before
+    })
+    .await;
     phone.renews("pid").await;
 
     assert_eq!(version(), before + 2);
