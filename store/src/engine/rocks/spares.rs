@@ -179,9 +179,15 @@ pub(super) fn replace_in_links(
     if damaged.is_empty() {
         return Ok(None);
     }
-    let links = TempDir::with_prefix("holdfast-").map_err(|cause| {
-        io::Error::other(format!("link its spares: {cause}; set TMPDIR to a writable directory"))
-    })?;
+    link(database, &damaged).map(Some).map_err(|cause| {
+        io::Error::other(format!(
+            "link its spares: {cause}; set TMPDIR to a writable directory with free space"
+        ))
+    })
+}
+
+fn link(database: &Path, damaged: &[&LiveFile]) -> io::Result<TempDir> {
+    let links = TempDir::with_prefix("holdfast-")?;
     for file in fs::read_dir(fs::canonicalize(database)?)? {
         let file = file?;
         symlink(file.path(), links.path().join(file.file_name()))?;
@@ -189,5 +195,5 @@ pub(super) fn replace_in_links(
     for link in damaged.iter().map(|table| path_of(links.path(), table)) {
         fs::rename(link.with_extension(SPARE), link)?;
     }
-    Ok(Some(links))
+    Ok(links)
 }
