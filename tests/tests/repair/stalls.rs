@@ -130,6 +130,8 @@ async fn a_shutdown_does_not_wait_for_a_collection_of_garbage() {
     oldest.hang(&[Call::Read]);
     eventually("the collection hangs", async || {
         pushes += 1;
+        // A file without live values goes at once, and makes no pass read the oldest.
+        push_record(&mut phone, &format!("kept {pushes}"), body.clone()).await;
         for name in 0..8 {
             push_record(&mut phone, &name.to_string(), vec![pushes as u8; body.len()]).await;
         }
