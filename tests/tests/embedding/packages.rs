@@ -27,7 +27,8 @@ fn output(command: &mut Command) -> String {
 
 /// The arguments are separated by blanks.
 fn cargo(directory: &Path, arguments: &str) -> Command {
-    let mut cargo = Command::new(env!("CARGO"));
+    // Only rustup's `cargo` keeps one toolchain for a dependency that names another.
+    let mut cargo = Command::new("cargo");
     cargo.current_dir(directory).args(arguments.split(' '));
     cargo
 }

@@ -30,7 +30,8 @@ async fn build_released(release: &str) -> PathBuf {
     fs::create_dir_all(&example).unwrap();
     fs::write(example.join("main.rs"), include_str!("released/program.rs")).unwrap();
     fs::write(example.join("calls.rs"), include_str!("released/calls.rs")).unwrap();
-    let [mut git, mut tar, mut cargo] = ["git", "tar", env!("CARGO")].map(Command::new);
+    // Only rustup's `cargo` keeps one toolchain for a dependency that names another.
+    let [mut git, mut tar, mut cargo] = ["git", "tar", "cargo"].map(Command::new);
     git.current_dir(repository("")).args(["archive", release, "-o"]).arg(sources.join("all.tar"));
     tar.current_dir(&sources).args(["-xf", "all.tar"]);
     cargo.current_dir(&sources).args(["build", "--locked", "--target-dir=target"]);
