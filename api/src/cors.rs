@@ -34,8 +34,8 @@ const PREFLIGHT: [(HeaderName, &str); 3] = [
 ];
 /// Response headers that scripts may read.
 const EXPOSED: HeaderValue = HeaderValue::from_static(
-    "date, dpop-nonce, etag, grpc-message, grpc-status, holdfast-error-bin, holdfast-received, location, \
-     retry-after, www-authenticate",
+    "date, dpop-nonce, etag, grpc-message, grpc-status, holdfast-error-bin, holdfast-incomplete, \
+     holdfast-received, location, retry-after, www-authenticate",
 );
 
 /// Lets the pages of `origins` call the wallet API in `routes`. Origins are compared byte by byte.

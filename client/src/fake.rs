@@ -46,6 +46,7 @@ struct Script {
     faults: VecDeque<Fault>,
     disks_full: bool,
     is_down: bool,
+    lacks_a_group: bool,
     proxy_status: Option<u16>,
     hook: Option<Hook>,
     before_pull: Option<Box<dyn Fn() + Send>>,
@@ -177,6 +178,11 @@ impl Fake {
         self.cluster.state().quirks.journal = links.to_vec();
     }
 
+    /// Marks the results of searches by locator as incomplete.
+    pub(crate) fn lose_a_group(&self) {
+        self.script.lock().lacks_a_group = true;
+    }
+
     /// Pushes a commit without faults and hooks. Returns whether it was accepted.
     pub(crate) fn offer(&self, commit: &Commit) -> bool {
         self.cluster.state().push(commit, false).is_ok()
@@ -216,6 +222,11 @@ impl Fake {
                 let answer = self.cluster.serve(&call);
                 drop(self.pull_gate.lock().await);
                 answer
+            }
+            "Recovery/Open" if self.script.lock().lacks_a_group => {
+                let mut answer = self.cluster.serve(&call)?;
+                answer.headers_mut().insert("holdfast-incomplete", 1.into());
+                Ok(answer)
             }
             _ => self.cluster.serve(&call),
         }

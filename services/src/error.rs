@@ -327,7 +327,9 @@ impl From<ServiceError> for Status {
 impl From<ReadError> for ServiceError {
     fn from(error: ReadError) -> Self {
         Self::Unavailable(match error {
-            ReadError::Unavailable => "no majority of the wallet's group could be reached in time",
+            ReadError::Unavailable => {
+                "this node did not reach the leader or a majority of a group that the request needs"
+            }
             ReadError::NotHere => "this node does not hold the wallet's group",
         })
     }

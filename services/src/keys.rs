@@ -40,8 +40,8 @@ pub use schedule::Rotation;
 pub(crate) use schedule::slowest;
 
 const TICK: Duration = Duration::from_secs(1);
-/// Longest wait of a new session for group 1.
-const CONFIRM_WAIT: Duration = Duration::from_secs(1);
+/// Longest wait of a new session for group 1. Clients wait a second for the session.
+const CONFIRM_WAIT: Duration = Duration::from_millis(400);
 /// Interval at which every seal is tried.
 const PROBE: Duration = Duration::from_secs(5);
 

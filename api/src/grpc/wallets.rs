@@ -117,8 +117,12 @@ impl Recovery for Handlers {
     async fn open(&self, request: Request<v1::OpenRequest>) -> Reply<v1::OpenReply> {
         let local =
             self.sessions.open_by_locator(request.get_ref(), caller::address(&request)).await;
-        let (reply, _) = self.or_forward(OPEN, &request, local).await?;
-        Ok(Response::new(reply))
+        let (opened, _) = self.or_forward(OPEN, &request, local).await?;
+        let mut response = Response::new(v1::OpenReply { sessions: opened.sessions });
+        if opened.is_incomplete {
+            response.metadata_mut().insert("holdfast-incomplete", 1.into());
+        }
+        Ok(response)
     }
 }
 

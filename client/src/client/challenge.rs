@@ -20,6 +20,8 @@ use crate::session::Session;
 /// A challenge is valid once, at the node that issued it. If that node does not accept the answer within this time
 /// and a round trip, the client requests another challenge.
 const ANSWER_FOR: Duration = Duration::from_secs(1);
+/// The header of a reply that may lack wallets of the code, because a group has not answered.
+const INCOMPLETE: &str = "holdfast-incomplete";
 
 impl Client {
     /// Opens a session of `wallet`. The token is bound to `key`.
@@ -34,28 +36,37 @@ impl Client {
         session.ok_or_else(|| Refusal::NoWalletForCode.into())
     }
 
-    /// Opens sessions with new challenges until a node accepts one or the overall deadline passes: for `wallet` if
-    /// the member is a device, and for all wallets of the member if it is a code.
+    /// Opens sessions with new challenges until a node accepts one or the overall deadline passes: for `wanted` if
+    /// the member is a device, and for all wallets that the cluster finds if it is a code. They lack `wanted` only if
+    /// the code does not open it.
     pub(crate) async fn open_sessions(
         &self,
         member: &Signer,
-        wallet: Option<WalletId>,
+        wanted: Option<WalletId>,
         key: SoftwareKey,
     ) -> Result<Vec<Session>> {
         let key = Arc::new(key);
         let is_code = member.member().locator().is_some();
-        let wallet = wallet.filter(|_| !is_code);
+        let wallet = wanted.filter(|_| !is_code);
         let deadline = self.deadline();
         let mut failures = 0;
         loop {
             let began = Instant::now();
             let request = deadline.scope(answer_challenge(self, member, wallet, &key)).await?;
+            let issuer = self.nodes().first(wallet.as_ref());
             let opened =
                 self.call(wallet.as_ref(), |node| self.methods.open(node, request.clone()));
             // A challenge has taken at least one round trip.
             let limit = ANSWER_FOR + began.elapsed().min(self.deadlines.attempt);
             let last = match Deadline::after(limit.min(deadline.left())).scope(opened).await {
-                Ok(reply) => return Ok(Session::from_reply(&reply, &key)),
+                Ok(reply) => {
+                    let sessions = Session::from_reply(&reply, &key);
+                    let lacks = |wallet| sessions.iter().all(|session| session.wallet != wallet);
+                    if !(wanted.is_some_and(lacks) && reply.metadata().contains_key(INCOMPLETE)) {
+                        return Ok(sessions);
+                    }
+                    "the group that may have the wallet does not answer".to_owned()
+                }
                 Err(ClientError::Unavailable(Unavailable::NotDone { last, .. })) => last,
                 Err(ClientError::Unavailable(error)) => error.to_string(),
                 Err(error) if error.is_unauthenticated() => error.to_string(),
@@ -66,6 +77,8 @@ impl Client {
                     });
                 }
             };
+            // The issuer may be ready for other wallets, and still not reach this one's group.
+            self.nodes().failed(issuer, wallet.as_ref(), "");
             failures += 1;
             let pause = backoff(failures).max(outage_backoff(failures));
             if pause >= deadline.left() {

@@ -2,9 +2,11 @@
 //!
 //! Only the node that issued a challenge can open its session, and that node may have no replica of the wallet.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
-use futures::future::try_join_all;
+use futures::future::{BoxFuture, try_join_all};
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, TryStreamExt};
 use proto::convert::detail_of;
 use proto::peer::MembersRequest;
 use proto::peer::members_request::Wallets;
@@ -25,6 +27,16 @@ pub struct Found {
     pub moved: Vec<WalletId>,
 }
 
+/// The pending answers of the groups.
+pub(crate) type Search<'a> = FuturesUnordered<BoxFuture<'a, Result<Vec<Membership>>>>;
+
+/// Keeps the last membership of each wallet.
+pub(crate) fn distinct(memberships: Vec<Membership>) -> Vec<Membership> {
+    let by_wallet: BTreeMap<_, _> =
+        memberships.into_iter().map(|members| (members.wallet(), members)).collect();
+    by_wallet.into_values().collect()
+}
+
 impl Context {
     pub(crate) async fn members_of(&self, wallet: WalletId) -> Result<Option<Membership>> {
         let Some(group) = self.node.group_of(&wallet) else { return Ok(None) };
@@ -37,24 +49,36 @@ impl Context {
         }
     }
 
-    /// The memberships of the wallets to which a locator leads, in all groups.
+    /// The memberships of the wallets to which a locator leads. Fails unless all groups answer.
     pub(crate) async fn locate(&self, locator: Locator) -> Result<Vec<Membership>> {
-        let ask = |group| self.members(group, Wallets::Locator(locator.as_bytes().to_vec().into()));
-        let mut all = Vec::new();
-        let mut moved = Vec::new();
-        for found in try_join_all(self.wallet_groups().await?.into_iter().map(ask)).await? {
-            all.extend(found.memberships);
-            moved.extend(found.moved);
-        }
-        // Groups answer at different moments, so a moving wallet may be in two answers, or in none.
-        let mut known = BTreeSet::new();
-        all.retain(|members| known.insert(members.wallet()));
+        Ok(distinct(self.search(locator).try_concat().await?))
+    }
+
+    /// Asks all groups for the wallets to which a locator leads. Their answers arrive independently, and a moving wallet
+    /// may be in two of them. The search is complete if none fails.
+    pub(crate) fn search(&self, locator: Locator) -> Search<'_> {
+        let known = self.node.wallet_groups();
+        let search: Search = known.iter().map(|id| self.locate_in(*id, locator).boxed()).collect();
+
+        // Only group 0 knows whether there are further groups. The known ones do not wait for it.
+        let in_new_groups = async move {
+            let mut groups = self.wallet_groups().await?;
+            groups.retain(|id| !known.contains(id));
+            let answers = groups.into_iter().map(|id| self.locate_in(id, locator));
+            Ok(try_join_all(answers).await?.concat())
+        };
+        search.push(in_new_groups.boxed());
+        search
+    }
+
+    async fn locate_in(&self, group: GroupId, locator: Locator) -> Result<Vec<Membership>> {
+        let wallets = Wallets::Locator(locator.as_bytes().to_vec().into());
+        let Found { mut memberships, moved } = self.members(group, wallets).await?;
+        // Groups answer at different moments, so the new owner may have answered before it got the wallet.
         for wallet in moved {
-            if known.insert(wallet) {
-                all.extend(self.members_of(wallet).await?);
-            }
+            memberships.extend(self.members_of(wallet).await?);
         }
-        Ok(all)
+        Ok(memberships)
     }
 
     async fn members(&self, group: GroupId, wallets: Wallets) -> Result<Found> {

@@ -8,6 +8,7 @@ use std::time::Duration;
 use audit::activity::{Activity, token};
 use audit::evidence::{self, RECEIPT};
 use crypto::Session;
+use futures::StreamExt;
 use prost::Message;
 use proto::admin::{MemberFacts, WalletFacts};
 use proto::peer::task_request::Task;
@@ -23,7 +24,7 @@ use types::{
 };
 
 use crate::admission::rate::{KeyedRate, Rate};
-use crate::context::members::check_known;
+use crate::context::members::{check_known, distinct};
 use crate::context::{Context, check_owner};
 use crate::error::{Result, ServiceError};
 use crate::keys::Keys;
@@ -164,17 +165,19 @@ impl History {
         if self.cx.node.level() >= AUDIT_LEVEL {
             let this = Arc::clone(self);
             tokio::spawn(async move {
-                match tokio::try_join!(this.cx.locate(locator), this.cx.locate(locator.concealed()))
-                {
-                    Ok((plain, concealed)) => {
-                        let found = plain.iter().chain(&concealed);
-                        let wallets = Vec::from_iter(found.map(|members| members.wallet()));
-                        this.note_patiently(&wallets, "stranger", "try a passphrase").await
-                    }
-                    Err(error) => {
-                        tracing::warn!(%error, "the history of a wallet lacks an attempt at its passphrase")
+                let searches = [locator, locator.concealed()].map(|it| this.cx.search(it));
+                let mut answers = futures::stream::select_all(searches);
+                let mut found = Vec::new();
+                while let Some(answer) = answers.next().await {
+                    match answer {
+                        Ok(memberships) => found.extend(memberships),
+                        Err(error) => {
+                            tracing::warn!(%error, "the history of a wallet may lack an attempt at its passphrase")
+                        }
                     }
                 }
+                let wallets: Vec<_> = distinct(found).iter().map(|it| it.wallet()).collect();
+                this.note_patiently(&wallets, "stranger", "try a passphrase").await
             });
         }
     }

@@ -1,7 +1,12 @@
 //! A node is ready exactly while it can serve a wallet request.
 
+use std::time::Duration;
+
 use ops::cluster::{Signal, group_of};
 use tests::{ClusterPlan, GROUP, TestCluster, eventually, http, push_record, voters};
+
+/// Time for several searches that wait for a lost group.
+const SEARCHES: Duration = Duration::from_secs(4);
 
 async fn get(cluster: &TestCluster, node: usize, path: &str) -> String {
     let stream = http::connect_tcp(None, cluster.metrics_address(node)).await.unwrap();
@@ -48,7 +53,7 @@ async fn a_witness_votes_but_is_not_ready_for_clients() {
 
 /// With six nodes, two wallet groups have no node in common, and one has three of the five voters of group 0.
 #[tokio::test(flavor = "multi_thread")]
-async fn nodes_stay_ready_while_one_wallet_group_has_a_majority() {
+async fn nodes_stay_ready_and_recover_wallets_while_one_wallet_group_has_a_majority() {
     let plan = ClusterPlan::in_dcs(&["a", "b", "c", "a", "b", "c"]).fixed_groups(2).with_metrics();
     let mut cluster = plan.setting("status_page.probe_s", 5).start().await;
     crate::cluster::scale::await_share(&cluster, 0..6, 1).await;
@@ -60,12 +65,16 @@ async fn nodes_stay_ready_while_one_wallet_group_has_a_majority() {
     };
     let lost = GROUP + u32::from(!nodes(GROUP).iter().all(|node| nodes(0).contains(node)));
     let (victims, survivors) = (nodes(lost), nodes(lost ^ 1));
-    let mut phone = loop {
-        let (phone, _) = cluster.create_wallet("phone").await;
-        if group_of(&phone.id(), 2) != lost {
-            break phone;
+    let create_in = async |group| loop {
+        let (phone, code) = cluster.create_wallet("phone").await;
+        if group_of(&phone.id(), 2) == group {
+            break (phone, code);
         }
     };
+    let (mut phone, code) = create_in(lost ^ 1).await;
+    let (_, code_in_lost_group) = create_in(lost).await;
+
+    let endpoints = cluster.endpoints();
 
     victims.into_iter().for_each(|node| cluster.kill(node));
 
@@ -84,4 +93,8 @@ async fn nodes_stay_ready_while_one_wallet_group_has_a_majority() {
     }
     push_record(&mut phone, "ticket", "in the group that is left").await;
     phone.pull().await.unwrap();
+    cluster.add_device(&code, "tablet").await.get("ticket").unwrap();
+    let search = cluster.try_add_device(&code_in_lost_group, "tablet", &endpoints);
+    let outcome = tokio::time::timeout(SEARCHES, search).await;
+    assert!(outcome.is_err(), "an incomplete search is repeated, and denies no wallet");
 }

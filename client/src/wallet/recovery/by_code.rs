@@ -60,7 +60,7 @@ impl CodeReader {
     ) -> Result<Opened> {
         let key = SoftwareKey::generate(&mut rng());
         let mut found = Vec::new();
-        for session in self.client.open_sessions(&self.code, None, key).await? {
+        for session in self.client.open_sessions(&self.code, chosen, key).await? {
             if chosen.is_none_or(|chosen| session.wallet == chosen) {
                 found.push(Box::pin(self.read(session, prefer)).await?);
             }

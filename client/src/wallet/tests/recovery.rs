@@ -35,6 +35,28 @@ async fn a_code_recovers_the_wallet_and_revokes_the_lost_device() {
 }
 
 #[tokio::test]
+async fn only_a_complete_search_says_that_the_chosen_wallet_does_not_exist() {
+    let (fake, phone, code) = create().await;
+    let add_device_to = async |wallet| {
+        let options = RecoverOptions {
+            device_name: "new".to_owned(),
+            protection: Protection::FileMode,
+            keep: Keep::All,
+            wallet: Some(wallet),
+        };
+        let recovery = Recovery::new(Storage::Memory, env(&fake), code.member_keys().into());
+        recovery.add_device(options).await
+    };
+    let other = WalletId::from_bytes([7; 32]);
+    assert_error!(add_device_to(other).await, ClientError::Refused(Refusal::NoWalletForCode));
+
+    fake.lose_a_group();
+
+    assert_error!(add_device_to(other).await, ClientError::Unavailable(_));
+    add_device_to(phone.id()).await.unwrap();
+}
+
+#[tokio::test]
 #[allow(deprecated, reason = "covers the calls of released programs")]
 async fn a_new_recovery_code_replaces_the_old_one() {
     let (fake, mut phone, old) = create().await;
