@@ -35,8 +35,8 @@ use crate::repair::note::{self, Note, Task};
 use crate::room::space::Space;
 use crate::state_machine::checkpoints::Checkpoints;
 use crate::transport::messages::{
-    AppendResponse, Candidacy, ControlKind, DiskHealth, FitnessReport, NodeHealth, conflict,
-    decode_append, encode_append,
+    AppendResponse, Candidacy, ControlKind, DiskHealth, FitnessReport, NodeHealth, ReachReport,
+    SystemLeader, conflict, decode_append, encode_append,
 };
 use crate::wire::bounds::{ALLOWED, END};
 use crate::wire::{Format, decode, encode};
@@ -296,6 +296,15 @@ fn fitness_and_space_keep_their_bytes() {
     let formats = [sample("fitness", report), sample("space", space)];
     assert_frozen(include_str!("../tests/formats/v001_fitness.hex"), &formats);
     assert_eq!(Fitness::ALL.map(|fitness| sample("fitness", fitness).1[1]), [0, 1, 2, 3, 4, 5, 6]);
+}
+
+#[test]
+fn a_report_of_reach_keeps_its_bytes() {
+    let system_leader = Some(SystemLeader { term: 5, id: NodeId(2) });
+    let apart = ReachReport { unreached: [NodeId(3), NodeId(4)].into(), system_leader };
+    let leaderless = ReachReport { unreached: [].into(), system_leader: None };
+    let formats = [sample("reach", apart), sample("reach_without_leader", leaderless)];
+    assert_frozen(include_str!("../tests/formats/v001_reach.hex"), &formats);
 }
 
 #[test]

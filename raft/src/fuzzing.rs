@@ -18,7 +18,9 @@ use crate::node::identity;
 use crate::node::status::GroupView;
 use crate::raft_types::{LogId, Membership, SnapshotMeta, TypeConfig, Vote};
 use crate::room::space::Space;
-use crate::transport::messages::{AppendResponse, FitnessReport, decode_append, encode_append};
+use crate::transport::messages::{
+    AppendResponse, FitnessReport, ReachReport, decode_append, encode_append,
+};
 use crate::wire::{Format, decode, encode};
 
 /// Decodes bytes and encodes the result again.
@@ -42,6 +44,7 @@ const MESSAGES: &[Parser] = &[
     again::<GroupView>,
     again::<FitnessReport>,
     again::<Space>,
+    again::<ReachReport>,
 ];
 
 const STORED: &[Parser] = &[

@@ -16,7 +16,7 @@
 
 use std::sync::Arc;
 
-use crate::node::Inner;
+use crate::node::{Inner, reach};
 
 mod applied_marks;
 mod deleted_ranges;
@@ -30,6 +30,7 @@ mod scrub;
 /// Starts the tasks of a node that runs its groups. [`reserve`] starts before them.
 pub(crate) fn start(node: &Arc<Inner>) {
     node.health.start();
+    reach::start(node);
     log_budget::start(node);
     garbage::start(node);
     applied_marks::start(node);

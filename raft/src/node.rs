@@ -17,6 +17,7 @@ use proto::peer::{Certificates, Hello};
 use store::command::{SystemCommand, SystemReply};
 use store::{Command, CommandError, Reader, Reply, SnapshotSource};
 use tokio::sync::watch;
+use tokio::time::Instant;
 use tonic::transport::Channel;
 use tracing::Instrument;
 use types::{GroupId, NodeId, NodeInfo, Rejection, WalletId};
@@ -47,6 +48,7 @@ pub(crate) mod heartbeats;
 pub(crate) mod identity;
 pub(crate) mod outbox;
 pub(crate) mod proposals;
+pub(crate) mod reach;
 pub(crate) mod reads;
 mod reconnects;
 mod remote;
@@ -80,6 +82,9 @@ pub(crate) struct Inner {
     /// See [`Node::limit_fitness`].
     pub(crate) fitness_limit: Mutex<Box<dyn Fn() -> Fitness + Send>>,
     pub(crate) balance: Mutex<Balance>,
+    pub(crate) reach: Mutex<reach::Reports>,
+    /// When the entries of a group that this node led were last found stuck.
+    pub(crate) commits_stuck_at: Mutex<Option<Instant>>,
     pub(crate) discovery: Arc<Discovery>,
     pub(crate) repairs: RepairState,
     pub(crate) outbox: Outbox,

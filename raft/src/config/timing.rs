@@ -6,7 +6,9 @@
 //!
 //! With 500 ms as the longest timeout, clients waited more than a second on a busy machine. The small spread
 //! splits no votes: leaderships are ordered by (term, node), so one of two candidates wins in the same round.
-//! Clusters that span continents need a longer heartbeat and longer election timeouts.
+//!
+//! A leader sends a follower one heartbeat at a time, so its lease must outlast two round trips. The defaults support a
+//! round trip of 150 ms, and clusters that span continents need longer election timeouts.
 
 use std::time::Duration;
 

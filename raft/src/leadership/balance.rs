@@ -14,6 +14,8 @@ use types::NodeId;
 
 /// How long a node must have been fit.
 const STEADY_AFTER: Duration = Duration::from_secs(10);
+/// The nodes of one side notice a cut, and its end, within this time of each other.
+const SIDES_SETTLE: Duration = Duration::from_secs(2);
 /// How long the balance leaves a node alone that has failed, and a group that an operator has moved.
 pub(super) const PAUSE: Duration = Duration::from_secs(600);
 
@@ -22,6 +24,8 @@ pub(crate) struct Balance {
     /// Since when this node is fit, and has lost no group in an election.
     fit_since: Option<Instant>,
     lost_at: Option<Instant>,
+    /// Since when this node is not linked with the leader of group 0.
+    apart_since: Option<Instant>,
     /// When each node was last offered a group, and whether it took it.
     offers: BTreeMap<NodeId, (Instant, bool)>,
 }
@@ -29,6 +33,14 @@ pub(crate) struct Balance {
 impl Balance {
     pub(super) fn note_own(&mut self, is_well: bool) {
         self.fit_since = is_well.then(|| self.fit_since.unwrap_or_else(Instant::now));
+    }
+
+    pub(super) fn note_side(&mut self, is_apart: bool) {
+        self.apart_since = is_apart.then(|| self.apart_since.unwrap_or_else(Instant::now));
+    }
+
+    pub(super) fn is_newly_apart(&self) -> bool {
+        self.apart_since.is_some_and(|since| since.elapsed() < SIDES_SETTLE)
     }
 
     pub(super) fn note_lost_election(&mut self) {

@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use types::{GroupId, NodeId, NodeState, Role};
 
+use super::commits;
 use super::rule::Fitness;
 use crate::node::group::Group;
 use crate::node::status::CAUGHT_UP;
-use crate::node::{Inner, Node};
+use crate::node::{Inner, Node, reach};
 use crate::transport::control::CallError;
 use crate::transport::messages::{Candidacy, ControlKind, FitnessReport, NodeHealth};
 
@@ -48,7 +49,9 @@ fn of_member(node: &Inner, id: NodeId, group: GroupId) -> Fitness {
 /// What holds for all replicas of this node.
 pub(crate) fn of_node(node: &Inner) -> Fitness {
     let limit = node.fitness_limit.lock()();
-    limit.min(of_health(node.health.report(), node.health.is_cut_off()))
+    let is_cut_off = reach::is_cut_off(node) || commits::were_stuck(node);
+    let side = if reach::is_apart(node) { Fitness::Degraded } else { Fitness::Fit };
+    limit.min(side).min(of_health(node.health.report(), is_cut_off))
 }
 
 pub(crate) fn of_replica(node: &Inner, group: &Group) -> Fitness {

@@ -10,8 +10,8 @@ use futures::future::join_all;
 use tokio::time::{Instant, timeout};
 use types::NodeId;
 
-use super::fitness;
-use super::rule::{Candidate, Preference, choose};
+use super::rule::{Candidate, Fitness, Preference, choose};
+use super::{commits, fitness, relay};
 use crate::node::Inner;
 use crate::node::group::Group;
 use crate::node::report::stored_by;
@@ -24,16 +24,26 @@ pub(crate) async fn hand_over(node: &Inner, group: &Group, preference: Preferenc
     if !group.raft.is_leader() {
         return false;
     }
+    let relayed_to = relay::await_successor(node, group).await;
+    let preference = relayed_to.map_or(preference, Preference::Node);
+
     let candidates = candidates(node, group).await;
     let own = fitness::of_replica(node, group);
-    let Some(to) = choose(own, &candidates, preference) else { return false };
+    let mut successor = choose(own, &candidates, preference);
+    if successor.is_none() && own < Fitness::Fit {
+        successor = relay::find_witness(node, group, &candidates).await;
+    }
+    let Some(to) = successor else { return false };
+
     tracing::info!(group = %group.id, %to, fitness = ?own, ?preference, "handing over");
     group.has_led.store(false, Ordering::Relaxed);
+    *group.abstains_since.lock() = Instant::now();
     let is_taken = transfer(group, to, node.env.config.timing.outage_max()).await;
     if !is_taken {
-        tracing::warn!(group = %group.id, %to, "the successor did not take over in time");
+        tracing::warn!(group = %group.id, %to, "the successor did not confirm its leadership in time");
     }
-    if let Preference::FewerThan(_) = preference {
+
+    if matches!(preference, Preference::FewerThan(_)) || relayed_to == Some(to) {
         node.balance.lock().note_offer(to, is_taken);
     }
     *last_attempt = Some(Instant::now());
@@ -62,12 +72,14 @@ async fn candidate(
     let has_stored = |leader: &Metrics| stored_by(leader, id) >= committed.max(Some(0));
     let keeps_up =
         timeout(node.env.config.timing.heartbeat(), group.report().until(has_stored)).await;
+    // If no entry commits, no voter can catch up, and no write is left to stop. The transfer then ends in an election.
+    let may_take_over = keeps_up == Ok(true) || commits::are_stuck(node, group);
     // The peer of a slow leader may have the same fault, and not have noticed yet.
     let is_prompt = !node.health.report().disk.slow || node.health.is_prompt(id);
     Some(Candidate {
         id,
         fitness: said.fitness,
-        is_ready: keeps_up == Ok(true) && is_prompt,
+        is_ready: may_take_over && is_prompt,
         is_steady: node.balance.lock().is_steady(id, Duration::from_millis(said.fit_for_ms)),
         leaderships: said.leaderships,
     })

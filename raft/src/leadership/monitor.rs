@@ -8,9 +8,9 @@ use futures::future::join_all;
 
 use super::hand_over::hand_over;
 use super::rule::{Fitness, Preference};
-use super::{balance, fitness};
-use crate::node::Inner;
+use super::{balance, commits, fitness};
 use crate::node::group::Group;
+use crate::node::{Inner, reach};
 
 const INTERVAL: Duration = Duration::from_millis(200);
 /// Pause between the attempts of a leader that still serves. A failed transfer stops writes until the next election.
@@ -22,7 +22,9 @@ pub(crate) fn start(node: &Arc<Inner>) {
         turn = turn.wrapping_add(1);
         async move {
             let is_fit = fitness::of_node(&node) == Fitness::Fit;
+            let is_apart = reach::is_apart(&node);
             node.balance.lock().note_own(is_fit);
+            node.balance.lock().note_side(is_apart);
             join_all(node.groups.all().values().map(|group| check(&node, group))).await;
             if is_fit && !node.env.is_paused() {
                 offer(&node, turn).await;
@@ -34,6 +36,7 @@ pub(crate) fn start(node: &Arc<Inner>) {
 /// Looks for a successor if this node leads the group, and is not fit to or has just lost another.
 async fn check(node: &Inner, group: &Group) {
     let Ok(last_attempt) = group.hand_over.try_lock().map(|last| *last) else { return };
+    commits::observe(node, group);
     let leads = group.raft.is_leader();
     let has_rested = last_attempt.is_none_or(|at| at.elapsed() >= RETRY);
     // The election after a failed transfer says nothing about this node.
@@ -41,10 +44,13 @@ async fn check(node: &Inner, group: &Group) {
         node.balance.lock().note_lost_election();
     }
     let has_lost = node.balance.lock().has_just_lost_election();
+    let is_newly_apart = node.balance.lock().is_newly_apart();
     let is_due = leads
         && match fitness::of_replica(node, group) {
             // A successor would have to begin the snapshot again.
             Fitness::Fit => has_lost && has_rested && !group.state.is_sending(),
+            // A neighbour may only look fitter, because it has not noticed the cut yet.
+            Fitness::Degraded if is_newly_apart => false,
             own => own <= Fitness::Impaired || has_rested,
         };
     if is_due {

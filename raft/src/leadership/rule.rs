@@ -2,6 +2,9 @@
 //!
 //! While the inputs stay the same, the moves come to an end. Each move raises the fitness of a leader, leaves
 //! an unsteady node for a steady one, or lowers the sum of the squared numbers of leaderships.
+//!
+//! A fitness depends on the place of one leader only, that of group 0. That leader is always linked with itself, so its
+//! own moves end first. The other leaders then gather among the nodes that are linked with it.
 
 use types::NodeId;
 
@@ -15,11 +18,11 @@ pub enum Fitness {
     LastResort = 1,
     /// It cannot serve wallets now.
     Impaired = 2,
-    /// Among more than five nodes, it can have its quorum although most nodes cannot forward requests to it.
+    /// It may have its quorum, but most nodes cannot forward requests to it, or its entries do not commit.
     CutOff = 3,
     /// It serves everything but pushes.
     LowDisk = 4,
-    /// It serves everything.
+    /// It serves everything, but another node would serve better.
     Degraded = 5,
     Fit = 6,
 }
@@ -38,9 +41,13 @@ impl Fitness {
             }
             Fitness::LastResort => "is a witness, or has no vote",
             Fitness::Impaired => "is locked, or has a stalled disk or a damaged replica",
-            Fitness::CutOff => "does not reach most nodes",
+            Fitness::CutOff => {
+                "lacks a working link with most nodes, or has just failed to commit its entries"
+            }
             Fitness::LowDisk => "is below its disk reserve",
-            Fitness::Degraded => "is leaving the group, or has a slow disk",
+            Fitness::Degraded => {
+                "is leaving the group, has a slow disk, or lacks a working link with the leader of group 0"
+            }
             Fitness::Fit => "is fit",
         }
     }

@@ -14,6 +14,7 @@ use types::{GroupId, NodeId};
 
 use crate::disk::run_blocking;
 use crate::error::{ProposeError, ReadError, StartError, with_causes};
+use crate::leadership::commits::wait::CommitWait;
 use crate::log::GroupLog;
 use crate::log::open::{SharedLog, open_log};
 use crate::log::replay::replay;
@@ -46,12 +47,21 @@ pub(crate) struct Group {
     pub(crate) hand_over: tokio::sync::Mutex<Option<Instant>>,
     /// Whether this replica led at the last check, and has not handed over since.
     pub(crate) has_led: AtomicBool,
+    pub(crate) commit_wait: Mutex<CommitWait>,
+    /// Set when this witness has agreed to pass the leadership on.
+    pub(crate) relay: Mutex<Option<Relay>>,
     /// When an operator last chose this replica as the leader.
     pub(crate) preferred_at: Mutex<Option<Instant>>,
     /// Set while the replica neither serves nor leads: see [`crate::node::heartbeats`].
     pub(crate) withdrawn: Arc<AtomicBool>,
     /// Set when the replica leaves this node, before its state is deleted.
     pub(crate) stopped: CancellationToken,
+}
+
+/// The voter to which a witness has agreed to pass a group.
+pub(crate) struct Relay {
+    pub(crate) to: NodeId,
+    pub(crate) until: Instant,
 }
 
 /// Incoming snapshots: one at a time, and a newer one replaces the current one.
@@ -143,6 +153,8 @@ impl Group {
             abstains_since: Mutex::new(Instant::now()),
             hand_over: Default::default(),
             has_led: AtomicBool::new(false),
+            commit_wait: Mutex::default(),
+            relay: Mutex::default(),
             preferred_at: Mutex::default(),
             stopped: CancellationToken::new(),
             index,

@@ -28,16 +28,12 @@ const SLOW_FLOOR: Duration = Duration::from_millis(50);
 const SLOW_TIMES: u32 = 8;
 /// Number of consecutive checks that must find a disk slow.
 const SLOW_CHECKS: u32 = 3;
-/// The same for a node that is cut off. The first check of a new cluster can come before the peers have joined.
-const CUT_OFF_CHECKS: u32 = 3;
 
 /// This node's own health, and the last reports of its peers.
 pub(crate) struct Health {
     peers: Arc<Peers>,
     pub(crate) divergence: Divergence,
     slow_checks: AtomicU32,
-    /// Consecutive exchanges in which no majority has answered.
-    cut_off_checks: AtomicU32,
     reports: Mutex<BTreeMap<NodeId, (Instant, NodeHealth)>>,
 }
 
@@ -49,18 +45,12 @@ fn is_slow(own: Duration, peers: &[Duration]) -> bool {
     own >= SLOW_FLOOR && middle.is_some_and(|middle| own >= *middle * SLOW_TIMES)
 }
 
-/// Whether the peers that have answered are a majority together with this node.
-fn completes_majority(answered: &[bool]) -> bool {
-    2 * answered.iter().filter(|has_answered| **has_answered).count() >= answered.len()
-}
-
 impl Health {
     pub(crate) fn new(peers: Arc<Peers>) -> Arc<Self> {
         Arc::new(Health {
             divergence: Divergence::load(peers.env.clone()),
             peers,
             slow_checks: AtomicU32::new(0),
-            cut_off_checks: AtomicU32::new(0),
             reports: Mutex::default(),
         })
     }
@@ -148,16 +138,6 @@ impl Health {
             || self.silent_for(id).is_some_and(|silent| silent < RECENT)
     }
 
-    /// Whether this node hears no majority of the cluster's nodes.
-    pub(crate) fn is_cut_off(&self) -> bool {
-        self.cut_off_checks.load(Ordering::Relaxed) >= CUT_OFF_CHECKS && !self.hears_majority()
-    }
-
-    pub(crate) fn hears_majority(&self) -> bool {
-        let others = self.peers.env.cluster.others();
-        completes_majority(&Vec::from_iter(others.iter().map(|node| self.hears(node.id))))
-    }
-
     /// Asks a node for a new report. Returns whether it answered.
     pub(crate) async fn ask(&self, id: NodeId, deadline: Duration) -> bool {
         if Some(id) == self.peers.env.cluster.id() {
@@ -179,21 +159,15 @@ impl Health {
         }
     }
 
-    /// Returns whether this node and those that have answered are a majority.
-    async fn ask_all(&self, deadline: Duration) -> bool {
+    async fn ask_all(&self, deadline: Duration) {
         let others = self.peers.env.cluster.others();
-        let answers = join_all(others.iter().map(|node| self.ask(node.id, deadline))).await;
-        completes_majority(&answers)
+        join_all(others.iter().map(|node| self.ask(node.id, deadline))).await;
     }
 
     /// Asks all peers for their reports, and compares this node's disk with theirs.
     async fn exchange(self: Arc<Self>) {
         let env = &self.peers.env;
-        if self.ask_all(INTERVAL).await {
-            self.cut_off_checks.store(0, Ordering::Relaxed);
-        } else {
-            self.cut_off_checks.fetch_add(1, Ordering::Relaxed);
-        }
+        self.ask_all(INTERVAL).await;
         let peers: Vec<Duration> = self
             .reports
             .lock()

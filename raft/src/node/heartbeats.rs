@@ -14,7 +14,7 @@ use futures::FutureExt;
 use tokio::task::coop::unconstrained;
 use tokio::time::Instant;
 
-use crate::leadership::{fitness, rule::Fitness};
+use crate::leadership::{commits, fitness, rule::Fitness};
 use crate::membership::rule::is_majority;
 use crate::node::group::Group;
 use crate::node::{Inner, slow_election};
@@ -25,7 +25,8 @@ const OUTAGES: u32 = 5;
 pub(crate) fn start(node: &Arc<Inner>) {
     let heartbeat = node.env.config.timing.heartbeat();
     node.env.tasks.repeat(heartbeat, node.clone(), |node| {
-        let refuses = fitness::of_node(&node) == Fitness::Refuses;
+        // A node whose entries were stuck has the longest log, and would win each election.
+        let refuses = fitness::of_node(&node) == Fitness::Refuses || commits::were_stuck(&node);
         for group in node.groups.all().values() {
             group.withdrawn.store(must_withdraw(&node, group), Ordering::Relaxed);
             let (config, campaigns) =

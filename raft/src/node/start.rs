@@ -163,6 +163,8 @@ fn open(
         health: Health::new(peers.clone()),
         fitness_limit: Mutex::new(Box::new(|| Fitness::Fit)),
         balance: Mutex::default(),
+        reach: Mutex::default(),
+        commits_stuck_at: Mutex::default(),
         discovery: Discovery::new(peers.clone()),
         repairs: RepairState {
             quarantine: quarantine.map_or_else(OnceLock::new, OnceLock::from),

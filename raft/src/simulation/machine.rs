@@ -21,7 +21,7 @@ use store::engine::memory::Crash;
 use tempfile::TempDir;
 use testkit::certificates::{CLUSTER, Certificate};
 use tower::Service;
-use types::GroupId;
+use types::{GroupId, Role};
 
 use super::DCS;
 use super::disk::Disk;
@@ -46,6 +46,8 @@ const LOG_BYTES: u64 = 64 << 10;
 pub(super) struct Machine {
     pub(super) id: u64,
     pub(super) disk: Arc<Disk>,
+    /// The role with which the node starts.
+    pub(super) role: Mutex<Role>,
     directory: TempDir,
     tls: PeerTls,
     seeds: Vec<String>,
@@ -84,6 +86,7 @@ impl Machine {
         Arc::new(Machine {
             id,
             disk: Disk::new(id, stage.clone()),
+            role: Mutex::new(Role::Data),
             directory: super::directory(),
             tls: ca.node(&name(id), DCS[id as usize - 1]),
             seeds: (1..=nodes).map(address).collect(),
@@ -113,6 +116,7 @@ impl Machine {
     fn config(&self) -> NodeConfig {
         let (name, dc) = (name(self.id), DCS[self.id as usize - 1]);
         NodeConfig {
+            role: *self.role.lock(),
             seeds: self.seeds.clone(),
             timing: Timing::default().with_snapshots_every(SNAPSHOT_EVERY),
             maintenance: MaintenanceConfig {

@@ -29,6 +29,9 @@ const RETRANSMIT: Duration = Duration::from_millis(200);
 /// The pause before another attempt to connect.
 const ASK_AGAIN: Duration = Duration::from_secs(1);
 
+/// The largest segment that a narrow link carries.
+const SMALL_SEGMENT: usize = 1400;
+
 /// An incoming connection, and the node that opened it.
 pub(super) struct Incoming {
     pub(super) stream: DuplexStream,
@@ -59,6 +62,10 @@ struct State {
     link_quality: LinkQuality,
     /// The reasons why a link (from, to) is cut, and how often each applies.
     cuts: BTreeMap<(u64, u64), BTreeMap<&'static str, u32>>,
+    /// A firewall stops all connections that the first node opens to the second, but not those in the other direction.
+    blocked: BTreeSet<(u64, u64)>,
+    /// Links (from, to) that lose segments of more than [`SMALL_SEGMENT`] bytes.
+    narrow: BTreeSet<(u64, u64)>,
     listeners: BTreeMap<u64, mpsc::UnboundedSender<Incoming>>,
     /// Machines without power.
     dark: BTreeSet<u64>,
@@ -75,6 +82,8 @@ impl Network {
         let state = State {
             link_quality: LinkQuality::FAIR,
             cuts: BTreeMap::new(),
+            blocked: BTreeSet::new(),
+            narrow: BTreeSet::new(),
             listeners: BTreeMap::new(),
             dark: BTreeSet::new(),
             connections: Vec::new(),
@@ -145,6 +154,16 @@ impl Network {
         });
     }
 
+    /// Stops the connections that the first node of each pair opens to the second.
+    pub(super) fn block(&self, links: &[(u64, u64)]) {
+        self.change(|state| state.blocked.extend(links));
+    }
+
+    /// Lets these links lose large segments, as a wrong MTU does.
+    pub(super) fn narrow(&self, links: &[(u64, u64)]) {
+        self.change(|state| state.narrow.extend(links));
+    }
+
     pub(super) fn link_quality(&self, link_quality: LinkQuality) {
         self.change(|state| state.link_quality = link_quality);
     }
@@ -153,6 +172,8 @@ impl Network {
     pub(super) fn end_faults(&self) {
         self.change(|state| {
             state.cuts.clear();
+            state.blocked.clear();
+            state.narrow.clear();
             state.link_quality = LinkQuality::FAIR;
         });
     }
@@ -204,8 +225,19 @@ impl Network {
         sleep(self.stage.time(0, RETRANSMIT.as_millis() as u64)).await;
     }
 
+    /// Waits until neither a firewall stops a connection, nor a narrow link one of its segments.
+    async fn unfiltered(&self, connection: (u64, u64), link: (u64, u64), bytes: usize) {
+        let is_filtered = || {
+            let state = self.state.lock();
+            let is_too_large = bytes > SMALL_SEGMENT && state.narrow.contains(&link);
+            is_too_large || state.blocked.contains(&connection)
+        };
+        let _ = self.changed.subscribe().wait_for(|_| !is_filtered()).await;
+    }
+
     /// Connects one node to another. Waits while the other does not answer.
     pub(super) async fn connect(self: &Arc<Self>, from: u64, to: u64) -> io::Result<DuplexStream> {
+        self.unfiltered((from, to), (from, to), 0).await;
         loop {
             sleep(self.delay() + self.delay()).await;
             if self.passes(from, to) && self.passes(to, from) {
@@ -228,7 +260,7 @@ impl Network {
                 tokio::select! {
                     biased;
                     () = reset.cancelled() => {}
-                    () = network.carry(link, read, write) => {}
+                    () = network.carry((from, to), link, read, write) => {}
                 }
             });
         }
@@ -243,6 +275,7 @@ impl Network {
     /// Carries one direction of one connection.
     async fn carry(
         &self,
+        connection: (u64, u64),
         (from, to): (u64, u64),
         mut read: ReadHalf<DuplexStream>,
         mut write: WriteHalf<DuplexStream>,
@@ -261,6 +294,7 @@ impl Network {
         let arriving = async move {
             while let Some((arrives, segment)) = under_way.recv().await {
                 sleep_until(arrives).await;
+                self.unfiltered(connection, (from, to), segment.len()).await;
                 self.passable(from, to).await;
                 if write.write_all(&segment).await.is_err() {
                     return;

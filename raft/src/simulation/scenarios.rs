@@ -26,6 +26,7 @@ mod found;
 mod idle;
 mod leadership;
 mod restarts;
+mod service;
 
 /// The event counter for segments that a scenario's cut holds back.
 const CUT: &str = "segments held by a scenario";
@@ -75,7 +76,10 @@ fn play_with_spares(
 
 impl Scenario {
     async fn new(seed: u64, nodes: u64, spares: u64) -> Scenario {
-        let world = World::with_spares(seed, nodes, spares);
+        Scenario::on(seed, World::with_spares(seed, nodes, spares)).await
+    }
+
+    async fn on(seed: u64, world: World) -> Scenario {
         world.monitor();
         world.begin(1).await;
         let clients = Clients::new(&world.machines, &world.stage);

@@ -77,7 +77,8 @@ fn dc(node: u64) -> &'static str {
     DCS[node as usize - 1]
 }
 
-fn one_way(from: &[u64], to: &[u64]) -> Links {
+/// The links from one set of nodes to another.
+pub(super) fn one_way(from: &[u64], to: &[u64]) -> Links {
     from.iter().flat_map(|from| to.iter().map(|to| (*from, *to))).collect()
 }
 

@@ -14,7 +14,7 @@ use proto::peer::Hello;
 use proto::peer::peer_client::PeerClient;
 use rand::RngExt;
 use tokio::sync::{Notify, mpsc, watch};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::DropGuard;
 use tonic::transport::Channel;
@@ -32,6 +32,8 @@ use crate::transport::messages::MESSAGE_BYTES;
 const OUTBOUND: usize = 64;
 /// Timeout from the first packet to the peer's greeting.
 const GREET: Duration = Duration::from_secs(3);
+/// How long a link may reconnect before it counts as broken. A new link has [`GREET`], because its peer may be joining.
+const BROKEN_AFTER: Duration = Duration::from_secs(1);
 const PAUSE_MIN: Duration = Duration::from_millis(25);
 const PAUSE_MAX: Duration = Duration::from_millis(500);
 
@@ -57,7 +59,7 @@ pub(crate) trait Protocol: Send + Sync + Sized + 'static {
 enum State<P> {
     Connecting,
     Up(Arc<P>),
-    Down(Arc<str>),
+    Down { reason: Arc<str>, broken_at: Instant },
 }
 
 /// What the links of a node report. One task waits for each event.
@@ -98,14 +100,27 @@ impl<P: Protocol> Link<P> {
         }
         match &*self.state.borrow() {
             State::Up(connection) => Ok(connection.clone()),
-            State::Down(reason) => Err(reason.to_string()),
+            State::Down { reason, .. } => Err(reason.to_string()),
             State::Connecting => Err("connecting".to_owned()),
         }
     }
 
     /// Whether there is no connection and the last attempt failed.
     pub(crate) fn is_down(&self) -> bool {
-        matches!(*self.state.borrow(), State::Down(_))
+        matches!(*self.state.borrow(), State::Down { .. })
+    }
+
+    /// Whether the link has been down for longer than a reconnection takes.
+    pub(crate) fn is_broken(&self) -> bool {
+        matches!(*self.state.borrow(), State::Down { broken_at, .. } if broken_at <= Instant::now())
+    }
+
+    /// The open connection, if there is one now.
+    pub(crate) fn connection(&self) -> Option<Arc<P>> {
+        match &*self.state.borrow() {
+            State::Up(connection) => Some(connection.clone()),
+            State::Connecting | State::Down { .. } => None,
+        }
     }
 
     /// Ends the pause before the next attempt, because the peer is reachable.
@@ -124,7 +139,13 @@ struct Reconnector<P> {
 
 impl<P> Drop for Reconnector<P> {
     fn drop(&mut self) {
-        self.state.send_replace(State::Down("this node is stopping".into()));
+        self.report_down("this node is stopping", Instant::now());
+    }
+}
+
+impl<P> Reconnector<P> {
+    fn report_down(&self, reason: &str, broken_at: Instant) {
+        self.state.send_replace(State::Down { reason: reason.into(), broken_at });
     }
 }
 
@@ -133,6 +154,7 @@ impl<P: Protocol> Reconnector<P> {
         let mut pause = PAUSE_MIN;
         let metrics = &self.env.metrics.peers;
         let mut logged = String::new();
+        let mut broken_at = Instant::now() + GREET;
         loop {
             match self.connect().await {
                 Ok((connection, frames)) => {
@@ -144,7 +166,8 @@ impl<P: Protocol> Reconnector<P> {
                     let reason = pump(connection.as_ref(), frames).await;
                     metrics.connected(P::PURPOSE.name(), -1);
                     tracing::info!(peer = %self.peer, link = ?P::PURPOSE, reason, "connection lost");
-                    self.state.send_replace(State::Down(reason.clone().into()));
+                    broken_at = Instant::now() + BROKEN_AFTER;
+                    self.report_down(&reason, broken_at);
                     connection.closed(&reason);
                 }
                 Err(reason) => {
@@ -153,7 +176,7 @@ impl<P: Protocol> Reconnector<P> {
                         tracing::warn!(peer = %self.peer, link = ?P::PURPOSE, reason, "cannot connect");
                         logged.clone_from(&reason);
                     }
-                    self.state.send_replace(State::Down(reason.into()));
+                    self.report_down(&reason, broken_at);
                     self.events.unreachable.notify_one();
                 }
             }

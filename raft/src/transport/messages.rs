@@ -5,6 +5,8 @@
 //! length, and their payloads are slices of the received message. Terms and indexes have an upper bound
 //! (`wire::bounds`).
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use openraft::raft::{
     AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest,
@@ -63,11 +65,15 @@ pub(crate) enum ControlKind {
     Prefer = 17,
     /// Asks for the space on the node's disk.
     Space = 18,
+    /// Asks which peers the node does not reach.
+    Reach = 19,
+    /// Asks a witness whether it would pass the leadership on to a fit voter that the sender does not reach.
+    Relay = 20,
 }
 
 impl ControlKind {
     /// All kinds, in the order of their numbers.
-    pub(crate) const ALL: [ControlKind; 18] = {
+    pub(crate) const ALL: [ControlKind; 20] = {
         use ControlKind::*;
         [
             Vote,
@@ -88,6 +94,8 @@ impl ControlKind {
             Fitness,
             Prefer,
             Space,
+            Reach,
+            Relay,
         ]
     };
 
@@ -143,6 +151,20 @@ pub(crate) struct FitnessReport {
     pub(crate) fit_for_ms: u64,
     /// The wallet groups that its node leads.
     pub(crate) leaderships: u64,
+}
+
+/// A node's answer to [`ControlKind::Reach`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ReachReport {
+    pub(crate) unreached: BTreeSet<NodeId>,
+    pub(crate) system_leader: Option<SystemLeader>,
+}
+
+/// A leader of group 0. The greatest is the newest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct SystemLeader {
+    pub(crate) term: u64,
+    pub(crate) id: NodeId,
 }
 
 /// A node's answer to [`ControlKind::Connected`].
@@ -339,6 +361,28 @@ message!("fitness", rule::Fitness, |fitness, writer| writer.u8(*fitness as u8), 
     known.ok_or_else(|| reader.error(Problem::Value { field: "fitness", allowed: "0 to 6" }))?
 });
 message!("report of fitness", FitnessReport { fitness, fit_for_ms, leaderships });
+message!(
+    "report of reach",
+    ReachReport,
+    |report, writer| {
+        let writer = writer.u16(report.unreached.len() as u16);
+        let writer = report.unreached.iter().fold(writer, |writer, id| writer.u64(id.0));
+        match report.system_leader {
+            Some(leader) => writer.flag(true).u64(leader.term).u64(leader.id.0),
+            None => writer.flag(false),
+        }
+    },
+    |reader| {
+        let unreached = list(reader, "number of nodes", |reader| Ok(NodeId(reader.u64("node")?)))?;
+        strictly_ascending(Self::NAME, "nodes", unreached.iter())?;
+        let mut system_leader = None;
+        if reader.flag("presence")? {
+            let term = bounds::read(reader, "term")?;
+            system_leader = Some(SystemLeader { term, id: NodeId(reader.u64("leader")?) });
+        }
+        ReachReport { unreached: unreached.into_iter().collect(), system_leader }
+    }
+);
 message!(
     "space",
     space::Space,

@@ -107,6 +107,19 @@ impl Peers {
         known.get(&id).is_some_and(|peer| peer.control.is_down())
     }
 
+    /// Whether neither link to a peer is broken. Always true for this node.
+    pub(crate) fn reaches(&self, id: NodeId) -> bool {
+        let known = self.known.lock();
+        known.get(&id).is_none_or(|peer| !peer.control.is_broken() && !peer.log.is_broken())
+    }
+
+    /// Sends a full packet over each log connection.
+    pub(crate) fn send_padding(&self) {
+        for log in self.known.lock().values().filter_map(|peer| peer.log.connection()) {
+            log.send_padding();
+        }
+    }
+
     /// Reconnects at once, because the peer has just connected to this node.
     pub(crate) fn reconnect_now(&self, id: NodeId) {
         let known = self.known.lock().get(&id).cloned();

@@ -15,12 +15,12 @@ use tonic::{Status, Streaming};
 use types::{GroupId, NodeId, NodeInfo, Slot};
 
 use crate::error::{ProposeError, with_causes};
-use crate::leadership::fitness;
 use crate::leadership::hand_over::hand_over;
 use crate::leadership::rule::{Fitness, Preference};
-use crate::node::Inner;
+use crate::leadership::{fitness, relay};
 use crate::node::group::Group;
 use crate::node::status::GroupView;
+use crate::node::{Inner, reach};
 use crate::raft_types::{LogId, TypeConfig};
 use crate::slots::sizes;
 use crate::transport::messages::{AppendResponse, Candidacy, ControlKind, decode_append};
@@ -143,6 +143,8 @@ async fn answer(node: &Inner, from: NodeId, request: ControlRequest) -> Result<B
             Ok(Bytes::new())
         }
         ControlKind::Fitness => Ok(encode(&fitness::report(node, &group))),
+        ControlKind::Reach => Ok(encode(&reach::report(node))),
+        ControlKind::Relay => Ok(encode(&relay::agree(node, &group, from).boxed().await)),
         ControlKind::Space => Ok(encode(&*node.env.disks.own())),
         ControlKind::Status => Ok(encode(&GroupView::of(&group.report().now()))),
         ControlKind::Summary if group.is_leader() => Ok(encode(&group.summary(&node.env).await?)),
@@ -156,7 +158,7 @@ async fn answer(node: &Inner, from: NodeId, request: ControlRequest) -> Result<B
         ControlKind::Health => Ok(encode(&node.health.report().disk)),
         ControlKind::NodeHealth => Ok(encode(&node.health.report())),
         ControlKind::Connected => Ok(encode(&Candidacy {
-            hears_majority: node.health.hears_majority(),
+            hears_majority: !reach::is_cut_off(node),
             accepts_leadership: fitness::of_node(node) > Fitness::Impaired,
         })),
         ControlKind::Checkpoints => Ok(encode(&group.state.checkpoints.lock().all())),

@@ -6,7 +6,7 @@ use std::sync::atomic::AtomicU64;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use proto::peer::peer_client::PeerClient;
-use proto::peer::{Hello, LogFrame, log_frame::Frame};
+use proto::peer::{Hello, LogClose, LogFrame, log_frame::Frame};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
@@ -14,6 +14,9 @@ use tonic::{Status, Streaming};
 
 use crate::transport::host::Purpose;
 use crate::transport::link::Protocol;
+
+/// More than fits into a packet on Ethernet.
+const PADDING_BYTES: usize = 2000;
 
 pub(super) enum Event {
     Answer(Bytes),
@@ -31,6 +34,15 @@ pub(crate) struct Log {
 pub(super) struct Sessions {
     pub(super) open: HashMap<u64, mpsc::UnboundedSender<Event>>,
     pub(super) closed: bool,
+}
+
+impl Log {
+    /// Sends a large frame without an effect. It closes session 0, which never exists, so every program ignores it.
+    pub(crate) fn send_padding(&self) {
+        let close = LogClose { session: 0, error: " ".repeat(PADDING_BYTES) };
+        // A full queue has full packets anyway.
+        let _ = self.out.try_send(LogFrame { frame: Some(Frame::Close(close)) });
+    }
 }
 
 impl Protocol for Log {
