@@ -18,7 +18,7 @@ use services::methods::Method;
 use services::{Connection, PeerError};
 use tonic::{Code as Grpc, Request, Status};
 use tracing::Instrument;
-use types::{NodeId, NodeInfo};
+use types::{NodeId, NodeInfo, Role};
 
 use super::deadline::Deadline;
 use super::trace::outgoing;
@@ -46,8 +46,14 @@ impl Handlers {
         local: Result<R>,
     ) -> Result<(R, String), Status> {
         let is_other = |node: &NodeInfo| self.cx.own_id() != Some(node.id);
+        // A client that gets `not_leader` at once can ask the leader itself, and knows that its request had no effect.
+        let can_serve = |node: &NodeInfo| node.role == Role::Data && self.cx.node.reaches(node.id);
         let node = match local {
-            Err(ServiceError::NotLeader(Some(leader))) if is_other(&leader) => *leader,
+            Err(ServiceError::NotLeader(Some(leader)))
+                if is_other(&leader) && can_serve(&leader) =>
+            {
+                *leader
+            }
             // The nonce names the node, and a client may have forged it.
             Err(ServiceError::OtherIssuer(issuer)) => {
                 let issuer = self.cx.node.node(issuer).filter(is_other);

@@ -67,6 +67,7 @@ impl AdminService {
         };
         if !is_local {
             evidence.forget_unconfirmed_leaders();
+            evidence.learn_unreached_leaders();
             // The promises name the voters that are still behind then.
             let _ = timeout(CATCH_UP, self.await_voters(&mut evidence)).await;
         }
@@ -127,6 +128,51 @@ impl Evidence {
                 self.status.heard.clear();
             }
         }
+    }
+
+    /// A leader that this node does not reach may serve the other nodes.
+    fn learn_unreached_leaders(&mut self) {
+        let own = self.status.node;
+        let find = |group: GroupId| {
+            let named = self.conditions().filter_map(|(_, node)| node.leaders.get(&group.0));
+            named.map(|id| NodeId(*id)).find(|id| own.is_some_and(|own| self.misses(own, *id)))
+        };
+        let leaders: Vec<_> = self.status.groups.iter().map(|group| find(group.group)).collect();
+
+        for (group, leader) in self.status.groups.iter_mut().zip(leaders) {
+            if leader.is_some() && !self.readable.contains(&group.group) {
+                group.leader = leader;
+                group.replicas.iter_mut().for_each(|replica| replica.lag = None);
+            }
+        }
+    }
+
+    /// Whether a node has reported that its connections to another one are broken.
+    fn misses(&self, from: NodeId, to: NodeId) -> bool {
+        let condition = self.described.get(&from).and_then(|reply| reply.condition.as_ref());
+        condition.is_some_and(|node| node.unreached_nodes.contains(&to.0))
+    }
+
+    /// Describes the first node that is known to run, and that other nodes cannot connect to.
+    pub(super) fn broken_link(&self) -> Option<String> {
+        let leads = |id: NodeId| {
+            let mut named = self.conditions().flat_map(|(_, node)| node.leaders.values());
+            named.any(|leader| *leader == id.0)
+        };
+        let running = self.status.nodes.iter();
+        let mut running = running.filter(|it| self.described.contains_key(&it.id) || leads(it.id));
+        running.find_map(|to| {
+            let from = self.described.keys().filter(|from| self.misses(**from, to.id));
+            let names: Vec<_> = from.map(|id| self.name(*id)).collect();
+            (!names.is_empty()).then(|| {
+                format!(
+                    "node {} runs, but {} cannot connect to it at {}; check firewalls, routes and the MTU",
+                    to.name,
+                    names.join(", "),
+                    to.peer
+                )
+            })
+        })
     }
 
     fn late_voters(&self) -> BTreeSet<NodeId> {

@@ -44,6 +44,7 @@ pub(super) fn self_healing(evidence: &Evidence) -> Promise {
         .lost_groups()
         .or_else(|| key_trouble(evidence))
         .or_else(|| impaired(evidence))
+        .or_else(|| evidence.broken_link())
         .or_else(|| status.groups.iter().find_map(|group| weakened(evidence, group)));
     // A voter is often behind because of an obstacle.
     let reasons = Vec::from_iter(fault.into_iter().chain(evidence.obstacles().next().cloned()));
@@ -127,8 +128,8 @@ fn weakened(evidence: &Evidence, group: &GroupStatus) -> Option<String> {
             "node {name} is {lag} entries behind in group {group}: until it has caught up, {effect}"
         ),
         None => format!(
-            "node {name} does not answer in group {group}: {effect}; start it again, or let another node join and \
-             run `holdfast admin remove {name}`"
+            "node {name} does not answer in group {group}: {effect}; start it again or repair its network, or let \
+             another node join and run `holdfast admin remove {name}`"
         ),
     })
 }

@@ -1,8 +1,9 @@
 //! Decides whether this node can serve a wallet request now.
 //!
 //! Once a second, the node gets a read index of each group; the reads of clients count too. It is ready if that
-//! succeeds for a group with wallets. A group that fails on all nodes is no reason to send clients elsewhere, but one
-//! that another node can read is. Probes get the last result, so they neither wait nor cause work.
+//! succeeds for a group with wallets, and it can forward pushes to that group's leader. A group that fails on all nodes
+//! is no reason to send clients elsewhere, but one that another node can read is. Probes get the last result, so they
+//! neither wait nor cause work.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
@@ -11,7 +12,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use proto::peer::NodeCondition;
 use tokio::time::{Instant, sleep};
-use types::{GroupId, Role};
+use types::{GroupId, NodeId, Role};
 
 use super::AdminService;
 use crate::error::ServiceError;
@@ -26,6 +27,8 @@ pub(super) struct Check {
     began: Instant,
     ended: Instant,
     readable: BTreeSet<GroupId>,
+    /// The known leaders of the readable groups.
+    leaders: BTreeMap<GroupId, NodeId>,
     /// Why the node is not ready.
     obstacle: Option<&'static str>,
     /// Whether another node serves the same groups, and more.
@@ -96,10 +99,13 @@ impl AdminService {
     /// What this node tells others about its health.
     pub(super) fn condition(&self) -> NodeCondition {
         let node = &self.cx.node;
-        let (age, readable) = self
+        let (age, readable, mut leaders) = self
             .recent_check()
-            .map(|check| (check.began.elapsed(), check.readable))
+            .map(|check| (check.began.elapsed(), check.readable, check.leaders))
             .unwrap_or_default();
+        leaders.retain(|_, leader| node.reaches(*leader));
+        let members = node.nodes().into_iter().filter(|member| member.state.counts());
+        let unreached = members.map(|member| member.id).filter(|id| !node.reaches(*id));
         NodeCondition {
             readable_groups: readable.iter().map(|group| group.0).collect(),
             check_age_ms: age.as_millis() as u64,
@@ -113,6 +119,8 @@ impl AdminService {
             obstacles: node.obstacles(),
             room_bytes: Some(node.room()),
             largest_group_bytes: node.largest_group(),
+            unreached_nodes: unreached.map(|id| id.0).collect(),
+            leaders: leaders.into_iter().map(|(group, leader)| (group.0, leader.0)).collect(),
         }
     }
 
@@ -130,7 +138,9 @@ impl AdminService {
                 node.is_awaited(),
                 node.is_left_behind()
             );
-            let readable = BTreeSet::from_iter(reads.into_iter().flatten());
+            let mut readable = BTreeSet::from_iter(reads.into_iter().flatten());
+            let leaders = self.find_leaders(&readable).await;
+            readable.retain(|group| leaders.get(group).is_none_or(|id| node.reaches(*id)));
             let since = |group: &GroupId| {
                 (*group, missing.get(group).copied().unwrap_or_else(Instant::now))
             };
@@ -154,12 +164,18 @@ impl AdminService {
                 began,
                 ended: Instant::now(),
                 readable,
+                leaders,
                 obstacle,
                 is_behind,
                 awaits_restore,
             });
             sleep(if obstacle.is_some() || awaits_restore { RETRY } else { INTERVAL }).await;
         }
+    }
+
+    async fn find_leaders(&self, groups: &BTreeSet<GroupId>) -> BTreeMap<GroupId, NodeId> {
+        let find = |group| async move { Some((group, self.cx.node.find_leader(group).await?.id)) };
+        join_all(groups.iter().copied().map(find)).await.into_iter().flatten().collect()
     }
 
     pub(super) fn is_restoring(&self, group: GroupId) -> bool {
