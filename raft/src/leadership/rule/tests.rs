@@ -64,7 +64,52 @@ fn round(nodes: &[Fitness], groups: &mut [Vec<usize>]) -> usize {
     moves
 }
 
+/// Like [`round`], for groups on all nodes, with links that may be cut. `leaders[0]` leads group 0.
+fn round_with_cuts(nodes: &[Fitness], cuts: &[(usize, usize)], leaders: &mut [usize]) -> usize {
+    let are_linked =
+        |one, other| one == other || !cuts.contains(&(one, other)) && !cuts.contains(&(other, one));
+    let mut moves = 0;
+    for group in 0..leaders.len() {
+        let fitness = |node: usize| match are_linked(node, leaders[0]) {
+            true => nodes[node],
+            false => nodes[node].min(Fitness::Degraded),
+        };
+        let leaderships = |node| leaders[1..].iter().filter(|it| **it == node).count() as u64;
+        let leader = leaders[group];
+        let linked = (0..nodes.len()).filter(|node| *node != leader && are_linked(leader, *node));
+        let others = Vec::from_iter(linked.map(|node| Candidate {
+            id: NodeId(node as u64),
+            fitness: fitness(node),
+            is_ready: true,
+            is_steady: true,
+            leaderships: leaderships(node),
+        }));
+        let preference = match group {
+            0 => Preference::Leader,
+            _ => Preference::FewerThan(leaderships(leader)),
+        };
+        if let Some(id) = choose(fitness(leader), &others, preference) {
+            leaders[group] = id.0 as usize;
+            moves += 1;
+        }
+    }
+    moves
+}
+
 proptest! {
+    #[test]
+    fn leaderships_come_to_rest_whichever_links_are_cut(
+        nodes in prop::collection::vec(fitness(), 5),
+        cuts in prop::collection::vec((0..5_usize, 0..5_usize), 0..8),
+        mut leaders in prop::collection::vec(0..5_usize, 2..16),
+    ) {
+        let mut rounds = 0;
+        while round_with_cuts(&nodes, &cuts, &mut leaders) > 0 {
+            rounds += 1;
+            prop_assert!(rounds < 50, "the leaderships flap");
+        }
+    }
+
     #[test]
     fn the_successor_is_ready_willing_and_the_fittest(
         leader in fitness(),
