@@ -10,6 +10,7 @@
 use std::ops::Deref;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use rocksdb::properties::CUR_SIZE_ALL_MEM_TABLES;
 use rocksdb::{ColumnFamily, DB, DBRawIterator, FlushOptions, LiveFile, WriteBatch, WriteOptions};
@@ -32,6 +33,7 @@ mod info_log;
 mod links;
 mod lock;
 mod message;
+mod open_views;
 mod options;
 mod pinned;
 mod progress;
@@ -49,6 +51,7 @@ use group_rows::GroupRows;
 pub use links::{link_database, own_bytes};
 use lock::DirectoryLock;
 use message::Message;
+use open_views::OpenViews;
 pub use options::Memory;
 use pinned::Pinned;
 pub use salvage::{Salvage, Salvaged};
@@ -56,12 +59,17 @@ use spares::Spares;
 
 /// Above every key, and longer than any.
 const END: [u8; 72] = [0xff; 72];
+/// A flush of the log waits this long for older views. Those of requests are open for milliseconds.
+const VIEWS_WAIT_MAX: Duration = Duration::from_secs(1);
+/// A smaller buffer of the log is cheaper to write than to wait for.
+const VIEWS_WAIT_BYTES_MIN: u64 = 4 << 20;
 
 /// A RocksDB database with the three columns.
 pub struct RocksEngine {
     db: Arc<Database>,
     gaps: Gaps,
     group_rows: GroupRows,
+    views: OpenViews,
     collector: Mutex<Collector>,
 }
 
@@ -119,6 +127,7 @@ impl RocksEngine {
             db: Arc::new(database),
             gaps: Gaps::default(),
             group_rows: GroupRows::default(),
+            views: OpenViews::default(),
             collector: Mutex::new(Collector::new()),
         }
     }
@@ -185,6 +194,9 @@ impl Engine for RocksEngine {
     }
 
     fn flush(&self, column: Column) -> Result<(), Fault> {
+        if column == Column::Log && self.buffered_bytes_of(column) >= VIEWS_WAIT_BYTES_MIN {
+            self.views.await_closed(VIEWS_WAIT_MAX);
+        }
         let mut options = FlushOptions::default();
         options.set_wait(true);
         self.db
@@ -210,8 +222,7 @@ impl Engine for RocksEngine {
     }
 
     fn buffered_bytes(&self) -> u64 {
-        let read = |state| self.db.property_int_value_cf(state, CUR_SIZE_ALL_MEM_TABLES).ok()?;
-        handle(&self.db, Column::State).ok().and_then(read).unwrap_or(0)
+        self.buffered_bytes_of(Column::State)
     }
 
     fn collect_garbage(&self, collection: Collection<'_>) -> Result<(), Fault> {
@@ -227,11 +238,16 @@ impl Engine for RocksEngine {
     }
 
     fn snapshot(&self) -> Arc<dyn EngineView> {
-        Arc::new(Pinned::new(Arc::clone(&self.db), self.gaps.get(), &self.group_rows))
+        Arc::new(Pinned::new(Arc::clone(&self.db), self.gaps.get(), &self.group_rows, &self.views))
     }
 }
 
 impl RocksEngine {
+    fn buffered_bytes_of(&self, column: Column) -> u64 {
+        let read = |family| self.db.property_int_value_cf(family, CUR_SIZE_ALL_MEM_TABLES).ok()?;
+        handle(&self.db, column).ok().and_then(read).unwrap_or(0)
+    }
+
     fn convert(&self, batch: &Batch) -> Result<WriteBatch, Fault> {
         // RocksDB adds to each change a tag, the column and two lengths.
         let bytes = batch.size_bytes() + 16 * batch.changes().len();

@@ -10,6 +10,7 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 
 use super::blobs::Usage;
 use super::group_rows::{self, GroupRows, Rows};
+use super::open_views::{Generation, OpenViews};
 use super::{Database, disk_error, gaps, handle, message, options, walk};
 use crate::engine::{Column, Direction, EngineView, KeyRanges, Visit, successor};
 use crate::fault::Fault;
@@ -27,13 +28,21 @@ pub(super) struct Pinned {
     snapshot: OwnedSnapshot,
     gaps: Arc<KeyRanges>,
     group_rows: Arc<Rows>,
+    /// Dropped after the snapshot.
+    _generation: Generation,
 }
 
 impl Pinned {
     /// The gaps must be older than the snapshot: one that closes in between must not look empty.
-    pub(super) fn new(db: Arc<Database>, gaps: Arc<KeyRanges>, group_rows: &GroupRows) -> Self {
+    pub(super) fn new(
+        db: Arc<Database>,
+        gaps: Arc<KeyRanges>,
+        group_rows: &GroupRows,
+        views: &OpenViews,
+    ) -> Self {
+        let _generation = views.register();
         let (snapshot, group_rows) = group_rows.pin(|| OwnedSnapshot::new(db, |db| db.snapshot()));
-        Pinned { snapshot, gaps, group_rows }
+        Pinned { snapshot, gaps, group_rows, _generation }
     }
 
     fn db(&self) -> &Database {
