@@ -3,7 +3,10 @@
 In a checkout of the release:
 
     RUSTC_BOOTSTRAP=1 RUSTDOCFLAGS='-Zunstable-options --output-format=json' cargo doc -p holdfast-client --all-features
-    python3 xtask/freeze_api/main.py target/doc/{holdfast_*,tls}.json >client/tests/released/COMMIT.rs
+    python3 xtask/freeze_api/main.py target/doc/{holdfast_*,tls}.json |
+        python3 xtask/freeze_api/additions.py client/tests/released/*.rs >target/COMMIT.rs
+
+Then move the result to client/tests/released/, and include it in client/tests/released.rs.
 
 The program imports every path, calls every function, takes apart every struct and enum, implements every trait, and
 demands the traits of every type. Items with a type that it cannot name are listed on standard error.
