@@ -7,7 +7,7 @@ use crate::fake::Fault;
 use crate::runtime::Instant;
 use crate::wallet::tests::{assert_error, create, push, record};
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_push_with_an_unknown_outcome_is_repeated_unchanged() {
     let (fake, mut wallet, _) = create().await;
     fake.set_faults([Fault::LoseResponse, Fault::LoseRequest, Fault::Hang]);
@@ -18,7 +18,7 @@ async fn a_push_with_an_unknown_outcome_is_repeated_unchanged() {
     assert_eq!(fake.wallet(&wallet.id()).heads.len(), 2, "one effect");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_leader_hint_is_followed_and_remembered() {
     let (fake, mut wallet, _) = create().await;
     fake.set_faults([Fault::NotLeader(2)]);
@@ -29,7 +29,7 @@ async fn a_leader_hint_is_followed_and_remembered() {
     assert_eq!(nodes, [0, 2, 0]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_call_ends_at_its_deadline_and_reports_an_unknown_outcome() {
     let (fake, mut wallet, _) = create().await;
     wallet.put(record("licence", "one")).unwrap();
@@ -43,7 +43,7 @@ async fn a_call_ends_at_its_deadline_and_reports_an_unknown_outcome() {
     assert_eq!(wallet.push().await.unwrap().written, 1);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 #[allow(deprecated, reason = "covers the calls of released programs")]
 async fn calls_can_be_spawned() {
     fn is_send<T: Send>(value: T) -> T {
@@ -57,7 +57,7 @@ async fn calls_can_be_spawned() {
     drop(is_send(wallet.watch(|_| std::ops::ControlFlow::Break(()))));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_push_after_the_deadline_of_its_call_is_not_sent() {
     let (fake, mut wallet, _) = create().await;
     wallet.put(record("licence", "one")).unwrap();
@@ -68,7 +68,7 @@ async fn a_push_after_the_deadline_of_its_call_is_not_sent() {
     assert_eq!(fake.pushed().len(), 1, "only the creation");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn only_the_refusal_of_a_proxy_ends_a_push_at_once() {
     for (status, code) in
         [(403, "usage"), (302, "usage"), (429, "unavailable"), (502, "unknown_outcome")]
@@ -86,7 +86,7 @@ async fn only_the_refusal_of_a_proxy_ends_a_push_at_once() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_watch_outlasts_a_firewall() {
     let (fake, wallet, _) = create().await;
     fake.intercept(Some(403));

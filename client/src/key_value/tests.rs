@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{StreamExt, future::BoxFuture};
@@ -13,6 +13,7 @@ use tonic::body::Body;
 
 use super::*;
 use crate::fake::{Fake, Fault};
+use crate::runtime::Instant;
 use crate::testing::{Cluster, call::Answer};
 use crate::wallet::tests::{assert_error, create};
 use crate::{Class, Client, ClientError, Deadlines, Endpoint, Event, Protection, Transport};
@@ -36,7 +37,7 @@ async fn version(records: &KeyValue) -> Option<Version> {
     records.get("k").await.unwrap().map(|entry| entry.version)
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_write_succeeds_once_although_no_push_is_ever_confirmed() {
     let (fake, records, other) = replicas().await;
     fake.fail_always(&Fault::LoseResponse);
@@ -48,7 +49,7 @@ async fn a_write_succeeds_once_although_no_push_is_ever_confirmed() {
     assert_eq!(fake.wallet(&records.wallet.id()).heads.len(), 3);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_write_in_doubt_that_had_no_effect_runs_again() {
     let (fake, records, other) = replicas().await;
     fake.set_faults([Fault::LoseRequest, Fault::Refuse("refused")]);
@@ -76,7 +77,7 @@ async fn a_repeated_write_does_not_overwrite_a_later_one() {
     assert_eq!(version(&records).await, Some(second));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_doubt_that_outlasts_the_deadline_goes_to_the_caller() {
     let (fake, records, other) = replicas().await;
     fake.fail_always(&Fault::LoseRequest);
@@ -92,7 +93,7 @@ async fn a_doubt_that_outlasts_the_deadline_goes_to_the_caller() {
     assert_eq!(version(&records).await, None);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_outage_fails_reads_and_writes_and_interrupts_watches() {
     let cluster = Cluster::new();
     let patient = cluster.wallet().await.unwrap().key_value();
@@ -111,7 +112,7 @@ async fn an_outage_fails_reads_and_writes_and_interrupts_watches() {
     assert_eq!(version(&patient).await, Some(written));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_withheld_record_is_no_missing_entry() {
     let (fake, records, other) = replicas().await;
     other.put("k", "one").await.unwrap();
@@ -123,7 +124,7 @@ async fn a_withheld_record_is_no_missing_entry() {
     assert_eq!(records.put_if("k", "two", None).await.unwrap_err().class(), Class::Integrity);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_restore_is_noticed_and_gives_no_lost_version_to_another_value() {
     let (fake, records, other) = replicas().await;
     other.put("k", "in the backup").await.unwrap();
@@ -153,7 +154,7 @@ impl Transport for Recorder {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn requests_and_debug_output_reveal_no_name_or_value() {
     let (cluster, bodies) = (Cluster::new(), Arc::new(Mutex::new(Vec::new())));
     let recorder = Arc::new(Recorder(cluster.clone(), bodies.clone()));
@@ -227,7 +228,7 @@ proptest! {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_deadline_ends_a_transaction_whose_function_stalls() {
     let (_fake, records, _) = replicas().await;
     let stalled = records.wallet.update_async(|_| std::future::pending::<Result<()>>());

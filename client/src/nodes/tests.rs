@@ -101,7 +101,7 @@ fn leader_hints_are_followed_to_configured_endpoints_only() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn one_dropped_call_moves_all_wallets_off_a_bad_node_until_it_returns() {
     let scene = async |health| {
         let (client, network) = connect(health, 1);
@@ -122,7 +122,7 @@ async fn one_dropped_call_moves_all_wallets_off_a_bad_node_until_it_returns() {
     tokio::join!(scene(Health::Unready), scene(Health::Unreachable));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn reads_and_watches_in_progress_leave_a_frozen_node() {
     let (client, network) = connect(Health::Unreachable, 1);
     let mut watch = watch(&client, 0);
@@ -134,7 +134,7 @@ async fn reads_and_watches_in_progress_leave_a_frozen_node() {
     assert_eq!(network.reconnects.load(Relaxed), 1);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn short_timeouts_on_a_slow_link_condemn_no_node() {
     let (client, network) = connect(Health::Ready, 1200);
     let mut watch = watch(&client, 0);

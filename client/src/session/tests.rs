@@ -4,7 +4,7 @@ use super::export::ExportedSession;
 use crate::clock;
 use crate::wallet::tests::{create, push};
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_device_reads_with_any_clock_offset() {
     let (fake, mut phone, _) = create().await;
     for (name, offset_s) in [("a", -20), ("b", 20), ("c", -3_600), ("d", 3_600), ("e", 0)] {

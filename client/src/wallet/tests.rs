@@ -149,7 +149,7 @@ pub(super) fn copy_profile(from: &Path, to: &Path, left_out: &[&str]) {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_pull_brings_the_pushes_of_another_device() {
     let (fake, mut phone, code) = create().await;
     phone.put(record("licence", "one")).unwrap();
@@ -172,7 +172,7 @@ async fn a_pull_brings_the_pushes_of_another_device() {
 
 /// `push_unmerged` succeeds only on top of the known head. It never merges, and a refused push has no effect, now or
 /// later.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_unmerged_push_is_refused_after_the_head_has_changed() {
     let (_, mut phone, mut tablet) = two_devices().await;
     phone.put(record("licence", "phone")).unwrap();
@@ -192,7 +192,7 @@ async fn an_unmerged_push_is_refused_after_the_head_has_changed() {
     assert_eq!(tablet.push_unmerged().await.unwrap().seq, seq + 1);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn discarding_a_push_with_a_lost_response_does_not_undo_it() {
     let (fake, mut phone, _) = create().await;
     phone.put(record("licence", "one")).unwrap();
@@ -206,7 +206,7 @@ async fn discarding_a_push_with_a_lost_response_does_not_undo_it() {
     assert_eq!(body(&phone, "licence"), "one");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn simultaneous_pushes_both_succeed_and_a_conflict_keeps_both_values() {
     let (_, mut phone, mut tablet) = two_devices().await;
     phone.put(record("licence", "of the phone")).unwrap();
@@ -236,7 +236,7 @@ async fn simultaneous_pushes_both_succeed_and_a_conflict_keeps_both_values() {
     assert!(tablet.get("licence").unwrap().conflicts.is_empty());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_edit_survives_a_deletion_that_did_not_know_it() {
     let (_, mut phone, mut tablet) = two_devices().await;
     let old = phone.list().unwrap()[0].id;
@@ -249,7 +249,7 @@ async fn an_edit_survives_a_deletion_that_did_not_know_it() {
     assert_eq!(phone.list().unwrap()[0].id, old.again(1), "the id that every device derives");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_record_deleted_and_written_again_before_the_push_keeps_its_id() {
     let (_, mut phone, _) = create().await;
     push(&mut phone, "licence", "one").await;
@@ -263,7 +263,7 @@ async fn a_record_deleted_and_written_again_before_the_push_keeps_its_id() {
     assert_eq!(phone.push().await.unwrap().commits, 0);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn changes_that_exceed_one_push_are_sent_in_several_commits() {
     let (fake, mut phone, code) = create().await;
     for number in 0..40 {
@@ -275,7 +275,7 @@ async fn changes_that_exceed_one_push_are_sent_in_several_commits() {
     assert_eq!(second(&fake, &code).await.list().unwrap().len(), 40);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 #[allow(deprecated, reason = "covers the calls of released programs")]
 async fn a_revoked_device_reads_nothing_more() {
     let (_, mut phone, mut tablet) = two_devices().await;
@@ -304,7 +304,7 @@ async fn a_revoked_device_reads_nothing_more() {
     assert_error!(tablet.members_mut().revoke(code).await, ClientError::Refused(Refusal::Link(_)));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 #[allow(deprecated, reason = "covers the calls of released programs")]
 async fn a_watch_reports_every_change_and_survives_broken_streams() {
     let (fake, mut phone, mut tablet) = two_devices().await;
@@ -327,7 +327,7 @@ async fn a_watch_reports_every_change_and_survives_broken_streams() {
     assert_eq!(seen, ["first", "second", "third"]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn invalid_records_are_refused_and_device_names_are_not_listed() {
     let (_, mut phone, _) = create().await;
     let long = "n".repeat(1025);

@@ -4,7 +4,7 @@ use super::*;
 use crate::naming::BATCH_KIND;
 use crate::{Record, SavedState, Settings};
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_received_credential_is_neither_shown_nor_replaced() {
     let (_fake, store, _) = replicas().await;
     let credential = Record::new(BATCH_KIND, "card", "private keys");
@@ -20,7 +20,7 @@ async fn a_received_credential_is_neither_shown_nor_replaced() {
     assert_eq!(store.wallet.get("card").unwrap(), credential);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_put_keeps_the_fields_and_with_the_same_value_also_the_kind() {
     let (_fake, store, _) = replicas().await;
     let mut record = Record::new("dc+sd-jwt", "k", "one");
@@ -35,7 +35,7 @@ async fn a_put_keeps_the_fields_and_with_the_same_value_also_the_kind() {
     assert_eq!((&*changed.kind, changed.fields), ("opaque", record.fields));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_instance_with_local_changes_stays_open() {
     let (_fake, other, store) = replicas().await;
     store.wallet.put(Record::new("opaque", "k", "")).await.unwrap();

@@ -59,7 +59,7 @@ impl Wallet {
 mod tests {
     use crate::wallet::tests::create;
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn a_cluster_that_names_no_data_centres_leaves_them_unknown() {
         let (_fake, mut phone, _) = create().await;
         phone.note_data_centres(&["north".to_owned()]).unwrap();

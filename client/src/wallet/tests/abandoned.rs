@@ -4,7 +4,7 @@ use super::{body, create, push, recover};
 use crate::fake::Fault;
 use crate::{Authority, ClientError, Keep};
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_push_does_not_complete_an_erasure() {
     let (fake, mut phone, code) = create().await;
     fake.fail_always(&Fault::LoseRequest);
@@ -16,7 +16,7 @@ async fn a_push_does_not_complete_an_erasure() {
     assert_eq!(body(&recover(&fake, &code).await.unwrap().0, "licence"), "one");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_push_does_not_replace_the_recovery_code() {
     let (fake, mut phone, code) = create().await;
     fake.fail_always(&Fault::LoseRequest);

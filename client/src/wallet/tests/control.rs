@@ -86,19 +86,19 @@ proptest! {
     fn the_owner_revokes_recovers_and_erases_after_any_accepted_commits(
         deeds in prop::collection::vec((any_deed(), any::<bool>()), 1..14),
     ) {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build();
         runtime.unwrap().block_on(Box::pin(assert_control(&deeds)));
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_record_id_that_is_used_again_blocks_no_remedy() {
     let write = || Deed::Write(id(1), valid("note"));
     Box::pin(assert_control(&[(write(), true), (Deed::Remove(id(1)), false), (write(), false)]))
         .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_record_with_a_reused_id_replaces_the_deleted_one() {
     let (fake, mut phone, rogue, _) = scene().await;
     push(&mut phone, "licence", "two").await;
@@ -112,7 +112,7 @@ async fn a_record_with_a_reused_id_replaces_the_deleted_one() {
     assert_eq!(body(&phone, "note"), "of the tablet");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_unreadable_entry_does_not_pass_for_an_absent_one() {
     for deletes in [false, true] {
         let (_, phone, rogue, _) = scene().await;
@@ -134,7 +134,7 @@ async fn an_unreadable_entry_does_not_pass_for_an_absent_one() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn names_resolve_without_large_records() {
     let (_, mut phone, rogue, _) = scene().await;
     let before = phone.summary().unwrap();
@@ -148,7 +148,7 @@ async fn names_resolve_without_large_records() {
     assert_eq!(phone.summary().unwrap(), before);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_recovery_revokes_before_it_adds_to_255_members() {
     let (fake, mut phone, rogue, code) = scene().await;
     assert!(rogue.does(&Deed::AddDevices(DEVICE_GRANTEES_MAX - 3)));
@@ -167,7 +167,7 @@ async fn a_recovery_revokes_before_it_adds_to_255_members() {
     assert_eq!(recover(&fake, &code).await.1.revoked.len(), 254);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_unreadable_record_is_set_aside_with_its_signer_and_its_last_value() {
     let (_, mut phone, rogue, _) = scene().await;
     let licence = phone.info("licence").unwrap().id;
@@ -193,7 +193,7 @@ async fn an_unreadable_record_is_set_aside_with_its_signer_and_its_last_value() 
     assert!(phone.unreadable().unwrap().is_empty());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_invalid_grant_names_its_signer_and_the_next_push_replaces_the_key() {
     let (_, mut phone, rogue, _) = scene().await;
     assert!(rogue.does(&Deed::Rotate { bad_grants: u8::MAX, has_history: true }));
@@ -208,7 +208,7 @@ async fn an_invalid_grant_names_its_signer_and_the_next_push_replaces_the_key() 
     assert_eq!(phone.summary().unwrap().generation, 4);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_record_behind_an_invalid_grant_opens_after_a_valid_rotation() {
     let (_, mut phone, rogue, _) = scene().await;
     assert!(rogue.does(&Deed::Rotate { bad_grants: 1, has_history: true }));
@@ -222,7 +222,7 @@ async fn a_record_behind_an_invalid_grant_opens_after_a_valid_rotation() {
     assert_eq!(body(&phone, "note"), "of the tablet");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_new_code_reads_the_records_behind_a_broken_key_history() {
     let (fake, mut phone, rogue, old) = scene().await;
     assert!(rogue.does(&Deed::Rotate { bad_grants: 0, has_history: false }));
@@ -234,7 +234,7 @@ async fn a_new_code_reads_the_records_behind_a_broken_key_history() {
     assert_eq!(body(&recover(&fake, &new.unwrap()).await.0, "licence"), "one");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_outside_key_reads_the_records_behind_a_broken_key_history() {
     let (fake, _phone, rogue, code) = scene().await;
     let keys = std::sync::Arc::new(SoftwareMember::generate_device(&mut rng()));
@@ -250,7 +250,7 @@ async fn an_outside_key_reads_the_records_behind_a_broken_key_history() {
     loaded.revoke(rogue.device()).await.unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_device_that_is_added_during_a_revocation_gets_no_key() {
     let (fake, mut phone, rogue, _) = scene().await;
     assert!(rogue.does(&Deed::AddDevices(1)));
@@ -281,7 +281,7 @@ fn flood(fake: &Fake, rogue: &Rogue) {
     });
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn remedies_take_effect_before_large_records_are_downloaded() {
     let calls = |fake: &Fake| {
         let methods = [
@@ -310,7 +310,7 @@ async fn remedies_take_effect_before_large_records_are_downloaded() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_device_that_writes_between_any_two_pulls_stops_no_read_of_the_whole_wallet() {
     let (fake, mut phone, rogue, code) = scene().await;
     let lost = second(&fake, &code).await.device();
@@ -325,7 +325,7 @@ async fn a_device_that_writes_between_any_two_pulls_stops_no_read_of_the_whole_w
     assert_eq!(phone.members_mut().reencrypt().await.unwrap(), 0);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_brief_plan_and_its_recovery_revoke_before_large_records_are_downloaded() {
     let (fake, phone, rogue, code) = scene().await;
     let recovery = patient(&fake).recovery(Storage::Memory, &code);
@@ -425,7 +425,7 @@ async fn a_refusal_does_not_make_a_resumed_recovery_sign_below_its_comparison_co
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_revocation_behind_a_journal_takes_effect_before_large_records_are_downloaded() {
     let (fake, mut phone, rogue, code) = scene().await;
     assert!(rogue.does(&Deed::Garble(id(1), LARGE)));
@@ -458,7 +458,7 @@ async fn one_of_two_simultaneous_revocations_reports_a_change() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_recovery_that_fails_after_its_revocations_says_so() {
     let (fake, _phone, rogue, code) = scene().await;
     assert!(rogue.does(&Deed::Garble(id(1), LARGE)));

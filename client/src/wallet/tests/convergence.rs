@@ -127,7 +127,7 @@ proptest! {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn different_fields_merge_and_the_same_field_keeps_both_values() {
     let (_, mut phone, mut tablet) = two_devices().await;
     let set = async |wallet: &mut Wallet, field: &str, value: &str| {
@@ -152,7 +152,7 @@ async fn different_fields_merge_and_the_same_field_keeps_both_values() {
     assert_eq!(Vec::from_iter(phone.get("licence").unwrap().fields.into_values()), ["blue", "van"]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_record_that_is_deleted_during_its_first_push_stays_deleted() {
     for fault in [Fault::LoseRequest, Fault::LoseResponse] {
         let (fake, mut phone, code) = create().await;

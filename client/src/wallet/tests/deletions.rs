@@ -18,7 +18,7 @@ pub(super) async fn overflow(wallet: &SharedWallet) {
     wallet.transact(|tx| names().try_for_each(|name| tx.delete(&name).map(drop))).await.unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_stale_edit_of_a_redeemed_ticket_is_kept_aside() {
     for is_forgotten in [false, true] {
         let (fake, mut phone, mut back_end) = two_devices().await;
@@ -41,7 +41,7 @@ async fn a_stale_edit_of_a_redeemed_ticket_is_kept_aside() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_stale_edit_of_an_earlier_version_is_kept_aside_by_every_replica() {
     let (fake, back_end, earlier, _) = scene().await;
     let revived = back_end.info("licence").unwrap().id.again(1);
@@ -62,7 +62,7 @@ async fn the_stale_edit_of_an_earlier_version_is_kept_aside_by_every_replica() {
     assert_eq!(fake.wallet(&back_end.id()).entries.version(&revived), 2, "renamed for all, once");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_merge_of_a_fork_brings_no_redeemed_ticket_back() {
     let (fake, mut phone, back_end) = two_devices().await;
     let (backup, back_end) = (fake.wallets(), back_end.into_shared());
@@ -77,7 +77,7 @@ async fn the_merge_of_a_fork_brings_no_redeemed_ticket_back() {
     assert_eq!(body(&phone, "licence (conflict 1)"), "labelled");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_deletion_is_final_in_a_wallet_without_room_for_its_list() {
     let (fake, mut phone, back_end) = two_devices().await;
     let back_end = back_end.into_shared();
@@ -89,7 +89,7 @@ async fn a_deletion_is_final_in_a_wallet_without_room_for_its_list() {
     assert!(!redeem(&back_end).await);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_ticket_stays_redeemed_when_the_edits_of_an_earlier_version_are_deleted_too() {
     let (_fake, back_end, earlier, _) = scene().await;
     let mut id = back_end.info("licence").unwrap().id;
@@ -105,7 +105,7 @@ async fn a_ticket_stays_redeemed_when_the_edits_of_an_earlier_version_are_delete
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_stale_edit_is_kept_aside_although_a_device_has_deleted_the_one_before_it() {
     // The edit of a second device, and a further edit of the first.
     for base in [0, 1] {

@@ -19,7 +19,7 @@ fn extract(wallet: &Wallet, head: &SignedHead, envelopes: &[Vec<u8>]) -> Vec<u8>
     encrypt_part(&mut rng(), &Vec::from_iter(members), head, envelopes).unwrap()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_extract_that_is_no_complete_earlier_state_changes_nothing() {
     let (fake, mut phone, _) = create().await;
     push(&mut phone, "card", "first").await;
@@ -54,7 +54,7 @@ async fn an_extract_that_is_no_complete_earlier_state_changes_nothing() {
     assert_eq!(phone.restore_extract(&good, &card).await.unwrap(), ["card (restored)"]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_stale_device_loses_neither_newer_values_nor_its_unsent_ones() {
     let (fake, mut phone, code) = create().await;
     push(&mut phone, "card", "old").await;
@@ -72,7 +72,7 @@ async fn a_stale_device_loses_neither_newer_values_nor_its_unsent_ones() {
     assert!(phone.restore_extract(&file, &card).await.unwrap().is_empty());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn log_pages_never_return_and_device_only_records_only_after_the_loss_of_their_device() {
     let (fake, mut phone, code) = create().await;
     let page = format!("{PAGES}/{}/0", phone.device());

@@ -204,7 +204,7 @@ async fn run(are_instances: bool, steps: &[(usize, Step)], order: [usize; 3]) {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_edit_after_a_restore_outlives_a_lost_history_that_passed_through_its_value() {
     let write = |value| Step::Write { name: "x", value: Some(value), is_transaction: false };
     let steps = [(0, write("on")), (0, write("off")), (0, Step::Restore(0)), (1, write("on"))];
@@ -220,7 +220,7 @@ proptest! {
         steps in steps(),
         order in Just([0, 1, 2]).prop_shuffle(),
     ) {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build().unwrap();
         runtime.block_on(run(are_instances, &steps, order));
     }
 }

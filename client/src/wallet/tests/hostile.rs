@@ -46,7 +46,7 @@ fn name_of(violation: &Violation) -> String {
     violation.to_string().split(':').next().unwrap_or_default().to_owned()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_rollback_is_refused() {
     let (fake, mut phone, _tablet) = phone_behind_tablet().await;
     let old = fake.wallets();
@@ -57,7 +57,7 @@ async fn a_rollback_is_refused() {
     assert!(matches!(&refused, ClientError::Integrity(Follow(found)) if *found == expected));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn two_histories_are_never_merged_again() {
     let (fake, mut phone, mut tablet) = two_devices().await;
     let fork = fake.copy();
@@ -71,7 +71,7 @@ async fn two_histories_are_never_merged_again() {
     assert_error!(phone.pull().await, ClientError::Integrity(Follow(FollowRefused::Fork)));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn another_wallet_is_refused() {
     let (fake, stranger, _) = create().await;
     let theirs = *fake.wallet(&stranger.id()).heads.last().unwrap();
@@ -79,7 +79,7 @@ async fn another_wallet_is_refused() {
     assert_eq!(swapped, Follow(FollowRefused::OtherWallet));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn missing_swapped_and_repeated_parts_are_refused() {
     let hash = attack(|pull| _ = pull.head_hashes.remove(0));
     assert_eq!(hash.await, Follow(FollowRefused::Fork));
@@ -101,7 +101,7 @@ async fn missing_swapped_and_repeated_parts_are_refused() {
     assert_eq!(twice.await, Violation::Malformed("a record is given twice"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_altered_or_withheld_body_is_refused_with_the_complete_list_too() {
     let (fake, mut phone, _tablet) = phone_behind_tablet().await;
     fake.send_all_entries();
@@ -114,7 +114,7 @@ async fn an_altered_or_withheld_body_is_refused_with_the_complete_list_too() {
     assert_eq!(body(&phone, "licence"), "two");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_forged_head_is_refused() {
     let violation = attack_with(|_, phone, _| {
         let stranger = SoftwareMember::generate_device(&mut rng());
@@ -147,7 +147,7 @@ fn add_intruder(wallet: &WalletState, intruder: &SoftwareMember, signer: MemberI
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn inserted_and_forged_links_are_refused() {
     let intruder = &SoftwareMember::generate_device(&mut rng());
     // A device that no member of the wallet added.
@@ -178,7 +178,7 @@ async fn inserted_and_forged_links_are_refused() {
     assert!(matches!(forged.await, Violation::LinkSignature { .. }));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_missing_link_is_refused() {
     let (fake, _phone, code) = create().await;
     fake.tamper(|pull| drop(pull.links.pop()));
@@ -197,7 +197,7 @@ fn force_push(fake: &Fake, tablet: &mut Wallet, known: &Known, key: &WalletKey) 
 
 /// The device signs correctly but encrypts with the key before the last. This would help a server that colludes with
 /// a revoked device.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_stale_wallet_key_is_refused() {
     let (fake, mut phone, mut tablet) = two_devices().await;
     let links = tablet.local.links().unwrap();
@@ -210,7 +210,7 @@ async fn a_stale_wallet_key_is_refused() {
 }
 
 /// A faulty device signed a head with an old version of the record.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_record_with_an_older_version_is_refused() {
     let (fake, mut phone, mut tablet) = two_devices().await;
     push(&mut phone, "licence", "two").await;
@@ -224,7 +224,7 @@ async fn a_record_with_an_older_version_is_refused() {
     assert_error!(refused, ClientError::Integrity(Follow(FollowRefused::RecordRollback { .. })));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_hash_of_the_current_head_need_not_be_repeated() {
     let (fake, mut phone, _tablet) = phone_behind_tablet().await;
     fake.tamper(|pull| assert!(pull.head_hashes.pop().is_some()));

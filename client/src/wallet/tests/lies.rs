@@ -7,7 +7,7 @@ use super::{body, push, record};
 use crate::fake::{Fake, PullContents};
 use crate::{Class, Comparison, Healed, Keep, Protection, Storage};
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn no_altered_pull_is_loaded_recovered_or_merged() {
     let (fake, mut phone, rogue, code) = scene().await;
     let (saved, backup) = (phone.save().unwrap(), fake.wallets());
@@ -39,7 +39,7 @@ async fn no_altered_pull_is_loaded_recovered_or_merged() {
     assert_eq!(body(&phone, "licence"), "lost");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_merge_refuses_the_fork_of_a_revoked_device_with_the_revocation_as_journal() {
     let (fake, mut phone, rogue, _) = scene().await;
     let (backup, covered) = (fake.wallets(), fake.wallet(&phone.id()).links.len());
@@ -54,7 +54,7 @@ async fn a_merge_refuses_the_fork_of_a_revoked_device_with_the_revocation_as_jou
     assert!(phone.get("planted").is_err());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_comparison_code_refuses_a_recovery_from_before_a_revocation() {
     let (fake, mut phone, rogue, code) = scene().await;
     let backup = fake.wallets();
@@ -79,7 +79,7 @@ async fn a_comparison_code_refuses_a_recovery_from_before_a_revocation() {
     assert_eq!(body(&new, "licence"), "two");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_load_proves_old_heads_of_a_long_history_with_few_hashes() {
     let (fake, mut phone, rogue, _) = scene().await;
     let (old, backup) = (phone.save().unwrap(), fake.wallets());
@@ -97,7 +97,7 @@ async fn a_load_proves_old_heads_of_a_long_history_with_few_hashes() {
     assert_eq!(replica.require(&forked).await.unwrap_err().code(), "fork");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_replica_without_the_lost_heads_returns_its_records_by_a_merge() {
     let (fake, mut phone, rogue, _) = scene().await;
     let backup = fake.wallets();
@@ -112,7 +112,7 @@ async fn a_replica_without_the_lost_heads_returns_its_records_by_a_merge() {
     assert_eq!(replica.get("licence").unwrap(), record("licence", "two"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_recovery_and_the_first_pull_of_a_replica_fetch_the_old_heads() {
     for is_replica in [false, true] {
         let (fake, mut phone, rogue, code) = scene().await;
@@ -151,7 +151,7 @@ fn forget_pushes(fake: &Fake, past: &Fake) {
     });
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_cluster_cannot_take_back_a_revocation_that_followed_a_brief_pull() {
     for rogue_writes in [false, true] {
         let (fake, mut phone, rogue, _) = scene().await;
@@ -175,7 +175,7 @@ async fn a_cluster_cannot_take_back_a_revocation_that_followed_a_brief_pull() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_recovery_refuses_records_from_before_its_brief_pull() {
     let (fake, _phone, rogue, code) = scene().await;
     let past = fake.copy();
@@ -187,7 +187,7 @@ async fn a_recovery_refuses_records_from_before_its_brief_pull() {
     assert_eq!(recovered.unwrap_err().code(), "rollback");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_old_body_does_not_pass_for_a_record_with_a_reused_id() {
     let (fake, mut phone, rogue, _) = scene().await;
     let licence = phone.info("licence").unwrap().id;

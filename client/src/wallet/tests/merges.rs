@@ -20,7 +20,7 @@ async fn contents(wallet: &SharedWallet) -> Vec<String> {
     wallet.update(|tx| tx.list()).await.unwrap().iter().map(line).collect()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_edit_on_a_restored_cluster_does_not_undo_a_lost_deletion() {
     for case in ["listed", "forgotten", "loaded later", "issued again"] {
         let (fake, mut phone, mut back_end) = two_devices().await;
@@ -58,7 +58,7 @@ async fn late_replica(fake: &Fake, wallet: &SharedWallet, pulls: bool) -> Shared
     late
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_late_replica_repeats_a_lost_deletion_that_has_left_its_list() {
     for (pulls, value) in [(true, "one"), (true, "labelled"), (false, "one"), (false, "labelled")] {
         let (fake, mut phone, back_end) = two_devices().await;
@@ -80,7 +80,7 @@ async fn a_late_replica_repeats_a_lost_deletion_that_has_left_its_list() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_late_replica_undoes_no_deletion_that_has_left_the_list_of_the_restored_cluster() {
     for pulls in [true, false] {
         let (fake, mut phone, back_end) = two_devices().await;
@@ -97,7 +97,7 @@ async fn a_late_replica_undoes_no_deletion_that_has_left_the_list_of_the_restore
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_second_merge_changes_no_name_although_one_replica_lacks_old_heads() {
     for pulls in [true, false] {
         let (fake, first, _) = create().await;
@@ -125,7 +125,7 @@ async fn a_second_merge_changes_no_name_although_one_replica_lacks_old_heads() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_older_merge_keeps_a_newest_value_that_equals_that_of_the_backup() {
     for change in ["edit", "deletion", "transaction"] {
         let (fake, _phone, behind) = two_devices().await;
@@ -150,7 +150,7 @@ async fn an_older_merge_keeps_a_newest_value_that_equals_that_of_the_backup() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_merge_of_another_lost_history_does_not_count_for_this_one() {
     for (pulls, value) in [(true, "one"), (false, "one"), (false, "labelled")] {
         let (fake, _phone, behind) = two_devices().await;
@@ -174,7 +174,7 @@ async fn the_merge_of_another_lost_history_does_not_count_for_this_one() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn two_lost_histories_with_a_common_start_are_both_merged() {
     for order in [[0, 1], [1, 0]] {
         let (fake, behind, _) = create().await;
@@ -198,7 +198,7 @@ async fn two_lost_histories_with_a_common_start_are_both_merged() {
 }
 
 /// Of two replicas, the second misses the last change of the first. It heals a restore, which a second one undoes.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_lost_healing_undoes_no_deletion_and_loses_no_value() {
     for change in ["deletion", "forgotten deletion", "earlier value", "later deletion"] {
         for (has_merged, order) in
@@ -252,7 +252,7 @@ async fn replica(fake: &Fake, wallet: &SharedWallet) -> SharedWallet {
     patient(fake).load(&wallet.save().unwrap(), &Protection::FileMode).await.unwrap()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_edit_between_a_merge_and_its_push_is_kept_aside() {
     let (fake, mut phone, back_end) = two_devices().await;
     let (backup, back_end) = (fake.wallets(), back_end.into_shared());
@@ -267,7 +267,7 @@ async fn an_edit_between_a_merge_and_its_push_is_kept_aside() {
     assert_eq!(contents(&back_end).await, ["licence (conflict 1)=labelled", "other="]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_lost_deletion_stays_final_when_both_histories_have_changed_its_list() {
     let (fake, mut phone, back_end) = two_devices().await;
     let back_end = back_end.into_shared();
@@ -283,7 +283,7 @@ async fn a_lost_deletion_stays_final_when_both_histories_have_changed_its_list()
     assert_eq!(contents(&behind).await, ["licence (conflict 1)=labelled"]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_ticket_from_after_the_backup_stays_redeemed_in_any_order_of_merges() {
     for order in [[0, 1], [1, 0]] {
         let (fake, mut phone, code) = create().await;
@@ -305,7 +305,7 @@ async fn a_ticket_from_after_the_backup_stays_redeemed_in_any_order_of_merges() 
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_merge_of_an_older_replica_brings_no_redeemed_ticket_back() {
     let (fake, first, _) = create().await;
     let (backup, first) = (fake.wallets(), first.into_shared());
@@ -321,7 +321,7 @@ async fn the_merge_of_an_older_replica_brings_no_redeemed_ticket_back() {
     assert_eq!(contents(&first).await, ["other="]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_merge_keeps_a_new_record_with_the_name_of_a_lost_deletion() {
     let (fake, phone, back_end) = two_devices().await;
     let (backup, phone, back_end) = (fake.wallets(), phone.into_shared(), back_end.into_shared());
@@ -362,7 +362,7 @@ async fn overlapping_merges_bring_no_redeemed_ticket_back() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_ticket_stays_redeemed_between_the_pushes_of_two_merges() {
     let (_fake, [first, second, behind]) = lost_ticket(false).await;
     second.put(record("licence", "labelled")).await.unwrap();
@@ -375,7 +375,7 @@ async fn a_ticket_stays_redeemed_between_the_pushes_of_two_merges() {
     assert_eq!(contents(&behind).await, ["licence (conflict 1)=labelled", "other="]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_merge_into_a_full_wallet_keeps_the_lost_history() {
     let (fake, [wallet, _, behind]) = lost_ticket(false).await;
     wallet.put(record("licence", "unpushed")).await.unwrap();
@@ -427,7 +427,7 @@ async fn a_large_merge_continues_after_a_kill_at_any_commit() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_ticket_stays_redeemed_although_the_first_merge_lacked_it() {
     let (fake, phone, code) = create().await;
     let (phone, watch) = (phone.into_shared(), second(&fake, &code).await.into_shared());
@@ -447,7 +447,7 @@ async fn a_ticket_stays_redeemed_although_the_first_merge_lacked_it() {
     assert!(!redeem(&behind).await);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_device_that_is_behind_keeps_its_change_of_a_record_that_another_has_returned() {
     for deletes in [true, false] {
         let (fake, behind, _) = create().await;
@@ -469,7 +469,7 @@ async fn a_device_that_is_behind_keeps_its_change_of_a_record_that_another_has_r
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_merge_that_loses_the_cluster_after_its_commit_does_not_deny_it() {
     let (fake, [wallet, _, _]) = lost_ticket(false).await;
     wallet.set_deadlines(fake.client().deadlines).unwrap();
@@ -480,7 +480,7 @@ async fn a_merge_that_loses_the_cluster_after_its_commit_does_not_deny_it() {
 }
 
 /// The leader gives turns only to members whose commits lose.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_merge_is_sent_although_another_device_has_overtaken_it() {
     let (fake, mut phone, rogue, _) = scene().await;
     let backup = fake.wallets();
@@ -497,7 +497,7 @@ async fn a_merge_is_sent_although_another_device_has_overtaken_it() {
     assert_eq!(phone.heal("", true).await.unwrap(), Healed::Merged);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_older_value_stays_out_once_a_merge_has_supplied_the_missing_record() {
     let (fake, phone, code) = create().await;
     let (phone, watch) = (phone.into_shared(), second(&fake, &code).await.into_shared());

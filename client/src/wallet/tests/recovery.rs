@@ -12,7 +12,7 @@ use super::*;
 use crate::error::Violation;
 use crate::fake::WalletState;
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_code_recovers_the_wallet_and_revokes_the_lost_device() {
     let (fake, mut phone, code) = create().await;
     for number in 0..5 {
@@ -34,7 +34,7 @@ async fn a_code_recovers_the_wallet_and_revokes_the_lost_device() {
     push(&mut new, "more", "after recovery").await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn only_a_complete_search_says_that_the_chosen_wallet_does_not_exist() {
     let (fake, phone, code) = create().await;
     let add_device_to = async |wallet| {
@@ -56,7 +56,7 @@ async fn only_a_complete_search_says_that_the_chosen_wallet_does_not_exist() {
     add_device_to(phone.id()).await.unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 #[allow(deprecated, reason = "covers the calls of released programs")]
 async fn a_new_recovery_code_replaces_the_old_one() {
     let (fake, mut phone, old) = create().await;
@@ -72,7 +72,7 @@ async fn a_new_recovery_code_replaces_the_old_one() {
     assert_error!(again, ClientError::Refused(Refusal::NotActive(_)));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_new_recovery_code_revokes_the_members_that_the_old_one_added() {
     let (fake, mut phone, old) = create().await;
     let (kept, mut stranger) = (second(&fake, &old).await, second(&fake, &old).await);
@@ -95,7 +95,7 @@ async fn a_new_recovery_code_revokes_the_members_that_the_old_one_added() {
     assert_eq!(active, [true, false, true, false, false, true]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_recovery_that_keeps_an_unknown_device_changes_nothing() {
     let (fake, mut phone, code) = create().await;
     let keep = Keep::Devices(vec![MemberId::from_bytes([7; 16])]);
@@ -106,7 +106,7 @@ async fn a_recovery_that_keeps_an_unknown_device_changes_nothing() {
     assert!(phone.pull().await.unwrap().unchanged);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_recovery_that_conflicts_with_a_push_signs_again() {
     let (fake, mut phone, code) = create().await;
     push(&mut phone, "licence", "one").await;
@@ -125,7 +125,7 @@ async fn a_recovery_that_conflicts_with_a_push_signs_again() {
     assert_ne!(refused, accepted);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_wallet_that_the_code_never_signed_is_refused() {
     let (fake, _phone, code) = create().await;
     let (stranger, _) = create_at(&fake, Storage::Memory).await;
@@ -165,7 +165,7 @@ fn forged_wallet(code: &SoftwareMember) -> WalletState {
     WalletState::after(None, &commit, accept(None, &commit).unwrap())
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_wallet_forged_with_the_public_key_of_a_code_is_refused() {
     let (_, _phone, code) = create().await;
     let forged = forged_wallet(&code.member_keys());
@@ -175,7 +175,7 @@ async fn a_wallet_forged_with_the_public_key_of_a_code_is_refused() {
     assert_error!(refused, ClientError::Integrity(Violation::LinkSignature { n: 0, .. }));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_revoker_revokes_a_device_and_the_next_push_rotates_the_key() {
     let fake = Fake::default();
     let mut shown = None;

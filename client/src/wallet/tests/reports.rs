@@ -24,7 +24,7 @@ fn refuse_after(fake: &Fake, accepted: u32) {
     });
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_merge_inside_a_failed_push_is_reported_once_by_the_next_call() {
     for by_pull in [true, false] {
         let (fake, mut phone, _tablet) = lost_deletion().await;
@@ -42,7 +42,7 @@ async fn a_merge_inside_a_failed_push_is_reported_once_by_the_next_call() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_merge_inside_a_revocation_is_reported_by_the_next_push() {
     let (_, mut phone, tablet) = lost_deletion().await;
     phone.members_mut().revoke(tablet.device()).await.unwrap();
@@ -52,7 +52,7 @@ async fn a_merge_inside_a_revocation_is_reported_by_the_next_push() {
 }
 
 /// The deletion was pushed before the edit. The edit was made without knowledge of it and revived the record.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_deletion_undone_by_a_later_edit_is_reported() {
     let (_, mut phone, mut tablet) = two_devices().await;
     push(&mut phone, "ticket", "one").await;
@@ -99,7 +99,7 @@ async fn a_refused_device_is_shown_as_revoked_until_a_session_opens() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_conflict_has_the_device_and_time_of_its_value() {
     let (_, mut phone, mut tablet) = lost_deletion().await;
     phone.discard().unwrap();
@@ -113,7 +113,7 @@ async fn a_conflict_has_the_device_and_time_of_its_value() {
     assert_eq!(tablet.get("licence").unwrap(), record("licence", "three"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_push_over_a_limit_says_how_much_to_delete() {
     let (fake, mut phone, _) = create().await;
     let size = |phone: &Wallet| -> usize {
@@ -146,7 +146,7 @@ async fn a_push_over_a_limit_says_how_much_to_delete() {
     assert_eq!(excess, (size(&phone) - stored) as u64, "as the cluster counts them");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_partial_push_reports_its_accepted_and_unsent_changes() {
     let (fake, mut phone, _) = create().await;
     push(&mut phone, "old", "one").await;

@@ -44,7 +44,7 @@ async fn assert_one_effect(fake: &Fake, phone: &mut Wallet, why: &str) {
     assert_eq!(head, phone.summary().unwrap().head, "{why}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 #[allow(deprecated, reason = "covers the calls of released programs")]
 async fn devices_and_codes_are_revoked_on_full_disks_before_a_push_in_doubt() {
     for (earlier, revokes_code) in [
@@ -68,7 +68,7 @@ async fn devices_and_codes_are_revoked_on_full_disks_before_a_push_in_doubt() {
 }
 
 /// The delayed push arrives just before or just after the revocation.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_push_that_arrives_late_has_one_effect() {
     for before_revocation in [true, false] {
         let (fake, mut phone, code) = create().await;

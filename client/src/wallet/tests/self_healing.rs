@@ -20,7 +20,7 @@ async fn restored() -> (Fake, SharedWallet, Wallet) {
     (fake, phone, behind)
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn each_kind_of_call_heals_the_wallet_once_and_continues() {
     for call in ["pull", "push", "transaction", "watch", "all"] {
         let (_fake, phone, mut behind) = restored().await;
@@ -43,7 +43,7 @@ async fn each_kind_of_call_heals_the_wallet_once_and_continues() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_fork_is_left_to_the_app() {
     let (fake, phone, mut behind) = restored().await;
     push(&mut behind, "other", "").await;
@@ -53,7 +53,7 @@ async fn a_fork_is_left_to_the_app() {
     assert_eq!((fake.calls("Healing/Heal"), phone.healings()), (0, 0));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_cluster_that_loses_each_healing_fails_the_call() {
     let (fake, phone, _) = restored().await;
     let (cluster, backup) = (fake.clone(), fake.wallets());

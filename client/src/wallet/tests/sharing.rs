@@ -26,7 +26,7 @@ async fn phone_and_smartwatch() -> (Fake, Wallet, Wallet, RecoveryCode) {
     (fake, phone, smartwatch, code)
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn each_device_stores_the_records_of_its_scope() {
     let (fake, mut phone, mut smartwatch, code) = phone_and_smartwatch().await;
     let mut tablet = second(&fake, &code).await;
@@ -49,7 +49,7 @@ async fn each_device_stores_the_records_of_its_scope() {
     assert_eq!(names(&recover(&fake, &code).await.unwrap().0), names(&phone));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_smartwatch_detects_a_withheld_record_that_it_would_not_store() {
     let (fake, mut phone, mut smartwatch, _) = phone_and_smartwatch().await;
     push(&mut phone, "synced", "third").await;
@@ -58,7 +58,7 @@ async fn a_smartwatch_detects_a_withheld_record_that_it_would_not_store() {
     assert_eq!(smartwatch.pull().await.unwrap_err().class(), Class::Integrity);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn one_commit_locks_a_lost_device_out_and_reencryption_covers_all_records() {
     let (fake, phone, mut smartwatch, code) = phone_and_smartwatch().await;
     let (mut tablet, pushes) = (second(&fake, &code).await, fake.pushed().len());
@@ -87,7 +87,7 @@ async fn one_commit_locks_a_lost_device_out_and_reencryption_covers_all_records(
     assert_eq!(body(&recover(&fake, &code).await.unwrap().0, "backup"), "second");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_export_has_the_whole_wallet_and_opens_only_intact() {
     let (_, mut phone, mut smartwatch, _) = phone_and_smartwatch().await;
     for (device, count) in [(&mut phone, 4), (&mut smartwatch, 3)] {
@@ -109,7 +109,7 @@ async fn an_export_has_the_whole_wallet_and_opens_only_intact() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_device_without_a_cluster_exports_what_it_has_and_names_the_rest() {
     let (fake, _, mut smartwatch, _) = phone_and_smartwatch().await;
     smartwatch.put(record("note", "only here")).unwrap();
@@ -124,7 +124,7 @@ async fn a_device_without_a_cluster_exports_what_it_has_and_names_the_rest() {
     assert_eq!(names(&copy), ["note", "ticket"]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_bad_entry_of_a_migration_object_is_named_and_blocks_no_other() {
     let (_, mut wallet, _) = create().await;
     let card = serde_json::json!({ "type": "VerifiableCredential", "issuer": "urn:a" });

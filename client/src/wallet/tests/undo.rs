@@ -43,7 +43,7 @@ async fn undo_device(wallet: &SharedWallet, device: &SharedWallet) -> Vec<String
     names
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_owner_undoes_the_changes_of_a_thief() {
     for deed in ["edits", "transactions", "device-only"] {
         let (_fake, tablet, phone, _) = scene().await;
@@ -67,7 +67,7 @@ async fn the_owner_undoes_the_changes_of_a_thief() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_flood_displaces_no_value_from_before_it() {
     let (_fake, tablet, phone, _) = scene().await;
     let flood = async |name: &str| {
@@ -111,7 +111,7 @@ async fn each_own_value_is_kept_once_encrypted_and_across_a_restart() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_value_is_kept_although_its_push_lost_its_response() {
     let (fake, tablet, phone, _) = scene().await;
     tablet.set_deadlines(fake.client().deadlines).unwrap();
@@ -126,7 +126,7 @@ async fn a_value_is_kept_although_its_push_lost_its_response() {
     assert_eq!(kept(&tablet), ["card=better", "card=good"]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn kept_values_go_with_their_record_or_their_time() {
     for (event, left) in [
         ("29 days", 2),
@@ -173,7 +173,7 @@ async fn kept_values_go_with_their_record_or_their_time() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_new_encryption_does_not_carry_out_the_policy_of_a_thief() {
     let (_fake, tablet, phone, _) = scene().await;
     tablet.set_scope(Scope::Synced).await.unwrap();
@@ -195,7 +195,7 @@ async fn a_new_encryption_does_not_carry_out_the_policy_of_a_thief() {
     assert_eq!(*tablet.get("card (restored)").unwrap().body, b"edited");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_time_begins_at_the_next_contact_and_one_wrong_clock_does_not_shorten_it() {
     // The day of the device, that of the node, and the values that are left afterwards.
     for contacts in [
@@ -219,7 +219,7 @@ async fn the_time_begins_at_the_next_contact_and_one_wrong_clock_does_not_shorte
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_push_is_a_contact() {
     let (_fake, mut wallet, _) = create().await;
 

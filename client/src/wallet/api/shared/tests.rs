@@ -31,7 +31,7 @@ async fn read(wallet: &SharedWallet) -> String {
     String::from_utf8(found.body.to_vec()).unwrap()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_transaction_that_fails_writes_nothing_then_or_later() {
     let (fake, wallet, other) = replicas().await;
     let aborted = wallet.transact(|tx| {
@@ -53,7 +53,7 @@ async fn a_transaction_that_fails_writes_nothing_then_or_later() {
     assert_eq!(read(&other).await, "one");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn any_replica_resolves_an_unknown_outcome() {
     let (fake, wallet, other) = replicas().await;
     let refused_later = vec![Fault::LoseResponse, Fault::Refuse("quota_full")];
@@ -79,7 +79,7 @@ async fn any_replica_resolves_an_unknown_outcome() {
 }
 
 /// Both commits would be the same bytes, because a deletion encrypts nothing.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn only_one_of_two_replicas_deletes_a_record() {
     let (_, wallet, other) = replicas().await;
     let runs = AtomicU32::new(0);
@@ -96,7 +96,7 @@ async fn only_one_of_two_replicas_deletes_a_record() {
     assert_eq!(runs.into_inner(), 2);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_transaction_leaves_unpushed_changes_for_the_next_push() {
     let (_, wallet, other) = replicas().await;
     wallet.put(record("draft", "waits")).await.unwrap();
@@ -107,7 +107,7 @@ async fn a_transaction_leaves_unpushed_changes_for_the_next_push() {
     assert_eq!(other.transact(Transaction::list).await.unwrap().len(), 2);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn changes_during_a_push_do_not_wait_and_are_not_lost() {
     let (fake, wallet, other) = replicas().await;
     wallet.put(record("licence", "two")).await.unwrap();
@@ -141,7 +141,7 @@ async fn an_idle_wallet_leaves_its_directory_to_others_and_sees_their_changes() 
     assert_eq!(*open(&fake, &dir).unwrap().get("licence").unwrap().body, b"own");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_watch_polls_without_streams_and_ends_with_its_wallet() {
     let (fake, wallet, other) = replicas().await;
     fake.end_streams();
@@ -227,7 +227,7 @@ impl Store for Flaky {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_watch_outlasts_a_failed_flush_and_close_fails_until_one_succeeds() {
     let (fake, store) = (Fake::default(), Arc::new(Flaky::default()));
     let wallet = create_at(&fake, Storage::Custom(store.clone())).await.0.into_shared();

@@ -46,7 +46,7 @@ fn accept_pending(fake: &Fake, wallet: &Wallet) {
     fake.replace([(wallet.id(), state)].into());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 #[allow(deprecated, reason = "covers the calls of released programs")]
 async fn a_released_save_loads_with_all_records_and_opens_again_from_its_store() {
     let (cluster, store) = (Fake::default().client(), Arc::new(MemoryStore::default()));
@@ -61,7 +61,7 @@ async fn a_released_save_loads_with_all_records_and_opens_again_from_its_store()
     assert_eq!(wallet.offline(check).unwrap().changes, 4);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_commit_in_progress_of_a_released_save_has_one_effect() {
     let fake = Fake::default();
     let mut wallet = load(&fake, &frozen()).unwrap();

@@ -25,7 +25,7 @@ fn refiled(name: &str, before: &str, portable: bool) -> Vec<Refiled> {
     vec![Refiled { name: name.to_owned(), before: before.to_owned(), portable }]
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_key_from_another_device_makes_a_credential_portable() {
     let (fake, mut phone, code) = create().await;
     let card = bound("a");
@@ -46,7 +46,7 @@ async fn a_key_from_another_device_makes_a_credential_portable() {
     assert_eq!(content(&tablet, "card").unwrap(), card);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_device_bound_file_survives_changes_of_its_record_by_other_devices() {
     let (fake, mut phone, code) = create().await;
     let files = ["deleted", "replaced", "left alone"].map(|name| (name, bound(name)));
@@ -74,7 +74,7 @@ async fn a_device_bound_file_survives_changes_of_its_record_by_other_devices() {
     assert!(phone.get("deleted").is_err());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn conflicting_values_have_their_own_files_and_resolving_loses_none() {
     let (fake, mut phone, code) = create().await;
     let mut tablet = second(&fake, &code).await;
@@ -108,7 +108,7 @@ async fn a_file_gets_a_free_name_and_is_stored_once() {
     assert_eq!(import(&mut wallet, ".profile", b"two"), ".profile (2)");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_file_stored_by_the_first_versions_is_found_too() {
     let (fake, mut phone, code) = create().await;
     import(&mut phone, "card", &bound("a"));
@@ -122,7 +122,7 @@ async fn a_file_stored_by_the_first_versions_is_found_too() {
     assert_eq!(phone.credentials_mut().refile_kept().unwrap(), refiled("card", "card", false));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn only_the_device_with_a_bound_file_makes_its_record_device_only() {
     let (fake, mut phone, code) = create().await;
     import(&mut phone, "card", &bound("a"));
@@ -134,7 +134,7 @@ async fn only_the_device_with_a_bound_file_makes_its_record_device_only() {
     phone.share("card", private).unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_policy_that_one_device_sets_renames_no_record() {
     let (fake, mut phone, code) = create().await;
     let (card, sharing) = (bound("a"), |policy| crate::Sharing { policy, ..Default::default() });

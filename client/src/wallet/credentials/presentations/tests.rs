@@ -56,7 +56,7 @@ fn assert_deleted(wallet: &Wallet, entries: usize, copies: usize) {
     assert_eq!(used_by_release(wallet), (0..copies).collect());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_deletion_leaves_only_a_frozen_tombstone_with_the_used_copies() {
     let (_, mut phone, _) = create().await;
     (0..2).for_each(|copy| present(&mut phone, copy, "clinic"));
@@ -79,7 +79,7 @@ async fn a_deletion_leaves_only_a_frozen_tombstone_with_the_used_copies() {
     assert_eq!(phone.delete_log_entries(&["no such id".into()]).unwrap(), 0);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_stale_device_brings_no_entry_back_whichever_device_pushes_first() {
     for is_deletion_first in [true, false] {
         let (_, mut phone, mut tablet) = two_devices().await;
@@ -105,7 +105,7 @@ async fn a_stale_device_brings_no_entry_back_whichever_device_pushes_first() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_entry_that_a_released_client_sets_aside_is_hidden_and_deleted_again() {
     let (_, mut phone, mut released) = two_devices().await;
     present(&mut phone, 0, "clinic");
@@ -124,7 +124,7 @@ async fn an_entry_that_a_released_client_sets_aside_is_hidden_and_deleted_again(
     assert_deleted(&phone, 0, 1);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_merge_after_a_restore_brings_no_entry_back() {
     let (fake, mut phone, code) = create().await;
     present(&mut phone, 0, "clinic");
@@ -143,7 +143,7 @@ async fn the_merge_after_a_restore_brings_no_entry_back() {
     assert_deleted(&second(&fake, &code).await, 1, 2);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn deleted_entries_fill_their_page_and_the_index_follows_other_writers() {
     let store = std::sync::Arc::new(crate::store::MemoryStore::default());
     let (mut phone, _) = create_at(&Default::default(), Storage::Custom(store)).await;

@@ -62,7 +62,7 @@ async fn a_batch_is_on_disk_when_it_returns() {
     assert_eq!(open(&fake, &after).unwrap().list().unwrap().len(), 20, "a failure undoes nothing");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_large_commit_that_is_stuck_holds_back_no_later_change() {
     for fault in [Fault::LoseRequest, Fault::LoseResponse] {
         let (fake, mut wallet, _) = create().await;
@@ -85,7 +85,7 @@ async fn a_large_commit_that_is_stuck_holds_back_no_later_change() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_push_sends_smaller_commits_after_a_failure_and_each_record_once() {
     for (fault, commits_min) in [(Fault::LoseRequest, 3), (Fault::LoseResponse, 1)] {
         let (fake, mut wallet, _) = create().await;

@@ -47,7 +47,7 @@ fn a_frozen_state_opens() {
     Keys::open(saved.keys(), &key(1), Path::new("")).unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_rollback_or_fork_behind_a_saved_state_is_detected() {
     let (fake, mut wallet, _) = create().await;
     let (backup, old) = (fake.wallets(), wallet.save().unwrap());
@@ -64,7 +64,7 @@ async fn a_rollback_or_fork_behind_a_saved_state_is_detected() {
     assert_eq!(client.load(&saved.without_head(), &plain).await.unwrap().list().unwrap().len(), 1);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 #[allow(deprecated, reason = "covers the calls of released programs")]
 async fn a_stale_replica_never_saves_a_greater_state_with_the_old_key() {
     let client = Fake::default().client();
@@ -96,7 +96,7 @@ async fn a_stale_replica_never_saves_a_greater_state_with_the_old_key() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_handle_refuses_the_state_of_another_device() {
     let (_, phone, tablet) = two_devices().await;
     let refused = phone.into_shared().require(&tablet.save().unwrap()).await;
@@ -123,7 +123,7 @@ async fn wallet_of(client: &crate::Client, user: &[u8]) -> (crate::SharedWallet,
     (new.create().await.unwrap(), saved)
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_writer_of_the_database_cannot_copy_alter_or_downgrade_a_bound_state() {
     let fake = Fake::default();
     let client = fake.client();
@@ -148,7 +148,7 @@ async fn a_writer_of_the_database_cannot_copy_alter_or_downgrade_a_bound_state()
     assert_eq!(wallet.save().unwrap().as_bytes(), saved.as_bytes());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_binding_survives_a_new_protection_and_a_restore() {
     let fake = Fake::default();
     let client = fake.client();

@@ -24,7 +24,7 @@ async fn a_plan_names_the_devices_to_revoke_and_changes_nothing() {
     Wallet::create_in(storage(), env(&fake), options("other"), |_| {}).await.unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_stolen_device_is_revoked_in_a_wallet_without_room_for_records() {
     let (fake, mut phone, code) = create().await;
     push(&mut phone, "licence", "one").await;

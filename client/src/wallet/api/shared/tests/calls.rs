@@ -12,7 +12,7 @@ use crate::Class;
 /// In neither NFC nor NFD.
 const MIXED: &str = "\u{e4}o\u{308}";
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_question_mark_converts_the_error_of_a_transaction() {
     async fn own(wallet: &SharedWallet) -> Result<()> {
         Ok(wallet.transact(|tx| tx.put(record("", ""))).await?)
@@ -32,7 +32,7 @@ async fn the_question_mark_converts_the_error_of_a_transaction() {
     assert_eq!(is_accepted(TransactionError::Aborted("sold out")), "sold out");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_converted_doubt_can_be_resolved_and_advises_no_repetition() {
     let (fake, wallet, _) = patient_replicas().await;
     fake.set_faults([Fault::LoseResponse, Fault::Refuse("quota_full")]);
@@ -45,7 +45,7 @@ async fn a_converted_doubt_can_be_resolved_and_advises_no_repetition() {
     assert!(wallet.resolve(&doubt.parse().unwrap()).await.unwrap());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_update_resolves_its_doubt_and_returns_the_value_of_the_run_that_counts() {
     for (fault, runs) in [(Fault::LoseResponse, 1), (Fault::LoseRequest, 2)] {
         let (fake, wallet, other) = patient_replicas().await;
@@ -77,7 +77,7 @@ async fn a_revocation_does_not_wait_for_a_transaction_without_an_answer() {
     assert!(fake.wallet(&phone.id()).membership.active(&tablet.device()).is_none());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_response_adds_only_the_changes_that_no_other_call_has_stored() {
     let (_, wallet, other) = patient_replicas().await;
     let (_call, mut slow) = wallet.begin().unwrap();
@@ -98,7 +98,7 @@ async fn a_response_adds_only_the_changes_that_no_other_call_has_stored() {
     assert_eq!(slow.local.known().unwrap().unwrap().head.hash(), other.summary().unwrap().head);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_batch_and_its_wallet_see_its_changes_at_once() {
     let (_, wallet, _) = patient_replicas().await;
     let seen = wallet.batch(|batch| {
@@ -109,7 +109,7 @@ async fn a_batch_and_its_wallet_see_its_changes_at_once() {
     assert_eq!(seen.await.unwrap(), (1, 2));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_miss_reads_no_record_and_every_spelling_hits_also_in_an_older_copy() {
     let (fake, store) = (Fake::default(), Arc::new(Flaky::default()));
     let (mut created, _) = create_at(&fake, Storage::Custom(store.clone())).await;
@@ -130,7 +130,7 @@ async fn a_miss_reads_no_record_and_every_spelling_hits_also_in_an_older_copy() 
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_page_after_a_commit_reads_only_its_own_records() {
     let (fake, store) = (Fake::default(), Arc::new(Flaky::default()));
     let wallet = create_at(&fake, Storage::Custom(store.clone())).await.0.into_shared();

@@ -35,7 +35,7 @@ async fn next(watch: &mut Watch) -> Result<Event> {
     runtime::timeout(MINUTE, watch.next()).await.unwrap().unwrap()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn twenty_watches_share_one_stream_that_outlives_the_first() {
     let (fake, wallet, other) = patient_replicas().await;
     let mut watches = Vec::from_iter((0..20).map(|_| wallet.watch()));
@@ -52,7 +52,7 @@ async fn twenty_watches_share_one_stream_that_outlives_the_first() {
     assert_eq!(fake.calls("Wallets/Watch"), 1);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn every_watch_gets_the_error_that_ends_the_stream() {
     let (_, phone, mut tablet) = crate::wallet::tests::two_devices().await;
     let phone = phone.into_shared();
@@ -69,7 +69,7 @@ async fn every_watch_gets_the_error_that_ends_the_stream() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn concurrent_reads_share_a_pull_that_began_after_them() {
     let (fake, wallet, other) = patient_replicas().await;
     let (gate, before) = (fake.hold_pulls().await, fake.calls("Wallets/Pull"));
@@ -87,7 +87,7 @@ async fn concurrent_reads_share_a_pull_that_began_after_them() {
     assert_eq!(fake.calls("Wallets/Pull") - before, 2);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_read_outlives_the_dropped_read_whose_pull_it_waited_for() {
     let (fake, wallet, _) = patient_replicas().await;
     let gate = fake.hold_pulls().await;
@@ -147,7 +147,7 @@ async fn a_push_keeps_an_edit_that_another_process_made_while_it_waited() {
     assert_eq!(read(&wallet).await, "later");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_transaction_reads_one_head_while_the_local_copy_moves_on() {
     let (_, wallet, _) = patient_replicas().await;
     let wallet = &wallet;
@@ -201,7 +201,7 @@ fn a_large_load_leaves_the_thread_of_the_runtime() {
     });
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_conflict_outlasts_the_put_of_a_transaction_and_ends_by_settle_or_a_key_value_put() {
     for settles in [true, false] {
         let (_, wallet, phone) = patient_replicas().await;
@@ -241,7 +241,7 @@ async fn a_push_of_several_commits_lets_a_revocation_of_its_handle_go_first() {
     assert_eq!(push.await.unwrap().commits, 2);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 #[allow(deprecated, reason = "also tests the adapter")]
 async fn watches_with_reports_tell_that_the_storage_keeps_failing() {
     let (fake, store) = (Fake::default(), Arc::new(Flaky::default()));
@@ -261,7 +261,7 @@ async fn watches_with_reports_tell_that_the_storage_keeps_failing() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_read_overtakes_one_that_is_no_longer_polled_and_its_late_answer_is_no_rollback() {
     let (fake, wallet, other) = patient_replicas().await;
     wallet.set_deadlines(Deadlines { overall: MINUTE, ..fake.client().deadlines }).unwrap();
@@ -280,7 +280,7 @@ async fn a_read_overtakes_one_that_is_no_longer_polled_and_its_late_answer_is_no
     assert_eq!(forgotten.await, "two");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn watches_that_come_and_go_miss_no_change_and_leave_no_task() {
     let (_, wallet, other) = patient_replicas().await;
     for _ in 0..20 {
@@ -296,7 +296,7 @@ async fn watches_that_come_and_go_miss_no_change_and_leave_no_task() {
     runtime::timeout(MINUTE, wallet.0.is_closed.closed()).await.unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_running_watch_opens_a_stream_at_new_endpoints() {
     let (fake, wallet, other) = patient_replicas().await;
     let mut watch = wallet.watch();
