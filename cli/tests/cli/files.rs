@@ -18,6 +18,7 @@ fn credential_bytes(name: &str) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "make test-faults"]
 fn the_only_copy_of_a_file_is_replaced_only_on_request() {
     let dev = Dev::start();
     let (one, code) = Device::create(&dev, "one");

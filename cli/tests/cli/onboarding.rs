@@ -42,6 +42,7 @@ fn a_device_is_added_without_a_loss_and_a_recovery_without_a_terminal_warns() {
 }
 
 #[test]
+#[ignore = "make test-faults"]
 fn on_a_terminal_a_recovery_asks_before_it_revokes() {
     let dev = Dev::start();
     let (phone, code) = Device::create(&dev, "phone");

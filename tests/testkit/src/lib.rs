@@ -17,12 +17,26 @@ use std::{
     path::{Path, PathBuf},
 };
 
+/// The Makefile sets this variable for the targets that install no tools.
+const WITHOUT_TOOLS: &str = "HOLDFAST_WITHOUT_TOOLS";
+
+/// Fails a test that looks for a tool in such a target, even if this machine has the tool.
+#[track_caller]
+fn assert_tools_are_allowed() {
+    assert!(
+        std::env::var_os(WITHOUT_TOOLS).is_none(),
+        "this test looks for a tool or for root, which its target does not provide; \
+         give it the attribute `ignore = \"make test-faults\"`"
+    );
+}
+
 /// Handles a tool or right that a test needs and this machine lacks. `reason` names the tool and its Debian package.
 ///
 /// Panics, so that the gate passes only if every test ran. With `ALLOW_SKIPPED=1` it prints the reason and returns;
 /// the test must then end.
 #[track_caller]
 pub fn skip(reason: impl Display) {
+    assert_tools_are_allowed();
     let allowed = std::env::var_os("ALLOW_SKIPPED").is_some_and(|value| value == "1");
     assert!(
         allowed,
@@ -33,9 +47,10 @@ pub fn skip(reason: impl Display) {
     let _ = writeln!(io::stderr(), "SKIPPED: {reason}");
 }
 
-/// Returns the value, or calls [`skip`] with the error.
+/// Returns the tool that a test has looked for, or calls [`skip`] with the error.
 #[track_caller]
 pub fn available<T>(result: Result<T, impl Display>) -> Option<T> {
+    assert_tools_are_allowed();
     match result {
         Ok(value) => Some(value),
         Err(reason) => {
@@ -102,4 +117,25 @@ pub fn flip_bit(file: &Path, thousandths: usize) {
 /// Truncates a file to this many thousandths of its length.
 pub fn truncate(file: &Path, thousandths: usize) {
     damage(file, |bytes| bytes.truncate(bytes.len() * thousandths / 1000)).unwrap();
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{env, panic, process::Command};
+
+    use super::*;
+
+    #[test]
+    fn a_target_without_tools_refuses_even_an_installed_tool() {
+        if env::var_os(WITHOUT_TOOLS).is_none() {
+            let mut again = Command::new(env::current_exe().unwrap());
+            again.arg("a_target_without_tools").env(WITHOUT_TOOLS, "1");
+            let output = String::from_utf8(again.output().unwrap().stdout).unwrap();
+            return assert!(output.contains("ok. 1 passed"), "{output}");
+        }
+
+        let search = panic::catch_unwind(|| available(Ok::<_, String>("strace")));
+
+        assert!(search.is_err());
+    }
 }

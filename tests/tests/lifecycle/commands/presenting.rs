@@ -27,6 +27,7 @@ async fn asked_on_terminal(device: &Device, link: &str) -> Running {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-faults"]
 async fn nothing_is_sent_without_consent_and_the_log_has_every_answer() {
     let world = World::start().await;
     let phone = Device::create(&world).await;
@@ -189,6 +190,7 @@ async fn the_user_chooses_among_credentials_whose_claims_cannot_forge_lines() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-faults"]
 async fn a_wrong_clock_stops_neither_receive_nor_renew_nor_present() {
     let Some(library) = testkit::libfaketime() else { return };
     let world = World::start().await;
