@@ -70,21 +70,6 @@ async fn a_request_whose_body_arrives_after_the_bar_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_bar_ends_a_running_export_within_a_second() {
-    let cluster = Cluster::single().await;
-    let export = async |name: &str| {
-        cluster.admin().export(by(name, ExportRequest { group: 1 })).await.unwrap().into_inner()
-    };
-    let (mut of_ada, mut of_eve) = (export("ada").await, export("eve").await);
-
-    bar(&cluster, "ada", "eve").await.unwrap();
-    tokio::time::sleep(Duration::from_secs(1)).await;
-
-    assert_eq!(code(of_eve.message().await), "forbidden");
-    assert!(of_ada.message().await.unwrap().is_some());
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn a_retry_tells_whether_its_first_attempt_has_changed_anything() {
     let cluster = Cluster::single().await;
     let role = |id: u8| RoleRequest {
@@ -102,5 +87,24 @@ async fn a_retry_tells_whether_its_first_attempt_has_changed_anything() {
             BarRequest { names: vec!["eve".into()], only: String::new(), request_id: vec![id; 32] };
         let barred = cluster.admin().bar(by("ada", request)).await.unwrap();
         assert_eq!(barred.into_inner().changed, expected);
+    }
+}
+
+mod speed {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_bar_ends_a_running_export_within_a_second() {
+        let cluster = Cluster::single().await;
+        let export = async |name: &str| {
+            cluster.admin().export(by(name, ExportRequest { group: 1 })).await.unwrap().into_inner()
+        };
+        let (mut of_ada, mut of_eve) = (export("ada").await, export("eve").await);
+
+        bar(&cluster, "ada", "eve").await.unwrap();
+        tokio::time::sleep(Duration::from_secs(1)).await;
+
+        assert_eq!(code(of_eve.message().await), "forbidden");
+        assert!(of_ada.message().await.unwrap().is_some());
     }
 }

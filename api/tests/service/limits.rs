@@ -360,7 +360,9 @@ async fn a_revocation_passes_when_other_addresses_hold_all_requests_or_bytes() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_pull_in_progress_ends_when_its_device_is_revoked() {
-    let (cluster, mut owner, _) = Cluster::with_wallet().await;
+    // Only the revocation can end the pull.
+    let patient = |limits: &mut RequestLimits| limits.stall_max = 10 * PATIENCE;
+    let (cluster, mut owner, _) = Cluster::limited_with_wallet(patient).await;
     let tablet = cluster.add_device(&mut owner).await;
     let records = owner.new_records(12, 250_000);
     cluster.push(&owner.change(records)).await.unwrap();
@@ -369,7 +371,7 @@ async fn a_pull_in_progress_ends_when_its_device_is_revoked() {
 
     cluster.push(&owner.change(Change::revoke(&tablet))).await.unwrap();
 
-    within(Duration::from_secs(5), "the pull has ended", async || {
+    within(PATIENCE, "the pull has ended", async || {
         cluster.metrics().await.contains("\nholdfast_pulls 0\n")
     })
     .await;

@@ -176,63 +176,70 @@ async fn strange_names_are_unknown_and_escaped() {
     }
 }
 
-/// Attack 10: the latency of a denial does not reveal whether a wallet exists.
-///
-/// Two samples of one distribution exceed this bound once in a thousand times (Kolmogorov and Smirnov, 0.1 %). The
-/// best of three runs counts, because the machine has other work too.
-#[tokio::test(flavor = "multi_thread")]
-async fn the_latency_of_a_denial_is_the_same_for_unknown_wallets() {
-    const SAMPLES: usize = 500;
-    // A denial mostly waits, so several clients ask at once. Half of them begin with each wallet, so that a pause of
-    // the machine delays both samples alike.
-    const CLIENTS: usize = 4;
-    let (cluster, mut owner, _) = Cluster::with_wallet().await;
-    let (stranger, key) = (owner.device(), new_key());
-    let mut unknown = *owner.wallet().as_bytes();
-    unknown[31] ^= 1;
-    let wallets = [owner.wallet(), WalletId::from_bytes(unknown)];
-    let bound = 1.95 * (2.0 / SAMPLES as f64).sqrt();
-    let client = async |first: usize| {
-        // A denial does not use up its challenge. So no client signs while another one measures.
-        let mut requests = Vec::new();
-        for wallet in wallets {
-            let (challenge, signature) = cluster.answer(wallet, &stranger, &key).await;
-            requests.push(OpenSessionRequest {
-                challenge: challenge.into(),
-                signature: signature.into(),
-            });
-        }
-        let mut times = [Vec::new(), Vec::new()];
-        for turn in first..first + 2 * SAMPLES / CLIENTS {
-            let (request, began) = (requests[turn % 2].clone(), Instant::now());
-            let result = cluster.devices().open_session(request).await;
-            times[turn % 2].push(began.elapsed());
-            assert_eq!(code(result), "denied");
-        }
-        times
-    };
+mod speed {
+    use super::*;
 
-    let mut distances = Vec::new();
-    while distances.len() < 3 {
-        let by_client = join_all((0..CLIENTS).map(client)).await;
-        let times =
-            [0, 1].map(|at| Vec::from_iter(by_client.iter().flat_map(|times| times[at].clone())));
-        assert!(times.iter().flatten().all(|time| time.as_millis() >= 20), "a denial was early");
-        distances.push(distance(times));
-        if distances.last() <= Some(&bound) {
-            return;
+    /// Attack 10: the latency of a denial does not reveal whether a wallet exists.
+    ///
+    /// Two samples of one distribution exceed this bound once in a thousand times (Kolmogorov and Smirnov, 0.1 %). The
+    /// best of three runs counts, because the machine has other work too.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn the_latency_of_a_denial_is_the_same_for_unknown_wallets() {
+        const SAMPLES: usize = 500;
+        // A denial mostly waits, so several clients ask at once. Half of them begin with each wallet, so that a pause of
+        // the machine delays both samples alike.
+        const CLIENTS: usize = 4;
+        let (cluster, mut owner, _) = Cluster::with_wallet().await;
+        let (stranger, key) = (owner.device(), new_key());
+        let mut unknown = *owner.wallet().as_bytes();
+        unknown[31] ^= 1;
+        let wallets = [owner.wallet(), WalletId::from_bytes(unknown)];
+        let bound = 1.95 * (2.0 / SAMPLES as f64).sqrt();
+        let client = async |first: usize| {
+            // A denial does not use up its challenge. So no client signs while another one measures.
+            let mut requests = Vec::new();
+            for wallet in wallets {
+                let (challenge, signature) = cluster.answer(wallet, &stranger, &key).await;
+                requests.push(OpenSessionRequest {
+                    challenge: challenge.into(),
+                    signature: signature.into(),
+                });
+            }
+            let mut times = [Vec::new(), Vec::new()];
+            for turn in first..first + 2 * SAMPLES / CLIENTS {
+                let (request, began) = (requests[turn % 2].clone(), Instant::now());
+                let result = cluster.devices().open_session(request).await;
+                times[turn % 2].push(began.elapsed());
+                assert_eq!(code(result), "denied");
+            }
+            times
+        };
+
+        let mut distances = Vec::new();
+        while distances.len() < 3 {
+            let by_client = join_all((0..CLIENTS).map(client)).await;
+            let times = [0, 1]
+                .map(|at| Vec::from_iter(by_client.iter().flat_map(|times| times[at].clone())));
+            assert!(
+                times.iter().flatten().all(|time| time.as_millis() >= 20),
+                "a denial was early"
+            );
+            distances.push(distance(times));
+            if distances.last() <= Some(&bound) {
+                return;
+            }
         }
+        panic!("the distributions differ by {distances:?}, and the bound is {bound}");
     }
-    panic!("the distributions differ by {distances:?}, and the bound is {bound}");
-}
 
-/// The greatest distance between the two empirical distributions.
-fn distance([mut first, mut second]: [Vec<Duration>; 2]) -> f64 {
-    first.sort_unstable();
-    second.sort_unstable();
-    let below = |sample: &[Duration], time| {
-        sample.partition_point(|taken| *taken <= time) as f64 / sample.len() as f64
-    };
-    let all = first.iter().chain(second.iter());
-    all.map(|time| (below(&first, *time) - below(&second, *time)).abs()).fold(0.0, f64::max)
+    /// The greatest distance between the two empirical distributions.
+    fn distance([mut first, mut second]: [Vec<Duration>; 2]) -> f64 {
+        first.sort_unstable();
+        second.sort_unstable();
+        let below = |sample: &[Duration], time| {
+            sample.partition_point(|taken| *taken <= time) as f64 / sample.len() as f64
+        };
+        let all = first.iter().chain(second.iter());
+        all.map(|time| (below(&first, *time) - below(&second, *time)).abs()).fold(0.0, f64::max)
+    }
 }

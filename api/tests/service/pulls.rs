@@ -236,24 +236,28 @@ async fn a_watch_shows_every_change_until_its_session_expires() {
     assert_eq!(code(next(&mut frames).await), "session");
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_revocation_ends_all_reads_within_a_second() {
-    let (cluster, mut owner, _) = Cluster::with_wallet().await;
-    let tablet = cluster.add_device(&mut owner).await;
-    let held = cluster.open(owner.wallet(), &tablet).await.unwrap();
-    cluster.pull(&held).await.unwrap();
-    let mut frames = cluster.watch(&held).await.unwrap();
-    next(&mut frames).await.unwrap();
-    cluster.push(&owner.change(Change::revoke(&tablet))).await.unwrap();
-    let acknowledged = Instant::now();
-    let ended = loop {
-        if let Err(status) = frames.message().await.map(|frame| frame.expect("no reason")) {
-            break status;
-        }
-    };
-    assert!(acknowledged.elapsed() < Duration::from_secs(1), "{:?}", acknowledged.elapsed());
-    assert_eq!(detail(&ended).code, "member_inactive");
-    assert_eq!(code(cluster.pull(&held).await), "member_inactive");
-    assert_eq!(code(cluster.links(&held, 0).await), "member_inactive");
-    assert_eq!(code(cluster.open(owner.wallet(), &tablet).await), "member_inactive");
+mod speed {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_revocation_ends_all_reads_within_a_second() {
+        let (cluster, mut owner, _) = Cluster::with_wallet().await;
+        let tablet = cluster.add_device(&mut owner).await;
+        let held = cluster.open(owner.wallet(), &tablet).await.unwrap();
+        cluster.pull(&held).await.unwrap();
+        let mut frames = cluster.watch(&held).await.unwrap();
+        next(&mut frames).await.unwrap();
+        cluster.push(&owner.change(Change::revoke(&tablet))).await.unwrap();
+        let acknowledged = Instant::now();
+        let ended = loop {
+            if let Err(status) = frames.message().await.map(|frame| frame.expect("no reason")) {
+                break status;
+            }
+        };
+        assert!(acknowledged.elapsed() < Duration::from_secs(1), "{:?}", acknowledged.elapsed());
+        assert_eq!(detail(&ended).code, "member_inactive");
+        assert_eq!(code(cluster.pull(&held).await), "member_inactive");
+        assert_eq!(code(cluster.links(&held, 0).await), "member_inactive");
+        assert_eq!(code(cluster.open(owner.wallet(), &tablet).await), "member_inactive");
+    }
 }

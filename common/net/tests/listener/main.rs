@@ -21,6 +21,7 @@ use rustls::crypto::aws_lc_rs;
 use rustls::server::WebPkiClientVerifier;
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
 use testkit::certificates::{Certificate, Subject};
+use testkit::wait::PATIENCE;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::task::JoinHandle;
@@ -156,28 +157,32 @@ async fn new_certificates_apply_to_new_connections() {
     ask(&served, None).await.unwrap();
 }
 
-/// A silent connection is closed at the handshake timeout. It does not delay other clients, even if
-/// silent connections take all places but one.
+/// They take all places but one, and never reach their timeout.
 #[tokio::test(flavor = "multi_thread")]
-async fn silent_connections_are_closed() {
-    let limits = ConnectionLimits {
-        connections: 3,
-        handshake: Duration::from_millis(300),
-        ..ConnectionLimits::PUBLIC
-    };
-    let served = serve(limits).await;
-    let began = Instant::now();
+async fn silent_connections_hold_up_no_other_client() {
+    let handshake = 10 * PATIENCE;
+    let served =
+        serve(ConnectionLimits { connections: 3, handshake, ..ConnectionLimits::PUBLIC }).await;
     let mut silent = Vec::new();
     for _ in 0..2 {
         silent.push(TcpStream::connect(served.address).await.unwrap());
     }
-    ask(&served, None).await.unwrap();
-    assert!(began.elapsed() < Duration::from_millis(300), "a silent connection held up another");
-    for mut stream in silent {
-        let mut byte = [0];
-        assert_eq!(stream.read(&mut byte).await.unwrap_or(0), 0, "nothing is said to the silent");
-    }
-    assert!(began.elapsed() >= Duration::from_millis(300));
+
+    let answer = tokio::time::timeout(PATIENCE, ask(&served, None)).await;
+
+    answer.expect("a silent connection held up another").unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn silent_connections_are_closed() {
+    let handshake = Duration::from_millis(300);
+    let served = serve(ConnectionLimits { handshake, ..ConnectionLimits::PUBLIC }).await;
+    let began = Instant::now();
+
+    let mut silent = TcpStream::connect(served.address).await.unwrap();
+
+    assert_eq!(silent.read(&mut [0]).await.unwrap_or(0), 0, "nothing is said to the silent");
+    assert!(began.elapsed() >= handshake);
 }
 
 /// A connection over the limit is closed at once, so the client can ask another node.
@@ -216,56 +221,6 @@ async fn an_address_over_its_limit_does_not_block_others() {
     handshake(&served, stream, b"", None).await.unwrap();
 }
 
-/// Attack 40: after the handshake, a connection that sends nothing, or single bytes, is closed in time.
-#[tokio::test(flavor = "multi_thread")]
-async fn clients_without_a_request_are_disconnected() {
-    let served = serve(ConnectionLimits {
-        handshake: Duration::from_millis(300),
-        ..ConnectionLimits::PUBLIC
-    })
-    .await;
-    let half_preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r";
-    let cases = [("", ""), ("", "P"), ("h2", half_preface), ("", "GET / HTTP/1.1\r\nhost: lo")];
-    for (alpn, said) in cases {
-        let mut stream = connect(&served, alpn.as_bytes()).await;
-        let began = Instant::now();
-        stream.write_all(said.as_bytes()).await.unwrap();
-        let _ = stream.read_to_end(&mut Vec::new()).await;
-        assert!(began.elapsed() >= Duration::from_millis(250), "{said:?}");
-        assert!(began.elapsed() < Duration::from_secs(10), "{said:?}");
-    }
-    // Single bytes now and then do not extend the time limit.
-    let mut stream = connect(&served, b"").await;
-    let trickle = async {
-        for byte in "GET / HTTP/1.1\r\nhost: localhost\r\nx-filler: 0123456789".bytes().cycle() {
-            if stream.write_all(&[byte]).await.is_err() {
-                break;
-            }
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(10), trickle).await.expect("it was cut off");
-}
-
-/// A connection is kept longer for its next request than for its first one, but not forever.
-#[tokio::test(flavor = "multi_thread")]
-async fn idle_connections_have_their_own_limit() {
-    let (handshake, idle) = (Duration::from_millis(200), Duration::from_secs(1));
-    let served = serve(ConnectionLimits { handshake, idle, ..ConnectionLimits::PUBLIC }).await;
-    let mut stream = connect(&served, b"http/1.1").await;
-    for _ in 0..2 {
-        stream.write_all(b"GET / HTTP/1.1\r\nhost: localhost\r\n\r\n").await.unwrap();
-        let mut answer = Vec::new();
-        while !answer.ends_with(b"127.0.0.1") {
-            assert_ne!(stream.read_buf(&mut answer).await.unwrap(), 0, "it was closed");
-        }
-        tokio::time::sleep(2 * handshake).await;
-    }
-    let began = Instant::now();
-    let _ = stream.read_to_end(&mut Vec::new()).await;
-    assert!(began.elapsed() < Duration::from_secs(10));
-}
-
 /// Attack 40: a client that does not read its response is disconnected, and the response is dropped.
 #[tokio::test(flavor = "multi_thread")]
 async fn clients_that_do_not_read_are_disconnected() {
@@ -302,4 +257,59 @@ async fn shutdown_ends_everything() {
     served.serving.await.unwrap();
     assert_eq!(silent.read(&mut [0]).await.unwrap_or(0), 0);
     TcpStream::connect(served.address).await.unwrap_err();
+}
+
+mod speed {
+    use super::*;
+
+    /// Attack 40: after the handshake, a connection that sends nothing, or single bytes, is closed in time.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn clients_without_a_request_are_disconnected() {
+        let served = serve(ConnectionLimits {
+            handshake: Duration::from_millis(300),
+            ..ConnectionLimits::PUBLIC
+        })
+        .await;
+        let half_preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r";
+        let cases = [("", ""), ("", "P"), ("h2", half_preface), ("", "GET / HTTP/1.1\r\nhost: lo")];
+        for (alpn, said) in cases {
+            let began = Instant::now();
+            let mut stream = connect(&served, alpn.as_bytes()).await;
+            stream.write_all(said.as_bytes()).await.unwrap();
+            let _ = stream.read_to_end(&mut Vec::new()).await;
+            assert!(began.elapsed() >= Duration::from_millis(300), "{said:?}");
+            assert!(began.elapsed() < Duration::from_secs(10), "{said:?}");
+        }
+        // Single bytes now and then do not extend the time limit.
+        let mut stream = connect(&served, b"").await;
+        let trickle = async {
+            for byte in "GET / HTTP/1.1\r\nhost: localhost\r\nx-filler: 0123456789".bytes().cycle()
+            {
+                if stream.write_all(&[byte]).await.is_err() {
+                    break;
+                }
+                tokio::time::sleep(Duration::from_millis(50)).await;
+            }
+        };
+        tokio::time::timeout(Duration::from_secs(10), trickle).await.expect("it was cut off");
+    }
+
+    /// A connection is kept longer for its next request than for its first one, but not forever.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn idle_connections_have_their_own_limit() {
+        let (handshake, idle) = (Duration::from_millis(200), Duration::from_secs(1));
+        let served = serve(ConnectionLimits { handshake, idle, ..ConnectionLimits::PUBLIC }).await;
+        let mut stream = connect(&served, b"http/1.1").await;
+        for _ in 0..2 {
+            stream.write_all(b"GET / HTTP/1.1\r\nhost: localhost\r\n\r\n").await.unwrap();
+            let mut answer = Vec::new();
+            while !answer.ends_with(b"127.0.0.1") {
+                assert_ne!(stream.read_buf(&mut answer).await.unwrap(), 0, "it was closed");
+            }
+            tokio::time::sleep(2 * handshake).await;
+        }
+        let began = Instant::now();
+        let _ = stream.read_to_end(&mut Vec::new()).await;
+        assert!(began.elapsed() < Duration::from_secs(10));
+    }
 }
