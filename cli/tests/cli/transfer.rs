@@ -77,7 +77,8 @@ fn a_device_without_a_cluster_exports_what_it_has_and_names_the_rest() {
     tablet.put("note", "only here").done();
     let (file, silent) = (dev.path("wallet.hf"), ReservedPort::any([127, 0, 0, 1].into()).unwrap());
 
-    let offline = ["export-wallet", &file, "--endpoints", &format!("https://{}", silent.address())];
+    let endpoint = format!("https://{}", silent.address());
+    let offline = ["export-wallet", &file, "--endpoints", &endpoint, "--deadline", "2s"];
     let exported = tablet.text(&offline).fails(1, &["is not on this device"]);
 
     let (copy, password) = (Device::create(&dev, "copy").0, dev.file("password", &exported.out));

@@ -132,7 +132,11 @@ async fn an_export_has_the_renewal_that_waits_for_the_cluster() {
     let wallet = new_wallet(&world.cluster).await;
     let (scene, cut_off) = (Scene::new(world.issuer.clone(), &wallet), wallet.clone());
     scene.receive().await.unwrap();
-    scene.edit("/token", move |_| cut_off.reconnect(nowhere.clone()).unwrap());
+    scene.edit("/token", move |_| {
+        cut_off.reconnect(nowhere.clone()).unwrap();
+        let overall = std::time::Duration::from_secs(2);
+        cut_off.set_deadlines(client::Deadlines { overall, ..Default::default() }).unwrap();
+    });
     scene.holder.renew(NAME).await.unwrap_err();
 
     let (file, password) = wallet.export_wallet().await.unwrap();
