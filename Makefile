@@ -20,9 +20,13 @@ unexport MAKEFLAGS MFLAGS
 COMMA := ,
 SLICE := partition,kill,pause,power,clock,disk,corrupt,membership,transfer,starve,mix
 NODES ?= 3,6
+# A test that looks for a tool fails with this variable, even if the machine has the tool.
+WITHOUT_TOOLS := HOLDFAST_WITHOUT_TOOLS=1
+# Nor does the PATH of a quick test have more than the README asks for.
+BASIC_PATH := --config 'target."cfg(all())".runner = ["env", "PATH=$(CURDIR)/target/basic-path"]'
 export CARGO_TERM_COLOR ?= auto
 
-.PHONY: help demo build install test test-faults test-chaos test-system test-platforms test-deploy lint format tidy \
+.PHONY: help demo build install test test-slow test-faults test-chaos test-system test-platforms test-deploy lint format tidy \
     lint-scripts deny clippy advisories fix fuzz jepsen mutants bench compilers setup nextest fault-tools system-tools
 
 help: ## lists the targets
@@ -41,10 +45,14 @@ build: setup ## the optimised program, as target/release/holdfast
 install: setup ## puts the optimised program on your PATH
 	cargo install --locked --path cli
 
-# Tests. ARGS go to nextest: `make test ARGS=backups::`.
+# Tests. ARGS go to nextest: `make test-slow ARGS=backups::`.
 
-test: setup nextest ## the tests that need neither root nor other programs
-	$(NEXTEST) --test-threads $(THREADS) $(ARGS)
+test: setup nextest ## the quick tests: the crates, the simulation, and each guarantee on real nodes
+	@bash xtask/basic-path.sh target/basic-path
+	$(WITHOUT_TOOLS) $(NEXTEST) $(BASIC_PATH) --profile quick --test-threads $(THREADS) $(ARGS)
+
+test-slow: setup nextest ## all other tests that need neither root nor other programs
+	$(WITHOUT_TOOLS) $(NEXTEST) --profile quick --ignore-default-filter --filterset 'not default()' --test-threads $(THREADS) $(ARGS)
 	$(if $(ARGS),,cargo test $(SHARED) --quiet --doc)
 
 test-faults: setup nextest fault-tools ## the tests with failing disks, networks and clocks; needs root
@@ -85,7 +93,7 @@ lint-scripts:
 	$(TOOLS)/lint/venv/bin/ruff check --no-cache
 	$(TOOLS)/lint/venv/bin/ruff check --show-files | { grep -v '^$(CURDIR)/\(.*/\)\?tests/' || true; } | \
 	    xargs --no-run-if-empty $(TOOLS)/lint/venv/bin/mypy --strict --cache-dir /dev/null tests/deploy/rig/cloud.py
-	$(TOOLS)/workflows/bin/shellcheck --external-sources .ci/run xtask/configure.sh xtask/release/*.sh
+	$(TOOLS)/workflows/bin/shellcheck --external-sources .ci/run xtask/basic-path.sh xtask/configure.sh xtask/release/*.sh
 	$(TOOLS)/workflows/bin/shellcheck --external-sources --source-path SCRIPTDIR deploy/systemd/*.sh tests/deploy/{,rig/}*.sh
 	$(TOOLS)/workflows/bin/actionlint -shellcheck $(TOOLS)/workflows/bin/shellcheck
 

@@ -6,6 +6,7 @@ mod cycles;
 mod dependencies;
 mod features;
 mod formats;
+mod guarantees;
 mod layout;
 mod modules;
 mod mutants;
@@ -30,6 +31,7 @@ pub(crate) fn check(root: &Path) -> Result<Vec<String>> {
     findings.extend(versions::check(&files));
     findings.extend(sources::check(&files));
     findings.extend(formats::check(&files));
+    findings.extend(guarantees::check(&files));
     findings.extend(layout::check(&files));
     findings.extend(cycles::check(&files)?);
     Ok(findings)
