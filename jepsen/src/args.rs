@@ -1,8 +1,8 @@
 //! The command line of the harness.
 
 use clap::{Args as ClapArgs, Parser, Subcommand, ValueEnum};
-use jepsen::{nemesis::Nemesis, net::relay::ClientFault, workload::Workload};
-use std::path::PathBuf;
+use jepsen::{layout::Layout, nemesis::Nemesis, net::relay::ClientFault, workload::Workload};
+use std::{path::PathBuf, time::Duration};
 
 const NODES: [&str; 3] = ["3", "5", "6"];
 
@@ -48,13 +48,14 @@ pub(crate) struct RunArgs {
     #[arg(long, value_name = "X", default_value_t = 1)]
     pub(crate) seed: u64,
     /// An existing cluster to use instead of a new one: the directory of `holdfast dev --dir`, or the
-    /// `cluster.json` in it. No faults are injected, and `control`, `lifecycle` and `mobile` are left out.
-    #[arg(long, value_name = "CONFIG")]
+    /// `cluster.json` in it. No faults are injected, and `control`, `lifecycle`, `mobile` and `recovery` are left
+    /// out.
+    #[arg(long, value_name = "CONFIG", conflicts_with_all = ["witness", "round_trip_ms"])]
     pub(crate) against: Option<PathBuf>,
     /// Endpoints of a deployment to use instead of a new cluster, with commas between them. It needs no operator's
-    /// keys. No faults are injected, `control`, `lifecycle` and `mobile` are left out, and the run erases its
-    /// wallets.
-    #[arg(long, value_name = "URLS", value_delimiter = ',', conflicts_with_all = ["against", "move_slots", "nodes"])]
+    /// keys. No faults are injected, `control`, `lifecycle`, `mobile` and `recovery` are left out, and the run
+    /// erases its wallets.
+    #[arg(long, value_name = "URLS", value_delimiter = ',', conflicts_with_all = ["against", "move_slots", "nodes", "witness", "round_trip_ms"])]
     pub(crate) endpoints: Vec<String>,
     /// The CA certificate of that deployment; otherwise the system's roots.
     #[arg(long, value_name = "FILE", requires = "endpoints")]
@@ -95,7 +96,8 @@ pub(crate) struct CampaignArgs {
     /// Sizes of the cluster, with commas between them: 3, 5 or 6. Each nemesis runs on each.
     #[arg(long, value_name = "N", default_value = "3", value_delimiter = ',', value_parser = NODES)]
     pub(crate) nodes: Vec<String>,
-    /// How long clients work in each run. With commas, one time for each size. `partition` and `mix` take twice as long.
+    /// How long clients work in each run. With commas, one time for each size. `partition`, `mix` and `firewall`
+    /// take twice as long.
     #[arg(long, value_name = "M", default_value = "4", value_delimiter = ',', value_parser = clap::value_parser!(u64).range(1..=1_440))]
     pub(crate) minutes: Vec<u64>,
     /// The same in seconds, for runs of less than a minute.
@@ -129,14 +131,40 @@ pub(crate) struct CommonArgs {
     pub(crate) cluster: ClusterArgs,
 }
 
+impl CommonArgs {
+    /// The selected workloads that fit the layout.
+    pub(crate) fn workloads(&self) -> Result<Vec<Workload>, &'static str> {
+        let mut workloads = self.workload.0.clone();
+        if self.cluster.witness {
+            workloads.retain(|workload| *workload != Workload::Lifecycle);
+        }
+        if workloads.is_empty() {
+            return Err("`lifecycle` adds a fourth data centre: remove --witness");
+        }
+        Ok(workloads)
+    }
+}
+
 #[derive(ClapArgs)]
 pub(crate) struct ClusterArgs {
+    /// Two data centres, and a witness in the third. It needs 3 or 5 nodes, and leaves out `lifecycle`.
+    #[arg(long)]
+    witness: bool,
+    /// Round trip between nodes of different data centres. It needs root.
+    #[arg(long, value_name = "MS", default_value_t = 0, value_parser = clap::value_parser!(u64).range(..=1_000))]
+    round_trip_ms: u64,
     /// Network of the nodes.
     #[arg(long, value_name = "KIND", default_value = "auto")]
     pub(crate) network: Network,
     /// The `holdfast` to run; otherwise the one next to this program.
     #[arg(long, value_name = "FILE")]
     pub(crate) program: Option<PathBuf>,
+}
+
+impl ClusterArgs {
+    pub(crate) fn layout(&self) -> Layout {
+        Layout { has_witness: self.witness, round_trip: Duration::from_millis(self.round_trip_ms) }
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]

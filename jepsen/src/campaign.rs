@@ -61,7 +61,7 @@ pub fn campaign(
         notify(&options, &result);
         verdict = verdict.and(result.verdict());
         results.push(result);
-        let summary = report::summary(&results, &verdict, &workloads);
+        let summary = report::summary(&results, &verdict, &workloads) + &judged_table(&results);
         fs::write(options.out.with_file_name("summary.md"), summary).map_err(&failed)?;
     }
     if results.iter().all(|result| !result.skipped.is_empty()) {
@@ -73,13 +73,25 @@ pub fn campaign(
     Ok(verdict)
 }
 
+/// The section of the summary that says how much of each fault was judged.
+fn judged_table(results: &[RunResult]) -> String {
+    let mut table = "\n## Judged time\n\n| run | fault |\n|---|---|\n".to_owned();
+    for RunResult { nemesis, nodes, seed, judged, .. } in results {
+        for fault in judged {
+            table += &format!("| {nemesis}-{nodes}-{seed} | {fault} |\n");
+        }
+    }
+    table
+}
+
 /// Options of the run with this nemesis.
 fn options_of(options: &Options, nemesis: Nemesis, (nodes, length): Size) -> Options {
     let place = Nemesis::value_variants().iter().take_while(|kind| **kind != nemesis).count();
     let seed = options.seed.wrapping_add(place as u64);
     let out = options.out.join(format!("{}-{nodes}-{seed}", nemesis.name()));
-    // These have more than twice as many kinds of faults as the others.
-    let is_long = matches!(nemesis, Nemesis::Partition | Nemesis::Mix) && length.as_secs() >= 60;
+    // These need twice as long as the others to inject each kind of their faults.
+    let is_long = matches!(nemesis, Nemesis::Partition | Nemesis::Mix | Nemesis::Firewall)
+        && length.as_secs() >= 60;
     let length = if is_long { length * 2 } else { length };
     Options { nemesis, nodes, length, seed, out, ..options.clone() }
 }

@@ -12,23 +12,32 @@ mod findings;
 mod harm;
 mod healing;
 mod integrity;
+mod judged;
 mod kv;
 mod lifecycle;
 mod liveness;
 mod mobile;
 mod nemesis;
 mod once;
+mod periods;
+mod promise;
+mod recovery;
 mod register;
 mod service;
 #[cfg(test)]
 mod story;
+#[cfg(test)]
+mod tests;
 mod truth;
 mod watch;
+
+pub use judged::JudgedFault;
 
 use crate::{
     history::{History, Type},
     verdict::Verdict,
 };
+use judged::Share;
 use std::collections::BTreeSet;
 
 /// A checker's verdict, and the basis of it.
@@ -45,7 +54,7 @@ pub struct Check {
 type Checker = fn(&History) -> Verdict;
 
 /// Names and functions of the checkers: first one for each workload, then those of the run as a whole.
-const CHECKERS: [(&str, Checker); 15] = [
+const CHECKERS: [(&str, Checker); 16] = [
     ("register", register::check),
     ("once", once::check),
     ("watch", watch::check),
@@ -54,6 +63,7 @@ const CHECKERS: [(&str, Checker); 15] = [
     ("lifecycle", lifecycle::check),
     ("kv", kv::check),
     ("mobile", mobile::check),
+    ("recovery", recovery::check),
     ("coverage", coverage::check),
     ("healing", healing::check),
     ("integrity", integrity::check),
@@ -63,10 +73,11 @@ const CHECKERS: [(&str, Checker); 15] = [
     ("truth", truth::check),
 ];
 /// Number of workloads in [`CHECKERS`].
-const WORKLOADS: usize = 8;
+const WORKLOADS: usize = 9;
 
-/// Judges a whole history. Workloads without any event are left out, and so is `truth` without probes. A history of
-/// another service has only `kv`, and no event `run` that names it. Only that checker judges it.
+/// Judges a whole history. Workloads without any event are left out, and so are `truth` without probes, and `service`
+/// if it has judged no fault. A history of another service has only `kv`, and no event `run` that names it. Only that
+/// checker judges it.
 pub fn history(history: &History) -> Vec<Check> {
     let workloads: BTreeSet<&str> = history.events().map(|(_, event)| &*event.workload).collect();
     let is_run = history.run().workloads == ["kv"]
@@ -79,10 +90,33 @@ pub fn history(history: &History) -> Vec<Check> {
         let is_workload = place < WORKLOADS;
         if (is_workload && workloads.contains(name)) || (!is_workload && is_run) {
             let note = note(history, is_workload.then_some(name));
-            checks.push(Check { name, verdict: check(history), note });
+            let verdict = with_scope(history, name, check(history));
+            checks.extend(verdict.map(|verdict| Check { name, verdict, note }));
         }
     }
     checks
+}
+
+/// How much of each installed fault was judged.
+pub(crate) fn judged_faults(history: &History) -> Vec<JudgedFault> {
+    judged::of_faults(history, &liveness::asked(history))
+}
+
+/// Adds the judged time to the pass of a checker. Returns `None` for a pass that covers no time.
+fn with_scope(history: &History, checker: &str, verdict: Verdict) -> Option<Verdict> {
+    let scope = match checker {
+        "coverage" => judged_faults(history).iter().map(ToString::to_string).collect(),
+        "liveness" => Share::of(history, &liveness::judged(history)).scope(),
+        "service" => {
+            let share = Share::of(history, &service::judged(history));
+            if share.is_nothing() && verdict == Verdict::Pass {
+                return None;
+            }
+            share.scope()
+        }
+        _ => Vec::new(),
+    };
+    Some(verdict.within(scope))
 }
 
 /// Number of wallets and operations of one workload, or of all.

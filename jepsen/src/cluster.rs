@@ -52,6 +52,9 @@ pub enum HarnessError {
         /// The system's error.
         source: io::Error,
     },
+    /// The cluster cannot have the requested layout here.
+    #[error("{0}")]
+    Layout(String),
     /// A fault cannot be removed.
     #[error("remove a fault: {0}")]
     NotRemoved(#[from] Skipped),

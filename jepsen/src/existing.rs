@@ -52,9 +52,11 @@ impl Existing {
 fn dev(config: &Path) -> Result<(Option<Operator>, Access), ClusterError> {
     let dir = if config.is_dir() { config } else { config.parent().unwrap_or(Path::new(".")) };
     let description = Description::load(dir)?;
-    let (files, endpoints) = (description.operator(), description.endpoints);
-    let names: Vec<String> = description.nodes.into_iter().map(|node| node.name).collect();
-    let operator = Operator::new(&files, names.iter().cloned().zip(endpoints.iter().cloned()))?;
+    let files = description.operator();
+    let Description { endpoints, nodes, .. } = description;
+    // A witness is the last node, and clients get no endpoint of it.
+    let names = nodes.iter().take(endpoints.len()).map(|node| node.name.clone()).collect();
+    let operator = Operator::new(&files, nodes.into_iter().map(|node| (node.name, node.endpoint)))?;
     let access = Access { names, endpoints, ca_pem: read_text(&files.ca)?, ..Access::default() };
     Ok((Some(operator), access))
 }

@@ -10,6 +10,7 @@ mod record;
 mod tests;
 
 pub use harness::{FaultEvent, Leader, Phase, Planned, Probe, Run, State, Status, WalletGroup};
+pub(crate) use harness::{Starved, Voters};
 pub use read::{History, Operation, ReadError};
 pub use record::{Client, Open, RecordError, Recorder};
 

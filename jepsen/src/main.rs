@@ -53,11 +53,12 @@ fn options(
     (nodes, length): Size,
 ) -> Result<Options, Box<dyn Error>> {
     Ok(Options {
-        workloads: common.workload.0,
+        workloads: common.workloads()?,
         nemesis: Nemesis::None,
         length,
         seed,
         nodes,
+        layout: common.cluster.layout(),
         loopback: common.cluster.network == Network::Loopback,
         program: match against {
             Some(_) => PathBuf::new(),
@@ -87,10 +88,13 @@ fn run_once(args: RunArgs) -> Result<Verdict, Box<dyn Error>> {
         Options { nemesis: args.nemesis, ..options(args.common, against, args.seed, size)? };
     if options.against.is_some() {
         options.workloads.retain(|workload| {
-            !matches!(workload, Workload::Control | Workload::Lifecycle | Workload::Mobile)
+            !matches!(
+                workload,
+                Workload::Control | Workload::Lifecycle | Workload::Mobile | Workload::Recovery
+            )
         });
         if options.workloads.is_empty() {
-            return Err("`lifecycle` destroys its cluster, `control` changes its limits, and `mobile` needs its own certificates: remove --against or --endpoints".into());
+            return Err("`lifecycle` destroys its cluster, `control` and `recovery` need other limits, and `mobile` needs its own certificates: remove --against or --endpoints".into());
         }
     }
     let result = run::run(&options, &stop::by_signal()?)?;
@@ -127,6 +131,7 @@ fn serve_cluster(args: ServeArgs) -> Result<Verdict, Box<dyn Error>> {
         length: args.seconds.map(Duration::from_secs),
         seed: args.seed,
         nodes: args.nodes.parse()?,
+        layout: args.cluster.layout(),
         loopback: args.cluster.network == Network::Loopback,
         program: find_program(args.cluster.program.as_deref())?,
     };

@@ -5,13 +5,14 @@ mod admin;
 mod damage;
 mod drive;
 mod fill;
+mod firewall;
 mod hang;
 mod inject;
 mod nodes;
 mod plan;
 
 pub use drive::drive;
-pub use plan::{Calls, FaultKind, Plan, Rot, Step, Target};
+pub use plan::{Calls, FaultKind, Filter, Plan, Rot, Step, Target};
 
 use crate::setup::{Equipment, settings};
 use clap::ValueEnum;
@@ -56,6 +57,8 @@ pub enum Nemesis {
     Snapshot,
     /// Pushes fill disks of unequal size, and the operator enlarges one after the other.
     Fill,
+    /// Packets are dropped by port, direction or size, or between two of the data centres.
+    Firewall,
 }
 
 impl Nemesis {

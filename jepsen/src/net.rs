@@ -1,11 +1,13 @@
 //! The network of a run: a network namespace for each node and one for the clients, joined by a bridge.
 //!
-//! Links between nodes are cut or harmed by the kernels of the namespaces, with nftables. Clients reach every running
-//! node. Without root, `ip`, `nft` or `unshare`, all nodes share loopback, and links cannot be harmed.
+//! Links between nodes are cut or harmed by the kernels of the namespaces, with nftables. Packets between data
+//! centres can take a detour that delays them. Without root, `ip`, `nft` or `unshare`, all nodes share loopback,
+//! and links cannot be harmed.
 //!
 //! Only open files of this process keep the namespaces, so they disappear with it, however it ends.
 
 pub(crate) mod balancer;
+mod delay;
 pub mod link;
 mod namespace;
 pub(crate) mod probe;
@@ -13,14 +15,16 @@ pub mod relay;
 pub mod shapes;
 
 use crate::inject::Skipped;
+use delay::{DEVICE, QUEUE_PACKETS};
 use namespace::{Namespace, tool};
 use shapes::Links;
-use std::{collections::BTreeMap, io, net::Ipv4Addr};
+use std::{collections::BTreeMap, io, net::Ipv4Addr, sync::OnceLock, time::Duration};
+use tokio_util::sync::DropGuard;
 
-/// Host number of the clients. Node `n` has `n + 1`.
-const CLIENTS: u8 = 250;
+/// Stands for the clients as the sender of a link.
+pub(crate) const CLIENTS: usize = 249;
 
-/// Harm to the packets of a link. Each kind has a set of addresses in `RULES`.
+/// Harm to the packets of a link. Each kind has a set in `RULES`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Harm {
     /// Packets vanish, as with a broken cable.
@@ -31,10 +35,15 @@ pub enum Harm {
     Lossy,
     /// About 200 KB per second.
     Narrow,
+    /// Packets of more than 1,200 bytes vanish, as behind a tunnel with a wrong MTU.
+    Large,
+    /// Packets to this TCP port vanish. Connections that the receiver has opened still work.
+    Port(u16),
 }
 
 impl Harm {
-    const ALL: [Harm; 4] = [Harm::Dropped, Harm::Refused, Harm::Lossy, Harm::Narrow];
+    const ALL: [Harm; 6] =
+        [Harm::Dropped, Harm::Refused, Harm::Lossy, Harm::Narrow, Harm::Large, Harm::Port(0)];
 
     fn set(self) -> &'static str {
         match self {
@@ -42,6 +51,16 @@ impl Harm {
             Harm::Refused => "refused",
             Harm::Lossy => "lossy",
             Harm::Narrow => "narrow",
+            Harm::Large => "large",
+            Harm::Port(_) => "closed",
+        }
+    }
+
+    /// The element of its set that harms the link with another node.
+    fn element(self, other: usize) -> String {
+        match self {
+            Harm::Port(port) => format!("{} . {port}", address(other)),
+            _ => address(other).to_string(),
         }
     }
 }
@@ -56,11 +75,17 @@ const RULES: &str = "table ip chaos {
     }
     set narrow { type ipv4_addr
     }
+    set large { type ipv4_addr
+    }
+    set closed { type ipv4_addr . inet_service
+    }
     chain in {
         type filter hook input priority 0; policy accept;
         ip saddr @dropped counter drop
         ip saddr @lossy numgen random mod 10 0 counter drop
         ip saddr @narrow limit rate over 200 kbytes/second burst 16 kbytes counter drop
+        ip saddr @large meta length > 1200 counter drop
+        ip saddr . tcp dport @closed counter drop
     }
     chain out {
         type filter hook output priority 0; policy accept;
@@ -75,6 +100,8 @@ pub struct Net {
     namespaces: Vec<Namespace>,
     /// Why there are no namespaces.
     note: String,
+    /// Keeps the thread that delays packets.
+    delay: OnceLock<DropGuard>,
 }
 
 impl Net {
@@ -85,8 +112,10 @@ impl Net {
             false => create(nodes),
         };
         match created {
-            Ok(namespaces) => Net { namespaces, note: String::new() },
-            Err(error) => Net { namespaces: Vec::new(), note: error.to_string() },
+            Ok(namespaces) => Net { namespaces, note: String::new(), delay: OnceLock::new() },
+            Err(error) => {
+                Net { namespaces: Vec::new(), note: error.to_string(), delay: OnceLock::new() }
+            }
         }
     }
 
@@ -135,6 +164,27 @@ impl Net {
         }
     }
 
+    /// Adds a round trip between the nodes of different data centres, for as long as the network exists. `dcs` has the
+    /// data centre of each node. A machine that joins later is in another one. It can be called only once.
+    pub(crate) fn delay(&self, dcs: &[&str], round_trip: Duration) -> io::Result<()> {
+        self.can_harm().map_err(io::Error::other)?;
+        let nodes = 0..self.namespaces.len() - 1;
+        let mut devices = BTreeMap::new();
+        for node in nodes.clone() {
+            let own = address(node);
+            devices.insert(own, self.inside(node, delay::create_device)??);
+
+            let mut script = format!("link set {DEVICE} up txqueuelen {QUEUE_PACKETS}\n");
+            for distant in nodes.clone().filter(|other| dcs.get(*other) != dcs.get(node)) {
+                script += &format!("route add {} dev {DEVICE} src {own}\n", address(distant));
+            }
+            self.inside(node, || tool("ip", &["-batch", "-"], &script))??;
+        }
+
+        let guard = delay::start(devices, round_trip / 2)?;
+        self.delay.set(guard).map_err(|_| io::Error::other("the network has a delay already"))
+    }
+
     /// Harms links between nodes until [`Net::heal`].
     ///
     /// # Errors
@@ -146,7 +196,7 @@ impl Net {
             // The sender's kernel refuses packets. The receiver's kernel does all other harm.
             let (at, other) = if harm == Harm::Refused { (from, to) } else { (to, from) };
             *elements.entry(*at).or_default() +=
-                &format!("add element ip chaos {} {{ {} }}\n", harm.set(), address(*other));
+                &format!("add element ip chaos {} {{ {} }}\n", harm.set(), harm.element(*other));
         }
         for (node, script) in elements {
             if let Err(error) = self.nft(node, &["-f", "-"], &script) {
@@ -197,8 +247,9 @@ fn create(nodes: usize) -> io::Result<Vec<Namespace>> {
     let mut script = format!(
         "link set lo up\n\
          link add hub type bridge\n\
-         addr add 10.77.0.{CLIENTS}/24 dev hub\n\
-         link set hub up\n"
+         addr add {}/24 dev hub\n\
+         link set hub up\n",
+        address(CLIENTS)
     );
     for (node, namespace) in namespaces[..nodes].iter().enumerate() {
         script += &format!(
@@ -225,8 +276,68 @@ mod tests {
     use std::{
         io::{ErrorKind, Read, Write},
         net::{SocketAddr, TcpListener, TcpStream, UdpSocket},
-        time::{Duration, Instant},
+        time::Instant,
     };
+
+    const PATIENCE: Duration = Duration::from_secs(10);
+
+    fn listen(net: &Net, node: usize, port: u16) -> TcpListener {
+        net.inside(node, || TcpListener::bind((address(node), port))).unwrap().unwrap()
+    }
+
+    /// Opens a connection from a node, or from the clients.
+    fn connect(
+        net: &Net,
+        from: usize,
+        to: &TcpListener,
+        within: Duration,
+    ) -> io::Result<TcpStream> {
+        let connect = || TcpStream::connect_timeout(&to.local_addr().unwrap(), within);
+        if from == CLIENTS { net.inside_clients(connect)? } else { net.inside(from, connect)? }
+    }
+
+    #[test]
+    #[ignore = "make test-faults"]
+    fn a_closed_port_stops_only_the_connections_to_it() {
+        let net = Net::start(2, false);
+        let Some(()) = testkit::available(net.can_harm()) else { return };
+        let [closed, open] = [4_000, 4_001].map(|port| listen(&net, 1, port));
+        let opposite = listen(&net, 0, 4_000);
+
+        net.harm(Harm::Port(4_000), &Links::from([(0, 1), (CLIENTS, 1)])).unwrap();
+
+        for from in [0, CLIENTS] {
+            let error = connect(&net, from, &closed, Duration::from_millis(200)).unwrap_err();
+            assert_eq!(error.kind(), ErrorKind::TimedOut);
+            connect(&net, from, &open, PATIENCE).unwrap();
+        }
+        connect(&net, 1, &opposite, PATIENCE).unwrap();
+        net.heal().unwrap();
+        connect(&net, 0, &closed, PATIENCE).unwrap();
+    }
+
+    #[test]
+    #[ignore = "make test-faults"]
+    fn packets_between_data_centres_are_late_and_large_ones_can_be_dropped() {
+        let net = Net::start(3, false);
+        let Some(()) = testkit::available(net.can_harm()) else { return };
+        let bind = |node| net.inside(node, || UdpSocket::bind((address(node), 4_000)));
+        let [near, receiver, far] = [0, 1, 2].map(|node| bind(node).unwrap().unwrap());
+        receiver.set_read_timeout(Some(PATIENCE)).unwrap();
+        let one_way = Duration::from_secs(1);
+        net.delay(&["dc1", "dc1", "dc2"], 2 * one_way).unwrap();
+        net.harm(Harm::Large, &Links::from([(2, 1)])).unwrap();
+
+        let sent = Instant::now();
+        for (sender, length) in [(&near, 1_400), (&far, 1_300), (&far, 1_000)] {
+            sender.send_to(&vec![7; length], (address(1), 4_000)).unwrap();
+        }
+
+        let lengths = [(); 2].map(|()| receiver.recv(&mut [0; 2_000]).unwrap());
+        assert_eq!(lengths, [1_400, 1_000]);
+        assert!(sent.elapsed() >= one_way);
+        assert_eq!(net.harmed(), 1);
+    }
 
     #[test]
     #[ignore = "make test-faults"]

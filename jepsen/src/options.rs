@@ -1,6 +1,6 @@
 //! Options of a run, and the command that repeats it.
 
-use crate::{existing::Existing, nemesis::Nemesis, workload::Workload};
+use crate::{existing::Existing, layout::Layout, nemesis::Nemesis, workload::Workload};
 use clap::ValueEnum;
 use std::{
     path::{Path, PathBuf},
@@ -21,6 +21,8 @@ pub struct Options {
     pub seed: u64,
     /// Number of nodes: 3, 5 or 6.
     pub nodes: usize,
+    /// Their roles and distances.
+    pub layout: Layout,
     /// Let all nodes share loopback, even if network namespaces are available.
     pub loopback: bool,
     /// Move the slots of every second wallet all the time.
@@ -63,6 +65,7 @@ impl Options {
             command += &existing.arguments();
         } else {
             command += &format!(" --nemesis {} --nodes {}", self.nemesis.name(), self.nodes);
+            command += &self.layout.arguments();
             if self.loopback {
                 command += " --network loopback";
             }

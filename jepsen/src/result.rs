@@ -1,6 +1,7 @@
 //! Result of a run, saved as `verdict.json` next to its history.
 
 use crate::{
+    check::{JudgedFault, judged_faults},
     faults::{Fault, faults},
     history::{History, State, Type},
     options::{Options, commit},
@@ -39,6 +40,8 @@ pub struct RunResult {
     pub skipped: Vec<String>,
     /// Number of operations, of acknowledged ones, and of those acknowledged during a fault.
     pub operations: [usize; 3],
+    /// How much of each fault the checkers have judged.
+    pub judged: Vec<JudgedFault>,
     /// All faults.
     #[serde(skip)]
     pub faults: Vec<Fault>,
@@ -72,6 +75,7 @@ impl RunResult {
     /// Adds the figures of the history.
     pub fn count(&mut self, history: &History) {
         self.faults = faults(history);
+        self.judged = judged_faults(history);
         let felt = |fault: &&Fault| fault.state == State::Installed && fault.felt > 0;
         for operation in history.operations() {
             let is_ok = operation.outcome() == Type::Ok;
@@ -103,7 +107,7 @@ impl RunResult {
         };
         self.checkers.iter().fold(Verdict::Pass, |all, (name, verdict)| {
             all.and(match verdict {
-                Verdict::Pass => Verdict::Pass,
+                Verdict::Pass | Verdict::Scoped(_) => Verdict::Pass,
                 Verdict::Unknown(reasons) => Verdict::Unknown(named(name, reasons)),
                 Verdict::Fail(reasons) => Verdict::Fail(named(name, reasons)),
             })

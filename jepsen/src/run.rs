@@ -5,16 +5,16 @@ use crate::{
     check,
     cluster::{HEALS_WITHIN, HarnessError, TestCluster},
     existing::Existing,
-    history::{FaultEvent, History, Leader, Phase, RecordError, Recorder, Run},
+    history::{FaultEvent, History, Phase, RecordError, Recorder, Run},
     inject::disk::IMAGE,
     nemesis::{self, Nemesis, Plan},
     net::{Net, balancer},
-    node_checks,
+    node_checks, observe,
     operator::Operator,
     options::Options,
     report,
     result::{HISTORY, RunResult},
-    setup::layout,
+    setup::cluster_options,
     verdict::Verdict,
     workload::{
         Access, Context, DEADLINES, Running, Workload, control,
@@ -24,7 +24,6 @@ use crate::{
     },
 };
 use std::{
-    collections::BTreeMap,
     fs, io,
     net::Ipv4Addr,
     path::PathBuf,
@@ -32,7 +31,10 @@ use std::{
     sync::Arc,
     time::{Duration, Instant},
 };
-use tokio::time::{sleep, timeout};
+use tokio::{
+    task::JoinSet,
+    time::{sleep, timeout},
+};
 use tokio_util::sync::CancellationToken;
 
 /// Time limit of the final reads of all wallets.
@@ -105,10 +107,16 @@ async fn within(
                 cluster = start(options, net) => cluster?,
                 () = stop.cancelled() => return Err(RunError::Interrupted),
             };
-            let access = access(&cluster, options.nemesis).await?;
+            let access = access(&cluster, options).await?;
             let operator = cluster.operator.clone();
             (Some(cluster), (Some(operator), access))
         }
+    };
+    let witnesses: Vec<String> = match &cluster {
+        Some(cluster) => {
+            (access.names.len()..cluster.count()).map(|node| cluster.name(node)).collect()
+        }
+        None => Vec::new(),
     };
     recorder.harness(
         "run",
@@ -118,7 +126,9 @@ async fn within(
             plan: plan.written(),
             network: result.network.clone(),
             commit: result.commit.clone(),
-            nodes: access.names.clone(),
+            nodes: [&access.names[..], &witnesses].concat(),
+            witnesses,
+            round_trip_ms: options.layout.round_trip.as_millis() as u64,
             workloads: options.workloads.iter().map(|workload| workload.name()).collect(),
         },
     );
@@ -164,7 +174,8 @@ async fn within(
 
 async fn start(options: &Options, net: Arc<Net>) -> Result<TestCluster, HarnessError> {
     let (program, dir) = (options.program.clone(), options.out.join("cluster"));
-    let mut cluster = layout(options.nodes, options.wallet_groups(), program, dir)?;
+    let mut cluster = cluster_options(options.nodes, options.wallet_groups(), program, dir)?;
+    options.layout.apply(&mut cluster, &net)?;
     cluster.overrides.extend(options.nemesis.settings());
     if options.nemesis == Nemesis::Balancer || options.workloads.contains(&Workload::Mobile) {
         cluster.aliases.push(Ipv4Addr::LOCALHOST.to_string());
@@ -175,16 +186,17 @@ async fn start(options: &Options, net: Arc<Net>) -> Result<TestCluster, HarnessE
     TestCluster::start(net, cluster, options.nemesis.equipment()).await
 }
 
-async fn access(cluster: &TestCluster, nemesis: Nemesis) -> Result<Access, HarnessError> {
+async fn access(cluster: &TestCluster, options: &Options) -> Result<Access, HarnessError> {
+    let data_nodes = options.layout.data_nodes(cluster.count());
     let ca = cluster.cluster.ca();
     let mut access = Access {
-        names: (0..cluster.count()).map(|node| cluster.name(node)).collect(),
-        endpoints: cluster.cluster.endpoints(),
+        names: (0..data_nodes).map(|node| cluster.name(node)).collect(),
+        endpoints: cluster.cluster.endpoints()[..data_nodes].to_vec(),
         ca_pem: fs::read_to_string(&ca).map_err(HarnessError::file(&ca))?,
         wallet_groups: Some(cluster.wallet_groups),
         ..Access::default()
     };
-    if nemesis == Nemesis::Balancer {
+    if options.nemesis == Nemesis::Balancer {
         let started = balancer::start(access.endpoints.clone(), &access.ca_pem).await;
         let what = "start the balancer".to_owned();
         access.balancer = Some(started.map_err(|source| HarnessError::System { what, source })?);
@@ -231,8 +243,11 @@ async fn exercise(
     if let Some(operator) = slot_mover {
         tokio::spawn(slots::run(context.clone(), operator.clone()));
     }
-    let leaders =
-        operator.map(|it| tokio::spawn(record_leaders(it.clone(), context.recorder.clone())));
+    let mut observers = JoinSet::new();
+    observers.spawn(observe::record_starvation(context.recorder.clone()));
+    if let Some(operator) = operator {
+        observers.spawn(observe::record_groups(operator.clone(), context.recorder.clone()));
+    }
     if cluster.is_some() && options.workloads.contains(&Workload::Watch) {
         // If it never begins, the checker `coverage` reports that.
         let _ = timeout(HEALS_WITHIN, context.watching.cancelled()).await;
@@ -251,9 +266,7 @@ async fn exercise(
     if let (Some(operator), Ok(())) = (slot_mover, &healed) {
         healed = slots::check(context, operator).await;
     }
-    if let Some(leaders) = leaders {
-        leaders.abort();
-    }
+    observers.shutdown().await;
     running.shutdown().await;
     match healed {
         Ok(()) => {
@@ -294,22 +307,6 @@ async fn heal(
     reads.unwrap_or_else(|_| Err("the final reads of all wallets were too slow".to_owned()))?;
     let Some(operator) = operator else { return Ok(()) };
     operator.wait_equal(HEALS_WITHIN).await
-}
-
-/// Records the leaders whenever they change.
-async fn record_leaders(operator: Operator, recorder: Recorder) {
-    let mut known: BTreeMap<u64, Leader> = BTreeMap::new();
-    loop {
-        for group in operator.groups().await {
-            let node = (!group.leader.is_empty()).then_some(group.leader);
-            let leader = Leader { group: group.id.into(), node, term: group.term };
-            if known.get(&leader.group) != Some(&leader) {
-                recorder.harness("leader", &leader);
-                known.insert(leader.group, leader);
-            }
-        }
-        sleep(Duration::from_millis(200)).await;
-    }
 }
 
 /// Copies the nodes' logs, settings and data, and the archives, to `nodes/`.

@@ -7,12 +7,13 @@
 use crate::{
     cluster::{HEALS_WITHIN, HarnessError, TestCluster},
     history::{FaultEvent, Phase, Recorder},
+    layout::Layout,
     nemesis::{self, Nemesis, Plan},
     net::{
         Net,
         relay::{ClientFault, Port},
     },
-    setup::layout,
+    setup::cluster_options,
     verdict::Verdict,
 };
 use ops::cluster::{Description, Scratch};
@@ -50,6 +51,8 @@ pub struct Options {
     pub seed: u64,
     /// Number of nodes: 3, 5 or 6.
     pub nodes: usize,
+    /// Their roles and distances.
+    pub layout: Layout,
     /// Let all nodes share loopback, even if network namespaces are available.
     pub loopback: bool,
     /// The `holdfast` binary.
@@ -65,7 +68,8 @@ pub fn serve(options: &Options, stop: &CancellationToken) -> Result<Verdict> {
     // Bound here, outside the namespaces, so that every process of this machine reaches them.
     let ports = (0..options.nodes).map(|_| Port::bind()).collect::<io::Result<Vec<_>>>()?;
     let net = Arc::new(Net::start(options.nodes, options.loopback));
-    if let (Nemesis::Partition, Err(reason)) = (options.nemesis, net.can_harm()) {
+    if let (Nemesis::Partition | Nemesis::Firewall, Err(reason)) = (options.nemesis, net.can_harm())
+    {
         let remedy = "run as root with ip and nft, or choose kill, pause or --client-faults";
         return Err(format!("{reason}; {remedy}").into());
     }
@@ -105,18 +109,23 @@ async fn start(
     ports: Vec<Port>,
     dir: &Path,
 ) -> Result<TestCluster> {
-    let mut layout =
-        layout(options.nodes, WALLET_GROUPS, options.program.clone(), dir.join("cluster"))?;
-    layout.aliases = vec![Ipv4Addr::LOCALHOST.to_string()];
+    let mut planned = cluster_options(
+        options.nodes,
+        WALLET_GROUPS,
+        options.program.clone(),
+        dir.join("cluster"),
+    )?;
+    options.layout.apply(&mut planned, &net)?;
+    planned.aliases = vec![Ipv4Addr::LOCALHOST.to_string()];
     let mut endpoints = Vec::new();
-    for (node, port) in layout.nodes.iter_mut().zip(&ports) {
+    for (node, port) in planned.nodes.iter_mut().zip(&ports) {
         let endpoint = format!("https://{}", port.address()?);
         // Clients follow a hint at the leader only if it names one of their endpoints.
         node.overrides.insert("advertise.public".to_owned(), endpoint.as_str().into());
         endpoints.push(endpoint);
     }
-    layout.overrides.extend(options.nemesis.settings());
-    let mut cluster = TestCluster::start(net, layout, options.nemesis.equipment()).await?;
+    planned.overrides.extend(options.nemesis.settings());
+    let mut cluster = TestCluster::start(net, planned, options.nemesis.equipment()).await?;
     let mut description = Description { endpoints, ..cluster.cluster.description() };
     for ((node, port), relay) in description.nodes.iter_mut().zip(ports).zip(&description.endpoints)
     {
@@ -124,6 +133,7 @@ async fn start(
         cluster.relays.push(port.relay_to(address)?);
         node.endpoint.clone_from(relay);
     }
+    description.endpoints.truncate(options.layout.data_nodes(options.nodes));
     let line = serde_json::to_string(&description)?;
     // For `holdfast admin --dev` and `jepsen run --against`.
     fs::write(cluster.cluster.dir().join("cluster.json"), &line)?;

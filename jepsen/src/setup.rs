@@ -1,4 +1,4 @@
-//! Layout, equipment and settings of the nodes under chaos. The README explains each setting.
+//! Sizes, equipment and settings of the nodes under chaos. The README explains each setting.
 
 use ops::cluster::{ClusterError, NodePlan, Options, plan::Overrides};
 use std::{
@@ -28,7 +28,7 @@ pub struct Equipment {
 }
 
 /// Options of a cluster of 1, 3, 5 or 6 nodes.
-pub(crate) fn layout(
+pub(crate) fn cluster_options(
     size: usize,
     wallet_groups: u32,
     program: PathBuf,

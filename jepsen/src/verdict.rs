@@ -1,14 +1,17 @@
 //! Verdict of a run, or of one of its checkers. See `history.md`.
 
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
 /// A verdict with its reasons.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(tag = "verdict", content = "reasons", rename_all = "lowercase")]
 pub enum Verdict {
     /// Everything was checked, and every rule holds.
     #[default]
     Pass,
+    /// A pass that covers only a part of the time. The texts say which part.
+    #[serde(rename = "pass")]
+    Scoped(Vec<String>),
     /// Something could not be checked, for these reasons. Not a pass.
     Unknown(Vec<String>),
     /// A rule is broken, for these reasons.
@@ -32,7 +35,7 @@ impl Verdict {
     }
 
     /// Combines two verdicts: a failure outweighs unknown, and unknown outweighs a pass. Reasons of the same
-    /// weight are kept in order.
+    /// weight are kept in order. The scope of a pass is dropped.
     #[must_use]
     pub fn and(self, other: Self) -> Self {
         match (self, other) {
@@ -46,14 +49,20 @@ impl Verdict {
             }
             (fail @ Verdict::Fail(_), _) | (_, fail @ Verdict::Fail(_)) => fail,
             (unknown @ Verdict::Unknown(_), _) | (_, unknown @ Verdict::Unknown(_)) => unknown,
-            (Verdict::Pass, Verdict::Pass) => Verdict::Pass,
+            _ => Verdict::Pass,
         }
+    }
+
+    /// Says what a pass covers. Any other verdict stays as it is.
+    #[must_use]
+    pub(crate) fn within(self, scope: Vec<String>) -> Self {
+        if self == Verdict::Pass && !scope.is_empty() { Verdict::Scoped(scope) } else { self }
     }
 
     /// One word for tables.
     pub fn word(&self) -> &'static str {
         match self {
-            Verdict::Pass => "pass",
+            Verdict::Pass | Verdict::Scoped(_) => "pass",
             Verdict::Unknown(_) => "unknown",
             Verdict::Fail(_) => "fail",
         }
@@ -62,17 +71,19 @@ impl Verdict {
     /// Exit code of a run: 0 for pass, 1 for fail, 2 for unknown.
     pub fn exit_code(&self) -> u8 {
         match self {
-            Verdict::Pass => 0,
+            Verdict::Pass | Verdict::Scoped(_) => 0,
             Verdict::Fail(_) => 1,
             Verdict::Unknown(_) => 2,
         }
     }
 
-    /// Why it is not a pass.
+    /// Why it is not a pass, or what the pass covers.
     pub fn reasons(&self) -> &[String] {
         match self {
             Verdict::Pass => &[],
-            Verdict::Unknown(reasons) | Verdict::Fail(reasons) => reasons,
+            Verdict::Scoped(reasons) | Verdict::Unknown(reasons) | Verdict::Fail(reasons) => {
+                reasons
+            }
         }
     }
 }

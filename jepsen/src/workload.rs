@@ -13,6 +13,7 @@ mod once;
 mod patience;
 pub(crate) mod probes;
 mod raw_session;
+mod recovery;
 mod register;
 pub(crate) mod slots;
 mod watch;
@@ -29,6 +30,7 @@ use client::{
 };
 use ops::cluster::group_of;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
+use recovery::Way;
 use serde_json::json;
 use std::{
     hash::{DefaultHasher, Hash, Hasher},
@@ -79,6 +81,8 @@ pub enum Workload {
     Lifecycle,
     /// Large records cross slow and breaking links: each push, pull and recovery succeeds.
     Mobile,
+    /// New devices recover wallets and pair: both keep working, and each device reads its wallet.
+    Recovery,
 }
 
 /// Result of the tasks of a workload. The error is a request that failed although the cluster had healed.
@@ -110,6 +114,8 @@ impl Workload {
                 (Workload::Kv, 0) => running.spawn(kv::run(context)),
                 (Workload::Control, 0) => running.spawn(control::run(context)),
                 (Workload::Mobile, case) => running.spawn(mobile::run(context, case)),
+                (Workload::Recovery, 0) => running.spawn(recovery::run(context, Way::Recover)),
+                (Workload::Recovery, 1) => running.spawn(recovery::run(context, Way::Pair)),
                 _ => break,
             };
         }
@@ -119,7 +125,7 @@ impl Workload {
 /// How to reach the cluster.
 #[derive(Clone, Default)]
 pub struct Access {
-    /// Names of the nodes.
+    /// Names of the nodes that serve clients.
     pub names: Vec<String>,
     /// Their public endpoints.
     pub endpoints: Vec<String>,

@@ -59,7 +59,7 @@ impl Device<'_> {
 /// Judges every wallet of the workload.
 pub(super) fn check(history: &History) -> Verdict {
     let mut findings = Findings::default();
-    let nodes = history.run().nodes;
+    let nodes = history.run().data_nodes();
     let (mut revoked, mut read, mut watched) = (false, false, false);
     for (key, operations) in history.wallets("devices") {
         let mut devices = revocations(key, &operations, &mut findings);
@@ -194,10 +194,10 @@ mod tests {
         story.end(2, Type::Fail, value);
     }
 
-    /// Device `b` works and is revoked. Then it does something, and at the end every node refuses it.
+    /// Device `b` works and is revoked. Then it does something, and at the end every data node refuses it.
     fn verdict(after: impl Fn(&mut HistoryBuilder)) -> Verdict {
         let mut story = HistoryBuilder::new("devices");
-        story.nemesis("run", json!({"nodes": ["n1", "n2"]}));
+        story.nemesis("run", json!({"nodes": ["n1", "n2", "n3"], "witnesses": ["n3"]}));
         story.ok(2, "use", uses("push"), uses("push")).ok(1, "revoke", "b", "b");
         after(&mut story);
         story.later(2 * SECOND);

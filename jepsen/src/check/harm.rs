@@ -2,8 +2,7 @@
 
 use crate::{
     faults::{Fault, faults},
-    history::{History, Phase, Run, State},
-    setup::VOTERS_MAX,
+    history::{History, Phase, State},
 };
 use std::collections::BTreeSet;
 
@@ -12,8 +11,8 @@ pub(super) const SECOND_NS: u64 = 1_000_000_000;
 /// closed after three seconds. A node whose disk refused a write may need repair from its peers.
 const SETTLES_NS: u64 = 5 * SECOND_NS;
 const REPAIRED_NS: u64 = 10 * SECOND_NS;
-/// A client ends a single request after 3 s. If one takes longer than this, the harness had no processor time.
-pub(super) const STARVED_NS: u64 = 4 * SECOND_NS;
+/// Twelve nodes have so many subsets.
+const SETS_MAX: usize = 1 << 12;
 
 /// Nodes and links that are out of service, and the faults that are in place.
 #[derive(Clone, Default, PartialEq, Eq)]
@@ -27,6 +26,10 @@ pub(super) struct Harm {
     links: BTreeSet<String>,
     /// It is unknown which nodes are healthy.
     pub(super) is_unknown: bool,
+    /// The cluster promises no service under one of the faults.
+    pub(super) is_exempt: bool,
+    /// A leader may keep its followers, and must find out by itself that it serves badly.
+    pub(super) is_partial: bool,
     /// A fault is being injected, or the voters change.
     pub(super) is_changing: bool,
     pub(super) faults: BTreeSet<String>,
@@ -35,16 +38,22 @@ pub(super) struct Harm {
 impl Harm {
     fn add(&mut self, fault: &Fault) {
         let targets = fault.targets.iter().cloned();
+        self.is_partial |= fault.name.starts_with("firewall")
+            || ["cut-between-data-centres", "narrow"].contains(&fault.name.as_str());
         match fault.name.as_str() {
+            // `rot` stops all nodes, full disks refuse pushes, and nodes refuse proofs by a wrong clock.
+            "rot" | "fill" | "jump" | "drift" => self.is_exempt = true,
             _ if fault.state != State::Installed => self.is_unknown = true,
             // Its targets are the nodes that may take over.
             "transfer" => {}
             name if name.starts_with("cut") => self.links.extend(targets),
-            name if name.starts_with("hang") => self.nodes.extend(targets),
+            name if name.starts_with("hang") || name.starts_with("firewall") => {
+                self.nodes.extend(targets)
+            }
             "kill" | "pause" | "power" | "corrupt" | "image" | "disk-full" | "fail-sync" => {
                 self.nodes.extend(targets)
             }
-            "flap" | "slow-sync" | "processor" | "memory" => {
+            "flap" | "loss" | "narrow" | "slow-sync" | "processor" | "memory" => {
                 self.erratic.extend(targets.clone());
                 self.nodes.extend(targets);
             }
@@ -53,7 +62,6 @@ impl Harm {
                 self.is_changing = true;
                 self.nodes.extend(targets);
             }
-            // Lost packets and `rot` harm every node a little, and nodes refuse proofs by a wrong clock.
             _ => self.is_unknown = true,
         }
     }
@@ -64,29 +72,29 @@ impl Harm {
             || self.links.contains(&format!("{other}>{one}"))
     }
 
-    /// Whether every group has a majority of voters that are healthy and can reach each other.
-    pub(super) fn leaves_majority(&self, run: &Run) -> bool {
-        let voters = &run.nodes;
-        let needed = if is_spread(run) { voters.len() - 1 } else { voters.len() / 2 + 1 };
-        let healthy: Vec<&String> =
-            voters.iter().filter(|name| !self.nodes.contains(*name)).collect();
-        let are_connected = |set: u32| {
-            let members = || {
-                let members = healthy.iter().enumerate();
-                members.filter(move |(place, _)| set >> place & 1 == 1).map(|(_, name)| name)
-            };
-            members().count() >= needed
-                && members()
-                    .all(|from| members().all(|to| !self.links.contains(&format!("{from}>{to}"))))
-        };
-        // The search tries every subset.
-        !self.is_unknown && voters.len() <= 12 && (0..1_u32 << healthy.len()).any(are_connected)
+    /// Sets of healthy nodes that all reach each other. Each such set is a part of one of them. Returns `None` if
+    /// there are too many.
+    pub(super) fn connected_sets<'a>(
+        &self,
+        mut nodes: BTreeSet<&'a str>,
+    ) -> Option<BTreeSet<BTreeSet<&'a str>>> {
+        nodes.retain(|node| !self.nodes.contains(*node));
+        let mut sets = BTreeSet::from([nodes]);
+        for (from, to) in self.links.iter().filter_map(|link| link.split_once('>')) {
+            // A set with both ends of a cut link loses one end or the other.
+            let split: Vec<_> =
+                sets.extract_if(.., |set| set.contains(from) && set.contains(to)).collect();
+            for set in split {
+                sets.extend(
+                    [from, to].map(|end| set.iter().copied().filter(|node| *node != end).collect()),
+                );
+            }
+            if sets.len() > SETS_MAX {
+                return None;
+            }
+        }
+        Some(sets)
     }
-}
-
-/// Whether any three nodes may be the voters of a group. `lifecycle` adds a node.
-pub(super) fn is_spread(run: &Run) -> bool {
-    run.nodes.len() + usize::from(run.workloads.iter().any(|name| name == "lifecycle")) > VOTERS_MAX
 }
 
 /// Cuts the time in which the clients worked at each change of the harm.
@@ -127,12 +135,4 @@ pub(super) fn stretches(history: &History) -> Vec<(u64, u64, Harm)> {
         }
     }
     stretches
-}
-
-/// Whether the harness had no processor time at some moment between these two.
-pub(super) fn was_starved(history: &History, from: u64, to: u64) -> bool {
-    let single =
-        history.operations().filter(|it| ["register", "once"].contains(&&*it.invoke.workload));
-    let mut times = single.filter_map(|operation| operation.times());
-    times.any(|(begun, ended)| ended - begun > STARVED_NS && begun < to && ended > from)
 }

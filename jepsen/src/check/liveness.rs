@@ -1,99 +1,139 @@
-//! `liveness`: while a healthy majority exists, the reads and the writes of every wallet succeed again within 10 s.
+//! `liveness`: while a healthy majority exists, the reads, writes, recoveries and pairings of every wallet succeed
+//! again within 10 s.
 //!
 //! `service` is satisfied by any write to a group, and looks at one set of faults at a time. This checker also finds a
 //! single client that stays with a bad node, a wallet that is stuck in a move, and an outage that outlasts its fault.
 //!
 //! The calls of `mobile` are long and retry by themselves. With a healthy majority, each must succeed within a minute.
 
-use super::{
-    findings::Findings,
-    harm::{SECOND_NS, stretches, was_starved},
-};
+use super::{findings::Findings, harm::SECOND_NS, periods::Periods, promise::Promise};
 use crate::{
+    faults::faults,
     history::{History, Operation, Phase, Type},
     verdict::Verdict,
 };
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, ops::Range};
 
 /// The 5 s of a group, the rest of an operation that began before (3 s), and a balancer's round of probes.
-const BOUND_NS: u64 = 10 * SECOND_NS;
+pub(super) const BOUND_NS: u64 = 10 * SECOND_NS;
 /// After a longer pause, clients had stopped trying.
 const PAUSE_NS: u64 = SECOND_NS;
+/// A pairing has dozens of steps, and takes this long between distant data centres without any fault.
+const PAIRING_NS: u64 = 3 * SECOND_NS;
 /// The bytes of a transfer need up to 7 s, and a broken connection or a failover repeats some of them.
 const TRANSFER_BOUND_NS: u64 = 60 * SECOND_NS;
+
+/// A period in which clients kept trying without success.
+struct Outage {
+    /// The line on which its first operation begins.
+    line: usize,
+    period: Range<u64>,
+}
 
 pub(super) fn check(history: &History) -> Verdict {
     let mut wallets: BTreeMap<(&str, &str), Vec<Operation<'_>>> = BTreeMap::new();
     for operation in history.operations().filter(|operation| !operation.refused()) {
-        // Each of these wallets has a device that may use all nodes.
-        let kind = match (&*operation.invoke.workload, &*operation.invoke.op) {
-            ("register", "read") | ("kv", "get") => "read",
-            ("kv", "put" | "delete" | "cas") => "write",
-            ("control", "revoke" | "recover" | "erase") => "remedy",
-            ("register", "cas") | ("once" | "watch" | "devices", "push" | "retry") => "write",
-            _ => continue,
-        };
+        let Some(kind) = kind(&operation) else { continue };
         // A key of `kv` is WALLET/NAME.
         let wallet = operation.invoke.key.split('/').next().unwrap_or_default();
         wallets.entry((wallet, kind)).or_default().push(operation);
     }
-    let (mut findings, healthy) = (Findings::default(), healthy_periods(history));
+
+    let mut findings = Findings::default();
+    let groups = history.wallet_groups();
+    let faults = faults(history);
+    let mut promises = BTreeMap::new();
     for ((key, kind), operations) in wallets {
-        for (line, begun, ended) in outages(operations) {
-            for (from, to) in healthy.iter().map(|(from, to)| (begun.max(*from), ended.min(*to))) {
-                if to.saturating_sub(from) > BOUND_NS && !was_starved(history, from, to) {
-                    findings.fail(format!(
-                        "{key}: stuck: no {kind} succeeds from second {} to {}, in spite of a healthy majority; \
-                         see line {line}",
-                        from / SECOND_NS,
-                        to / SECOND_NS
-                    ));
-                }
+        let group = groups.get(key).copied();
+        let promise = promises.entry(group).or_insert_with(|| Promise::of(history, group));
+        for Outage { line, mut period } in outages(operations) {
+            if kind == "pairing" {
+                // The steps before the fault have succeeded.
+                let steps = period.start..period.start.saturating_add(PAIRING_NS);
+                let fault = faults.iter().find(|fault| steps.contains(&fault.since_ns));
+                period.start = fault.map_or(period.start, |fault| fault.since_ns);
             }
+            promise.judge(&period, BOUND_NS, &mut findings, |from, to| {
+                format!(
+                    "{key}: stuck: no {kind} succeeds from second {from} to {to} (see line {line})"
+                )
+            });
         }
     }
-    check_transfers(history, &healthy, &mut findings);
+    check_transfers(history, &mut findings);
     findings.verdict()
 }
 
-fn check_transfers(history: &History, healthy: &[(u64, u64)], findings: &mut Findings) {
+/// What an operation does, if it is judged. Each of these wallets has a device that may use all nodes.
+fn kind(operation: &Operation<'_>) -> Option<&'static str> {
+    Some(match (&*operation.invoke.workload, &*operation.invoke.op) {
+        ("register", "read") | ("kv", "get") => "read",
+        ("kv", "put" | "delete" | "cas") => "write",
+        ("register", "cas") | ("once" | "watch" | "devices", "push" | "retry") => "write",
+        ("control", "revoke" | "recover" | "erase") => "remedy",
+        ("recovery", "create") => "creation",
+        ("recovery", "recover") => "recovery",
+        ("recovery", "pair") => "pairing",
+        _ => return None,
+    })
+}
+
+/// The time in which clients sent requests that this checker judges.
+pub(super) fn asked(history: &History) -> Periods {
+    let is_judged = |it: &Operation<'_>| kind(it).is_some() || it.invoke.workload == "mobile";
+    let times = history.operations().filter(is_judged).filter_map(|operation| operation.times());
+    times.map(|(begun, ended)| begun..ended.saturating_add(PAUSE_NS)).collect()
+}
+
+/// The time in which an outage of any group would have failed.
+pub(super) fn judged(history: &History) -> Periods {
+    Promise::of(history, None).judged().and(&asked(history))
+}
+
+fn check_transfers(history: &History, findings: &mut Findings) {
+    let promise = Promise::of(history, None);
+    let judged = promise.judged();
     let faults_end = history.reached(Phase::Heal).map(|(_, time)| time);
     for operation in history.operations().filter(|it| it.invoke.workload == "mobile") {
         let Some((begun, ended)) = operation.times() else { continue };
-        let is_stuck = |&(from, to): &(u64, u64)| {
+        let is_stuck = |period: Range<u64>| {
             // The last transfers continue after the faults.
-            let to = if Some(to) == faults_end { ended } else { to.min(ended) };
-            let has_failed = operation.outcome() != Type::Ok && from <= begun && to == ended;
-            has_failed || to.saturating_sub(from.max(begun)) > TRANSFER_BOUND_NS
+            let to = if Some(period.end) == faults_end { ended } else { period.end.min(ended) };
+            let has_failed =
+                operation.outcome() != Type::Ok && period.start <= begun && to == ended;
+            has_failed || to.saturating_sub(period.start.max(begun)) > TRANSFER_BOUND_NS
         };
-        if healthy.iter().any(is_stuck) && !was_starved(history, begun, ended) {
-            let (key, op, lines) = (&operation.invoke.key, &operation.invoke.op, operation.lines());
-            findings.fail(format!(
-                "{key}: stuck: `{op}` of {lines} fails or is too slow, in spite of a healthy majority"
-            ));
+        let (key, op, lines) = (&operation.invoke.key, &operation.invoke.op, operation.lines());
+        let stuck = format!("{key}: stuck: `{op}` of {lines} fails or is too slow");
+        if judged.iter().any(is_stuck) {
+            findings.fail(format!("{stuck}, in spite of a healthy majority"));
+        } else if promise.may_hold.iter().any(is_stuck) {
+            findings.unclear(format!("{stuck}, at a time that cannot be judged"));
         }
     }
 }
 
-/// The longest periods with a healthy majority.
-fn healthy_periods(history: &History) -> Vec<(u64, u64)> {
-    let (run, stretches) = (history.run(), stretches(history));
-    let periods = stretches.split(|(.., harm)| !harm.leaves_majority(&run));
-    periods.filter_map(|period| Some((period.first()?.0, period.last()?.1))).collect()
-}
-
-/// First line, start and end of each period in which clients kept trying without success.
-fn outages(mut operations: Vec<Operation<'_>>) -> Vec<(usize, u64, u64)> {
+/// The outages of one kind of operation on one wallet. The wait for a single late success is an outage, too.
+fn outages(mut operations: Vec<Operation<'_>>) -> Vec<Outage> {
     operations.sort_by_key(|operation| operation.ended);
-    let (mut outages, mut succeeded) = (Vec::<(usize, u64, u64)>::new(), 0);
+    let mut outages: Vec<Outage> = Vec::new();
+    let mut succeeded = 0;
     for operation in operations {
         let Some((begun, ended)) = operation.times() else { continue };
-        match outages.last_mut() {
-            _ if operation.outcome() == Type::Ok => succeeded = ended,
-            Some((.., end)) if *end > succeeded && begun.saturating_sub(*end) <= PAUSE_NS => {
-                *end = ended
+        let is_ok = operation.outcome() == Type::Ok;
+        let continues = |last: &&mut Outage| {
+            !is_ok
+                && last.period.end > succeeded
+                && begun.saturating_sub(last.period.end) <= PAUSE_NS
+        };
+        match outages.last_mut().filter(continues) {
+            Some(last) => last.period.end = ended,
+            None => {
+                outages.push(Outage { line: operation.begun, period: begun.max(succeeded)..ended })
             }
-            _ => outages.push((operation.begun, begun.max(succeeded), ended)),
+        }
+        if is_ok {
+            succeeded = ended;
         }
     }
     outages
@@ -105,7 +145,7 @@ mod tests {
     use crate::check::story::{HistoryBuilder, SECOND, expect};
     use serde_json::json;
 
-    /// Each letter takes 3 s: a push that fails (`f`) or succeeds (`s`), or a pause (`p`). `L` is a failure after 6 s.
+    /// Each letter takes 3 s: a push that fails (`f`) or succeeds (`s`), or a pause (`p`). `L` is a success after 11 s.
     /// `(` and `)` start and stop the fault. Another wallet is served all the time.
     fn verdict(fault: &str, targets: &[&str], steps: &str) -> Verdict {
         let mut story = HistoryBuilder::new("once");
@@ -118,7 +158,7 @@ mod tests {
                 ')' => story.nemesis(fault, event("stop")),
                 'p' => story.later(3 * SECOND),
                 's' => story.begin(1, "push", "p").later(3 * SECOND).end(1, Type::Ok, "p"),
-                'L' => story.begin(1, "push", "p").later(6 * SECOND).end(1, Type::Fail, "p"),
+                'L' => story.begin(1, "push", "p").later(11 * SECOND).end(1, Type::Ok, "p"),
                 _ => story.begin(1, "push", "p").later(3 * SECOND).end(1, Type::Fail, "p"),
             };
         }
@@ -131,6 +171,9 @@ mod tests {
             ("none", &[][..], "ffff", "fail: once-1: stuck: no write"),
             ("hang-write", &["n1"], "s(ffff)", "fail: stuck"),
             ("hang-write", &["n1"], "s(fffsfff)", "pass"),
+            ("firewall-incoming", &["n1"], "s(ffff)", "fail: stuck"),
+            ("firewall-large", &["n1"], "s(L)", "fail: stuck"),
+            ("unheard-of", &["n1"], "s(ffff)", "unknown: stuck"),
             ("replace", &["n1"], "(ffff)", "fail: stuck"),
             ("kill", &["n1"], "(ff)ff", "fail: stuck"),
             ("kill", &["n1", "n2"], "(ffff)ffff", "pass"),
@@ -143,9 +186,11 @@ mod tests {
     }
 
     #[test]
-    fn remedies_and_key_value_calls_must_not_be_stuck() {
+    fn remedies_recoveries_pairings_and_key_value_calls_must_not_be_stuck() {
         for (workload, op, keys, expected) in [
             ("control", "revoke", ["control-1"; 2], "fail: control-1: stuck: no remedy"),
+            ("recovery", "recover", ["recovery-1"; 2], "fail: recovery-1: stuck: no recovery"),
+            ("recovery", "pair", ["recovery-1"; 2], "fail: recovery-1: stuck: no pairing"),
             ("kv", "get", ["kv-1/a", "kv-1/b"], "fail: kv-1: stuck: no read"),
         ] {
             let mut story = HistoryBuilder::new(workload);
@@ -153,6 +198,24 @@ mod tests {
             for key in keys.repeat(2) {
                 story.of(key).begin(1, op, "").later(3 * SECOND).end(1, Type::Fail, "");
             }
+            expect(&check(&story.history()), expected);
+        }
+    }
+
+    #[test]
+    fn a_pairing_that_meets_a_fault_counts_from_that_fault_on() {
+        for (before, after, expected) in
+            [(2, 9, "pass"), (2, 11, "fail: no pairing"), (4, 7, "fail: no pairing")]
+        {
+            let mut story = HistoryBuilder::new("recovery");
+            story.nemesis("run", json!({"nodes": ["n1", "n2", "n3"]}));
+            story.begin(1, "pair", "").later(before * SECOND);
+            story.nemesis(
+                "kill",
+                json!({"phase": "start", "state": "installed", "targets": ["n1"]}),
+            );
+            story.later(after * SECOND).end(1, Type::Fail, "");
+
             expect(&check(&story.history()), expected);
         }
     }
@@ -178,9 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn time_without_a_request_or_without_a_processor_does_not_count() {
-        for steps in ["ffpff", "ffLff"] {
-            expect(&verdict("none", &[], steps), "pass");
-        }
+    fn time_without_a_request_does_not_count() {
+        expect(&verdict("none", &[], "ffpff"), "pass");
     }
 }

@@ -1,31 +1,32 @@
 //! `service`: while faults leave a connected majority of healthy voters, every group keeps acknowledging writes.
 //!
-//! A history is cut into stretches in which the same faults are active. In a stretch that leaves such a majority, no
+//! A history is cut into stretches in which the same faults are active. While such a majority exists in a stretch, no
 //! group whose wallets had been written before may go without an acknowledged write for longer than [`BOUND_NS`].
 //! That includes the beginning, where a leader has to be elected. A fault counts for some time after its end.
 //!
-//! Not judged are stretches in which it is unknown which nodes are healthy, and times in which no client asked the
-//! group or the harness itself had no processor time.
+//! Under a fault that leaves a leader its followers, the bound is that of `liveness`.
 
 use super::{
     findings::Findings,
-    harm::{SECOND_NS, STARVED_NS, stretches},
+    harm::{Harm, SECOND_NS, stretches},
+    liveness,
+    periods::Periods,
+    promise::Promise,
 };
 use crate::{
-    history::{History, Type, WalletGroup},
+    history::{History, Type},
     verdict::Verdict,
 };
-use std::collections::{BTreeMap, BTreeSet};
+use std::{collections::BTreeMap, ops::Range};
 
 /// Longest allowed time without a write: a client's overall deadline (3 s, of which a node that does not answer
 /// takes 1.5 s), an election (under a second), and a second for a busy machine.
 const BOUND_NS: u64 = 5 * SECOND_NS;
-/// A client counts as asking a group if it asked for at least this long: one attempt.
-const ASKED_NS: u64 = 3 * SECOND_NS / 2;
+/// A client that pauses for longer has stopped asking.
+const PAUSE_NS: u64 = 3 * SECOND_NS / 2;
 
 /// A write that a client requested.
 struct Write {
-    group: u64,
     begun: u64,
     ended: u64,
     is_acknowledged: bool,
@@ -34,64 +35,92 @@ struct Write {
 /// Judges every stretch of time with faults.
 pub(super) fn check(history: &History) -> Verdict {
     let mut findings = Findings::default();
-    let run = history.run();
-    let writes = writes(history);
-    let groups: BTreeSet<u64> = writes.iter().map(|write| write.group).collect();
-    for (from, to, harm) in stretches(history) {
-        if harm.faults.is_empty() || harm.is_changing || !harm.leaves_majority(&run) {
-            continue;
-        }
-        for group in &groups {
-            let of_group = || writes.iter().filter(|write| write.group == *group);
-            let acknowledged = || of_group().filter(|write| write.is_acknowledged);
-            if !acknowledged().any(|write| write.ended <= from) {
-                continue;
-            }
-            let inside = acknowledged().filter(|write| write.begun >= from && write.ended <= to);
-            let mut times: Vec<u64> = inside.map(|write| write.ended).chain([from, to]).collect();
-            times.sort_unstable();
-            for gap in times.windows(2).filter(|gap| gap[1] - gap[0] > BOUND_NS) {
-                let asked = |write: &Write| {
-                    write.ended.min(gap[1]).saturating_sub(write.begun.max(gap[0])) >= ASKED_NS
-                };
-                // Clients may begin to ask long after the last acknowledgement, and stop long before the next.
-                let waiting =
-                    || of_group().filter(|write| write.ended > gap[0] && write.begun < gap[1]);
-                let since = waiting().map(|write| write.begun).min().unwrap_or(0).max(gap[0]);
-                let until = waiting().map(|write| write.ended).max().unwrap_or(0).min(gap[1]);
-                let is_long = until.saturating_sub(since) > BOUND_NS;
-                let late = |write: &Write| asked(write) && write.ended - write.begun > STARVED_NS;
-                if is_long && of_group().any(asked) && !writes.iter().any(late) {
-                    let faults: Vec<&str> = harm.faults.iter().map(String::as_str).collect();
-                    findings.fail(format!(
-                        "group {group}: not served: no write is acknowledged for {} s from second {} on, in spite of a \
-                         healthy majority; active: {}",
-                        (until - since) / SECOND_NS,
-                        since / SECOND_NS,
-                        faults.join(", ")
-                    ));
-                }
+    let stretches = stretches_with_faults(history);
+    for (group, writes) in writes(history) {
+        let promise = Promise::of(history, Some(group));
+        for (stretch, harm) in &stretches {
+            let bound_ns = if harm.is_partial { liveness::BOUND_NS } else { BOUND_NS };
+            let faults = Vec::from_iter(harm.faults.iter().map(String::as_str)).join(", ");
+            for outage in outages(&writes, stretch) {
+                promise.judge(&outage, bound_ns, &mut findings, |from, to| {
+                    format!("group {group}: not served: no write is acknowledged from second {from} to {to} under {faults}")
+                });
             }
         }
     }
     findings.verdict()
 }
 
-/// Single requests that write wallets whose group is known. The other workloads merge, which takes more requests.
-fn writes(history: &History) -> Vec<Write> {
-    let groups = history.of_harness::<WalletGroup>("wallet");
-    let groups: BTreeMap<String, u64> = groups.map(|(_, of)| (of.key, of.group)).collect();
-    let writes = history.operations().filter_map(|operation| {
+/// The time in which an outage of some group would have failed.
+pub(super) fn judged(history: &History) -> Periods {
+    let stretches = stretches_with_faults(history);
+    let mut judged = Vec::new();
+    for (group, writes) in writes(history) {
+        let asked = writes.iter().map(|write| write.begun..write.ended.saturating_add(PAUSE_NS));
+        let begun = stretches.iter().map(|(stretch, _)| stretch.clone());
+        let written: Periods =
+            begun.filter(|stretch| was_written_before(&writes, stretch)).collect();
+        let promised = Promise::of(history, Some(group)).judged().and(&written);
+        judged.extend(promised.and(&asked.collect()).iter());
+    }
+    judged.into_iter().collect()
+}
+
+/// `liveness` judges the other stretches.
+fn stretches_with_faults(history: &History) -> Vec<(Range<u64>, Harm)> {
+    let all = stretches(history).into_iter().map(|(from, to, harm)| (from..to, harm));
+    all.filter(|(_, harm)| !harm.faults.is_empty() && !harm.is_changing).collect()
+}
+
+fn was_written_before(writes: &[Write], stretch: &Range<u64>) -> bool {
+    writes.iter().any(|write| write.is_acknowledged && write.ended <= stretch.start)
+}
+
+/// The periods of a stretch in which clients waited for a group, and no write was acknowledged.
+fn outages(writes: &[Write], stretch: &Range<u64>) -> Vec<Range<u64>> {
+    if !was_written_before(writes, stretch) {
+        return Vec::new();
+    }
+    let acknowledged = writes.iter().filter(|write| write.is_acknowledged);
+    let inside =
+        acknowledged.filter(|write| write.begun >= stretch.start && write.ended <= stretch.end);
+    let mut times: Vec<u64> =
+        inside.map(|write| write.ended).chain([stretch.start, stretch.end]).collect();
+    times.sort_unstable();
+
+    let mut outages = Vec::new();
+    for gap in times.windows(2).filter(|gap| gap[1] - gap[0] > BOUND_NS) {
+        let waiting = writes.iter().filter(|write| write.ended > gap[0] && write.begun < gap[1]);
+        // Clients may begin to ask long after the last acknowledgement, pause, and stop long before the next.
+        let asked: Periods =
+            waiting.map(|write| write.begun..write.ended.saturating_add(PAUSE_NS)).collect();
+        outages.extend(
+            asked.iter().map(|asked| asked.start.max(gap[0])..(asked.end - PAUSE_NS).min(gap[1])),
+        );
+    }
+    outages
+}
+
+/// Single requests that write wallets whose group is known, by group. The other workloads merge, which takes more
+/// requests.
+fn writes(history: &History) -> BTreeMap<u64, Vec<Write>> {
+    let groups = history.wallet_groups();
+    let mut writes: BTreeMap<u64, Vec<Write>> = BTreeMap::new();
+    for operation in history.operations() {
         let invoke = operation.invoke;
         let is_single = matches!(
             (invoke.workload.as_str(), invoke.op.as_str()),
             ("register", "cas") | ("once", "push" | "retry")
         );
-        let (begun, ended) = operation.times().filter(|_| is_single)?;
-        let is_acknowledged = operation.outcome() == Type::Ok;
-        Some(Write { group: *groups.get(&invoke.key)?, begun, ended, is_acknowledged })
-    });
-    writes.collect()
+        if is_single
+            && let Some(group) = groups.get(&invoke.key)
+            && let Some((begun, ended)) = operation.times()
+        {
+            let is_acknowledged = operation.outcome() == Type::Ok;
+            writes.entry(*group).or_default().push(Write { begun, ended, is_acknowledged });
+        }
+    }
+    writes
 }
 
 #[cfg(test)]
@@ -144,13 +173,18 @@ mod tests {
             (3, "hang-write", &["n1"], 4, "fail: not served"),
             (3, "image", &["n1"], 4, "fail: not served"),
             (3, "slow-disks", &["n1", "n2", "n3"], 4, "fail: not served"),
-            (3, "loss", &["n1"], 4, "pass"),
+            (3, "loss", &["n1"], 4, "fail: not served"),
+            (3, "loss", &["n1", "n2", "n3"], 4, "pass"),
+            (3, "firewall-incoming", &["n1"], 4, "pass"),
+            (3, "firewall-incoming", &["n1"], 6, "fail: not served"),
+            (5, "cut-between-data-centres", &bridge, 6, "fail: not served"),
             (3, "jump", &["n1"], 4, "pass"),
             (5, "kill", &["n1", "n2"], 4, "fail: not served"),
             (5, "kill", &["n1", "n2", "n3"], 4, "pass"),
             (5, "cut-bridge", &bridge, 4, "fail: not served"),
             (6, "kill", &["n1"], 4, "fail: not served"),
-            (6, "kill", &["n1", "n2"], 4, "pass"),
+            (6, "kill", &["n1", "n2"], 4, "unknown: not served"),
+            (6, "kill", &["n1", "n2", "n3", "n4"], 4, "pass"),
         ] {
             expect(&verdict(nodes, &[(name, targets, rounds)]), expected);
         }
@@ -181,16 +215,5 @@ mod tests {
             story.later(after * SECOND).nemesis("kill", kill("stop"));
             expect(&check(&story.history()), "pass");
         }
-    }
-
-    #[test]
-    fn a_late_answer_shows_a_harness_without_a_processor() {
-        let mut story = HistoryBuilder::new("once");
-        story.nemesis("run", json!({"nodes": ["n1", "n2", "n3"]}));
-        story.nemesis("wallet", json!({"key": "once-1", "group": 2}));
-        writes(&mut story, 2, true);
-        story.nemesis("kill", json!({"phase": "start", "state": "installed", "targets": ["n1"]}));
-        story.begin(1, "push", "p").later(6 * SECOND).end(1, Type::Fail, "p");
-        expect(&check(&story.history()), "pass");
     }
 }

@@ -1,14 +1,16 @@
 //! `truth`: the probes and the status of every node agree with what clients see. `history.md` has the rules.
 //!
 //! A node cannot learn of a change at once, so a statement is false only if clients have contradicted it for 6 s
-//! without a break. Nodes that answer erratically are not judged, and neither are times of unknown harm.
+//! without a break. Nodes that answer erratically are not judged, and neither are times of unknown harm. A
+//! contradiction while the harness was starved makes the verdict unknown.
 
 #[cfg(test)]
 mod tests;
 
 use super::{
     findings::Findings,
-    harm::{Harm, SECOND_NS, is_spread, stretches, was_starved},
+    harm::{Harm, SECOND_NS, stretches},
+    promise::{Promise, is_spread},
 };
 use crate::{
     faults::faults,
@@ -26,9 +28,12 @@ pub(super) fn check(history: &History) -> Verdict {
     let statuses: Vec<(u64, Status)> = history.of_harness("status").collect();
     let leaders: Vec<(u64, Leader)> = history.of_harness("leader").collect();
     let faults = faults(history);
-    for node in &run.nodes {
+    let promise = Promise::of(history, None);
+    // A witness serves no pulls, so no client can contradict it.
+    for node in &run.data_nodes() {
         let probes: Vec<_> = probes.iter().filter(|(_, probe)| probe.node == *node).collect();
-        let is_clear = |harm: &Harm| !harm.is_unknown && !harm.erratic.contains(node);
+        let is_clear =
+            |harm: &Harm| !harm.is_unknown && !harm.is_exempt && !harm.erratic.contains(node);
         // A node can recover between two probes, so the failures under a new fault say nothing about the time before it.
         let is_hit_between = |from: u64, to: u64| {
             let mut own = faults.iter().filter(|fault| fault.targets.contains(node));
@@ -45,25 +50,22 @@ pub(super) fn check(history: &History) -> Verdict {
             let spans = streaks
                 .flat_map(|streak| streak.chunk_by(|one, next| !is_hit_between(one.0, next.0)))
                 .filter_map(|streak| Some((streak.first()?.1.since, streak.last()?.1.since)));
-            spans
-                .filter(|(from, to)| {
-                    to.saturating_sub(*from) > BOUND_NS && !was_starved(history, *from, *to)
-                })
-                .collect()
+            spans.filter(|(from, to)| to.saturating_sub(*from) > BOUND_NS).collect()
         };
         let mut fail = |rule: &str, (from, to): (u64, u64)| {
-            findings.fail(format!(
-                "{node}: {rule}, from second {} to {}",
-                from / SECOND_NS,
-                to / SECOND_NS
-            ));
+            let reason =
+                format!("{node}: {rule}, from second {} to {}", from / SECOND_NS, to / SECOND_NS);
+            match promise.starved.within(&(from..to)).total_ns() {
+                0 => findings.fail(reason),
+                _ => findings.unclear(format!("{reason}, and the harness was starved meanwhile")),
+            }
         };
 
         // Otherwise the node may serve a group that was added during the run.
-        let has_groups = |harm: &Harm| !is_spread(&run) || harm.leaves_majority(&run);
-        for period in periods(&|probe, harm| {
-            probe.ready == Some(true) && probe.served == 0 && has_groups(harm)
-        }) {
+        let has_groups = |probe: &Probe| !is_spread(&run) || promise.holds.contains(probe.since);
+        for period in
+            periods(&|probe, _| probe.ready == Some(true) && probe.served == 0 && has_groups(probe))
+        {
             fail("ready: /readyz says yes, and the node serves no pull", period);
         }
         // No probe pulls from groups 0 and 1, or from added groups. A node cannot serve those without their leaders.
@@ -111,7 +113,7 @@ pub(super) fn check(history: &History) -> Verdict {
         // Its followers may commit without it, so the fault sets the period, and not the probes.
         let hangs = stretches.split(|(.., harm)| !(is_clear(harm) && harm.stalled.contains(node)));
         let hangs = hangs.filter_map(|hang| Some((hang.first()?.0, hang.last()?.1)));
-        for period in hangs.filter(|(from, to)| !was_starved(history, *from, *to)) {
+        for period in hangs {
             let counts_on_it = |status: &Status| {
                 status.leaders.contains(node)
                     || (status.self_healing && status.voters.contains(node))

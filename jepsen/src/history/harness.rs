@@ -20,8 +20,20 @@ pub struct Run {
     pub commit: String,
     /// Names of all nodes.
     pub nodes: Vec<String>,
+    /// Those of the nodes that are witnesses.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub witnesses: Vec<String>,
+    /// Added round trip between data centres.
+    pub round_trip_ms: u64,
     /// Workloads that the history must contain.
     pub workloads: Vec<String>,
+}
+
+impl Run {
+    /// The nodes that serve clients.
+    pub(crate) fn data_nodes(&self) -> Vec<String> {
+        self.nodes.iter().filter(|node| !self.witnesses.contains(node)).cloned().collect()
+    }
 }
 
 /// A planned fault.
@@ -107,6 +119,20 @@ pub struct Leader {
     pub node: Option<String>,
     /// The leader's term.
     pub term: u64,
+}
+
+/// Voters of a group as reported by a node: the value of an event with op `voters`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Voters {
+    pub(crate) group: u64,
+    pub(crate) nodes: BTreeSet<String>,
+}
+
+/// A period in which the harness did not run: the value of the event with op `starved` at its end.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Starved {
+    /// When the timer was due, in nanoseconds like `time`.
+    pub(crate) since: u64,
 }
 
 /// The probes of a node, and pulls from it at the same time: the value of an event with op `probe`.

@@ -4,7 +4,7 @@
 //! unknown outcome. Only ends may be missing, because the harness was killed. Such an operation has an unknown
 //! outcome, and the coverage checker reports it. The checkers parse the values of events.
 
-use super::{Event, FaultEvent, Phase, Process, Run, Type};
+use super::{Event, FaultEvent, Phase, Process, Run, Type, WalletGroup};
 use serde::Deserialize;
 use std::{
     collections::BTreeMap,
@@ -17,6 +17,9 @@ use std::{
 const LINE_MAX_BYTES: u64 = 64 << 20;
 /// Maximum number of events: about 5 GiB of memory.
 const EVENTS_MAX: usize = 10_000_000;
+/// Ops of the harness that are no faults.
+const OBSERVATIONS: [&str; 8] =
+    ["run", "leader", "voters", "wallet", "slots", "probe", "status", "starved"];
 
 /// Why a history cannot be judged.
 #[derive(Debug, thiserror::Error)]
@@ -144,13 +147,17 @@ impl History {
         self.of_harness("run").next().map(|(_, run)| run).unwrap_or_default()
     }
 
+    /// The group of each wallet whose slot does not move.
+    pub(crate) fn wallet_groups(&self) -> BTreeMap<String, u64> {
+        self.of_harness::<WalletGroup>("wallet").map(|(_, of)| (of.key, of.group)).collect()
+    }
+
     /// Events of faults with their line numbers. The error is a value of another shape.
     pub fn faults(
         &self,
     ) -> impl Iterator<Item = (usize, &Event, Result<FaultEvent, serde_json::Error>)> {
         let faults = self.events().filter(|(_, event)| {
-            event.workload == "nemesis"
-                && !["run", "leader", "wallet", "slots", "probe", "status"].contains(&&*event.op)
+            event.workload == "nemesis" && !OBSERVATIONS.contains(&&*event.op)
         });
         faults.map(|(line, event)| (line, event, FaultEvent::deserialize(&event.value)))
     }

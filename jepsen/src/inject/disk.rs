@@ -181,7 +181,6 @@ impl Ballast {
     }
 }
 
-/// The only unsafe call of this crate.
 mod shutdown {
     #![allow(unsafe_code, reason = "an ioctl without a safe wrapper; see below")]
 

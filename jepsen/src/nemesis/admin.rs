@@ -39,7 +39,7 @@ pub(super) fn transfer(cluster: &TestCluster, mut random: StdRng) -> Remove {
     let groups = cluster.wallet_groups;
     let transferring = Repeated::start(move || {
         let transferred =
-            runtime.block_on(transfer_once(&operator, random_group(groups, &mut random)));
+            runtime.block_on(transfer_once(&operator, random_group(groups, &mut random), ""));
         let mut results = lock(&counts);
         match transferred {
             Ok(()) => results.0 += 1,
@@ -55,11 +55,25 @@ pub(super) fn transfer(cluster: &TestCluster, mut random: StdRng) -> Remove {
     })
 }
 
-async fn transfer_once(operator: &Operator, group: u32) -> Result<(), String> {
+/// Lets one side lead group 0, and the other side group 1 and the first wallet group. A cut between the sides does no
+/// harm while one of them has all leaders.
+pub(super) async fn spread_leaders(cluster: &TestCluster, [one, other]: [Vec<usize>; 2]) {
+    for (group, side) in [(0, &one), (1, &other), (FIRST_GROUP, &other)] {
+        for node in side {
+            // A node without a vote in the group refuses.
+            if transfer_once(&cluster.operator, group, &cluster.name(*node)).await.is_ok() {
+                break;
+            }
+        }
+    }
+}
+
+/// Transfers a group to a node, or to any node if `to` is empty.
+async fn transfer_once(operator: &Operator, group: u32, to: &str) -> Result<(), String> {
     let transferring = async {
         let leader = operator.leader(group, TRANSFERS_WITHIN).await.ok_or("no leader")?;
         let mut admin = operator.connect(&leader).await.map_err(|error| error.to_string())?;
-        let answer = admin.transfer(TransferRequest { group, to: String::new() }).await;
+        let answer = admin.transfer(TransferRequest { group, to: to.to_owned() }).await;
         answer.map(drop).map_err(|status| format!("{:?}: {}", status.code(), status.message()))
     };
     timeout(TRANSFERS_WITHIN, transferring).await.unwrap_or_else(|_| Err("too slow".to_owned()))

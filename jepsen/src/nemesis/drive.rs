@@ -8,6 +8,7 @@ use super::{
 use crate::{
     cluster::{HarnessError, TestCluster},
     history::{FaultEvent, Phase, Recorder, State},
+    net::shapes::Shape,
 };
 use std::time::{Duration, Instant};
 use tokio::task::block_in_place;
@@ -39,9 +40,15 @@ pub async fn drive(
             waiting.next_if(|(_, step)| is_due(step, now, active.iter().map(|(step, ..)| *step)))
         {
             if let Some(fault) = start(cluster, step, number, recorder).await? {
-                // The preparation of a hang must not shorten it.
-                let is_hang = matches!(step.kind, FaultKind::Hang(_) | FaultKind::SlowDisks(_));
-                let lasts = if is_hang { step.lasts } else { LASTS_MIN };
+                // These faults must outlast a bound of the checkers, however long their preparation took.
+                let is_timed = matches!(
+                    step.kind,
+                    FaultKind::Hang(_)
+                        | FaultKind::SlowDisks(_)
+                        | FaultKind::Firewall(_)
+                        | FaultKind::Cut(Shape::BetweenDataCentres)
+                );
+                let lasts = if is_timed { step.lasts } else { LASTS_MIN };
                 let until = (began.elapsed() + lasts).max(step.at + step.lasts);
                 active.push((step, fault, until));
             }

@@ -4,14 +4,14 @@ use super::{
     FaultKind, Step, Target,
     active::{ActiveFault, Effects, NotInjected, Remove, Repeated},
     admin::{self, random_group},
-    damage, fill, hang, nodes,
+    damage, fill, firewall, hang, nodes,
 };
 use crate::{
     cluster::{HEALS_WITHIN, HarnessError, TestCluster},
     net::{
         Harm,
         relay::{ClientFault, Relay},
-        shapes::{Links, around},
+        shapes::{Links, Shape, around, sides},
     },
 };
 use rand::{RngExt, SeedableRng, rngs::StdRng};
@@ -45,16 +45,22 @@ pub(super) async fn inject(
         FaultKind::Cut(shape) => {
             let dcs: Vec<&str> =
                 cluster.cluster.nodes().iter().map(|node| node.plan.dc.as_str()).collect();
+            if shape == Shape::BetweenDataCentres {
+                admin::spread_leaders(cluster, sides(&dcs)).await;
+            }
             let links = shape.links(&dcs, nodes[0], &mut random);
             let name = |(from, to): &(usize, usize)| {
                 format!("{}>{}", cluster.name(*from), cluster.name(*to))
             };
             targets = links.iter().map(name).collect();
             let harm = if random.random_bool(0.7) { Harm::Dropped } else { Harm::Refused };
-            harm_links(cluster, harm, &links)?
+            harm_links(cluster, &[(harm, links)])?
         }
-        FaultKind::Loss => harm_links(cluster, Harm::Lossy, &links)?,
-        FaultKind::Narrow => harm_links(cluster, Harm::Narrow, &links)?,
+        FaultKind::Loss => harm_links(cluster, &[(Harm::Lossy, links)])?,
+        FaultKind::Narrow => harm_links(cluster, &[(Harm::Narrow, links)])?,
+        FaultKind::Firewall(filter) => {
+            harm_links(cluster, &firewall::rules(cluster, filter, nodes[0]))?
+        }
         FaultKind::Flap => flap(cluster, links, random)?,
         FaultKind::Kill => nodes::kill(cluster, nodes, number)?,
         FaultKind::Pause => nodes::pause(cluster, nodes)?,
@@ -108,9 +114,11 @@ async fn resolve(
     })
 }
 
-fn harm_links(cluster: &TestCluster, harm: Harm, links: &Links) -> Result<Remove, NotInjected> {
+fn harm_links(cluster: &TestCluster, rules: &[(Harm, Links)]) -> Result<Remove, NotInjected> {
     let before = cluster.net.harmed();
-    cluster.net.harm(harm, links)?;
+    for (harm, links) in rules {
+        cluster.net.harm(*harm, links)?;
+    }
     Ok(Box::new(move |cluster| heal(cluster, before)))
 }
 

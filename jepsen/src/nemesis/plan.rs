@@ -37,6 +37,8 @@ pub enum FaultKind {
     Loss,
     /// The links of the target have a low bandwidth.
     Narrow,
+    /// Drops some of the packets of the target.
+    Firewall(Filter),
     /// SIGKILL.
     Kill,
     /// SIGSTOP.
@@ -75,6 +77,23 @@ pub enum FaultKind {
     Memory(u64),
     /// Harms the links between outside clients and the target.
     Client(ClientFault),
+}
+
+/// The packets of a node that a firewall drops.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Filter {
+    /// Those to its peer port. The connections that it opens itself still work.
+    Incoming,
+    /// Those from it to the peer ports of the others. Their connections to it still work.
+    Outgoing,
+    /// Those to both of its ports, also from clients.
+    Ports,
+    /// The large ones between it and the other nodes. Heartbeats still arrive.
+    Large,
+    /// The large ones that it sends to other nodes.
+    LargeOutgoing,
 }
 
 /// Damage on several nodes. Each row stays intact on some replica, and a majority keeps its log and votes.
@@ -120,8 +139,8 @@ pub enum Target {
 /// The faults of a nemesis, the most important first.
 fn faults(nemesis: Nemesis) -> &'static [(FaultKind, Target)] {
     use FaultKind::{
-        Corrupt, Cut, DiskFull, Drift, FailSync, Flap, Hang, Image, Jump, Kill, Loss, Memory,
-        Narrow, Pause, Power, Processor, Replace, SlowDisks, SlowSync, Transfer,
+        Corrupt, Cut, DiskFull, Drift, FailSync, Firewall, Flap, Hang, Image, Jump, Kill, Loss,
+        Memory, Narrow, Pause, Power, Processor, Replace, SlowDisks, SlowSync, Transfer,
     };
     use Target::{All, DataCentre, Leader, One};
     match nemesis {
@@ -141,6 +160,15 @@ fn faults(nemesis: Nemesis) -> &'static [(FaultKind, Target)] {
             (Loss, Leader),
             (Flap, One),
             (Narrow, Leader),
+        ],
+        Nemesis::Firewall => &[
+            (Firewall(Filter::Incoming), Leader),
+            (Cut(Shape::BetweenDataCentres), One),
+            (Firewall(Filter::Large), Leader),
+            (Firewall(Filter::Ports), Leader),
+            (Firewall(Filter::Outgoing), Leader),
+            (Firewall(Filter::LargeOutgoing), Leader),
+            (Firewall(Filter::Incoming), One),
         ],
         Nemesis::Kill => &[(Kill, Leader), (Kill, All), (Kill, DataCentre), (Kill, One)],
         Nemesis::Pause => &[(Pause, Leader), (Pause, One), (Pause, DataCentre), (Pause, All)],
@@ -218,6 +246,7 @@ fn lasts_at_least(nemesis: Nemesis, kind: FaultKind) -> Duration {
     Duration::from_secs(match (nemesis, kind) {
         (_, FaultKind::Hang(Calls::All)) => 35,
         (Nemesis::Balancer, _) => 14,
+        (Nemesis::Firewall, _) => 13,
         (Nemesis::Hang, _) => 12,
         _ => 0,
     })
@@ -229,7 +258,7 @@ fn pause_at_least(nemesis: Nemesis) -> Duration {
         // Its steps wait for conditions, and outlast their planned time.
         Nemesis::Fill => 70,
         Nemesis::Rot => 15,
-        Nemesis::Hang | Nemesis::Balancer | Nemesis::Image => 6,
+        Nemesis::Hang | Nemesis::Balancer | Nemesis::Image | Nemesis::Firewall => 6,
         _ => 0,
     })
 }
@@ -364,6 +393,9 @@ impl FaultKind {
         match (self, json!(self)) {
             (FaultKind::Cut(shape), _) => format!("cut-{}", json!(shape).as_str().unwrap_or("")),
             (FaultKind::Hang(calls), _) => format!("hang-{}", json!(calls).as_str().unwrap_or("")),
+            (FaultKind::Firewall(filter), _) => {
+                format!("firewall-{}", json!(filter).as_str().unwrap_or(""))
+            }
             (FaultKind::Client(kind), _) => {
                 format!("client-{}", json!(kind).as_str().unwrap_or(""))
             }

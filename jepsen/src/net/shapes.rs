@@ -27,6 +27,8 @@ pub enum Shape {
     Ring,
     /// The nodes of the centre's data centre are cut off from all others.
     DataCentre,
+    /// The first two data centres lose their link, and the third reaches both. The centre does not matter.
+    BetweenDataCentres,
 }
 
 impl Shape {
@@ -53,8 +55,18 @@ impl Shape {
                     (0..dcs.len()).partition(is_inside);
                 both(&inside, &outside)
             }
+            Shape::BetweenDataCentres => {
+                let [one, other] = sides(dcs);
+                both(&one, &other)
+            }
         }
     }
+}
+
+/// The nodes of the first data centre, and those of the second.
+pub(crate) fn sides(dcs: &[&str]) -> [Vec<usize>; 2] {
+    let second = dcs.iter().find(|dc| Some(*dc) != dcs.first());
+    [dcs.first(), second].map(|dc| (0..dcs.len()).filter(|node| dcs.get(*node) == dc).collect())
 }
 
 /// All links between these nodes and the others, in both directions.
@@ -122,6 +134,9 @@ mod tests {
             assert_eq!(ring.iter().collect::<BTreeSet<_>>().len(), 5);
             let data_centre = views(Shape::DataCentre);
             assert!(data_centre[1] == BTreeSet::from([0, 1]) && data_centre[4].len() == 3);
+            let between = views(Shape::BetweenDataCentres);
+            assert_eq!(between[1], BTreeSet::from([0, 1, 4]));
+            assert!(between[2] == BTreeSet::from([2, 3, 4]) && between[4] == all);
         }
     }
 }

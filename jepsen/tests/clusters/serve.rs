@@ -82,6 +82,24 @@ async fn outside_clients_reach_partitioned_nodes_and_an_interrupt_removes_the_cl
 }
 
 #[tokio::test]
+#[ignore = "make test-faults"]
+async fn outside_clients_get_two_distant_data_centres_with_a_witness_and_a_firewall() {
+    if testkit::available(Net::start(1, false).can_harm()).is_none() {
+        return;
+    }
+    let served =
+        Served::start("--witness --round-trip-ms 30 --nemesis firewall --seconds 10").await;
+
+    within(PATIENCE, "the end of the faults", async || served.has_logged("healed")).await;
+    push(&served.create_wallet().await).await;
+
+    let Description { endpoints, nodes, .. } = &served.cluster;
+    assert!(nodes.len() == 3 && *endpoints == [&*nodes[0].endpoint, &*nodes[1].endpoint]);
+    let faults = faults(&served.stop(Signal::INT).await);
+    assert!(faults[0].name == "firewall-incoming" && faults[0].felt > 0, "{faults:?}");
+}
+
+#[tokio::test]
 async fn links_of_clients_are_harmed_without_namespaces_and_the_healed_cluster_keeps_serving() {
     let served = Served::start("--network loopback --client-faults half-close --seconds 5").await;
     let wallet = served.create_wallet().await;

@@ -132,6 +132,14 @@ fn a_hung_disk_is_judged_also_while_no_probe_returns() {
 }
 
 #[test]
+fn a_witness_need_not_serve() {
+    let mut story = HistoryBuilder::new("once");
+    story.nemesis("run", json!({"nodes": ["n3"], "witnesses": ["n3"]}));
+
+    expect(&check(&story.history()), "pass");
+}
+
+#[test]
 fn a_node_that_was_not_observed_proves_nothing() {
     let mut story = HistoryBuilder::new("once");
     story.nemesis("run", json!({"nodes": NODES}));

@@ -53,9 +53,22 @@ fn client_faults_leave_the_plan_of_a_seed_as_it_is() {
 }
 
 #[test]
+fn two_minutes_of_firewall_have_each_fault_for_longer_than_the_promised_ten_seconds() {
+    let Plan(steps) = Plan::new(Nemesis::Firewall, 7, Duration::from_secs(120));
+
+    for (kind, _) in faults(Nemesis::Firewall) {
+        assert!(
+            steps.iter().any(|step| step.kind == *kind && step.lasts.as_secs() > 10),
+            "{kind:?}"
+        );
+    }
+}
+
+#[test]
 fn a_fault_is_named_after_its_kind() {
     for (kind, name) in [
         (FaultKind::Cut(Shape::DataCentre), "cut-data-centre"),
+        (FaultKind::Firewall(Filter::LargeOutgoing), "firewall-large-outgoing"),
         (FaultKind::FailSync, "fail-sync"),
         (FaultKind::Hang(Calls::Read), "hang-read"),
         (FaultKind::Jump(5), "jump"),

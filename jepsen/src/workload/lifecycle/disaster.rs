@@ -12,7 +12,7 @@ use crate::{
     cluster::{HarnessError, TestCluster},
     history::{Client, Open},
     operator::Operator,
-    setup::layout,
+    setup::cluster_options,
     workload::{HEALED, of_client, recover, recover_options},
 };
 use client::{
@@ -95,8 +95,12 @@ impl Lifecycle {
         let all: Vec<usize> = (0..lost.count()).collect();
         lost.take_down(&all, usize::MAX)?;
 
-        let options =
-            layout(1, lost.wallet_groups, self.program.clone(), self.dir.join("restored"))?;
+        let options = cluster_options(
+            1,
+            lost.wallet_groups,
+            self.program.clone(),
+            self.dir.join("restored"),
+        )?;
         let new = restored.insert(Cluster::create(&options).map_err(HarnessError::from)?);
         fs::write(new.nodes()[0].dir.join("epoch.key"), key)?;
         new.start_node(0)?;
