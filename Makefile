@@ -18,8 +18,9 @@ DENY := RAYON_NUM_THREADS=8 $(TOOLS)/deny/bin/cargo-deny --locked check
 # Cargo and rustdoc would take these flags for their own.
 unexport MAKEFLAGS MFLAGS
 COMMA := ,
-SLICE := partition,kill,pause,power,clock,disk,corrupt,membership,transfer,starve,mix
-NODES ?= 3,6
+SLICE := partition,power,clock,disk,corrupt,membership,starve,mix
+NODES ?= 3,6,witness
+WITNESS := --witness --round-trip-ms 30
 # A test that looks for a tool fails with this variable, even if the machine has the tool.
 WITHOUT_TOOLS := HOLDFAST_WITHOUT_TOOLS=1
 # Nor does the PATH of a quick test have more than the README asks for.
@@ -63,6 +64,9 @@ test-chaos: setup fault-tools ## five minutes of chaos; needs root
 	cargo build $(SHARED) --bin holdfast --bin jepsen
 	@rm -rf target/jepsen/slice
 	target/ci/jepsen campaign --workload register,once,watch,devices --nemesis $(SLICE) --seconds 15 --seed 2638 $(SKIPPED) --out target/jepsen/slice/faults
+	target/ci/jepsen campaign --workload register,once,watch,devices --nemesis pause,transfer --seconds 11 --seed 2638 $(SKIPPED) --out target/jepsen/slice/leaders
+	$(if $(SKIPPED),{ unshare --net true && [ -w /dev/net/tun ]; } || { echo "SKIPPED: firewall needs root"; exit 0; };) \
+	    target/ci/jepsen run --workload register,once,recovery --nemesis firewall $(WITNESS) --seconds 20 --seed 2638 --out target/jepsen/slice/firewall
 	target/ci/jepsen campaign --workload register,once --nemesis hang,rot,snapshot --seconds 15 --seed 2638 $(SKIPPED) --out target/jepsen/slice/disks
 	target/ci/jepsen campaign --workload kv,control,mobile --nemesis kill --seconds 15 --seed 2638 $(SKIPPED) --out target/jepsen/slice/control
 	target/ci/jepsen campaign --workload lifecycle --nemesis kill --seconds 10 --seed 1 $(SKIPPED) --out target/jepsen/slice/lifecycle
@@ -119,13 +123,14 @@ fix: setup ## formats, and applies the suggestions of clippy
 fuzz: setup ## an hour of fuzzing; SECONDS_EACH=N for another time for each target
 	@bash xtask/fuzz.sh $(or $(SECONDS_EACH),225)
 
-jepsen: setup fault-tools ## a campaign of chaos, up to 90 minutes; SEED=N, NODES=5 for other sizes than 3,6, MINUTES=N for each nemesis, JOBS=N for sizes at a time
+jepsen: setup fault-tools ## a campaign of chaos, up to 90 minutes; SEED=N, NODES=5 for other layouts than 3,6,witness, MINUTES=N for each nemesis, JOBS=N for layouts at a time
 	cargo build --release --locked --package holdfast-cli --package holdfast-jepsen
 	$(MAKE) --no-print-directory --jobs $(or $(JOBS),$$((($$(nproc) + 1) / 2))) --keep-going SEED=$(or $(SEED),$(shell date +%s)) \
 	    MINUTES=$(MINUTES) $(addprefix jepsen-on-,$(subst $(COMMA), ,$(NODES)))
 
 jepsen-on-%:
-	target/release/jepsen campaign --minutes $(or $(MINUTES),$(if $(filter 3,$*),2,1)) --nodes $* --move-slots \
+	target/release/jepsen campaign $(if $(MINUTES),--minutes $(MINUTES),--seconds $(if $(filter 3,$*),75,60)) --move-slots \
+	    $(if $(filter witness,$*),--nodes 5 $(WITNESS) --nemesis partition$(COMMA)kill$(COMMA)firewall,--nodes $*) \
 	    --seed $(SEED) --runs-file target/jepsen/RUNS.md --out target/jepsen/$(shell date -u +%Y%m%d-%H%M%S)-$*
 
 mutants: setup fault-tools ## shows that chaos and repair tests catch planted mistakes; MUTANTS="NAME NAME" for some
