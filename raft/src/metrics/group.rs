@@ -126,7 +126,12 @@ impl GroupFamilies {
 
 impl GroupMetrics {
     pub(super) fn new(families: Arc<GroupFamilies>, group: GroupId) -> Self {
-        GroupMetrics { families, label: GroupLabel { group: group.0 }, followers: Arc::default() }
+        let label = GroupLabel { group: group.0 };
+        // Alerts read these counters, and `rate()` misses the first increase of a series that did not begin at zero.
+        for counter in [&families.leader_changes, &families.read_rounds_unconfirmed] {
+            drop(counter.get_or_create(&label));
+        }
+        GroupMetrics { families, label, followers: Arc::default() }
     }
 
     /// Increments one of the group's counters.
