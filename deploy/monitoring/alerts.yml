@@ -7,10 +7,10 @@ groups:
     rules:
       # Requests of wallets, and those of them that failed by the cluster's fault: the class `cluster` of docs/errors.md.
       - record: job_method:holdfast_requests:rate1m
-        expr: sum by (job, method) (rate(holdfast_requests_total{method!~"(Admin|Health|ServerReflection|StatusLists)/.*"}[1m]))
+        expr: sum by (job, method) (rate(holdfast_request_seconds_count{method!~"(Admin|Health|ServerReflection|StatusLists)/.*|unknown"}[1m]))
       - record: job_method:holdfast_requests_failed:rate1m
         expr: >-
-          sum by (job, method) (rate(holdfast_requests_total{method!~"(Admin|Health|ServerReflection|StatusLists)/.*",
+          sum by (job, method) (rate(holdfast_requests_total{method!~"(Admin|Health|ServerReflection|StatusLists)/.*|unknown",
           code=~"wrong_group|not_leader|unavailable|restoring|locked|key_provider|stale_epoch|disk_full|deadline|unknown|internal|no_cluster"}[1m]))
       - record: job:holdfast_requests_failed:ratio5m
         expr: >-

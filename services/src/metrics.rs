@@ -1,4 +1,7 @@
 //! Metrics of requests and services. No label names a wallet or a caller.
+//!
+//! A series that a shipped rule or dashboard reads exists from the start, with zero. Otherwise `rate()` would miss
+//! everything that was counted before the first scrape of the series, such as a whole failover.
 
 use std::ops::Range;
 use std::sync::atomic::{AtomicI64, AtomicU64};
@@ -17,6 +20,13 @@ use proto::peer::SealHealth;
 use types::GroupId;
 
 use crate::activity::Activity;
+use crate::error::{Class, Code};
+use crate::methods::{Access, METHODS, Method};
+
+/// The label `code` of a response without an error.
+const OK: &str = "ok";
+/// The methods that the dashboard of backups shows with every code.
+const BACKUP_METHODS: [&str; 2] = ["Admin/Export", "Admin/Journal"];
 
 type Label<T = &'static str> = (&'static str, T);
 type IntGauge = Gauge<i64, AtomicI64>;
@@ -25,6 +35,7 @@ type FloatGauge = Gauge<f64, AtomicU64>;
 /// Metrics of one node.
 pub struct Metrics {
     requests: Family<[Label<String>; 2], Counter>,
+    responses: Family<[Label<String>; 1], Counter>,
     request_seconds: Family<[Label; 1], Histogram>,
     /// Commits that were replicated and are about to be acknowledged.
     pub(crate) pushes: Counter,
@@ -67,11 +78,14 @@ pub struct Metrics {
 impl Metrics {
     /// Registers all metrics, at zero.
     pub fn register(registry: &mut Registry) -> Self {
-        Self {
+        let metrics = Self {
             requests: MetricInfo::new("requests", "Requests answered, by gRPC method and error code, or ok")
                 .by(&["method", "code"])
                 .shows(&[Verified, ClearErrors])
                 .alert("code=\"internal\": any increase; code=\"unavailable\": above 1 % for 5 minutes")
+                .register(registry),
+            responses: MetricInfo::new("responses", "Requests of all methods answered, by error code, or ok")
+                .by(&["code"])
                 .register(registry),
             request_seconds: registry.show(
                 MetricInfo::new(
@@ -224,11 +238,46 @@ impl Metrics {
                 .alert("a steady rise: a cosigner is down, or has seen another log")
                 .register(registry),
             activity: Activity::default(),
+        };
+        metrics.create_series();
+        metrics
+    }
+
+    /// Creates the series that rules and dashboards read. All pairs of a method and a code would be over 6,000.
+    fn create_series(&self) {
+        let create_requests = |method: &str, code: &str| {
+            let labels = [("method", method.to_owned()), ("code", code.to_owned())];
+            drop(self.requests.get_or_create(&labels));
+        };
+
+        let methods = METHODS.iter().chain([&Method::READ_PUBLIC_LOG]);
+        for method in methods.filter(|method| !method.is_probe && method.access != Access::Operator)
+        {
+            drop(self.request_seconds.get_or_create(&[("method", method.name())]));
+            create_requests(method.name(), OK);
+            for code in Code::ALL.iter().filter(|code| code.class() == Class::Cluster) {
+                create_requests(method.name(), code.name());
+            }
+        }
+
+        for code in Code::ALL.iter().map(|code| code.name()).chain([OK]) {
+            drop(self.responses.get_or_create(&[("code", code.to_owned())]));
+            for method in BACKUP_METHODS {
+                create_requests(method, code);
+            }
+        }
+
+        for kind in ["device", "recovery"] {
+            drop(self.sessions.get_or_create(&[("kind", kind)]));
+        }
+        for outcome in ["answered", "lost"] {
+            drop(self.forwarded.get_or_create(&[("outcome", outcome)]));
         }
     }
 
     /// Counts a response and its latency; `code` is an error code or `ok`.
     pub fn answered(&self, method: &'static str, code: String, latency: Duration) {
+        self.responses.get_or_create(&[("code", code.clone())]).inc();
         self.requests.get_or_create(&[("method", method.to_owned()), ("code", code)]).inc();
         self.request_seconds.get_or_create(&[("method", method)]).observe(latency.as_secs_f64());
     }

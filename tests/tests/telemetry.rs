@@ -3,4 +3,5 @@
 mod garbage;
 mod logs;
 mod metrics;
+mod series;
 mod traces;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use credentials::verify::Verdict;
+use credentials::verify::{Reason, Verdict};
 use net::metrics::{MetricInfo, Registry, Unit};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -25,10 +25,17 @@ pub(crate) struct Metrics {
 impl Metrics {
     pub(crate) fn new(registry: &mut Registry) -> Arc<Self> {
         let about = MetricInfo::new;
+        let results: By<2, Counter> = about("verifier_results", "Results of verifications")
+            .by(&["result", "reason"])
+            .register(registry);
+        // An alert reads the results, and `rate()` misses the first increase of a series that did not begin at zero.
+        for reason in Reason::ALL {
+            let labels = [("result", reason.outcome().as_str()), ("reason", reason.code())];
+            drop(results.get_or_create(&labels));
+        }
+
         Arc::new(Self {
-            results: about("verifier_results", "Results of verifications")
-                .by(&["result", "reason"])
-                .register(registry),
+            results,
             refusals: about("verifier_refusals", "Refused requests")
                 .by(&["code"])
                 .register(registry),

@@ -21,8 +21,9 @@ All metrics of a node, by the [guarantee](guarantees.md) that they measure. The 
 OpenMetrics 1.0 if the client accepts it. [Monitoring](operating/monitoring.md#alerts) says how to read them.
 
 No label names a wallet, a member or a caller. Group 0 is the cluster's own; wallets are in groups from 2 on. Counters
-start at zero with the process. A metric with labels appears with its first value. Servers cannot count what clients
-detect (G5); `code` is the [error code](errors.md) of refused requests.
+start at zero with the process. Each series of a counter or histogram that the shipped alerts and dashboards read exists
+from the start, so `rate()` sees its first increase. Other series with labels appear with their first value. Servers
+cannot count what clients detect (G5); `code` is the [error code](errors.md) of refused requests.
 ";
 
 fn row(metric: &Known) -> String {

@@ -16,7 +16,8 @@ fn the_rules_use_every_metric_that_recommends_an_alert_and_no_unknown_one() {
     let (rules, registry) = (rules(), node::metrics::all());
     let words = rules.split(|letter: char| !letter.is_alphanumeric() && !"_:".contains(letter));
     let used = words.filter(|word| word.starts_with("holdfast_") && !word.contains("_verifier_"));
-    let used = Vec::from_iter(used.map(|word| word.trim_end_matches("_bucket").to_owned()));
+    let used = used.map(|word| word.trim_end_matches("_bucket").trim_end_matches("_count"));
+    let used: Vec<String> = used.map(str::to_owned).collect();
 
     for metric in registry.known().iter().filter(|metric| !metric.about.alert.is_empty()) {
         assert!(used.contains(&metric.name()), "no alert uses {}", metric.name());

@@ -5,6 +5,9 @@ use serde_json::{Value, json};
 use std::{collections::BTreeSet, ffi::OsString, fs, process::Command};
 use tests::{run, tools};
 
+/// The ends of the names of series that only grow.
+const COUNTERS: [&str; 3] = ["_total{", "_bucket{", "_count{"];
+
 /// A rule file with only these alerts and the records that they need. promtool takes seconds for all rules.
 fn rules_of(alerts: &[&str]) -> String {
     const START: &str = "\n      - ";
@@ -32,7 +35,7 @@ fn stretch(phases: &[(&Recording, usize, bool)], step_s: usize, rules: &str) -> 
             let began_s = (values.len() * step_s) as f64;
             values.extend((0..*steps).map(|_| match recording.after.get(series) {
                 None => "stale".to_owned(),
-                Some(value) if series.contains("_total{") || series.contains("_bucket{") => {
+                Some(value) if COUNTERS.iter().any(|suffix| series.contains(suffix)) => {
                     count += value - recording.before.get(series).unwrap_or(&0.0);
                     count.to_string()
                 }
