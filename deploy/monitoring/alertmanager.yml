@@ -22,7 +22,7 @@ route:
 # Failing writes explain these.
 inhibit_rules:
   - source_matchers: [alertname="HoldfastWritesFailing"]
-    target_matchers: [alertname=~"HoldfastErrorBudget.*|HoldfastReplicaLagging|HoldfastNotSelfHealing|HoldfastNodeNotReady|HoldfastPushesSlow"]
+    target_matchers: [alertname=~"HoldfastReplicaLagging|HoldfastNotSelfHealing|HoldfastNodeNotReady|HoldfastPushesSlow"]
     equal: [job]
 
 receivers:

@@ -43,15 +43,20 @@ groups:
         annotations:
           summary: "More than 5 % of the pushes fail, a group has no leader, no seal works, or no node is ready."
           runbook: docs/runbooks.md#holdfastwritesfailing
+      # An outage stays in the windows of these two alerts after its end. HoldfastWritesFailing has reported it already.
       - alert: HoldfastErrorBudgetBurnsFast
-        expr: job:holdfast_requests_failed:ratio1h > 14.4 * 0.0005 and job:holdfast_requests_failed:ratio5m > 14.4 * 0.0005
+        expr: >-
+          job:holdfast_requests_failed:ratio1h > 14.4 * 0.0005 and job:holdfast_requests_failed:ratio5m > 14.4 * 0.0005
+          unless on (job) max_over_time(ALERTS{alertname="HoldfastWritesFailing",alertstate="firing"}[5m])
         for: 2m
         labels: {service: holdfast, priority: P1}
         annotations:
           summary: "At this rate, the monthly budget of 99.95 % availability is gone in two days."
           runbook: docs/runbooks.md#holdfasterrorbudgetburnsfast
       - alert: HoldfastErrorBudgetBurns
-        expr: job:holdfast_requests_failed:ratio6h > 6 * 0.0005 and job:holdfast_requests_failed:ratio30m > 6 * 0.0005
+        expr: >-
+          job:holdfast_requests_failed:ratio6h > 6 * 0.0005 and job:holdfast_requests_failed:ratio30m > 6 * 0.0005
+          unless on (job) max_over_time(ALERTS{alertname="HoldfastWritesFailing",alertstate="firing"}[30m])
         for: 15m
         labels: {service: holdfast, priority: P2}
         annotations:

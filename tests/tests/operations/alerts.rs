@@ -122,9 +122,15 @@ async fn a_lost_quorum_and_a_quarantine_raise_their_alerts(promtool: &mut Promto
     await_metric(&cluster, 2, "holdfast_self_healing", |value| value == 1.0).await;
     let mended = record_calm(&cluster, &mut device).await;
 
-    let alerts = ["WritesFailing", "NodeDown", "ErrorBudgetBurnsFast", "ErrorBudgetBurns"];
-    promtool.fire_and_clear(&alerts, [&healthy, &no_quorum, &mended]).await;
-    promtool.fire_and_clear(&alerts[..2], [&healthy, &all_down, &mended]).await;
+    let outage = ["WritesFailing", "NodeDown"];
+    promtool.fire_and_clear(&outage, [&healthy, &no_quorum, &mended]).await;
+    promtool.fire_and_clear(&outage, [&healthy, &all_down, &mended]).await;
+    let budget = ["ErrorBudgetBurnsFast", "ErrorBudgetBurns"];
+    promtool.fire_and_clear(&budget, [&healthy, &no_quorum, &mended]).await;
+    // Beside the alert on the outage, those on the budget are silent in each of the 35 minutes after its end.
+    let mut phases = vec![(&healthy, 40, false), (&no_quorum, 40, false)];
+    phases.extend([(&mended, 2, false); 35]);
+    promtool.check_beside(&["WritesFailing"], &budget, &phases, false).await;
     promtool.fire_and_clear(&["NodeQuarantined"], [&healthy, &quarantined, &mended]).await;
     Some(())
 }

@@ -75,6 +75,17 @@ impl Promtool {
         phases: &[(&Recording, usize, bool)],
         is_slow: bool,
     ) {
+        self.check_beside(&[], alerts, phases, is_slow).await;
+    }
+
+    /// As [`Self::check`], while the alerts `others` are evaluated too.
+    pub(super) async fn check_beside(
+        &mut self,
+        others: &[&str],
+        alerts: &[&str],
+        phases: &[(&Recording, usize, bool)],
+        is_slow: bool,
+    ) {
         let (step_s, mut steps, mut expected) = (if is_slow { 7200 } else { 30 }, 0, Vec::new());
         for (_, more, fires) in phases {
             steps += more;
@@ -86,7 +97,8 @@ impl Promtool {
                 })
             }));
         }
-        let (rules, rule_file) = (rules_of(alerts), tempfile::NamedTempFile::new().unwrap());
+        let rules = rules_of(&[others, alerts].concat());
+        let rule_file = tempfile::NamedTempFile::new().unwrap();
         fs::write(&rule_file, &rules).unwrap();
         let tests = json!({
             "rule_files": [rule_file.path()],
