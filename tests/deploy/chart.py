@@ -61,6 +61,8 @@ def every_example_is_valid():
             assert [(rule["ports"][0]["port"], "to" in rule) for rule in policy["egress"]] == [(53, False), (7600, True), (443, True)]
     other = render("--set", "ipv6=true", "--set", "serviceAccountName=wallets")
     assert 'listen.peer = "[::]:7601"' in other and "0.0.0.0" not in other and 'serviceAccountName: "wallets"' in other
+    linked = render("--set", "monitoring.alerts=true", "--set", "monitoring.runbooksUrl=https://wiki.example.org/runbooks")
+    assert "runbook: https://wiki.example.org/runbooks#holdfastwritesfailing" in linked and "runbook: docs/" not in linked
     assert {one["kind"] for one in typed} == {"Certificate", "Issuer", "ServiceMonitor", "PrometheusRule"}
     # TypeScript refuses unknown fields in a literal.
     modules = Path(os.environ["HOLDFAST_INTEROP"]) / "node_modules"

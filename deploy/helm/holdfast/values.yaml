@@ -93,6 +93,8 @@ monitoring:
   # These two need the Prometheus Operator.
   serviceMonitor: false
   alerts: false
+  # The URL of your copy of docs/runbooks.md. Without it, alerts name their runbooks by that path.
+  runbooksUrl: ""
   # A ConfigMap for the sidecar of Grafana.
   dashboards: false
   # Labels by which Prometheus and Grafana select all three.

@@ -155,8 +155,8 @@ mod system {
         assert_eq!(stranger.await.status(), 401);
 
         let labels = json!({ "alertname": "HoldfastWritesFailing", "service": "holdfast", "priority": "P1" });
-        let alert = json!([{ "labels": labels, "annotations": { "summary": "Pushes \"fail\"." } }])
-            .to_string();
+        let annotations = json!({ "summary": "Pushes \"fail\".", "runbook": "docs/runbooks.md#a" });
+        let alert = json!([{ "labels": labels, "annotations": annotations }]).to_string();
         let post = || {
             http()
                 .post(format!("http://{}/api/v2/alerts", port.address()))
@@ -174,7 +174,7 @@ mod system {
         assert!(head.starts_with("POST /rest/api/2/issue "), "{head}");
         assert!(head.contains("Bearer of-jira"), "{head}");
         assert_eq!(issue["fields"]["summary"], "P1 HoldfastWritesFailing");
-        assert_eq!(issue["fields"]["description"], "Pushes \"fail\".");
+        assert_eq!(issue["fields"]["description"], "Pushes \"fail\". Runbook: docs/runbooks.md#a");
         let (head, form) = receive(&tickets, 200).await;
         assert!(head.starts_with("POST /rest/api/2/issue/OPS-7/attachments "), "{head}");
         let content = memchr::memmem::find(&form, b"\r\n\r\n").unwrap() + 4

@@ -23,7 +23,7 @@ kind: PrometheusRule
 metadata:
   name: {{ .Release.Name }}
   labels: {{ toJson $labels }}
-spec: {{- .Files.Get "monitoring/alerts.yml" | nindent 2 }}
+spec: {{- .Files.Get "monitoring/alerts.yml" | replace "docs/runbooks.md" (.Values.monitoring.runbooksUrl | default "docs/runbooks.md") | nindent 2 }}
 {{- end }}
 {{- if and .Values.dataCentres .Values.monitoring.dashboards }}
 ---
