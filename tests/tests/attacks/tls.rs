@@ -22,9 +22,14 @@ async fn tls_before_1_3_is_refused() {
     let cluster = TestCluster::start(1).await;
     let public = http::address(&cluster.endpoints()[0]).to_string();
     let peer = cluster.nodes()[0].peer.clone();
-    let Some(modern) = openssl(&public, &["-tls1_3"]).await else { return };
-    assert!(modern.contains("TLSv1.3"), "{modern}");
-    for to in [&public, &peer] {
+    let [certificate, key] = ["node.pem", "node.key"]
+        .map(|name| cluster.nodes()[0].dir.join(name).display().to_string());
+    // Without a certificate, the peer port would refuse an older version even if it supported it.
+    let as_node = ["-cert", &certificate, "-key", &key];
+    for (to, identity) in [(&public, &[][..]), (&peer, &as_node[..])] {
+        let Some(modern) = openssl(to, &[identity, &["-tls1_3"]].concat()).await else { return };
+        assert!(modern.contains("CONNECTION ESTABLISHED"), "{to}: {modern}");
+        assert!(modern.contains("TLSv1.3"), "{to}: {modern}");
         for options in [
             &["-tls1_2"][..],
             &["-tls1_1", "-cipher", "ALL:@SECLEVEL=0"],
@@ -34,7 +39,7 @@ async fn tls_before_1_3_is_refused() {
             &["-tls1_3", "-ciphersuites", "TLS_AES_128_CCM_SHA256"],
             &["-tls1_3", "-groups", "ffdhe2048"],
         ] {
-            let output = openssl(to, options).await.unwrap();
+            let output = openssl(to, &[identity, options].concat()).await.unwrap();
             assert!(!output.contains("CONNECTION ESTABLISHED"), "{to} {options:?}: {output}");
         }
     }
