@@ -1,94 +1,61 @@
-//! Reports for people: an HTML page about each run, a Markdown summary of a campaign, and its row in `RUNS.md`.
+//! Reports for people: an HTML page about a run or a history, a Markdown summary of a campaign, and its row in `RUNS.md`.
+
+mod canvas;
+mod citation;
+mod evidence;
+mod outcome;
+mod page;
+mod period;
+mod plots;
+mod timeline;
+mod violation;
 
 use crate::{
-    faults::Fault,
-    history::{History, Leader, State},
+    check::Check,
+    history::{History, State},
     options::Options,
     result::RunResult,
     verdict::Verdict,
 };
+use page::{Judgement, page};
 use std::{
     collections::BTreeSet,
-    fmt::Write,
     fs::{self, OpenOptions},
-    io::{self, Read, Write as _},
+    io::{self, Read, Write},
     path::Path,
 };
 
-/// Width of the timeline, and of its labels.
-const WIDTH: f64 = 1_000.0;
-const LABELS: f64 = 110.0;
-
-/// Writes the page of a run: a table of its verdicts, and a timeline of its faults and leaders.
+/// Writes the page of a run: its verdicts, a timeline of its faults, leaders and operations, and its violations.
 ///
 /// # Errors
 /// The file cannot be written.
 pub fn run(options: &Options, result: &RunResult, history: &History) -> io::Result<()> {
-    fs::write(options.out.join("index.html"), page(result, history))
+    fs::write(options.out.join("index.html"), page_of_run(result, history))
 }
 
-fn page(result: &RunResult, history: &History) -> String {
-    let mut rows = String::new();
+fn page_of_run(result: &RunResult, history: &History) -> String {
+    let title = format!("{}, seed {}: {}", result.nemesis, result.seed, result.word());
+    let mut judgements = Vec::new();
     for (checker, verdict) in &result.checkers {
-        let reasons = escaped(&verdict.reasons().join("\n")).replace('\n', "<br>");
-        let (checker, word) = (escaped(checker), verdict.word());
-        rows += &format!("<tr><td>{checker}<td class={word}>{word}<td>{reasons}</tr>\n");
+        judgements.push(Judgement { checker, verdict, note: "" });
     }
-    let title = format!("{}, seed {}: {}", escaped(&result.nemesis), result.seed, result.word());
-    format!(
-        "<!doctype html><html lang=en><meta charset=utf-8><title>{title}</title>\n\
-         <style>:root{{color-scheme:light dark}}body{{font:15px system-ui;margin:2em}}\
-         td{{padding:.2em 1em .2em 0;vertical-align:top}}.fail{{color:#d33}}.unknown{{color:#c80}}\
-         svg{{width:100%}}text{{font:10px system-ui;fill:currentColor}}.bar{{fill:#d667}}\
-         .leader{{fill:#69d7}}</style>\n\
-         <h1>{title}</h1>\n<p>Again: <code>{}</code></p>\n<table>\n{rows}</table>\n{}</html>\n",
-        escaped(&result.repeat),
-        timeline(&result.faults, history)
-    )
+    page(&title, &result.repeat, &judgements, history)
 }
 
-/// One row for each kind of fault and for each group.
-fn timeline(faults: &[Fault], history: &History) -> String {
-    let end_ns = history.end_ns().max(1);
-    let faults = faults.iter().filter(|fault| fault.state != State::Skipped).map(|fault| {
-        let text = fault.targets.join(" ");
-        (fault.name.clone(), "bar", fault.start_ns, fault.stop_ns, text)
-    });
-    let leaders: Vec<(u64, Leader)> = history.of_harness("leader").collect();
-    let leaders = leaders.iter().enumerate().filter_map(|(place, (start_ns, leader))| {
-        let mut later = leaders[place + 1..].iter();
-        let next = later.find(|(_, next)| next.group == leader.group);
-        let label = format!("leader of group {}", leader.group);
-        let stop_ns = next.map_or(end_ns, |(time, _)| *time);
-        Some((label, "leader", *start_ns, stop_ns, leader.node.clone()?))
-    });
-    let mut labels: Vec<String> = Vec::new();
-    let mut svg = String::new();
-    for (label, class, start_ns, stop_ns, text) in faults.chain(leaders) {
-        let row = labels.iter().position(|known| *known == label).unwrap_or(labels.len());
-        let y = row * 18;
-        if row == labels.len() {
-            svg += &format!("<text x=0 y={}>{}</text>\n", y + 12, escaped(&label));
-            labels.push(label);
-        }
-        let x = |ns: u64| LABELS + (WIDTH - LABELS) * ns as f64 / end_ns as f64;
-        let (start, stop) = (x(start_ns), x(stop_ns));
-        // Writing to a string cannot fail.
-        let _ = writeln!(
-            svg,
-            "<g><title>{text}: {:.1} to {:.1} s</title>\
-             <rect class={class} x={start:.1} y={y} width={:.1} height=16></rect></g>",
-            start_ns as f64 / 1e9,
-            stop_ns as f64 / 1e9,
-            (stop - start).max(1.0),
-            text = escaped(&text),
-        );
+/// Builds the same page for the history in `file`, with the results of its checkers.
+pub fn page_of_history(file: &Path, history: &History, checks: &[Check]) -> String {
+    let mut verdict = Verdict::Pass;
+    let mut judgements = Vec::new();
+    for check in checks {
+        verdict = verdict.and(check.verdict.clone());
+        judgements.push(Judgement {
+            checker: check.name,
+            verdict: &check.verdict,
+            note: &check.note,
+        });
     }
-    format!("<svg viewBox=\"0 0 {WIDTH} {}\">\n{svg}</svg>\n", labels.len() * 18)
-}
-
-fn escaped(text: &str) -> String {
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
+    let title = format!("{}: {}", file.file_name().unwrap_or_default().display(), verdict.word());
+    page(&title, &format!("jepsen check {}", file.display()), &judgements, history)
 }
 
 /// Builds the summary of a campaign: a table of all runs, and the reasons of those that did not pass.
@@ -198,7 +165,7 @@ mod tests {
         ] {
             assert!(summary.contains(part), "{part}\n{summary}");
         }
-        let page = page(&results[1], &History::default());
+        let page = page_of_run(&results[1], &History::default());
         assert!(page.contains("&lt;lost&gt;") && !page.contains("<lost>"), "{page}");
 
         let dir = tempfile::tempdir().unwrap();
