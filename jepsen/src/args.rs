@@ -30,6 +30,9 @@ pub(crate) enum Command {
     Check {
         /// A file of JSON lines, as described in history.md.
         history: PathBuf,
+        /// Also write an HTML page with the latencies, rates and violations of the history.
+        #[arg(long, value_name = "FILE")]
+        report: Option<PathBuf>,
     },
 }
 

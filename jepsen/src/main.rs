@@ -11,6 +11,7 @@ use jepsen::{
     history::History,
     nemesis::Nemesis,
     options::{Options, find_program},
+    report,
     result::RunResult,
     run, serve, stop,
     verdict::Verdict,
@@ -18,6 +19,7 @@ use jepsen::{
 };
 use std::{
     error::Error,
+    fs,
     io::{self, Write},
     path::{Path, PathBuf, absolute},
     process::ExitCode,
@@ -33,7 +35,7 @@ fn main() -> ExitCode {
         Command::Run(args) => run_once(args),
         Command::Campaign(args) => run_campaign(args),
         Command::Serve(args) => serve_cluster(args),
-        Command::Check { history } => check_history(&history),
+        Command::Check { history, report } => check_history(&history, report.as_deref()),
     };
     let verdict = verdict.unwrap_or_else(|error| {
         let causes = std::iter::successors(Some(error.as_ref()), |error| (*error).source());
@@ -170,17 +172,35 @@ fn show(options: &Options, result: &RunResult) -> io::Result<()> {
     writeln!(out)
 }
 
-fn check_history(path: &Path) -> Result<Verdict, Box<dyn Error>> {
+fn check_history(path: &Path, report_file: Option<&Path>) -> Result<Verdict, Box<dyn Error>> {
     let history = History::read(path)?;
+    let checks = check::history(&history);
     let mut out = io::stdout().lock();
     let mut all = Verdict::Pass;
-    for check in check::history(&history) {
+    for check in &checks {
         writeln!(out, "{}: {}, {}", check.name, check.verdict.word(), check.note)?;
         for reason in check.verdict.reasons() {
             writeln!(out, "  {reason}")?;
         }
-        all = all.and(check.verdict);
+        all = all.and(check.verdict.clone());
     }
     writeln!(out, "{}", all.word())?;
+
+    if let Some(file) = report_file
+        && let Err(error) =
+            write_report(file, path, &report::page_of_history(path, &history, &checks))
+    {
+        let remedy = "name another file with --report";
+        writeln!(io::stderr(), "jepsen: write report {}: {error}; {remedy}", file.display())?;
+        // A violation still outweighs the missing report.
+        all = all.and(Verdict::Unknown(Vec::new()));
+    }
     Ok(all)
+}
+
+fn write_report(file: &Path, history_file: &Path, page: &str) -> io::Result<()> {
+    if file.canonicalize().is_ok_and(|file| history_file.canonicalize().ok() == Some(file)) {
+        return Err(io::Error::other("it is the history"));
+    }
+    fs::write(file, page)
 }

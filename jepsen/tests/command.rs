@@ -1,4 +1,4 @@
-//! `jepsen check`: its output and exit codes.
+//! `jepsen check`: its output, exit codes and report.
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
@@ -58,8 +58,12 @@ fn record(path: &Path, last_read: &str) {
 
 /// Exit code and output.
 fn check(path: &Path) -> (Option<i32>, String) {
+    check_with(path, &[])
+}
+
+fn check_with(path: &Path, options: &[&str]) -> (Option<i32>, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_jepsen"));
-    let output = command.arg("check").arg(path).output().unwrap();
+    let output = command.arg("check").arg(path).args(options).output().unwrap();
     let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
     (output.status.code(), text)
 }
@@ -86,4 +90,47 @@ fn the_exit_code_is_the_verdict() {
     }
     let (code, text) = check(&dir.path().join("missing"));
     assert!(code == Some(2) && text.starts_with("jepsen: open history "), "{text}");
+}
+
+/// Records a history of another service: twelve writes of one key, and a read.
+fn record_service(path: &Path, last_read: &str) {
+    let recorder = Recorder::create(path).unwrap();
+    let mut client = recorder.client("kv");
+    for number in 1..=12 {
+        client.invoke("put", "ada/ticket", format!("v{number}")).done();
+    }
+    client.invoke("final", "ada/ticket", Value::Null).ok(last_read);
+    recorder.finish().unwrap();
+}
+
+#[test]
+fn a_report_draws_the_violation_of_a_service_and_changes_no_output() {
+    let dir = TempDir::new().unwrap();
+    let (path, report) = (dir.path().join("history.jsonl"), dir.path().join("report.html"));
+    record_service(&path, "v3");
+
+    let with_report = check_with(&path, &["--report", report.to_str().unwrap()]);
+
+    assert_eq!(with_report, check(&path));
+    assert_eq!(with_report.0, Some(1));
+    let page = fs::read_to_string(report).unwrap();
+    for part in ["history.jsonl: fail", "dots ok", "put &quot;v3&quot;", "put &quot;v12&quot;"] {
+        assert!(page.contains(part), "no {part} in {page}");
+    }
+}
+
+#[test]
+fn a_report_that_cannot_be_written_is_no_pass_and_hides_no_violation() {
+    let dir = TempDir::new().unwrap();
+    let path = dir.path().join("history.jsonl");
+    for (last_read, expected) in [("v12", 2), ("v3", 1)] {
+        record_service(&path, last_read);
+        let history = fs::read(&path).unwrap();
+        for report in [&dir.path().join("missing/report.html"), &path] {
+            let (code, text) = check_with(&path, &["--report", report.to_str().unwrap()]);
+
+            assert!(code == Some(expected) && text.contains("jepsen: write report "), "{text}");
+            assert_eq!(fs::read(&path).unwrap(), history);
+        }
+    }
 }
