@@ -5,7 +5,7 @@ use maud::{Markup, PreEscaped, html};
 
 const WIDTH: f64 = 1_200.0;
 /// The edges of the bands. Labels stand to the left, and notes to the right.
-const LEFT: f64 = 150.0;
+const LEFT: f64 = 170.0;
 const RIGHT: f64 = 1_135.0;
 const ROW_HEIGHT: f64 = 18.0;
 /// A generous width of a character.
@@ -115,7 +115,7 @@ impl Canvas {
                 g {
                     title { (format!("{}: {from_s:.1} to {to_s:.1} s", bar.name)) }
                     rect class={ "bar " (bar.class) } x=(left) y=(band.top + 2.0) width=(width) height=(ROW_HEIGHT - 4.0) {}
-                    text x=(left + 2.0) y=(band.y(0.5) + 4.0) { (name) }
+                    text x=(left + 3.0) y=(band.y(0.5) + 4.0) { (name) }
                 }
             });
         }

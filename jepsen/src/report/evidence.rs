@@ -125,8 +125,8 @@ impl<'a> Evidence<'a> {
     /// Adds the first request of each value that the evidence so far has returned or expected.
     fn add_writes_of_values(&mut self, subject: &[Operation<'a>]) {
         let mut values = BTreeSet::new();
-        for (_, operation) in self.0.values().filter(|(role, _)| *role != Role::Concurrent) {
-            values.extend(operation.invoke.old.as_str());
+        for (role, operation) in self.0.values().filter(|(role, _)| *role != Role::Concurrent) {
+            values.extend(operation.invoke.old.as_str().filter(|_| *role == Role::Cited));
             if let Some(answer) = operation.answer {
                 values.extend(answer.value.as_str());
                 values.extend(answer.value["device"].as_str());

@@ -16,7 +16,7 @@ pub(super) enum Outcome {
 impl Outcome {
     /// All outcomes in the order of drawing, so that successes cover no failure.
     pub(super) const ALL: [Outcome; 4] =
-        [Outcome::Acknowledged, Outcome::Refused, Outcome::Failed, Outcome::Unknown];
+        [Outcome::Acknowledged, Outcome::Refused, Outcome::Unknown, Outcome::Failed];
 
     pub(super) fn of(operation: &Operation<'_>) -> Outcome {
         match operation.outcome() {

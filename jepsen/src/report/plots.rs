@@ -117,7 +117,7 @@ fn lane(canvas: &mut Canvas, bins: Bins, label: &str, operations: &[Operation<'_
     }
 
     let strip = canvas.band(5.0);
-    for outcome in [Outcome::Failed, Outcome::Unknown] {
+    for outcome in [Outcome::Unknown, Outcome::Failed] {
         let mut is_waiting = vec![0.0; bins.count];
         for operation in operations.iter().filter(|operation| Outcome::of(operation) == outcome) {
             let Period { from_ns, to_ns } = waiting(operation, canvas.period.to_ns);
@@ -144,7 +144,7 @@ struct Bins {
 impl Bins {
     /// Few operations get few bins, because their rate would otherwise be noise.
     fn new(period: Period, operations: usize) -> Bins {
-        Bins { period, count: (operations / 10).clamp(10, 300) }
+        Bins { period, count: (operations / 50).clamp(20, 300) }
     }
 
     fn number(self, time_ns: u64) -> usize {
@@ -165,14 +165,18 @@ impl Bins {
         rates
     }
 
-    /// An SVG path with one step for each bin. It begins and ends at zero, and `scale` is the top of the band.
+    /// An SVG path with one step for each bin that is not zero. `scale` is the top of the band.
     fn steps(self, canvas: &Canvas, band: Band, values: &[f64], scale: f64) -> String {
         let left = canvas.x(self.period.from_ns);
         let bin_width = (canvas.x(self.period.to_ns) - left) / self.count as f64;
         let mut commands = format!("M{left} {}", band.y(0.0));
         for (number, value) in values.iter().enumerate() {
             let right = left + bin_width * (number + 1) as f64;
-            commands += &format!("V{:.1}H{right:.0}", band.y(value / scale));
+            let y = band.y(value / scale);
+            commands += &format!("V{y:.1}");
+            // A line along zero would look like a steady trickle of errors.
+            commands +=
+                &if *value > 0.0 { format!("H{right:.0}") } else { format!("M{right:.0} {y}") };
         }
         commands + &format!("V{}", band.y(0.0))
     }

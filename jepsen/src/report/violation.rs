@@ -18,6 +18,10 @@ use std::collections::BTreeSet;
 
 /// Longer values and errors are cut. The history has them in full.
 const CHARACTERS_MAX: usize = 140;
+/// A longer text in a value keeps only so many characters at its start and at its end. The values of a run share a
+/// long prefix.
+const TEXT_HEAD: usize = 4;
+const TEXT_TAIL: usize = 14;
 
 /// A broken rule, and its evidence.
 pub(super) struct Violation<'a> {
@@ -112,9 +116,11 @@ impl<'a> Violation<'a> {
 /// The row of an operation. `lines` has the starts and ends of all rows, each of which gets the same width.
 fn row(role: Role, operation: &Operation<'_>, lines: &BTreeSet<usize>) -> Markup {
     let Operation { invoke, begun, ended, .. } = *operation;
-    let percent = |count: usize| 100.0 * count as f64 / lines.len() as f64;
-    let left = percent(lines.range(..begun).count());
-    let width = percent(lines.range(begun..=ended.unwrap_or(usize::MAX)).count());
+    let line_percent = 100.0 / lines.len() as f64;
+    let left = line_percent * lines.range(..begun).count() as f64;
+    let covered = lines.range(begun..=ended.unwrap_or(usize::MAX)).count();
+    // The gap shows that an operation ended before the next one began.
+    let width = line_percent * (covered as f64 - 0.5);
     let is_request = invoke.kind == Type::Invoke;
     let class = if is_request { Outcome::of(operation) } else { Outcome::Refused }.name();
 
@@ -140,8 +146,8 @@ fn row(role: Role, operation: &Operation<'_>, lines: &BTreeSet<usize>) -> Markup
 /// The operation with its arguments: `cas "a" → "b"`.
 fn request(operation: &Operation<'_>) -> String {
     let invoke = operation.invoke;
-    let text = match &invoke.value {
-        value if invoke.op == "cas" => format!("cas {} → {value}", invoke.old),
+    let text = match abbreviated(&invoke.value) {
+        value if invoke.op == "cas" => format!("cas {} → {value}", abbreviated(&invoke.old)),
         Value::Null => invoke.op.clone(),
         value => format!("{} {value}", invoke.op),
     };
@@ -151,13 +157,32 @@ fn request(operation: &Operation<'_>) -> String {
 /// The outcome, with the error or the value that was returned.
 fn response(operation: &Operation<'_>) -> String {
     let outcome = Outcome::of(operation).name();
+    let is_read =
+        operation.ok().is_some() && matches!(&*operation.invoke.op, "get" | "read" | "final");
     let text = match operation.answer {
         None => format!("{outcome}: no end"),
         Some(answer) if !answer.error.is_empty() => format!("{outcome}: {}", answer.error),
+        Some(answer) if answer.value.is_null() && is_read => format!("{outcome}: nothing"),
         Some(answer) if answer.value.is_null() || answer.value == operation.invoke.value => {
             outcome.to_owned()
         }
-        Some(answer) => format!("{outcome}: {}", answer.value),
+        Some(answer) => format!("{outcome}: {}", abbreviated(&answer.value)),
     };
     shortened(&text, CHARACTERS_MAX)
+}
+
+/// The value without the middle of its long texts.
+fn abbreviated(value: &Value) -> Value {
+    match value {
+        Value::String(text) if text.chars().count() > TEXT_HEAD + TEXT_TAIL + 1 => {
+            let head = text.chars().take(TEXT_HEAD);
+            let tail = text.chars().skip(text.chars().count() - TEXT_TAIL);
+            Value::String(head.chain(['…']).chain(tail).collect())
+        }
+        Value::Array(items) => items.iter().map(abbreviated).collect(),
+        Value::Object(fields) => {
+            fields.iter().map(|(name, field)| (name.clone(), abbreviated(field))).collect()
+        }
+        _ => value.clone(),
+    }
 }

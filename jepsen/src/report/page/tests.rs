@@ -106,7 +106,9 @@ fn outage() -> Story {
 #[test]
 fn a_stale_read_is_drawn_with_the_write_of_its_value_and_the_write_that_replaced_it() {
     let mut story = Story::default();
-    for (place, value) in (0..).zip(["v0", "v1", "v2", "v3"]) {
+    for (place, value) in
+        (0..).zip(["v0", "v1", "v2", "a prefix that all values of the run share-v3"])
+    {
         story.operation(
             [place * 10, place * 10 + 5],
             request("kv", "put", "a: b", value),
@@ -122,7 +124,7 @@ fn a_stale_read_is_drawn_with_the_write_of_its_value_and_the_write_that_replaced
 
     let expected = [
         "same value | put 'v1' | ok",
-        "last before | put 'v3' | ok",
+        "last before | put 'a pr…e run share-v3' | ok",
         "cited | get | ok: 'v1'",
         "concurrent | put 'v4' | unknown",
     ];
