@@ -12,6 +12,7 @@ use types::NodeId;
 
 use super::rule::{Candidate, Fitness, Preference, choose};
 use super::{commits, fitness, relay};
+use crate::membership::rule::is_majority;
 use crate::node::Inner;
 use crate::node::group::Group;
 use crate::node::report::stored_by;
@@ -29,11 +30,12 @@ pub(crate) async fn hand_over(node: &Inner, group: &Group, preference: Preferenc
 
     let candidates = candidates(node, group).await;
     let own = fitness::of_replica(node, group);
-    let mut successor = choose(own, &candidates, preference);
-    if successor.is_none() && own < Fitness::Fit {
-        successor = relay::find_witness(node, group, &candidates).await;
-    }
-    let Some(to) = successor else { return false };
+    let chosen = choose(own, &candidates, preference);
+    let witness = match chosen {
+        None if own < Fitness::Fit => relay::find_witness(node, group, &candidates).await,
+        _ => None,
+    };
+    let Some(to) = chosen.or(witness) else { return false };
 
     tracing::info!(group = %group.id, %to, fitness = ?own, ?preference, "handing over");
     group.has_led.store(false, Ordering::Relaxed);
@@ -43,7 +45,8 @@ pub(crate) async fn hand_over(node: &Inner, group: &Group, preference: Preferenc
         tracing::warn!(group = %group.id, %to, "the successor did not confirm its leadership in time");
     }
 
-    if matches!(preference, Preference::FewerThan(_)) || relayed_to == Some(to) {
+    // These moves are optional, and not worth a second outage.
+    if matches!(preference, Preference::FewerThan(_)) || witness.or(relayed_to) == Some(to) {
         node.balance.lock().note_offer(to, is_taken);
     }
     *last_attempt = Some(Instant::now());
@@ -53,33 +56,51 @@ pub(crate) async fn hand_over(node: &Inner, group: &Group, preference: Preferenc
 /// The other voters that answer. Their order differs between groups, so that a node's groups go to several successors.
 async fn candidates(node: &Inner, group: &Group) -> Vec<Candidate> {
     let view = GroupView::of(&group.report().now());
+    let needed = needed_index(node, group, &view);
     let others = group.raft.voter_ids().filter(|id| id != group.raft.node_id()).map(NodeId);
     let heard = others.filter(|id| view.lag.contains_key(id));
-    let asked = Vec::from_iter(heard.map(|id| candidate(node, group, id, view.committed)));
+    let asked = Vec::from_iter(heard.map(|id| candidate(node, group, id, needed)));
     let mut candidates = Vec::from_iter(join_all(asked).await.into_iter().flatten());
     let first = group.id.0 as usize % candidates.len().max(1);
     candidates.rotate_left(first);
     candidates
 }
 
+/// How much of the log a successor must have stored.
+///
+/// A transfer fails if the rest does not arrive in time, and an election follows. If that election needs this node's
+/// vote, only this node can win it, and sends the rest again. On a slow link, a large entry would then never commit.
+fn needed_index(node: &Inner, group: &Group, view: &GroupView) -> Option<u64> {
+    let own = NodeId(*group.raft.node_id());
+    let members = group.report().now().membership_config.clone();
+    let is_other = |id| id != own && view.lag.contains_key(&id);
+
+    if !is_majority(members.membership(), is_other) {
+        view.last
+    } else if commits::are_stuck(node, group) {
+        // No voter can catch up, and no write is left to stop.
+        None
+    } else {
+        view.committed.max(Some(0))
+    }
+}
+
 async fn candidate(
     node: &Inner,
     group: &Group,
     id: NodeId,
-    committed: Option<u64>,
+    needed: Option<u64>,
 ) -> Option<Candidate> {
     let said = fitness::ask(node, id, group.id).await?;
-    let has_stored = |leader: &Metrics| stored_by(leader, id) >= committed.max(Some(0));
+    let has_stored = |leader: &Metrics| stored_by(leader, id) >= needed;
     let keeps_up =
         timeout(node.env.config.timing.heartbeat(), group.report().until(has_stored)).await;
-    // If no entry commits, no voter can catch up, and no write is left to stop. The transfer then ends in an election.
-    let may_take_over = keeps_up == Ok(true) || commits::are_stuck(node, group);
     // The peer of a slow leader may have the same fault, and not have noticed yet.
     let is_prompt = !node.health.report().disk.slow || node.health.is_prompt(id);
     Some(Candidate {
         id,
         fitness: said.fitness,
-        is_ready: may_take_over && is_prompt,
+        is_ready: keeps_up == Ok(true) && is_prompt,
         is_steady: node.balance.lock().is_steady(id, Duration::from_millis(said.fit_for_ms)),
         leaderships: said.leaderships,
     })

@@ -4,7 +4,8 @@
 //! election. The witness reaches both sides. It takes the group, brings the far voter up to date, and hands over.
 //!
 //! A witness serves no wallets, so it waits only for a few seconds. If the voter is too far behind, the group returns,
-//! and the witness leaves that voter alone for the pause of the [balance](super::balance).
+//! and the witness leaves that voter alone for the pause of the [balance](super::balance). A leader does the same with a
+//! witness that has failed to take over.
 
 use std::time::Duration;
 
@@ -32,8 +33,11 @@ pub(super) async fn find_witness(
         return None;
     }
     let deadline = node.env.config.timing.outage_max();
-    for witness in candidates.iter().filter(|it| it.fitness == Fitness::LastResort && it.is_ready) {
-        if node.peers.ask(witness.id, group.id, ControlKind::Relay, deadline).await == Ok(true) {
+    let can_relay =
+        |it: &&Candidate| it.fitness == Fitness::LastResort && it.is_ready && it.is_steady;
+    for witness in candidates.iter().filter(can_relay) {
+        let agrees = node.peers.ask(witness.id, group.id, ControlKind::Relay, deadline).await;
+        if agrees == Ok(true) {
             return Some(witness.id);
         }
     }

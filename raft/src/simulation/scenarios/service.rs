@@ -98,6 +98,25 @@ fn a_leader_whose_large_packets_are_lost_hands_over() {
 }
 
 #[test]
+fn a_stuck_leader_stays_if_no_other_voter_could_be_elected() {
+    play(1..=1, 3, async |scenario| {
+        let leader = scenario.one_leader().await;
+        let others = scenario.others(leader.id);
+        scenario.world.machines[others[0] as usize - 1].crash(Crash::Process);
+        sleep(RESUMES).await;
+        let before = leader.leadership(WALLETS);
+
+        scenario.world.network.narrow(&one_way(&[leader.id], &others));
+        sleep(Duration::from_secs(2)).await;
+        assert!(!scenario.clients.push_on(&leader, &scenario.wallet).await);
+        sleep(RESUMES).await;
+
+        assert!(commits::were_stuck(&leader.node().unwrap().inner));
+        assert_eq!(leader.leadership(WALLETS), before);
+    });
+}
+
+#[test]
 fn entries_that_wait_for_absent_voters_do_not_count_against_the_leader() {
     play(1..=1, 3, async |scenario| {
         let leader = scenario.one_leader().await;
