@@ -22,9 +22,12 @@ use crate::transport::messages::{ControlKind, ReachReport, SystemLeader};
 const EXCHANGE_INTERVAL: Duration = Duration::from_millis(500);
 const PADDING_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The last reports of the peers.
+/// The last reports of the peers, and when each peer last asked for this node's.
 #[derive(Default)]
-pub(crate) struct Reports(BTreeMap<NodeId, Received>);
+pub(crate) struct Reports {
+    received: BTreeMap<NodeId, Received>,
+    asked_at: BTreeMap<NodeId, Instant>,
+}
 
 struct Received {
     at: Instant,
@@ -35,7 +38,7 @@ struct Received {
 
 impl Reports {
     fn recent(&self, id: NodeId) -> Option<&Received> {
-        self.0.get(&id).filter(|received| received.at.elapsed() < RECENT)
+        self.received.get(&id).filter(|received| received.at.elapsed() < RECENT)
     }
 
     fn insert(&mut self, id: NodeId, report: ReachReport) {
@@ -43,7 +46,7 @@ impl Reports {
             Some(before) => &before.report.unreached & &report.unreached,
             None => BTreeSet::new(),
         };
-        self.0.insert(id, Received { at: Instant::now(), report, unreached });
+        self.received.insert(id, Received { at: Instant::now(), report, unreached });
     }
 }
 
@@ -51,6 +54,13 @@ impl Node {
     /// Whether this node's connections to another one work, or have failed only a moment ago.
     pub fn reaches(&self, id: NodeId) -> bool {
         self.inner.peers.reaches(id)
+    }
+
+    /// The nodes whose requests have just arrived here. They run, even if no node can connect to them.
+    pub fn callers(&self) -> Vec<NodeId> {
+        let reports = self.inner.reach.lock();
+        let recent = reports.asked_at.iter().filter(|(_, at)| at.elapsed() < 2 * EXCHANGE_INTERVAL);
+        recent.map(|(id, _)| *id).collect()
     }
 }
 
@@ -72,8 +82,9 @@ async fn ask(node: &Inner, id: NodeId) {
     }
 }
 
-/// This node's answer to its peers.
-pub(crate) fn report(node: &Inner) -> ReachReport {
+/// This node's answer to a peer.
+pub(crate) fn answer(node: &Inner, to: NodeId) -> ReachReport {
+    node.reach.lock().asked_at.insert(to, Instant::now());
     let unreached = others(node).into_iter().filter(|id| !node.peers.reaches(*id)).collect();
     ReachReport { unreached, system_leader: followed_system_leader(node) }
 }

@@ -39,6 +39,8 @@ pub(super) struct Evidence {
 impl AdminService {
     pub(super) async fn collect_evidence(&self, is_local: bool) -> Evidence {
         let (node, clock) = (&self.cx.node, &self.cx.clock);
+        // As old as those of the peers, so that a node which has just died does not seem to run behind a broken link.
+        let condition = Some(self.condition());
         let others = node.nodes().into_iter().filter(|_| !is_local);
         let replies = others.map(|other| async move {
             let sent_ms = clock.now_ms();
@@ -57,7 +59,8 @@ impl AdminService {
         let ((reads, status), replies) = tokio::join!(own, join_all(replies));
         let (offsets_ms, mut described): (Vec<_>, BTreeMap<_, _>) =
             replies.into_iter().flatten().unzip();
-        described.extend(status.node.map(|own| (own, self.describe())));
+        described
+            .extend(status.node.map(|own| (own, DescribeReply { condition, ..self.describe() })));
         let mut evidence = Evidence {
             status,
             readable: reads.into_iter().flatten().collect(),
@@ -130,12 +133,12 @@ impl Evidence {
         }
     }
 
-    /// A leader that this node does not reach may serve the other nodes.
+    /// A leader that is not linked with this node may serve the other nodes.
     fn learn_unreached_leaders(&mut self) {
-        let own = self.status.node;
+        let Some(own) = self.status.node else { return };
         let find = |group: GroupId| {
             let named = self.conditions().filter_map(|(_, node)| node.leaders.get(&group.0));
-            named.map(|id| NodeId(*id)).find(|id| own.is_some_and(|own| self.misses(own, *id)))
+            named.map(|id| NodeId(*id)).find(|id| self.misses(own, *id) || self.misses(*id, own))
         };
         let leaders: Vec<_> = self.status.groups.iter().map(|group| find(group.group)).collect();
 
@@ -155,12 +158,11 @@ impl Evidence {
 
     /// Describes the first node that is known to run, and that other nodes cannot connect to.
     pub(super) fn broken_link(&self) -> Option<String> {
-        let leads = |id: NodeId| {
-            let mut named = self.conditions().flat_map(|(_, node)| node.leaders.values());
-            named.any(|leader| *leader == id.0)
+        let runs = |id: NodeId| {
+            let has_called = self.conditions().any(|(_, node)| node.calling_nodes.contains(&id.0));
+            has_called || self.described.contains_key(&id)
         };
-        let running = self.status.nodes.iter();
-        let mut running = running.filter(|it| self.described.contains_key(&it.id) || leads(it.id));
+        let mut running = self.status.nodes.iter().filter(|node| runs(node.id));
         running.find_map(|to| {
             let from = self.described.keys().filter(|from| self.misses(**from, to.id));
             let names: Vec<_> = from.map(|id| self.name(*id)).collect();

@@ -120,6 +120,7 @@ impl AdminService {
             room_bytes: Some(node.room()),
             largest_group_bytes: node.largest_group(),
             unreached_nodes: unreached.map(|id| id.0).collect(),
+            calling_nodes: node.callers().into_iter().map(|id| id.0).collect(),
             leaders: leaders.into_iter().map(|(group, leader)| (group.0, leader.0)).collect(),
         }
     }

@@ -143,7 +143,7 @@ async fn answer(node: &Inner, from: NodeId, request: ControlRequest) -> Result<B
             Ok(Bytes::new())
         }
         ControlKind::Fitness => Ok(encode(&fitness::report(node, &group))),
-        ControlKind::Reach => Ok(encode(&reach::report(node))),
+        ControlKind::Reach => Ok(encode(&reach::answer(node, from))),
         ControlKind::Relay => Ok(encode(&relay::agree(node, &group, from).boxed().await)),
         ControlKind::Space => Ok(encode(&*node.env.disks.own())),
         ControlKind::Status => Ok(encode(&GroupView::of(&group.report().now()))),

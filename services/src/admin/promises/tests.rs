@@ -115,13 +115,13 @@ fn a_voter_that_is_level_but_impaired_breaks_self_healing() {
 #[test]
 fn a_running_node_that_others_cannot_connect_to_is_named_and_not_called_dead() {
     let misses_n3 = NodeCondition { unreached_nodes: vec![3], ..NodeCondition::default() };
-    let follows_n3 = NodeCondition { leaders: [(2, 3)].into(), ..NodeCondition::default() };
+    let hears_n3 = NodeCondition { calling_nodes: vec![3], ..NodeCondition::default() };
     let mut evidence = evidence(&[Some(0), Some(0), None]);
 
     evidence.described.get_mut(&NodeId(1)).unwrap().condition = Some(misses_n3);
     check(&evidence, &["node n3 does not answer"]);
 
-    evidence.described.get_mut(&NodeId(2)).unwrap().condition = Some(follows_n3);
+    evidence.described.get_mut(&NodeId(2)).unwrap().condition = Some(hears_n3);
     check(&evidence, &["node n3 runs, but n1 cannot connect to it", "firewalls"]);
 }
 
