@@ -62,6 +62,7 @@ pub(crate) mod status;
 mod status_request;
 
 use env::Env;
+use group::Group;
 use groups::Groups;
 use health::Health;
 use identity::Identity;
@@ -231,8 +232,7 @@ impl Node {
     /// Returns [`ReadError::Unavailable`] if no majority confirms the group's leader in time.
     pub fn read(&self, group: GroupId) -> BoxFuture<'_, Result<Reader, ReadError>> {
         Box::pin(async move {
-            let held = self.inner.groups.get(group).ok_or(ReadError::NotHere)?;
-            held.reads.barrier().await?;
+            self.readable(group)?.reads.barrier().await?;
             self.replica(group)
         })
     }
@@ -244,10 +244,19 @@ impl Node {
         max_age: Duration,
     ) -> BoxFuture<'_, Result<Reader, ReadError>> {
         Box::pin(async move {
-            let held = self.inner.groups.get(group).ok_or(ReadError::NotHere)?;
-            held.reads.recent(max_age).await?;
+            self.readable(group)?.reads.recent(max_age).await?;
             self.replica(group)
         })
+    }
+
+    /// The replica for a read. A read waits for an election, but not on the side of a cut that the leaders have left:
+    /// its client needs the time to find the other side. [`Node::can_read`] keeps trying.
+    fn readable(&self, id: GroupId) -> Result<Arc<Group>, ReadError> {
+        let held = self.inner.groups.get(id).ok_or(ReadError::NotHere)?;
+        if held.reads.has_failed() && reach::is_apart(&self.inner) {
+            return Err(ReadError::Unavailable);
+        }
+        Ok(held)
     }
 
     /// This replica's state of a group, however old. For status and for comparing replicas.
@@ -283,9 +292,7 @@ impl Node {
         group: GroupId,
         max_age: Duration,
     ) -> BoxFuture<'_, Result<(), ReadError>> {
-        Box::pin(async move {
-            self.inner.groups.get(group).ok_or(ReadError::NotHere)?.reads.recent(max_age).await
-        })
+        Box::pin(async move { self.readable(group)?.reads.recent(max_age).await })
     }
 
     /// The leader of a group, as far as this node knows.

@@ -66,6 +66,8 @@ pub(crate) struct Reads {
     fresh: Arc<SingleFlight<Instant, ReadError>>,
     /// Start of the last successful read round. This replica's state is at least as fresh.
     last: Arc<Mutex<Option<Instant>>>,
+    /// Whether the last read round has missed its deadline.
+    has_failed: Arc<AtomicBool>,
     replayed: watch::Receiver<bool>,
     withdrawn: Arc<AtomicBool>,
     deadline: Duration,
@@ -90,17 +92,25 @@ impl Reads {
     ) -> Self {
         let (source, last) = (Arc::new(source), Arc::new(Mutex::new(None)));
         let (deadline, kept) = (source.deadline, last.clone());
+        let has_failed = Arc::new(AtomicBool::new(false));
+        let outcome = has_failed.clone();
         let fresh = SingleFlight::new(ReadError::Unavailable, move || {
             let (source, kept) = (source.clone(), kept.clone());
+            let has_failed = outcome.clone();
             async move {
                 let began = Instant::now();
                 let reached = timeout(source.deadline, source.reach()).await;
+                has_failed.store(reached.is_err(), Ordering::Relaxed);
                 reached.map_err(|_| ReadError::Unavailable)?;
                 *kept.lock() = Some(began);
                 Ok(began)
             }
         });
-        Reads { fresh, last, replayed, withdrawn, deadline }
+        Reads { fresh, last, has_failed, replayed, withdrawn, deadline }
+    }
+
+    pub(crate) fn has_failed(&self) -> bool {
+        self.has_failed.load(Ordering::Relaxed)
     }
 
     /// Waits until this replica has applied everything acknowledged before the call.

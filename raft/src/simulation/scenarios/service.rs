@@ -168,6 +168,25 @@ fn after_a_cut_beside_a_witness_the_leaders_gather_on_the_side_of_group_0() {
 }
 
 #[test]
+fn the_side_without_leaders_refuses_further_reads_at_once_until_the_link_returns() {
+    play_beside_witness(6, async |scenario| {
+        let south = scenario.world.machines[SOUTH[0] as usize - 1].node().unwrap();
+        scenario.world.network.cut(CUT, &both(&NORTH, &SOUTH));
+        await_leaders_among(scenario, &NORTH, RESUMES).await;
+        assert!(south.read(WALLETS).await.is_err());
+        sleep(Duration::from_millis(10)).await;
+
+        let began = Instant::now();
+        assert!(south.read(WALLETS).await.is_err());
+        assert_eq!(began.elapsed(), Duration::ZERO);
+
+        scenario.world.network.reconnect(CUT, &both(&NORTH, &SOUTH));
+        sleep(RESUMES).await;
+        south.read(WALLETS).await.unwrap();
+    });
+}
+
+#[test]
 fn a_group_returns_and_stays_if_the_far_side_cannot_catch_up() {
     play_beside_witness(6, async |scenario| {
         scenario.world.network.narrow(&one_way(&[WITNESS], &NORTH));
