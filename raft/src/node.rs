@@ -232,7 +232,7 @@ impl Node {
     /// Returns [`ReadError::Unavailable`] if no majority confirms the group's leader in time.
     pub fn read(&self, group: GroupId) -> BoxFuture<'_, Result<Reader, ReadError>> {
         Box::pin(async move {
-            self.readable(group)?.reads.barrier().await?;
+            self.readable(group, Duration::ZERO)?.reads.barrier().await?;
             self.replica(group)
         })
     }
@@ -244,16 +244,16 @@ impl Node {
         max_age: Duration,
     ) -> BoxFuture<'_, Result<Reader, ReadError>> {
         Box::pin(async move {
-            self.readable(group)?.reads.recent(max_age).await?;
+            self.readable(group, max_age)?.reads.recent(max_age).await?;
             self.replica(group)
         })
     }
 
     /// The replica for a read. A read waits for an election, but not on the side of a cut that the leaders have left:
     /// its client needs the time to find the other side. [`Node::can_read`] keeps trying.
-    fn readable(&self, id: GroupId) -> Result<Arc<Group>, ReadError> {
+    fn readable(&self, id: GroupId, max_age: Duration) -> Result<Arc<Group>, ReadError> {
         let held = self.inner.groups.get(id).ok_or(ReadError::NotHere)?;
-        if held.reads.has_failed() && reach::is_apart(&self.inner) {
+        if held.reads.would_fail(max_age) && reach::is_apart(&self.inner) {
             return Err(ReadError::Unavailable);
         }
         Ok(held)
@@ -292,7 +292,7 @@ impl Node {
         group: GroupId,
         max_age: Duration,
     ) -> BoxFuture<'_, Result<(), ReadError>> {
-        Box::pin(async move { self.readable(group)?.reads.recent(max_age).await })
+        Box::pin(async move { self.readable(group, max_age)?.reads.recent(max_age).await })
     }
 
     /// The leader of a group, as far as this node knows.

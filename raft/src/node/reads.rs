@@ -109,8 +109,13 @@ impl Reads {
         Reads { fresh, last, has_failed, replayed, withdrawn, deadline }
     }
 
-    pub(crate) fn has_failed(&self) -> bool {
-        self.has_failed.load(Ordering::Relaxed)
+    /// Whether a read with this `max_age` needs a new round, and the last one has failed.
+    pub(crate) fn would_fail(&self, max_age: Duration) -> bool {
+        self.has_failed.load(Ordering::Relaxed) && !self.is_recent(max_age)
+    }
+
+    fn is_recent(&self, max_age: Duration) -> bool {
+        self.last.lock().is_some_and(|began| began.elapsed() <= max_age)
     }
 
     /// Waits until this replica has applied everything acknowledged before the call.
@@ -133,11 +138,7 @@ impl Reads {
     /// Waits until this replica has applied everything acknowledged until `max_age` ago. Usually returns at
     /// once.
     pub(crate) async fn recent(&self, max_age: Duration) -> Result<(), ReadError> {
-        let last = *self.last.lock();
-        match last {
-            Some(began) if began.elapsed() <= max_age => self.check_serving(),
-            _ => self.barrier().await,
-        }
+        if self.is_recent(max_age) { self.check_serving() } else { self.barrier().await }
     }
 }
 
