@@ -2,7 +2,7 @@
 //!
 //! No input makes a parser panic. A signed or hashed object encodes to the same bytes that were parsed, so it
 //! has only one form. Any other value survives encoding and parsing. `make fuzz` runs the targets of `main.rs` with
-//! libFuzzer. `tests/corpus.rs` runs them on frozen files and on damaged copies of those, in every `make test`.
+//! libFuzzer. `tests/corpus.rs` runs them on frozen files and on damaged copies of those, in `make test-slow`.
 //!
 //! Private parsers of `raft` and `api` are reachable only in builds with `--cfg fuzzing`, which libFuzzer
 //! builds set, so the product has no function for fuzzers only. Their own property tests run in all builds.
