@@ -23,6 +23,13 @@ async fn await_excluded(cluster: &TestCluster, node: usize, asked: usize) {
                 && status.groups.iter().all(|group| !["", name].contains(&group.leader.as_str()))
         })
         .await;
+    // A node that has returned under a new id is a learner at first, and a transfer is then refused for that reason.
+    cluster
+        .await_status(asked, "it votes", |status| {
+            let id = status.nodes.iter().filter(|it| it.name == *name).map(|it| it.id).max();
+            status.groups[2].replicas.iter().any(|it| Some(it.node) == id && it.kind == "voter")
+        })
+        .await;
     admin(cluster, &format!("transfer --group 2 --to {name}")).await.failed(1, "another key");
 }
 
