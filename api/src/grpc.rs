@@ -24,6 +24,9 @@ pub(crate) mod trace;
 mod wallets;
 pub(crate) mod web;
 
+/// The header of a response whose search has missed a group.
+pub(crate) const INCOMPLETE: &str = "holdfast-incomplete";
+
 /// Implements the gRPC services of one node. Clones share their state.
 #[derive(Clone)]
 pub(crate) struct Handlers(pub(crate) Arc<Services>);

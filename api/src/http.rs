@@ -186,8 +186,8 @@ impl RouteHandler {
             call::call(&self.methods, route.method, message, parts.extensions, output).await?;
         Ok(match route.form {
             Form::Object | Form::Created => response::object(reply, location).await?,
-            Form::Array => response::array(reply, headers).await?,
-            Form::Events => response::events(reply).await?,
+            Form::Array => response::array(reply.into_inner(), headers).await?,
+            Form::Events => response::events(reply.into_inner()).await?,
         })
     }
 }

@@ -21,7 +21,7 @@ use super::deadline::Deadline;
 use super::forward::{CREATE, HEAL, LINKS, OPEN, OPEN_SESSION, PULL, PUSH, WATCH};
 use super::grant::Grant;
 use super::stream::{self, Ended, Frames, Sender};
-use super::{Handlers, Reply, caller, from_gate};
+use super::{Handlers, INCOMPLETE, Reply, caller, from_gate};
 use crate::grpc::deadline::preference;
 
 /// Interval of idle frames in a watch.
@@ -120,7 +120,7 @@ impl Recovery for Handlers {
         let (opened, _) = self.or_forward(OPEN, &request, local).await?;
         let mut response = Response::new(v1::OpenReply { sessions: opened.sessions });
         if opened.is_incomplete {
-            response.metadata_mut().insert("holdfast-incomplete", 1.into());
+            response.metadata_mut().insert(INCOMPLETE, 1.into());
         }
         Ok(response)
     }

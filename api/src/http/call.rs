@@ -28,12 +28,12 @@ pub(super) async fn call(
     message: DynamicMessage,
     extensions: Extensions,
     output: &MessageDescriptor,
-) -> Result<Reply, Status> {
+) -> Result<Response<Reply>, Status> {
     let request = Request::from_parts(MetadataMap::new(), extensions, message);
     let mut client = Grpc::new(methods.clone()).max_decoding_message_size(usize::MAX);
     let path = PathAndQuery::from_static(path);
     let reply = client.server_streaming(request, path, DynamicCodec(output.clone())).await;
-    reply.map(Response::into_inner).map_err(with_detail)
+    reply.map_err(with_detail)
 }
 
 #[derive(Clone)]

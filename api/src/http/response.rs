@@ -23,15 +23,22 @@ use super::condition::{HeadTag, is_held};
 use super::json::{self, base64url};
 use super::problem::{NO_STORE, Problem};
 use super::request::Cursor;
+use crate::grpc::INCOMPLETE;
 
 const JSON: &str = "application/json";
 /// Tells nginx and similar proxies to pass events on at once instead of buffering them.
 pub(crate) const X_ACCEL_BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
 
 /// A response with one object; with status 201 if the request created a resource at `location`.
-pub(super) async fn object(mut reply: Reply, location: Option<String>) -> Result<Response, Status> {
-    let message = reply.message().await?.ok_or(ServiceError::Broken)?;
+pub(super) async fn object(
+    mut reply: tonic::Response<Reply>,
+    location: Option<String>,
+) -> Result<Response, Status> {
+    let message = reply.get_mut().message().await?.ok_or(ServiceError::Broken)?;
     let mut response = respond(JSON, Body::from(json::write(&message).to_string()));
+    if reply.metadata().contains_key(INCOMPLETE) {
+        response.headers_mut().insert(INCOMPLETE, 1.into());
+    }
     if let Some(head) = message.get_field_by_name("head")
         && let Some(head) = head.as_bytes().and_then(|head| HeadHash::parse(head).ok())
     {

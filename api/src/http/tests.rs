@@ -87,3 +87,19 @@ fn the_fuzz_target_takes_requests_of_every_route() {
         }
     }
 }
+
+#[tokio::test]
+async fn an_incomplete_search_is_marked_over_http_too() {
+    let path = "/holdfast.v1.Recovery/Open";
+    let open = schema::bind_all().unwrap().into_iter().find(|bound| bound.route.method == path);
+    let Bound { input, output, .. } = open.unwrap();
+    let empty_frame = [0_u8; 5];
+    let method = move || async move { ([(crate::grpc::INCOMPLETE, "1")], empty_frame) };
+    let methods = Router::new().route(path, axum::routing::post(method));
+    let request = prost_reflect::DynamicMessage::new(input);
+
+    let reply = call::call(&methods, path, request, Default::default(), &output).await.unwrap();
+    let response = response::object(reply, None).await.unwrap();
+
+    assert_eq!(response.headers()["holdfast-incomplete"], "1");
+}
