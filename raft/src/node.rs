@@ -20,7 +20,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use tonic::transport::Channel;
 use tracing::Instrument;
-use types::{GroupId, NodeId, NodeInfo, Rejection, WalletId};
+use types::{GroupId, NodeId, NodeInfo, Rejection, Role, WalletId};
 
 use crate::config::NodeConfig;
 use crate::disk::run_blocking;
@@ -151,6 +151,13 @@ impl Node {
         let placed = self.inner.env.cluster.metadata.borrow().placements.get(&group).cloned();
         let nodes = placed.iter().flat_map(|placed| placed.voters.iter().chain(&placed.learners));
         nodes.filter_map(|id| Some(self.node(*id)?.dc)).collect()
+    }
+
+    /// The witnesses among the voters of a group's placement.
+    pub fn witnesses_of(&self, group: GroupId) -> Vec<NodeInfo> {
+        let placed = self.inner.env.cluster.metadata.borrow().placements.get(&group).cloned();
+        let voters = placed.iter().flat_map(|placed| &placed.voters);
+        voters.filter_map(|id| self.node(*id)).filter(|node| node.role == Role::Witness).collect()
     }
 
     /// Whether this node has applied the bootstrap of the cluster. Until then, `None` from [`Node::group_of`]

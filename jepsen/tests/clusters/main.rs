@@ -5,6 +5,7 @@
 mod against;
 mod deployment;
 mod serve;
+mod witness;
 
 use rustix::process::{Pid, Signal, kill_process};
 use std::{

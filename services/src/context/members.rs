@@ -12,7 +12,7 @@ use proto::peer::MembersRequest;
 use proto::peer::members_request::Wallets;
 use store::Reader;
 use store::rows::decode_membership;
-use types::{GroupId, Locator, MemberId, Membership, Rejection, WalletId};
+use types::{GroupId, Locator, MemberId, Membership, NodeInfo, Rejection, WalletId};
 
 use super::peers::{Connection, PeerError};
 use super::{Context, check_owner};
@@ -82,7 +82,7 @@ impl Context {
     }
 
     async fn members(&self, group: GroupId, wallets: Wallets) -> Result<Found> {
-        let Some(to) = self.route(group).await? else {
+        let Some(to) = self.route_members(group).await? else {
             return self.members_here(group, wallets).await;
         };
         let reply =
@@ -106,6 +106,19 @@ impl Context {
         })?;
         let moved: Result<_, _> = reply.moved.iter().map(|id| WalletId::parse(id)).collect();
         Ok(Found { memberships, moved: moved? })
+    }
+
+    /// As [`Context::route`], but a witness answers while this node reaches no leader of the group.
+    ///
+    /// A pairing needs the members of its wallet and group 1 on one node. A cut can keep their leaders in different data
+    /// centres, and the witness still reaches both.
+    async fn route_members(&self, group: GroupId) -> Result<Option<NodeInfo>> {
+        let is_reached = |node: &NodeInfo| self.node.reaches(node.id);
+        let witness = self.node.witnesses_of(group).into_iter().find(is_reached);
+        if witness.is_some() && self.node.find_leader(group).await.filter(is_reached).is_none() {
+            return Ok(witness);
+        }
+        self.route(group).await
     }
 
     /// Looks for the named wallets in this node's replica.
