@@ -1,5 +1,6 @@
 //! A cluster, as its operator sees it.
 
+use futures::future::join_all;
 use ops::cluster::{
     ClusterError,
     admin::{self, ConnectError, OperatorFiles},
@@ -139,6 +140,12 @@ impl Operator {
             }
         }
         Vec::new()
+    }
+
+    /// The groups as all nodes that answer in time report them, so each group may appear several times.
+    pub(crate) async fn groups_of_all(&self) -> Vec<Group> {
+        let reports = join_all(self.nodes.iter().map(|(node, _)| self.groups_of(node))).await;
+        reports.into_iter().flatten().flatten().collect()
     }
 
     /// Waits for a leader of a group, and returns its name.
