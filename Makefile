@@ -1,4 +1,4 @@
-# Holdfast. `make demo` and `make test` need a Rust toolchain, make, gcc, g++ and a package registry;
+# Holdfast. `make demo` and `make test` need a Rust toolchain, the README's packages and a package registry;
 # each installs what else it needs.
 
 SHELL := /bin/bash

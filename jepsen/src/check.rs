@@ -106,7 +106,15 @@ pub(crate) fn judged_faults(history: &History) -> Vec<JudgedFault> {
 fn with_scope(history: &History, checker: &str, verdict: Verdict) -> Option<Verdict> {
     let scope = match checker {
         "coverage" => judged_faults(history).iter().map(ToString::to_string).collect(),
-        "liveness" => Share::of(history, &liveness::judged(history)).scope(),
+        "liveness" => {
+            let share = Share::of(history, &liveness::judged(history));
+            if share.is_nothing() && liveness::has_promise_to_judge(history) {
+                let reason =
+                    "no fault was judged: the harness was starved, or clients sent no requests";
+                return Some(verdict.and(Verdict::unknown(reason)));
+            }
+            share.scope()
+        }
         "service" => {
             let share = Share::of(history, &service::judged(history));
             if share.is_nothing() && verdict == Verdict::Pass {

@@ -6,7 +6,9 @@
 //!
 //! The calls of `mobile` are long and retry by themselves. With a healthy majority, each must succeed within a minute.
 
-use super::{findings::Findings, harm::SECOND_NS, periods::Periods, promise::Promise};
+use super::{
+    findings::Findings, harm::SECOND_NS, judged::Share, periods::Periods, promise::Promise,
+};
 use crate::{
     faults::faults,
     history::{History, Operation, Phase, Type},
@@ -16,37 +18,44 @@ use std::{collections::BTreeMap, ops::Range};
 
 /// The 5 s of a group, the rest of an operation that began before (3 s), and a balancer's round of probes.
 pub(super) const BOUND_NS: u64 = 10 * SECOND_NS;
-/// After a longer pause, clients had stopped trying.
-const PAUSE_NS: u64 = SECOND_NS;
+/// After a longer pause, clients had stopped trying. They pause for half a second, and a timer may be a second late.
+pub(super) const PAUSE_NS: u64 = 3 * SECOND_NS / 2;
 /// A pairing has dozens of steps, and takes this long between distant data centres without any fault.
 const PAIRING_NS: u64 = 3 * SECOND_NS;
 /// The bytes of a transfer need up to 7 s, and a broken connection or a failover repeats some of them.
 const TRANSFER_BOUND_NS: u64 = 60 * SECOND_NS;
 
 /// A period in which clients kept trying without success.
-struct Outage {
+struct Outage<'a> {
     /// The line on which its first operation begins.
     line: usize,
+    /// The wallet of each operation.
+    wallets: Vec<&'a str>,
     period: Range<u64>,
 }
 
 pub(super) fn check(history: &History) -> Verdict {
-    let mut wallets: BTreeMap<(&str, &str), Vec<Operation<'_>>> = BTreeMap::new();
+    let mut series: BTreeMap<(&str, &str), Vec<Operation<'_>>> = BTreeMap::new();
     for operation in history.operations().filter(|operation| !operation.refused()) {
         let Some(kind) = kind(&operation) else { continue };
-        // A key of `kv` is WALLET/NAME.
-        let wallet = operation.invoke.key.split('/').next().unwrap_or_default();
-        wallets.entry((wallet, kind)).or_default().push(operation);
+        // A client that recovers or pairs uses one wallet after the other, and its outage goes on.
+        let subject =
+            if matches!(kind, "recovery" | "pairing") { "" } else { wallet_of(&operation) };
+        series.entry((subject, kind)).or_default().push(operation);
     }
 
     let mut findings = Findings::default();
     let groups = history.wallet_groups();
     let faults = faults(history);
     let mut promises = BTreeMap::new();
-    for ((key, kind), operations) in wallets {
-        let group = groups.get(key).copied();
-        let promise = promises.entry(group).or_insert_with(|| Promise::of(history, group));
-        for Outage { line, mut period } in outages(operations) {
+    for ((_, kind), operations) in series {
+        for Outage { line, wallets, mut period } in outages(operations) {
+            let key = wallets[0];
+            let is_common =
+                |group: &&u64| wallets.iter().all(|wallet| groups.get(*wallet) == Some(group));
+            let group = groups.get(key).filter(is_common).copied();
+            let promise = promises.entry(group).or_insert_with(|| Promise::of(history, group));
+
             if kind == "pairing" {
                 // The steps before the fault have succeeded.
                 let steps = period.start..period.start.saturating_add(PAIRING_NS);
@@ -62,6 +71,11 @@ pub(super) fn check(history: &History) -> Verdict {
     }
     check_transfers(history, &mut findings);
     findings.verdict()
+}
+
+/// A key of `kv` is WALLET/NAME.
+fn wallet_of<'a>(operation: &Operation<'a>) -> &'a str {
+    operation.invoke.key.split('/').next().unwrap_or_default()
 }
 
 /// What an operation does, if it is judged. Each of these wallets has a device that may use all nodes.
@@ -90,6 +104,12 @@ pub(super) fn judged(history: &History) -> Periods {
     Promise::of(history, None).judged().and(&asked(history))
 }
 
+/// Whether the history has requests for this checker, and a fault under which the cluster has promised service.
+pub(super) fn has_promise_to_judge(history: &History) -> bool {
+    let promised = Share::of(history, &Promise::of(history, None).holds);
+    asked(history).total_ns() > 0 && !promised.is_nothing()
+}
+
 fn check_transfers(history: &History, findings: &mut Findings) {
     let promise = Promise::of(history, None);
     let judged = promise.judged();
@@ -113,24 +133,29 @@ fn check_transfers(history: &History, findings: &mut Findings) {
     }
 }
 
-/// The outages of one kind of operation on one wallet. The wait for a single late success is an outage, too.
-fn outages(mut operations: Vec<Operation<'_>>) -> Vec<Outage> {
+/// The outages in a series of operations. The wait for a single late success is an outage, too.
+fn outages(mut operations: Vec<Operation<'_>>) -> Vec<Outage<'_>> {
     operations.sort_by_key(|operation| operation.ended);
-    let mut outages: Vec<Outage> = Vec::new();
+    let mut outages: Vec<Outage<'_>> = Vec::new();
     let mut succeeded = 0;
     for operation in operations {
         let Some((begun, ended)) = operation.times() else { continue };
         let is_ok = operation.outcome() == Type::Ok;
-        let continues = |last: &&mut Outage| {
+        let continues = |last: &&mut Outage<'_>| {
             !is_ok
                 && last.period.end > succeeded
                 && begun.saturating_sub(last.period.end) <= PAUSE_NS
         };
         match outages.last_mut().filter(continues) {
-            Some(last) => last.period.end = ended,
-            None => {
-                outages.push(Outage { line: operation.begun, period: begun.max(succeeded)..ended })
+            Some(last) => {
+                last.wallets.push(wallet_of(&operation));
+                last.period.end = ended;
             }
+            None => outages.push(Outage {
+                line: operation.begun,
+                wallets: vec![wallet_of(&operation)],
+                period: begun.max(succeeded)..ended,
+            }),
         }
         if is_ok {
             succeeded = ended;
@@ -191,6 +216,12 @@ mod tests {
             ("control", "revoke", ["control-1"; 2], "fail: control-1: stuck: no remedy"),
             ("recovery", "recover", ["recovery-1"; 2], "fail: recovery-1: stuck: no recovery"),
             ("recovery", "pair", ["recovery-1"; 2], "fail: recovery-1: stuck: no pairing"),
+            (
+                "recovery",
+                "pair",
+                ["recovery-1", "recovery-2"],
+                "fail: recovery-1: stuck: no pairing",
+            ),
             ("kv", "get", ["kv-1/a", "kv-1/b"], "fail: kv-1: stuck: no read"),
         ] {
             let mut story = HistoryBuilder::new(workload);
@@ -243,5 +274,16 @@ mod tests {
     #[test]
     fn time_without_a_request_does_not_count() {
         expect(&verdict("none", &[], "ffpff"), "pass");
+    }
+
+    #[test]
+    fn a_stall_that_is_too_short_to_be_starvation_ends_no_outage() {
+        let mut story = HistoryBuilder::new("recovery");
+        story.nemesis("run", json!({"nodes": ["n1", "n2", "n3"]}));
+        for _ in 0..10 {
+            story.begin(1, "recover", "").end(1, Type::Fail, "").later(14 * SECOND / 10);
+        }
+
+        expect(&check(&story.history()), "fail: no recovery");
     }
 }

@@ -9,7 +9,7 @@
 use super::{
     findings::Findings,
     harm::{Harm, SECOND_NS, stretches},
-    liveness,
+    liveness::{self, PAUSE_NS},
     periods::Periods,
     promise::Promise,
 };
@@ -22,8 +22,6 @@ use std::{collections::BTreeMap, ops::Range};
 /// Longest allowed time without a write: a client's overall deadline (3 s, of which a node that does not answer
 /// takes 1.5 s), an election (under a second), and a second for a busy machine.
 const BOUND_NS: u64 = 5 * SECOND_NS;
-/// A client that pauses for longer has stopped asking.
-const PAUSE_NS: u64 = 3 * SECOND_NS / 2;
 
 /// A write that a client requested.
 struct Write {

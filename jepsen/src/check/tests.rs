@@ -147,6 +147,15 @@ fn service_gives_no_pass_if_it_has_judged_nothing() {
 }
 
 #[test]
+fn a_run_is_unknown_if_it_has_judged_none_of_its_promised_time() {
+    let killed = Planted::new(3, &[]).fault("kill", &["n1"]);
+
+    let starved = killed.pushes(Type::Ok, 6, SECOND).starved(7);
+
+    starved.expect("liveness", "unknown: no fault was judged");
+}
+
+#[test]
 fn the_verdicts_say_how_many_seconds_of_each_fault_were_judged() {
     let run = Planted::new(3, &[]).fault("kill", &["n1"]).pushes(Type::Ok, 6, SECOND).starved(2);
     let run = run.fault("pause", &["n2"]).pushes(Type::Fail, 1, 3 * SECOND);

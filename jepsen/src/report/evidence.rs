@@ -20,7 +20,7 @@ const PER_ROLE_MAX: usize = 8;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Role {
     Cited,
-    SameValue,
+    Source,
     Before,
     Concurrent,
     During,
@@ -32,7 +32,7 @@ impl Role {
     pub(super) fn name(self) -> &'static str {
         match self {
             Role::Cited => "cited",
-            Role::SameValue => "same value",
+            Role::Source => "source of a value",
             Role::Before => "last before",
             Role::Concurrent => "concurrent",
             Role::During => "during",
@@ -86,7 +86,7 @@ impl<'a> Evidence<'a> {
         let quoted = subject.iter().filter(|entry| {
             texts(&entry.invoke.value).into_iter().any(|text| citation.quotes(text))
         });
-        evidence.add(Role::SameValue, quoted);
+        evidence.add(Role::Source, quoted);
         for operation in &cited {
             evidence.add_neighbours(operation, subject);
         }
@@ -135,7 +135,7 @@ impl<'a> Evidence<'a> {
         let writes = subject
             .iter()
             .filter(|entry| entry.invoke.value.as_str().is_some_and(|text| values.remove(text)));
-        self.add(Role::SameValue, writes);
+        self.add(Role::Source, writes);
     }
 
     /// Adds a sample of the operations that failed or were slow in a period, and the successes of their kinds around them.

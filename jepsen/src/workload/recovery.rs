@@ -17,7 +17,7 @@ const RECORD: &str = "proof";
 const PAUSE: Duration = Duration::from_millis(500);
 /// A wallet may begin 20 pairings in an hour.
 const ATTEMPTS_MAX: usize = 20;
-/// After so many attempts, the next success ends the use of a wallet. So an outage stays with one wallet.
+/// After so many attempts, the next success ends the use of a wallet. So an outage usually stays in one group.
 const ATTEMPTS_MIN: usize = 10;
 /// Each step of a pairing has a deadline, but the devices would wait minutes for each other.
 const PAIRS_WITHIN: Duration = Duration::from_secs(10);

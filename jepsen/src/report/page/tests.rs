@@ -123,7 +123,7 @@ fn a_stale_read_is_drawn_with_the_write_of_its_value_and_the_write_that_replaced
     let page = story.judged_by("kv");
 
     let expected = [
-        "same value | put 'v1' | ok",
+        "source of a value | put 'v1' | ok",
         "last before | put 'a pr…e run share-v3' | ok",
         "cited | get | ok: 'v1'",
         "concurrent | put 'v4' | unknown",
@@ -145,7 +145,7 @@ fn a_lost_push_is_drawn_with_its_acknowledgement_and_the_final_read() {
 
     let rows = proof(&story.judged_by("once"));
 
-    assert!(rows[0].starts_with("same value | push 'p1' | ok"), "{rows:#?}");
+    assert!(rows[0].starts_with("source of a value | push 'p1' | ok"), "{rows:#?}");
     assert!(rows.last().unwrap().starts_with("cited | final | ok"), "{rows:#?}");
 }
 
