@@ -53,7 +53,7 @@ fn deadline(node: &Inner) -> Duration {
 }
 
 /// The progress of a leader whose entries should commit now. `None` if no entry waits, or if the wait has a cause that
-/// would stop any other leader too: a snapshot, or voters that are down, slow or full.
+/// would stop any other leader too: a snapshot, large entries on their way, or voters that are down, slow or full.
 fn awaited_progress(node: &Inner, group: &Group) -> Option<Progress> {
     if !group.is_leader() || group.state.is_sending() {
         return None;
@@ -66,7 +66,7 @@ fn awaited_progress(node: &Inner, group: &Group) -> Option<Progress> {
     let can_store = |id| {
         let health = node.health.recent(id);
         let answers = has_answered(&leader, id, node.env.config.timing.outage_max());
-        answers && health.is_some_and(|of| of.prompt && !of.disk.low)
+        answers && !node.peers.is_loaded(id) && health.is_some_and(|of| of.prompt && !of.disk.low)
     };
     if leader.last_log_index <= committed || !is_majority(membership, can_store) {
         return None;

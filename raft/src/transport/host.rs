@@ -54,12 +54,12 @@ impl Purpose {
     }
 
     /// Interval and timeout of keep-alive pings. The answer waits behind queued data, so bulk connections get
-    /// more time.
+    /// more time. The slowest usable log connection needs 16 s for a full window.
     pub(crate) fn keepalive(self) -> (Duration, Duration) {
         let seconds = Duration::from_secs;
         match self {
             Purpose::Control | Purpose::Greeting => (seconds(1), seconds(2)),
-            Purpose::Log => (seconds(2), seconds(10)),
+            Purpose::Log => (seconds(2), seconds(20)),
             Purpose::Snapshot | Purpose::Forward => (seconds(10), seconds(60)),
         }
     }

@@ -113,6 +113,12 @@ impl Peers {
         known.get(&id).is_none_or(|peer| !peer.control.is_broken() && !peer.log.is_broken())
     }
 
+    /// Whether large entries are on their way to a node.
+    pub(crate) fn is_loaded(&self, id: NodeId) -> bool {
+        let log = self.known.lock().get(&id).and_then(|peer| peer.log.connection());
+        log.is_some_and(|log| log.is_loaded())
+    }
+
     /// Sends a full packet over each log connection.
     pub(crate) fn send_padding(&self) {
         for log in self.known.lock().values().filter_map(|peer| peer.log.connection()) {

@@ -164,6 +164,7 @@ where
             if let Some((frame, sent)) = self.staged.take() {
                 let first = self.pending.is_empty();
                 self.pending_bytes += sent.bytes;
+                self.log.pending_bytes.fetch_add(sent.bytes, Ordering::Relaxed);
                 self.pending.push_back(sent);
                 if first {
                     self.reset_timeout();
@@ -228,6 +229,7 @@ where
             return Err(network("the peer answered a request that was not sent"));
         };
         self.pending_bytes -= sent.bytes;
+        self.log.pending_bytes.fetch_sub(sent.bytes, Ordering::Relaxed);
         self.reset_timeout();
         let answer: AppendResult<TypeConfig> =
             decode(&body).map_err(|error| RPCError::Network(NetworkError::new(&error)))?;
@@ -299,6 +301,7 @@ where
 
 impl<S> Drop for Session<S> {
     fn drop(&mut self) {
+        self.log.pending_bytes.fetch_sub(self.pending_bytes, Ordering::Relaxed);
         let known = self.log.sessions.lock().open.remove(&self.id).is_some();
         if known {
             let close = LogClose { session: self.id, error: String::new() };
@@ -311,6 +314,13 @@ impl<S> Drop for Session<S> {
                 });
             }
         }
+    }
+}
+
+impl Log {
+    /// Whether so many bytes are on their way that a slow connection needs more time for the next answer.
+    pub(crate) fn is_loaded(&self) -> bool {
+        self.pending_bytes.load(Ordering::Relaxed) >= ALLOWANCE_BYTES
     }
 }
 

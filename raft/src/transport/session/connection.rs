@@ -1,7 +1,7 @@
 //! The log connection to one peer, which the sessions of all groups share.
 
 use std::collections::HashMap;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicU64, AtomicUsize};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -28,6 +28,8 @@ pub(crate) struct Log {
     pub(super) out: mpsc::Sender<LogFrame>,
     pub(super) sessions: Mutex<Sessions>,
     pub(super) next: AtomicU64,
+    /// The bytes of the pending requests of all sessions.
+    pub(super) pending_bytes: AtomicUsize,
 }
 
 #[derive(Default)]
@@ -50,7 +52,12 @@ impl Protocol for Log {
     const PURPOSE: Purpose = Purpose::Log;
 
     fn new(out: mpsc::Sender<LogFrame>) -> Self {
-        Log { out, sessions: Mutex::default(), next: AtomicU64::new(1) }
+        Log {
+            out,
+            sessions: Mutex::default(),
+            next: AtomicU64::new(1),
+            pending_bytes: AtomicUsize::new(0),
+        }
     }
 
     fn greet(hello: Hello) -> LogFrame {

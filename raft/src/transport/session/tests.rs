@@ -200,3 +200,18 @@ async fn entries_wait_for_an_answer_and_commits_for_entries() {
     sleep(2 * COMMIT_DELAY).await;
     assert!(line.is_sent(None).await);
 }
+
+#[tokio::test]
+async fn a_connection_is_loaded_until_its_large_requests_are_answered_or_given_up() {
+    let blank = |index| Entry { log_id: id(index), payload: openraft::EntryPayload::Blank };
+    let large = || AppendEntriesRequest { entries: (1..=30_000).map(blank).collect(), ..request() };
+    let mut line = Line::open(Duration::from_secs(30));
+
+    assert!(line.is_sent(Some(large())).await && line.log.is_loaded());
+    line.answer(&Ok(Some(id(30_000)))).await.unwrap().unwrap();
+    assert!(!line.log.is_loaded());
+
+    assert!(line.is_sent(Some(large())).await && line.log.is_loaded());
+    drop(line.session);
+    assert!(!line.log.is_loaded());
+}
