@@ -256,11 +256,11 @@ impl Node {
         })
     }
 
-    /// The replica for a read. A read waits for an election, but not on the side of a cut that the leaders have left:
+    /// The replica for a read. A read waits for an election, but not if the leader is probably beyond a cut:
     /// its client needs the time to find the other side. [`Node::can_read`] keeps trying.
     fn readable(&self, id: GroupId, max_age: Duration) -> Result<Arc<Group>, ReadError> {
         let held = self.inner.groups.get(id).ok_or(ReadError::NotHere)?;
-        if held.reads.would_fail(max_age) && reach::is_apart(&self.inner) {
+        if held.reads.would_fail(max_age) && reach::is_split(&self.inner) {
             return Err(ReadError::Unavailable);
         }
         Ok(held)

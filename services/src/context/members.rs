@@ -108,17 +108,23 @@ impl Context {
         Ok(Found { memberships, moved: moved? })
     }
 
-    /// As [`Context::route`], but a witness answers while this node reaches no leader of the group.
+    /// As [`Context::route`], but a witness answers while this node reaches the leader of group 1 and not of this group.
     ///
     /// A pairing needs the members of its wallet and group 1 on one node. A cut can keep their leaders in different data
     /// centres, and the witness still reaches both.
     async fn route_members(&self, group: GroupId) -> Result<Option<NodeInfo>> {
-        let is_reached = |node: &NodeInfo| self.node.reaches(node.id);
-        let witness = self.node.witnesses_of(group).into_iter().find(is_reached);
-        if witness.is_some() && self.node.find_leader(group).await.filter(is_reached).is_none() {
+        let witness = self.node.witnesses_of(group).into_iter().find(|it| self.node.reaches(it.id));
+        if witness.is_some()
+            && !self.reaches_leader(group).await
+            && self.reaches_leader(GroupId::PUBLIC).await
+        {
             return Ok(witness);
         }
         self.route(group).await
+    }
+
+    async fn reaches_leader(&self, group: GroupId) -> bool {
+        self.node.find_leader(group).await.is_some_and(|leader| self.node.reaches(leader.id))
     }
 
     /// Looks for the named wallets in this node's replica.

@@ -153,6 +153,13 @@ fn play_beside_witness(round_trip_ms: u64, test: impl AsyncFn(&Scenario) + Copy 
     });
 }
 
+fn fill_northern_disks(scenario: &Scenario) {
+    for id in NORTH {
+        let node = scenario.world.machines[id as usize - 1].node().unwrap();
+        node.limit_fitness(|| crate::Fitness::LowDisk);
+    }
+}
+
 #[test]
 fn after_a_cut_beside_a_witness_the_leaders_gather_on_the_side_of_group_0() {
     for round_trip_ms in [6, 150] {
@@ -204,14 +211,28 @@ fn a_group_returns_and_stays_if_the_far_side_cannot_catch_up() {
 }
 
 #[test]
+fn the_side_of_group_0_refuses_further_reads_of_a_group_that_has_stayed_away_at_once() {
+    play_beside_witness(6, async |scenario| {
+        let north = scenario.world.machines[NORTH[0] as usize - 1].node().unwrap();
+        scenario.world.network.cut(CUT, &both(&NORTH, &SOUTH));
+        fill_northern_disks(scenario);
+        sleep(STAYS).await;
+        assert!(leaders(scenario)[0].is_some_and(|id| NORTH.contains(&id)));
+        assert!(north.read(WALLETS).await.is_err());
+        sleep(Duration::from_millis(10)).await;
+
+        let began = Instant::now();
+        assert!(north.read(WALLETS).await.is_err());
+        assert_eq!(began.elapsed(), Duration::ZERO);
+    });
+}
+
+#[test]
 fn no_group_moves_to_a_side_that_cannot_serve() {
     play_beside_witness(6, async |scenario| {
         let before = scenario.leader().leadership(WALLETS);
         scenario.world.network.cut(CUT, &both(&NORTH, &SOUTH));
-        for id in NORTH {
-            let node = scenario.world.machines[id as usize - 1].node().unwrap();
-            node.limit_fitness(|| crate::Fitness::LowDisk);
-        }
+        fill_northern_disks(scenario);
 
         sleep(STAYS).await;
 
