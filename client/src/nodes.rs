@@ -115,10 +115,15 @@ impl Nodes {
         if let Some(wallet) = wallet {
             table.leaders.remove(&Slot::of(wallet).get());
         }
-        let next = healthiest(table.after(node)).unwrap_or(node);
+        // Readiness is about wallets. In a partition, only an unready node may reach the groups that other calls need.
+        let health = |node: &&Arc<Node>| match node.health() {
+            Health::Unready if wallet.is_none() => Health::Ready,
+            health => health,
+        };
+        let next = table.after(node).min_by_key(health).map_or(node, |next| next.index);
         table.preferred = next;
         let candidates = leader.into_iter().chain([next]).filter_map(|node| table.get(node));
-        healthiest(candidates).unwrap_or(next)
+        candidates.min_by_key(health).map_or(next, |best| best.index)
     }
 
     /// Checks in the background whether a node works.

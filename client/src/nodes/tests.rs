@@ -111,7 +111,10 @@ async fn one_dropped_call_moves_all_wallets_off_a_bad_node_until_it_returns() {
         drop_a_call(&client);
 
         eventually("the wallet moves", async || nodes.first(Some(&WALLET)) == 1).await;
-        assert_eq!(nodes.failed(2, None, &url(0)), 1, "health outranks a hint");
+        assert_eq!(nodes.failed(2, Some(&WALLET), &url(0)), 1, "health outranks a hint");
+        nodes.answered(1, Some(&WALLET), &url(0));
+        let without_wallet = if health == Health::Unready { 0 } else { 1 };
+        assert_eq!(nodes.failed(2, None, ""), without_wallet, "an unready node may serve group 1");
         *network.first.lock() = Health::Ready;
         eventually("the wallet returns to its leader", async || {
             client.identity_provider().await.unwrap();
