@@ -146,9 +146,11 @@ fn check_routes(findings: &mut Findings<'_>, routes: &[(String, Option<RouteProb
             Some(RouteProblem::Name(error)) => {
                 ("name", error, "add the name to DNS, or correct `advertise` and `seeds`")
             }
-            Some(RouteProblem::Port(error)) => {
-                ("port", error, "start that node, or open the port in the firewalls between both")
-            }
+            Some(RouteProblem::Port(error)) => (
+                "port",
+                error,
+                "open the port in the firewalls between both, or start that node if it is down",
+            ),
             Some(RouteProblem::Tls(error)) => (
                 "tls",
                 error,
@@ -245,7 +247,7 @@ fn check_status(findings: &mut Findings<'_>, status: &StatusReply) {
         (
             "self_healing",
             &status.self_healing,
-            "start, enlarge or replace the nodes that are named; `holdfast admin status` shows the progress",
+            "repair the nodes or links that are named; `holdfast admin status` shows the progress",
         ),
         ("recoverable", &status.recoverable, "see docs/runbooks.md#holdfastnotrecoverable"),
     ] {
