@@ -13,8 +13,9 @@ use super::{
     promise::{Promise, is_spread},
 };
 use crate::{
+    cluster::FIRST_GROUP,
     faults::faults,
-    history::{History, Leader, Probe, Status},
+    history::{History, Leader, Probe, Run, Status},
     verdict::Verdict,
 };
 use std::collections::BTreeMap;
@@ -63,16 +64,20 @@ pub(super) fn check(history: &History) -> Verdict {
 
         // Otherwise the node may serve a group that was added during the run.
         let has_groups = |probe: &Probe| !is_spread(&run) || promise.holds.contains(probe.since);
+        let serves_nothing = |probe: &Probe, harm: &Harm| {
+            let current = leaders_at(&leaders, probe.since);
+            probe.served == 0
+                && has_groups(probe)
+                && !is_needed_for_added_group(&run, &current, probe, harm)
+        };
         for period in
-            periods(&|probe, _| probe.ready == Some(true) && probe.served == 0 && has_groups(probe))
+            periods(&|probe, harm| probe.ready == Some(true) && serves_nothing(probe, harm))
         {
             fail("ready: /readyz says yes, and the node serves no pull", period);
         }
         // No probe pulls from groups 0 and 1, or from added groups. A node cannot serve those without their leaders.
         let misses_a_leader = |probe: &Probe, harm: &Harm| {
-            let known = leaders.iter().take_while(|(time, _)| *time <= probe.since);
-            let current = BTreeMap::from_iter(known.map(|(_, of)| (of.group, &of.node)));
-            current.into_values().flatten().any(|leader| harm.separates(node, leader))
+            leaders_at(&leaders, probe.since).values().any(|leader| harm.separates(node, leader))
         };
         let denies = |probe: &Probe, harm: &Harm| {
             probe.live == Some(false) || probe.ready == Some(false) && !misses_a_leader(probe, harm)
@@ -140,4 +145,26 @@ pub(super) fn check(history: &History) -> Verdict {
         }
     }
     findings.verdict()
+}
+
+/// The leader of each group that has one at a time.
+fn leaders_at(changes: &[(u64, Leader)], time: u64) -> BTreeMap<u64, &str> {
+    let known = changes.iter().take_while(|(changed, _)| *changed <= time);
+    let newest: BTreeMap<_, _> = known.map(|(_, of)| (of.group, of.node.as_deref())).collect();
+    newest.into_iter().filter_map(|(group, leader)| Some((group, leader?))).collect()
+}
+
+/// Whether a cut leaves no data node with all leaders, and the probed node reaches the leader of a group that was added
+/// during the run. No probe pulls from that group, but the node is rightly ready for it.
+fn is_needed_for_added_group(
+    run: &Run,
+    leaders: &BTreeMap<u64, &str>,
+    probe: &Probe,
+    harm: &Harm,
+) -> bool {
+    let reaches_all = |node: &String| leaders.values().all(|leader| !harm.separates(node, leader));
+    let probed_groups = probe.served.saturating_add(probe.failed) as u64;
+    let mut added = leaders.range(probed_groups.saturating_add(FIRST_GROUP.into())..);
+    !run.data_nodes().iter().any(reaches_all)
+        && added.any(|(_, leader)| !harm.separates(&probe.node, leader))
 }

@@ -47,6 +47,30 @@ fn a_ready_node_must_serve_some_group() {
 }
 
 #[test]
+fn an_added_group_excuses_a_ready_node_only_while_no_data_node_reaches_all_leaders() {
+    for (witnesses, group, is_excused) in
+        [(&["n3"][..], 3, true), (&["n3"], 1, false), (&[], 3, false)]
+    {
+        let mut story = HistoryBuilder::new("once");
+        story.nemesis("run", json!({"nodes": NODES, "witnesses": witnesses}));
+        story.nemesis("leader", json!({"group": 2, "node": "n2", "term": 1}));
+        story.nemesis("leader", json!({"group": group, "node": "n1", "term": 1}));
+        let cut = json!({"phase": "start", "state": "installed", "targets": ["n1>n2"]});
+        story.nemesis("cut-bridge", cut).later(SECOND);
+        for second in 1..9 {
+            let probe = json!({"node": "n1", "since": second * SECOND, "ready": true, "served": 0, "failed": 1});
+            story.nemesis("probe", probe).later(SECOND);
+        }
+        story.nemesis("leader", json!({"group": 2, "node": "n2", "term": 1}));
+
+        let verdict = check(&story.history());
+
+        let is_blamed = verdict.reasons().iter().any(|reason| reason.starts_with("n1: ready"));
+        assert_eq!(is_blamed, !is_excused, "{verdict:?}");
+    }
+}
+
+#[test]
 fn a_healthy_node_that_serves_must_say_so() {
     for changes in [json!({"ready": false}), json!({"live": false})] {
         expect(&verdict(("hang-write", "n3"), 8, &changes), "fail: n1: unready");
