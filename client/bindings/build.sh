@@ -80,6 +80,10 @@ case $language in
             --message-format json-render-diagnostics | sed -n 's|.*"out_dir":"\([^"]*/holdfast-wasm-[^"]*\)".*|\1|p')
         cp "$generated/facade.ts" ../../LICENSE "$out"
         run_generator wasm "$cache/wasm/$target/$kind/holdfast_wasm.wasm" "$out"
+        if [ "$kind" = release ]; then
+            from_conda binaryen binaryen=121 || type wasm-opt >/dev/null
+            wasm-opt -Oz "$out/holdfast_wasm_bg.wasm" -o "$out/holdfast_wasm_bg.wasm"
+        fi
         bash typescript/pack.sh "$out" "$kind"
         ;;
 esac
