@@ -24,7 +24,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     options.registration_token = token;
     // A real app shows the recovery code between these two calls.
     let phone = cluster.new_wallet(Storage::Memory, options).await?.create().await?;
-    phone.put(Record::new("opaque", "licence", *b"class B")).await?;
+    phone.put_edited(Record::new("opaque", "licence", *b"class B"), None).await?;
     push_with_retries(&phone).await?;
 
     let tablet = pair(&phone, &cluster).await?;

@@ -16,7 +16,7 @@ use types::ids::WalletId;
 use crate::clock;
 use crate::deadline::Deadline;
 use crate::endpoint::NodeIndex;
-use crate::error::{ClientError, Result};
+use crate::error::Result;
 use crate::fetch::broken::BrokenPulls;
 use crate::methods::{Attempt, Methods, grpc};
 use crate::nodes::Nodes;
@@ -77,18 +77,6 @@ pub(crate) enum Retries {
     UntilDoubt,
     /// After one attempt at each node, for callers that have their own pauses.
     EachNodeOnce,
-}
-
-/// The error of a call, with the part of a refusal for which [`ClientError`] has no field.
-pub(crate) struct CallError {
-    pub(crate) error: ClientError,
-    pub(crate) quota: Option<v1::QuotaDetail>,
-}
-
-impl<E: Into<ClientError>> From<E> for CallError {
-    fn from(error: E) -> Self {
-        Self { error: error.into(), quota: None }
-    }
 }
 
 /// Shows the endpoints.

@@ -1,12 +1,14 @@
 //! Credential files: the parsers of the `holdfast-credentials` crate, and their conversion into records.
 //!
 //! [`Item`] reads a file in any of the forms in which users have it, and [`Item::filing`] converts it for
-//! [`Credentials::add`](crate::Credentials::add). The wallet stores the original bytes.
+//! [`add_file`](crate::SharedWallet::add_file). The wallet stores the original bytes.
 
 pub(crate) mod access;
 pub(crate) mod batch;
 pub mod filing;
 mod item;
+pub(crate) mod log;
+pub(crate) mod pointer;
 pub(crate) mod shares;
 pub(crate) mod subject;
 

@@ -197,6 +197,16 @@ impl ClientError {
         }
     }
 
+    /// Keeps the unknown outcome of a preparing step from saying that its call may have taken effect.
+    pub(crate) fn without_effect(self) -> Self {
+        match self {
+            Self::Unavailable(Unavailable::Unknown { seconds, last }) => {
+                Unavailable::NotDone { seconds, last }.into()
+            }
+            error => error,
+        }
+    }
+
     /// Whether the node refused the session, challenge or proof. It may accept a new one.
     pub(crate) fn is_unauthenticated(&self) -> bool {
         self.refusal_code() == Some(UNAUTHENTICATED)
@@ -295,7 +305,7 @@ pub enum Unavailable {
         /// Error of the last attempt.
         last: String,
     },
-    /// The outcome is unknown. The SDK keeps the request and sends the same bytes with the next call.
+    /// The outcome is unknown. The SDK keeps the request, and the next call finds out its outcome.
     /// A transaction is never sent again: `last` then names its [`Doubt`](crate::Doubt).
     #[error("{}", Self::describe_unknown(*.seconds, .last))]
     Unknown {

@@ -32,7 +32,7 @@ const WATCH_SILENCE: Duration = Duration::from_secs(120);
 /// A device gets as many head hashes as a healing commit can return.
 pub(crate) const FOR_DEVICE: Prefer = Prefer::recent(BETWEEN_MAX as u64);
 /// A revocation, recovery or erasure spends at most 32 KiB on head hashes.
-pub(crate) const FOR_REMEDY: Prefer = Prefer::recent(1024);
+pub(crate) const FOR_CONTROL: Prefer = Prefer::recent(1024);
 /// The size of a load hardly depends on the length of the history.
 pub(crate) const FOR_LOAD: Prefer = Prefer::recent(16);
 /// For calls that compare two histories head by head.

@@ -112,6 +112,8 @@ pub use account::{Account, BoundWallet, erasure_certificate, identity_provider};
 pub use builder::ClientBuilder;
 pub use client::{Client, Deadlines};
 #[cfg(feature = "credentials")]
+pub use credential::log::{LogEntry, Logged, Outcome};
+#[cfg(feature = "credentials")]
 pub use credential::shares::CopyUse;
 pub use crypto::dpop::Login;
 pub use crypto::es256::Signature;
@@ -170,8 +172,8 @@ pub use wallet::{
     RecoveryReport, RecoverySecrets, Revoker, SavedState, SharedWallet, Summary, Transaction,
     TransactionError, Unreadable, Wallet, Watch,
 };
-pub use wallet::{Batch, DeviceChanges, ExtractListing, Replaced, Snapshot};
+pub use wallet::{Batch, DeviceChanges, ExtractListing, Purged, Replaced, Snapshot};
 #[cfg(feature = "credentials")]
-pub use wallet::{BatchInfo, Credentials, Imported, LogEntry, Logged, Outcome, Transfer};
+pub use wallet::{BatchInfo, Credentials, Imported, Transfer};
 #[cfg(feature = "passphrase")]
 pub use wallet::{PassphraseAccess, propose_passphrase};

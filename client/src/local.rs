@@ -20,14 +20,16 @@ use types::{Entries, Entry, Frontier, Membership, SignedHead, SignedLink};
 
 use crate::store::{FILE, MemoryStore, RowChange, Store};
 
+mod arrivals;
 mod cipher;
 mod device_files;
 mod heads;
 mod meta;
 mod overlay;
-mod past;
 mod records;
+pub(crate) mod removals;
 pub(crate) mod replaced;
+pub(crate) mod shown;
 mod spellings;
 mod table;
 mod update;
@@ -37,6 +39,7 @@ use table::{Batch, Table, Tables};
 
 pub(crate) use crate::store::LocalError;
 pub(crate) use meta::{PENDING, REVOCATION};
+pub(crate) use shown::Edit;
 pub(crate) use sync::change::{AtHead, Change, ChangeInfo, ChangeUpdates, Changes, LocalChange};
 pub use sync::change::{MergeReport, RecordInfo};
 pub(crate) use sync::known::{Fresh, Known};
@@ -175,6 +178,10 @@ impl Local {
 
     pub(crate) fn wallet(&self) -> WalletId {
         self.cipher.wallet
+    }
+
+    pub(crate) fn is_in_memory(&self) -> bool {
+        self.cipher.key.is_none()
     }
 
     /// Makes changes in one transaction, which is on disk when this returns unless syncs are deferred.

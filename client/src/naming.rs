@@ -9,6 +9,8 @@
 pub const REISSUE: &str = "re-issue";
 /// Kind of the records of received credentials.
 pub(crate) const BATCH_KIND: &str = "credential-batch";
+/// The records of the transaction log are named `PAGES/DEVICE/NUMBER`.
+pub(crate) const PAGES: &str = "holdfast/presentations";
 
 /// Field with the issuer.
 pub const FIELD_ISSUER: &str = "issuer";

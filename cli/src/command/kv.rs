@@ -7,7 +7,7 @@ mod write;
 use super::wallet::ProfileArgs;
 use crate::{failure::Failure, output::Output};
 use clap::Subcommand;
-use client::{Doubt, KeyValue, SecretFile};
+use client::{Doubt, KeyValue, Protection, SecretFile};
 use std::path::{Path, PathBuf};
 
 const EXIT_MISSING: u8 = 5;
@@ -83,7 +83,9 @@ async fn open(path: Option<&Path>, profile: &ProfileArgs) -> Result<KeyValue, Fa
     let Some(path) = path else { return Ok(profile.open()?.key_value()) };
     let file =
         SecretFile::read(path).map_err(|error| Failure::usage(error).context("--secret-file"))?;
-    Ok(file.open(&profile.connect_to(Some(&file.settings))?).await?)
+    let client = profile.connect_to(Some(&file.settings))?;
+    // `SecretFile::open` would also fetch the earlier heads, which only a service needs.
+    Ok(client.load(&file.state, &Protection::FileMode).await?.key_value())
 }
 
 fn missing(name: &str) -> Failure {

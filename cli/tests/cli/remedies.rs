@@ -153,3 +153,35 @@ fn lost_shows_the_changes_of_a_thief_and_undo_reverts_only_those() {
     tablet.run(&["undo", "--purge"]).done();
     tablet.run(&["undo", &last]).fails(1, &["keeps no value"]);
 }
+
+#[test]
+fn since_goes_by_the_time_of_the_cluster_and_refuses_what_it_cannot_date() {
+    let dev = Dev::start();
+    let (tablet, code) = Device::create(&dev, "tablet");
+    for name in ["old", "recent", "both"] {
+        tablet.push(name, "good");
+    }
+    let phone = Device::add(&dev, "phone", &code);
+    let laptop = Device::add(&dev, "laptop", &code);
+    tablet.run(&["pull"]).done();
+    phone.push("old", "better");
+    phone.push("both", "better");
+    laptop.run(&["pull"]).done();
+    // The time of the theft, with a margin for the whole seconds of `--since` and for the start of a command.
+    std::thread::sleep(std::time::Duration::from_secs(2));
+    let theft = std::time::Instant::now();
+    std::thread::sleep(std::time::Duration::from_secs(3));
+    phone.push("recent", "junk");
+    phone.push("both", "junk");
+    let undo = |device: &Device| {
+        let since = format!("{}ms", theft.elapsed().as_millis());
+        device.run(&["undo", "--device", "phone", "--since", &since])
+    };
+
+    undo(&tablet).fails(1, &["nothing was restored", "both: replaced by phone"]);
+    undo(&laptop).done();
+
+    let contents = ["old", "recent", "both"].map(|name| laptop.content(name));
+    assert_eq!(contents, [&b"better"[..], b"good", b"better"]);
+    assert_eq!(tablet.content("recent"), b"junk");
+}

@@ -9,7 +9,7 @@ from holdfast.aio import Cluster, KeptDevices, Protection, Record, RecoverOption
 async def main(cluster: Cluster, code: str) -> None:
     options = RecoverOptions(device_name="Python", keep=KeptDevices(all=True))
     async with await cluster.recovery(code).run(Storage.memory(), Protection.file_mode(), options) as wallet:
-        await wallet.put(Record(name="greeting", body=b"hello from Python"))
+        await wallet.put_edited(Record(name="greeting", body=b"hello from Python"), read=None)
         await wallet.push()
 
         for info in wallet.list():

@@ -5,11 +5,11 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::FutureExt;
-use proto::convert::quota_of;
+use proto::{convert::quota_of, v1};
 use tonic::Status;
 use types::WalletId;
 
-use super::{CallError, Client, Reply, Retries};
+use super::{Client, Reply, Retries};
 use crate::deadline::Deadline;
 use crate::endpoint::NodeIndex;
 use crate::error::{ClientError, Result, Unavailable, Usage};
@@ -25,35 +25,45 @@ const FAIR_ATTEMPT: Duration = Duration::from_millis(500);
 /// An attempt that fails after this time has probably waited for the network.
 const SLOW: Duration = Duration::from_secs(1);
 
+/// What the retries of a request need to know about its transfer.
+pub(super) struct Transfer<'a> {
+    pub(super) first_node: NodeIndex,
+    /// Limit for the silence of the first attempt.
+    pub(super) first_silence: Duration,
+    /// A number that grows if a failed attempt has got further than all before it.
+    pub(super) kept: &'a (dyn Fn() -> usize + Sync),
+    /// No attempt begins once this returns false.
+    pub(super) is_wanted: &'a (dyn Fn() -> bool + Sync),
+    /// Receives the limit that a refusal names, because [`ClientError`] has no field for it.
+    pub(super) exceeded_quota: &'a mut Option<v1::QuotaDetail>,
+}
+
 impl Client {
     pub(crate) async fn call<T: Reply>(
         &self,
         wallet: Option<&WalletId>,
         attempt: impl FnMut(NodeIndex) -> Attempt<T> + Send,
     ) -> Result<T> {
-        let kept = || wallet.map_or(0, |wallet| self.broken_pulls().resumptions(wallet));
-        self.call_in_detail(
-            (self.nodes().first(wallet), self.deadlines.attempt),
-            wallet,
-            &kept,
-            attempt,
-        )
-        .await
-        .map_err(|failed| failed.error)
+        let transfer = Transfer {
+            first_node: self.nodes().first(wallet),
+            first_silence: self.deadlines.attempt,
+            kept: &|| wallet.map_or(0, |wallet| self.broken_pulls().resumptions(wallet)),
+            is_wanted: &|| true,
+            exceeded_quota: &mut None,
+        };
+        self.call_with(transfer, wallet, attempt).await
     }
 
-    /// `first` has node and limit of the first attempt. `kept` grows if a failed attempt has got further than all before it.
-    pub(super) async fn call_in_detail<T: Reply>(
+    pub(super) async fn call_with<T: Reply>(
         &self,
-        first: (NodeIndex, Duration),
+        transfer: Transfer<'_>,
         wallet: Option<&WalletId>,
-        kept: &(dyn Fn() -> usize + Sync),
         attempt: impl FnMut(NodeIndex) -> Attempt<T> + Send,
-    ) -> Result<T, CallError> {
+    ) -> Result<T> {
         let deadline = self.deadline();
         // A request that is not sent leaves no doubt.
         if deadline.has_passed() && !self.deadlines.overall.is_zero() {
-            return Err(deadline.not_done("earlier steps of the call used up its time").into());
+            return Err(deadline.not_done("earlier steps of the call used up its time"));
         }
         let call = Call {
             client: self,
@@ -62,15 +72,15 @@ impl Client {
             deadline: deadline.clone(),
             in_doubt: false,
             failures: Setbacks::default(),
-            kept,
+            transfer,
             unreachable: Unreachable::default(),
         };
         // Erases the type, whose depth would count towards the recursion limit of callers.
-        deadline.scope(call.run(first, attempt)).boxed().await
+        deadline.scope(call.run(attempt)).boxed().await
     }
 }
 
-struct Call<'a> {
+struct Call<'a, 'b> {
     client: &'a Client,
     wallet: Option<&'a WalletId>,
     started: Instant,
@@ -79,20 +89,22 @@ struct Call<'a> {
     in_doubt: bool,
     /// Those since the transfer last got further.
     failures: Setbacks,
-    kept: &'a (dyn Fn() -> usize + Sync),
+    transfer: Transfer<'b>,
     unreachable: Unreachable,
 }
 
-impl Call<'_> {
+impl Call<'_, '_> {
     async fn run<T: Reply>(
         mut self,
-        (mut node, mut silence): (NodeIndex, Duration),
         mut attempt: impl FnMut(NodeIndex) -> Attempt<T> + Send,
-    ) -> Result<T, CallError> {
+    ) -> Result<T> {
         let (client, nodes, wallet) = (self.client, self.client.nodes(), self.wallet);
+        let mut node = self.transfer.first_node;
+        let mut silence = self.transfer.first_silence;
         let (mut last, mut corrected_dates, mut timeouts, mut slow_failures) = (None, 0, 0, 0);
-        loop {
-            let (began, kept) = (Instant::now(), (self.kept)());
+        while (self.transfer.is_wanted)() {
+            let began = Instant::now();
+            let kept = (self.transfer.kept)();
             let is_fair = self.deadline.left() >= client.deadlines.attempt.min(FAIR_ATTEMPT);
             let answer = match wallet.is_some() && !T::CHANGES_WALLET {
                 true => nodes.monitor_read(node, slow_failures, attempt(node)).left_future(),
@@ -123,7 +135,7 @@ impl Call<'_> {
                 .saturating_mul(1 << (timeouts / nodes.count().max(2)).min(2));
             self.in_doubt |= T::CHANGES_WALLET && failure.in_doubt;
             slow_failures += u32::from(began.elapsed() >= SLOW);
-            let has_advanced = (self.kept)() > kept;
+            let has_advanced = (self.transfer.kept)() > kept;
             if has_advanced {
                 self.failures = Setbacks::default();
             }
@@ -147,13 +159,12 @@ impl Call<'_> {
         let last = last.unwrap_or_else(|| Failure::timeout().why);
         match self.in_doubt {
             true => Err(Unavailable::Unknown { seconds: self.deadline.seconds(), last }.into()),
-            false => Err(self.deadline.not_done(last).into()),
+            false => Err(self.deadline.not_done(last)),
         }
     }
 
     /// Fails if no retry can succeed.
-    #[expect(clippy::result_large_err, reason = "the call returns this error")]
-    fn classify(&mut self, node: NodeIndex, status: &Status) -> Result<Failure, CallError> {
+    fn classify(&mut self, node: NodeIndex, status: &Status) -> Result<Failure> {
         let nodes = self.client.nodes();
         // Once a node has answered, the settings are valid, and a wrong certificate may pass.
         let is_final =
@@ -175,7 +186,8 @@ impl Call<'_> {
             let (seconds, last) = (self.started.elapsed().as_secs(), error.to_string());
             return Err(Unavailable::Unknown { seconds, last }.into());
         }
-        Err(CallError { error, quota: quota_of(status) })
+        *self.transfer.exceeded_quota = quota_of(status);
+        Err(error)
     }
 
     /// Counts a failure. Returns `None` if it was the last one.

@@ -7,13 +7,19 @@ use proto::v1;
 use tonic::Request;
 use types::{Commit, WalletId};
 
-use super::{CallError, Client, Deadlines};
+use super::call::Transfer;
+use super::{Client, Deadlines};
+use crate::error::Result;
 use crate::methods::grpc::unary;
 use crate::methods::grpc::upload::{Resumable, prefer};
 use crate::progress::Meter;
 
 /// The cluster stores a commit of this size at once, so a longer silence points to the node.
 const SMALL_BYTES: usize = 64 << 10;
+
+const CREATE: &str = "/holdfast.v1.Wallets/Create";
+const PUSH: &str = "/holdfast.v1.Wallets/Push";
+const HEAL: &str = "/holdfast.v1.Healing/Heal";
 
 /// The method that takes a commit. `token` is a registration token, empty if the cluster needs none.
 #[derive(Clone, Copy)]
@@ -39,6 +45,18 @@ pub(crate) struct Attempts {
     upload: Option<Arc<Resumable>>,
     /// Set once the call has lost a race. By this id, the leader gives it a turn among the instances of its device.
     pub(crate) call: Option<u64>,
+    /// The limit for which the cluster refused the last commit, if it named one.
+    pub(crate) exceeded_quota: Option<v1::QuotaDetail>,
+}
+
+/// How one commit is sent.
+pub(crate) struct Delivery<'a> {
+    pub(crate) method: Method<'a>,
+    pub(crate) wants_receipt: bool,
+    /// Set if the commit is a part of a longer upload.
+    pub(crate) meter: Option<Meter>,
+    /// No attempt begins once this returns false.
+    pub(crate) is_wanted: &'a (dyn Fn() -> bool + Sync),
 }
 
 impl Client {
@@ -46,34 +64,33 @@ impl Client {
     pub(crate) async fn send_commit(
         &self,
         commit: &Commit,
-        method: Method<'_>,
-        wants_receipt: bool,
-        meter: Option<Meter>,
-        Attempts { upload: last, call }: &mut Attempts,
-    ) -> Result<Option<String>, CallError> {
-        let (wallet, mut commit) = (commit.head.head().wallet, v1::Commit::from(commit));
-        let meter = meter.unwrap_or_else(|| self.transfers().upload(wallet, commit.encoded_len()));
-        let whole = || Arc::new(Resumable::new(Default::default(), usize::MAX));
-        match method {
+        delivery: Delivery<'_>,
+        attempts: &mut Attempts,
+    ) -> Result<Option<String>> {
+        let wallet = commit.head.head().wallet;
+        let mut commit = v1::Commit::from(commit);
+        attempts.exceeded_quota = None;
+
+        match delivery.method {
             Method::Create { token } => {
                 let request =
                     v1::CreateRequest { commit: Some(commit), registration_token: token.into() };
-                self.upload(wallet, "/holdfast.v1.Wallets/Create", request, meter, whole(), None)
-                    .await
+                attempts.upload = None;
+                self.upload(wallet, CREATE, request, delivery, attempts).await
             }
             Method::Push => {
                 let envelopes = std::mem::take(&mut commit.envelopes);
                 let records = v1::Commit { envelopes: envelopes.clone(), ..Default::default() };
                 let stable_bytes = records.encoded_len();
-                let request = PushInParts { parts: vec![records, commit], receipt: wants_receipt };
+                let request =
+                    PushInParts { parts: vec![records, commit], receipt: delivery.wants_receipt };
+
                 // The body begins with its length.
                 let start = (request.encoded_len(), envelopes);
-                last.take_if(|last| last.start != start);
-                let upload = last
-                    .get_or_insert_with(|| Arc::new(Resumable::new(start, stable_bytes)))
-                    .clone();
-                self.upload(wallet, "/holdfast.v1.Wallets/Push", request, meter, upload, *call)
-                    .await
+                if attempts.upload.as_ref().is_none_or(|last| last.start != start) {
+                    attempts.upload = Some(Arc::new(Resumable::new(start, stable_bytes)));
+                }
+                self.upload(wallet, PUSH, request, delivery, attempts).await
             }
             Method::Heal { token, is_whole } => {
                 let request = v1::HealRequest {
@@ -81,8 +98,8 @@ impl Client {
                     registration_token: token.into(),
                     whole: is_whole,
                 };
-                self.upload(wallet, "/holdfast.v1.Healing/Heal", request, meter, whole(), None)
-                    .await
+                attempts.upload = None;
+                self.upload(wallet, HEAL, request, delivery, attempts).await
             }
         }
     }
@@ -92,32 +109,41 @@ impl Client {
         wallet: WalletId,
         path: &'static str,
         message: impl Message + Clone + 'static,
-        meter: Meter,
-        upload: Arc<Resumable>,
-        call: Option<u64>,
-    ) -> Result<Option<String>, CallError> {
-        let (Deadlines { attempt, overall, .. }, bytes) = (self.deadlines, message.encoded_len());
+        delivery: Delivery<'_>,
+        attempts: &mut Attempts,
+    ) -> Result<Option<String>> {
+        let bytes = message.encoded_len();
+        let meter = delivery.meter.unwrap_or_else(|| self.transfers().upload(wallet, bytes));
+        let whole = || Arc::new(Resumable::new(Default::default(), usize::MAX));
+        let upload = attempts.upload.clone().unwrap_or_else(whole);
+        let call = attempts.call.filter(|_| path == PUSH);
+
         // The cluster replaces a frozen leader long before an attempt ends. A slow leader gets its time at the retry.
-        let silence =
-            if bytes <= SMALL_BYTES && attempt <= overall / 2 { attempt / 5 * 3 } else { attempt };
+        let Deadlines { attempt, overall, .. } = self.deadlines;
+        let is_quick = bytes <= SMALL_BYTES && attempt <= overall / 2;
         let holder = upload.node().and_then(|url| self.nodes().find(&url));
-        let (first, kept) =
-            (holder.unwrap_or_else(|| self.node_for(&wallet)), || upload.furthest());
-        let reply =
-            self.call_in_detail::<v1::PushReply>((first, silence), Some(&wallet), &kept, |node| {
-                let mut request = Request::new(message.clone());
-                if let Some(id) = call {
-                    prefer(&mut request, &format!("call={id:x}"));
-                }
-                request.extensions_mut().insert((upload.clone(), meter.clone()));
-                let (client, reply) =
-                    (self.clone(), unary(self.methods.channel(node), path, request));
-                Box::pin(async move {
-                    let reply = reply.await?;
-                    client.note_date(reply.metadata());
-                    Ok(reply.into_inner())
-                })
-            });
+        let transfer = Transfer {
+            first_node: holder.unwrap_or_else(|| self.node_for(&wallet)),
+            first_silence: if is_quick { attempt / 5 * 3 } else { attempt },
+            kept: &|| upload.furthest(),
+            is_wanted: delivery.is_wanted,
+            exceeded_quota: &mut attempts.exceeded_quota,
+        };
+
+        let reply = self.call_with::<v1::PushReply>(transfer, Some(&wallet), |node| {
+            let mut request = Request::new(message.clone());
+            if let Some(id) = call {
+                prefer(&mut request, &format!("call={id:x}"));
+            }
+            request.extensions_mut().insert((upload.clone(), meter.clone()));
+            let reply = unary(self.methods.channel(node), path, request);
+            let client = self.clone();
+            Box::pin(async move {
+                let reply = reply.await?;
+                client.note_date(reply.metadata());
+                Ok(reply.into_inner())
+            })
+        });
         Ok(reply.await?.receipt)
     }
 }

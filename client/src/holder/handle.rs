@@ -8,8 +8,9 @@ use credentials::status::Check;
 use tokio::sync::oneshot;
 
 use crate::openid::{Agent, Attester, HolderError, Http, check_link};
+use crate::wallet::CredentialStore;
 use crate::wallet::Survey;
-use crate::{ClientError, SharedWallet, TransactionError, Wallet, runtime};
+use crate::{ClientError, SharedWallet, TransactionError, runtime};
 
 pub(super) type Result<T> = std::result::Result<T, HolderError>;
 
@@ -87,14 +88,22 @@ impl Holder {
     /// Runs an offline call when the directory is free, and waits until its changes are stored.
     pub(super) async fn locally<T>(
         &self,
-        call: impl FnOnce(&mut Wallet) -> Result<T>,
+        call: impl FnOnce(CredentialStore<'_>) -> Result<T>,
     ) -> Result<T> {
-        self.wallet.edit(call).await
+        self.wallet.edit(|core| call(core.credentials())).await
     }
 
     /// Commits a step once, also if the leader fails meanwhile.
-    pub(super) async fn transact<T>(&self, step: impl Fn(&mut Wallet) -> Result<T>) -> Result<T> {
-        let ended = self.wallet.try_update(|transaction| transaction.overlay(&step)).await;
+    pub(super) async fn transact<T>(
+        &self,
+        step: impl Fn(CredentialStore<'_>) -> Result<T>,
+    ) -> Result<T> {
+        let ended = self
+            .wallet
+            .try_update(|transaction| {
+                transaction.overlay(|records| step(CredentialStore::of(records)))
+            })
+            .await;
         ended.map_err(|error| match error {
             TransactionError::Aborted(error) => error,
             TransactionError::Failed(error) => error.into(),
@@ -119,7 +128,9 @@ impl Holder {
     pub(super) async fn survey(&self) -> Result<Survey> {
         self.locally(|wallet| {
             wallet.separate_batches()?;
-            Ok(wallet.survey()?)
+            let mut survey = wallet.survey()?;
+            survey.kept_tokens = wallet.find_kept_tokens(&survey)?;
+            Ok(survey)
         })
         .await
     }

@@ -7,10 +7,12 @@ use credentials::status::Status;
 use super::handle::{Holder, Result, Update};
 use crate::HolderError;
 use crate::credential::batch::Reading;
-use crate::wallet::{Due, Held, Survey};
+use crate::wallet::{Due, Held, KeptTokens, Survey};
 
 /// The key of the job that pushes the transaction log. The other jobs have the id of their tokens.
 const LOG: &str = "log";
+/// The key of the job that revokes the tokens of kept values. It sorts after all ids, so renewals go first.
+const KEPT: &str = "~kept";
 
 impl Holder {
     /// Pulls, reads all status lists, and renews the credentials that are due, without delay. That includes all whose
@@ -50,6 +52,7 @@ impl Holder {
         match job {
             Job::Renew(group) => self.renew_all(group.clone()).await,
             Job::Revoke(_) => self.revoke_exposed(key, false).await.map(|()| Vec::new()),
+            Job::RevokeKept(tokens) => self.revoke_kept(tokens).await.map(|()| Vec::new()),
             Job::Share(_) => self.share(key).await.map(|()| Vec::new()),
             Job::PushLog(names) => self.push(names.clone()).await.map(|()| Vec::new()),
         }
@@ -60,6 +63,8 @@ pub(super) enum Job {
     Renew(Vec<Held>),
     /// Revokes the tokens that a revoked device has.
     Revoke(Vec<Held>),
+    /// The same for credentials that were deleted or overwritten.
+    RevokeKept(KeptTokens),
     /// Brings the records up to date: with a renewal that waits for the cluster, or a change of the status.
     Share(Vec<Held>),
     PushLog(Vec<String>),
@@ -70,6 +75,7 @@ impl Job {
     pub(super) fn group(&self) -> &[Held] {
         match self {
             Self::Renew(group) | Self::Revoke(group) | Self::Share(group) => group,
+            Self::RevokeKept(tokens) => &tokens.held,
             Self::PushLog(_) => &[],
         }
     }
@@ -109,6 +115,9 @@ pub(super) fn jobs(
             job => job,
         };
         jobs.extend(job.map(|job| (held.batch.access.id.clone(), job)));
+    }
+    if let Some(tokens) = &survey.kept_tokens {
+        jobs.insert(KEPT.into(), Job::RevokeKept(tokens.clone()));
     }
     if !survey.unsent_log.is_empty() && is_time(LOG.into(), u64::MAX) {
         jobs.insert(LOG.into(), Job::PushLog(survey.unsent_log.clone()));

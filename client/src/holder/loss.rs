@@ -6,7 +6,9 @@
 use super::handle::{Holder, Result};
 use crate::credential::access::Loss;
 use crate::openid::Remedy;
-use crate::wallet::Held;
+use crate::wallet::{Held, KeptTokens};
+
+const MAY_STILL_WORK: &str = "the refresh token of a revoked device may still work";
 
 impl Holder {
     /// Does nothing unless [`Survey::must_revoke`](crate::wallet::Survey::must_revoke) says so.
@@ -18,9 +20,7 @@ impl Holder {
             return Ok(());
         };
         let is_revoked = self.revoke_tokens(held, &loss).await;
-        let is_revoked = is_revoked.map_err(|error| {
-            error.with_outcome("the refresh token of a revoked device may still work")
-        })?;
+        let is_revoked = is_revoked.map_err(|error| error.with_outcome(MAY_STILL_WORK))?;
         let version = held.batch.access.version;
         self.edit(access_id, |_, _, group| {
             // After another change, the next update revokes the tokens again.
@@ -43,6 +43,17 @@ impl Holder {
             Ok(())
         })
         .await
+    }
+
+    /// Tries all tokens, also if one issuer fails. After a failure, the next update revokes them again.
+    pub(super) async fn revoke_kept(&self, tokens: &KeptTokens) -> Result<()> {
+        let mut revoked = Ok(());
+        for held in &tokens.held {
+            let Some(loss) = &held.batch.access.loss else { continue };
+            revoked = revoked.and(self.revoke_tokens(held, loss).await.map(drop));
+        }
+        revoked.map_err(|error| error.with_outcome(MAY_STILL_WORK))?;
+        self.locally(|wallet| Ok(wallet.note_revoked(tokens)?)).await
     }
 
     /// Returns false if the issuer does not let this wallet revoke them.

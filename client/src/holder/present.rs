@@ -19,12 +19,13 @@ use sync::random::rng;
 
 use super::handle::{Holder, Result};
 use super::select::{Choice, Disclosure, records, resembles, select};
+use crate::clock;
 use crate::credential::access::new_id;
 use crate::deadline::Deadline;
 use crate::openid::{HolderError, TIMEOUT, check_link, get, post_form, success};
 use crate::runtime::{SystemTime, UNIX_EPOCH, timeout};
-use crate::wallet::{LogEntry, Logged, Outcome};
-use crate::{Wallet, clock};
+use crate::wallet::CredentialStore;
+use crate::{LogEntry, Logged, Outcome};
 
 /// The user does not wait longer for stale status lists.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
@@ -125,7 +126,7 @@ impl Holder {
             .locally(|wallet| {
                 let stored = preferred
                     .iter()
-                    .map(|name| Ok(wallet.get(name)?.name))
+                    .map(|name| Ok(wallet.records.get(name)?.name))
                     .collect::<Result<Vec<_>>>()?;
                 let selected = match select(
                     wallet,
@@ -230,7 +231,7 @@ impl Holder {
         let names = Vec::from_iter(agreed.iter().map(|choice| choice.disclosure.name.clone()));
         let time_s = self.agent.time_at(&request.response_uri).await;
         // Another presentation may have taken the copies meanwhile.
-        let take = |wallet: &mut Wallet| {
+        let take = |wallet: CredentialStore<'_>| {
             wallet.check_active()?;
             let (choices, _) = select(wallet, &request.query, &names, has_attester, time_s)?;
             let is_agreed = |(now, before): (&Choice, &Choice)| {
@@ -281,7 +282,7 @@ impl Holder {
     ) -> Result<Option<String>> {
         let Presentation { request, asking, choices, .. } = presentation;
         let key = entry_key();
-        let log = |wallet: &mut Wallet| {
+        let log = |wallet: CredentialStore<'_>| {
             Ok(wallet
                 .log_presentation(&key, &entry(wallet, &asking, &choices, Outcome::Declined))?)
         };
@@ -329,7 +330,12 @@ fn entry_key() -> String {
 }
 
 /// The limits keep a page of the log within a record, also with very long texts of verifiers and issuers.
-fn entry(wallet: &Wallet, verifier: &Verifier, choices: &[Choice], outcome: Outcome) -> LogEntry {
+fn entry(
+    wallet: CredentialStore<'_>,
+    verifier: &Verifier,
+    choices: &[Choice],
+    outcome: Outcome,
+) -> LogEntry {
     let short = |text: &String| String::from_iter(text.chars().take(200));
     let mut room = 256;
     let logged = |Choice { disclosure, selection, copy, .. }: &Choice| {
@@ -347,7 +353,7 @@ fn entry(wallet: &Wallet, verifier: &Verifier, choices: &[Choice], outcome: Outc
     LogEntry {
         id: String::new(),
         time_s: clock::now_s(),
-        device: wallet.device(),
+        device: wallet.records.device(),
         verifier: short(&verifier.client_id),
         verifier_name: verifier.name.as_ref().map(short),
         is_trusted: verifier.is_trusted,

@@ -17,7 +17,8 @@ use crate::openid::{
     Authorization, DEFAULT_CLIENT_ID, Grant, HolderError, Offer, Offered, Registration,
 };
 use crate::runtime::timeout;
-use crate::{ClientError, Usage, Wallet, clock};
+use crate::wallet::CredentialStore;
+use crate::{ClientError, Usage, clock};
 
 /// The code of a login soon expires, so the wallet waits no longer for the cluster.
 const PULL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -101,7 +102,7 @@ impl Holder {
     /// Makes an offer, with a login, for a received credential that is bound to another device or cannot be renewed.
     /// Receive it under the same name.
     pub async fn offer_again(&self, name: &str) -> Result<Offer> {
-        let record = self.locally(|wallet| Ok(wallet.get(name)?)).await?;
+        let record = self.locally(|wallet| Ok(wallet.records.get(name)?)).await?;
         let source = Batch::source_of(&record).ok_or_else(|| not_received(name))?;
         self.agent.offer_of(&source).await
     }
@@ -152,9 +153,10 @@ impl Holder {
                 }
             };
             let redirect_uri = login.map(|(login, _)| login.redirect_uri().to_owned());
-            let file =
-                |wallet: &mut Wallet| file_all(wallet, &offer, grant, redirect_uri, &options);
-            let batches = holder.locally(|wallet| wallet.batch(file)?).await?;
+            let file = |wallet: CredentialStore<'_>| {
+                file_all(wallet, &offer, grant, redirect_uri, &options)
+            };
+            let batches = holder.locally(|wallet| wallet.batch(file)).await?;
             holder.receive_all(&offer, batches, is_online).await
         })
         .await
@@ -167,7 +169,7 @@ impl Holder {
             return Ok(());
         };
         let name = options.name.clone().unwrap_or_else(|| default_name(bound));
-        self.locally(|wallet| Ok(wallet.check_can_keep(&name)?)).await
+        self.locally(|wallet| Ok(wallet.records.check_can_keep(&name)?)).await
     }
 
     /// Returns whether the cluster has answered. A replica cannot go on without it.
@@ -231,7 +233,7 @@ impl Holder {
 
 /// Stores a batch without copies for each data set of a grant. Returns them with the names of their records.
 fn file_all(
-    wallet: &mut Wallet,
+    wallet: CredentialStore<'_>,
     offer: &Offer,
     grant: Grant,
     redirect_uri: Option<String>,
@@ -281,7 +283,7 @@ fn data_sets(grant: &Grant, configuration: &str) -> Vec<Option<DataSet>> {
 
 /// Stores the result of the first request for a batch. Returns the error too.
 fn conclude(
-    wallet: &mut Wallet,
+    wallet: CredentialStore<'_>,
     name: String,
     mut batch: Batch,
     error: Option<HolderError>,

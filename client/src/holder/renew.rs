@@ -14,12 +14,13 @@ use parking_lot::Mutex;
 use super::handle::{Holder, Result, Update, detached};
 use super::obtain::is_final;
 use super::receive::not_received;
+use crate::clock;
 use crate::credential::access::{Access, Lease, new_id};
 use crate::credential::batch::{Batch, Holders};
 use crate::openid::{HolderError, Metadata, Remedy};
 use crate::runtime::Instant;
+use crate::wallet::CredentialStore;
 use crate::wallet::{Held, Survey};
-use crate::{Wallet, clock};
 
 /// An attempt that has paused for so long, as on a sleeping phone, does not use the token.
 const START_MAX_S: u64 = 45;
@@ -46,7 +47,7 @@ impl Holder {
     pub async fn renew(&self, name: &str) -> Result<Update> {
         let survey = self.survey().await?;
         let Some(held) = survey.find(name) else {
-            let record = self.locally(|wallet| Ok(wallet.get(name)?)).await?;
+            let record = self.locally(|wallet| Ok(wallet.records.get(name)?)).await?;
             Batch::source_of(&record).ok_or_else(|| not_received(name))?;
             return Ok(Update::NeedsLogin {
                 name: record.name,
@@ -191,7 +192,7 @@ impl Holder {
         };
         let now = || (clock::now_s(), Instant::now());
         let started = Mutex::new(now());
-        let take = |wallet: &Wallet, survey: &Survey, group: &mut [Held]| {
+        let take = |wallet: CredentialStore<'_>, survey: &Survey, group: &mut [Held]| {
             let is_done = |before: &Held| {
                 group.iter().any(|held| {
                     held.batch.id == before.batch.id
@@ -323,9 +324,9 @@ impl Holder {
     pub(super) async fn edit<T>(
         &self,
         access_id: &str,
-        change: impl Fn(&Wallet, &Survey, &mut [Held]) -> Result<T>,
+        change: impl Fn(CredentialStore<'_>, &Survey, &mut [Held]) -> Result<T>,
     ) -> Result<T> {
-        let step = |wallet: &mut Wallet, is_shared: bool| -> Result<T> {
+        let step = |wallet: CredentialStore<'_>, is_shared: bool| -> Result<T> {
             let survey = wallet.survey()?;
             let before = survey.group(access_id);
             let mut group = Vec::from_iter(before.iter().copied().cloned());
@@ -376,7 +377,7 @@ fn only_elsewhere(Held { name, has_all_records, .. }: &Held) -> HolderError {
 }
 
 /// Whether another attempt has the lease, and this device has not waited long enough for it.
-fn is_taken(wallet: &Wallet, survey: &Survey, access: &Access) -> Result<bool> {
+fn is_taken(wallet: CredentialStore<'_>, survey: &Survey, access: &Access) -> Result<bool> {
     let Some(lease) = &access.lease else { return Ok(false) };
     let is_active =
         survey.membership.active_members().any(|state| state.id.to_string() == lease.device);

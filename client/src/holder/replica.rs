@@ -4,9 +4,10 @@
 use std::time::Duration;
 
 use super::handle::{Holder, Result};
+use crate::Class;
 use crate::deadline::Deadline;
 use crate::runtime::{sleep, spawn};
-use crate::{Class, Wallet};
+use crate::wallet::CredentialStore;
 
 /// How long a replica tries to store an issuer's answer.
 const RESEND_FOR: Duration = Duration::from_secs(24 * 3600);
@@ -14,7 +15,7 @@ const RESEND_PAUSE: Duration = Duration::from_secs(1);
 
 impl Holder {
     pub(super) async fn is_replica(&self) -> Result<bool> {
-        self.locally(|wallet| Ok(wallet.is_replica()?)).await
+        self.locally(|wallet| Ok(wallet.records.is_replica()?)).await
     }
 
     /// Writes to the transaction log: on this device, or in the cluster if this is a replica. There `step` sees the
@@ -22,7 +23,7 @@ impl Holder {
     pub(super) async fn write_log<T>(
         &self,
         names: Vec<String>,
-        step: impl Fn(&mut Wallet) -> Result<T>,
+        step: impl Fn(CredentialStore<'_>) -> Result<T>,
     ) -> Result<T> {
         if !self.is_replica().await? {
             return self.locally(step).await;

@@ -10,11 +10,11 @@ use credentials::{Binding, Format, Thumbprint, claim::one_line};
 use sync::record::Record;
 
 use super::handle::Result;
-use crate::Wallet;
 use crate::credential::batch::KIND;
 use crate::credential::filing::{FIELD_FORMAT, FIELD_HOLDER_KEY, FIELD_ISSUER, FIELD_TYPE};
 use crate::credential::shares::CopyUse;
 use crate::openid::{HolderError, Key};
+use crate::wallet::CredentialStore;
 use crate::wallet::Survey;
 
 /// The part of one credential that a presentation reveals.
@@ -64,7 +64,7 @@ pub(super) fn resembles(record: &Record, query: &CredentialQuery) -> bool {
     has_type && format.map(String::as_str) == query.format().map(Format::kind)
 }
 
-pub(super) fn records(wallet: &Wallet) -> Result<Vec<Record>> {
+pub(super) fn records(wallet: CredentialStore<'_>) -> Result<Vec<Record>> {
     let records = wallet.readable_records()?.filter_map(|info| info.record);
     Ok(records.filter(|record| !record.is_reserved() && !record.policy.is_empty()).collect())
 }
@@ -74,7 +74,7 @@ pub(super) fn records(wallet: &Wallet) -> Result<Vec<Record>> {
 /// An optional credential is chosen only if it is preferred, and answers no other part. Also returns the names of those
 /// that could be added so. `time_s` is the verifier's time.
 pub(super) fn select(
-    wallet: &Wallet,
+    wallet: CredentialStore<'_>,
     query: &Query,
     preferred: &[String],
     has_attester: bool,
@@ -142,7 +142,7 @@ pub(super) fn select(
 }
 
 struct Chooser<'a> {
-    wallet: &'a Wallet,
+    wallet: CredentialStore<'a>,
     survey: Survey,
     records: Vec<Record>,
     has_attester: bool,
@@ -170,7 +170,7 @@ impl Chooser<'_> {
                 )
             }
             None => {
-                let item = self.wallet.credentials().parse(record)?.map(|item| item.parsed);
+                let item = self.wallet.parse(record)?.map(|item| item.parsed);
                 // An imported credential is an issue with one copy.
                 let id = item.as_ref().and_then(|item| item.token()).map(|token| {
                     hex::encode(types::hash::tagged_16("holdfast/1 copy", &[token.as_bytes()]))
@@ -188,7 +188,7 @@ impl Chooser<'_> {
         else {
             return Ok(Err("is bound to another device".into()));
         };
-        let check = self.wallet.credentials().status_at(record, self.survey.now_s)?;
+        let check = self.wallet.status_at(record, self.survey.now_s)?;
         let status = check.as_ref().map(|check| check.status);
         if let Some(status @ (Status::Expired | Status::Revoked | Status::Suspended)) = status {
             return Ok(Err(format!("is {status}")));

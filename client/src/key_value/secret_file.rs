@@ -83,7 +83,9 @@ impl SecretFile {
 
     /// Like [`KeyValue::open`], with a client of your own.
     pub async fn open(&self, client: &Client) -> Result<KeyValue> {
-        Ok(client.load(&self.state, &Protection::FileMode).await?.key_value())
+        let wallet = client.load(&self.state, &Protection::FileMode).await?;
+        wallet.complete_heads_later();
+        Ok(wallet.key_value())
     }
 }
 

@@ -19,6 +19,7 @@ use crate::wallet::tests::{assert_error, create};
 use crate::{Class, Client, ClientError, Deadlines, Endpoint, Event, Protection, Transport};
 
 mod groups;
+mod restores;
 mod safety;
 mod watches;
 

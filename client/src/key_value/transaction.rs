@@ -31,7 +31,7 @@ impl KeyValueTransaction {
     /// See [`KeyValue::list`]. All pages show the same head.
     pub fn list(&self, prefix: &str, after: Option<&str>, limit: usize) -> Result<Page> {
         check_listing(prefix, after, limit)?;
-        let found = self.0.with(|wallet| wallet.page(prefix, after, limit + 1))?;
+        let found = self.0.with(|records| records.page(prefix, after, limit + 1))?;
         let has_more = found.len() > limit;
         let entries = Vec::from_iter(found.into_iter().take(limit).filter_map(Entry::of));
         let next = entries.last().filter(|_| has_more).map(|last| last.name.clone());
@@ -42,7 +42,7 @@ impl KeyValueTransaction {
     pub fn put(&self, name: &str, value: impl Into<Vec<u8>>) -> Result<Version, WriteError> {
         let value = Zeroizing::new(value.into());
         check_name(name)?;
-        let present = refuse_credential(self.0.with(|wallet| wallet.search(name))?)?;
+        let present = refuse_credential(self.0.with(|records| records.search(name))?)?;
         let mut record =
             present.and_then(|info| info.record).unwrap_or_else(|| Record::new(KIND, name, []));
         if record.body != value {

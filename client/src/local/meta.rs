@@ -6,16 +6,13 @@ use std::collections::BTreeSet;
 
 use types::{Secret, ids::RecordId};
 
-use super::{AtHead, Local, LocalError, META, MergeReport, Result};
+use super::{Local, LocalError, META, MergeReport, Result};
 
 /// Row of the commit in progress.
 pub(crate) const PENDING: &str = "pending";
 /// Row of the commit in progress that revokes a member and changes no record. It can exist next to [`PENDING`].
 pub(crate) const REVOCATION: &str = "revocation";
 const REFUSED_ROW: &str = "refused";
-const DELETED_ROWS: &str = "deleted/";
-/// Maximum number of versions to search for an edit that was made without knowledge of a deletion.
-const VERSIONS_BACK: usize = 1000;
 const MERGED_ROWS: &str = "merged/";
 
 impl Local {
@@ -77,40 +74,6 @@ impl Local {
     #[cfg(feature = "credentials")]
     pub(crate) fn is_revoked(&self) -> Result<bool> {
         Ok(self.row(REFUSED_ROW)?.is_some_and(|reason| !reason.is_empty()))
-    }
-
-    /// Records the deletions of a commit of this device. Call it while the local head still contains the records.
-    pub(crate) fn note_deleted(&self, removed: &[RecordId]) -> Result<()> {
-        let mut rows = Vec::new();
-        for id in removed {
-            if let Some(AtHead { version, record: Some(record) }) = self.at_head(id)? {
-                let value = [&id.as_bytes()[..], &version.to_be_bytes()].concat();
-                rows.push((self.deleted_row(&record.name), value));
-            }
-        }
-        if rows.is_empty() {
-            return Ok(());
-        }
-        self.write(|batch| {
-            rows.iter().for_each(|(row, value)| batch.insert(META, row.as_str(), value.as_slice()));
-            Ok(())
-        })
-    }
-
-    /// Whether a record was deleted here and came back because another device edited it without knowing of the
-    /// deletion. Such an edit creates a record with an id derived from the deleted one.
-    pub(crate) fn outlived_deletion(&self, name: &str, id: &RecordId) -> Result<bool> {
-        let Some(row) = self.row(&self.deleted_row(name))? else { return Ok(false) };
-        let (deleted, version) = row
-            .split_first_chunk()
-            .and_then(|(id, version)| Some((RecordId::from_bytes(*id), version.try_into().ok()?)))
-            .ok_or(LocalError::Damaged("the note of a deletion"))?;
-        let mut versions = (1..=u64::from_be_bytes(version)).rev().take(VERSIONS_BACK);
-        Ok(versions.any(|base| deleted.again(base) == *id))
-    }
-
-    fn deleted_row(&self, name: &str) -> String {
-        format!("{DELETED_ROWS}{}", RecordId::from_bytes(self.blind(name)))
     }
 
     /// Stores the results of a merge until they are reported.

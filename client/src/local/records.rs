@@ -130,6 +130,12 @@ impl Local {
         Ok(data)
     }
 
+    /// Whether the local change of a record writes this encoding.
+    pub(crate) fn has_change_with(&self, id: &RecordId, data: &[u8]) -> Result<bool> {
+        let change = self.tables.get(WORK, id.as_bytes(), |row| self.decrypt_change(id, row))?;
+        Ok(matches!(change.flatten(), Some((_, Some(changed))) if changed.expose() == data))
+    }
+
     /// Returns all local changes.
     pub(crate) fn changes(&self) -> Result<Changes> {
         let mut changes = Changes::new();

@@ -1,4 +1,4 @@
-//! Values that were replaced or deleted. They are kept in the transaction that removes them from the wallet.
+//! The table of values that were replaced or deleted, and its limits. [`shown`](super::shown) decides what enters it.
 //!
 //! A value's 30 days begin at the next contact with the cluster, because the device's clock alone may be wrong.
 //!
@@ -6,17 +6,16 @@
 //! therefore displaces its own values, and none from before it.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use sync::record::Record;
-use types::hash::sha256;
+use sync::sharing::{Sharing, SyncPolicy};
 use types::{MemberId, RecordId, Secret};
 
 use super::table::{Batch, Table};
-use super::{Change, Local, LocalChange, LocalError, META, Result};
+use super::{Local, LocalError, META, RecordInfo, Result};
 use crate::clock;
-use crate::naming::{BATCH_KIND, REISSUE};
 
 const LABELS: Table<u64, &[u8]> = Table::new("replaced");
 const VALUES: Table<u64, &[u8]> = Table::new("replaced values");
@@ -46,6 +45,33 @@ pub(crate) struct Label {
     pub(crate) until_ms: u64,
     pub(crate) cause: Cause,
     bytes: u64,
+    /// The [origin](Local::origin) of the record. Earlier versions stored none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    origin: Option<[u8; 16]>,
+    /// Policy and devices of the narrowest sharing that the record has had since, if it has become narrower.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    narrowed: Option<(String, Vec<[u8; 16]>)>,
+}
+
+impl Label {
+    pub(crate) fn origin(&self) -> Option<RecordId> {
+        self.origin.map(RecordId::from_bytes)
+    }
+
+    /// A policy that this version does not know counts as the narrowest.
+    pub(crate) fn narrowed(&self) -> Option<Sharing> {
+        let (policy, devices) = self.narrowed.as_ref()?;
+        let policy = SyncPolicy::named(policy).unwrap_or(SyncPolicy::DeviceOnly);
+        Some(Sharing {
+            policy,
+            devices: devices.iter().copied().map(MemberId::from_bytes).collect(),
+        })
+    }
+
+    pub(super) fn set_narrowed(&mut self, sharing: &Sharing) {
+        let devices = sharing.devices.iter().map(|device| *device.as_bytes()).collect();
+        self.narrowed = Some((sharing.policy.name().to_owned(), devices));
+    }
 }
 
 /// The change that has ended a value.
@@ -112,6 +138,12 @@ impl Local {
         serde_json::from_slice(self.cipher.open_row(&row_name(LABELS, number), row)?.expose()).ok()
     }
 
+    /// The number of the last value that was kept, or 0.
+    #[cfg(feature = "credentials")]
+    pub(crate) fn last_replaced(&self) -> Result<u64> {
+        Ok(self.totals()?.last_number)
+    }
+
     pub(crate) fn replaced_value(&self, number: u64) -> Result<Option<(Label, Record)>> {
         let Some(label) = self.tables.get(LABELS, number, |row| self.open_label(number, row))?
         else {
@@ -172,86 +204,33 @@ impl Local {
         Ok(self.totals()?.last_number_before((now_ms / DAY_MS).saturating_sub(KEPT_DAYS)))
     }
 
-    /// Stores a change of the user, and keeps the value that it ends. A deletion includes the device-bound file of
-    /// the `deleted` name.
-    pub(crate) fn edit_record(
+    /// Describes the value that a record has shown until now, and whose encoding has so many bytes.
+    pub(super) fn label(
         &self,
-        id: &RecordId,
-        change: Option<&LocalChange>,
-        deleted: Option<&str>,
-    ) -> Result<()> {
-        let next = change
-            .and_then(|it| if let Change::Put(record) = &it.change { Some(record) } else { None });
-        self.edit(|batch| {
-            // The commit of a transaction keeps its values.
-            if !self.is_overlay {
-                self.keep(batch, Vec::from_iter(self.ended_value(id, next, Cause::LocalEdit)?))?;
-            }
-            self.write_change(batch, id, change)?;
-            deleted.map_or(Ok(()), |name| self.write_file(batch, name, None))
+        shown: &RecordInfo,
+        name: &str,
+        encoded_bytes: usize,
+        cause: Cause,
+    ) -> Result<Label> {
+        let arrived_ms = self.arrival(&shown.id)?.map_or(0, |arrival| arrival.time_ms);
+        // A clock that is behind must not make a flood look older than the values before it.
+        let until_ms = clock::now_ms().max(self.cluster_time_ms()?.unwrap_or(arrived_ms));
+        let padded_bytes = types::padding::padded_size(encoded_bytes).unwrap_or(encoded_bytes);
+        Ok(Label {
+            name: name.to_owned(),
+            version: shown.version,
+            is_deleted: false,
+            since_ms: if shown.changed { until_ms } else { arrived_ms },
+            until_ms,
+            cause,
+            bytes: LABEL_BYTES + padded_bytes as u64,
+            origin: Some(*self.origin(&shown.id)?.as_bytes()),
+            narrowed: None,
         })
     }
 
-    /// Keeps the values that commits end. `next` has the new data of the records, or `None` after a deletion.
-    pub(super) fn keep_overwritten(
-        &self,
-        batch: &mut Batch,
-        next: &BTreeMap<RecordId, Option<&[u8]>>,
-        cause: Cause,
-    ) -> Result<()> {
-        let mut ended = Vec::new();
-        for (id, data) in next {
-            let record = data.and_then(|data| Record::decode(data).ok());
-            if let Some((label, value)) = self.ended_value(id, record.as_ref(), cause)? {
-                ended.push((Label { is_deleted: data.is_none(), ..label }, value));
-            }
-        }
-        if ended.iter().any(|(label, _)| label.is_deleted) {
-            // The merge of a fork returns records under new ids.
-            let staying = BTreeSet::from_iter(next.values().flatten().map(|data| sha256([*data])));
-            ended.retain(|(_, value)| !staying.contains(&sha256([value.expose()])));
-        }
-        self.keep(batch, ended)
-    }
-
-    /// The present value of a record, if the owner may want it back once it has the `next` one.
-    fn ended_value(
-        &self,
-        id: &RecordId,
-        next: Option<&Record>,
-        cause: Cause,
-    ) -> Result<Option<(Label, Secret)>> {
-        let (record, version, is_changed) = match self.record(id) {
-            Ok(Some(super::RecordInfo { record: Some(record), version, changed, .. })) => {
-                (record, version, changed)
-            }
-            // A damaged value must not stop its replacement.
-            Ok(_) | Err(LocalError::Damaged(_)) => return Ok(None),
-            Err(error) => return Err(error),
-        };
-        if !is_worth_keeping(&record, next) {
-            return Ok(None);
-        }
-        let arrived_ms = self.arrival(id)?.map_or(0, |arrival| arrival.time_ms);
-        // A clock that is behind must not make a flood look older than the values before it.
-        let until_ms = clock::now_ms().max(self.cluster_time_ms()?.unwrap_or(arrived_ms));
-        let since_ms = if is_changed { until_ms } else { arrived_ms };
-        let data = Secret::new(record.encode().to_vec());
-        let bytes =
-            LABEL_BYTES + types::padding::padded_size(data.len()).unwrap_or(data.len()) as u64;
-        let label = Label {
-            name: record.name,
-            version,
-            is_deleted: next.is_none(),
-            since_ms,
-            until_ms,
-            cause,
-            bytes,
-        };
-        Ok(Some((label, data)))
-    }
-
-    fn keep(&self, batch: &mut Batch, ended: Vec<(Label, Secret)>) -> Result<()> {
+    /// Adds values to the table, and makes room for them.
+    pub(super) fn keep(&self, batch: &mut Batch, ended: Vec<(Label, Secret)>) -> Result<()> {
         if ended.is_empty() {
             return Ok(());
         }
@@ -297,7 +276,7 @@ impl Local {
         })
     }
 
-    fn write_label(&self, batch: &mut Batch, number: u64, label: &Label) -> Result<()> {
+    pub(super) fn write_label(&self, batch: &mut Batch, number: u64, label: &Label) -> Result<()> {
         let label = Secret::new(serde_json::to_vec(label).map_err(std::io::Error::from)?);
         batch.insert(
             LABELS,
@@ -320,24 +299,6 @@ impl Local {
             Ok(totals)
         })
     }
-}
-
-/// The record of an imported device-bound credential is useless without its file, which no other device can remove.
-/// The record of a received one tells where to get it again.
-pub(crate) fn is_worth_keeping(record: &Record, next: Option<&Record>) -> bool {
-    !record.is_reserved()
-        && (record.policy != REISSUE || record.kind == BATCH_KIND)
-        && !next.is_some_and(|next| stays_in(record, next))
-}
-
-/// Whether an undo from `next` to `record` would bring nothing back.
-pub(crate) fn stays_in(record: &Record, next: &Record) -> bool {
-    let is_same = (&record.kind, &record.body, &record.fields)
-        == (&next.kind, &next.body, &next.fields)
-        && record.conflicts.iter().all(|conflict| next.conflicts.contains(conflict));
-    #[cfg(feature = "credentials")]
-    let is_same = is_same || crate::credential::batch::Batch::is_routine(record, next);
-    is_same
 }
 
 fn row_name(table: Table<u64, &[u8]>, number: u64) -> String {
@@ -367,5 +328,13 @@ mod tests {
         );
         let parsed: (Label, Cause, Totals) = serde_json::from_str(frozen).unwrap();
         assert_eq!(serde_json::to_string(&parsed).unwrap(), frozen);
+
+        let frozen = concat!(
+            r#"{"name":"a","version":1,"is_deleted":false,"since_ms":2,"until_ms":3,"cause":"LocalEdit","bytes":6,"#,
+            r#""origin":[7,7,7,7,7,7,7,7,7,7,7,7,7,7,7,7],"narrowed":["backup-only",[]]}"#,
+        );
+        let parsed: Label = serde_json::from_str(frozen).unwrap();
+        assert_eq!(serde_json::to_string(&parsed).unwrap(), frozen);
+        assert_eq!(parsed.narrowed().unwrap().policy, SyncPolicy::BackupOnly);
     }
 }

@@ -67,6 +67,7 @@ impl Users {
             return Ok(open.clone());
         }
         let wallet = self.load(user, &row.saved_state()?, key).await?;
+        wallet.complete_heads_later();
         let open = Open {
             user: user.to_owned(),
             wallet,

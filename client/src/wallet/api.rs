@@ -1,6 +1,4 @@
-//! The types through which callers reach a wallet.
+//! The public handles of a wallet.
 
-pub(super) mod handles;
 pub(super) mod shared;
 pub(super) mod snapshot;
-pub(super) mod steps;

@@ -10,11 +10,13 @@ use sync::{random::rng, record::Record};
 use tempfile::TempDir;
 use types::Envelope;
 
+use super::lifecycle::open::Env;
 use super::*;
-use crate::error::{ClientError, ProfileError, Refusal, Unavailable};
+use crate::error::{ClientError, ProfileError, Refusal, Result, Unavailable, Usage};
 use crate::fake::{Fake, Fault};
-use crate::local::{MergeReport, RecordInfo};
-use crate::{Secret, Settings, place::Directory};
+use crate::local::{Known, MergeReport, RecordInfo};
+use crate::place::{Directory, Place};
+use crate::{Client, MemberId, MemberKeys, Protection, Secret, Settings, Storage};
 
 /// Asserts that a result is an error of this pattern.
 macro_rules! assert_error {
@@ -32,10 +34,14 @@ mod deletions;
 mod extracts;
 mod forks;
 mod formats;
+mod forms;
 mod hostile;
+mod internals;
+mod interrupted;
 pub(super) mod kill;
 mod lies;
 mod merges;
+mod present_values;
 mod recovery;
 mod reports;
 mod revocation;
@@ -97,7 +103,9 @@ pub(super) async fn recover_at(
 ) -> Result<(Wallet, RecoveryReport)> {
     let (device_name, protection) = (name.to_owned(), Protection::FileMode);
     let options = RecoverOptions { device_name, protection, keep, wallet: None };
-    Recovery::new(storage, env(fake), code.member_keys().into()).add_device(options).await
+    let recovery = Recovery::new(storage, env(fake), code.member_keys().into());
+    let (core, report) = recovery.add_device(options).await?;
+    Ok((Wallet::new(core), report))
 }
 
 /// Recovers the wallet of `code` in memory, and revokes all other devices.

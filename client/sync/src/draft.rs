@@ -225,6 +225,11 @@ impl RecordChanges {
         Ok(())
     }
 
+    /// The entries that the written records will have.
+    pub(crate) fn entries(&self) -> impl Iterator<Item = Entry> {
+        self.written.iter().map(|(fresh, _)| fresh.entry)
+    }
+
     /// The entry that a written record will have.
     pub(crate) fn entry(&self, id: &RecordId) -> Option<Entry> {
         self.written.iter().map(|(fresh, _)| fresh.entry).rfind(|entry| entry.id == *id)

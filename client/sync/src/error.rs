@@ -123,7 +123,7 @@ pub enum Usage {
     #[error("this wallet uses {0} of a newer version; update this program to change it")]
     Update(&'static str),
     /// An earlier operation in this profile is incomplete and must finish first.
-    #[error("{0} in this profile is incomplete: repeat it first")]
+    #[error("{0} in this profile is incomplete: {advice}", advice = how_to_finish(.0))]
     Unfinished(&'static str),
     /// Another invalid call. The text says what to do.
     #[error("{0}")]
@@ -132,4 +132,13 @@ pub enum Usage {
 
 fn list(wallets: &[WalletId]) -> String {
     wallets.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
+}
+
+fn how_to_finish(operation: &str) -> &'static str {
+    match operation {
+        "a pairing" | "a recovery" => {
+            "a pull finishes it if the cluster has admitted this device; otherwise repeat it"
+        }
+        _ => "repeat it first",
+    }
 }

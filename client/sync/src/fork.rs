@@ -15,6 +15,7 @@ use crate::known::Known;
 use crate::record::Record;
 use crate::record_id::created_after;
 
+pub mod healing_note;
 mod note;
 mod plan;
 

@@ -17,7 +17,7 @@ use types::{
 
 use crate::error::{Refusal, Result, Violation};
 use crate::keyring::Keyring;
-use crate::known::{Fresh, Known};
+use crate::known::{Fresh, Known, removed_ids};
 use crate::placeholder::{Placeholder, may_be_record};
 
 /// Parsed data of one pull, not verified yet.
@@ -99,9 +99,7 @@ pub fn verify(
         head_hashes.push(head.hash());
     }
     let Followed { membership, entries, history, .. } = followed;
-    let before = held.into_iter().flat_map(|held| held.entries.iter());
-    let removed = before.map(|entry| entry.id).filter(|id| entries.get(id).is_none());
-    let removed = removed.collect();
+    let removed = held.map(|held| removed_ids(&held.entries, &entries)).unwrap_or_default();
     let known = Known { head, frontier: history, membership, entries };
     Ok(Verified { known, links, head_hashes, fresh, removed })
 }

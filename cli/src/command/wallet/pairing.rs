@@ -87,7 +87,7 @@ pub(super) async fn join(
         output.text("waiting for your confirmation on the other device");
         Ok(output.waiting("the other device, for two minutes at most", joining.open()).await?)
     };
-    let hint = "if `devices` on the other device lists this one after a `pull`, revoke it";
+    let hint = "if the other device has added this one, `pull` here finishes the pairing";
     let wallet = interruptible(joined, cancellation, hint, output).await?;
     let records = count(&wallet)?;
     output.result(

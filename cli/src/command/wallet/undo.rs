@@ -3,7 +3,7 @@
 use super::list::{names_text, quote_invisible, time_text, waiting_text};
 use super::records::Incomplete;
 use crate::{failure::Failure, output::Output};
-use client::{Device, MemberId, Replaced, SharedWallet};
+use client::{Device, DeviceChanges, MemberId, Replaced, SharedWallet};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::time::{Duration, UNIX_EPOCH};
@@ -20,7 +20,7 @@ pub(super) struct UndoArgs {
     /// Give each record that this device has changed last its value from before. Takes a name or an id.
     #[arg(long, value_name = "DEVICE", group = "action")]
     device: Option<String>,
-    /// Only its changes that have arrived within this time, such as 2h or 3d.
+    /// Only its changes that the cluster has accepted within this time, such as 2h or 3d.
     #[arg(long, value_name = "DURATION", requires = "device", value_parser = humantime::parse_duration)]
     since: Option<Duration>,
     /// Remove the kept values of these records from this device, or of all. This cannot be undone.
@@ -43,12 +43,31 @@ pub(super) async fn run(
             .saturating_sub(args.since.unwrap_or(Duration::MAX));
         let changes =
             output.waiting("the cluster", wallet.changes_by(device, since.as_secs())).await?;
-        restore(wallet, &Vec::from_iter(changes.replaced.iter().map(|it| it.number)), output).await
+        if !changes.undated.is_empty() {
+            return Err(refuse_undated(&changes, &wallet.devices()?));
+        }
+        let numbers: Vec<u64> = changes.replaced.iter().map(|value| value.number).collect();
+        restore(wallet, &numbers, output).await
     } else if args.numbers.is_empty() {
         list(wallet, output)
     } else {
         restore(wallet, &args.numbers, output).await
     }
+}
+
+/// Lists the candidates, so that the user can choose by number.
+fn refuse_undated(changes: &DeviceChanges, devices: &[Device]) -> Failure {
+    let mut lines = vec![
+        "nothing was restored, because this device cannot tell whether these changes fall within that time:"
+            .to_owned(),
+    ];
+    lines.extend(changes.undated.iter().map(|value| as_text(value, devices)));
+    if !changes.replaced.is_empty() {
+        lines.push("these do:".to_owned());
+        lines.extend(changes.replaced.iter().map(|value| as_text(value, devices)));
+    }
+    lines.push("choose with `undo NUMBER`, or restore all without `--since`".to_owned());
+    Failure::refused(lines.join("\n"))
 }
 
 fn list(wallet: &SharedWallet, output: &Output) -> Result<(), Failure> {
@@ -90,14 +109,26 @@ async fn restore(wallet: &SharedWallet, numbers: &[u64], output: &Output) -> Res
 }
 
 async fn purge(wallet: &SharedWallet, names: &[String], output: &Output) -> Result<(), Failure> {
-    let mut count = if names.is_empty() { wallet.purge(None).await? } else { 0 };
-    for name in names {
-        count += wallet.purge(Some(name)).await?;
+    let mut reports = Vec::new();
+    if names.is_empty() {
+        reports.push(wallet.purge_and_report(None).await?);
     }
-    output.result(
-        format!("values purged on this device: {count}; other devices keep theirs"),
-        &json!({ "purged": count }),
-    );
+    for name in names {
+        reports.push(wallet.purge_and_report(Some(name)).await?);
+    }
+
+    let count: usize = reports.iter().map(|report| report.count).sum();
+    let conflicts: BTreeSet<String> =
+        reports.into_iter().flat_map(|report| report.conflicts).collect();
+    let conflicts: Vec<String> = conflicts.into_iter().collect();
+    let mut text = format!("values purged on this device: {count}; other devices keep theirs");
+    if !conflicts.is_empty() {
+        text += &format!(
+            "\na conflict still holds such a value in: {}; `settle` or `delete` it, push, and purge again",
+            names_text(&conflicts)
+        );
+    }
+    output.result(text, &json!({ "purged": count, "conflicts": conflicts }));
     Ok(())
 }
 

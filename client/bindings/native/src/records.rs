@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::fmt;
 
 use crate::error::{Result, SdkError, parse_all};
+use crate::synchronization::MergeReport;
 use crate::wallet::{SharedWallet, on_runtime};
 
 /// A credential, a document or a setting.
@@ -94,6 +95,18 @@ impl SharedWallet {
 
     pub async fn put(&self, record: Record) -> Result<(), SdkError> {
         self.change(move |wallet| Ok(wallet.put(record.try_into()?)?)).await
+    }
+
+    /// Saves a record that the user has edited since the app has `read` it, or a new one. A change that has arrived
+    /// meanwhile stays, and becomes a conflict if it concerns the same part.
+    pub async fn put_edited(
+        &self,
+        edited: Record,
+        read: Option<Record>,
+    ) -> Result<MergeReport, SdkError> {
+        let edited = edited.try_into()?;
+        let read: Option<client::Record> = read.map(TryInto::try_into).transpose()?;
+        self.change(move |wallet| Ok(wallet.put_edited(edited, read.as_ref())?.into())).await
     }
 
     pub async fn delete(&self, name: String) -> Result<(), SdkError> {

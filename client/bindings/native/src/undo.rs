@@ -22,6 +22,18 @@ pub struct DeviceChanges {
     pub replaced: Vec<Replaced>,
     /// Names of the other records whose present value it wrote.
     pub written: Vec<String>,
+    /// Like `replaced`, for changes that may lie before or after the given time. Let the user choose among them.
+    #[cfg_attr(not(target_family = "wasm"), uniffi(default))]
+    pub undated: Vec<Replaced>,
+}
+
+/// The result of a purge.
+#[cfg_attr(not(target_family = "wasm"), derive(uniffi::Record))]
+pub struct Purged {
+    /// Number of removed values.
+    pub count: u64,
+    /// Names of the records in which a conflict still holds such a value.
+    pub conflicts: Vec<String>,
 }
 
 #[cfg_attr(not(target_family = "wasm"), uniffi::export)]
@@ -45,7 +57,13 @@ impl SharedWallet {
         on_runtime!(self, |wallet| wallet.purge(name.as_deref()).await? as u64)
     }
 
-    /// Pulls, and reports the changes of a device that have arrived here since this Unix time.
+    /// Like `purge`, and names the records whose conflicts still hold such a value.
+    pub async fn purge_and_report(&self, name: Option<String>) -> Result<Purged, SdkError> {
+        let purged = on_runtime!(self, |wallet| wallet.purge_and_report(name.as_deref()).await?)?;
+        Ok(Purged { count: purged.count as u64, conflicts: purged.conflicts })
+    }
+
+    /// Pulls, and reports the changes of a device that the cluster has accepted since this Unix time.
     pub async fn changes_by(
         &self,
         device: String,
@@ -54,7 +72,8 @@ impl SharedWallet {
         let device = parse(&device)?;
         let changes = on_runtime!(self, |wallet| wallet.changes_by(device, since_s).await?)?;
         let replaced = changes.replaced.into_iter().map(Into::into).collect();
-        Ok(DeviceChanges { replaced, written: changes.written })
+        let undated = changes.undated.into_iter().map(Into::into).collect();
+        Ok(DeviceChanges { replaced, written: changes.written, undated })
     }
 }
 

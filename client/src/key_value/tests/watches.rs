@@ -70,3 +70,30 @@ proptest! {
         runtime.unwrap().block_on(follow(steps));
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn after_many_deletions_a_watch_of_entries_reports_each_and_one_of_the_wallet_fails() {
+    let store = Cluster::new().wallet().await.unwrap().key_value();
+    store.put("p/a", "present").await.unwrap();
+    let mut reader = Reader(store.watch("p/"), BTreeMap::new());
+    while reader.read(10).await {}
+    let mut events = store.wallet.watch();
+
+    store.delete("p/a").await.unwrap();
+    let names = Vec::from_iter((0..1000).map(|number| format!("q/{number}")));
+    for _ in 0..10 {
+        let put = |tx: &Transaction| {
+            names.iter().try_for_each(|name| tx.put(Record::new("opaque", name, [])))
+        };
+        store.wallet.update(put).await.unwrap();
+        store
+            .wallet
+            .update(|tx| names.iter().try_for_each(|name| tx.delete(name).map(drop)))
+            .await
+            .unwrap();
+    }
+
+    while reader.read(10).await {}
+    assert!(reader.1.is_empty());
+    assert!(events.next().await.unwrap().unwrap_err().to_string().contains("missed deletions"));
+}

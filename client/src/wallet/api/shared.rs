@@ -1,6 +1,6 @@
 //! The handle of a wallet, which many tasks use at once.
 //!
-//! Each call gets its own view of the wallet and runs in [steps](super::steps), so it excludes no other call while it
+//! Each call gets its own view of the wallet and runs in [steps](crate::wallet::exchange::steps), so it excludes no other call while it
 //! waits. Two queues only save requests: reads share a pull, and commits of records go one after the other, because the
 //! cluster accepts one for each head.
 
@@ -11,13 +11,11 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use futures::FutureExt;
 use parking_lot::Mutex;
 use tokio::sync::watch::{Receiver, Sender};
 use tokio::sync::{Mutex as Queue, MutexGuard as Turn};
 use types::{MemberId, WalletId};
 
-use super::steps::Steps;
 use crate::deadline::Deadline;
 use crate::error::{ClientError, Result, Usage};
 use crate::local::Local;
@@ -25,21 +23,26 @@ use crate::place::waiting::when_free_blocking;
 use crate::progress::Progress;
 use crate::runtime::{Instant, timeout};
 use crate::span::{self, traced};
+use crate::wallet::core::Core;
 use crate::wallet::exchange::connection::Connection;
+use crate::wallet::exchange::push::PushReport;
+use crate::wallet::exchange::quota::PartialPush;
+use crate::wallet::exchange::steps::Steps;
 use crate::wallet::heal::automatic::AutomaticHealing;
-use crate::wallet::{PartialPush, PullReport, PushReport, SavedState, Wallet};
+use crate::wallet::lifecycle::saved::{self, SavedState};
+use crate::wallet::records::store::PullReport;
 
+mod attempts;
 mod extract;
 mod group;
-mod methods;
+pub(crate) mod methods;
 mod open;
 mod outcome;
-mod pulls;
 mod transaction;
 mod watch;
 
 pub use methods::Batch;
-pub use outcome::{Doubt, TransactionError};
+pub use outcome::TransactionError;
 pub use transaction::Transaction;
 pub use watch::{Event, Watch};
 
@@ -60,12 +63,11 @@ struct Shared {
     id: WalletId,
     device: MemberId,
     /// Locked only to take a view. `None` after [`SharedWallet::close`].
-    core: Mutex<Option<Wallet>>,
+    core: Mutex<Option<Core>>,
     connection: Arc<Connection>,
-    healing: AutomaticHealing,
+    healing: Arc<AutomaticHealing>,
     /// Has a receiver for each call in progress.
     is_closed: Sender<bool>,
-    pulls: pulls::Pulls,
     commits: Queue<()>,
     writers: group::Writers,
     /// News of the task that serves all watches. Each runtime has its own, because another one may be idle.
@@ -96,19 +98,18 @@ impl Call {
     }
 }
 
-impl Wallet {
-    /// Turns this wallet into a handle that tasks can share.
-    pub fn into_shared(mut self) -> SharedWallet {
-        (self.is_shared, self.shares, self.known) = (true, false, None);
-        self.steps.run(|| self.place.set_on_demand(true));
-        SharedWallet(Arc::new(Shared {
-            id: self.id(),
-            device: self.device(),
-            connection: self.connection.clone(),
-            healing: self.healing.clone(),
-            core: Mutex::new(Some(self)),
+impl SharedWallet {
+    pub(crate) fn new(mut core: Core) -> Self {
+        let exchange = &mut core.exchange;
+        exchange.records.forget_head();
+        exchange.steps.run(|| exchange.place.set_on_demand(true));
+        Self(Arc::new(Shared {
+            id: exchange.wallet(),
+            device: exchange.device(),
+            connection: exchange.connection.clone(),
+            healing: core.healing.clone(),
+            core: Mutex::new(Some(core)),
             is_closed: Sender::new(false),
-            pulls: pulls::Pulls::default(),
             commits: Queue::new(()),
             writers: group::Writers::default(),
             feeds: Mutex::default(),
@@ -116,15 +117,6 @@ impl Wallet {
         }))
     }
 
-    /// Gives device-bound files the records that a merge has taken from them.
-    fn refile(&mut self) -> Result<()> {
-        #[cfg(feature = "credentials")]
-        self.credentials_mut().refile_kept()?;
-        Ok(())
-    }
-}
-
-impl SharedWallet {
     /// The wallet's id.
     pub fn id(&self) -> WalletId {
         self.0.id
@@ -142,9 +134,9 @@ impl SharedWallet {
     /// effect. [`crate::Refusal::Cluster`] with `quota_full` and the amount to delete if the wallet would exceed a
     /// limit. Otherwise like [`pull`](Self::pull).
     pub async fn push(&self) -> Result<PushReport> {
-        let push = self.call_in_turn(async |wallet| {
-            wallet.refile()?;
-            wallet.push().await
+        let push = self.call_in_turn(async |core| {
+            core.refile()?;
+            core.push().await
         });
         traced("push", push, ClientError::code).await
     }
@@ -152,7 +144,7 @@ impl SharedWallet {
     /// Like [`push`](Self::push), but a failure reports which changes were sent and which were not.
     pub async fn push_or_explain(&self) -> Result<PushReport, Box<PartialPush>> {
         let push = async {
-            let pushed = self.call_in_turn(async |wallet| Ok(wallet.push_or_explain().await)).await;
+            let pushed = self.call_in_turn(async |core| Ok(core.push_or_explain().await)).await;
             pushed.unwrap_or_else(|error| Err(self.explain_unsent(error)))
         };
         traced("push", push, |failed| failed.error.code()).await
@@ -160,8 +152,8 @@ impl SharedWallet {
 
     fn explain_unsent(&self, error: ClientError) -> Box<PartialPush> {
         let report = PushReport::default();
-        let explained = self.inspect_core(|wallet| {
-            Ok::<_, ClientError>(wallet.partial_push(report.clone(), error.duplicate()))
+        let explained = self.inspect_core(|core| {
+            Ok::<_, ClientError>(core.exchange.partial_push(report.clone(), error.duplicate()))
         });
         let (report, unsent) =
             explained.map_or((report, Vec::new()), |push| (push.report, push.unsent));
@@ -171,46 +163,39 @@ impl SharedWallet {
     /// Like [`push`](Self::push), but never merges: it fails with the code `conflict` if the cluster has a newer head
     /// than the local copy. The refused commit has no effect, now or later.
     pub async fn push_unmerged(&self) -> Result<PushReport> {
-        let push = self.call_in_turn(async |wallet| wallet.push_unmerged().await);
+        let push = self.call_in_turn(async |core| core.push_unmerged().await);
         traced("push", push, ClientError::code).await
     }
 
     /// Like [`push`](Self::push), for the records with these names only.
     #[cfg(feature = "credentials")]
     pub(crate) async fn push_only(&self, names: Vec<String>) -> Result<()> {
-        self.call_in_turn(async move |wallet| wallet.push_only(names).await).await
+        use crate::wallet::exchange::{push::Push, retry::Policy};
+
+        let mut push = Push::new(Policy::Merging, Some(names));
+        self.call_in_turn(async move |core| core.send(&mut push).await).await
     }
 
-    /// Fetches the changes of other devices, and verifies them before storing them.
+    /// Fetches the changes of other devices, and verifies them before storing them. Also finishes the download of a
+    /// device whose pairing or recovery was interrupted.
     ///
     /// Fails with [`ClientError::Integrity`] if the data is invalid, [`crate::Unavailable`] if no node answers in time,
     /// or [`crate::Refusal::NotActive`] if this device was revoked.
     pub async fn pull(&self) -> Result<PullReport> {
-        Ok(self.pull_then(Wallet::refile).await?.0)
+        Ok(self.pull_then(Core::refile).await?.0)
     }
 
     /// Like [`pull`](Self::pull), and also returns the device-bound files that got new records.
     #[cfg(feature = "credentials")]
     pub async fn pull_and_refile(&self) -> Result<(PullReport, Vec<crate::credential::Refiled>)> {
-        self.pull_then(|wallet| wallet.credentials_mut().refile_kept()).await
+        self.pull_then(|core| core.credentials().refile_kept()).await
     }
 
-    async fn pull_then<T>(&self, then: fn(&mut Wallet) -> Result<T>) -> Result<(PullReport, T)> {
-        let (call, mut wallet) = self.begin()?;
+    async fn pull_then<T>(&self, then: fn(&Core) -> Result<T>) -> Result<(PullReport, T)> {
+        let (call, mut core) = self.begin()?;
         let pull = call.run(async {
-            wallet.resume().await?;
-            let before = wallet.shared_known()?;
-            let own = self.catch_up(&mut wallet).await?;
-            wallet.retry_after_rotation(Some(&before)).await;
-            wallet.complete_heads().await;
-            wallet.resume().await?;
-            let report = match own {
-                Some(report) if report.seq == wallet.known()?.head.head().seq => report,
-                // Another call has pulled for this one, or a later step has stored more.
-                _ => wallet.changes_since(&before)?,
-            };
-            wallet.finish_sync();
-            Ok((PullReport { merged: wallet.local.take_merged()?, ..report }, then(&mut wallet)?))
+            let report = core.pull().await?;
+            Ok((report, then(&core)?))
         });
         traced("pull", self.deadline().scope(pull), ClientError::code).await
     }
@@ -221,7 +206,7 @@ impl SharedWallet {
     /// Fails with [`ClientError::Integrity`] if the cluster's history lacks that head, and with [`Usage::Invalid`] for
     /// the state of another device; otherwise like [`pull`](Self::pull).
     pub async fn require(&self, saved: &SavedState) -> Result<()> {
-        let call = self.call(async |wallet| wallet.require(saved).await);
+        let call = self.call(async |core| saved::require(core, saved).await);
         traced("require", call, ClientError::code).await
     }
 
@@ -238,7 +223,7 @@ impl SharedWallet {
     /// in memory that has a saved state would lose such changes, so it stays open until they are pushed or discarded.
     pub async fn close(&self) -> Result<()> {
         // A refusal must not end the watches. A push in progress may still send the changes.
-        let check = || self.begin().map_or(Ok(()), |(_, wallet)| wallet.check_can_close());
+        let check = || self.begin().map_or(Ok(()), |(_, core)| core.records().check_can_close());
         if check().is_err() {
             drop(self.await_turn(&self.deadline()).await?);
             check()?;
@@ -247,13 +232,14 @@ impl SharedWallet {
         if self.0.is_closed.receiver_count() > 0 {
             self.wait_for_others(&self.deadline(), self.0.is_closed.closed()).await?;
         }
-        let open = self.0.core.lock().as_ref().map(Wallet::view);
-        if let Some(wallet) = open {
-            wallet
+        let open = self.0.core.lock().as_ref().map(Core::view);
+        if let Some(Core { exchange, .. }) = open {
+            exchange
+                .records
                 .check_can_close()
                 .inspect_err(|_| self.0.is_closed.send_modify(|it| *it = false))?;
-            wallet.steps.drive(wallet.local.flush()).await?;
-            wallet.place.release();
+            exchange.steps.drive(exchange.records.local.flush()).await?;
+            exchange.place.release();
         }
         *self.0.core.lock() = None;
         self.0.connection.set_session(None);
@@ -269,38 +255,53 @@ impl SharedWallet {
         self.0.connection.client.borrow().deadline()
     }
 
-    /// Begins a call. Its view has no head until it [resumes](Wallet::resume).
-    fn begin(&self) -> Result<(Call, Wallet)> {
+    /// Begins a call. Its view has no head until it resumes.
+    fn begin(&self) -> Result<(Call, Core)> {
         let is_closed = self.0.is_closed.subscribe();
-        let view = self.0.core.lock().as_ref().map(Wallet::view);
-        let mut wallet = view.filter(|_| !self.is_closed()).ok_or(CLOSED)?;
-        wallet.client = self.0.connection.client.borrow().clone();
-        Ok((Call { steps: wallet.steps.clone(), local: wallet.local.clone(), is_closed }, wallet))
+        let view = self.0.core.lock().as_ref().map(Core::view);
+        let mut core = view.filter(|_| !self.is_closed()).ok_or(CLOSED)?;
+        core.exchange.client = self.0.connection.client.borrow().clone();
+
+        let steps = core.exchange.steps.clone();
+        let local = core.records().local.clone();
+        Ok((Call { steps, local, is_closed }, core))
     }
 
     /// Runs one step on this thread.
     pub(crate) fn inspect_core<T, E: From<ClientError>>(
         &self,
-        step: impl FnOnce(&mut Wallet) -> Result<T, E>,
+        step: impl FnOnce(&mut Core) -> Result<T, E>,
     ) -> Result<T, E> {
-        let (call, mut wallet) = self.begin()?;
-        let _hold = wallet.place.hold();
-        when_free_blocking(|| wallet.place.take_back())?;
+        self.in_step(|core| {
+            core.check_finished()?;
+            step(core)
+        })
+    }
+
+    /// Like [`SharedWallet::inspect_core`], also on a device that lacks the wallet.
+    fn in_step<T, E: From<ClientError>>(
+        &self,
+        step: impl FnOnce(&mut Core) -> Result<T, E>,
+    ) -> Result<T, E> {
+        let (call, mut core) = self.begin()?;
+        let _hold = core.exchange.place.hold();
+        when_free_blocking(|| core.exchange.place.take_back())?;
         call.steps.run(|| {
-            wallet.reload()?;
-            step(&mut wallet)
+            core.exchange.records.reload()?;
+            step(&mut core)
         })
     }
 
     /// Runs one step, and waits until the storage has its changes.
     pub(crate) async fn edit<T, E: From<ClientError>>(
         &self,
-        step: impl FnOnce(&mut Wallet) -> Result<T, E>,
+        step: impl FnOnce(&Core) -> Result<T, E>,
     ) -> Result<T, E> {
-        let (call, mut wallet) = self.begin()?;
+        let (call, mut core) = self.begin()?;
         call.run(async {
-            wallet.resume().await?;
-            step(&mut wallet)
+            core.exchange.resume().await?;
+            core.check_finished()?;
+            step(&core)
         })
         .await
     }
@@ -308,7 +309,7 @@ impl SharedWallet {
     /// Runs `work` in steps, within one deadline.
     pub(crate) async fn call<T, E: From<ClientError>>(
         &self,
-        work: impl AsyncFnOnce(&mut Wallet) -> Result<T, E>,
+        work: impl AsyncFnOnce(&mut Core) -> Result<T, E>,
     ) -> Result<T, E> {
         self.deadline().scope(self.call_unbounded(work)).await
     }
@@ -316,24 +317,24 @@ impl SharedWallet {
     /// Runs `work` in steps. Each request has its own deadline.
     pub(crate) async fn call_unbounded<T, E: From<ClientError>>(
         &self,
-        work: impl AsyncFnOnce(&mut Wallet) -> Result<T, E>,
+        work: impl AsyncFnOnce(&mut Core) -> Result<T, E>,
     ) -> Result<T, E> {
-        let (call, mut wallet) = self.begin()?;
+        let (call, mut core) = self.begin()?;
         call.run(async {
-            wallet.resume().await?;
-            work(&mut wallet).await
+            core.resume_online().await?;
+            work(&mut core).await
         })
         .await
     }
 
-    async fn call_in_turn<T>(&self, work: impl AsyncFnOnce(&mut Wallet) -> Result<T>) -> Result<T> {
+    async fn call_in_turn<T>(&self, work: impl AsyncFnOnce(&mut Core) -> Result<T>) -> Result<T> {
         let deadline = self.deadline();
         let _turn = self.await_turn(&deadline).await?;
         deadline.scope(self.call_unbounded(work)).await
     }
 
     /// Waits for earlier commits of records. Changes of members never wait, and go first.
-    pub(in crate::wallet) async fn await_turn(&self, deadline: &Deadline) -> Result<Turn<'_, ()>> {
+    pub(crate) async fn await_turn(&self, deadline: &Deadline) -> Result<Turn<'_, ()>> {
         let turn = async {
             let turn = self.0.commits.lock().await;
             self.0.connection.member_changes.closed().await;
@@ -371,25 +372,7 @@ impl SharedWallet {
     }
 
     fn moved_within(&self, time: Duration) -> Vec<Progress> {
-        let mut all = self.0.connection.client.borrow().transfers().moved_within(time);
-        all.retain(|progress| progress.wallet == self.id());
-        all
-    }
-
-    /// Waits for a pull that begins after this call. Returns its report if this call made it.
-    async fn catch_up(&self, wallet: &mut Wallet) -> Result<Option<PullReport>> {
-        let patience = wallet.client.deadlines.attempt / 2;
-        let is_downloading = || self.moved_within(patience).iter().any(|it| !it.is_upload);
-        let since = Instant::now();
-        let pull = self.0.pulls.join(patience, is_downloading).await;
-        span::note_wait(since);
-        let pull = pull?;
-        wallet.resume().await?;
-        let Some(pull) = pull else { return Ok(None) };
-        let received = wallet.fetch(false).boxed().await?;
-        let report = wallet.store(received).await?;
-        pull.succeed();
-        Ok(Some(report))
+        self.0.connection.moved_within(self.id(), time).collect()
     }
 }
 

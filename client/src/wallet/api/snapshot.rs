@@ -3,17 +3,18 @@
 use std::ops::Deref;
 #[cfg(feature = "directory")]
 use {
-    crate::wallet::{Env, lifecycle::open::by_passphrase},
+    crate::wallet::lifecycle::open::{self, Env, by_passphrase},
     crate::{ClientError, Secret, place::Directory},
     std::path::PathBuf,
 };
 
 use crate::error::Result;
 use crate::wallet::Wallet;
+use crate::wallet::core::Core;
 use crate::{MemberId, RecordInfo, Settings, WalletId};
 
 /// The local copy of a wallet at one moment.
-pub struct Snapshot(pub(in crate::wallet) Wallet);
+pub struct Snapshot(pub(crate) Wallet);
 
 #[doc(hidden)]
 impl Deref for Snapshot {
@@ -25,24 +26,32 @@ impl Deref for Snapshot {
 }
 
 impl Snapshot {
+    pub(super) fn new(core: Core) -> Self {
+        Self(Wallet::new(core))
+    }
+
+    pub(super) fn core(&self) -> &Core {
+        &self.0.core
+    }
+
     /// The wallet's id.
     pub fn id(&self) -> WalletId {
-        self.0.id()
+        self.core().exchange.wallet()
     }
 
     /// This device's member id.
     pub fn device(&self) -> MemberId {
-        self.0.device()
+        self.core().exchange.device()
     }
 
     /// The endpoints and the CA.
     pub fn settings(&self) -> &Settings {
-        self.0.settings()
+        self.core().exchange.settings()
     }
 
     /// Reads the user's records one by one, in no particular order. Needs less memory than [`Snapshot::list`].
     pub fn records(&self) -> Result<impl Iterator<Item = Result<RecordInfo>>> {
-        self.0.records()
+        self.core().records().iter()
     }
 
     /// Returns a function that tells the [`prospect`](Self::prospect) of a record.
@@ -50,7 +59,7 @@ impl Snapshot {
     pub fn prospects(
         &self,
     ) -> Result<impl FnMut(&RecordInfo) -> Result<crate::credential::Prospect>> {
-        self.0.credentials().prospects()
+        self.core().credentials().prospects()
     }
 }
 
@@ -60,7 +69,7 @@ impl Snapshot {
     /// writes nothing. Fails like [`crate::Client::open`].
     pub fn open(dir: impl Into<PathBuf>, passphrase: Option<&Secret>) -> Result<Self> {
         let env = Env::stored_in(Directory::read_only(&dir.into(), false)?)?;
-        Ok(Self(Wallet::open_in(env, &by_passphrase(passphrase))?))
+        Self::open_in(env, &by_passphrase(passphrase))
     }
 
     /// Calls `read` with the current state of the wallet in a profile directory, and returns its result. Like
@@ -79,16 +88,28 @@ impl Snapshot {
         )
     }
 
+    fn open_in(env: Env, protection: &crate::Protection) -> Result<Self> {
+        let core = open::open(env, protection)?;
+        core.check_finished()?;
+        Ok(Self::new(core))
+    }
+
     fn read_in<T>(
         env: impl Fn(bool) -> Result<Env>,
         passphrase: Option<&Secret>,
         mut read: impl FnMut(&Self) -> T,
     ) -> Result<T> {
         let protection = by_passphrase(passphrase);
-        match Wallet::open_in(env(true)?, &protection).map(Self) {
+        match Self::open_in(env(true)?, &protection) {
             Ok(wallet) => {
                 let result = read(&wallet);
-                if wallet.place.directory().map_or(Ok(true), |directory| directory.is_current())? {
+                if wallet
+                    .core()
+                    .exchange
+                    .place
+                    .directory()
+                    .map_or(Ok(true), |directory| directory.is_current())?
+                {
                     return Ok(result);
                 }
             }
@@ -96,7 +117,7 @@ impl Snapshot {
             Err(ClientError::Local(_)) => {}
             Err(error) => return Err(error),
         }
-        Ok(read(&Self(Wallet::open_in(env(false)?, &protection)?)))
+        Ok(read(&Self::open_in(env(false)?, &protection)?))
     }
 }
 

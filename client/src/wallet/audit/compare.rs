@@ -3,7 +3,7 @@
 use types::{FollowRefused, HeadHash, SignedHead};
 
 use crate::error::{Result, Usage, Violation};
-use crate::wallet::Wallet;
+use crate::wallet::records::Records;
 
 /// Bytes of the head hash in a code.
 const HASH_BYTES: usize = 10;
@@ -26,23 +26,23 @@ pub enum Comparison {
 
 /// A parsed comparison code.
 #[derive(Clone, Copy)]
-pub(in crate::wallet) struct HeadCode {
-    pub(in crate::wallet) seq: u64,
+pub(crate) struct HeadCode {
+    pub(crate) seq: u64,
     hash: [u8; HASH_BYTES],
 }
 
 impl HeadCode {
-    pub(in crate::wallet) fn parse(text: &str) -> Result<Self, Usage> {
+    pub(crate) fn parse(text: &str) -> Result<Self, Usage> {
         parse(text).ok_or(Usage::Code("compare it with the screen of the other device"))
     }
 
-    pub(in crate::wallet) fn of(head: &SignedHead) -> Self {
+    pub(crate) fn of(head: &SignedHead) -> Self {
         let hash = *head.hash().as_bytes().first_chunk().expect("10 is less than 32");
         Self { seq: head.head().seq, hash }
     }
 
     /// Fails with a fork unless the code names this head.
-    pub(in crate::wallet) fn check(&self, head: HeadHash) -> Result<(), Violation> {
+    pub(crate) fn check(&self, head: HeadHash) -> Result<(), Violation> {
         if head.as_bytes().starts_with(&self.hash) {
             Ok(())
         } else {
@@ -51,25 +51,26 @@ impl HeadCode {
     }
 }
 
-impl Wallet {
-    /// A code for the head of this device: its number, the beginning of its hash, and check digits.
-    pub fn comparison_code(&self) -> Result<String> {
-        let head = &self.known()?.head;
-        Ok(code(head.head().seq, &head.hash().as_bytes()[..HASH_BYTES]))
-    }
+/// A code for the head of this device: its number, the beginning of its hash, and check digits.
+pub(crate) fn comparison_code(records: &Records) -> Result<String> {
+    let head = &records.known()?.head;
+    Ok(code(head.head().seq, &head.hash().as_bytes()[..HASH_BYTES]))
+}
 
-    /// Compares the code of another device with this one's history. Works offline.
-    pub fn compare(&self, other: &str) -> Result<Comparison> {
-        let (other, own) = (HeadCode::parse(other)?, self.known()?.head.head().seq);
-        Ok(match own.checked_sub(other.seq) {
-            None => Comparison::Behind(other.seq - own),
-            Some(_) if other.check(self.local.find_head(other.seq)?.ok_or(TOO_OLD)?).is_err() => {
-                Comparison::Forked
-            }
-            Some(0) => Comparison::Same,
-            Some(more) => Comparison::Ahead(more),
-        })
-    }
+/// Compares the code of another device with this one's history.
+pub(crate) fn compare(records: &Records, other: &str) -> Result<Comparison> {
+    let other = HeadCode::parse(other)?;
+    let own_seq = records.known()?.head.head().seq;
+    let Some(more) = own_seq.checked_sub(other.seq) else {
+        return Ok(Comparison::Behind(other.seq - own_seq));
+    };
+
+    let own_head = records.local.find_head(other.seq)?.ok_or(TOO_OLD)?;
+    Ok(match more {
+        _ if other.check(own_head).is_err() => Comparison::Forked,
+        0 => Comparison::Same,
+        more => Comparison::Ahead(more),
+    })
 }
 
 fn code(seq: u64, hash: &[u8]) -> String {
@@ -86,6 +87,6 @@ fn parse(text: &str) -> Option<HeadCode> {
 }
 
 /// Hex in groups of four digits.
-pub(in crate::wallet) fn grouped(bytes: &[u8]) -> String {
+pub(crate) fn grouped(bytes: &[u8]) -> String {
     bytes.chunks(2).map(hex::encode).collect::<Vec<_>>().join("-")
 }

@@ -1,17 +1,20 @@
-//! The wallet's part of the audit log: who did what, proofs of that, and receipts of pushes.
+//! The wallet's part of the audit log: who did what and when, and proofs of that.
 //!
-//! Proofs and receipts are texts that `holdfast audit verify-receipt` checks offline.
+//! Proofs are texts that `holdfast audit verify-receipt` checks offline.
 
 use std::collections::BTreeMap;
 
 use prost::Message;
 use proto::v1;
-use types::MemberId;
+use types::{MemberId, RecordId};
 
 use crate::client::Reply;
-use crate::error::Result;
+use crate::error::{ClientError, Result};
 use crate::fetch::FOR_HISTORY;
-use crate::wallet::api::handles::AuditTrail;
+use crate::wallet::exchange::Exchange;
+
+/// Maximum number of records in a request for their writers.
+const WRITERS_MAX: usize = 512;
 
 /// One action on a wallet, as the cluster has recorded it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,91 +35,123 @@ pub struct Action {
     pub is_known: bool,
 }
 
-impl AuditTrail<'_> {
-    /// Pulls, and lists the actions on this wallet, oldest first. If plain writes have expired, one action of `cluster`
-    /// stands in the place of the last one, and says so.
-    pub async fn history(&mut self) -> Result<Vec<Action>> {
-        self.wallet.refresh().await?;
-        let last = self.wallet.known()?.head.head().seq;
-        let mut actions = Vec::new();
-        let (mut from, mut may_learn) = (0, true);
-        let line = |text: String| text.replace(char::is_control, " ");
-        while from <= last {
-            let page = self.next_actions(&mut from).await?;
-            for v1::Action { id, seq, head, time_ms, actor, action } in
-                page.into_iter().filter(|action| action.seq <= last)
-            {
-                if may_learn && seq > 0 && self.wallet.local.find_head(seq)?.is_none() {
-                    Box::pin(self.wallet.learn_heads(FOR_HISTORY)).await?;
-                    may_learn = false;
-                }
-                let known = self.wallet.local.find_head(seq)?;
-                let is_known = known.is_some_and(|known| known.as_bytes() == &head[..]);
-                let (id, actor, action) = (hex::encode(id), line(actor), line(action));
-                actions.push(Action { id, seq, time_ms, actor, action, is_known });
+/// A commit by the word of the cluster.
+pub(crate) struct Committed {
+    /// `None` for the last of the commits that have expired.
+    pub(crate) signer: Option<MemberId>,
+    /// When the cluster accepted it, in Unix milliseconds.
+    pub(crate) time_ms: u64,
+}
+
+/// Pulls, and lists the actions on this wallet, oldest first. If plain writes have expired, one action of `cluster`
+/// stands in the place of the last one, and says so.
+pub(crate) async fn history(exchange: &mut Exchange) -> Result<Vec<Action>> {
+    exchange.pull().await?;
+    let last_seq = exchange.records.seq();
+    let one_line = |text: String| text.replace(char::is_control, " ");
+
+    let mut actions = Vec::new();
+    let mut from = 0;
+    let mut may_learn = true;
+    while from <= last_seq {
+        let mut page = next_actions(exchange, &mut from).await?;
+        page.retain(|action| action.seq <= last_seq);
+        for v1::Action { id, seq, head, time_ms, actor, action } in page {
+            if may_learn && seq > 0 && exchange.records.local.find_head(seq)?.is_none() {
+                Box::pin(exchange.learn_heads(FOR_HISTORY)).await?;
+                may_learn = false;
             }
+            let known = exchange.records.local.find_head(seq)?;
+            actions.push(Action {
+                id: hex::encode(id),
+                seq,
+                time_ms,
+                actor: one_line(actor),
+                action: one_line(action),
+                is_known: known.is_some_and(|known| known.as_bytes() == &head[..]),
+            });
         }
-        Ok(actions)
     }
+    Ok(actions)
+}
 
-    /// The signers of the heads from number `from` on, by the word of the cluster. Older nodes name none.
-    pub(in crate::wallet) async fn signers(
-        &mut self,
-        mut from: u64,
-    ) -> Result<BTreeMap<u64, MemberId>> {
-        let (last, mut signers) = (self.wallet.known()?.head.head().seq, BTreeMap::new());
-        while from <= last {
-            let actions = match self.next_actions(&mut from).await {
-                Err(error) if error.code().eq_ignore_ascii_case("unimplemented") => break,
-                actions => actions?,
-            };
-            for v1::Action { seq, actor, .. } in actions {
-                // The commit of a head comes first. Later actions have only found that head.
-                if let Some(Ok(member)) = actor.strip_prefix("member ").map(str::parse) {
-                    signers.entry(seq).or_insert(member);
-                }
-            }
-        }
-        Ok(signers)
-    }
+/// Returns the proof that an action is in the audit log. It reveals this action and no other.
+pub(crate) async fn prove(exchange: &mut Exchange, action: &Action) -> Result<String> {
+    let request = v1::ProveRequest {
+        wallet: exchange.wallet().as_bytes().to_vec().into(),
+        seq: action.seq,
+        id: hex::decode(&action.id).unwrap_or_default().into(),
+    };
+    let proof: v1::SignedText = ask(exchange, "/holdfast.v1.Audit/Prove", request).await?;
+    Ok(proof.text)
+}
 
-    /// Fetches a page of actions, and moves `from` beyond it.
-    async fn next_actions(&mut self, from: &mut u64) -> Result<Vec<v1::Action>> {
-        let request =
-            v1::HistoryRequest { wallet: self.wallet.id().as_bytes().to_vec().into(), from: *from };
-        let page: v1::HistoryReply =
-            self.ask_in_session("/holdfast.v1.Audit/History", request).await?;
-        let end = page.actions.last().map(|action| action.seq).filter(|end| end >= from);
-        *from = end.map_or(u64::MAX, |end| end.saturating_add(1));
-        Ok(if end.is_some() { page.actions } else { Vec::new() })
-    }
-
-    /// Returns the proof that an action is in the audit log. It reveals this action and no other.
-    pub async fn prove(&mut self, action: &Action) -> Result<String> {
-        let request = v1::ProveRequest {
-            wallet: self.wallet.id().as_bytes().to_vec().into(),
-            seq: action.seq,
-            id: hex::decode(&action.id).unwrap_or_default().into(),
+/// The commits from number `from` on. Expired and healed ones are missing, and older nodes name none.
+pub(crate) async fn commits(
+    exchange: &mut Exchange,
+    mut from: u64,
+) -> Result<BTreeMap<u64, Committed>> {
+    let last_seq = exchange.records.seq();
+    let mut commits = BTreeMap::new();
+    while from <= last_seq {
+        let actions = match next_actions(exchange, &mut from).await {
+            Err(error) if is_unimplemented(&error) => break,
+            actions => actions?,
         };
-        Ok(self.ask_in_session::<v1::SignedText>("/holdfast.v1.Audit/Prove", request).await?.text)
+        for v1::Action { seq, actor, time_ms, .. } in actions {
+            let signer = actor.strip_prefix("member ").and_then(|id| id.parse().ok());
+            // The commit of a head comes first. Later actions have only found that head.
+            if signer.is_some() || actor == "cluster" {
+                commits.entry(seq).or_insert(Committed { signer, time_ms });
+            }
+        }
     }
+    Ok(commits)
+}
 
-    /// Asks for a signed receipt with every further commit.
-    pub fn request_receipts(&mut self) {
-        self.wallet.connection.request_receipts();
+/// The members that wrote records, by the word of the cluster. Older nodes name none.
+pub(crate) async fn writers(
+    exchange: &mut Exchange,
+    ids: &[RecordId],
+) -> Result<BTreeMap<RecordId, MemberId>> {
+    let mut writers = BTreeMap::new();
+    for ids in ids.chunks(WRITERS_MAX) {
+        let request = v1::WritersRequest {
+            wallet: exchange.wallet().as_bytes().to_vec().into(),
+            records: ids.iter().map(|id| id.as_bytes().to_vec().into()).collect(),
+        };
+        let reply: v1::WritersReply =
+            match ask(exchange, "/holdfast.v1.Audit/Writers", request).await {
+                Err(error) if is_unimplemented(&error) => break,
+                reply => reply?,
+            };
+        for (id, member) in ids.iter().zip(&reply.members) {
+            writers.extend(MemberId::parse(member).ok().map(|member| (*id, member)));
+        }
     }
+    Ok(writers)
+}
 
-    /// Returns the receipts since the last call, oldest first.
-    pub fn take_receipts(&mut self) -> Vec<String> {
-        self.wallet.connection.take_receipts()
-    }
+/// Fetches a page of actions, and moves `from` beyond it.
+async fn next_actions(exchange: &mut Exchange, from: &mut u64) -> Result<Vec<v1::Action>> {
+    let wallet = exchange.wallet().as_bytes().to_vec().into();
+    let request = v1::HistoryRequest { wallet, from: *from };
+    let page: v1::HistoryReply = ask(exchange, "/holdfast.v1.Audit/History", request).await?;
 
-    pub(in crate::wallet) async fn ask_in_session<R: Reply + Message + Default + 'static>(
-        &mut self,
-        path: &'static str,
-        request: impl Message + Clone + 'static,
-    ) -> Result<R> {
-        let reply = self.wallet.ask(path, request).await;
-        reply.map_err(|error| self.wallet.explain_refusal(error))
-    }
+    let end = page.actions.last().map(|action| action.seq).filter(|end| end >= from);
+    *from = end.map_or(u64::MAX, |end| end.saturating_add(1));
+    Ok(if end.is_some() { page.actions } else { Vec::new() })
+}
+
+async fn ask<R: Reply + Message + Default + 'static>(
+    exchange: &mut Exchange,
+    path: &'static str,
+    request: impl Message + Clone + 'static,
+) -> Result<R> {
+    let reply = exchange.ask(path, request).await;
+    reply.map_err(|error| exchange.explain_refusal(error))
+}
+
+fn is_unimplemented(error: &ClientError) -> bool {
+    error.code().eq_ignore_ascii_case("unimplemented")
 }

@@ -1,4 +1,4 @@
-//! Deprecated names of released versions. Each one adapts to the core, and new methods do not go here.
+//! Deprecated names of released versions.
 
 use std::future::poll_fn;
 use std::ops::ControlFlow;
@@ -18,12 +18,16 @@ use {
 };
 
 use crate::error::{AccessError, ClientError, Result};
-use crate::wallet::exchange::watch::{Follower, Progress, Source};
+use crate::place::Place;
+use crate::wallet::core::follower::{Follower, Progress, Source, news_since};
+use crate::wallet::exchange::steps::Steps;
+use crate::wallet::lifecycle::open::Env;
+use crate::wallet::members::pairing::resume_after;
 use crate::wallet::{
-    Action, Authority, Codes, CreateOptions, Device, Env, Exposure, Keep, PairingRequest,
-    PullReport, RecoverOptions, Recovery, RecoveryReport, SharedWallet, Storage, Wallet,
+    Action, Authority, Codes, CreateOptions, Device, Exposure, Keep, NewWallet, PairingRequest,
+    PullReport, RecoverOptions, Recovery, RecoveryReport, SharedWallet, Wallet,
 };
-use crate::{Account, Client, Settings};
+use crate::{Account, Client, Settings, Storage};
 #[cfg(feature = "passphrase")]
 use crate::{Handle, PassphraseAccess};
 
@@ -171,9 +175,11 @@ impl Wallet {
         code: &RecoveryCode,
         options: RecoverOptions,
     ) -> BoxFuture<'_, Result<(Self, RecoveryReport)>> {
-        Box::pin(
-            async move { Recovery::by_code(storage, settings, code)?.add_device(options).await },
-        )
+        Box::pin(async move {
+            let (core, report) =
+                Recovery::by_code(storage, settings, code)?.add_device(options).await?;
+            Ok((Self::new(core), report))
+        })
     }
 }
 
@@ -185,7 +191,9 @@ impl Wallet {
         dir: impl Into<std::path::PathBuf>,
         passphrase: Option<&crate::Secret>,
     ) -> Result<Self> {
-        Self::open_directory(&dir.into(), passphrase)
+        let core = crate::wallet::lifecycle::open::open_directory(&dir.into(), passphrase)?;
+        core.check_finished()?;
+        Ok(Self::new(core))
     }
 
     #[cfg(feature = "directory")]
@@ -230,6 +238,19 @@ impl Wallet {
         Self::create_in(storage, Env { settings, ..Env::of(&client) }, options, announce).await
     }
 
+    pub(crate) async fn create_in(
+        storage: Storage,
+        env: Env,
+        options: CreateOptions,
+        announce: impl FnOnce(&Codes),
+    ) -> Result<Self> {
+        let new = NewWallet::begin(storage, env, options).await?;
+        if let Some(codes) = new.codes() {
+            announce(codes);
+        }
+        new.send().await.map(Self::new)
+    }
+
     /// Lets other processes change the profile while this wallet watches, except while `on_change` runs. If the future
     /// of that watch is dropped, offline calls fail with [`crate::LocalError::Busy`].
     #[deprecated = "use `SharedWallet`"]
@@ -243,7 +264,10 @@ impl Wallet {
         &mut self,
         wait: impl Future<Output = T>,
     ) -> Result<T, AccessError> {
-        self.release_during(wait).await
+        if self.shares {
+            self.core.exchange.place.release();
+        }
+        resume_after(&mut self.core.exchange, wait).await
     }
 
     /// Pulls, and then calls `on_change` for each change until it returns `Break`.
@@ -252,18 +276,17 @@ impl Wallet {
         &mut self,
         mut on_change: impl FnMut(&PullReport) -> ControlFlow<()>,
     ) -> Result<()> {
-        let mut follower = Follower::new(self, Source::Pull);
+        let mut follower = Follower::new(&self.core, Source::Pull);
         loop {
-            let seen = self.shared_known()?;
-            let progress = self.share_while_pending(Box::pin(follower.next())).await;
-            self.resume_patiently().await?;
+            let seen = self.core.exchange.known()?.clone();
+            let progress = self.sharing().during(Box::pin(follower.next())).await;
+            self.core.exchange.resume_patiently().await?;
             let progress = progress?;
             if let Some(error) = progress.local_failure() {
                 return Err(error);
             }
             let is_live = matches!(progress, Progress::Stored { is_live: true });
-            if self
-                .report_since(&seen, is_live)?
+            if news_since(self.core.records(), &seen, is_live)?
                 .is_some_and(|report| on_change(&report).is_break())
             {
                 return Ok(());
@@ -271,7 +294,34 @@ impl Wallet {
         }
     }
 
-    async fn share_while_pending<T>(&self, mut work: BoxFuture<'_, T>) -> T {
+    pub(super) fn sharing(&self) -> Sharing {
+        let exchange = &self.core.exchange;
+        Sharing {
+            shares: self.shares,
+            steps: exchange.steps.clone(),
+            place: exchange.place.clone(),
+        }
+    }
+
+    /// Holds the directory again after [`Sharing::during`], and then returns its result.
+    pub(super) async fn take_back<T>(
+        &mut self,
+        result: Result<T, AccessError>,
+    ) -> Result<T, AccessError> {
+        resume_after(&mut self.core.exchange, std::future::ready(result)).await?
+    }
+}
+
+/// Lets other processes use the directory of a wallet that [shares](Wallet::share_while_watching).
+pub(super) struct Sharing {
+    shares: bool,
+    steps: Steps,
+    place: Place,
+}
+
+impl Sharing {
+    /// Releases the directory whenever `work` waits.
+    pub(super) async fn during<T>(self, mut work: BoxFuture<'_, T>) -> T {
         if !self.shares {
             return work.await;
         }
@@ -304,7 +354,7 @@ impl SharedWallet {
         &self,
         call: impl FnOnce(&mut Wallet) -> Result<T, E>,
     ) -> Result<T, E> {
-        self.inspect_core(call)
+        self.inspect_core(|core| call(&mut Wallet::new(core.view())))
     }
 
     /// Calls any method of the core, after earlier calls of this method and earlier commits of records. `call` must not
@@ -315,7 +365,7 @@ impl SharedWallet {
         call: impl AsyncFnOnce(&mut Wallet) -> Result<T, E>,
     ) -> Result<T, E> {
         let _turn = self.await_turn(&self.deadline()).await?;
-        self.call_unbounded(call).await
+        self.call_unbounded(async move |core| call(&mut Wallet::new(core.view())).await).await
     }
 }
 

@@ -20,7 +20,8 @@ use crate::error::Result;
 use crate::keys::{Keys, PLAIN, Protection};
 use crate::local::{Change, Fresh, Known, LocalChange, LocalError, PENDING, Update};
 use crate::place::Place;
-use crate::wallet::{Env, Wallet};
+use crate::wallet::Wallet;
+use crate::wallet::lifecycle::open::{Env, prepare};
 use crate::{Client, Record, store::Store};
 
 const DAMAGED: LocalError = LocalError::Damaged("the saved wallet");
@@ -55,15 +56,20 @@ impl Client {
         let (place, keys) = (Place::Custom(store), Secret::new(keys));
         let file = Secret::new([PLAIN, keys.expose()].concat());
         let keys = Keys::open(file.expose(), &Protection::FileMode, &place.name())?;
-        let mut wallet = Wallet::prepare(Env { place, ..Env::of(self) }, keys, head.head().wallet)?;
+        let mut wallet =
+            Wallet::new(prepare(Env { place, ..Env::of(self) }, keys, head.head().wallet)?);
         let membership = Membership::after(None, &links).map_err(|_| DAMAGED)?;
         let known = Known { head, frontier, membership, entries };
         wallet.store_released(&known, &links, records, pending.is_some())?;
         if let Some((_, json)) = pending {
-            wallet.local.set_row(PENDING, Some(&parse_commit(&json).ok_or(DAMAGED)?))?;
+            wallet
+                .core
+                .records()
+                .local
+                .set_row(PENDING, Some(&parse_commit(&json).ok_or(DAMAGED)?))?;
         }
         // Checks that the parts match the head.
-        wallet.reload()?;
+        wallet.core.exchange.records.reload()?;
         Ok(wallet)
     }
 }
@@ -84,7 +90,9 @@ impl Wallet {
         let fresh: Vec<_> =
             known.entries.iter().map(at_head).collect::<Option<_>>().ok_or(DAMAGED)?;
         let name_row = |fresh: &Fresh| {
-            Some(self.local.name_rows(&fresh.at_head().record?.name, &fresh.entry.id))
+            Some(
+                self.core.records().local.name_rows(&fresh.at_head().record?.name, &fresh.entry.id),
+            )
         };
         // The deletion of a new record matters only if the commit in progress may create that record.
         changes.retain(|id, change| *change != (0, None) || is_sending && sent.contains_key(id));
@@ -95,35 +103,24 @@ impl Wallet {
             };
             Some((id, Some(LocalChange { base, change })))
         };
-        let changes: Vec<_> =
-            changes.into_iter().map(change).collect::<Option<_>>().ok_or(DAMAGED)?;
-        self.local.apply(&Update {
+        let changes = changes.into_iter().map(change).collect::<Option<_>>().ok_or(DAMAGED)?;
+        self.core.records().local.apply(&Update {
             known,
             links,
             head_hashes: &[known.head.hash()],
             fresh: &fresh,
             name_rows: &fresh.iter().filter_map(name_row).flatten().collect::<Vec<_>>(),
             removed: &[],
+            deleted_here: &[],
+            cause: None,
             changes: &changes,
             settles_pending: false,
         })?;
         for (id, hash) in elsewhere {
-            self.local.set_note(&omitted_note(&hash), &id)?;
+            self.core.records().note_omitted_by_hash(&hash, &id)?;
         }
         Ok(())
     }
-
-    /// Whether a record with this name was omitted in a loaded save, and still is. The name index cannot have it,
-    /// because the save has only a hash of the name.
-    pub(in crate::wallet) fn was_omitted_in_js(&self, name: &str) -> Result<bool> {
-        let hash = types::tagged("holdfast/1 name", &[name.as_bytes()]);
-        let id: Option<RecordId> = self.local.note(&omitted_note(&hash))?;
-        Ok(id.map_or(Ok(false), |id| self.local.is_omitted(&id))?)
-    }
-}
-
-fn omitted_note(name_hash: &[u8; 32]) -> String {
-    format!("omitted/{}", hex::encode(name_hash))
 }
 
 /// Converts a commit from the JSON of the HTTP API to the bytes that the local copy stores.

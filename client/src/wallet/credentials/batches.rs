@@ -4,7 +4,6 @@
 //! the note too, so a crash or an outage of the cluster loses neither a token nor a copy.
 
 use std::collections::BTreeMap;
-use std::ops::Deref;
 
 use credentials::openid4vp::RegisteredVerifier;
 use credentials::status::{Status, TrustAnchors};
@@ -18,8 +17,7 @@ use super::survey::{Held, Survey};
 use crate::credential::batch::{self, Batch, Reading, Readings};
 use crate::credential::filing::{FIELD_VALID_FROM, FIELD_VALID_UNTIL, Filing, REISSUE};
 use crate::error::Result;
-use crate::wallet::Wallet;
-use crate::wallet::api::handles::Credentials;
+use crate::wallet::credentials::CredentialStore;
 use crate::wallet::records::edit::is_private;
 use crate::{RecordInfo, clock};
 
@@ -64,7 +62,7 @@ fn readings_note(batch: &Batch) -> String {
     format!("status of batch {}", batch.id)
 }
 
-impl Wallet {
+impl CredentialStore<'_> {
     /// Reads all received credentials that this device has.
     pub(crate) fn survey(&self) -> Result<Survey> {
         self.survey_at(clock::now_s())
@@ -86,7 +84,12 @@ impl Wallet {
                 Batch::read(&at_head.body).is_some_and(|sent| sent.id == batch.id)
             };
             let is_new = changed
-                && !self.local.at_head(&id)?.and_then(|at_head| at_head.record).is_some_and(is_it);
+                && !self
+                    .records
+                    .local
+                    .at_head(&id)?
+                    .and_then(|at_head| at_head.record)
+                    .is_some_and(is_it);
             let mut is_behind = false;
             for aside in record.conflicts.iter().filter_map(|it| Batch::read(&it.record()?.body)) {
                 if aside.replaces.contains(&batch.id) {
@@ -106,7 +109,7 @@ impl Wallet {
                     .access
                     .records
                     .iter()
-                    .any(|name| self.is_elsewhere(name).unwrap_or(true)),
+                    .any(|name| self.records.is_elsewhere(name).unwrap_or(true)),
                 readings: Readings::new(),
                 name: record.name,
                 batch,
@@ -129,9 +132,10 @@ impl Wallet {
             held,
             unsent_log: log.unsent(),
             uses: log.into_uses(),
-            membership: self.known()?.membership.clone(),
-            device: self.device().to_string(),
+            membership: self.records.known()?.membership.clone(),
+            device: self.records.device().to_string(),
             now_s,
+            kept_tokens: None,
         })
     }
 
@@ -139,16 +143,16 @@ impl Wallet {
         if record.kind != batch::KIND {
             return Ok(None);
         }
-        Ok(self.credentials().content(record)?.and_then(|file| Batch::read(file.expose())))
+        Ok(self.records.content(record)?.and_then(|file| Batch::read(file.expose())))
     }
 
     /// Writes a batch back. The record keeps the user's fields and its sharing.
-    pub(crate) fn store_batch(&mut self, name: &str, batch: &Batch) -> Result<()> {
-        let Some(present) = self.find(name)? else { return Ok(()) };
+    pub(crate) fn store_batch(&self, name: &str, batch: &Batch) -> Result<()> {
+        let Some(present) = self.records.find(name)? else { return Ok(()) };
         let Some(mut record) = present.record.clone() else { return Ok(()) };
         let Filing { record: new, kept_here } = batch.filing(name);
         if record.policy == REISSUE {
-            return Ok(self.local.set_device_file(&record.name, kept_here.as_deref())?);
+            return Ok(self.records.local.set_device_file(&record.name, kept_here.as_deref())?);
         }
         record
             .fields
@@ -159,11 +163,11 @@ impl Wallet {
         let is_version =
             |value: Record| Batch::read(&value.body).is_some_and(|other| batch.covers(&other));
         record.conflicts.retain(|conflict| !conflict.record().is_some_and(is_version));
-        self.replace_record(Some(present), record)
+        self.records.replace(Some(present), record)
     }
 
     /// Resolves the conflicts between versions of a batch, so that the user cannot drop the one that counts.
-    pub(in crate::wallet) fn settle_batch(&mut self, name: &str) -> Result<()> {
+    pub(crate) fn settle_batch(&self, name: &str) -> Result<()> {
         match self.survey()?.find(name).filter(|held| held.is_behind) {
             Some(held) => self.store_batch(&held.name, &held.batch),
             None => Ok(()),
@@ -174,21 +178,21 @@ impl Wallet {
     pub(crate) fn reserve_room(&self, bytes: usize) -> Result<()> {
         let mut filler = vec![0_u8; bytes];
         rng().fill(&mut filler[..]);
-        Ok(self.local.set_row(ROOM_ROW, (bytes > 0).then_some(&filler))?)
+        Ok(self.records.local.set_row(ROOM_ROW, (bytes > 0).then_some(&filler))?)
     }
 
     pub(crate) fn renewals(&self) -> Result<Renewals> {
-        Ok(self.local.note(RENEWALS_NOTE)?.unwrap_or_default())
+        Ok(self.records.local.note(RENEWALS_NOTE)?.unwrap_or_default())
     }
 
-    pub(crate) fn note_renewals(&mut self, change: impl FnOnce(&mut Renewals)) -> Result<()> {
+    pub(crate) fn note_renewals(&self, change: impl FnOnce(&mut Renewals)) -> Result<()> {
         let mut renewals = self.renewals()?;
         change(&mut renewals);
-        Ok(self.local.set_note(RENEWALS_NOTE, &renewals)?)
+        Ok(self.records.local.set_note(RENEWALS_NOTE, &renewals)?)
     }
 
     /// Writes the newest versions into the batches that only this device has. Then drops the notes that add nothing.
-    pub(crate) fn settle_renewals(&mut self) -> Result<()> {
+    pub(crate) fn settle_renewals(&self) -> Result<()> {
         for held in self.survey()?.held.iter().filter(|held| held.is_behind && !held.is_shared) {
             self.store_batch(&held.name, &held.batch)?;
         }
@@ -208,7 +212,7 @@ impl Wallet {
         let is_current = |(id, _): &OwnReadings| {
             batch.content.issue.as_ref().is_some_and(|issue| issue.id == *id)
         };
-        Ok(self.local.note(&readings_note(batch))?.filter(is_current).unwrap_or_default().1)
+        Ok(self.records.local.note(&readings_note(batch))?.filter(is_current).unwrap_or_default().1)
     }
 
     /// Stores a reading, unless it is from an older list than the last, or would hide a withdrawal behind a doubt.
@@ -225,25 +229,23 @@ impl Wallet {
             return Ok(());
         }
         readings.insert(uri.to_owned(), new);
-        Ok(self.local.set_note(&readings_note(batch), &(&issue.id, readings))?)
+        Ok(self.records.local.set_note(&readings_note(batch), &(&issue.id, readings))?)
     }
 
     pub(crate) fn registered_verifiers(&self) -> Result<Vec<RegisteredVerifier>> {
-        Ok(self.local.note(REGISTERED_NOTE)?.unwrap_or_default())
+        Ok(self.records.local.note(REGISTERED_NOTE)?.unwrap_or_default())
     }
 
     pub(crate) fn verifier_anchors(&self) -> Result<TrustAnchors> {
-        Ok(self.local.note(VERIFIERS_NOTE)?.unwrap_or_default())
+        Ok(self.records.local.note(VERIFIERS_NOTE)?.unwrap_or_default())
     }
-}
 
-impl<W: Deref<Target = Wallet>> Credentials<W> {
     /// The state of a received credential. `None` for other records, and for a credential of another device.
-    pub fn batch(&self, record: &Record) -> Result<Option<BatchInfo>> {
+    pub(crate) fn batch_info(&self, record: &Record) -> Result<Option<BatchInfo>> {
         if record.kind != batch::KIND {
             return Ok(None);
         }
-        let survey = self.wallet.survey()?;
+        let survey = self.survey()?;
         Ok(survey.find(&record.name).map(|held| {
             let uses = held
                 .batch
@@ -264,17 +266,15 @@ impl<W: Deref<Target = Wallet>> Credentials<W> {
             }
         }))
     }
-}
 
-impl Credentials<&mut Wallet> {
     /// Replaces the authorities under which this device trusts the certificates of verifiers. They stay in its profile.
     /// A saved state has none, so set them after each load.
-    pub fn set_verifier_anchors(&mut self, anchors: &TrustAnchors) -> Result<()> {
-        Ok(self.wallet.local.set_note(VERIFIERS_NOTE, anchors)?)
+    pub(crate) fn set_verifier_anchors(&self, anchors: &TrustAnchors) -> Result<()> {
+        Ok(self.records.local.set_note(VERIFIERS_NOTE, anchors)?)
     }
 
     /// Replaces the verifiers that this device trusts by their client ids. It keeps them like the anchors.
-    pub fn set_registered_verifiers(&mut self, verifiers: &[RegisteredVerifier]) -> Result<()> {
-        Ok(self.wallet.local.set_note(REGISTERED_NOTE, &verifiers)?)
+    pub(crate) fn set_registered_verifiers(&self, verifiers: &[RegisteredVerifier]) -> Result<()> {
+        Ok(self.records.local.set_note(REGISTERED_NOTE, &verifiers)?)
     }
 }

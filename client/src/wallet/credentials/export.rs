@@ -6,7 +6,6 @@
 //! sentence about each of the rest, which the caller must show.
 
 use std::error::Error;
-use std::ops::Deref;
 
 use crypto::export::{self, Password};
 use crypto::typed;
@@ -20,8 +19,9 @@ use crate::Record;
 use crate::credential::filing::with_remark;
 use crate::credential::{Filing, Item};
 use crate::error::{AccessError, Result};
-use crate::wallet::api::handles::Transfer;
-use crate::wallet::{PAGES, Wallet};
+use crate::naming::PAGES;
+use crate::wallet::credentials::CredentialStore;
+use crate::wallet::exchange::Exchange;
 
 /// No wallet gives a larger file.
 pub(super) const FILE_MAX: u64 = 1 << 30;
@@ -38,68 +38,68 @@ pub struct Imported {
     pub skipped: Vec<String>,
 }
 
-impl Wallet {
-    /// Number of bytes that [`Wallet::check_import`] needs.
-    pub const IMPORT_START: usize = 8 << 10;
+/// Number of bytes that [`check_import`] needs.
+pub(crate) const IMPORT_START: usize = 8 << 10;
 
-    /// Checks the first [`Wallet::IMPORT_START`] bytes and the size of a file, so that a wrong one need not be read.
-    pub fn check_import(start: &[u8], size: u64) -> Result<(), AccessError> {
-        let start = &start[..start.len().min(Self::IMPORT_START)];
-        let problem = if start.starts_with(export::MAGIC) {
-            export::check_start(start).err().map(|error| match error.source() {
-                Some(cause) => cause.to_string(),
-                None => error.to_string(),
-            })
-        } else {
-            (!migration::resembles(start))
-                .then(|| "it is neither an exported wallet nor a Migration Object".into())
-        };
-        let too_large = || (size > FILE_MAX).then(|| "it is larger than 1 GiB".into());
-        problem.or_else(too_large).map_or(Ok(()), |problem| Err(AccessError::Import(problem)))
-    }
+/// Checks the first [`IMPORT_START`] bytes and the size of a file, so that a wrong one need not be read.
+pub(crate) fn check_import(start: &[u8], size: u64) -> Result<(), AccessError> {
+    let start = &start[..start.len().min(IMPORT_START)];
+    let problem = if start.starts_with(export::MAGIC) {
+        export::check_start(start).err().map(|error| match error.source() {
+            Some(cause) => cause.to_string(),
+            None => error.to_string(),
+        })
+    } else {
+        (!migration::resembles(start))
+            .then(|| "it is neither an exported wallet nor a Migration Object".into())
+    };
+    let too_large = || (size > FILE_MAX).then(|| "it is larger than 1 GiB".into());
+    problem.or_else(too_large).map_or(Ok(()), |problem| Err(AccessError::Import(problem)))
 }
 
-impl Transfer<&mut Wallet> {
-    /// Encrypts all records with a new password, or fails. Needs the cluster only for records that this device does not
-    /// store. It does not pull, so that it can save records that another device has deleted.
-    pub async fn export(&mut self) -> Result<(Vec<u8>, Password)> {
-        let fetched = self.fetch_omitted().await?;
-        self.wallet.records()?.try_for_each(|info| info.map(drop))?;
-        self.encrypt_export(fetched, &mut Vec::new())
-    }
+/// Encrypts all records with a new password, or fails. Needs the cluster only for records that this device does not
+/// store. It does not pull, so that it can save records that another device has deleted.
+pub(crate) async fn export(exchange: &mut Exchange) -> Result<(Vec<u8>, Password)> {
+    let fetched = fetch_omitted(exchange).await?;
+    exchange.records.iter()?.try_for_each(|info| info.map(drop))?;
+    CredentialStore::of(&exchange.records).encrypt_export(fetched, &mut Vec::new())
+}
 
-    /// Like [`Transfer::export`], but also works offline, on a revoked device and after a fork. Returns a sentence about
-    /// each record that the file lacks.
-    pub async fn export_available(&mut self) -> Result<(Vec<u8>, Password, Vec<String>)> {
-        let mut missing = Vec::new();
-        let fetched = match self.fetch_omitted().await {
-            Ok(fetched) => fetched,
-            Err(error) => {
-                let reason = |id| {
-                    format!("record {id} is not on this device and cannot be fetched: {error}")
-                };
-                missing.extend(self.wallet.omitted()?.into_iter().map(reason));
-                Vec::new()
-            }
-        };
-        let (file, password) = self.encrypt_export(fetched, &mut missing)?;
-        Ok((file, password, missing))
-    }
-
-    /// Fetches the encodings of the records outside the scope of this device.
-    async fn fetch_omitted(&mut self) -> Result<Vec<Secret>> {
-        if self.wallet.omitted()?.is_empty() {
-            return Ok(Vec::new());
+/// Like [`export()`], but also works offline, on a revoked device and after a fork. Returns a sentence about each record
+/// that the file lacks.
+pub(crate) async fn export_available(
+    exchange: &mut Exchange,
+) -> Result<(Vec<u8>, Password, Vec<String>)> {
+    let mut missing = Vec::new();
+    let fetched = match fetch_omitted(exchange).await {
+        Ok(fetched) => fetched,
+        Err(error) => {
+            let reason =
+                |id| format!("record {id} is not on this device and cannot be fetched: {error}");
+            missing.extend(exchange.records.omitted()?.into_iter().map(reason));
+            Vec::new()
         }
-        let whole = self.wallet.read_whole().await?.verified.fresh;
-        let omitted = self.wallet.omitted()?;
-        let wanted = whole.into_iter().filter(|fresh| omitted.contains(&fresh.entry.id));
-        Ok(wanted.map(|fresh| fresh.data).filter(|data| may_be_record(data.expose())).collect())
-    }
+    };
+    let credentials = CredentialStore::of(&exchange.records);
+    let (file, password) = credentials.encrypt_export(fetched, &mut missing)?;
+    Ok((file, password, missing))
+}
 
+/// Fetches the encodings of the records outside the scope of this device.
+async fn fetch_omitted(exchange: &mut Exchange) -> Result<Vec<Secret>> {
+    if exchange.records.omitted()?.is_empty() {
+        return Ok(Vec::new());
+    }
+    let whole = exchange.read_whole().await?.verified.fresh;
+    let omitted = exchange.records.omitted()?;
+    let wanted = whole.into_iter().filter(|fresh| omitted.contains(&fresh.entry.id));
+    Ok(wanted.map(|fresh| fresh.data).filter(|data| may_be_record(data.expose())).collect())
+}
+
+impl CredentialStore<'_> {
     /// Imports an export or a Migration Object into this wallet, which must be empty. A file with a bad item changes
     /// nothing.
-    pub fn import(&mut self, file: &[u8], password: &str) -> Result<Imported, AccessError> {
+    pub(crate) fn import(&self, file: &[u8], password: &str) -> Result<Imported, AccessError> {
         let items = self.read_import(file, password)?;
         match items.iter().find_map(|item| item.as_ref().err()) {
             Some(reason) => Err(AccessError::Import(reason.clone())),
@@ -107,10 +107,10 @@ impl Transfer<&mut Wallet> {
         }
     }
 
-    /// Like [`Transfer::import`], but imports the intact items of a damaged file.
+    /// Like [`CredentialStore::import`], but imports the intact items of a damaged file.
     /// [`Imported::skipped`] names the others.
-    pub fn import_available(
-        &mut self,
+    pub(crate) fn import_available(
+        &self,
         file: &[u8],
         password: &str,
     ) -> Result<Imported, AccessError> {
@@ -118,13 +118,13 @@ impl Transfer<&mut Wallet> {
         Ok(self.store_import(items)?)
     }
 
-    fn store_import(&mut self, items: Items) -> Result<Imported> {
+    fn store_import(&self, items: Items) -> Result<Imported> {
         for Filing { record, kept_here } in items.iter().flatten() {
             if kept_here.is_some() || crate::wallet::records::edit::is_private(record) {
-                self.wallet.check_can_keep(&record.name)?;
+                self.records.check_can_keep(&record.name)?;
             }
         }
-        self.wallet.batch(|wallet| {
+        self.batch(|store| {
             let mut imported = Imported::default();
             for item in items {
                 let Filing { mut record, kept_here } = match item {
@@ -136,11 +136,11 @@ impl Transfer<&mut Wallet> {
                 };
                 if !record.is_reserved() {
                     // Two records of the file may have two spellings of one name.
-                    while wallet.find(&record.name)?.is_some() {
+                    while store.records.find(&record.name)?.is_some() {
                         record.name = with_remark(&record.name, "2");
                     }
-                    wallet.local.set_device_file(&record.name, kept_here.as_deref())?;
-                    let names = if wallet.credentials().content(&record)?.is_some() {
+                    store.records.local.set_device_file(&record.name, kept_here.as_deref())?;
+                    let names = if store.records.content(&record)?.is_some() {
                         &mut imported.restored
                     } else {
                         &mut imported.reissue
@@ -150,14 +150,12 @@ impl Transfer<&mut Wallet> {
                     continue;
                 }
                 record.sharing.devices.clear();
-                wallet.put_any(record)?;
+                store.records.put_any(record)?;
             }
             Ok(imported)
-        })?
+        })
     }
-}
 
-impl<W: Deref<Target = Wallet>> Transfer<W> {
     fn encrypt_export(
         &self,
         fetched: Vec<Secret>,
@@ -167,12 +165,12 @@ impl<W: Deref<Target = Wallet>> Transfer<W> {
         let nothing = || Secret::new(Vec::new());
         let mut parts: Vec<_> = fetched.into_iter().flat_map(|data| [data, nothing()]).collect();
         // A renewal that waits for the cluster has the only token that works.
-        let survey = self.wallet.survey().ok();
+        let survey = self.survey().ok();
         let renewed = |mut record: Record| {
             let held = survey
                 .as_ref()
                 .and_then(|survey| survey.held.iter().find(|it| it.name == record.name));
-            let mut file = self.wallet.credentials().bound_file(&record)?;
+            let mut file = self.bound_file(&record)?;
             match held
                 .filter(|held| held.is_behind || held.has_shared_lease())
                 .map(|held| held.batch.encode())
@@ -184,38 +182,40 @@ impl<W: Deref<Target = Wallet>> Transfer<W> {
             Result::<_>::Ok([encoded(&record), file.unwrap_or_else(nothing)])
         };
         let parts_of = |id| -> Result<Option<[Secret; 2]>> {
-            Ok(match self.wallet.local.record(id)?.map(|info| info.record) {
+            Ok(match self.records.local.record(id)?.map(|info| info.record) {
                 Some(Some(record)) if !record.is_reserved() || is_log(&record) => {
                     Some(renewed(record)?)
                 }
                 // A newer version wrote it, and can import it.
-                Some(None) => match self.wallet.local.data_at_head(id)? {
+                Some(None) => match self.records.local.data_at_head(id)? {
                     Some((_, data)) if may_be_record(data.expose()) => Some([data, nothing()]),
                     _ => return Err(crate::Violation::Body(*id).into()),
                 },
                 _ => None,
             })
         };
-        for id in &self.wallet.local.record_ids()? {
+        for id in &self.records.local.record_ids()? {
             match parts_of(id) {
                 Ok(found) => parts.extend(found.into_iter().flatten()),
                 Err(error) => missing.push(format!("record {id}: {error}")),
             }
         }
-        for Filing { record, kept_here } in self.wallet.credentials().stray_files()? {
+        for Filing { record, kept_here } in self.stray_files()? {
             parts.extend([encoded(&record), Secret::new(kept_here.unwrap_or_default())]);
         }
         let password = Password::generate(&mut rng());
-        Ok((export::encrypt(&mut rng(), &password.text(), self.wallet.id(), &parts)?, password))
+        Ok((
+            export::encrypt(&mut rng(), &password.text(), self.records.wallet(), &parts)?,
+            password,
+        ))
     }
 
     fn read_import(&self, file: &[u8], password: &str) -> Result<Items, AccessError> {
-        if !self.wallet.omitted()?.is_empty()
-            || self.wallet.records()?.next().transpose()?.is_some()
+        if !self.records.omitted()?.is_empty() || self.records.iter()?.next().transpose()?.is_some()
         {
             return Err(AccessError::NotEmpty);
         }
-        Wallet::check_import(file, file.len() as u64)?;
+        check_import(file, file.len() as u64)?;
         let own = Password::parse(password).map(|own| own.text());
         let items = if file.starts_with(export::MAGIC) {
             own.map_err(|error| format!("the password is wrong: {error}").into())

@@ -8,20 +8,20 @@ use sync::record::Record;
 use super::survey::Held;
 use crate::credential::batch::KIND;
 use crate::error::Result;
-use crate::wallet::Wallet;
+use crate::wallet::credentials::CredentialStore;
 
 /// The id of the tokens follows it.
 pub(super) const PREFIX: &str = "holdfast/leases/";
 /// Field with the name of the credential whose sharing the record has.
 const FIELD_RECORD: &str = "record";
 
-impl Wallet {
-    pub(crate) fn store_lease(&mut self, Held { name, batch, .. }: &Held) -> Result<()> {
-        let body = batch.only_access(self.id().to_string()).encode();
+impl CredentialStore<'_> {
+    pub(crate) fn store_lease(&self, Held { name, batch, .. }: &Held) -> Result<()> {
+        let body = batch.only_access(self.records.wallet().to_string()).encode();
         let mut record = Record::new(KIND, format!("{PREFIX}{}", batch.access.id), body);
         record.fields.insert(FIELD_RECORD.into(), name.clone());
-        record.sharing = self.get(name)?.sharing;
-        self.replace_record(self.find(&record.name)?, record)
+        record.sharing = self.records.get(name)?.sharing;
+        self.records.replace(self.records.find(&record.name)?, record)
     }
 
     /// Names of the lease records that no credential needs any more.
@@ -31,7 +31,10 @@ impl Wallet {
         for record in self.readable_records()?.filter_map(|info| info.record) {
             if let Some(access_id) = record.name.strip_prefix(PREFIX)
                 && !survey.group(access_id).iter().any(needs_it)
-                && !record.fields.get(FIELD_RECORD).map_or(Ok(false), |it| self.is_elsewhere(it))?
+                && !record
+                    .fields
+                    .get(FIELD_RECORD)
+                    .map_or(Ok(false), |it| self.records.is_elsewhere(it))?
             {
                 ended.push(record.name);
             }
@@ -39,7 +42,7 @@ impl Wallet {
         Ok(ended)
     }
 
-    pub(crate) fn delete_ended_leases(&mut self) -> Result<()> {
-        self.ended_leases()?.iter().try_for_each(|name| self.delete_any(name))
+    pub(crate) fn delete_ended_leases(&self) -> Result<()> {
+        self.ended_leases()?.iter().try_for_each(|name| self.delete(name))
     }
 }

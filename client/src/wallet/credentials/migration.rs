@@ -4,7 +4,6 @@
 //! is the one that was imported or that the app has set, followed by the presentations of this wallet.
 
 use std::error::Error;
-use std::ops::Deref;
 
 use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD};
 use crypto::export::Password;
@@ -18,8 +17,7 @@ use super::status::is_credential;
 use crate::credential::filing::{FIELD_FORMAT, FIELD_ISSUER, FIELD_TYPE, REISSUE};
 use crate::credential::{BATCH_KIND, Binding, Filing, Format, Item, Pointer, Problem, text};
 use crate::error::Result;
-use crate::wallet::Wallet;
-use crate::wallet::api::handles::Transfer;
+use crate::wallet::credentials::CredentialStore;
 use crate::wallet::records::edit::is_private;
 use crate::{Record, RecordInfo};
 
@@ -31,18 +29,18 @@ pub(super) const LOG: &str = "holdfast/transaction-log";
 /// Field with an imported `CredentialInfo`, which tells more about the issuer than a credential does.
 const FIELD_INFO: &str = "credential_info";
 
-impl<W: Deref<Target = Wallet>> Transfer<W> {
+impl CredentialStore<'_> {
     /// The Migration Object for the credentials that this device stores, and its new password.
-    pub fn migration_object(&self) -> Result<(String, Password)> {
+    pub(crate) fn migration_object(&self) -> Result<(String, Password)> {
         let password = Password::generate(&mut rng());
         Ok((jwe::encrypt(&mut rng(), &password.text(), self.migration_data()?.expose()), password))
     }
 
     /// A sentence about each credential that the Migration Object lacks, and each record that may be one.
-    pub fn missing_from_migration(&self) -> Result<Vec<String>> {
+    pub(crate) fn missing_from_migration(&self) -> Result<Vec<String>> {
         let elsewhere = |id| format!("record {id} is not on this device");
-        let mut missing: Vec<_> = self.wallet.omitted()?.into_iter().map(elsewhere).collect();
-        for info in self.wallet.records()? {
+        let mut missing: Vec<_> = self.records.omitted()?.into_iter().map(elsewhere).collect();
+        for info in self.records.iter()? {
             missing.extend(match info {
                 Err(error) => Some(format!("a record cannot be read: {error}")),
                 Ok(RecordInfo { id, record: None, .. }) => {
@@ -56,23 +54,23 @@ impl<W: Deref<Target = Wallet>> Transfer<W> {
         Ok(missing)
     }
 
-    /// The transactions of TS10, section 3.1, that were imported or set. [`crate::Credentials::transactions`] has this
+    /// The transactions of TS10, section 3.1, that were imported or set. [`Self::transactions`] has this
     /// wallet's own presentations.
-    pub fn transaction_log(&self) -> Result<Vec<Value>> {
-        let log = self.wallet.find_record(LOG)?;
+    pub(crate) fn transaction_log(&self) -> Result<Vec<Value>> {
+        let log = self.records.find_record(LOG)?;
         Ok(log.and_then(|log| serde_json::from_slice(&log.body).ok()).unwrap_or_default())
     }
 
     fn migration_data(&self) -> Result<Secret> {
         let mut bound = Vec::new();
         let mut unbound = Vec::new();
-        for info in self.wallet.records()?.flatten() {
+        for info in self.records.iter()?.flatten() {
             let Some(record) =
                 info.record.filter(|record| is_credential(record) && !is_private(record))
             else {
                 continue;
             };
-            match self.wallet.credentials().parse(&record).ok().flatten().filter(|item| {
+            match self.parse(&record).ok().flatten().filter(|item| {
                 item.details().is_some_and(|details| details.binding == Binding::None)
             }) {
                 Some(item) => unbound
@@ -80,16 +78,14 @@ impl<W: Deref<Target = Wallet>> Transfer<W> {
                 None => bound.push(credential_info(&record)),
             }
         }
-        let log = [self.transaction_log()?, self.wallet.presentations_for_migration()?].concat();
+        let log = [self.transaction_log()?, self.presentations_for_migration()?].concat();
         let data = json!({ "transactionLog": log, "listOfCredentials": bound, "nonDeviceBoundCredentials": unbound });
         Ok(Secret::new(data.to_string().into()))
     }
-}
 
-impl Transfer<&mut Wallet> {
     /// Replaces the transaction log. It is synchronized like a record.
-    pub fn set_transaction_log(&mut self, transactions: &[Value]) -> Result<()> {
-        self.wallet.put_any(Record::new(LOG, LOG, json!(transactions).to_string()))
+    pub(crate) fn set_transaction_log(&self, transactions: &[Value]) -> Result<()> {
+        self.records.put_any(Record::new(LOG, LOG, json!(transactions).to_string()))
     }
 }
 
@@ -132,7 +128,7 @@ pub(super) fn resembles(start: &[u8]) -> bool {
 }
 
 /// Decrypts a Migration Object of any wallet with one of the passwords, and verifies its credentials.
-pub(in crate::wallet) fn read(file: &[u8], passwords: &[Secret]) -> Result<Items, Box<dyn Error>> {
+pub(crate) fn read(file: &[u8], passwords: &[Secret]) -> Result<Items, Box<dyn Error>> {
     let object = text::unwrap(&text::decode(file).unwrap_or_default()).replace(text::is_blank, "");
     let mut attempts = passwords.iter().map(|password| jwe::open(password, &object));
     let opened = attempts.find(|opened| !matches!(opened, Err(JweError::DoesNotOpen)));

@@ -4,102 +4,36 @@
 //! scope store them. Except on a replica, an entry is a local change until the next push. The entries also tell which
 //! copies are used.
 
-use std::ops::Deref;
+use std::collections::{BTreeMap, BTreeSet};
 
-use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use types::MemberId;
+use sync::record::Record;
 
 use crate::credential::Moment;
+use crate::credential::log::{LogEntry, Logged, Outcome, Page};
 use crate::error::{Refusal, Result};
-use crate::wallet::Wallet;
-use crate::wallet::api::handles::Credentials;
+use crate::naming::PAGES;
+use crate::wallet::credentials::CredentialStore;
 use crate::wallet::exchange::connection::ERASED_NOTE;
 
-mod deletion;
 mod index;
-mod page;
 #[cfg(test)]
 mod tests;
 
-/// One request of a verifier that the user has answered.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct LogEntry {
-    /// Names the entry for [`crate::SharedWallet::delete_transactions`], on all devices. It is not serialized.
-    #[serde(skip)]
-    pub id: String,
-    /// Unix seconds, by the clock of the device.
-    pub time_s: u64,
-    /// The device that answered.
-    #[serde(with = "as_text")]
-    pub device: MemberId,
-    /// The verifier's client id.
-    pub verifier: String,
-    /// The name in the verifier's certificate.
-    pub verifier_name: Option<String>,
-    /// Whether the device trusted that certificate.
-    pub is_trusted: bool,
-    /// Whether the claims left the device.
-    pub outcome: Outcome,
-    /// The credentials that were chosen for the request.
-    pub credentials: Vec<Logged>,
-}
-
-/// The end of a presentation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Outcome {
-    /// The verifier has taken the response.
-    Sent,
-    /// The user has refused, and no claim has left.
-    Declined,
-    /// The verifier has got the claims, and has answered with an error.
-    Failed,
-    /// No answer came, so the verifier may have the claims.
-    Unknown,
-}
-
-/// A credential in a [`LogEntry`].
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct Logged {
-    /// `vct` or `docType`.
-    pub credential_type: String,
-    /// The credential's issuer.
-    pub issuer: String,
-    /// Paths of the claims about the holder.
-    pub claims: Vec<String>,
-    /// Id of the issue, and index of the copy in it.
-    pub(crate) copy: Option<(String, usize)>,
-}
-
-mod as_text {
-    use serde::{Deserialize, Deserializer, Serializer, de::Error};
-    use types::MemberId;
-
-    pub(super) fn serialize<S: Serializer>(id: &MemberId, to: S) -> Result<S::Ok, S::Error> {
-        to.collect_str(id)
-    }
-
-    pub(super) fn deserialize<'a, D: Deserializer<'a>>(from: D) -> Result<MemberId, D::Error> {
-        String::deserialize(from)?.parse().map_err(D::Error::custom)
-    }
-}
-
-impl Wallet {
+impl CredentialStore<'_> {
     pub(super) fn knows_of_erasure(&self) -> Result<bool> {
-        Ok(self.known()?.membership.erased() || self.local.note(ERASED_NOTE)? == Some(true))
+        Ok(self.records.known()?.membership.erased()
+            || self.records.local.note(ERASED_NOTE)? == Some(true))
     }
 
     /// Fails if this device knows that it is revoked, or that the wallet is erased. Works offline.
     pub(crate) fn check_active(&self) -> Result<()> {
         if self.knows_of_erasure()? {
             Err(Refusal::Erased.into())
-        } else if self.local.is_revoked()?
-            || self.known()?.membership.active(&self.device()).is_none()
+        } else if self.records.local.is_revoked()?
+            || self.records.known()?.membership.active(&self.records.device()).is_none()
         {
-            Err(Refusal::NotActive(self.device()).into())
+            Err(Refusal::NotActive(self.records.device()).into())
         } else {
             Ok(())
         }
@@ -137,11 +71,72 @@ impl Wallet {
         };
         Ok(self.log_entries()?.into_iter().map(transaction).collect())
     }
-}
 
-impl<W: Deref<Target = Wallet>> Credentials<W> {
     /// The presentations of all devices, oldest first. Those of other devices arrive after their next push.
-    pub fn transactions(&self) -> Result<Vec<LogEntry>> {
-        Ok(self.wallet.log_entries()?.into_values().collect())
+    pub(crate) fn transactions(&self) -> Result<Vec<LogEntry>> {
+        Ok(self.log_entries()?.into_values().collect())
+    }
+
+    /// The entries that are not deleted, by the names of their fields.
+    fn log_entries(&self) -> Result<BTreeMap<String, LogEntry>> {
+        let pages = self.records.log_pages()?;
+        let deleted: BTreeSet<_> = pages.values().flat_map(Page::deleted).collect();
+        let entries = pages.values().flat_map(Page::entries);
+        let entries = entries.filter(|(_, entry)| !deleted.contains(&entry.id));
+        Ok(entries.map(|(key, entry)| (key.clone(), entry.clone())).collect())
+    }
+
+    /// See [`crate::SharedWallet::deleted_transactions`].
+    pub(crate) fn count_deleted_log_entries(&self) -> Result<usize> {
+        let pages = self.records.log_pages()?;
+        Ok(pages.values().flat_map(Page::deleted).collect::<BTreeSet<_>>().len())
+    }
+
+    /// Adds an entry to the last page of this device. Keys sort by time.
+    pub(crate) fn log_presentation(&self, key: &str, entry: &LogEntry) -> Result<()> {
+        let mut number = self.last_page()?;
+        loop {
+            let page = self.own_page(number)?;
+            if !page.is_full() {
+                return self.write_entry(page, key, entry);
+            }
+            number += 1;
+        }
+    }
+
+    /// Sets the outcome of an entry of this device, unless the owner has deleted the entry meanwhile.
+    pub(crate) fn log_outcome(&self, key: &str, outcome: Outcome) -> Result<()> {
+        for number in (1..=self.last_page()?).rev() {
+            let page = self.own_page(number)?;
+            if let Some(entry) = page.entry(key).cloned() {
+                return self.write_entry(page, key, &LogEntry { outcome, ..entry });
+            }
+        }
+        Ok(())
+    }
+
+    fn write_entry(&self, mut page: Page, key: &str, entry: &LogEntry) -> Result<()> {
+        page.record.fields.insert(key.to_owned(), json!(entry).to_string());
+        self.records.put_any(page.record)
+    }
+
+    /// Reads only the index of names.
+    fn last_page(&self) -> Result<u64> {
+        let mut last = 1;
+        while !self.records.local.named(&self.page_name(last + 1))?.is_empty() {
+            last += 1;
+        }
+        Ok(last)
+    }
+
+    fn own_page(&self, number: u64) -> Result<Page> {
+        let name = self.page_name(number);
+        Ok(Page::new(
+            self.records.find_record(&name)?.unwrap_or_else(|| Record::new(PAGES, name, [])),
+        ))
+    }
+
+    fn page_name(&self, number: u64) -> String {
+        format!("{PAGES}/{}/{number}", self.records.device())
     }
 }

@@ -12,7 +12,7 @@ use crate::credential::batch::{self, Batch};
 use crate::credential::filing::{FIELD_FORMAT, FIELD_ISSUER, FIELD_TYPE, REISSUE, with_remark};
 use crate::credential::subject;
 use crate::error::Result;
-use crate::wallet::Wallet;
+use crate::wallet::credentials::CredentialStore;
 
 const REPLACED_MAX: usize = 8;
 
@@ -22,13 +22,15 @@ fn series(name: &str) -> impl Iterator<Item = String> {
     [name.to_owned()].into_iter().chain(numbered)
 }
 
-impl Wallet {
+impl CredentialStore<'_> {
     /// Stores a batch without replacing anything, and returns the name of its record. A device-bound one may join the
     /// record of another device.
-    pub(crate) fn add_batch(&mut self, name: &str, batch: &mut Batch) -> Result<String> {
-        let taken = Vec::from_iter(series(name).map_while(|name| Some(self.get(&name).ok()?.name)));
-        let free = series(name).find(|name| batch.is_device_bound || self.get(name).is_err());
-        let name = self.credentials_mut().add(batch.filing(free.as_deref().unwrap_or(name)))?.name;
+    pub(crate) fn add_batch(&self, name: &str, batch: &mut Batch) -> Result<String> {
+        let taken =
+            Vec::from_iter(series(name).map_while(|name| Some(self.records.get(&name).ok()?.name)));
+        let free =
+            series(name).find(|name| batch.is_device_bound || self.records.get(name).is_err());
+        let name = self.add(batch.filing(free.as_deref().unwrap_or(name)))?.name;
         batch.has_joined = taken.contains(&name);
         if batch.has_joined {
             self.store_batch(&name, batch)?;
@@ -36,15 +38,15 @@ impl Wallet {
         Ok(name)
     }
 
-    /// Undoes [`Wallet::add_batch`].
-    pub(crate) fn remove_batch(&mut self, held: &Held) -> Result<()> {
+    /// Undoes [`CredentialStore::add_batch`].
+    pub(crate) fn remove_batch(&self, held: &Held) -> Result<()> {
         if held.batch.has_joined {
-            return Ok(self.local.set_device_file(&held.name, None)?);
+            return Ok(self.records.local.set_device_file(&held.name, None)?);
         }
-        let last = self.local.replaced()?.into_keys().max();
+        let last = self.records.local.replaced()?.into_keys().max();
         self.delete(&held.name)?;
         // The user has deleted nothing, so there is nothing to undo.
-        self.local.purge_replaced(|number, _| Some(number) > last)?;
+        self.records.local.purge_replaced(|number, _| Some(number) > last)?;
         Ok(())
     }
 
@@ -62,7 +64,7 @@ impl Wallet {
             survey.find(name).filter(|_| count > 1).map(|it| survey.group(&it.batch.access.id));
         let siblings = siblings.into_iter().flatten().map(|held| held.name.clone());
         for record in
-            series(name).take(count).chain(siblings).filter_map(|name| self.get(&name).ok())
+            series(name).take(count).chain(siblings).filter_map(|name| self.records.get(&name).ok())
         {
             let has = |field, value: &str| record.fields.get(field) == Some(&one_line(value));
             let is_alike = record.kind == batch::KIND
@@ -71,7 +73,7 @@ impl Wallet {
                 && has(FIELD_FORMAT, &batch.format);
             if is_alike
                 && !names.contains(&record.name)
-                && !(record.policy == REISSUE && self.is_replica()?)
+                && !(record.policy == REISSUE && self.records.is_replica()?)
             {
                 // The user's choice of device keys stays.
                 batch.is_device_bound |= record.policy == REISSUE;
@@ -83,7 +85,7 @@ impl Wallet {
     }
 
     /// Moves a batch into the record of the one that it may replace. Returns the names of the changed records.
-    pub(crate) fn replace_predecessor(&mut self, id: &str, now_s: u64) -> Result<Vec<String>> {
+    pub(crate) fn replace_predecessor(&self, id: &str, now_s: u64) -> Result<Vec<String>> {
         let survey = self.survey_at(now_s)?;
         let Some(new) = survey.held.iter().find(|held| held.batch.id == id) else {
             return Ok(Vec::new());
@@ -103,35 +105,56 @@ impl Wallet {
             batch.access.loss = survey.loss(new);
             batch.access.inherit(&old.batch.access, survey.loss(old));
         }
-        self.batch(|wallet| {
-            wallet.store_batch(&old.name, &batch)?;
-            wallet.remove_batch(new)
-        })??;
+        self.batch(|store| {
+            store.store_batch(&old.name, &batch)?;
+            store.remove_batch(new)
+        })?;
         Ok(vec![old.name.clone(), new.name.clone()])
     }
 
     /// Gives each credential that a merge has set aside a record of its own.
-    pub(crate) fn separate_batches(&mut self) -> Result<()> {
+    pub(crate) fn separate_batches(&self) -> Result<()> {
         let records = self.readable_records()?.filter_map(|info| info.record);
         for mut record in Vec::from_iter(records.filter(|record| !record.conflicts.is_empty())) {
-            self.batch(|wallet| {
+            self.batch(|store| {
                 let count = record.conflicts.len();
                 for conflict in std::mem::take(&mut record.conflicts) {
                     if !conflict
                         .record()
-                        .map_or(Ok(false), |value| wallet.separate(&record, &value))?
+                        .map_or(Ok(false), |value| store.separate(&record, &value))?
                     {
                         record.conflicts.push(conflict);
                     }
                 }
-                if record.conflicts.len() < count { wallet.put_with(record, false) } else { Ok(()) }
-            })??;
+                if record.conflicts.len() < count {
+                    store.records.put_with(record, false)
+                } else {
+                    Ok(())
+                }
+            })?;
         }
         Ok(())
     }
 
-    /// The same before a deletion. Also passes the record's tokens on to other records that have older ones.
-    pub(in crate::wallet) fn prepare_deletion(&mut self, record: &Record) -> Result<()> {
+    /// Deletes a record, also one with a reserved name. Loses no other credential and no newer token.
+    pub(crate) fn delete(&self, name: &str) -> Result<()> {
+        let found = self.records.info(name)?;
+        found.record.iter().try_for_each(|record| self.prepare_deletion(record))?;
+        self.records.delete(found)
+    }
+
+    /// Like [`Records::settle`](crate::wallet::records::Records::settle). Another received credential among the dropped
+    /// values gets a record of its own.
+    pub(crate) fn settle(&self, name: &str, take: Option<usize>) -> Result<()> {
+        if take.is_none() {
+            self.settle_batch(name)?;
+        }
+        self.records.settle(name, take, |record, chosen| self.separate_others(record, chosen))
+    }
+
+    /// Saves the data that would be lost with `record`. Each conflicting credential gets its own record, and records of
+    /// the same offer get the newest tokens.
+    fn prepare_deletion(&self, record: &Record) -> Result<()> {
         if let Some(batch) = self.stored_batch(record).ok().flatten() {
             for held in self.survey()?.group(&batch.access.id) {
                 if held.is_behind && held.name != record.name {
@@ -142,12 +165,8 @@ impl Wallet {
         self.separate_others(record, record)
     }
 
-    /// The same for the values of a record, before all but the `chosen` one are dropped.
-    pub(in crate::wallet) fn separate_others(
-        &mut self,
-        record: &Record,
-        chosen: &Record,
-    ) -> Result<()> {
+    /// Gives each credential among the values of a record its own record, except the `chosen` one.
+    fn separate_others(&self, record: &Record, chosen: &Record) -> Result<()> {
         if record.conflicts.is_empty() {
             return Ok(());
         }
@@ -157,7 +176,7 @@ impl Wallet {
     }
 
     /// Stores a value under another name, if it is another received credential than `kept`. Returns whether it is.
-    fn separate(&mut self, kept: &Record, value: &Record) -> Result<bool> {
+    fn separate(&self, kept: &Record, value: &Record) -> Result<bool> {
         let Some(batch) = self.stored_batch(value)? else { return Ok(false) };
         if self.stored_batch(kept)?.is_some_and(|kept| kept.covers(&batch) || batch.covers(&kept)) {
             return Ok(false);
@@ -166,14 +185,15 @@ impl Wallet {
         if let Some(held) = self.survey()?.held.into_iter().find(is_it) {
             self.store_batch(&held.name, &held.batch)?;
         } else {
-            let name = series(&kept.name).find(|name| self.get(name).is_err()).unwrap_or_default();
+            let name =
+                series(&kept.name).find(|name| self.records.get(name).is_err()).unwrap_or_default();
             let mut filing = batch.filing(&name);
             (filing.record.fields, filing.record.sharing) =
                 (value.fields.clone(), value.sharing.clone());
-            self.credentials_mut().add(filing)?;
+            self.add(filing)?;
         }
         if batch.is_device_bound {
-            self.local.set_device_file(&kept.name, None)?;
+            self.records.local.set_device_file(&kept.name, None)?;
         }
         Ok(true)
     }

@@ -5,6 +5,7 @@ use std::fmt;
 use std::ops::Range;
 
 use credentials::status::{Check, Status};
+use serde::{Deserialize, Serialize};
 use types::{MemberKind, Membership};
 
 use crate::credential::access::Loss;
@@ -24,6 +25,25 @@ pub(crate) struct Survey {
     pub(crate) membership: Membership,
     pub(crate) device: String,
     pub(crate) now_s: u64,
+    /// Only the holder looks for these.
+    pub(crate) kept_tokens: Option<KeptTokens>,
+}
+
+/// Credentials that the wallet only keeps as replaced values, and whose refresh tokens a revoked device has.
+#[derive(Clone)]
+pub(crate) struct KeptTokens {
+    /// Each with the tokens to revoke as its `loss`.
+    pub(crate) held: Vec<Held>,
+    pub(super) searched: Searched,
+}
+
+/// How far a device has searched its kept values for such tokens.
+#[derive(Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct Searched {
+    /// The link of the last revocation.
+    pub(super) link: u32,
+    /// The number of the last value.
+    pub(super) number: u64,
 }
 
 /// A batch with the newest parts that this device knows.
@@ -134,6 +154,7 @@ impl Survey {
             unsent_log: Vec::new(),
             membership,
             device,
+            kept_tokens: None,
             ..*self
         }
     }

@@ -1,19 +1,17 @@
 //! The undo of received credentials. Tokens and copies that have left the wallet may have been used without a trace.
 
 use sync::record::Record;
-use types::RecordId;
 
 use super::leases;
 use super::survey::Held;
 use crate::credential::batch::Batch;
 use crate::error::Result;
-use crate::local::{Change, Changes};
 use crate::naming::REISSUE;
-use crate::wallet::Wallet;
+use crate::wallet::credentials::CredentialStore;
 
-impl Wallet {
+impl CredentialStore<'_> {
     /// The name under which the wallet still has the received credential of a kept value.
-    pub(in crate::wallet) fn successor_of(&self, kept: &Record) -> Result<Option<String>> {
+    pub(crate) fn successor_of(&self, kept: &Record) -> Result<Option<String>> {
         let Some(source) = Batch::source_of(kept) else { return Ok(None) };
         let old = Batch::of(kept);
         let is_it = |Held { batch, .. }: &Held| match &old {
@@ -25,14 +23,14 @@ impl Wallet {
     }
 
     /// Whether another received credential now has the name of a kept value.
-    pub(in crate::wallet) fn has_other_batch(&self, kept: &Record) -> Result<bool> {
-        let Some(present) = self.find_record(&kept.name)? else { return Ok(false) };
+    pub(crate) fn has_other_batch(&self, kept: &Record) -> Result<bool> {
+        let Some(present) = self.records.find_record(&kept.name)? else { return Ok(false) };
         let is_other = |batch: Batch| Batch::of(kept).is_none_or(|old| old.id != batch.id);
         Ok(self.stored_batch(&present)?.is_some_and(is_other))
     }
 
     /// Replaces the parts of a kept batch that may be spent. Returns false if the value is no readable batch.
-    pub(in crate::wallet) fn make_restorable(&self, kept: &mut Record) -> Result<bool> {
+    pub(crate) fn make_restorable(&self, kept: &mut Record) -> Result<bool> {
         let Some(mut batch) = Batch::of(kept) else { return Ok(false) };
         let survey = self.survey()?;
         if let Some(held) = survey.find(&kept.name).filter(|held| held.batch.continues(&batch)) {
@@ -50,42 +48,14 @@ impl Wallet {
         Ok(true)
     }
 
-    /// Retires the copies and tokens that a local change brings back after another device has removed them.
-    pub(in crate::wallet) fn retire_survivors(
-        &self,
-        removed: &[RecordId],
-        changes: &mut Changes,
-    ) -> Result<()> {
-        for change in changes.values_mut().filter(|change| change.base == 0) {
-            let Change::Put(record) = &mut change.change else { continue };
-            let Some(mut batch) = Batch::of(record).filter(|_| !record.is_reserved()) else {
-                continue;
-            };
-            // After a renewal on this device, its tokens are the newest.
-            let is_same =
-                |old: Batch| old.id == batch.id && old.access.version == batch.access.version;
-            let mut is_stale = false;
-            for id in removed {
-                let old = self.local.at_head(id)?.and_then(|at_head| Batch::of(&at_head.record?));
-                is_stale |= old.is_some_and(is_same);
-            }
-            if is_stale {
-                batch.give_up_shares();
-                batch.access.retire();
-                record.body = batch.encode().into();
-            }
-        }
-        Ok(())
-    }
-
     /// Whether only an unsent change of this device has ended the value, and no renewal has begun.
     fn is_still_at_head(&self, kept: &Record, batch: &Batch) -> Result<bool> {
-        let lease = self.find(&format!("{}{}", leases::PREFIX, batch.access.id))?;
-        let ids = self.local.named(&kept.name)?;
-        let mut at_head = ids.iter().filter_map(|id| self.local.at_head(id).ok()??.record);
+        let lease = self.records.find(&format!("{}{}", leases::PREFIX, batch.access.id))?;
+        let ids = self.records.local.named(&kept.name)?;
+        let mut at_head = ids.iter().filter_map(|id| self.records.local.at_head(id).ok()??.record);
         Ok(lease.is_none()
             && batch.access.lease.is_none()
-            && self.pending_records()?.is_none()
+            && self.records.unconfirmed_records()?.is_none()
             && at_head.any(|record| record.body == kept.body))
     }
 }

@@ -1,198 +1,58 @@
-//! Commits of this device: stored before they are sent, retried until their outcome is known, and applied to the
-//! local copy once accepted. The request id is the hash of the head, so the same bytes have one effect.
+//! One commit of this device: signed on the known head, sent, and stored once the cluster has accepted it.
 //!
-//! A revocation does not wait for a record commit with an unknown outcome, because a cluster with full disks refuses
-//! records and still accepts revocations. It is stored next to that commit and sent first. Both follow the same head,
-//! so the cluster accepts at most one of them, and the other one is built again on top of it.
+//! The hash of the head is the request id, so the same bytes have one effect however often they are sent.
 
-use bytes::Bytes;
-use prost::Message;
-use proto::v1;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use rand::RngExt;
 use sync::draft::{self, Chain, Draft, RecordChanges};
-use sync::keyring::Keyring;
+use sync::random::rng;
 use sync::verify::Verified;
-use types::commit::RecordHeader;
-use types::ids::RecordId;
-use types::{Commit, LinkPayload, MemberKind, SignedLink, accept};
+use types::{Commit, HeadHash, accept};
 
-use super::sent::SentRecords;
-use super::submit::{Outcome, Policy, Submission};
-use crate::client::{Retries, commit::Method};
+use super::Exchange;
+use super::outcome::Outcome;
+use super::retry::{Policy, Proposal};
+use crate::client::Retries;
+use crate::client::commit::{Delivery, Method};
 use crate::clock;
-use crate::error::{ClientError, Result};
-use crate::local::{Changes, Fresh, Known, LocalError, PENDING, REVOCATION, Update};
+use crate::deadline::Deadline;
+use crate::error::{ClientError, Result, Unavailable};
+use crate::local::Known;
 use crate::progress::Meter;
-use crate::wallet::Wallet;
+use crate::runtime::sleep;
+use crate::wallet::records::unconfirmed::DAMAGED;
 
-const DAMAGED: LocalError = LocalError::Damaged("the commit in progress");
+/// A signed commit, with the local state after its acceptance.
+pub(crate) struct Outgoing {
+    pub(crate) draft: Draft,
+    /// [`Exchange::edits`] at a moment when the records of the commit were exactly their local changes.
+    pub(super) edits: Option<u64>,
+    /// Set if the commit belongs to a push.
+    pub(super) push: Option<PushPart>,
+}
 
-/// A commit whose outcome is not known yet.
-pub(in crate::wallet) struct Pending {
-    pub(in crate::wallet) commit: Commit,
-    /// The local state after acceptance. `None` if the commit was loaded from the local copy.
-    after: Option<(Known, Vec<Fresh>)>,
-    /// [`Wallet::edits`] when the commit was built.
-    edits: Option<u64>,
-    /// The progress of the push to which it belongs.
+/// A push sends its commit only while the records are unchanged.
+pub(super) struct PushPart {
     pub(super) meter: Option<Meter>,
-    /// Whether its push sends smaller commits instead, once a response is lost.
+    /// Whether the push sends smaller commits instead, once a response is lost.
     pub(super) is_divisible: bool,
 }
 
-impl Pending {
-    fn parse(bytes: &[u8]) -> Result<Self, LocalError> {
-        let message = v1::Commit::decode(bytes).map_err(|_| DAMAGED)?;
-        let commit = Commit::try_from(&message).map_err(|_| DAMAGED)?;
-        Ok(Self { commit, after: None, edits: None, meter: None, is_divisible: false })
-    }
-
-    /// Whether the commit revokes a member and changes no record. Such a commit is sent before record commits.
-    fn is_revocation(&self) -> bool {
-        let revokes = |link: &SignedLink| matches!(link.link().payload, LinkPayload::Revoke(_));
-        !self.has_records() && self.commit.links.iter().any(revokes)
-    }
-
-    /// Whether the commit erases the wallet, or gives it a new code or passphrase. Only its own call sends such a commit:
-    /// an owner who has given up may have thrown the new code away, or may use the wallet again.
-    fn ends_with_its_call(&self) -> bool {
-        self.commit.links.iter().any(|link| match &link.link().payload {
-            LinkPayload::Add(add) => add.member.kind() != MemberKind::Device,
-            payload => matches!(payload, LinkPayload::Erase),
-        })
-    }
-
-    fn has_records(&self) -> bool {
-        !self.commit.envelopes.is_empty() || !self.commit.removed.is_empty()
-    }
-}
-
-impl Wallet {
-    /// Returns the commit in progress. A revocation comes before a record commit.
-    pub(in crate::wallet) fn pending(&self) -> Result<Option<Pending>> {
-        match self.pending_revocation()? {
-            Some(revocation) => Ok(Some(revocation)),
-            None => self.pending_records(),
-        }
-    }
-
-    /// Returns the commit in progress that is not a revocation.
-    pub(in crate::wallet) fn pending_records(&self) -> Result<Option<Pending>> {
-        let stored = self.local.row(PENDING)?.map(|bytes| Pending::parse(&bytes)).transpose()?;
-        // Earlier versions stored every commit.
-        Ok(stored.filter(|pending| !pending.ends_with_its_call()))
-    }
-
-    /// Returns the revocation in progress. One that does not follow the known head is settled and ignored.
-    pub(in crate::wallet) fn pending_revocation(&self) -> Result<Option<Pending>> {
-        let stored = match self.local.row(REVOCATION)? {
-            // Earlier versions stored it like any other commit.
-            None => self.local.row(PENDING)?,
-            revocation => revocation,
-        };
-        let (Some(bytes), Some(known)) = (stored, &self.known) else { return Ok(None) };
-        let pending = Pending::parse(&bytes)?;
-        let follows = pending.commit.head.head().prev == known.head.hash();
-        Ok((follows && pending.is_revocation() && !pending.ends_with_its_call()).then_some(pending))
-    }
-
-    /// Builds and signs a commit on top of the known head.
-    pub(in crate::wallet) fn sign_commit(
-        &self,
-        chain: Chain,
-        mut changes: RecordChanges,
-    ) -> Result<Draft> {
-        changes.reuse(&mut self.exchange.envelopes.lock());
-        Ok(draft::commit(self.known.as_deref(), chain, changes, &self.member, clock::now_s())?)
-    }
-
-    /// Asks an outside key for the agreements that open the wallet key: at the known head, after the commit in
-    /// progress, and after the `further` links.
-    pub(in crate::wallet) async fn prepare_keys(&self, further: &[SignedLink]) -> Result<()> {
-        if self.member.is_outside() {
-            let pending = self.pending_records()?.map(|pending| pending.commit.links);
-            for links in [&self.local.links()?, &pending.unwrap_or_default(), further] {
-                self.member.prepare_grant(links, self.client.deadline().left()).await?;
-            }
-        }
-        Ok(())
-    }
-
-    /// Builds a commit on top of the known head and stores it. After a restart the same bytes are sent again.
-    pub(in crate::wallet) fn draft(
-        &mut self,
-        chain: Chain,
-        changes: RecordChanges,
-    ) -> Result<Pending> {
-        let Draft { commit, after, fresh } = self.sign_commit(chain, changes)?;
-        let pending = Pending {
-            commit,
-            after: Some((after, fresh)),
-            edits: Some(self.edits()),
-            meter: None,
-            is_divisible: false,
-        };
-        if pending.ends_with_its_call() {
-            return Ok(pending);
-        }
-        let row = if pending.is_revocation() { REVOCATION } else { PENDING };
-        // Later edits depend on the records that a push may have sent. Links need no row: a pull shows their fate.
-        if row == PENDING
-            && !pending.has_records()
-            && self.pending_records()?.is_some_and(|sent| sent.has_records())
-        {
-            return Ok(pending);
-        }
-        self.local.set_row(row, Some(&v1::Commit::from(&pending.commit).encode_to_vec()))?;
-        // Also within a batch: it is on disk before it is sent.
-        self.local.sync()?;
-        Ok(pending)
-    }
-
-    /// Removes a commit that can no longer be accepted.
-    pub(in crate::wallet) fn forget(&self, pending: &Pending) -> Result<()> {
-        for row in [REVOCATION, PENDING] {
-            // Another call may have stored its own commit meanwhile.
-            if let Some(bytes) = self.local.row(row)?
-                && Pending::parse(&bytes)?.commit.head.hash() == pending.commit.head.hash()
-            {
-                self.local.set_row(row, None)?;
-            }
-        }
-        Ok(())
-    }
-
-    /// Sends the commits of `next` until the cluster accepts one, and returns it. Returns `None` once `next` does.
-    ///
-    /// If another device changed the head first, merges its changes and calls `next` again. With [`Policy::IMMEDIATE`],
-    /// removes the commit instead and returns the conflict. After an unknown outcome the next call sends the same
-    /// bytes.
-    pub(in crate::wallet) async fn commit(
+impl Exchange {
+    /// Sends the commit of `build`, and calls it again whenever another commit comes first. Returns `false` if `build`
+    /// has found nothing to do. The commits of records wait meanwhile.
+    pub(crate) async fn commit(
         &mut self,
         policy: Policy,
-        mut next: impl FnMut(&mut Self) -> Result<Option<Pending>>,
-    ) -> Result<Option<Commit>> {
-        let (mut submission, mut precedence) = (None, None);
-        loop {
-            self.prepare_draft().await?;
-            let Some(mut pending) = next(self)? else { return Ok(None) };
-            if !pending.commit.links.is_empty() {
-                precedence.get_or_insert_with(|| self.connection.member_changes.subscribe());
-            }
-            let submission =
-                submission.get_or_insert_with(|| Submission::new(&self.client, policy));
-            submission.meter = pending.meter.take();
-            submission.policy.retries =
-                if pending.is_divisible { Retries::UntilDoubt } else { policy.retries };
-            let attempt = submission.scope(self.attempt(&mut pending, submission)).await;
-            if attempt.map_err(|error| submission.explain(error))? {
-                return Ok(Some(pending.commit));
-            }
-            submission.retry()?;
-        }
+        build: impl FnMut(&mut Self) -> Result<Option<Outgoing>>,
+    ) -> Result<bool> {
+        let _precedence = self.connection.member_changes.subscribe();
+        self.propose(&mut Built { policy, build }).await
     }
 
     /// Takes over the head of the local copy, with the keys for a commit that follows it.
-    pub(in crate::wallet) async fn prepare_draft(&mut self) -> Result<()> {
+    pub(crate) async fn prepare_commit(&mut self) -> Result<()> {
         self.resume().await?;
         while self.member.is_outside() {
             self.prepare_keys(&[]).await?;
@@ -203,199 +63,264 @@ impl Wallet {
         Ok(())
     }
 
-    /// Returns `false` if the commit must be built again.
-    async fn attempt(&mut self, pending: &mut Pending, submission: &Submission) -> Result<bool> {
-        let merges = submission.policy.merges();
-        match self.send(pending, "", submission).await? {
-            Outcome::Accepted => Ok(true),
-            Outcome::Refused(error)
-                if error.is_not_found() && merges && self.heal_if_allowed().await? =>
-            {
-                Ok(false)
-            }
-            Outcome::Refused(error) | Outcome::Unknown(error) => Err(error),
-            Outcome::Overtaken(error) if !merges => {
-                self.forget(pending)?;
-                // The next attempt conflicts with the head that this adds.
-                if error.is_behind_journal() && self.commit_journal().await? {
-                    Ok(false)
-                } else {
-                    Err(error)
-                }
-            }
-            Outcome::Overtaken(error) => {
-                self.pull_winner(error).await?;
-                // Another call may have sent the same commit. The pull has settled its records, but not its links.
-                let Commit { head, links, .. } = &pending.commit;
-                Ok(!links.is_empty()
-                    && self.local.head_hash(head.head().seq).ok() == Some(head.hash()))
-            }
-        }
+    /// Signs a commit on top of the known head. If its response is lost, the next pull brings it like that of another
+    /// device.
+    pub(crate) fn sign(&mut self, chain: Chain, mut changes: RecordChanges) -> Result<Outgoing> {
+        self.reuse_envelopes(&mut changes);
+        let known = self.records.known_if_any();
+        let draft = draft::commit(known, chain, changes, &self.member, clock::now_s())?;
+        Ok(Outgoing { draft, edits: None, push: None })
     }
 
-    /// Completes a revocation that was started earlier. Leaves a record commit in progress alone, because it must not
-    /// delay the next revocation.
-    pub(in crate::wallet) async fn finish_revocation(&mut self) -> Result<()> {
-        match self.commit(Policy::MERGING, |wallet| wallet.pending_revocation()).await {
-            // A refused revocation can no longer be accepted, but the next one can.
-            Ok(_) | Err(ClientError::Refused(_)) => Ok(()),
-            Err(error) => Err(error),
-        }
+    /// Takes over the envelopes of an earlier attempt, because a node that has refused them still has their bytes.
+    pub(crate) fn reuse_envelopes(&mut self, changes: &mut RecordChanges) {
+        changes.reuse(&mut self.envelopes);
     }
 
-    /// Sends a stored commit until the cluster accepts or refuses it, and applies an accepted one.
-    ///
-    /// The commit stays stored after a conflict and after an unknown outcome. Any other refusal removes it.
-    pub(in crate::wallet) async fn send(
+    /// Like [`Exchange::sign`], and stores the commit as [unconfirmed](crate::wallet::records::unconfirmed). Its
+    /// records must be local changes.
+    pub(crate) fn sign_and_store(
         &mut self,
-        pending: &mut Pending,
-        token: &str,
-        submission: &Submission,
-    ) -> Result<Outcome> {
-        let method = if pending.commit.head.head().seq == 1 {
-            Method::Create { token }
-        } else {
-            Method::Push
-        };
-        self.local.flush().await?;
-        match self.submit(&mut pending.commit, method, submission).await? {
-            Outcome::Accepted => {}
-            refused @ Outcome::Refused(_) => return self.forget(pending).map(|()| refused),
-            open => return Ok(open),
-        }
-        // If the head has moved, another call has stored the commit.
-        if self.reload()? {
-            self.check_stored(&pending.commit.head)?;
-        } else if self.was_discarded(pending)? {
-            self.merge_discarded(&pending.commit)?;
-        } else {
-            self.apply(pending)?;
-        }
-        if self.local.is_refused()? {
-            // The cluster may have accepted the commit before it refused the device. A new session shows the current
-            // state.
-            self.connection.set_session(None);
-            let _ = self.take_session().await;
-        }
-        Ok(Outcome::Accepted)
+        chain: Chain,
+        changes: RecordChanges,
+    ) -> Result<Outgoing> {
+        let outgoing = self.sign(chain, changes)?;
+        self.records.note_unconfirmed(&outgoing.draft.commit)?;
+        Ok(Outgoing { edits: Some(self.edits()), ..outgoing })
     }
 
-    /// Stores an accepted commit like one of another device, so that changes which wait for a push are merged with it.
-    pub(in crate::wallet) fn store_accepted(
-        &mut self,
-        Draft { commit, after, fresh }: Draft,
-    ) -> Result<()> {
-        let Commit { head, links, removed, .. } = commit;
-        // An outside key signs after the commit is built.
-        let known = Known { head, ..after };
-        self.advance_or_skip(Verified {
-            known,
-            links,
-            head_hashes: vec![head.hash()],
-            fresh,
-            removed,
-        })?;
-        self.reload().map(drop)
-    }
-
-    /// Whether the user has dropped the changes of a commit since it was built.
-    fn was_discarded(&self, pending: &Pending) -> Result<bool> {
-        if !pending.has_records() || pending.edits == Some(self.edits()) {
-            return Ok(false);
-        }
-        let stored = self.pending_records()?.map(|stored| stored.commit.head.hash());
-        Ok(stored != Some(pending.commit.head.hash()))
-    }
-
-    /// Stores an accepted commit like one of another device, because later changes are not based on it.
-    fn merge_discarded(&mut self, commit: &Commit) -> Result<()> {
-        let verified = Verified {
-            known: self.known_after(commit)?,
-            links: commit.links.clone(),
-            head_hashes: vec![commit.head.hash()],
-            fresh: self.decrypt(commit)?,
-            removed: commit.removed.clone(),
-        };
-        self.advance(verified).map(drop)
-    }
-
-    /// Applies an accepted commit to the local copy. Any other commit in progress is obsolete, because it follows the
-    /// same old head.
-    fn apply(&mut self, pending: &mut Pending) -> Result<()> {
-        let commit = &pending.commit;
-        let (mut known, fresh, changes) = match pending.after.take() {
-            // The commit contains the latest changes of its records.
-            Some((known, fresh)) if pending.edits == Some(self.edits()) => {
-                let changes = record_ids(commit, &fresh).map(|id| (id, None)).collect();
-                (known, fresh, changes)
-            }
-            after => {
-                let (known, fresh) = match after {
-                    Some(after) => after,
-                    None => (self.known_after(commit)?, self.decrypt(commit)?),
-                };
-                let mut changes = Changes::new();
-                for id in record_ids(commit, &fresh) {
-                    changes.extend(self.local.change(&id)?.map(|change| (id, change)));
-                }
-                // If the disk fails, the next read reports it.
-                let is_free = |id: &RecordId| {
-                    matches!(self.local.change(id), Ok(None) | Err(LocalError::Disk(_)))
-                };
-                let is_taken = |id: &RecordId| known.entries.get(id).is_some() || !is_free(id);
-                let changes = SentRecords::new(commit, &fresh).settle(changes, is_taken);
-                let changes = self.local.replace_changes(record_ids(commit, &fresh), changes)?;
-                (known, fresh, changes)
-            }
-        };
-        // An outside key signs after the commit is built.
-        known.head = commit.head;
-        self.local.note_deleted(&commit.removed)?;
-        self.local.apply(&Update {
-            known: &known,
-            links: &commit.links,
-            head_hashes: &[commit.head.hash()],
-            fresh: &fresh,
-            name_rows: &[],
-            removed: &commit.removed,
-            changes: &changes,
-            settles_pending: true,
-        })?;
-        self.set_known(known);
-        Ok(())
-    }
-
-    /// Returns the state after a commit of this device, which is based on the current state.
-    fn known_after(&self, commit: &Commit) -> Result<Known> {
-        let stored = self.known.as_deref().map(Known::stored);
-        let accepted = accept(stored.as_ref(), commit).map_err(|_| DAMAGED)?;
-        Ok(Known {
+    /// Prepares an unconfirmed commit that follows the known head for another attempt.
+    pub(crate) fn reopen(&self, commit: Commit) -> Result<Outgoing> {
+        let stored = self.records.known_if_any().map(Known::stored);
+        let accepted = accept(stored.as_ref(), &commit).map_err(|_| DAMAGED)?;
+        let after = Known {
             head: commit.head,
             frontier: accepted.history,
             membership: accepted.membership,
             entries: accepted.entries,
-        })
+        };
+        let fresh = self.decrypt(&commit)?;
+        Ok(Outgoing { draft: Draft { commit, after, fresh }, edits: None, push: None })
     }
 
-    /// Decrypts the records of a commit of this device.
-    pub(in crate::wallet) fn decrypt(&self, commit: &Commit) -> Result<Vec<Fresh>> {
-        let records = commit.envelopes.iter().map(|envelope| RecordHeader::parse(envelope));
-        let records = records.collect::<Result<Vec<_>, _>>().map_err(|_| DAMAGED)?;
-        let oldest = records.iter().map(|record| record.header.generation).min();
-        let Some(oldest) = oldest else { return Ok(Vec::new()) };
-        let links = [self.local.links()?, commit.links.clone()].concat();
-        let keyring = Keyring::open(&self.member, self.local.wallet(), &links, oldest)?;
-        let decrypt = |(record, envelope): (&RecordHeader, &Bytes)| {
-            let key = keyring.get(record.header.generation)?;
-            let data = key.open_record(&record.header.id, record.header.version, envelope);
-            Some(Fresh { entry: record.entry(), data: data.ok()? })
+    /// Sends a commit that follows the known head, and brings the local copy up to its outcome.
+    pub(crate) async fn send(&mut self, outgoing: Outgoing, policy: Policy) -> Result<Outcome> {
+        self.send_by(Method::Push, outgoing, policy).await
+    }
+
+    pub(crate) async fn send_by(
+        &mut self,
+        method: Method<'_>,
+        mut outgoing: Outgoing,
+        policy: Policy,
+    ) -> Result<Outcome> {
+        // A transaction counts even if the local copy cannot be written.
+        let needs_local_copy = policy != Policy::Transaction;
+        if needs_local_copy {
+            self.records.local.flush().await?;
+        }
+
+        match self.deliver(method, &mut outgoing, policy).await {
+            Ok(Outcome::Accepted) => {}
+            Ok(open) => return Ok(open),
+            Err(refusal) => {
+                return self.handle_refusal(&outgoing.draft.commit, refusal, policy).await;
+            }
+        }
+
+        match self.store_accepted(outgoing).await {
+            Err(error) if needs_local_copy => return Err(error),
+            Err(error) => {
+                tracing::warn!(%error, "the local copy lacks a commit until the next pull")
+            }
+            Ok(()) => {}
+        }
+        Ok(Outcome::Accepted)
+    }
+
+    /// Sends a commit that does not follow the known head, and stores nothing. A conflict is an error.
+    pub(crate) async fn submit(
+        &mut self,
+        commit: &mut Commit,
+        method: Method<'_>,
+        policy: Policy,
+    ) -> Result<()> {
+        self.member.complete(commit, self.client.deadline().left()).await?;
+        self.transmit(commit, method, policy, None, &|| true).await
+    }
+
+    /// Like [`Exchange::submit`], and stops the retries of a push when one of its records changes.
+    async fn deliver(
+        &mut self,
+        method: Method<'_>,
+        outgoing: &mut Outgoing,
+        policy: Policy,
+    ) -> Result<Outcome> {
+        self.member.complete(&mut outgoing.draft.commit, self.client.deadline().left()).await?;
+
+        let view = outgoing.push.as_ref().map(|_| self.view());
+        let is_stopped = AtomicBool::new(false);
+        let is_wanted = || {
+            let is_current = view.as_ref().is_none_or(|view| {
+                view.place.take_back().and_then(|()| view.has_changes_of(outgoing)).unwrap_or(false)
+            });
+            is_stopped.store(!is_current, Ordering::Relaxed);
+            is_current
         };
-        let fresh: Option<_> = records.iter().zip(&commit.envelopes).map(decrypt).collect();
-        Ok(fresh.ok_or(DAMAGED)?)
+        let commit = &outgoing.draft.commit;
+        let sent = self.transmit(commit, method, policy, outgoing.push.as_ref(), &is_wanted).await;
+
+        match sent {
+            Ok(()) => Ok(Outcome::Accepted),
+            // Another call has pulled the commit, and so ended its local changes.
+            Err(_) if is_stopped.load(Ordering::Relaxed) && self.has_stored(commit) => {
+                Ok(Outcome::Accepted)
+            }
+            Err(_) if is_stopped.load(Ordering::Relaxed) => Ok(Outcome::Outdated),
+            Err(error @ ClientError::Unavailable(Unavailable::Unknown { .. })) => {
+                Ok(Outcome::unknown(commit, error))
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Hands a commit to the client, which tries the nodes. Keeps the receipt, and pauses after a lost race.
+    async fn transmit(
+        &mut self,
+        commit: &Commit,
+        method: Method<'_>,
+        policy: Policy,
+        push: Option<&PushPart>,
+        is_wanted: &(dyn Fn() -> bool + Sync),
+    ) -> Result<()> {
+        self.load_route();
+        let is_divisible = push.is_some_and(|push| push.is_divisible);
+        let retries = if is_divisible { Retries::UntilDoubt } else { policy.retries() };
+        let wants_receipt = self.connection.receipts.lock().is_some();
+        let meter = push.and_then(|push| push.meter.clone());
+        let delivery = Delivery { method, wants_receipt, meter, is_wanted };
+
+        let client = self.client.with_retries(retries);
+        match client.send_commit(commit, delivery, &mut self.attempts).await {
+            Ok(receipt) => {
+                if let Some(receipts) = &mut *self.connection.receipts.lock() {
+                    receipts.extend(receipt);
+                }
+                self.envelopes = Default::default();
+                self.attempts = Default::default();
+                self.lost_races = 0;
+                Deadline::note_progress();
+                self.note_answer().await;
+                Ok(())
+            }
+            Err(error) if error.is_conflict() || error.is_behind_journal() => {
+                self.lost_races = self.lost_races.saturating_add(1);
+                if let Some(pause) = policy.pause(self.lost_races) {
+                    self.attempts.call.get_or_insert_with(|| rng().random());
+                    sleep(pause.min(client.deadline().left() / 2)).await;
+                }
+                Err(error)
+            }
+            Err(error) => Err(self.explain_refusal(error)),
+        }
+    }
+
+    /// Pulls the commit that came first, if there is one and the policy allows it. Otherwise returns the error.
+    async fn handle_refusal(
+        &mut self,
+        commit: &Commit,
+        error: ClientError,
+        policy: Policy,
+    ) -> Result<Outcome> {
+        let is_overtaken = error.is_conflict() || error.is_behind_journal();
+        let pulls = is_overtaken && policy != Policy::Immediate;
+        if matches!(error, ClientError::Refused(_)) && !pulls {
+            self.records.forget_unconfirmed(commit)?;
+        }
+        if error.is_not_found() && policy != Policy::Immediate {
+            self.events.lost_seq = Some(self.records.seq());
+        }
+
+        if error.is_behind_journal() {
+            // A doubt about the journal's links does not concern this commit.
+            if !self.commit_journal().await.map_err(ClientError::without_effect)? {
+                return Err(error);
+            }
+            // Without a pull, the next attempt conflicts with the head that has those links.
+            if pulls {
+                self.pull().await?;
+            }
+            return Ok(Outcome::Outdated);
+        }
+        if !pulls {
+            return Err(error);
+        }
+
+        // An attempt whose response was lost may have caused the conflict, or another process with the same commit.
+        let pulled = self.pull().await;
+        match (pulled, self.head_with_number_of(commit)) {
+            (Ok(_), Some(found)) if found == commit.head.hash() => Ok(Outcome::Accepted),
+            (Ok(_), None) if policy == Policy::Transaction => Ok(Outcome::unknown(commit, error)),
+            (Err(error), _) if policy == Policy::Transaction => Ok(Outcome::unknown(commit, error)),
+            (pulled, _) => pulled.map(|_| Outcome::Outdated),
+        }
+    }
+
+    async fn store_accepted(&mut self, outgoing: Outgoing) -> Result<()> {
+        if self.records.reload()? {
+            // Only this commit can have moved the head, so another call has pulled it.
+            self.records.check_stored(&outgoing.draft.commit.head)?;
+        } else {
+            let has_changes = self.has_changes_of(&outgoing)?;
+            let Draft { commit: Commit { head, links, removed, .. }, after, fresh } =
+                outgoing.draft;
+            // An outside key signs after the commit is built.
+            let known = Known { head, ..after };
+            let verified =
+                Verified { known, links, head_hashes: vec![head.hash()], fresh, removed };
+            match has_changes {
+                true => self.records.store_own(verified)?,
+                false => drop(self.merge(verified)?),
+            }
+        }
+
+        if self.records.local.is_refused()? {
+            // The cluster may have accepted the commit before it refused the device. A new session shows which holds.
+            self.connection.set_session(None);
+            let _ = self.take_session().await;
+        }
+        Ok(())
+    }
+
+    /// Whether each record of a commit is still the local change that this device shows.
+    pub(super) fn has_changes_of(&self, outgoing: &Outgoing) -> Result<bool> {
+        let Draft { commit, fresh, .. } = &outgoing.draft;
+        Ok(outgoing.edits == Some(self.edits())
+            || self.records.has_changes(fresh, &commit.removed)?)
+    }
+
+    fn has_stored(&self, commit: &Commit) -> bool {
+        self.head_with_number_of(commit) == Some(commit.head.hash())
+    }
+
+    fn head_with_number_of(&self, commit: &Commit) -> Option<HeadHash> {
+        self.records.local.find_head(commit.head.head().seq).ok().flatten()
     }
 }
 
-/// Ids of the records that a commit writes or removes.
-fn record_ids(commit: &Commit, fresh: &[Fresh]) -> impl Iterator<Item = RecordId> {
-    fresh.iter().map(|fresh| fresh.entry.id).chain(commit.removed.iter().copied())
+/// The proposal of [`Exchange::commit`].
+struct Built<F> {
+    policy: Policy,
+    build: F,
+}
+
+impl<F: FnMut(&mut Exchange) -> Result<Option<Outgoing>>> Proposal for Built<F> {
+    type Done = bool;
+
+    async fn attempt(&mut self, exchange: &mut Exchange) -> Result<Option<bool>> {
+        exchange.prepare_commit().await?;
+        let Some(outgoing) = (self.build)(exchange)? else { return Ok(Some(false)) };
+        let outcome = exchange.send(outgoing, self.policy).await?;
+        Ok(outcome.is_accepted()?.then_some(true))
+    }
 }

@@ -1,5 +1,7 @@
 //! The connection of a wallet to its cluster: the client, its settings in the profile, the session and receipts.
 
+use std::time::Duration;
+
 use crypto::{MemberKeys, Secret32, es256::SoftwareKey};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
@@ -8,46 +10,69 @@ use proto::v1;
 use sync::random::rng;
 use sync::verify::Received;
 use tokio::sync::watch;
+use types::WalletId;
 use types::prefer::Prefer;
 
+use super::Exchange;
+use super::pulls::Pulls;
 use crate::client::{Client, Deadlines, Reply, route::Route};
+use crate::clock;
 use crate::error::{ClientError, Refusal, Result};
 use crate::fetch::first::open_and_pull;
 use crate::keys::Signer;
 use crate::place::waiting::when_free;
+use crate::progress::Progress;
 use crate::session::{Session, export::ExportedSession};
 use crate::settings::Settings;
-use crate::wallet::Wallet;
 
 /// Note that the cluster has called the wallet erased.
-pub(in crate::wallet) const ERASED_NOTE: &str = "erased";
+pub(crate) const ERASED_NOTE: &str = "erased";
 /// Note with the [`Route`].
 const ROUTE_NOTE: &str = "route";
+/// Note with the data centres of the wallet, and the time at which the cluster named them.
+pub(crate) const DATA_CENTRES_NOTE: &str = "data centres";
 
 /// All views of a wallet share this. It has no records and no keys of the wallet.
-pub(in crate::wallet) struct Connection {
+pub(crate) struct Connection {
     /// A running watch follows each replacement.
-    pub(in crate::wallet) client: watch::Sender<Client>,
+    pub(crate) client: watch::Sender<Client>,
     session: Mutex<Option<Session>>,
     /// Settings that the profile stores once they have reached the cluster.
     unsaved: Mutex<Option<Settings>>,
     /// Receipts that the caller has not taken yet; `None` if none are requested.
     pub(super) receipts: Mutex<Option<Vec<String>>>,
     /// Has a receiver for each change of members that is being sent. Further commits of records wait for those.
-    pub(in crate::wallet) member_changes: watch::Sender<()>,
+    pub(crate) member_changes: watch::Sender<()>,
+    pub(super) pulls: Pulls,
 }
 
 impl Connection {
-    pub(in crate::wallet) fn new(client: Client) -> Self {
-        let (session, unsaved, receipts, member_changes) = Default::default();
-        Self { client: watch::Sender::new(client), session, unsaved, receipts, member_changes }
+    pub(crate) fn new(client: Client) -> Self {
+        Self {
+            client: watch::Sender::new(client),
+            session: Mutex::default(),
+            unsaved: Mutex::default(),
+            receipts: Mutex::default(),
+            member_changes: watch::Sender::default(),
+            pulls: Pulls::default(),
+        }
     }
 
-    pub(in crate::wallet) fn request_receipts(&self) {
+    /// The long transfers of a wallet that have advanced within this time.
+    pub(crate) fn moved_within(
+        &self,
+        wallet: WalletId,
+        time: Duration,
+    ) -> impl Iterator<Item = Progress> + use<> {
+        let all = self.client.borrow().transfers().moved_within(time);
+        all.into_iter().filter(move |progress| progress.wallet == wallet)
+    }
+
+    pub(crate) fn request_receipts(&self) {
         self.receipts.lock().get_or_insert_default();
     }
 
-    pub(in crate::wallet) fn take_receipts(&self) -> Vec<String> {
+    pub(crate) fn take_receipts(&self) -> Vec<String> {
         self.receipts.lock().as_mut().map(std::mem::take).unwrap_or_default()
     }
 
@@ -55,15 +80,15 @@ impl Connection {
         self.session.lock().clone().filter(Session::is_fresh)
     }
 
-    pub(in crate::wallet) fn set_session(&self, session: Option<Session>) {
+    pub(crate) fn set_session(&self, session: Option<Session>) {
         *self.session.lock() = session;
     }
 }
 
-impl Wallet {
+impl Exchange {
     /// Replaces the endpoints and the CA, and stores them in the profile. Fails with [`crate::Usage`] if the settings
     /// are invalid. Nothing changes then.
-    pub fn reconnect(&mut self, settings: Settings) -> Result<()> {
+    pub(crate) fn reconnect(&mut self, settings: Settings) -> Result<()> {
         let client = self.client.rebuild(&settings).build()?;
         self.place.write_settings(&settings)?;
         *self.connection.unsaved.lock() = None;
@@ -74,7 +99,7 @@ impl Wallet {
 
     /// Uses other endpoints and another CA from now on. The profile stores them once they have reached the cluster of
     /// this wallet. Fails with [`crate::Usage`] if the settings are invalid. Nothing changes then.
-    pub fn try_settings(&mut self, settings: Settings) -> Result<()> {
+    pub(crate) fn try_settings(&mut self, settings: Settings) -> Result<()> {
         let client = self.client.rebuild(&settings).build()?;
         *self.connection.unsaved.lock() = Some(client.settings().clone());
         self.connection.set_session(None);
@@ -83,7 +108,7 @@ impl Wallet {
     }
 
     /// Whether the settings are new, and have not reached the cluster yet.
-    pub(super) fn has_untried_settings(&self) -> bool {
+    pub(crate) fn has_untried_settings(&self) -> bool {
         self.connection.unsaved.lock().is_some()
     }
 
@@ -95,7 +120,7 @@ impl Wallet {
     /// Sets the deadlines of all further calls. The profile does not store them. Another limit for connecting needs
     /// connections of its own. Fails with [`crate::Usage`] if the
     /// settings of this wallet are invalid.
-    pub fn set_deadlines(&mut self, deadlines: Deadlines) -> Result<()> {
+    pub(crate) fn set_deadlines(&mut self, deadlines: Deadlines) -> Result<()> {
         let client = match deadlines.connect == self.client.deadlines.connect {
             true => self.client.with_deadlines(deadlines),
             false => self.client.rebuild(self.settings()).deadlines(deadlines).build()?,
@@ -105,12 +130,12 @@ impl Wallet {
     }
 
     /// The current connection settings.
-    pub fn settings(&self) -> &Settings {
+    pub(crate) fn settings(&self) -> &Settings {
         self.client.settings()
     }
 
-    /// Opens a session for other tools, such as curl. It contains the token and its key. Fails like [`Wallet::pull`].
-    pub fn session(&mut self) -> BoxFuture<'_, Result<ExportedSession>> {
+    /// Opens a session for other tools, such as curl. It contains the token and its key.
+    pub(crate) fn session(&mut self) -> BoxFuture<'_, Result<ExportedSession>> {
         Box::pin(async move {
             let (key, scalar) = loop {
                 let scalar = Secret32::random(&mut rng());
@@ -124,12 +149,12 @@ impl Wallet {
     }
 
     /// The member that reads the wallet.
-    pub(in crate::wallet) fn reader(&self) -> &Signer {
+    pub(crate) fn reader(&self) -> &Signer {
         self.code.as_ref().unwrap_or(&self.member)
     }
 
     /// Returns the current session, or opens a new one. It stays until a node refuses it.
-    pub(in crate::wallet) async fn take_session(&mut self) -> Result<Session> {
+    pub(crate) async fn take_session(&mut self) -> Result<Session> {
         if let Some(session) = self.connection.session() {
             return Ok(session);
         }
@@ -141,7 +166,7 @@ impl Wallet {
 
     /// Calls with the current session, and once more with a new one if the node refuses it. The destruction of a key
     /// epoch ends sessions early.
-    pub(in crate::wallet) async fn in_session<T>(
+    pub(crate) async fn in_session<T>(
         &mut self,
         call: impl for<'a> Fn(&'a Client, &'a Session) -> BoxFuture<'a, Result<T>>,
     ) -> Result<T> {
@@ -158,7 +183,15 @@ impl Wallet {
         }
     }
 
-    pub(in crate::wallet) async fn ask<R: Reply + Message + Default + 'static>(
+    /// Like [`Exchange::in_session`], and explains a refusal.
+    pub(super) async fn read_in_session<T>(
+        &mut self,
+        read: impl for<'a> Fn(&'a Client, &'a Session) -> BoxFuture<'a, Result<T>>,
+    ) -> Result<T> {
+        self.in_session(read).await.map_err(|error| self.explain_refusal(error))
+    }
+
+    pub(crate) async fn ask<R: Reply + Message + Default + 'static>(
         &mut self,
         path: &'static str,
         request: impl Message + Clone + 'static,
@@ -171,7 +204,7 @@ impl Wallet {
 
     async fn open_session(&mut self, key: SoftwareKey) -> Result<Session> {
         self.load_route();
-        let wallet = self.local.wallet();
+        let wallet = self.wallet();
         let opened = self.client.open_session(self.reader(), wallet, key).await;
         let session = opened.map_err(|error| self.explain_refusal(error))?;
         self.note_session(&session).await?;
@@ -193,7 +226,7 @@ impl Wallet {
         let opened = Box::pin(open_and_pull(
             &self.client,
             self.reader(),
-            self.id(),
+            self.wallet(),
             request.clone(),
             prefer,
         ))
@@ -219,26 +252,38 @@ impl Wallet {
         if let Some(settings) = reached {
             let _ = self.place.write_settings(&settings);
         }
-        let route = self.client.route(&self.id());
+        let route = self.client.route(&self.wallet());
         if self.stored_route().is_some_and(|stored| stored != route) {
-            let _ = self.local.set_note(ROUTE_NOTE, &route);
+            let _ = self.records.local.set_note(ROUTE_NOTE, &route);
         }
     }
 
     /// `None` if the local copy cannot be read now.
     fn stored_route(&self) -> Option<Route> {
-        self.local.note(ROUTE_NOTE).ok().map(Option::unwrap_or_default)
+        self.records.local.note(ROUTE_NOTE).ok().map(Option::unwrap_or_default)
     }
 
     async fn note_session(&self, session: &Session) -> Result<()> {
         self.note_answer().await;
-        self.local.set_refused(false)?;
-        self.note_data_centres(&session.data_centres)
+        self.records.local.set_refused(false)?;
+
+        let noted: Option<(Vec<String>, Option<u64>)> =
+            self.records.local.note(DATA_CENTRES_NOTE)?;
+        let is_new = noted.is_none_or(|(names, _)| names != session.data_centres);
+        if is_new && !session.data_centres.is_empty() {
+            self.note_data_centres(&session.data_centres)?;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn note_data_centres(&self, names: &[String]) -> Result<()> {
+        let time_s = (!names.is_empty()).then(clock::now_s);
+        Ok(self.records.local.set_note(DATA_CENTRES_NOTE, &(names, time_s))?)
     }
 
     /// Replaces the cluster's deliberately vague refusal with its cause, which a member of this wallet knows. If this
     /// device was revoked, stores that until a session opens again.
-    pub(in crate::wallet) fn explain_refusal(&mut self, error: ClientError) -> ClientError {
+    pub(crate) fn explain_refusal(&mut self, error: ClientError) -> ClientError {
         if matches!(error, ClientError::Refused(_)) {
             self.connection.set_session(None);
         }
@@ -254,12 +299,15 @@ impl Wallet {
         if matches!(&error, ClientError::Refused(Refusal::NotActive(id)) if *id == self.member.id())
         {
             // The refusal matters more than a failed write. The next refusal is stored again.
-            let _ =
-                if is_revoked { self.local.set_revoked() } else { self.local.set_refused(true) };
+            let _ = if is_revoked {
+                self.records.local.set_revoked()
+            } else {
+                self.records.local.set_refused(true)
+            };
         }
         if matches!(error, ClientError::Refused(Refusal::Erased)) {
-            let _ = self.local.set_note(ERASED_NOTE, &true);
-            let _ = self.purge(None);
+            let _ = self.records.local.set_note(ERASED_NOTE, &true);
+            let _ = self.records.purge(None);
         }
         error
     }

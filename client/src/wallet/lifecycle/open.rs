@@ -4,11 +4,13 @@ use types::{Secret, WalletId};
 
 use crate::client::Client;
 use crate::error::{ClientError, ProfileError, Result, Usage};
-use crate::keys::{Keys, Protection};
-use crate::local::{Local, LocalError};
+use crate::keys::{KeyFile, Keys, Protection, Signer};
+use crate::local::{Local, LocalError, PENDING};
 use crate::place::{KEYS, Place, Storage};
 use crate::settings::Settings;
-use crate::wallet::Wallet;
+use crate::wallet::core::Core;
+use crate::wallet::exchange::Exchange;
+use crate::wallet::exchange::pull::first_head;
 
 /// External dependencies of a wallet.
 pub(crate) struct Env {
@@ -19,130 +21,146 @@ pub(crate) struct Env {
 
 impl Env {
     /// In memory, with new connections.
-    pub(in crate::wallet) fn new(settings: Settings) -> Result<Self> {
+    pub(crate) fn new(settings: Settings) -> Result<Self> {
         Ok(Self::of(&Client::from_settings(&settings)?))
     }
 
     /// In memory, with the connections of `client`.
-    pub(in crate::wallet) fn of(client: &Client) -> Self {
+    pub(crate) fn of(client: &Client) -> Self {
         Self { settings: client.settings().clone(), client: client.clone(), place: Place::Memory }
+    }
+
+    /// Returns a wallet here, which has no head until it reloads.
+    pub(crate) fn into_core(self, member: Signer, key_file: KeyFile, local: Local) -> Core {
+        Core::new(Exchange::new(local, member, self.place, self.client), key_file)
     }
 
     /// With the settings that a directory has stored.
     #[cfg(feature = "directory")]
-    pub(in crate::wallet) fn stored_in(
-        directory: std::sync::Arc<crate::place::Directory>,
-    ) -> Result<Self> {
+    pub(crate) fn stored_in(directory: std::sync::Arc<crate::place::Directory>) -> Result<Self> {
         let settings = directory.profile.settings()?;
         Ok(Self { place: Place::Directory(directory), ..Self::new(settings)? })
     }
 }
 
 /// Contents of a storage location.
-pub(in crate::wallet) enum Loaded {
+pub(crate) enum Loaded {
     Nothing(Env),
-    Wallet(Box<Wallet>),
+    Wallet(Box<Core>),
 }
 
-impl Wallet {
-    /// Opens the wallet in a profile directory, with the endpoints that it has stored.
-    #[cfg(feature = "directory")]
-    pub(in crate::wallet) fn open_directory(
-        dir: &std::path::Path,
-        passphrase: Option<&Secret>,
-    ) -> Result<Self> {
-        let directory = crate::place::Directory::open(dir, false)?;
-        Self::open_in(Env::stored_in(directory)?, &by_passphrase(passphrase))
-    }
+/// Like [`open`] for a profile directory, with the endpoints that it has stored.
+#[cfg(feature = "directory")]
+pub(crate) fn open_directory(dir: &std::path::Path, passphrase: Option<&Secret>) -> Result<Core> {
+    let directory = crate::place::Directory::open(dir, false)?;
+    open(Env::stored_in(directory)?, &by_passphrase(passphrase))
+}
 
-    pub(in crate::wallet) fn open_in(env: Env, protection: &Protection) -> Result<Self> {
-        match Self::load(env, protection)? {
-            Loaded::Nothing(env) => Err(ProfileError::Empty(env.place.name()).into()),
-            Loaded::Wallet(wallet) if !wallet.is_unfinished() => Ok(*wallet),
-            Loaded::Wallet(wallet) => {
-                wallet.known()?;
-                Err(Usage::Unfinished("a recovery").into())
-            }
+/// Also opens a device whose pairing or recovery was interrupted, because the cluster may have admitted it.
+pub(crate) fn open(env: Env, protection: &Protection) -> Result<Core> {
+    let mut core = match load(env, protection)? {
+        Loaded::Nothing(env) => return Err(ProfileError::Empty(env.place.name()).into()),
+        Loaded::Wallet(core) => *core,
+    };
+    if first_head(core.records())?.is_some() {
+        core.interrupted = Some("a pairing");
+    } else if core.exchange.known()?.membership.member(&core.exchange.device()).is_none() {
+        core.interrupted = Some("a recovery");
+    }
+    Ok(core)
+}
+
+fn load(env: Env, protection: &Protection) -> Result<Loaded> {
+    let Some(file) = env.place.read(KEYS)? else { return Ok(Loaded::Nothing(env)) };
+    let Keys { signer, local, file } =
+        Keys::open(file.expose(), protection, &env.place.name().join(KEYS))?;
+    let local = env.place.open_copy()?.map(|store| Local::open(store, local, None));
+    let Some(local) = local.transpose()?.flatten() else { return Ok(Loaded::Nothing(env)) };
+
+    let mut core = env.into_core(signer, file, local);
+    let Exchange { records, place, .. } = &mut core.exchange;
+    records.reload()?;
+    if place.is_writable() {
+        // After a failure, a search reads all records, and a damaged one is reported where it is read.
+        let _ = records.local.index_spellings();
+    }
+    if records.known_if_any().is_some() {
+        // An earlier process stopped after the cluster had confirmed the wallet.
+        place.remove_codes()?;
+    }
+    Ok(Loaded::Wallet(Box::new(core)))
+}
+
+/// Loads the contents of the location in which a wallet is created or recovered. An interrupted wallet gets the
+/// current endpoints, and its plain keys are encrypted if a passphrase is given.
+pub(super) fn load_from(storage: Storage, env: Env, protection: &Protection) -> Result<Loaded> {
+    let settings = env.settings.clone();
+    let loaded = load(Env { place: Place::open(storage, true)?, ..env }, protection)?;
+    if let Loaded::Wallet(core) = &loaded
+        && !core.records().is_member()
+    {
+        core.exchange.place.write_settings(&settings)?;
+        if matches!(protection, Protection::Passphrase(_)) && core.key_file.is_plain() {
+            store_keys(core, core.key_file.encode(protection)?)?;
         }
     }
+    Ok(loaded)
+}
 
-    fn load(env: Env, protection: &Protection) -> Result<Loaded> {
-        let Some(file) = env.place.read(KEYS)? else { return Ok(Loaded::Nothing(env)) };
-        let Keys { signer, local, file } =
-            Keys::open(file.expose(), protection, &env.place.name().join(KEYS))?;
-        let local = env.place.open_copy()?.map(|store| Local::open(store, local, None));
-        let Some(local) = local.transpose()?.flatten() else { return Ok(Loaded::Nothing(env)) };
-        let mut wallet = Self::new(env, signer, file.into(), local);
-        wallet.reload()?;
-        if wallet.place.is_writable() {
-            // After a failure, a search reads all records, and a damaged one is reported where it is read.
-            let _ = wallet.local.index_spellings();
-        }
-        if wallet.known.is_some() {
-            // An earlier process stopped after the cluster had confirmed the wallet.
-            wallet.place.remove_codes()?;
-        }
-        Ok(Loaded::Wallet(Box::new(wallet)))
-    }
+/// Returns an interrupted recovery in this location, if there is one. Fails if the location has another wallet.
+pub(crate) fn interrupted_recovery(
+    storage: Storage,
+    env: Env,
+    protection: &Protection,
+) -> Result<Loaded> {
+    let loaded = load_from(storage, env, protection)?;
+    let Loaded::Wallet(core) = loaded else { return Ok(loaded) };
 
-    /// Loads the contents of the location in which a wallet is created or recovered. An interrupted wallet gets the
-    /// current endpoints, and its plain keys are encrypted if a passphrase is given.
-    pub(in crate::wallet) fn load_from(
-        storage: Storage,
-        env: Env,
-        protection: &Protection,
-    ) -> Result<Loaded> {
-        let settings = env.settings.clone();
-        let loaded = Self::load(Env { place: Place::open(storage, true)?, ..env }, protection)?;
-        if let Loaded::Wallet(wallet) = &loaded
-            && wallet.is_unfinished()
-        {
-            wallet.place.write_settings(&settings)?;
-            if matches!(protection, Protection::Passphrase(_)) && wallet.key_file.is_plain() {
-                wallet.store_keys(wallet.key_file.encode(protection)?)?;
-            }
-        }
-        Ok(loaded)
+    let records = core.records();
+    if records.is_member() {
+        Err(taken(&core))
+    } else if records.known_if_any().is_some() {
+        Ok(Loaded::Wallet(core))
+    } else if records.local.row(PENDING)?.is_some() {
+        Err(Usage::Unfinished("the creation of a wallet").into())
+    } else {
+        Ok(Loaded::Nothing(abandon(*core)?))
     }
+}
 
-    pub(super) fn store_keys(&self, file: Secret) -> Result<()> {
-        self.place.write(KEYS, file.expose())?;
-        self.key_file.replace(file);
-        Ok(())
-    }
+pub(super) fn store_keys(core: &Core, file: Secret) -> Result<()> {
+    core.exchange.place.write(KEYS, file.expose())?;
+    core.key_file.replace(file);
+    Ok(())
+}
 
-    /// Whether the creation or recovery of the wallet was interrupted.
-    pub(in crate::wallet) fn is_unfinished(&self) -> bool {
-        self.known.as_ref().is_none_or(|known| known.membership.member(&self.device()).is_none())
-    }
+/// Deletes the local data of a wallet that the cluster does not have, and returns its environment for reuse.
+pub(super) fn abandon(core: Core) -> Result<Env> {
+    let Exchange { place, client, .. } = &core.exchange;
+    place.remove_copy()?;
+    place.remove_codes()?;
+    Ok(Env { place: place.clone(), ..Env::of(client) })
+}
 
-    /// Deletes the local data of a wallet that the cluster does not have, and returns its environment for reuse.
-    pub(in crate::wallet) fn abandon(self) -> Result<Env> {
-        self.place.remove_copy()?;
-        self.place.remove_codes()?;
-        Ok(self.env())
-    }
+/// The error for a location that already contains this wallet.
+pub(super) fn taken(core: &Core) -> ClientError {
+    ProfileError::Taken(core.exchange.place.name()).into()
+}
 
-    /// The error for a location that already contains this wallet.
-    pub(in crate::wallet) fn taken(&self) -> ClientError {
-        ProfileError::Taken(self.place.name()).into()
-    }
-
-    /// Prepares the storage for a new wallet, or for a new device of an existing one.
-    pub(in crate::wallet) fn prepare(env: Env, keys: Keys, id: WalletId) -> Result<Self> {
-        env.place.write_settings(&env.settings)?;
-        env.place.write(KEYS, keys.file.bytes().expose())?;
-        let local = match env.place.open_copy()? {
-            None => Local::in_memory(id),
-            Some(store) => Local::open(store, keys.local, Some(id))?
-                .ok_or(LocalError::Damaged("the wallet's id"))?,
-        };
-        Ok(Self::new(env, keys.signer, keys.file.into(), local))
-    }
+/// Prepares the storage for a new wallet, or for a new device of an existing one.
+pub(crate) fn prepare(env: Env, keys: Keys, id: WalletId) -> Result<Core> {
+    env.place.write_settings(&env.settings)?;
+    env.place.write(KEYS, keys.file.bytes().expose())?;
+    let local = match env.place.open_copy()? {
+        None => Local::in_memory(id),
+        Some(store) => Local::open(store, keys.local, Some(id))?
+            .ok_or(LocalError::Damaged("the wallet's id"))?,
+    };
+    Ok(env.into_core(keys.signer, keys.file, local))
 }
 
 #[cfg(feature = "directory")]
-pub(in crate::wallet) fn by_passphrase(passphrase: Option<&Secret>) -> Protection {
+pub(crate) fn by_passphrase(passphrase: Option<&Secret>) -> Protection {
     let copy = |passphrase: &Secret| Secret::new(passphrase.expose().to_vec());
     passphrase.map(copy).map_or(Protection::FileMode, Protection::Passphrase)
 }

@@ -20,6 +20,7 @@ use crypto::{MemberKeys, StateKey};
 use types::layout::{Reader, Writer};
 use types::{FollowRefused, HeadHash, MemberId, Secret, WalletId};
 
+use super::open::{Env, store_keys};
 use crate::Scope;
 use crate::error::state::{self, ALTERED, INVALID};
 use crate::error::{Result, Usage, Violation};
@@ -27,8 +28,10 @@ use crate::fetch::FOR_LOAD;
 use crate::keys::{KeyFile, Keys, Protection};
 use crate::local::Local;
 use crate::place::{KEYS, Place};
-use crate::wallet::heal::restored::continue_pull;
-use crate::wallet::{Env, Wallet};
+use crate::wallet::core::Core;
+use crate::wallet::exchange::Exchange;
+use crate::wallet::exchange::journal::continue_pull;
+use crate::wallet::records::Records;
 
 const MAGIC: &[u8] = b"HFss";
 const UNBOUND: u8 = 1;
@@ -231,110 +234,124 @@ fn checksum(content: &[u8]) -> [u8; 4] {
     [a, b, c, d]
 }
 
-impl Wallet {
-    pub(in crate::wallet) async fn from_saved(
-        env: Env,
-        saved: &SavedState,
-        protection: &Protection,
-        context: Option<&[u8]>,
-    ) -> Result<Self> {
-        let Fields { wallet: id, protections, scope, binding, .. } = saved.fields;
-        let Keys { signer, file, .. } = saved.open_keys(protection)?;
-        let key = state_key(&file)?;
-        check_binding(binding, context.map(|context| key.binding(context)))?;
-        let mut wallet = Wallet::new(env, signer, file.into(), Local::in_memory(id));
-        wallet.become_replica()?;
-        wallet.note_scope(scope)?;
-        wallet.local.set_note(PROTECTIONS, &protections)?;
-        wallet.local.set_note(BINDING, &binding)?;
-        Box::pin(wallet.fetch_saved(saved)).await?;
-        Ok(wallet)
+/// Opens the wallet of a state in memory, and fetches its records.
+pub(crate) async fn load(
+    env: Env,
+    saved: &SavedState,
+    protection: &Protection,
+    context: Option<&[u8]>,
+) -> Result<Core> {
+    let Fields { wallet, protections, scope, binding, .. } = saved.fields;
+    let Keys { signer, file, .. } = saved.open_keys(protection)?;
+    let key = state_key(&file)?;
+    check_binding(binding, context.map(|context| key.binding(context)))?;
+
+    let mut core = env.into_core(signer, file, Local::in_memory(wallet));
+    let records = core.records();
+    records.become_replica()?;
+    records.note_scope(scope)?;
+    records.local.set_note(PROTECTIONS, &protections)?;
+    records.local.set_note(BINDING, &binding)?;
+
+    Box::pin(download(&mut core.exchange, saved)).await?;
+    Ok(core)
+}
+
+pub(crate) fn save(core: &Core) -> Result<SavedState> {
+    let head = &core.exchange.known()?.head;
+    save_at(core, head.head().seq, head.hash())
+}
+
+pub(super) fn save_at(core: &Core, seq: u64, head: HeadHash) -> Result<SavedState> {
+    let records = core.records();
+    records.become_replica()?;
+    let fields = Fields {
+        wallet: records.wallet(),
+        device: records.device(),
+        protections: protections(records)?,
+        seq,
+        head,
+        scope: records.scope()?,
+        binding: binding(records)?,
+    };
+
+    // Another handle of the same directory may have changed the protection.
+    let keys = core.exchange.place.read(KEYS)?.unwrap_or_else(|| core.key_file.bytes());
+    Ok(SavedState::new(fields, keys.expose(), core.key_file.state_key.as_ref()))
+}
+
+/// Binds all states that this wallet saves and accepts from now on. Fails if it has another context.
+pub(crate) fn bind_states(core: &Core, context: &[u8]) -> Result<()> {
+    let wanted = Some(state_key(&core.key_file)?.binding(context));
+    match binding(core.records())? {
+        None => Ok(core.records().local.set_note(BINDING, &wanted)?),
+        bound => Ok(check_binding(bound, wanted)?),
+    }
+}
+
+/// See [`crate::SharedWallet::set_protection`].
+pub(crate) fn set_protection(core: &Core, protection: &Protection) -> Result<()> {
+    let file = core.key_file.encode(protection)?;
+    let count = protections(core.records())?.saturating_add(1);
+    core.records().local.set_note(PROTECTIONS, &count)?;
+    store_keys(core, file)
+}
+
+/// Checks that this wallet has reached a state that another replica saved. Takes over a newer protection.
+pub(crate) async fn require(core: &mut Core, saved: &SavedState) -> Result<()> {
+    let records = core.records();
+    if saved.wallet() != records.wallet() || saved.device() != records.device() {
+        return Err(state::OTHER_WALLET.into());
+    }
+    check_binding(saved.fields.binding, binding(records)?)?;
+    saved.check_mac(&core.key_file)?;
+
+    // If two replicas have changed the protection at once, the stored state decides.
+    let is_in_memory = matches!(core.exchange.place, Place::Memory);
+    if is_in_memory && saved.fields.protections >= protections(records)? {
+        records.local.set_note(PROTECTIONS, &saved.fields.protections)?;
+        core.key_file.replace(Secret::new(saved.keys().to_vec()));
     }
 
-    /// Returns the state from which [`crate::Client::load`] opens this wallet. It has no records, so push changes first.
-    pub fn save(&self) -> Result<SavedState> {
-        let head = &self.known()?.head;
-        self.save_at(head.head().seq, head.hash())
+    if records.seq() < saved.seq() {
+        core.healed().await?;
     }
+    check_head(&mut core.exchange, saved).await
+}
 
-    /// Binds all states that this wallet saves and accepts from now on. Fails if it has another context.
-    pub(in crate::wallet) fn bind_states(&self, context: &[u8]) -> Result<()> {
-        let binding = Some(state_key(&self.key_file)?.binding(context));
-        match self.binding()? {
-            None => Ok(self.local.set_note(BINDING, &binding)?),
-            bound => Ok(check_binding(bound, binding)?),
+fn binding(records: &Records) -> Result<Option<[u8; 32]>> {
+    Ok(records.local.note::<Option<[u8; 32]>>(BINDING)?.flatten())
+}
+
+fn protections(records: &Records) -> Result<u32> {
+    Ok(records.local.note(PROTECTIONS)?.unwrap_or(0))
+}
+
+async fn check_head(exchange: &mut Exchange, saved: &SavedState) -> Result<()> {
+    if saved.seq() > 0 && exchange.past_head(saved.seq()).await? != saved.fields.head {
+        return Err(Violation::from(FollowRefused::Fork).into());
+    }
+    Ok(())
+}
+
+async fn download(exchange: &mut Exchange, saved: &SavedState) -> Result<()> {
+    let prefer = FOR_LOAD.with_head(saved.seq());
+    let received = match exchange.fetch_whole(prefer).await {
+        Err(error) if error.is_not_found() && saved.seq() > 0 => {
+            let rollback = FollowRefused::Rollback { found: 0, held: saved.seq() };
+            return Err(Violation::from(rollback).into());
         }
-    }
-
-    fn binding(&self) -> Result<Option<[u8; 32]>> {
-        Ok(self.local.note::<Option<[u8; 32]>>(BINDING)?.flatten())
-    }
-
-    pub(super) fn save_at(&self, seq: u64, head: HeadHash) -> Result<SavedState> {
-        self.become_replica()?;
-        let (wallet, protections, scope) = (self.id(), self.protections()?, self.scope()?);
-        let (device, binding) = (self.device(), self.binding()?);
-        let fields = Fields { wallet, device, protections, seq, head, scope, binding };
-        // Another handle of the same directory may have changed the protection.
-        let keys = self.place.read(KEYS)?.unwrap_or_else(|| self.key_file.bytes());
-        Ok(SavedState::new(fields, keys.expose(), self.key_file.state_key.as_ref()))
-    }
-
-    /// Encrypts the device's keys with another passphrase or key, or stores them in clear. Works offline.
-    ///
-    /// The keys stay the same, so earlier copies of the profile and earlier saved states still open with the old
-    /// protection. If a thief has both, revoke the device. Fails with [`Usage::Invalid`] for outside keys.
-    pub fn set_protection(&mut self, protection: &Protection) -> Result<()> {
-        let file = self.key_file.encode(protection)?;
-        self.local.set_note(PROTECTIONS, &self.protections()?.saturating_add(1))?;
-        self.store_keys(file)
-    }
-
-    fn protections(&self) -> Result<u32> {
-        Ok(self.local.note(PROTECTIONS)?.unwrap_or(0))
-    }
-
-    /// Checks that this wallet has reached a state that another replica saved. Takes over a newer protection.
-    pub(in crate::wallet) async fn require(&mut self, saved: &SavedState) -> Result<()> {
-        if (saved.wallet(), saved.device()) != (self.id(), self.device()) {
-            return Err(state::OTHER_WALLET.into());
+        // Only the journal of a restored cluster knows the wallet.
+        Err(error) if error.is_not_found() => {
+            let links = exchange.fetch_links(0).await?;
+            let first = continue_pull(exchange.wallet(), None, links, &exchange.member)?;
+            exchange.send_continuation(first, "").await?;
+            exchange.fetch_whole(prefer).await?
         }
-        check_binding(saved.fields.binding, self.binding()?)?;
-        saved.check_mac(&self.key_file)?;
-        // If two replicas have changed the protection at once, the stored state decides.
-        if matches!(self.place, Place::Memory) && saved.fields.protections >= self.protections()? {
-            self.local.set_note(PROTECTIONS, &saved.fields.protections)?;
-            self.key_file.replace(Secret::new(saved.keys().to_vec()));
-        }
-        self.check_saved(saved).await
-    }
-
-    async fn check_saved(&mut self, saved: &SavedState) -> Result<()> {
-        if saved.seq() > 0 && self.past_head(saved.seq()).await? != saved.fields.head {
-            return Err(Violation::from(FollowRefused::Fork).into());
-        }
-        Ok(())
-    }
-
-    async fn fetch_saved(&mut self, saved: &SavedState) -> Result<()> {
-        let prefer = FOR_LOAD.with_head(saved.seq());
-        let received = match self.fetch_whole(prefer).await {
-            Err(error) if error.is_not_found() && saved.seq() > 0 => {
-                let rollback = FollowRefused::Rollback { found: 0, held: saved.seq() };
-                return Err(Violation::from(rollback).into());
-            }
-            // Only the journal of a restored cluster knows the wallet.
-            Err(error) if error.is_not_found() => {
-                let links = self.fetch_links(0).await?;
-                let first = continue_pull(self.id(), None, links, &self.member)?;
-                self.send_continuation(first, "").await?;
-                self.fetch_whole(prefer).await?
-            }
-            received => received?,
-        };
-        self.store(received).await?;
-        self.check_saved(saved).await
-    }
+        received => received?,
+    };
+    exchange.store(received).await?;
+    check_head(exchange, saved).await
 }
 
 #[cfg(test)]

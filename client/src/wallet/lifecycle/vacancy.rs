@@ -7,9 +7,9 @@ use types::Secret;
 use crate::error::Result;
 use crate::place::waiting::when_free;
 use crate::place::{KEYS, Place, Storage};
-use crate::wallet::api::steps::TAKEN_OVER;
+use crate::wallet::exchange::steps::TAKEN_OVER;
 
-pub(in crate::wallet) struct Vacancy {
+pub(crate) struct Vacancy {
     storage: Storage,
     /// The key file of an abandoned attempt.
     keys: Option<Secret>,
@@ -17,17 +17,17 @@ pub(in crate::wallet) struct Vacancy {
 
 impl Vacancy {
     /// Releases the opened `storage`, in which the caller has found no wallet.
-    pub(in crate::wallet) fn release(storage: Storage, opened: Place) -> Result<Self> {
+    pub(crate) fn release(storage: Storage, opened: Place) -> Result<Self> {
         Ok(Self { storage, keys: opened.read(KEYS)? })
     }
 
     /// Opens the storage again. Fails if another call has begun a wallet in it.
-    pub(in crate::wallet) async fn claim(&self) -> Result<Place> {
+    pub(crate) async fn claim(&self) -> Result<Place> {
         when_free(|| self.checked(Place::open(self.storage.clone(), true)?)).await
     }
 
     /// Fails like [`Vacancy::claim`], and takes no lock.
-    pub(in crate::wallet) fn check(&self) -> Result<()> {
+    pub(crate) fn check(&self) -> Result<()> {
         let place = match &self.storage {
             #[cfg(feature = "directory")]
             Storage::Directory(dir) => {

@@ -8,83 +8,91 @@ use types::{MemberId, MemberKind, SignedLink};
 
 use crate::Account;
 use crate::error::{Refusal, Result};
-use crate::wallet::Wallet;
-use crate::wallet::api::handles::Ownership;
+use crate::wallet::exchange::Exchange;
 use crate::wallet::exchange::connection::ERASED_NOTE;
-use crate::wallet::exchange::submit::Policy;
+use crate::wallet::exchange::retry::Policy;
 
-impl Ownership<'_> {
-    /// Lets an account revoke the devices of this wallet and erase it, in place of an earlier account.
-    ///
-    /// The cluster gets the code of a new revoker, which decrypts nothing and adds no device.
-    pub async fn bind(&mut self, code: &RecoveryCode, account: &Account) -> Result<()> {
-        let code = code.member_keys();
-        let revoker = RevokerCode::generate(&mut rng());
-        let keys = revoker.member_keys();
-        self.wallet.check_code(&code).await?;
-        self.change_members(|chain, wallet| {
-            let key = wallet.current_key(chain)?;
-            Ok(chain.add(&[&code, &keys], keys.member(), &key)?)
-        })
-        .await?;
-        let request = v1::BindRequest {
-            wallet: self.wallet.id().as_bytes().to_vec().into(),
-            revoker_code: revoker.reveal().as_str().to_owned(),
-        };
-        let bound = account.ask::<v1::BoundWallet>("/holdfast.v1.Accounts/Bind", request).await;
-        // After a failure, the earlier binding stays.
-        self.revoke_bindings(&code, |id| (id == keys.id()) == bound.is_err()).await?;
-        bound.map(drop)
-    }
+/// Lets an account revoke the devices of this wallet and erase it, in place of an earlier account.
+///
+/// The cluster gets the code of a new revoker, which decrypts nothing and adds no device.
+pub(crate) async fn bind(
+    exchange: &mut Exchange,
+    code: &RecoveryCode,
+    account: &Account,
+) -> Result<()> {
+    let code = code.member_keys();
+    check_code(exchange, &code).await?;
 
-    /// Ends the binding to an account, if there is one.
-    pub async fn unbind(&mut self, code: &RecoveryCode) -> Result<()> {
-        let code = code.member_keys();
-        self.wallet.check_code(&code).await?;
-        self.revoke_bindings(&code, |_| true).await
-    }
+    let revoker = RevokerCode::generate(&mut rng());
+    let revoker_keys = revoker.member_keys();
+    let add_revoker = |chain: &mut Chain, exchange: &mut Exchange| {
+        let key = exchange.current_key(chain)?;
+        Ok(chain.add(&[&code, &revoker_keys], revoker_keys.member(), &key)?)
+    };
+    change_members(exchange, add_revoker).await?;
 
-    /// Erases the wallet on the servers. This cannot be undone. See [`crate::erasure_certificate`].
-    pub async fn erase(&mut self, code: &RecoveryCode) -> Result<()> {
-        let code = code.member_keys();
-        let build = |_: &Wallet, chain: &mut Chain, _: &[SignedLink]| -> Result<_> {
-            chain.membership.active(&code.id()).ok_or(Refusal::NotActive(code.id()))?;
-            chain.erase(&code)?;
-            Ok(None)
-        };
-        if self.wallet.remedy(&build).await?.is_some() {
-            self.wallet.local.set_note(ERASED_NOTE, &true)?;
-        }
-        self.wallet.purge(None).map(drop)
-    }
+    let request = v1::BindRequest {
+        wallet: exchange.wallet().as_bytes().to_vec().into(),
+        revoker_code: revoker.reveal().as_str().to_owned(),
+    };
+    let bound = account.ask::<v1::BoundWallet>("/holdfast.v1.Accounts/Bind", request).await;
+    // After a failure, the earlier binding stays.
+    revoke_bindings(exchange, &code, |id| (id == revoker_keys.id()) == bound.is_err()).await?;
+    bound.map(drop)
+}
 
-    /// The revoker on paper is from the genesis. All later ones belong to accounts.
-    async fn revoke_bindings(
-        &mut self,
-        code: &SoftwareMember,
-        is_chosen: impl Fn(MemberId) -> bool,
-    ) -> Result<()> {
-        let bindings = self
-            .wallet
-            .known()?
-            .membership
-            .active_members()
-            .filter(|state| state.member.kind() == MemberKind::Revoker && state.added > 0);
-        for id in bindings.map(|state| state.id).filter(|id| is_chosen(*id)).collect::<Vec<_>>() {
-            self.change_members(|chain, _| Ok(chain.revoke(code, id)?)).await?;
-        }
-        Ok(())
-    }
+pub(crate) async fn unbind(exchange: &mut Exchange, code: &RecoveryCode) -> Result<()> {
+    let code = code.member_keys();
+    check_code(exchange, &code).await?;
+    revoke_bindings(exchange, &code, |_| true).await
+}
 
-    async fn change_members(
-        &mut self,
-        change: impl Fn(&mut Chain, &mut Wallet) -> Result<()>,
-    ) -> Result<()> {
-        let next = |wallet: &mut Wallet| {
-            let mut chain = Chain::of(wallet.known()?);
-            change(&mut chain, wallet)?;
-            wallet.draft(chain, RecordChanges::default()).map(Some)
-        };
-        self.wallet.commit(Policy::MERGING, next).await.map(drop)
+pub(crate) async fn erase(exchange: &mut Exchange, code: &RecoveryCode) -> Result<()> {
+    let code = code.member_keys();
+    let build = |_: &Exchange, chain: &mut Chain, _: &[SignedLink]| -> Result<_> {
+        chain.membership.active(&code.id()).ok_or(Refusal::NotActive(code.id()))?;
+        chain.erase(&code)?;
+        Ok(None)
+    };
+    if exchange.control(&build).await?.is_some() {
+        exchange.records.local.set_note(ERASED_NOTE, &true)?;
     }
+    exchange.records.purge(None).map(drop)
+}
+
+/// Pulls, and checks that a recovery code or passphrase is active.
+pub(crate) async fn check_code(exchange: &mut Exchange, code: &SoftwareMember) -> Result<()> {
+    Box::pin(exchange.pull_members()).await?;
+    if exchange.known()?.membership.active(&code.id()).is_none() {
+        return Err(Refusal::NotActive(code.id()).into());
+    }
+    Ok(())
+}
+
+/// The revoker on paper is from the genesis. All later ones belong to accounts.
+async fn revoke_bindings(
+    exchange: &mut Exchange,
+    code: &SoftwareMember,
+    is_chosen: impl Fn(MemberId) -> bool,
+) -> Result<()> {
+    let members = exchange.known()?.membership.active_members();
+    let bindings =
+        members.filter(|state| state.member.kind() == MemberKind::Revoker && state.added > 0);
+    let chosen: Vec<_> = bindings.map(|state| state.id).filter(|id| is_chosen(*id)).collect();
+    for id in chosen {
+        change_members(exchange, |chain, _| Ok(chain.revoke(code, id)?)).await?;
+    }
+    Ok(())
+}
+
+async fn change_members(
+    exchange: &mut Exchange,
+    change: impl Fn(&mut Chain, &mut Exchange) -> Result<()>,
+) -> Result<()> {
+    let build = |exchange: &mut Exchange| {
+        let mut chain = Chain::of(exchange.known()?);
+        change(&mut chain, exchange)?;
+        exchange.sign_and_store(chain, RecordChanges::default()).map(Some)
+    };
+    exchange.commit(Policy::Merging, build).await.map(drop)
 }

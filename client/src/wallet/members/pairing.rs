@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crypto::pairing::{Exchange, PairingNumber, PairingSecret};
+use crypto::pairing::{Exchange as KeyExchange, PairingNumber, PairingSecret};
 use rand::RngExt;
 use sync::draft::{Chain, RecordChanges, addition};
 use sync::random::rng;
@@ -10,10 +10,14 @@ use types::layout::{Reader, Writer};
 use types::limits::DIGIT_PAIRINGS_PER_HOUR;
 use types::{Member, MemberId, MemberKind, Secret, SignedLink, link::LINK_TAG};
 
+use super::lost::mend_keys;
+use super::revocation::revoke;
 use crate::deadline::Deadline;
 use crate::mailbox::{Channel, DEVICE_STEP, Mailbox, USER_STEP, tampered};
-use crate::wallet::Wallet;
-use crate::wallet::api::handles::Members;
+use crate::wallet::audit::compare::grouped;
+use crate::wallet::exchange::Exchange;
+use crate::wallet::exchange::retry::Policy;
+use crate::wallet::records::Records;
 use crate::{AccessError, Record, Usage, clock};
 
 type Result<T> = std::result::Result<T, AccessError>;
@@ -64,133 +68,140 @@ impl PairingRequest {
     }
 }
 
-impl Members<&mut Wallet> {
-    /// Connects to the device that shows this [invitation](crate::Joining::invitation), which is then used up.
-    pub async fn pairing_request(&mut self, invitation: &str) -> Result<PairingRequest> {
-        match (PairingSecret::parse(invitation), PairingNumber::parse(invitation)) {
-            (Ok(secret), _) => {
-                let pairing = secret.pairing();
-                let mailbox = self.open_mailbox(pairing.mailbox, rng().random(), false).await?;
-                let channel = Channel::new(mailbox, pairing);
-                self.wallet.release_during(PairingRequest::receive(channel, None)).await?
-            }
-            (_, Ok(number)) => {
-                // An attempt without a session does not count.
-                self.wallet.take_session().await?;
-                self.count_digit_pairing()?;
-                let exchange = Exchange::new(&mut rng(), number.mailbox());
-                let commitment = Exchange::commitment(&exchange.public());
-                let mut mailbox = self.open_mailbox(number.mailbox(), commitment, true).await?;
-                let request = async {
-                    let other = mailbox.receive(DEVICE_STEP).await?;
-                    mailbox.send(exchange.public()).await?;
-                    let (pairing, digits) = exchange.finish(&other).map_err(tampered)?;
-                    PairingRequest::receive(Channel::new(mailbox, pairing), Some(digits)).await
-                };
-                self.wallet.release_during(request).await?
-            }
-            _ => Err(Usage::Code("compare it with the screen of the new device").into()),
+/// Connects to the device that shows this [invitation](crate::Joining::invitation), which is then used up.
+pub(crate) async fn pairing_request(
+    exchange: &mut Exchange,
+    invitation: &str,
+) -> Result<PairingRequest> {
+    match (PairingSecret::parse(invitation), PairingNumber::parse(invitation)) {
+        (Ok(secret), _) => {
+            let pairing = secret.pairing();
+            let mailbox = open_mailbox(exchange, pairing.mailbox, rng().random(), false).await?;
+            let request = PairingRequest::receive(Channel::new(mailbox, pairing), None);
+            resume_after(exchange, request).await?
         }
-    }
+        (_, Ok(number)) => {
+            // An attempt without a session does not count.
+            exchange.take_session().await?;
+            count_digit_pairing(&exchange.records)?;
 
-    async fn open_mailbox(
-        &mut self,
-        id: [u8; 16],
-        message: [u8; 32],
-        by_digits: bool,
-    ) -> Result<Mailbox> {
-        let opened = self.wallet.in_session(move |client, session| {
-            Box::pin(Mailbox::new(client, id).open(session, message, by_digits))
-        });
-        Ok(opened.await.inspect_err(|_| self.wallet.connection.set_session(None))?)
-    }
-
-    /// Adds the device, after the user has confirmed it. Returns its id. Fails with [`AccessError::Declined`] if that
-    /// device has given up, and with [`AccessError::NoAnswer`] if it has gone.
-    pub async fn pair(&mut self, mut request: PairingRequest) -> Result<MemberId> {
-        let added = self.grant(&mut request).await;
-        let id = request.member.id();
-        request.channel.cancel_on_error(added).await?;
-        let told = request.channel.send(b"added").await;
-        if let Err(AccessError::Declined) = told {
-            // It gave up after it had signed, and will never use its keys.
-            self.revoke(id).await?;
+            let keys = KeyExchange::new(&mut rng(), number.mailbox());
+            let commitment = KeyExchange::commitment(&keys.public());
+            let mut mailbox = open_mailbox(exchange, number.mailbox(), commitment, true).await?;
+            let request = async {
+                let other = mailbox.receive(DEVICE_STEP).await?;
+                mailbox.send(keys.public()).await?;
+                let (pairing, digits) = keys.finish(&other).map_err(tampered)?;
+                PairingRequest::receive(Channel::new(mailbox, pairing), Some(digits)).await
+            };
+            resume_after(exchange, request).await?
         }
-        told.map(|()| id)
-    }
-
-    async fn grant(&mut self, request: &mut PairingRequest) -> Result<()> {
-        let PairingRequest { name, member, channel, digits, .. } = request;
-        self.wallet.refresh_members().await?;
-        self.wallet.committed_key().await?;
-        self.wallet.mend_keys().await;
-        let key = self.wallet.wallet_key()?;
-        let known = self.wallet.known()?;
-        let link = Chain::of(known)
-            .next_link(self.wallet.device(), addition(member, &key)?)
-            .encode()
-            .map_err(tampered)?;
-        let limit = self.wallet.client.deadline().left();
-        let signature = self.wallet.member.signature(LINK_TAG, &link, limit).await?.encode();
-        let grant = Writer::default().sized(&link).sized(&signature).sized(known.head.to_stored());
-        let grant = self
-            .wallet
-            .links()?
-            .iter()
-            .fold(grant, |grant, link| grant.sized(link.to_stored()))
-            .finish();
-        let grant = channel.pairing.encrypt_grant(&mut rng(), member, &grant)?;
-        channel.send(&grant).await?;
-
-        let patience = if digits.is_some() { USER_STEP } else { DEVICE_STEP };
-        let answer = self.wallet.release_during(channel.receive(patience)).await??;
-        let signatures = [&signature, answer.expose()].concat();
-        let link = SignedLink::parse(&link, &signatures).map_err(tampered)?;
-        let name = Record::of_device(&member.id(), name).encode();
-        let added = self.wallet.commit_directly(|known| {
-            let mut chain = Chain::of(known);
-            let mut changes = RecordChanges::default();
-            chain.push(link.clone())?;
-            let id = sync::record_id::new_after(known.head.head().seq);
-            changes.add(&id, Some(Secret::new(name.to_vec())), Some(known), &key)?;
-            Ok((chain, changes))
-        });
-        Ok(added.await.map_err(|error| match error.refusal_code() {
-            Some("quota_full") => error.with_advice(
-                "pairing has lower limits than the recovery code: add the device with that code",
-            ),
-            _ => error,
-        })?)
-    }
-
-    /// The cluster has the same limit, but it could be the attacker.
-    fn count_digit_pairing(&self) -> Result<()> {
-        let mut times_s: Vec<u64> = self.wallet.local.note(DIGIT_PAIRINGS)?.unwrap_or_default();
-        times_s.retain(|time_s| time_s.abs_diff(clock::now_s()) < 3600);
-        if times_s.len() >= DIGIT_PAIRINGS_PER_HOUR {
-            return Err(AccessError::TooManyApprovals);
-        }
-        times_s.push(clock::now_s());
-        Ok(self.wallet.local.set_note(DIGIT_PAIRINGS, &times_s)?)
+        _ => Err(Usage::Code("compare it with the screen of the new device").into()),
     }
 }
 
-impl Wallet {
-    /// Awaits a future that does not need the wallet. If the wallet `shares`, other processes may change it meanwhile.
-    pub(in crate::wallet) async fn release_during<T>(
-        &mut self,
-        wait: impl Future<Output = T>,
-    ) -> Result<T> {
-        if self.shares {
-            self.place.release();
+/// Adds the device, after the user has confirmed it. Returns its id. Fails with [`AccessError::Declined`] if that
+/// device has given up, and with [`AccessError::NoAnswer`] if it has gone.
+pub(crate) async fn pair(exchange: &mut Exchange, mut request: PairingRequest) -> Result<MemberId> {
+    let added = Box::pin(add_device(exchange, &mut request)).await;
+    request.channel.cancel_on_error(added).await?;
+
+    let id = request.member.id();
+    let told = request.channel.send(b"added").await;
+    if let Err(AccessError::Declined) = told {
+        // It gave up after it had signed, and will never use its keys.
+        revoke(exchange, id).await?;
+    }
+    told.map(|()| id)
+}
+
+async fn add_device(exchange: &mut Exchange, request: &mut PairingRequest) -> Result<()> {
+    exchange.pull_members().await?;
+    exchange.committed_key().await?;
+    mend_keys(exchange).await;
+    let key = exchange.wallet_key()?;
+    let link = sign_with_new_device(exchange, request, &key).await?;
+
+    let name = Record::of_device(&request.member.id(), &request.name).encode();
+    let build = |exchange: &mut Exchange| {
+        let known = exchange.known()?.clone();
+        let mut chain = Chain::of(&known);
+        chain.push(link.clone())?;
+        let mut changes = RecordChanges::default();
+        let id = sync::record_id::new_after(known.head.head().seq);
+        changes.add(&id, Some(Secret::new(name.to_vec())), Some(&known), &key)?;
+        exchange.sign(chain, changes).map(Some)
+    };
+    match exchange.commit(Policy::Merging, build).await {
+        Ok(_) => Ok(()),
+        Err(error) if error.refusal_code() == Some("quota_full") => {
+            let advice =
+                "pairing has lower limits than the recovery code: add the device with that code";
+            Err(error.with_advice(advice).into())
         }
-        let result = wait.await;
-        let deadline = Deadline::after(Duration::MAX);
-        deadline.wait("another process holds the profile", self.resume_patiently()).await??;
-        Ok(result)
+        Err(error) => Err(error.into()),
     }
 }
 
-pub(super) fn fingerprint(member: &Member) -> String {
-    crate::wallet::audit::compare::grouped(&member.id().as_bytes()[..8])
+/// Sends the new device its link with the wallet's head and chain. Returns the link with the signatures of both.
+async fn sign_with_new_device(
+    exchange: &mut Exchange,
+    request: &mut PairingRequest,
+    key: &crypto::WalletKey,
+) -> Result<SignedLink> {
+    let PairingRequest { member, channel, digits, .. } = request;
+    let known = exchange.known()?.clone();
+    let link = Chain::of(&known).next_link(exchange.device(), addition(member, key)?);
+    let link = link.encode().map_err(tampered)?;
+    let limit = exchange.client.deadline().left();
+    let signature = exchange.member.signature(LINK_TAG, &link, limit).await?.encode();
+
+    let mut grant = Writer::default().sized(&link).sized(&signature).sized(known.head.to_stored());
+    for link in exchange.records.links()? {
+        grant = grant.sized(link.to_stored());
+    }
+    let grant = channel.pairing.encrypt_grant(&mut rng(), member, &grant.finish())?;
+    channel.send(&grant).await?;
+
+    let patience = if digits.is_some() { USER_STEP } else { DEVICE_STEP };
+    let answer = resume_after(exchange, channel.receive(patience)).await??;
+    SignedLink::parse(&link, &[&signature, answer.expose()].concat()).map_err(tampered)
+}
+
+async fn open_mailbox(
+    exchange: &mut Exchange,
+    id: [u8; 16],
+    message: [u8; 32],
+    by_digits: bool,
+) -> Result<Mailbox> {
+    let opened = exchange.in_session(move |client, session| {
+        Box::pin(Mailbox::new(client, id).open(session, message, by_digits))
+    });
+    Ok(opened.await.inspect_err(|_| exchange.connection.set_session(None))?)
+}
+
+/// The cluster has the same limit, but it could be the attacker.
+fn count_digit_pairing(records: &Records) -> Result<()> {
+    let mut times_s: Vec<u64> = records.local.note(DIGIT_PAIRINGS)?.unwrap_or_default();
+    times_s.retain(|time_s| time_s.abs_diff(clock::now_s()) < 3600);
+    if times_s.len() >= DIGIT_PAIRINGS_PER_HOUR {
+        return Err(AccessError::TooManyApprovals);
+    }
+    times_s.push(clock::now_s());
+    Ok(records.local.set_note(DIGIT_PAIRINGS, &times_s)?)
+}
+
+/// Awaits a future that does not need the wallet, and then any process that has taken the directory meanwhile.
+pub(crate) async fn resume_after<T>(
+    exchange: &mut Exchange,
+    wait: impl Future<Output = T>,
+) -> Result<T> {
+    let result = wait.await;
+    let deadline = Deadline::after(Duration::MAX);
+    deadline.wait("another process holds the profile", exchange.resume_patiently()).await??;
+    Ok(result)
+}
+
+pub(crate) fn fingerprint(member: &Member) -> String {
+    grouped(&member.id().as_bytes()[..8])
 }

@@ -6,37 +6,41 @@ use crypto::WalletKey;
 use sync::deletions::{Deletion, Deletions, LISTED_MAX, LISTED_MIN, list, listed};
 use sync::draft::RecordChanges;
 use sync::record::{DATA_MAX, NAME_MAX, Record};
-use types::{Entries, MemberKind, RecordId, Secret};
+use types::{Commit, Entries, HeadHash, MemberKind, RecordId, Secret};
 
+use super::Records;
 use crate::error::{Result, Usage};
 use crate::local::{AtHead, Fresh};
-use crate::wallet::Wallet;
 
 /// Note with id and version of the records that are set aside here, and have their old name in the cluster.
 const REVIVED: &str = "revived";
+/// Row with the head hash and the removed ids of the last transaction that deletes records.
+const DELETING: &str = "deleting";
 const TOO_LARGE: Usage = Usage::Invalid(
     "a transaction writes at most 1,023 records with 3.75 MiB in all, or one larger record: split it",
 );
 
-impl Wallet {
+impl Records {
     /// Encrypts the changes of a transaction's overlay, with the list of its deletions. Without `may_grow`, that list
     /// keeps its length, so that a full wallet can delete.
-    pub(in crate::wallet) fn encrypt_transaction(
-        &mut self,
+    pub(crate) fn encrypt_transaction(
+        &self,
         key: &WalletKey,
         may_grow: bool,
     ) -> Result<RecordChanges> {
         self.list_deletions(may_grow)?;
-        let (ids, known) = (self.push_order()?, self.known()?);
-        let mut changes = self.local.encrypt_changes(&ids, Some(known), key, usize::MAX)?;
-        if changes.count() < ids.len() {
+        let known = self.known()?;
+        let unsent = self.unsent()?;
+        let mut changes = self.encrypt_changes(&unsent, key, usize::MAX)?;
+        if changes.count() < unsent.len() {
             return Err(TOO_LARGE.into());
         }
+
         // Earlier versions then see the new names too.
         for (id, _) in self.revived(&known.entries)? {
             let id = RecordId::from_bytes(id);
             if may_grow
-                && !ids.contains(&id)
+                && unsent.iter().all(|change| change.id != id)
                 && let Some((_, data)) = self.local.data_at_head(&id)?
                 && !data.is_empty()
                 && changes.has_room(data.len())
@@ -47,20 +51,21 @@ impl Wallet {
         Ok(changes)
     }
 
-    /// Whether [`Wallet::encrypt_transaction`] may write less without `may_grow`.
-    pub(in crate::wallet) fn may_write_less(&self) -> Result<bool> {
+    /// Whether [`Records::encrypt_transaction`] may write less without `may_grow`.
+    pub(crate) fn may_write_less(&self) -> Result<bool> {
         let deletes = self.local.change_infos()?.iter().any(|change| change.is_deletion);
         Ok(deletes || !self.revived(&self.known()?.entries)?.is_empty())
     }
 
     /// Also writes the device's record if nothing changes. Without a record that is encrypted again, two replicas would
     /// build the same commit within one second, and both would see it succeed.
-    fn list_deletions(&mut self, may_grow: bool) -> Result<()> {
+    fn list_deletions(&self, may_grow: bool) -> Result<()> {
         // An earlier attempt may have listed them.
-        for id in self.local.named(&Record::of_device(&self.device(), "").name)? {
+        for id in self.local.named(&Record::of_device(&self.device, "").name)? {
             self.local.set_change(&id, None)?;
         }
-        let (changes, mut deleted) = (self.local.change_infos()?, Vec::new());
+        let changes = self.local.change_infos()?;
+        let mut deleted = Vec::new();
         for change in changes.iter().filter(|change| change.is_deletion) {
             if let Some(AtHead { version, record: Some(record) }) =
                 self.local.at_head(&change.id)?
@@ -75,7 +80,9 @@ impl Wallet {
         if deleted.is_empty() && changes.iter().any(|change| !change.is_deletion) {
             return Ok(());
         }
-        let (known, mut device) = (self.known()?, self.device_record()?);
+
+        let known = self.known()?;
+        let mut device = self.device_record()?;
         let devices = known
             .membership
             .active_members()
@@ -90,16 +97,41 @@ impl Wallet {
         self.put_any(device)
     }
 
-    /// The record with the name of this device.
-    pub(in crate::wallet) fn device_record(&self) -> Result<Record> {
-        let unnamed = Record::of_device(&self.device(), "");
-        Ok(self.find_record(&unnamed.name)?.unwrap_or(unnamed))
+    /// Notes the deletions of a transaction before it is sent, because a pull may bring it before its response does.
+    pub(crate) fn begin_deleting(&self, commit: &Commit) -> Result<()> {
+        if commit.removed.is_empty() {
+            return Ok(());
+        }
+        let mut row = commit.head.hash().as_bytes().to_vec();
+        row.extend(commit.removed.iter().flat_map(RecordId::as_bytes));
+        Ok(self.local.set_row(DELETING, Some(&row))?)
+    }
+
+    /// If these heads have that transaction, removes the device-bound files of its deletions, and returns their ids.
+    /// The deletions of other devices keep the files.
+    pub(super) fn finish_deleting(&self, head_hashes: &[HeadHash]) -> Result<Vec<RecordId>> {
+        let row = self.local.row(DELETING)?.unwrap_or_default();
+        let Some((head, ids)) = row.split_first_chunk::<32>() else { return Ok(Vec::new()) };
+        if !head_hashes.iter().any(|hash| hash.as_bytes() == head) {
+            return Ok(Vec::new());
+        }
+
+        let ids: Vec<_> = ids.as_chunks().0.iter().copied().map(RecordId::from_bytes).collect();
+        for id in &ids {
+            if let Some(record) = self.local.at_head(id)?.and_then(|at_head| at_head.record)
+                && self.local.change(id)?.is_none()
+                && self.local.device_file(&record.name)?.is_some()
+            {
+                self.local.set_device_file(&record.name, None)?;
+            }
+        }
+        Ok(ids)
     }
 
     /// The deletions that the stored and the `pulled` records list.
-    pub(in crate::wallet) fn deletions(
+    pub(super) fn deletions<'a>(
         &self,
-        pulled: &BTreeMap<RecordId, AtHead>,
+        pulled: impl IntoIterator<Item = &'a AtHead>,
     ) -> Result<Deletions> {
         let mut deletions = Deletions::default();
         for state in self.known.iter().flat_map(|known| known.membership.members()) {
@@ -110,20 +142,21 @@ impl Wallet {
                 }
             }
         }
-        let records = pulled.values().filter_map(|at_head| at_head.record.as_ref());
+        let records = pulled.into_iter().filter_map(|at_head| at_head.record.as_ref());
         records.filter(|record| record.is_reserved()).for_each(|record| deletions.add(record));
         Ok(deletions)
     }
 
     /// Renames the pulled records that an earlier version has brought back. Returns their former names.
-    pub(in crate::wallet) fn set_revived_aside(
+    pub(super) fn set_revived_aside(
         &self,
         deletions: &mut Deletions,
         entries: &Entries,
         fresh: &mut [Fresh],
         pulled: &mut BTreeMap<RecordId, AtHead>,
     ) -> Result<Vec<String>> {
-        let (mut names, mut revived) = (Vec::new(), Vec::new());
+        let mut names = Vec::new();
+        let mut revived = Vec::new();
         for Fresh { entry, data } in fresh {
             if data.len() + 2 * NAME_MAX <= DATA_MAX
                 && let Some(AtHead { record: Some(record), .. }) = pulled.get_mut(&entry.id)

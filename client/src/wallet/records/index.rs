@@ -1,4 +1,4 @@
-//! The names at the head in order, for listings by prefix. The stored index is blinded and has no order.
+//! The names at the head in order, for listings and watches by prefix. The stored index is blinded and has no order.
 //!
 //! The first listing reads all records. From then on, each new head costs only the records that it changes.
 
@@ -6,24 +6,42 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crypto::typed;
-use parking_lot::{MappedMutexGuard, MutexGuard};
+use parking_lot::MutexGuard;
+use sync::known::touched_ids;
 use sync::record::Record;
-use types::{Entry, RecordId};
+use types::{Entries, RecordId};
 
+use super::Records;
 use crate::Scope;
 use crate::error::Result;
 use crate::local::{Change, Known, RecordInfo};
 use crate::naming::BATCH_KIND;
-use crate::wallet::Wallet;
 
 #[derive(Default)]
-pub(in crate::wallet) struct Index {
-    /// The state that it lists.
+pub(super) struct Index {
+    /// The state that it lists. `None` until the first listing.
     known: Option<Arc<Known>>,
     scope: Scope,
+    /// Grows whenever names may have changed without a new head.
+    generation: u64,
     /// In NFC.
     names: BTreeSet<(Arc<str>, RecordId)>,
     by_id: BTreeMap<RecordId, Arc<str>>,
+}
+
+/// The state of the index that a watch has seen.
+pub(crate) struct Cursor {
+    known: Arc<Known>,
+    generation: u64,
+}
+
+/// The entries under a prefix that may have changed after a [`Cursor`].
+pub(crate) struct Touched {
+    /// The present names of written records, in NFC.
+    pub(crate) names: Vec<Arc<str>>,
+    /// The written and the removed records under any prefix. `None` if any record may have changed.
+    pub(crate) ids: Option<BTreeSet<RecordId>>,
+    pub(crate) cursor: Cursor,
 }
 
 impl Index {
@@ -32,9 +50,14 @@ impl Index {
         &'a self,
         prefix: &'a str,
         first: &str,
-    ) -> impl Iterator<Item = &'a (Arc<str>, RecordId)> + use<'a> {
+    ) -> impl Iterator<Item = &'a Arc<str>> + use<'a> {
         let first = (Arc::from(first.max(prefix)), RecordId::from_bytes([0; 16]));
-        self.names.range(first..).take_while(move |(name, _)| name.starts_with(prefix))
+        let names = self.names.range(first..).map(|(name, _)| name);
+        names.take_while(move |name| name.starts_with(prefix))
+    }
+
+    fn clear(&mut self) {
+        *self = Self { generation: self.generation + 1, ..Self::default() };
     }
 }
 
@@ -43,7 +66,7 @@ pub(crate) fn is_entry(record: &Record) -> bool {
     !record.is_reserved() && record.kind != BATCH_KIND
 }
 
-impl Wallet {
+impl Records {
     /// The first `limit` [entries](is_entry) whose names begin with `prefix` and follow `after`, all compared in NFC.
     pub(crate) fn page(
         &self,
@@ -51,21 +74,23 @@ impl Wallet {
         after: Option<&str>,
         limit: usize,
     ) -> Result<Vec<RecordInfo>> {
-        let (prefix, after) = (typed::composed(prefix), typed::composed(after.unwrap_or_default()));
+        let prefix = typed::composed(prefix);
+        let after = typed::composed(after.unwrap_or_default());
         let mut page = BTreeMap::new();
-        let mut add = |name: &str| -> Result<bool> {
+        let mut add = |name: &str| -> Result<usize> {
             let is_wanted = name.starts_with(&prefix) && name > after.as_str();
             let found = if is_wanted { self.find_entry(name)? } else { None };
             page.extend(found.map(|found| (name.to_owned(), found)));
-            Ok(page.len() >= limit)
+            Ok(page.len())
         };
-        for (name, _) in self.index()?.range(&prefix, &after) {
-            if add(name)? {
+
+        for name in self.index()?.range(&prefix, &after) {
+            if add(name)? >= limit {
                 break;
             }
         }
-        for change in self.local.changes()?.values() {
-            if let Change::Put(record) = &change.change {
+        for own in self.local.changes()?.values() {
+            if let Change::Put(record) = &own.change {
                 add(&typed::composed(&record.name))?;
             }
         }
@@ -76,55 +101,73 @@ impl Wallet {
         Ok(self.search(name)?.filter(|found| found.record.as_ref().is_some_and(is_entry)))
     }
 
-    /// The names at the head that begin with `prefix`, in NFC, each with its last write. Reads no values.
-    pub(crate) fn last_writes(&self, prefix: &str) -> Result<Vec<(Arc<str>, Option<Entry>)>> {
-        let (prefix, index) = (typed::composed(prefix), self.index()?);
-        Ok(index.range(&prefix, "").map(|(name, id)| (name.clone(), self.last_write(id))).collect())
+    /// Compares the head with the one that a watch has seen. Reads no values.
+    pub(crate) fn touched_since(&self, prefix: &str, seen: Option<&Cursor>) -> Result<Touched> {
+        let prefix = typed::composed(prefix);
+        let index = self.index()?;
+        let cursor = Cursor { known: self.known()?.clone(), generation: index.generation };
+        let Some(seen) = seen.filter(|seen| seen.generation == index.generation) else {
+            let names = index.range(&prefix, "").cloned().collect();
+            return Ok(Touched { names, ids: None, cursor });
+        };
+
+        let ids = match seen.known.head.hash() == cursor.known.head.hash() {
+            true => BTreeSet::new(),
+            false => touched_ids(&seen.known.entries, &cursor.known.entries),
+        };
+        let names = ids.iter().filter_map(|id| index.by_id.get(id));
+        let names = names.filter(|name| name.starts_with(&prefix)).cloned().collect();
+        Ok(Touched { names, ids: Some(ids), cursor })
     }
 
-    pub(crate) fn last_write(&self, id: &RecordId) -> Option<Entry> {
-        self.known.as_ref()?.entries.get(id).copied()
-    }
-
-    fn index(&self) -> Result<MappedMutexGuard<'_, Index>> {
-        let mut cached = self.records.index.lock();
-        let index = self.updated(cached.take().unwrap_or_default())?;
-        Ok(MutexGuard::map(cached, |cached| cached.insert(index)))
+    /// Call it if names have changed without a new head.
+    pub(super) fn forget_index(&self) {
+        self.index.lock().clear();
     }
 
     /// Keeps an existing index at the known head. After a failure, the next listing builds it again.
-    pub(in crate::wallet) fn update_index(&self) {
-        let mut cached = self.records.index.lock();
-        *cached = cached.take().and_then(|index| self.updated(index).ok());
+    pub(super) fn update_index(&self) {
+        let is_built = self.index.lock().known.is_some();
+        if is_built {
+            let _ = self.index();
+        }
     }
 
-    fn updated(&self, mut index: Index) -> Result<Index> {
-        let (now, scope) = (self.known()?, self.scope()?);
+    fn index(&self) -> Result<MutexGuard<'_, Index>> {
+        let mut index = self.index.lock();
+        if let Err(error) = self.move_to_head(&mut index) {
+            index.clear();
+            return Err(error);
+        }
+        Ok(index)
+    }
+
+    fn move_to_head(&self, index: &mut Index) -> Result<()> {
+        let now = self.known()?;
+        let scope = self.scope()?;
         if index.scope != scope {
-            index = Index { scope, ..Index::default() };
+            index.clear();
+            index.scope = scope;
         }
-        let before = std::mem::replace(&mut index.known, self.known.clone());
+        let before = index.known.replace(now.clone());
         if before.as_ref().is_some_and(|before| before.head.hash() == now.head.hash()) {
-            return Ok(index);
+            return Ok(());
         }
-        let has = |known: &Known, entry: &Entry| known.entries.get(&entry.id) == Some(entry);
-        for entry in before.iter().flat_map(|before| before.entries.iter()) {
-            if !has(now, entry)
-                && let Some(name) = index.by_id.remove(&entry.id)
-            {
-                index.names.remove(&(name, entry.id));
+
+        let no_entries = Entries::EMPTY;
+        let listed = before.as_ref().map_or(&no_entries, |before| &before.entries);
+        for id in touched_ids(listed, &now.entries) {
+            if let Some(name) = index.by_id.remove(&id) {
+                index.names.remove(&(name, id));
             }
-        }
-        for entry in now.entries.iter() {
-            if !before.as_deref().is_some_and(|before| has(before, entry))
-                && let Some(record) = self.local.at_head(&entry.id)?.and_then(|found| found.record)
+            if let Some(record) = self.local.at_head(&id)?.and_then(|found| found.record)
                 && is_entry(&record)
             {
                 let name = Arc::<str>::from(typed::composed(&record.name));
-                index.names.insert((name.clone(), entry.id));
-                index.by_id.insert(entry.id, name);
+                index.names.insert((name.clone(), id));
+                index.by_id.insert(id, name);
             }
         }
-        Ok(index)
+        Ok(())
     }
 }

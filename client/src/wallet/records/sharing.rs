@@ -7,20 +7,20 @@ use std::collections::BTreeSet;
 use crypto::typed;
 use types::RecordId;
 
+use super::Records;
 use super::edit::check_unreserved;
 use crate::error::Result;
 use crate::local::{Change, LocalChange};
 use crate::naming::with_remark;
-use crate::wallet::Wallet;
 use crate::{Scope, Sharing, SyncPolicy, Usage};
 
 const SCOPE_ROW: &str = "scope";
 
-impl Wallet {
+impl Records {
     /// Sets where a record is stored. This device keeps it in any case. The next push tells the others.
     ///
     /// Fails with [`Usage::Record`] for `device-only` if the credential is bound to another device.
-    pub fn share(&mut self, name: &str, sharing: Sharing) -> Result<()> {
+    pub(crate) fn share(&self, name: &str, sharing: Sharing) -> Result<()> {
         check_unreserved(name)?;
         let mut record = self.get(name)?;
         if sharing.policy == SyncPolicy::DeviceOnly && self.is_bound_elsewhere(&record)? {
@@ -28,11 +28,11 @@ impl Wallet {
             return Err(Usage::Record { name: record.name, problem }.into());
         }
         record.sharing = sharing;
-        self.replace_record(self.find(&record.name)?, record)
+        self.replace(self.find(&record.name)?, record)
     }
 
     /// The records that this device stores.
-    pub fn scope(&self) -> Result<Scope> {
+    pub(crate) fn scope(&self) -> Result<Scope> {
         Ok(self
             .local
             .row(SCOPE_ROW)?
@@ -40,32 +40,21 @@ impl Wallet {
             .unwrap_or_default())
     }
 
-    /// Changes the scope: fetches the records within it, and drops the others unless they have local changes.
-    pub async fn set_scope(&mut self, scope: Scope) -> Result<()> {
-        self.finish_revocation().await?;
-        let whole = self.read_whole().await?.verified;
-        self.batch(|wallet| {
-            wallet.note_scope(scope)?;
-            wallet.advance(whole)?;
-            wallet.purge_outside_scope()
-        })?
-    }
-
-    pub(in crate::wallet) fn note_scope(&self, scope: Scope) -> Result<()> {
+    pub(crate) fn note_scope(&self, scope: Scope) -> Result<()> {
         Ok(self.local.set_row(SCOPE_ROW, Some(scope.name().as_bytes()))?)
     }
 
     /// Ids of the records outside the scope. This device knows neither their names nor their content.
-    pub fn omitted(&self) -> Result<BTreeSet<RecordId>> {
+    pub(crate) fn omitted(&self) -> Result<BTreeSet<RecordId>> {
         let ids = self.known()?.entries.iter().map(|entry| entry.id);
         // A damaged record is reported where it is read.
         Ok(ids.filter(|id| self.local.is_omitted(id).unwrap_or(false)).collect())
     }
 
     /// Whether a record outside the scope has this name.
-    pub(in crate::wallet) fn is_elsewhere(&self, name: &str) -> Result<bool> {
+    pub(crate) fn is_elsewhere(&self, name: &str) -> Result<bool> {
         #[cfg(any(target_family = "wasm", test))]
-        if self.was_omitted_in_js(name)? {
+        if self.was_omitted_by_hash(name)? {
             return Ok(true);
         }
         for name in typed::spellings(name) {
@@ -78,8 +67,22 @@ impl Wallet {
         Ok(false)
     }
 
+    /// Notes an omitted record whose name is known only as a hash, as in the saves of the first TypeScript package.
+    #[cfg(any(target_family = "wasm", test))]
+    pub(crate) fn note_omitted_by_hash(&self, name_hash: &[u8; 32], id: &RecordId) -> Result<()> {
+        Ok(self.local.set_note(&format!("omitted/{}", hex::encode(name_hash)), id)?)
+    }
+
+    #[cfg(any(target_family = "wasm", test))]
+    fn was_omitted_by_hash(&self, name: &str) -> Result<bool> {
+        let name_hash = types::tagged("holdfast/1 name", &[name.as_bytes()]);
+        let id: Option<RecordId> =
+            self.local.note(&format!("omitted/{}", hex::encode(name_hash)))?;
+        Ok(id.map_or(Ok(false), |id| self.local.is_omitted(&id))?)
+    }
+
     /// Renames the records for this device only whose names other devices have taken.
-    pub(in crate::wallet) fn rename_private(&self, taken: &[String]) -> Result<()> {
+    pub(super) fn rename_private(&self, taken: &[String]) -> Result<()> {
         let taken: BTreeSet<_> = taken.iter().map(|name| typed::composed(name)).collect();
         let is_taken = |name: &str| taken.contains(&typed::composed(name));
         for id in self.local.private_ids()? {

@@ -9,9 +9,9 @@ use serde::{Deserialize, Serialize};
 use sync::record::Record;
 use types::{MemberKind, RecordId};
 
+use super::Records;
 use crate::error::Result;
 use crate::local::{AtHead, Fresh, Known};
-use crate::wallet::Wallet;
 
 /// Field of a device's record: the ids of its last withdrawn records in hex, with spaces between them.
 const FIELD: &str = "withdrawn";
@@ -33,8 +33,8 @@ fn listed(device: &Record) -> impl Iterator<Item = &str> {
     device.fields.get(FIELD).into_iter().flat_map(|list| list.split(' ')).take(LISTED_MAX)
 }
 
-impl Wallet {
-    pub(super) fn announce_withdrawal(&mut self, id: &RecordId) -> Result<()> {
+impl Records {
+    pub(super) fn announce_withdrawal(&self, id: &RecordId) -> Result<()> {
         let (mut device, id) = (self.device_record()?, id.to_string());
         let list =
             Vec::from_iter([id.as_str()].into_iter().chain(listed(&device)).take(LISTED_MAX))
@@ -44,7 +44,7 @@ impl Wallet {
     }
 
     /// Notes the records that a pull takes from this device, before it is stored. Their `fresh` data is empty.
-    pub(in crate::wallet) fn note_withdrawals(
+    pub(super) fn note_withdrawals(
         &self,
         after: &Known,
         fresh: &[Fresh],
@@ -75,13 +75,8 @@ impl Wallet {
         if !ids.is_empty() {
             // The deletion comes with this pull, or has come with an earlier one.
             names.extend(ids.iter().filter_map(stored).map(|record| record.name));
-            names.extend(
-                self.local
-                    .removed()?
-                    .into_iter()
-                    .filter(|it| ids.contains(&it.id))
-                    .filter_map(|it| it.name),
-            );
+            let removed = self.local.removed()?.into_iter().filter(|it| ids.contains(&it.id));
+            names.extend(removed.filter_map(|it| it.name));
         }
         if names.is_empty() {
             return Ok(());
@@ -98,7 +93,7 @@ impl Wallet {
     }
 
     /// The former ids of the records that active devices keep to themselves.
-    pub(super) fn withdrawn_by_active_devices(&self) -> Result<BTreeSet<RecordId>> {
+    pub(crate) fn withdrawn_by_active_devices(&self) -> Result<BTreeSet<RecordId>> {
         let mut ids = BTreeSet::new();
         for state in self.known()?.membership.active_members() {
             let device = self.find_record(&Record::of_device(&state.id, "").name)?;
@@ -137,12 +132,12 @@ impl Wallet {
     }
 
     /// Call it after a change of the scope. The values of deleted records go by the policy that they had.
-    pub(super) fn purge_outside_scope(&self) -> Result<()> {
+    pub(crate) fn purge_outside_scope(&self) -> Result<()> {
         self.purge_withdrawn()?;
         let scope = self.scope()?;
         let is_outside = |number| {
             let kept = self.local.replaced_value(number).ok().flatten();
-            kept.is_none_or(|(_, record)| !scope.covers(&self.device(), &record))
+            kept.is_none_or(|(_, record)| !scope.covers(&self.device, &record))
         };
         self.local
             .purge_replaced(|number, label| self.get(&label.name).is_err() && is_outside(number))?;

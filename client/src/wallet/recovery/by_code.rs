@@ -11,37 +11,38 @@ use types::{Commit, LinkPayload, Member, SignedLink, WalletId};
 
 use crate::client::Client;
 use crate::error::{Refusal, Result, Usage, Violation};
-use crate::fetch::{self, FOR_REMEDY, Held};
+use crate::fetch::{self, FOR_CONTROL, Held};
 use crate::keys::Signer;
 use crate::local::Local;
+use crate::place::Place;
 use crate::session::Session;
-use crate::wallet::api::steps::run_blocking;
 use crate::wallet::audit::compare::HeadCode;
+use crate::wallet::exchange::Exchange;
 use crate::wallet::exchange::ancestry::head_in;
-use crate::wallet::heal::restored::continue_pull;
-use crate::wallet::members::control::Ahead;
-use crate::wallet::{Env, Wallet};
+use crate::wallet::exchange::control::Ahead;
+use crate::wallet::exchange::journal::continue_pull;
+use crate::wallet::exchange::steps::run_blocking;
 
 /// Reads wallets as a code.
 #[derive(Clone)]
-pub(in crate::wallet) struct CodeReader {
-    pub(in crate::wallet) client: Client,
-    pub(in crate::wallet) code: Signer,
+pub(crate) struct CodeReader {
+    pub(crate) client: Client,
+    pub(crate) code: Signer,
     /// Every pull must contain this head.
     pub(super) oldest: Option<HeadCode>,
 }
 
 /// The wallet of a code, with its present members. Its head and links are verified, and its records not yet.
-pub(in crate::wallet) struct Opened {
-    pub(in crate::wallet) session: Session,
-    pub(in crate::wallet) received: Arc<Received>,
-    pub(in crate::wallet) tip: Tip,
+pub(crate) struct Opened {
+    pub(crate) session: Session,
+    pub(crate) received: Arc<Received>,
+    pub(crate) tip: Tip,
     /// After a restore: the commit that leads to `tip`. It is not sent yet.
     continuation: Option<Commit>,
 }
 
 impl Opened {
-    pub(in crate::wallet) fn ahead(&self) -> Ahead {
+    pub(crate) fn ahead(&self) -> Ahead {
         Ahead { tip: self.tip.clone(), links: self.received.links.clone() }
     }
 
@@ -53,11 +54,7 @@ impl Opened {
 
 impl CodeReader {
     /// Finds and verifies the only wallet of the code, or the `chosen` one. Changes nothing.
-    pub(in crate::wallet) async fn open(
-        &self,
-        chosen: Option<WalletId>,
-        prefer: Prefer,
-    ) -> Result<Opened> {
+    pub(crate) async fn open(&self, chosen: Option<WalletId>, prefer: Prefer) -> Result<Opened> {
         let key = SoftwareKey::generate(&mut rng());
         let mut found = Vec::new();
         for session in self.client.open_sessions(&self.code, chosen, key).await? {
@@ -74,7 +71,7 @@ impl CodeReader {
     }
 
     /// Returns a state that the cluster has. After a restore, commits the journal's links first.
-    pub(in crate::wallet) async fn commit(&self, opened: Opened, prefer: Prefer) -> Result<Opened> {
+    pub(crate) async fn commit(&self, opened: Opened, prefer: Prefer) -> Result<Opened> {
         let Some(continuation) = &opened.continuation else { return Ok(opened) };
         Box::pin(self.as_member(&opened).send_continuation(continuation.clone(), "")).await?;
         self.read_again(opened.session, prefer).await
@@ -86,21 +83,27 @@ impl CodeReader {
             return Ok(opened);
         }
         let reader = Self { oldest: Some(HeadCode::of(&opened.tip.head)), ..self.clone() };
-        reader.read_again(opened.session, FOR_REMEDY).await
+        reader.read_again(opened.session, FOR_CONTROL).await
     }
 
-    pub(in crate::wallet) async fn decrypt(&self, opened: &Opened) -> Result<Verified> {
+    pub(crate) async fn decrypt(&self, opened: &Opened) -> Result<Verified> {
         let (wallet, code, received) =
             (opened.session.wallet, self.code.clone(), opened.received.clone());
         run_blocking(move || Ok(verify(wallet, None, &[], &code, &received)?)).await
     }
 
-    /// An empty wallet in memory, in which the code signs remedies.
-    pub(super) fn as_member(&self, opened: &Opened) -> Wallet {
-        let (env, local) = (Env::of(&self.client), Local::in_memory(opened.session.wallet));
-        let wallet = Wallet::new(env, self.code.clone(), Default::default(), local);
-        wallet.connection.set_session(Some(opened.session.clone()));
-        wallet
+    /// An empty wallet in memory, in which the code signs control operations.
+    pub(super) fn as_member(&self, opened: &Opened) -> Exchange {
+        self.in_memory(opened, self.code.clone())
+    }
+
+    /// An empty wallet in memory, which the code reads and in which `member` signs.
+    pub(super) fn in_memory(&self, opened: &Opened, member: Signer) -> Exchange {
+        let local = Local::in_memory(opened.session.wallet);
+        let mut exchange = Exchange::new(local, member, Place::Memory, self.client.clone());
+        exchange.code = Some(self.code.clone());
+        exchange.connection.set_session(Some(opened.session.clone()));
+        exchange
     }
 
     async fn read(&self, session: Session, prefer: Prefer) -> Result<Opened> {
@@ -117,7 +120,7 @@ impl CodeReader {
         links.retain(|link| link.link().n >= covered);
         // The listing is of a later head than the pull.
         if links.first().is_some_and(|link| link.link().n > covered) {
-            links = fetch::links(&self.client, &session, covered, FOR_REMEDY).await?;
+            links = fetch::links(&self.client, &session, covered, FOR_CONTROL).await?;
         }
         match stored {
             Some(stored) if links.is_empty() => self.verify(session, stored, None).await,

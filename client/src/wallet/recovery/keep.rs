@@ -17,7 +17,7 @@ pub enum Keep {
 
 impl Keep {
     /// Refuses an id that no active device has, because the device that the user meant would be revoked.
-    pub(in crate::wallet) fn check(&self, members: &Membership) -> Result<()> {
+    pub(crate) fn check(&self, members: &Membership) -> Result<()> {
         let Keep::Devices(ids) = self else { return Ok(()) };
         let is_device = |id: &MemberId| {
             members.active(id).is_some_and(|state| state.member.kind() == MemberKind::Device)

@@ -11,8 +11,10 @@ use types::Secret;
 use unicode_normalization::UnicodeNormalization;
 use zeroize::Zeroizing;
 
-use crate::wallet::Keep;
-use crate::wallet::api::handles::RecoverySecrets;
+use super::codes::replace;
+use super::keep::Keep;
+use crate::wallet::exchange::Exchange;
+use crate::wallet::members::ownership::check_code;
 use crate::{AccessError, Client, ClientError, Refusal, Settings};
 
 mod readings;
@@ -66,65 +68,49 @@ fn request(handle: &Handle, message: Vec<u8>, ticket: &[u8]) -> PassphraseReques
     }
 }
 
-impl RecoverySecrets<'_> {
-    /// Sets the recovery passphrase, and revokes an earlier one. That needs the recovery code, so a thief with a
-    /// device cannot.
-    ///
-    /// `announce` gets the handle, which the user must keep, before the wallet accepts the passphrase. The provider must
-    /// not store it: without the handle, not even an operator with all keys can test a guess.
-    pub async fn set_passphrase(
-        &mut self,
-        code: &RecoveryCode,
-        passphrase: &str,
-        announce: impl FnOnce(&Handle),
-    ) -> Result<()> {
-        let announce = |handle: &Handle| {
-            announce(handle);
-            Ok(())
-        };
-        self.try_set_passphrase(code, passphrase, announce).await?
+/// Sets the recovery passphrase, and revokes an earlier one. That needs the recovery code, so a thief with a device
+/// cannot.
+///
+/// `announce` gets the handle, which the user must keep, before the wallet accepts the passphrase. The provider must not
+/// store it: without the handle, not even an operator with all keys can test a guess.
+pub(crate) async fn set_passphrase<E>(
+    exchange: &mut Exchange,
+    code: &RecoveryCode,
+    passphrase: &str,
+    announce: impl FnOnce(&Handle) -> Result<(), E>,
+) -> Result<Result<(), E>> {
+    let passphrase = readings(passphrase).into_iter().next().unwrap_or_default();
+    if let bits @ ..BITS_MIN = strength_bits(&passphrase) {
+        return Err(AccessError::WeakPassphrase { bits });
     }
+    let code = code.member_keys();
+    check_code(exchange, &code).await.map_err(|error| match error {
+        ClientError::Refused(Refusal::NotActive(id)) if id != exchange.device() => {
+            Refusal::NoWalletForCode.into()
+        }
+        error => error,
+    })?;
 
-    /// Like [`Self::set_passphrase`], but the wallet does not accept the passphrase if `announce` fails. The inner result
-    /// is that of `announce`.
-    pub async fn try_set_passphrase<E>(
-        &mut self,
-        code: &RecoveryCode,
-        passphrase: &str,
-        announce: impl FnOnce(&Handle) -> Result<(), E>,
-    ) -> Result<Result<(), E>> {
-        let passphrase = readings(passphrase).into_iter().next().unwrap_or_default();
-        let code = code.member_keys();
-        if let bits @ ..BITS_MIN = strength_bits(&passphrase) {
-            return Err(AccessError::WeakPassphrase { bits });
-        }
-        self.wallet.check_code(&code).await.map_err(|error| match error {
-            ClientError::Refused(Refusal::NotActive(id)) if id != self.wallet.device() => {
-                Refusal::NoWalletForCode.into()
-            }
-            error => error,
-        })?;
-        let handle = Handle::generate(&mut rng());
-        let passphrase = handle.password(&Secret::new(passphrase.as_bytes().into()));
-        let (registration, first) = Registration::begin(&mut rng(), &passphrase)?;
-        let first = request(&handle, first, &[]);
-        let reply: PassphraseReply = self.wallet.ask(BEGIN_REGISTRATION, first).await?;
-        let (member, last) =
-            registration.finish(&mut rng(), &passphrase, &handle, &reply.message)?;
-        let last = request(&handle, last, &reply.ticket);
-        let _: PassphraseReply = self.wallet.ask(FINISH_REGISTRATION, last).await?;
-        if let Err(error) = announce(&handle) {
-            return Ok(Err(error));
-        }
-        Ok(self.replace(&code, &member, &Keep::All).await.map(Ok)?)
+    let handle = Handle::generate(&mut rng());
+    let passphrase = handle.password(&Secret::new(passphrase.as_bytes().into()));
+    let (registration, first) = Registration::begin(&mut rng(), &passphrase)?;
+    let reply: PassphraseReply =
+        exchange.ask(BEGIN_REGISTRATION, request(&handle, first, &[])).await?;
+    let (member, last) = registration.finish(&mut rng(), &passphrase, &handle, &reply.message)?;
+    let last = request(&handle, last, &reply.ticket);
+    let _: PassphraseReply = exchange.ask(FINISH_REGISTRATION, last).await?;
+
+    if let Err(error) = announce(&handle) {
+        return Ok(Err(error));
     }
+    Ok(replace(exchange, &code, &member, &Keep::All).await.map(Ok)?)
 }
 
 /// The keys that the right recovery passphrase gives. [`crate::Recovery::by_passphrase`] recovers a wallet with them.
 #[derive(Clone)]
 pub struct PassphraseAccess {
-    pub(in crate::wallet) client: Client,
-    pub(in crate::wallet) member: Arc<SoftwareMember>,
+    pub(crate) client: Client,
+    pub(crate) member: Arc<SoftwareMember>,
 }
 
 impl Client {

@@ -20,15 +20,21 @@ use types::prefer::Prefer;
 use types::{Head, MemberKind, SignedLink};
 
 use super::by_code::{CodeReader, Opened};
+use super::keep::Keep;
 use crate::client::Client;
 use crate::error::{AccessError, ClientError, Refusal, Result, Usage};
-use crate::fetch::FOR_REMEDY;
-use crate::keys::{Keys, Signer};
+use crate::fetch::FOR_CONTROL;
+use crate::keys::{Keys, Protection, Signer};
+use crate::place::Storage;
 use crate::settings::Settings;
 use crate::wallet::audit::compare::HeadCode;
+use crate::wallet::core::Core;
+use crate::wallet::exchange::Exchange;
+use crate::wallet::exchange::control::Ahead;
+use crate::wallet::lifecycle::open::{Env, Loaded, interrupted_recovery};
 use crate::wallet::lifecycle::vacancy::Vacancy;
-use crate::wallet::members::control::Ahead;
-use crate::wallet::{Device, Env, Keep, Loaded, Protection, Storage, Wallet};
+use crate::wallet::members::devices::{self, Device};
+use crate::wallet::members::lost::mend_keys;
 
 mod device;
 
@@ -75,7 +81,7 @@ pub struct RecoveryReport {
     pub freshness: Freshness,
 }
 
-/// The recovery of a wallet on this device: show the user the [`plan`](Self::plan), then [`run`](Self::run) it.
+/// The recovery of a wallet on this device: show the user the [`plan`](Self::plan), then [`open`](Self::open) it.
 pub struct Recovery {
     storage: Storage,
     settings: Settings,
@@ -114,12 +120,12 @@ impl Recovery {
     #[cfg(feature = "passphrase")]
     pub fn by_passphrase(
         storage: Storage,
-        access: &crate::wallet::PassphraseAccess,
+        access: &super::passphrase::PassphraseAccess,
     ) -> Result<Self> {
         Ok(Self::new(storage, Env::of(&access.client), Signer::Software(access.member.clone())))
     }
 
-    pub(in crate::wallet) fn new(storage: Storage, env: Env, secret: Signer) -> Self {
+    pub(crate) fn new(storage: Storage, env: Env, secret: Signer) -> Self {
         let reader = CodeReader { client: env.client, code: secret, oldest: None };
         Self {
             storage,
@@ -140,8 +146,8 @@ impl Recovery {
         Ok(Self { planned: Mutex::default(), ..self })
     }
 
-    /// Reports the state that [`Recovery::run`] would find and the devices that it would revoke, so that the user can
-    /// confirm first. Only reads from the cluster and creates no wallet in the storage. Fails like [`Recovery::run`].
+    /// Reports the state that [`Recovery::open`] would find and the devices that it would revoke, so that the user can
+    /// confirm first. Only reads from the cluster and creates no wallet in the storage. Fails like [`Recovery::open`].
     pub async fn plan(&self, options: &RecoverOptions) -> Result<RecoveryReport, AccessError> {
         self.reader
             .client
@@ -157,26 +163,17 @@ impl Recovery {
         &self,
         options: &RecoverOptions,
     ) -> Result<RecoveryReport, AccessError> {
-        let plan = self.preview_with(options, FOR_REMEDY.brief());
+        let plan = self.preview_with(options, FOR_CONTROL.brief());
         self.reader.client.deadline().scope(plan).await.map_err(|error| self.explain(error))
     }
 
-    /// Recovers the wallet, or continues an interrupted recovery in the same profile. Afterwards, offer the user a new
-    /// recovery code ([`crate::RecoverySecrets::renew_code`]), because the old one was typed in.
-    ///
-    /// Fails with [`Refusal::NoWalletForCode`], or [`AccessError::WrongPassphrase`] for a recovery passphrase that was
-    /// replaced; [`Usage::SeveralWallets`]; [`Refusal::NotActive`] if a device to keep is not active;
-    /// [`ClientError::Integrity`] if the data is not signed by the wallet's members; otherwise like [`Wallet::push`].
-    pub async fn run(
+    /// See [`Recovery::open`].
+    pub(crate) async fn recover(
         self,
         options: RecoverOptions,
-    ) -> Result<(Wallet, RecoveryReport), AccessError> {
-        self.reader
-            .client
-            .deadline()
-            .scope(self.add_device(options))
-            .await
-            .map_err(|error| self.explain(error))
+    ) -> Result<(Core, RecoveryReport), AccessError> {
+        let added = self.reader.client.deadline().scope(self.add_device(options)).await;
+        added.map_err(|error| self.explain(error))
     }
 
     /// A recovery passphrase that was replaced finds no wallet.
@@ -195,14 +192,11 @@ impl Recovery {
     }
 
     fn load(&self, options: &RecoverOptions) -> Result<Loaded> {
-        Wallet::interrupted_recovery(self.storage.clone(), self.env(), &options.protection)
+        interrupted_recovery(self.storage.clone(), self.env(), &options.protection)
     }
 
-    pub(in crate::wallet) async fn preview(
-        &self,
-        options: &RecoverOptions,
-    ) -> Result<RecoveryReport> {
-        self.preview_with(options, FOR_REMEDY).await
+    pub(crate) async fn preview(&self, options: &RecoverOptions) -> Result<RecoveryReport> {
+        self.preview_with(options, FOR_CONTROL).await
     }
 
     async fn preview_with(
@@ -213,7 +207,7 @@ impl Recovery {
         // An interrupted recovery has an old state, and its device may be a member by now.
         let (chosen, own) = match self.load(options)? {
             Loaded::Nothing(_) => (options.wallet, None),
-            Loaded::Wallet(wallet) => (Some(wallet.id()), Some(wallet.device())),
+            Loaded::Wallet(core) => (Some(core.exchange.wallet()), Some(core.exchange.device())),
         };
         let opened = self.reader.open(chosen, prefer).await?;
         let Tip { head, membership, .. } = &opened.tip;
@@ -223,7 +217,7 @@ impl Recovery {
         } else {
             let found = self.reader.decrypt(&opened).await?;
             let keys = Keys::generate(&Protection::FileMode)?;
-            Wallet::prepare_recovery(self.env(), keys, found, options).await?.members().list()?
+            devices::list(device::prepare(self.env(), keys, found, options).await?.records())?
         };
         let mut report = report_at(head.head(), devices);
         report.revoked = leaving(membership, &options.keep, own);
@@ -231,78 +225,78 @@ impl Recovery {
         Ok(report)
     }
 
-    pub(in crate::wallet) async fn add_device(
+    pub(crate) async fn add_device(
         &self,
         options: RecoverOptions,
-    ) -> Result<(Wallet, RecoveryReport)> {
+    ) -> Result<(Core, RecoveryReport)> {
         match self.try_add_device(options).await {
             Err(error) if self.has_revoked.load(Ordering::Relaxed) => Err(after_revocations(error)),
             added => added,
         }
     }
 
-    async fn try_add_device(&self, options: RecoverOptions) -> Result<(Wallet, RecoveryReport)> {
-        let (mut wallet, begun) = match self.load(&options)? {
-            Loaded::Wallet(wallet) => (*wallet, None),
+    async fn try_add_device(&self, options: RecoverOptions) -> Result<(Core, RecoveryReport)> {
+        let (mut core, begun) = match self.load(&options)? {
+            Loaded::Wallet(core) => (*core, None),
             Loaded::Nothing(env) => {
                 let vacancy = Vacancy::release(self.storage.clone(), env.place)?;
-                let (wallet, start) = Box::pin(self.begin(&vacancy, &options)).await?;
-                (wallet, Some(start))
+                let (core, start) = Box::pin(self.begin(&vacancy, &options)).await?;
+                (core, Some(start))
             }
         };
-        // It runs in steps until it is a member, so large pulls go to another thread.
-        wallet.is_shared = true;
-        let report = wallet
-            .steps
-            .clone()
-            .drive_setup(self.finish(&mut wallet, begun, &options.keep))
-            .await?;
-        wallet.is_shared = false;
-        wallet.reload()?;
-        Ok((wallet, report))
+        let steps = core.exchange.steps.clone();
+        let report = steps.drive_setup(self.finish(&mut core, begun, &options.keep)).await?;
+        core.exchange.records.reload()?;
+        Ok((core, report))
     }
 
     /// Makes the device of a stored wallet a member. `begun` is `None` after an interruption.
     async fn finish(
         &self,
-        wallet: &mut Wallet,
+        core: &mut Core,
         begun: Option<Start>,
         keep: &Keep,
     ) -> Result<RecoveryReport> {
-        wallet.code = Some(self.reader.code.clone());
+        let exchange = &mut core.exchange;
+        exchange.code = Some(self.reader.code.clone());
         let Start { found, ahead, stand_in } = match begun {
             Some(start) => start,
-            None => Box::pin(self.resume(wallet, keep)).await?,
+            None => Box::pin(self.resume(exchange, keep)).await?,
         };
-        let name_follows = !wallet.is_unfinished() || ahead.is_some();
-        Box::pin(wallet.join(ahead, keep)).await?;
+        let name_follows = exchange.records.is_member() || ahead.is_some();
+        Box::pin(device::join(exchange, ahead, keep)).await?;
         if let Some(oldest) = self.reader.oldest.filter(|_| name_follows) {
             // The records have come with another pull, which must be of that history too.
-            oldest.check(wallet.past_head(oldest.seq).await.map_err(after_revocations)?)?;
+            oldest.check(exchange.past_head(oldest.seq).await.map_err(after_revocations)?)?;
         }
+
         // The code may have keys that the new device cannot derive.
-        wallet.mend_keys().await;
-        wallet.complete_heads().await;
-        wallet.forget_code();
-        if name_follows && let Err(error) = wallet.push().await {
+        mend_keys(exchange).await;
+        exchange.complete_heads().await;
+        device::forget_code(exchange);
+        if name_follows && let Err(error) = core.push().await {
             tracing::warn!(%error, "the name of this device waits for the next push");
         }
-        wallet.local.flush().await?;
-        let mut report = report_at(&found, wallet.members().list()?);
-        let members = wallet.known()?.membership.members().iter();
-        let devices = members.filter(|state| state.member.kind() == MemberKind::Device);
-        let revoked = devices.filter(|state| state.revoked.is_some_and(|n| n >= found.links));
-        report.revoked = revoked.map(|state| state.id).filter(|id| Some(*id) != stand_in).collect();
-        let mut later = wallet.members().list()?;
-        later.retain(|device| device.added >= found.links && report.revoked.contains(&device.id));
-        report.devices.append(&mut later);
+        core.records().local.flush().await?;
+
+        let mut all_devices = devices::list(core.records())?;
+        let mut report = report_at(&found, all_devices.clone());
+        for state in core.exchange.known()?.membership.members() {
+            let is_device = state.member.kind() == MemberKind::Device && Some(state.id) != stand_in;
+            if is_device && state.revoked.is_some_and(|link| link >= found.links) {
+                report.revoked.push(state.id);
+            }
+        }
+        all_devices
+            .retain(|device| device.added >= found.links && report.revoked.contains(&device.id));
+        report.devices.append(&mut all_devices);
         Ok(report)
     }
 
     /// Stores the wallet on this device.
-    async fn begin(&self, vacancy: &Vacancy, options: &RecoverOptions) -> Result<(Wallet, Start)> {
+    async fn begin(&self, vacancy: &Vacancy, options: &RecoverOptions) -> Result<(Core, Start)> {
         let may_revoke = options.keep != Keep::All;
-        let prefer = if may_revoke { FOR_REMEDY.brief() } else { FOR_REMEDY };
+        let prefer = if may_revoke { FOR_CONTROL.brief() } else { FOR_CONTROL };
         let opened = match self.take_plan(options) {
             Some(planned) => *planned,
             None => self.reader.open(options.wallet, prefer).await?,
@@ -324,10 +318,10 @@ impl Recovery {
         let opened = self.reader.with_records(opened).await?;
         let verified = self.reader.decrypt(&opened).await?;
         let env = Env { place: vacancy.claim().await?, ..self.env() };
-        let mut wallet = Wallet::prepare_recovery(env, keys, verified, options).await?;
-        wallet.connection.set_session(Some(opened.session));
-        wallet.was_restored = was_restored;
-        Ok((wallet, Start { found, ahead: None, stand_in }))
+        let mut core = device::prepare(env, keys, verified, options).await?;
+        core.exchange.connection.set_session(Some(opened.session));
+        core.was_restored = was_restored;
+        Ok((core, Start { found, ahead: None, stand_in }))
     }
 
     fn take_plan(&self, options: &RecoverOptions) -> Option<Box<Opened>> {
@@ -349,55 +343,57 @@ impl Recovery {
         keep: &Keep,
         vacancy: &Vacancy,
     ) -> Result<Option<MemberId>> {
-        let mut wallet = self.reader.as_member(opened);
         let is_passphrase = self.reader.code.member().kind() == MemberKind::Passphrase;
-        if is_passphrase {
-            let stand_in = SoftwareMember::generate_device(&mut rng());
-            wallet.code = Some(std::mem::replace(&mut wallet.member, stand_in.into()));
-        }
-        let build = |wallet: &Wallet, chain: &mut Chain, links: &[SignedLink]| -> Result<_> {
+        let mut exchange = match is_passphrase {
+            true => {
+                self.reader.in_memory(opened, SoftwareMember::generate_device(&mut rng()).into())
+            }
+            false => self.reader.as_member(opened),
+        };
+        let build = |exchange: &Exchange, chain: &mut Chain, links: &[SignedLink]| -> Result<_> {
             // A device is stored before it is added, so this protects that of another recovery in the same profile.
             vacancy.check()?;
             let leaving = leaving(&chain.membership, keep, None);
             if is_passphrase && !leaving.is_empty() {
-                return wallet.link_join(chain, links, keep);
+                return device::link_join(exchange, chain, links, keep);
             }
-            leaving.into_iter().try_for_each(|device| chain.revoke(&wallet.member, device))?;
+            leaving.into_iter().try_for_each(|device| chain.revoke(&exchange.member, device))?;
             Ok(None)
         };
-        wallet.remedy_from(Some(opened.ahead()), &build).await?;
+        exchange.control_from(Some(opened.ahead()), &build).await?;
         self.has_revoked.store(true, Ordering::Relaxed);
-        Ok(is_passphrase.then(|| wallet.device()))
+        Ok(is_passphrase.then(|| exchange.device()))
     }
 
     /// Like [`Recovery::begin`], after an interruption.
-    async fn resume(&self, wallet: &mut Wallet, keep: &Keep) -> Result<Start> {
-        let (code, stored) = (self.reader.code.id(), &wallet.known()?.membership);
+    async fn resume(&self, exchange: &mut Exchange, keep: &Keep) -> Result<Start> {
+        let code = self.reader.code.id();
+        let stored = &exchange.known()?.membership;
         let is_new_code = stored.member(&code).is_none();
-        let stored_seq = wallet.known()?.head.head().seq;
+        let stored_seq = exchange.records.seq();
         // The comparison code, the code, or a device to keep may be newer than the interruption.
         let pulled = match self.reader.oldest {
             Some(oldest) if oldest.seq > stored_seq => {
-                wallet.pull_briefly_to(oldest).await.map(Some)
+                device::pull_briefly_to(exchange, oldest).await.map(Some)
             }
-            _ if is_new_code || keep.check(stored).is_err() => wallet.pull_briefly().await,
+            _ if is_new_code || keep.check(stored).is_err() => exchange.pull_briefly().await,
             _ => Ok(None),
         };
         let ahead = match pulled {
             Err(error) if is_new_code && is_refusal_of(code, &error) => None,
             pulled => pulled?,
         };
-        let members = wallet.members_at(ahead.as_ref())?;
+        let members = exchange.members_at(ahead.as_ref())?;
         members.member(&code).ok_or(OTHER_WALLET)?;
         keep.check(members)?;
         if let Some(oldest) = self.reader.oldest.filter(|oldest| oldest.seq <= stored_seq) {
-            oldest.check(wallet.past_head(oldest.seq).await?)?;
+            oldest.check(exchange.past_head(oldest.seq).await?)?;
         }
-        let stored = *wallet.known()?.head.head();
+        let stored = *exchange.known()?.head.head();
         let ahead = ahead.filter(|ahead| ahead.tip.head.head().seq > stored.seq);
         let found = ahead.as_ref().map_or(stored, |ahead| *ahead.tip.head.head());
-        let revoked = leaving(&wallet.known()?.membership, keep, Some(wallet.device()));
-        wallet.forget_other_choice(&revoked)?;
+        let revoked = leaving(&exchange.known()?.membership, keep, Some(exchange.device()));
+        device::forget_other_choice(&exchange.records, &revoked)?;
         Ok(Start { found, ahead, stand_in: None })
     }
 }

@@ -8,20 +8,23 @@ use types::{MemberId, Membership, WalletId};
 use super::by_code::CodeReader;
 use crate::client::Client;
 use crate::error::Result;
-use crate::fetch::FOR_REMEDY;
+use crate::fetch::FOR_CONTROL;
 use crate::settings::Settings;
-use crate::wallet::{Device, Env, Wallet};
+use crate::wallet::exchange::Exchange;
+use crate::wallet::lifecycle::open::Env;
+use crate::wallet::members::devices::Device;
+use crate::wallet::members::revocation::commit_revocation;
 
 /// A wallet opened with its revoker code.
 pub struct Revoker {
     /// In memory, with the code as its member and without records.
-    wallet: Wallet,
+    exchange: Exchange,
     members: Membership,
 }
 
 impl Client {
     /// Finds the wallet of a revoker code and verifies its membership chain from the genesis on. After a restore,
-    /// also commits the journal's links. Fails like [`crate::Recovery::run`].
+    /// also commits the journal's links. Fails like [`crate::Recovery::open`].
     pub async fn revoker(&self, code: &RevokerCode) -> Result<Revoker> {
         Box::pin(Revoker::open_in(Env::of(self), code)).await
     }
@@ -36,21 +39,21 @@ impl Revoker {
     pub(crate) async fn open_in(env: Env, code: &RevokerCode) -> Result<Self> {
         let reader =
             CodeReader { client: env.client, code: code.member_keys().into(), oldest: None };
-        let brief = FOR_REMEDY.brief();
+        let brief = FOR_CONTROL.brief();
         let opening = async { reader.commit(reader.open(None, brief).await?, brief).await };
         let opened = reader.client.deadline().scope(opening).await?;
-        let mut wallet = reader.as_member(&opened);
+        let mut exchange = reader.as_member(&opened);
         if opened.received.lacks_records() {
-            wallet.note_listed(Some(opened.ahead()));
+            exchange.note_listed(Some(opened.ahead()));
         } else {
-            wallet.advance(reader.decrypt(&opened).await?)?;
+            exchange.merge(reader.decrypt(&opened).await?)?;
         }
-        Ok(Self { wallet, members: opened.tip.membership })
+        Ok(Self { exchange, members: opened.tip.membership })
     }
 
     /// The wallet's id.
     pub fn wallet(&self) -> WalletId {
-        self.wallet.id()
+        self.exchange.wallet()
     }
 
     /// Lists all current and former members in the order in which they were added. Names are encrypted and therefore
@@ -72,13 +75,12 @@ impl Revoker {
     pub fn revoke_and_report(&mut self, device: MemberId) -> BoxFuture<'_, Result<bool>> {
         Box::pin(async move {
             let was_active = self.members.active(&device).is_some();
-            let (is_own, ahead) =
-                self.wallet.members_mut().revoke_member(device, was_active).await?;
-            self.members = match ahead {
+            let revoked = commit_revocation(&mut self.exchange, device, was_active).await?;
+            self.members = match revoked.members_ahead {
                 Some(members) => members,
-                None => self.wallet.known()?.membership.clone(),
+                None => self.exchange.known()?.membership.clone(),
             };
-            Ok(is_own)
+            Ok(revoked.is_by_this_call)
         })
     }
 }

@@ -139,11 +139,15 @@ async fn names_resolve_without_large_records() {
     let (_, mut phone, rogue, _) = scene().await;
     let before = phone.summary().unwrap();
     assert!(rogue.does(&Deed::Garble(id(1), LARGE)));
-    assert!(phone.revocable_devices().await.unwrap()[2].has_name("tablet"));
+    assert!(
+        crate::wallet::members::devices::revocable(&mut phone.core.exchange).await.unwrap()[2]
+            .has_name("tablet")
+    );
     assert_eq!(phone.summary().unwrap(), before);
 
     assert!(rogue.does(&Deed::AddDevices(1)));
-    let devices = phone.revocable_devices().await.unwrap();
+    let devices =
+        crate::wallet::members::devices::revocable(&mut phone.core.exchange).await.unwrap();
     assert!(devices.len() == 4 && devices[2].has_name("tablet"));
     assert_eq!(phone.summary().unwrap(), before);
 }
@@ -153,7 +157,7 @@ async fn a_recovery_revokes_before_it_adds_to_255_members() {
     let (fake, mut phone, rogue, code) = scene().await;
     assert!(rogue.does(&Deed::AddDevices(DEVICE_GRANTEES_MAX - 3)));
     phone.pull().await.unwrap();
-    let (key, keys) = (phone.wallet_key().unwrap(), code.member_keys());
+    let (key, keys) = (phone.core.exchange.wallet_key().unwrap(), code.member_keys());
     let fill = |known: &Known| {
         let mut chain = Chain::of(known);
         for _ in DEVICE_GRANTEES_MAX..255 {

@@ -6,7 +6,8 @@ use types::{Head, MemberSignature, SignedHead};
 
 use super::{create, push, record, second};
 use crate::fake::Fake;
-use crate::wallet::{PAGES, Wallet};
+use crate::naming::PAGES;
+use crate::wallet::Wallet;
 use crate::{Class, Scope, Sharing, SyncPolicy};
 
 fn back_up(fake: &Fake, wallet: &Wallet) -> (SignedHead, Vec<Vec<u8>>) {
@@ -27,7 +28,7 @@ async fn an_extract_that_is_no_complete_earlier_state_changes_nothing() {
     push(&mut phone, "card", "second").await;
     let (head, envelopes) = back_up(&fake, &phone);
     push(&mut phone, "card", "third").await;
-    let signed = |head| crypto::sign_head(&mut rng(), &phone.member, &head).unwrap();
+    let signed = |head| crypto::sign_head(&mut rng(), &phone.core.exchange.member, &head).unwrap();
     let unsigned = MemberSignature { signature: [1; 64], ..*head.signature() };
     let good = extract(&phone, &head, &envelopes);
     let mut flipped = good.clone();
@@ -45,13 +46,21 @@ async fn an_extract_that_is_no_complete_earlier_state_changes_nothing() {
 
     for (class, files) in [(Class::Integrity, &forged[..]), (Class::Usage, &damaged[..])] {
         for (number, file) in files.iter().enumerate() {
-            let error = phone.restore_extract(file, &card).await.unwrap_err();
+            let error =
+                crate::wallet::history::extract::restore(&mut phone.core.exchange, file, &card)
+                    .await
+                    .unwrap_err();
             assert_eq!(error.class(), class, "{number}: {error}");
         }
     }
 
     assert_eq!(phone.summary().unwrap().changes, 0);
-    assert_eq!(phone.restore_extract(&good, &card).await.unwrap(), ["card (restored)"]);
+    assert_eq!(
+        crate::wallet::history::extract::restore(&mut phone.core.exchange, &good, &card)
+            .await
+            .unwrap(),
+        ["card (restored)"]
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -64,12 +73,19 @@ async fn a_stale_device_loses_neither_newer_values_nor_its_unsent_ones() {
     phone.put(record("card (restored)", "unsent")).unwrap();
     let (file, card) = (extract(&tablet, &head, &envelopes), ["card".to_owned()]);
 
-    let restored = phone.restore_extract(&file, &card).await.unwrap();
+    let restored = crate::wallet::history::extract::restore(&mut phone.core.exchange, &file, &card)
+        .await
+        .unwrap();
 
     for (name, value) in [("card", "newer"), ("card (restored)", "unsent"), (&restored[0], "old")] {
         assert_eq!(phone.get(name).unwrap(), record(name, value));
     }
-    assert!(phone.restore_extract(&file, &card).await.unwrap().is_empty());
+    assert!(
+        crate::wallet::history::extract::restore(&mut phone.core.exchange, &file, &card)
+            .await
+            .unwrap()
+            .is_empty()
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -77,12 +93,12 @@ async fn log_pages_never_return_and_device_only_records_only_after_the_loss_of_t
     let (fake, mut phone, code) = create().await;
     let page = format!("{PAGES}/{}/0", phone.device());
     let sharing = |policy| Sharing { policy, ..Sharing::default() };
-    phone.put_any(record(&page, "[]")).unwrap();
+    phone.core.records().put_any(record(&page, "[]")).unwrap();
     phone.put(record("archive", "unchanged")).unwrap();
     phone.share("archive", sharing(SyncPolicy::BackupOnly)).unwrap();
     push(&mut phone, "diary", "private").await;
     let (head, envelopes) = back_up(&fake, &phone);
-    phone.delete_any(&page).unwrap();
+    phone.core.records().delete(phone.info(&page).unwrap()).unwrap();
     phone.share("diary", sharing(SyncPolicy::DeviceOnly)).unwrap();
     phone.push().await.unwrap();
     let mut tablet = second(&fake, &code).await;

@@ -47,13 +47,13 @@ async fn write(dir: &Path) {
     wallet.push().await.unwrap();
     wallet.put(record("licence", "changed here")).unwrap();
     wallet.delete("ticket").unwrap();
-    wallet.local.set_device_file("badge", Some(b"of this device")).unwrap();
-    wallet.local.set_row(PENDING, Some(b"a commit")).unwrap();
+    wallet.local().set_device_file("badge", Some(b"of this device")).unwrap();
+    wallet.local().set_row(PENDING, Some(b"a commit")).unwrap();
 }
 
 fn check(dir: &Path) {
     let wallet = open(&Fake::default(), dir).unwrap();
-    let stored = wallet.place.directory().unwrap().profile.settings().unwrap();
+    let stored = wallet.core.exchange.place.directory().unwrap().profile.settings().unwrap();
     assert_eq!(stored, env(&Fake::default()).settings);
     assert_eq!(body(&wallet, "badge"), "at the head");
     assert_eq!(body(&wallet, "licence"), "changed here");
@@ -62,7 +62,7 @@ fn check(dir: &Path) {
         wallet.credentials().kept_here("badge").unwrap().unwrap().expose(),
         b"of this device"
     );
-    assert_eq!(wallet.local.row(PENDING).unwrap().unwrap(), b"a commit");
+    assert_eq!(wallet.local().row(PENDING).unwrap().unwrap(), b"a commit");
     let head = wallet.known().unwrap().head.head();
     assert_eq!((head.seq, head.links), (2, 2));
 }

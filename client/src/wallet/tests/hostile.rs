@@ -61,8 +61,8 @@ async fn a_rollback_is_refused() {
 async fn two_histories_are_never_merged_again() {
     let (fake, mut phone, mut tablet) = two_devices().await;
     let fork = fake.copy();
-    tablet.client = fork.client();
-    tablet.connection.set_session(None);
+    tablet.core.exchange.client = fork.client();
+    tablet.core.exchange.connection.set_session(None);
     push(&mut phone, "mine", "of the phone").await;
     for value in ["one", "two", "three"] {
         push(&mut tablet, "mine", value).await;
@@ -188,10 +188,12 @@ async fn a_missing_link_is_refused() {
 
 /// Pushes the tablet's changes on top of `known`, without validation by the cluster.
 fn force_push(fake: &Fake, tablet: &mut Wallet, known: &Known, key: &WalletKey) {
-    let ids = tablet.push_order().unwrap();
-    let changes = tablet.local.encrypt_changes(&ids, Some(known), key, usize::MAX).unwrap();
+    let ids =
+        Vec::from_iter(tablet.core.records().unsent().unwrap().iter().map(|change| change.id));
+    let changes = tablet.local().encrypt_changes(&ids, Some(known), key, usize::MAX).unwrap();
     let chain = Chain::of(known);
-    let draft = draft::commit(Some(known), chain, changes, &tablet.member, 0).unwrap();
+    let draft =
+        draft::commit(Some(known), chain, changes, &tablet.core.exchange.member, 0).unwrap();
     fake.force(&draft.commit);
 }
 
@@ -200,8 +202,8 @@ fn force_push(fake: &Fake, tablet: &mut Wallet, known: &Known, key: &WalletKey) 
 #[tokio::test(start_paused = true)]
 async fn a_stale_wallet_key_is_refused() {
     let (fake, mut phone, mut tablet) = two_devices().await;
-    let links = tablet.local.links().unwrap();
-    let keyring = Keyring::open(&tablet.member, tablet.id(), &links, 1).unwrap();
+    let links = tablet.local().links().unwrap();
+    let keyring = Keyring::open(&tablet.core.exchange.member, tablet.id(), &links, 1).unwrap();
     tablet.put(record("secret", "encrypted for the revoked too")).unwrap();
     let known = tablet.known().unwrap().clone();
     force_push(&fake, &mut tablet, &known, keyring.get(1).unwrap());
@@ -218,7 +220,7 @@ async fn a_record_with_an_older_version_is_refused() {
     let mut known = tablet.known().unwrap().clone();
     known.entries = known.entries.with([], &[tablet.list().unwrap()[0].id]);
     tablet.put(record("licence", "three")).unwrap();
-    let key = tablet.wallet_key().unwrap();
+    let key = tablet.core.exchange.wallet_key().unwrap();
     force_push(&fake, &mut tablet, &known, &key);
     let refused = phone.pull().await;
     assert_error!(refused, ClientError::Integrity(Follow(FollowRefused::RecordRollback { .. })));
@@ -229,5 +231,5 @@ async fn the_hash_of_the_current_head_need_not_be_repeated() {
     let (fake, mut phone, _tablet) = phone_behind_tablet().await;
     fake.tamper(|pull| assert!(pull.head_hashes.pop().is_some()));
     phone.pull().await.unwrap();
-    assert!(phone.local.known().unwrap().is_some(), "the local copy is complete");
+    assert!(phone.local().known().unwrap().is_some(), "the local copy is complete");
 }

@@ -67,6 +67,18 @@ async fn a_push_killed_at_any_call_has_one_effect() {
     assert_eq!(moments.len(), 5, "a lost request, a lost response and a complete call");
 
     for moment in &moments {
+        let unchanged = moment.copy();
+        let mut revived = open(&unchanged.fake, &unchanged.profile()).unwrap();
+        let stored = revived.core.records().unconfirmed().unwrap().unwrap();
+        push(&mut revived, "later", "").await;
+        let heads = unchanged.fake.wallet(&revived.id()).heads;
+        assert_eq!(
+            (heads.len(), heads[2]),
+            (4, stored.head),
+            "{}: the same bytes go first",
+            moment.what
+        );
+
         let Moment { what, fake, .. } = moment;
         let mut revived = open(fake, &moment.profile()).unwrap();
         // Change records after the restart, before the outcome of the commit is known.
@@ -75,7 +87,6 @@ async fn a_push_killed_at_any_call_has_one_effect() {
         assert_eq!(pushed.merged, MergeReport::default(), "{what}: own changes do not conflict");
         let heads = fake.wallet(&revived.id()).heads;
         assert_eq!(heads.len(), 4, "{what}");
-        assert_eq!(fake.pushed()[0].1, heads[2].hash(), "{what}: the same bytes go first");
         for (name, expected) in [("kept", "three"), ("new", "one"), ("dropped", "again")] {
             assert_eq!(body(&revived, name), expected, "{what}");
         }

@@ -78,7 +78,7 @@ async fn a_new_recovery_code_revokes_the_members_that_the_old_one_added() {
     let (kept, mut stranger) = (second(&fake, &old).await, second(&fake, &old).await);
     let (code, revoker) = (old.member_keys(), RevokerCode::generate(&mut rng()).member_keys());
     stranger.pull().await.unwrap();
-    let key = stranger.wallet_key().unwrap();
+    let key = stranger.core.exchange.wallet_key().unwrap();
     let bind = |known: &Known| {
         let mut chain = Chain::of(known);
         chain.add(&[&code, &revoker], revoker.member(), &key)?;
@@ -112,7 +112,7 @@ async fn a_recovery_that_conflicts_with_a_push_signs_again() {
     push(&mut phone, "licence", "one").await;
     // The phone's next push arrives between the pull and the commit of the recovery.
     let later = fake.copy();
-    phone.client = later.client();
+    phone.core.exchange.client = later.client();
     push(&mut phone, "licence", "two").await;
     let (cluster, later) = (fake.clone(), Mutex::new(Some(later.wallets())));
     fake.hook(move |when| {

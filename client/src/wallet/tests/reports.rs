@@ -93,7 +93,7 @@ async fn a_refused_device_is_shown_as_revoked_until_a_session_opens() {
     phone.pull().await.unwrap();
     assert!(is_active(&phone));
     for refused in [true, false] {
-        phone.local.set_refused(refused).unwrap();
+        phone.local().set_refused(refused).unwrap();
         push(&mut phone, "late", &format!("refused: {refused}")).await;
         assert!(is_active(&phone), "an accepted push ends it too");
     }

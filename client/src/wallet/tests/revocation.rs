@@ -74,7 +74,7 @@ async fn a_push_that_arrives_late_has_one_effect() {
         let (fake, mut phone, code) = create().await;
         let mut tablet = second(&fake, &code).await;
         push_in_doubt(&fake, &mut phone, Earlier::Refused).await;
-        let late = v1::Commit::decode(&*phone.local.row(PENDING).unwrap().unwrap()).unwrap();
+        let late = v1::Commit::decode(&*phone.local().row(PENDING).unwrap().unwrap()).unwrap();
         let late = types::Commit::try_from(&late).unwrap();
         let arriving = Mutex::new(before_revocation.then_some(late.clone()));
         let cluster = fake.clone();

@@ -49,7 +49,7 @@ pub(super) struct Rogue {
 pub(super) async fn scene() -> (Fake, Wallet, Rogue, RecoveryCode) {
     let (fake, mut phone, code) = create().await;
     push(&mut phone, "licence", "one").await;
-    let keys = second(&fake, &code).await.member.clone();
+    let keys = second(&fake, &code).await.core.exchange.member.clone();
     phone.set_deadlines(patient(&fake).deadlines).unwrap();
     phone.pull().await.unwrap();
     let rogue = Rogue { fake: fake.clone(), wallet: phone.id(), keys };

@@ -22,7 +22,9 @@ async fn scene() -> (Fake, SharedWallet, SharedWallet, RecoveryCode) {
 
 /// The stored values as `name=value`, sorted, also those that a listing hides.
 fn kept(wallet: &SharedWallet) -> Vec<String> {
-    let local = wallet.inspect_core(|it| crate::error::Result::<_>::Ok(it.local.clone())).unwrap();
+    let local = wallet
+        .inspect_core(|it| crate::error::Result::<_>::Ok(it.records().local.clone()))
+        .unwrap();
     let values = local
         .replaced()
         .unwrap()
@@ -146,7 +148,10 @@ async fn kept_values_go_with_their_record_or_their_time() {
             let now_ms = crate::clock::now_ms() + days * DAY_MS;
             tablet
                 .inspect_core(|it| {
-                    it.local.note_contact(now_ms, now_ms).map_err(crate::ClientError::from)
+                    it.records()
+                        .local
+                        .note_contact(now_ms, now_ms)
+                        .map_err(crate::ClientError::from)
                 })
                 .unwrap();
         };
@@ -211,7 +216,7 @@ async fn the_time_begins_at_the_next_contact_and_one_wrong_clock_does_not_shorte
         let (now_ms, time_s) = (crate::clock::now_ms(), wallet.replaced().unwrap()[0].time_s);
 
         for (device, node, left) in contacts {
-            wallet.local.note_contact(now_ms + device * DAY_MS, now_ms + node * DAY_MS).unwrap();
+            wallet.local().note_contact(now_ms + device * DAY_MS, now_ms + node * DAY_MS).unwrap();
 
             let times = Vec::from_iter(wallet.replaced().unwrap().iter().map(|it| it.time_s));
             assert_eq!(times, vec![time_s; left], "{contacts:?}");
@@ -226,5 +231,77 @@ async fn a_push_is_a_contact() {
     push(&mut wallet, "card", "good").await;
     push(&mut wallet, "card", "new").await;
 
-    assert_eq!(wallet.local.last_expired(crate::clock::now_ms() + 31 * DAY_MS).unwrap(), 1);
+    assert_eq!(wallet.local().last_expired(crate::clock::now_ms() + 31 * DAY_MS).unwrap(), 1);
+}
+
+fn number_of(wallet: &SharedWallet, body: &str) -> u64 {
+    let mut numbers = wallet.replaced().unwrap().into_iter().map(|value| value.number);
+    numbers.find(|number| *wallet.replaced_value(*number).unwrap().body == body.as_bytes()).unwrap()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_value_that_was_never_pushed_is_kept_after_an_edit_and_after_a_discard() {
+    let (_fake, tablet, _, _) = scene().await;
+
+    tablet.put(record("card", "draft")).await.unwrap();
+    tablet.put(record("card", "second draft")).await.unwrap();
+    tablet.discard().await.unwrap();
+
+    assert_eq!(kept(&tablet), ["card=draft", "card=good", "card=second draft"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_undo_sends_no_value_whose_record_has_been_private_since() {
+    for later in ["nothing", "deleted", "shared again"] {
+        let (_fake, tablet, phone, _) = scene().await;
+        tablet.put(record("card", "secret")).await.unwrap();
+        tablet.put(record("card", "harmless")).await.unwrap();
+        let private = Sharing { policy: SyncPolicy::DeviceOnly, ..Sharing::default() };
+        tablet.share("card", private).await.unwrap();
+        match later {
+            "deleted" => tablet.delete("card").await.unwrap(),
+            "shared again" => tablet.share("card", Sharing::default()).await.unwrap(),
+            _ => {}
+        }
+
+        let name = tablet.undo(number_of(&tablet, "secret")).await.unwrap();
+        tablet.push().await.unwrap();
+
+        assert_eq!((name.as_str(), &**tablet.get("card").unwrap().body), ("card", &b"secret"[..]));
+        assert!(phone.key_value().get("card").await.unwrap().is_none(), "{later}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_undo_writes_beside_another_record_that_has_taken_the_name() {
+    for is_pushed in [false, true] {
+        let (_fake, tablet, _, _) = scene().await;
+        tablet.put(record("card", "mine")).await.unwrap();
+        tablet.delete("card").await.unwrap();
+        if is_pushed {
+            tablet.push().await.unwrap();
+        }
+        tablet.put(record("card", "another")).await.unwrap();
+
+        let name = tablet.undo(number_of(&tablet, "mine")).await.unwrap();
+
+        assert_eq!(tablet.get(&name).unwrap(), record("card (restored)", "mine"));
+        assert_eq!(tablet.get("card").unwrap(), record("card", "another"));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_purge_changes_no_record_and_names_the_conflict_that_holds_its_value() {
+    let (_fake, tablet, phone, _) = scene().await;
+    phone.key_value().put("card", "first").await.unwrap();
+    tablet.put(record("card", "secret")).await.unwrap();
+    tablet.push().await.unwrap();
+    let before = tablet.list().unwrap();
+
+    let purged = tablet.purge_and_report(Some("card")).await.unwrap();
+
+    assert_eq!((purged.conflicts, tablet.list().unwrap()), (vec!["card".into()], before));
+    tablet.settle("card", None).await.unwrap();
+    let purged = tablet.purge_and_report(Some("card")).await.unwrap();
+    assert_eq!((purged.count, purged.conflicts), (1, Vec::new()));
 }

@@ -154,3 +154,20 @@ async fn a_credential_from_a_backup_revives_no_used_copy_and_no_spent_token() {
     assert_eq!(world.issuer.counters().reuses, 0);
     phone.has_no_copy(&world).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_token_of_a_credential_that_a_thief_has_destroyed_is_revoked_once() {
+    for deletes in [true, false] {
+        let world = World::start().await;
+        let (phone, code) = Device::with(&world, OfferOptions::default()).await;
+        let thief = Device::add(&world, &code).await;
+        thief.destroy(deletes).await;
+        phone.wallet.revoke(thief.wallet.device()).await.unwrap();
+
+        for _ in 0..2 {
+            assert_eq!(phone.holder.update().await.unwrap(), []);
+        }
+
+        assert_eq!(world.issuer.counters().revocations, 1);
+    }
+}

@@ -3,7 +3,7 @@
 use super::SharedWallet;
 use crate::error::{ClientError, Result};
 use crate::span::traced;
-use crate::wallet::records::extract::{ExtractListing, verify};
+use crate::wallet::history::extract::{self, ExtractListing, verify};
 
 impl SharedWallet {
     /// Maximum size of an extract, in bytes.
@@ -14,7 +14,7 @@ impl SharedWallet {
     /// Fails with [`ClientError::Usage`] if the file is damaged or not for this device, and with
     /// [`ClientError::Integrity`] unless it is a complete earlier state of this wallet.
     pub async fn list_extract(&self, file: &[u8]) -> Result<ExtractListing> {
-        let call = self.call(async |wallet| wallet.list_extract(file).await);
+        let call = self.call(async |core| extract::list(core.healed().await?, file).await);
         traced("list_extract", call, ClientError::code).await
     }
 
@@ -23,7 +23,8 @@ impl SharedWallet {
     ///
     /// Fails like [`list_extract`](Self::list_extract), or with [`crate::Refusal::NoSuchRecord`] before any change.
     pub async fn restore_extract(&self, file: &[u8], names: &[String]) -> Result<Vec<String>> {
-        let call = self.call(async |wallet| wallet.restore_extract(file, names).await);
+        let call =
+            self.call(async |core| extract::restore(core.healed().await?, file, names).await);
         traced("restore_extract", call, ClientError::code).await
     }
 }

@@ -14,21 +14,23 @@ use sync::draft::SMALL_BYTES;
 use tokio::sync::oneshot;
 use tracing::{Instrument, Span};
 
-use super::outcome::{Doubt, TransactionError};
-use super::transaction::{Options, Transaction};
+use super::attempts::Options;
+use super::outcome::TransactionError;
+use super::transaction::Transaction;
 use super::{Call, SharedWallet};
 use crate::deadline::Deadline;
 use crate::error::{Class, Result};
 use crate::runtime::{self, Instant, OwnedTask, sleep};
 use crate::span::Effort;
-use crate::wallet::Wallet;
+use crate::wallet::core::Core;
+use crate::wallet::exchange::outcome::Doubt;
 
 mod queue;
 
-use queue::{Answer, Effect, Queue, Write};
+use queue::{CommitError, Effect, Queue, Write};
 
 /// Most bytes of a commit with several writes.
-const ROOM_MAX: usize = 2 << 20;
+const COMMIT_BYTES_MAX: usize = 2 << 20;
 /// Time for the callers of a commit to queue their next writes. Otherwise they would split into two groups.
 const LINGER: Duration = Duration::from_millis(1);
 
@@ -50,22 +52,35 @@ impl SharedWallet {
         bytes: usize,
         function: impl Fn(&Transaction) -> Result<T, E> + Send + 'static,
     ) -> Result<(T, bool), TransactionError<E>> {
-        let result = Arc::new(Mutex::new(None));
-        let last_result = result.clone();
-        let apply =
-            Box::new(move |tx: &Transaction| last_result.lock().insert(function(tx)).is_ok());
-        let answer = self.queue_write(name, bytes, apply).await;
-        let effect =
-            answer.map_err(TransactionError::Failed)?.map_err(TransactionError::Unknown)?;
-        let value = result.lock().take().expect("the write has run");
-        Ok((value.map_err(TransactionError::Aborted)?, effect == Effect::Replaced))
+        // The writer may run the function several times. The result of its last run counts.
+        let last_result = Arc::new(Mutex::new(None));
+        let apply = {
+            let last_result = last_result.clone();
+            move |tx: &Transaction| last_result.lock().insert(function(tx)).is_ok()
+        };
+
+        let effect = match self.queue_write(name, bytes, Box::new(apply)).await {
+            Ok(effect) => effect,
+            Err(TransactionError::Failed(error)) => return Err(TransactionError::Failed(error)),
+            Err(TransactionError::Unknown(doubt)) => return Err(TransactionError::Unknown(doubt)),
+        };
+        let result = last_result.lock().take().expect("the write has run");
+        Ok((result.map_err(TransactionError::Aborted)?, effect == Effect::Replaced))
     }
 
-    async fn queue_write(&self, name: String, bytes: usize, apply: queue::Apply) -> Answer {
-        let (writer, deadline, since) = (self.writer()?, self.deadline(), Instant::now());
+    /// Hands a write to the [`Writer`], and waits for its answer.
+    async fn queue_write(
+        &self,
+        name: String,
+        bytes: usize,
+        apply: queue::Apply,
+    ) -> Result<Effect, CommitError> {
+        let writer = self.writer().map_err(TransactionError::Failed)?;
+        let deadline = self.deadline();
         // The other half is for the commit. With less time, its outcome could stay unknown.
-        let (latest_start, (reply, mut answer)) = (deadline.half(), oneshot::channel());
-        let (span, effort, effect) = (Span::current(), Effort::default(), Effect::None);
+        let latest_start = deadline.half();
+        let since = Instant::now();
+        let (reply, mut answer) = oneshot::channel();
         let write = Write {
             name,
             bytes,
@@ -73,12 +88,13 @@ impl SharedWallet {
             deadline,
             latest_start: latest_start.clone(),
             since,
-            span,
-            effort,
-            effect,
+            span: Span::current(),
+            effort: Effort::default(),
+            effect: Effect::None,
             reply,
         };
-        writer.queue.push(write)?;
+        writer.queue.push(write).map_err(TransactionError::Failed)?;
+
         let answer = loop {
             match self.wait_for_others(&latest_start, &mut answer).await {
                 Ok(answer) => break answer,
@@ -115,47 +131,51 @@ struct Writer {
     wallet: SharedWallet,
     /// Lets a `close` wait for the queued writes.
     call: Call,
-    core: Wallet,
+    core: Core,
     queue: Arc<Queue>,
 }
 
 impl Writer {
     async fn run(self) {
-        let (mut room, mut knows_head, forever) =
-            (SMALL_BYTES, false, Deadline::detached(Duration::MAX));
+        let no_deadline = Deadline::detached(Duration::MAX);
+        let mut bytes_max = SMALL_BYTES;
+        // After a successful commit, the next one needs no pull.
+        let mut knows_head = false;
         loop {
             self.queue.await_write().await;
-            let turn = self.wallet.await_turn(&forever).await.ok();
-            let (group, wallet) = (self.queue.take(room), self.view());
+            let turn = self.wallet.await_turn(&no_deadline).await.ok();
+            let group = self.queue.take(bytes_max);
             let bytes: usize = group.iter().map(Write::size).sum();
-            // A commit takes a small part of the deadline, also on a slow link.
-            let target = wallet.client.deadlines.overall / 16;
 
-            let took = self
-                .commit(group, wallet, Options { resolves: true, is_optimistic: knows_head, turn })
-                .await;
+            let options = Options { resolves: true, is_optimistic: knows_head, turn };
+            let took = self.commit(group, options).await;
 
             knows_head = took.is_some();
-            room = took.map_or(bytes / 2, |took| {
-                let possible = (bytes as f64 * target.div_duration_f64(took)) as usize;
-                possible.clamp(SMALL_BYTES, ROOM_MAX).min(4 * room.max(bytes))
-            });
+            bytes_max = match took {
+                Some(took) => self.bytes_in_time(bytes, took).min(4 * bytes_max.max(bytes)),
+                None => bytes / 2,
+            };
             if took > Some(10 * LINGER) {
                 sleep(LINGER).await;
             }
         }
     }
 
+    /// The size of a commit that takes a small part of the deadline, at the speed of the last one.
+    fn bytes_in_time(&self, last_bytes: usize, took: Duration) -> usize {
+        let target = self.wallet.0.connection.client.borrow().deadlines.overall / 16;
+        let possible = last_bytes as f64 * target.div_duration_f64(took);
+        (possible as usize).clamp(SMALL_BYTES, COMMIT_BYTES_MAX)
+    }
+
     /// Answers each write, or returns it to the queue. After a success, returns the time of the last attempt.
-    async fn commit(
-        &self,
-        mut group: Vec<Write>,
-        wallet: Wallet,
-        options: Options<'_>,
-    ) -> Option<Duration> {
-        let first = group.iter().min_by_key(|write| write.deadline.left())?;
-        let (deadline, span, mut last_run) = (first.deadline.clone(), first.span.clone(), None);
-        let transaction = self.wallet.run_in(&self.call, wallet, options, |tx| {
+    async fn commit(&self, mut group: Vec<Write>, options: Options<'_>) -> Option<Duration> {
+        let most_urgent = group.iter().min_by_key(|write| write.deadline.left())?;
+        let deadline = most_urgent.deadline.clone();
+        let span = most_urgent.span.clone();
+
+        let mut last_run = None;
+        let transaction = self.wallet.run_in(&self.call, self.view(), options, |tx| {
             last_run = Some(Instant::now());
             ready(apply(&mut group, &tx))
         });
@@ -166,10 +186,12 @@ impl Writer {
                 group.into_iter().for_each(Write::succeed);
                 return last_run.map(|since| since.elapsed());
             }
+            // That write has its own error as its result. The others run again without its changes.
             Err(TransactionError::Aborted(position)) => {
                 group.remove(position).succeed();
                 self.queue.put_back(group);
             }
+            // The refusal may concern one write only, so the next commit has half of them.
             Err(TransactionError::Failed(error))
                 if last_run.is_some()
                     && group.len() > 1
@@ -178,7 +200,9 @@ impl Writer {
                 self.queue.put_back(group);
             }
             Err(TransactionError::Failed(error)) => {
-                group.into_iter().for_each(|write| write.answer(Err(error.duplicate())));
+                for write in group {
+                    write.answer(Err(TransactionError::Failed(error.duplicate())));
+                }
             }
             Err(TransactionError::Unknown(doubt)) => self.resolve(group, doubt).await,
         }
@@ -191,35 +215,37 @@ impl Writer {
         let (unwritten, written) =
             group.into_iter().partition(|write| write.effect == Effect::None);
         self.queue.put_back(unwritten);
-        let (mut has_committed, mut lost) = (None, Vec::new());
+
+        let mut has_committed = None;
+        let mut lost = Vec::new();
         for write in written {
             if has_committed.is_none() {
-                let mut wallet = self.view();
+                let Core { mut exchange, healing, .. } = self.view();
                 let resolve = self.call.run(async {
-                    wallet.resume().await?;
-                    wallet.resolve(&doubt).await
+                    exchange.resume().await?;
+                    healing.settle(&mut exchange, &doubt).await
                 });
                 has_committed = write.deadline.scope(resolve).await.ok();
             }
             match has_committed {
                 Some(true) => write.succeed(),
                 Some(false) => lost.push(write),
-                None => write.answer(Ok(Err(doubt))),
+                None => write.answer(Err(TransactionError::Unknown(doubt))),
             }
         }
         self.queue.put_back(lost);
     }
 
-    fn view(&self) -> Wallet {
+    fn view(&self) -> Core {
         let mut view = self.core.view();
-        view.client = self.wallet.0.connection.client.borrow().clone();
+        view.exchange.client = self.wallet.0.connection.client.borrow().clone();
         view
     }
 }
 
 /// Runs the writes whose callers still wait. Fails with the position of one that has failed after a part of its changes.
 fn apply(group: &mut Vec<Write>, tx: &Transaction) -> Result<(), usize> {
-    let edits = || tx.with(|wallet| Ok(wallet.local.edits())).ok();
+    let edits = || tx.with(|records| Ok(records.local.edits())).ok();
     group.retain(|write| !write.reply.is_closed());
     for (position, write) in group.iter_mut().enumerate() {
         let before = edits();

@@ -1,12 +1,10 @@
-//! How a transaction fails, and the name of a commit whose outcome is unknown.
+//! How a transaction fails.
 
 use std::error::Error;
 use std::fmt;
-use std::str::FromStr;
 
-use types::{HeadHash, WalletId};
-
-use crate::error::{Class, ClientError, Result, Unavailable, Usage};
+use crate::error::{Class, ClientError, Unavailable};
+use crate::wallet::exchange::outcome::Doubt;
 
 /// Why a transaction has not returned a value.
 #[derive(Debug)]
@@ -73,34 +71,5 @@ impl From<TransactionError> for ClientError {
             TransactionError::Aborted(error) | TransactionError::Failed(error) => error,
             unknown => Unavailable::Unknown { seconds: 0, last: unknown.to_string() }.into(),
         }
-    }
-}
-
-/// Names a commit whose outcome is unknown. It is no secret, and any device of the wallet can resolve its text.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Doubt {
-    pub(super) wallet: WalletId,
-    pub(super) seq: u64,
-    pub(super) head: HeadHash,
-}
-
-impl fmt::Display for Doubt {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}-{}-{}", self.wallet, self.seq, self.head)
-    }
-}
-
-impl FromStr for Doubt {
-    type Err = ClientError;
-
-    fn from_str(text: &str) -> Result<Self> {
-        let parse = || {
-            let (wallet, (seq, head)) = text
-                .split_once('-')
-                .and_then(|(wallet, rest)| Some((wallet, rest.split_once('-')?)))?;
-            let seq = seq.parse().ok().filter(|seq| *seq > 1)?;
-            Some(Self { wallet: wallet.parse().ok()?, seq, head: head.parse().ok()? })
-        };
-        parse().ok_or_else(|| Usage::Invalid("this text names no transaction").into())
     }
 }

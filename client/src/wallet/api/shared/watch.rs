@@ -4,7 +4,6 @@
 //! compares the head with the one that it reported last. So a slow reader gets fewer and larger events, holds no lock,
 //! and fills no queue. It also learns of changes that another call of this wallet stored first.
 
-use std::collections::BTreeSet;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,19 +13,23 @@ use std::time::Duration;
 use futures::future::{Either, select};
 use futures::stream::{self, BoxStream};
 use futures::{Stream, StreamExt};
-use sync::record::RESERVED_PREFIX;
 use tokio::sync::watch;
 
 use super::SharedWallet;
-use crate::error::Result;
+use crate::error::{Result, Usage};
 use crate::local::Known;
 use crate::runtime;
-use crate::wallet::exchange::head::gone;
-use crate::wallet::exchange::watch::{Follower, Progress, Source, is_passing, reason};
-use crate::wallet::{PullReport, Wallet};
+use crate::wallet::core::Core;
+use crate::wallet::core::follower::{Follower, Progress, Source, is_passing, news_since, reason};
+use crate::wallet::records::Records;
+use crate::wallet::records::store::{Difference, PullReport};
 
 /// The pause of a watch after its storage or its task has failed.
 const RETRY: Duration = Duration::from_millis(100);
+const FELL_BEHIND: Usage = Usage::Invalid(
+    "this watch has missed deletions, because more than 10,000 records were removed before it was read: begin a new \
+     watch, and list the records again",
+);
 
 /// News of a [`Watch`].
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,7 +53,8 @@ pub enum Event {
 }
 
 /// A stream of [`Event`]s. It ends when the wallet is closed, or after an error that a retry cannot resolve, such as a
-/// revocation. Dropping it at any moment is safe.
+/// revocation. It also ends with an error if 10,000 deletions pass between two reads, because the device then lacks the
+/// earlier names. Dropping it at any moment is safe.
 #[must_use = "a watch begins when it is polled"]
 pub struct Watch(BoxStream<'static, Result<Event>>);
 
@@ -82,10 +86,10 @@ impl SharedWallet {
     pub fn watch_reports(&self) -> BoxStream<'static, Result<PullReport>> {
         let reports = self.watch_with::<Result<PullReport>>(
             Source::Pull,
-            |wallet, seen, progress, is_new| {
+            |records, seen, progress, is_new| {
                 let is_live = matches!(progress, Some(Progress::Stored { is_live: true }));
                 let failure = progress.filter(|_| is_new).and_then(|news| news.local_failure());
-                Ok(wallet.report_since(seen, is_live)?.map(Ok).or(failure.map(Err)))
+                Ok(news_since(records, seen, is_live)?.map(Ok).or(failure.map(Err)))
             },
         );
         reports.map(|report| report?).boxed()
@@ -95,24 +99,26 @@ impl SharedWallet {
     /// which the watch is offline, if it is.
     pub(crate) fn watch_records<T: Send + 'static>(
         &self,
-        mut describe: impl FnMut(&Wallet, Option<String>) -> Result<Option<T>> + Send + 'static,
+        mut describe: impl FnMut(&Records, Option<String>) -> Result<Option<T>> + Send + 'static,
     ) -> BoxStream<'static, Result<T>> {
-        self.watch_with(Source::NewStream, move |wallet, _, progress, _| match progress {
-            Some(Progress::Stored { .. }) => describe(&wallet.overlay(), None),
-            Some(Progress::Offline(error)) => describe(&wallet.overlay(), Some(reason(&error))),
+        self.watch_with(Source::NewStream, move |records, _, progress, _| match progress {
+            Some(Progress::Stored { .. }) => describe(&records.overlay(), None),
+            Some(Progress::Offline(error)) => describe(&records.overlay(), Some(reason(&error))),
             None => Ok(None),
         })
     }
 
     fn watch_events(&self, repeats: bool) -> Watch {
         self.0.refiles.store(true, Ordering::Relaxed);
-        let (mut was_online, mut healings) = (None, self.healings());
-        Watch(self.watch_with(Source::NewStream, move |wallet, seen, progress, is_new| {
+        let healing = self.0.healing.clone();
+        let mut healings = healing.count();
+        let mut was_online = None;
+        Watch(self.watch_with(Source::NewStream, move |records, seen, progress, is_new| {
             if repeats && is_new && was_online == Some(true) {
                 was_online = None;
             }
-            let is_healed = healings < wallet.healing.count();
-            let event = match (wallet.event_since(seen)?, progress) {
+            let is_healed = healings < healing.count();
+            let event = match (event_since(records, seen)?, progress) {
                 (None, _) if is_healed => {
                     healings += 1;
                     return Ok(Some(Event::Healed));
@@ -130,13 +136,15 @@ impl SharedWallet {
     fn watch_with<T: Send + 'static>(
         &self,
         first: Source,
-        describe: impl FnMut(&Wallet, &Known, Option<Progress>, bool) -> Result<Option<T>>
+        describe: impl FnMut(&Records, &Known, Option<Progress>, bool) -> Result<Option<T>>
         + Send
         + 'static,
     ) -> BoxStream<'static, Result<T>> {
-        let (wallet, seen) = (self.clone(), self.inspect_core(|wallet| wallet.shared_known()));
+        let wallet = self.clone();
+        let seen = self.inspect_core(|core| core.exchange.known().cloned());
         let begin = async move {
-            let (seen, shared) = (seen?, wallet.feed(first));
+            let seen = seen?;
+            let shared = wallet.feed(first);
             Ok(Reader {
                 wallet,
                 seen,
@@ -163,14 +171,16 @@ impl SharedWallet {
         if let Some(feed) = running.upgrade().filter(is_alive) {
             return feed;
         }
-        let ((news, feed), begun) = (watch::channel(None), self.begin());
+
+        let (news, feed) = watch::channel(None);
+        let begun = self.begin();
         let refiles = self.0.refiles.clone();
         runtime::spawn(async move {
-            let Ok((mut call, wallet)) = begun else { return };
+            let Ok((mut call, core)) = begun else { return };
             let is_closed =
                 pin!(async { call.is_closed.wait_for(|is_closed| *is_closed).await.is_ok() });
             let is_dropped = pin!(news.closed());
-            let following = pin!(call.steps.drive(follow(wallet, first, &refiles, &news)));
+            let following = pin!(call.steps.drive(follow(core, first, &refiles, &news)));
             if let Either::Right((Err(error), _)) =
                 select(select(is_closed, is_dropped), following).await
             {
@@ -185,20 +195,20 @@ impl SharedWallet {
 
 /// Stores the cluster's changes until an error that lasts.
 async fn follow(
-    mut wallet: Wallet,
+    mut core: Core,
     first: Source,
     refiles: &AtomicBool,
     news: &watch::Sender<Option<Result<Progress>>>,
 ) -> Result<()> {
-    let mut follower = Follower::new(&wallet, first);
+    let mut follower = Follower::new(&core, first);
     loop {
         let progress = follower.next().await?;
         if let Progress::Stored { .. } = progress {
             let refiled = match refiles.load(Ordering::Relaxed) {
-                true => wallet.reload().and_then(|_| wallet.refile()),
+                true => core.exchange.records.reload().and_then(|_| core.refile()),
                 false => Ok(()),
             };
-            match refiled.and(wallet.local.flush().await.map_err(Into::into)) {
+            match refiled.and(core.records().local.flush().await.map_err(Into::into)) {
                 Err(error) if is_passing(&error) => {
                     tracing::warn!(%error, "the storage lacks a change until the next write")
                 }
@@ -209,7 +219,7 @@ async fn follow(
     }
 }
 
-type Describe<T> = dyn FnMut(&Wallet, &Known, Option<Progress>, bool) -> Result<Option<T>> + Send;
+type Describe<T> = dyn FnMut(&Records, &Known, Option<Progress>, bool) -> Result<Option<T>> + Send;
 
 struct Reader<T> {
     wallet: SharedWallet,
@@ -244,16 +254,16 @@ impl<T> Reader<T> {
 
     async fn look(&mut self) -> Result<Option<T>> {
         // A watch that is no longer polled must not delay the closing of its wallet.
-        let (_, mut wallet) = self.wallet.begin()?;
-        let steps = wallet.steps.clone();
+        let (_, Core { mut exchange, .. }) = self.wallet.begin()?;
+        let steps = exchange.steps.clone();
         let look = async {
-            wallet.resume().await?;
+            exchange.resume().await?;
             let (progress, is_new) = {
                 let news = self.feed.borrow_and_update();
                 (news.as_ref().and_then(|news| news.as_ref().ok()).cloned(), news.has_changed())
             };
-            let item = (self.describe)(&wallet, &self.seen, progress, is_new)?;
-            self.seen = wallet.shared_known()?;
+            let item = (self.describe)(&exchange.records, &self.seen, progress, is_new)?;
+            self.seen = exchange.known()?.clone();
             Ok(item)
         };
         steps.drive(look).await
@@ -271,21 +281,16 @@ impl<T> Reader<T> {
     }
 }
 
-impl Wallet {
-    /// Returns `None` if no record of the user differs between `seen` and the head.
-    fn event_since(&self, seen: &Known) -> Result<Option<Event>> {
-        let PullReport { seq, changed, removed, .. } = self.changes_since(seen)?;
-        let mut deleted = BTreeSet::new();
-        if removed > 0 {
-            let ids = BTreeSet::from_iter(gone(&seen.entries, &self.known()?.entries));
-            let removed =
-                self.local.removed()?.into_iter().filter(|removed| ids.contains(&removed.id));
-            deleted.extend(removed.filter_map(|removed| removed.name));
-        }
-        deleted.retain(|name| {
-            !name.starts_with(RESERVED_PREFIX) && changed.binary_search(name).is_err()
-        });
-        let deleted = Vec::from_iter(deleted);
-        Ok((changed.len() + deleted.len() > 0).then_some(Event::Changed { seq, changed, deleted }))
+/// Returns `None` if no record of the user differs between `seen` and the head.
+fn event_since(records: &Records, seen: &Known) -> Result<Option<Event>> {
+    let Difference { changed, mut deleted, forgotten, .. } = records.difference_since(seen)?;
+    if forgotten > 0 {
+        return Err(FELL_BEHIND.into());
     }
+
+    deleted.retain(|name| changed.binary_search(name).is_err());
+    deleted.sort_unstable();
+    deleted.dedup();
+    let has_news = !changed.is_empty() || !deleted.is_empty();
+    Ok(has_news.then_some(Event::Changed { seq: records.seq(), changed, deleted }))
 }

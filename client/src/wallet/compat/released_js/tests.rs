@@ -38,11 +38,12 @@ fn assert_records(wallet: &mut Wallet) {
 
 /// Gives the cluster the wallet, with its commit in progress. Copies of the known head stand in for the earlier ones.
 fn accept_pending(fake: &Fake, wallet: &Wallet) {
-    let (known, commit) = (wallet.known().unwrap(), wallet.pending().unwrap().unwrap().commit);
+    let (known, commit) =
+        (wallet.known().unwrap(), wallet.core.records().unconfirmed().unwrap().unwrap());
     let accepted = types::accept(Some(&known.stored()), &commit).unwrap();
     let mut state = WalletState::after(None, &commit, accepted);
     state.heads = [vec![known.head; known.head.head().seq as usize], state.heads].concat();
-    state.links = [wallet.local.links().unwrap(), state.links].concat();
+    state.links = [wallet.local().links().unwrap(), state.links].concat();
     fake.replace([(wallet.id(), state)].into());
 }
 

@@ -3,6 +3,7 @@ use serde_json::json;
 use testkit::forge::{HOLDER_JWK, bound_sd_jwt};
 
 use super::*;
+use crate::Wallet;
 use crate::wallet::tests::{create, push, second};
 
 /// Imports a file as if the wallet did not contain its key.
@@ -112,7 +113,7 @@ async fn a_file_gets_a_free_name_and_is_stored_once() {
 async fn a_file_stored_by_the_first_versions_is_found_too() {
     let (fake, mut phone, code) = create().await;
     import(&mut phone, "card", &bound("a"));
-    phone.local.forget_device_file_names().unwrap();
+    phone.local().forget_device_file_names().unwrap();
     phone.push().await.unwrap();
     assert_eq!(phone.credentials_mut().refile_kept().unwrap(), []);
     let mut tablet = second(&fake, &code).await;

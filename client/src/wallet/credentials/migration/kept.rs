@@ -12,8 +12,8 @@ use types::{Secret, hash::sha256};
 use zeroize::ZeroizeOnDrop;
 
 use crate::error::{ProfileError, Result};
+use crate::wallet::credentials::CredentialStore;
 use crate::wallet::credentials::export::FILE_MAX;
-use crate::wallet::{Transfer, Wallet};
 
 const KEPT_NOTE: &str = "migration file";
 /// Takes the place of the hash until the first write, which replaces any file.
@@ -29,21 +29,21 @@ struct KeptFile {
     content: [u8; 32],
 }
 
-impl Transfer<&mut Wallet> {
+impl CredentialStore<'_> {
     /// Sets the file that every push and pull replaces if the credentials have changed. `None` ends that.
-    pub fn keep_migration_file(&mut self, file: Option<(&Path, &Password)>) -> Result<()> {
+    pub(crate) fn keep_migration_file(&self, file: Option<(&Path, &Password)>) -> Result<()> {
         let kept = file.map(|(path, password)| KeptFile {
             path: std::path::absolute(path).unwrap_or_else(|_| path.to_owned()),
             password: password.reveal().as_str().to_owned(),
             content: UNWRITTEN,
         });
-        self.wallet.local.set_note(KEPT_NOTE, &kept)?;
+        self.records.local.set_note(KEPT_NOTE, &kept)?;
         self.update_migration_file()
     }
 
     /// Brings that file up to date now, and reports a failure. Another file that has taken its place stays.
-    pub fn update_migration_file(&mut self) -> Result<()> {
-        let Some(mut kept) = self.wallet.local.note::<Option<KeptFile>>(KEPT_NOTE)?.flatten()
+    pub(crate) fn update_migration_file(&self) -> Result<()> {
+        let Some(mut kept) = self.records.local.note::<Option<KeptFile>>(KEPT_NOTE)?.flatten()
         else {
             return Ok(());
         };
@@ -65,7 +65,7 @@ impl Transfer<&mut Wallet> {
         Draft::with_random_name(&kept.path, Access::Private)
             .and_then(|draft| draft.write(object.as_bytes())?.commit())
             .map_err(failed)?;
-        Ok(self.wallet.local.set_note(KEPT_NOTE, &kept)?)
+        Ok(self.records.local.set_note(KEPT_NOTE, &kept)?)
     }
 }
 

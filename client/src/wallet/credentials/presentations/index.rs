@@ -8,15 +8,15 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::page::{Page, is_page};
 use crate::RecordInfo;
+use crate::credential::log::{Page, is_page};
 use crate::error::Result;
-use crate::wallet::Wallet;
+use crate::wallet::credentials::CredentialStore;
 
 const INDEX_NOTE: &str = "log index";
 
 #[derive(Default, Serialize, Deserialize)]
-pub(in crate::wallet::credentials) struct LogIndex(BTreeMap<u64, Summary>);
+pub(crate) struct LogIndex(BTreeMap<u64, Summary>);
 
 #[derive(Serialize, Deserialize)]
 struct Summary {
@@ -28,7 +28,7 @@ struct Summary {
 
 impl LogIndex {
     /// Ignores records that are no pages.
-    pub(in crate::wallet::credentials) fn add(&mut self, fingerprint: u64, info: &RecordInfo) {
+    pub(crate) fn add(&mut self, fingerprint: u64, info: &RecordInfo) {
         let Some(record) = info.record.as_ref().filter(|record| is_page(record)) else { return };
         let mut uses = BTreeMap::<_, Vec<_>>::new();
         for (issue, copy) in Page::new(record.clone()).used_copies() {
@@ -38,26 +38,25 @@ impl LogIndex {
         self.0.insert(fingerprint, Summary { uses, unsent });
     }
 
-    pub(in crate::wallet::credentials) fn unsent(&self) -> Vec<String> {
+    pub(crate) fn unsent(&self) -> Vec<String> {
         self.0.values().filter_map(|page| page.unsent.clone()).collect()
     }
 
-    pub(in crate::wallet::credentials) fn into_uses(self) -> Vec<(String, Vec<usize>)> {
+    pub(crate) fn into_uses(self) -> Vec<(String, Vec<usize>)> {
         self.0.into_values().flat_map(|page| page.uses).collect()
     }
 }
 
-impl Wallet {
+impl CredentialStore<'_> {
     /// The part of the index that is still valid, and all other records with their fingerprints. A damaged record is
     /// reported where the user reads it.
-    pub(in crate::wallet::credentials) fn log_index(
-        &self,
-    ) -> Result<(LogIndex, impl Iterator<Item = (u64, RecordInfo)>)> {
-        let mut stored: LogIndex = self.local.note(INDEX_NOTE).ok().flatten().unwrap_or_default();
-        let mut others = self.local.fingerprints()?;
+    pub(crate) fn log_index(&self) -> Result<(LogIndex, impl Iterator<Item = (u64, RecordInfo)>)> {
+        let mut stored: LogIndex =
+            self.records.local.note(INDEX_NOTE).ok().flatten().unwrap_or_default();
+        let mut others = self.records.local.fingerprints()?;
         let index = LogIndex(others.values().filter_map(|it| stored.0.remove_entry(it)).collect());
         others.retain(|_, fingerprint| !index.0.contains_key(fingerprint));
-        let read = |(id, fingerprint)| Some((fingerprint, self.local.record(&id).ok()??));
+        let read = |(id, fingerprint)| Some((fingerprint, self.records.local.record(&id).ok()??));
         Ok((index, others.into_iter().filter_map(read)))
     }
 
@@ -72,7 +71,7 @@ impl Wallet {
         let indexed = index.0.len();
         others.for_each(|(fingerprint, info)| index.add(fingerprint, &info));
         if index.0.len() > indexed
-            && let Err(error) = self.local.set_note(INDEX_NOTE, &index)
+            && let Err(error) = self.records.local.set_note(INDEX_NOTE, &index)
         {
             tracing::warn!(%error, "the index of the transaction log is not stored");
         }

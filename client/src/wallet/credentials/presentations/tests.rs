@@ -4,7 +4,8 @@ use sync::record::{Conflict, Record};
 
 use super::*;
 use crate::Storage;
-use crate::wallet::PAGES;
+use crate::Wallet;
+use crate::naming::PAGES;
 use crate::wallet::tests::{create, create_at, push, second, two_devices};
 
 fn key(copy: usize) -> String {
@@ -18,18 +19,22 @@ fn present(wallet: &mut Wallet, copy: usize, verifier: &str) {
         "is_trusted": true, "outcome": "unknown",
         "credentials": [{ "credential_type": "pid", "issuer": "city", "claims": ["age"], "copy": ["issue", copy] }],
     });
-    wallet.log_presentation(&key(copy), &serde_json::from_value(entry).unwrap()).unwrap();
-    wallet.update_log_index().unwrap();
+    wallet
+        .core
+        .credentials()
+        .log_presentation(&key(copy), &serde_json::from_value(entry).unwrap())
+        .unwrap();
+    wallet.core.credentials().update_log_index().unwrap();
 }
 
 fn delete(wallet: &mut Wallet, verifier: &str) -> usize {
     let entries = wallet.credentials().transactions().unwrap().into_iter();
     let ids = entries.filter(|entry| entry.verifier == verifier).map(|entry| entry.id);
-    wallet.delete_log_entries(&Vec::from_iter(ids)).unwrap()
+    wallet.core.records().delete_log_entries(&Vec::from_iter(ids)).unwrap()
 }
 
 fn pages(wallet: &Wallet) -> Vec<Record> {
-    wallet.log_pages().unwrap().into_values().map(|page| page.record).collect()
+    wallet.core.records().log_pages().unwrap().into_values().map(|page| page.record).collect()
 }
 
 /// The used copies, read as release 0.1.3 reads them.
@@ -51,7 +56,8 @@ fn assert_deleted(wallet: &Wallet, entries: usize, copies: usize) {
         assert!(!String::from_utf8_lossy(&page.encode()).contains("clinic"), "{}", page.name);
     }
     assert_eq!(wallet.credentials().transactions().unwrap().len(), entries);
-    let used = wallet.survey().unwrap().uses.into_iter().flat_map(|(_, copies)| copies);
+    let used =
+        wallet.core.credentials().survey().unwrap().uses.into_iter().flat_map(|(_, copies)| copies);
     assert_eq!(BTreeSet::from_iter(used), (0..copies).collect());
     assert_eq!(used_by_release(wallet), (0..copies).collect());
 }
@@ -60,10 +66,10 @@ fn assert_deleted(wallet: &Wallet, entries: usize, copies: usize) {
 async fn a_deletion_leaves_only_a_frozen_tombstone_with_the_used_copies() {
     let (_, mut phone, _) = create().await;
     (0..2).for_each(|copy| present(&mut phone, copy, "clinic"));
-    phone.log_outcome(&key(1), Outcome::Declined).unwrap();
+    phone.core.credentials().log_outcome(&key(1), Outcome::Declined).unwrap();
 
     assert_eq!(delete(&mut phone, "clinic"), 2);
-    phone.log_outcome(&key(0), Outcome::Sent).unwrap();
+    phone.core.credentials().log_outcome(&key(0), Outcome::Sent).unwrap();
     phone.discard().unwrap();
 
     assert_deleted(&phone, 0, 1);
@@ -75,8 +81,8 @@ async fn a_deletion_leaves_only_a_frozen_tombstone_with_the_used_copies() {
     let fields = pages(&phone).remove(0).fields.into_values();
     assert_eq!(Vec::from_iter(fields.map(|json| json.parse::<Value>().unwrap())), [frozen]);
     assert!(phone.replaced().unwrap().is_empty());
-    assert!(phone.presentations_for_migration().unwrap().is_empty());
-    assert_eq!(phone.delete_log_entries(&["no such id".into()]).unwrap(), 0);
+    assert!(phone.core.credentials().presentations_for_migration().unwrap().is_empty());
+    assert_eq!(phone.core.records().delete_log_entries(&["no such id".into()]).unwrap(), 0);
 }
 
 #[tokio::test(start_paused = true)]
@@ -89,7 +95,7 @@ async fn a_stale_device_brings_no_entry_back_whichever_device_pushes_first() {
         tablet.pull().await.unwrap();
 
         delete(&mut tablet, "clinic");
-        phone.log_outcome(&key(0), Outcome::Sent).unwrap();
+        phone.core.credentials().log_outcome(&key(0), Outcome::Sent).unwrap();
         delete(&mut phone, "other clinic");
         present(&mut phone, 2, "shop");
         let [mut first, mut last] =
@@ -116,7 +122,7 @@ async fn an_entry_that_a_released_client_sets_aside_is_hidden_and_deleted_again(
 
     aside.fields.insert(Record::FIELD_ASIDE_FROM.into(), aside.name.clone());
     aside.name += " (conflict 1)";
-    released.put_any(aside).unwrap();
+    released.core.records().put_any(aside).unwrap();
     released.push().await.unwrap();
     phone.pull().await.unwrap();
 
@@ -155,7 +161,7 @@ async fn deleted_entries_fill_their_page_and_the_index_follows_other_writers() {
     let [mut first, last] =
         [1, 2].map(|number| phone.get(&format!("{PAGES}/{}/{number}", phone.device())).unwrap());
     first.fields.insert(key(101), last.fields[&key(100)].replace(",100]", ",101]"));
-    phone.put_any(first).unwrap();
+    phone.core.records().put_any(first).unwrap();
 
     assert_deleted(&phone, 2, 102);
 }

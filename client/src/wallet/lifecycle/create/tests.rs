@@ -7,6 +7,7 @@ use std::path::Path;
 use types::Secret;
 
 use super::*;
+use crate::Wallet;
 use crate::error::{ProfileError, Usage};
 use crate::fake::{Fake, Fault};
 use crate::profile::Profile;

@@ -1,4 +1,5 @@
 use super::*;
+use crate::Wallet;
 use crate::fake::{Fake, Fault};
 use crate::wallet::tests::{
     assert_error, body, create, create_at, env, home, options, push, recover, recover_at, second,

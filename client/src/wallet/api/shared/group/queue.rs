@@ -3,6 +3,7 @@
 //! A write that cannot be sent in time fails without being sent, so overload causes no unknown outcome.
 
 use std::collections::VecDeque;
+use std::convert::Infallible;
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -14,7 +15,7 @@ use crate::deadline::Deadline;
 use crate::error::{ClientError, Result, Unavailable};
 use crate::runtime::Instant;
 use crate::span::Effort;
-use crate::wallet::{Doubt, Transaction};
+use crate::wallet::api::shared::{Transaction, TransactionError};
 
 /// How often a caller whose write is late checks that it has not returned to the queue.
 pub(super) const RECHECK: Duration = Duration::from_millis(100);
@@ -23,8 +24,8 @@ const GROUP_MAX: usize = 512;
 
 /// Makes the changes of a write, keeps its result, and returns whether that is a success.
 pub(super) type Apply = Box<dyn Fn(&Transaction) -> bool + Send>;
-/// With an [`Effect`], the kept result holds.
-pub(super) type Answer = Result<Result<Effect, Doubt>>;
+/// A failure of a whole commit. The function of a write keeps its own.
+pub(super) type CommitError = TransactionError<Infallible>;
 
 /// The part that a write has in its commit.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -45,7 +46,7 @@ pub(super) struct Write {
     pub(super) span: Span,
     pub(super) effort: Effort,
     pub(super) effect: Effect,
-    pub(super) reply: oneshot::Sender<(Answer, Effort)>,
+    pub(super) reply: oneshot::Sender<(Result<Effect, CommitError>, Effort)>,
 }
 
 impl Write {
@@ -56,10 +57,10 @@ impl Write {
 
     pub(super) fn succeed(self) {
         let effect = self.effect;
-        self.answer(Ok(Ok(effect)));
+        self.answer(Ok(effect));
     }
 
-    pub(super) fn answer(self, answer: Answer) {
+    pub(super) fn answer(self, answer: Result<Effect, CommitError>) {
         // The caller may have stopped waiting.
         let _ = self.reply.send((answer, self.effort));
     }
@@ -70,9 +71,9 @@ impl Write {
 
     fn refuse(mut self) {
         self.effort.waited = self.since.elapsed();
-        self.answer(Err(unsent(
-            "the earlier writes of this wallet took half of the deadline; try again",
-        )));
+        let error =
+            unsent("the earlier writes of this wallet took half of the deadline; try again");
+        self.answer(Err(TransactionError::Failed(error)));
     }
 }
 
@@ -111,16 +112,19 @@ impl Queue {
     }
 
     /// Takes the oldest writes that fit into so many bytes, or one that is larger.
-    pub(super) fn take(&self, room: usize) -> Vec<Write> {
-        let (mut state, mut group, mut bytes) = (self.state.lock(), Vec::new(), 0);
+    pub(super) fn take(&self, bytes_max: usize) -> Vec<Write> {
+        let mut state = self.state.lock();
+        let mut group = Vec::new();
+        let mut bytes = 0;
         while group.len() < GROUP_MAX
             && let Some(mut write) =
-                state.writes.pop_front_if(|next| bytes == 0 || bytes + next.size() <= room)
+                state.writes.pop_front_if(|next| bytes == 0 || bytes + next.size() <= bytes_max)
         {
             if write.is_late() {
                 write.refuse();
             } else {
-                (bytes, write.effort.waited) = (bytes + write.size(), write.since.elapsed());
+                bytes += write.size();
+                write.effort.waited = write.since.elapsed();
                 group.push(write);
             }
         }

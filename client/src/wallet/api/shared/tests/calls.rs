@@ -80,8 +80,8 @@ async fn a_revocation_does_not_wait_for_a_transaction_without_an_answer() {
 #[tokio::test(start_paused = true)]
 async fn a_response_adds_only_the_changes_that_no_other_call_has_stored() {
     let (_, wallet, other) = patient_replicas().await;
-    let (_call, mut slow) = wallet.begin().unwrap();
-    slow.reload().unwrap();
+    let (_call, Core { exchange: mut slow, .. }) = wallet.begin().unwrap();
+    slow.records.reload().unwrap();
     let held = crate::fetch::Held::of(slow.known().unwrap());
     other.update(|tx| tx.put(record("brief", ""))).await.unwrap();
     write(&other, "two").await.unwrap();
@@ -89,13 +89,16 @@ async fn a_response_adds_only_the_changes_that_no_other_call_has_stored() {
     wallet.put(record("licence", "edited")).await.unwrap();
     other.update(|tx| tx.delete("brief").and(tx.put(record("new", "")))).await.unwrap();
 
-    let received = slow.fetch_since(held, false).await.unwrap();
+    let received = slow.fetch_since(held).await.unwrap();
     let report = slow.store(received).await.unwrap();
 
     assert_eq!(report.changed, ["licence", "new"]);
     let records = Vec::from_iter(wallet.list().unwrap().into_iter().filter_map(|info| info.record));
     assert_eq!(records, [record("licence", "edited"), record("new", "")]);
-    assert_eq!(slow.local.known().unwrap().unwrap().head.hash(), other.summary().unwrap().head);
+    assert_eq!(
+        slow.records.local.known().unwrap().unwrap().head.hash(),
+        other.summary().unwrap().head
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -114,7 +117,7 @@ async fn a_miss_reads_no_record_and_every_spelling_hits_also_in_an_older_copy() 
     let (fake, store) = (Fake::default(), Arc::new(Flaky::default()));
     let (mut created, _) = create_at(&fake, Storage::Custom(store.clone())).await;
     crate::wallet::tests::push(&mut created, MIXED, "one").await;
-    let newer_row = created.local.name_rows(MIXED, &created.info(MIXED).unwrap().id)[1];
+    let newer_row = created.local().name_rows(MIXED, &created.info(MIXED).unwrap().id)[1];
     let older =
         [RowChange::new("names", &newer_row, None), RowChange::new("meta", b"spellings", None)];
     store.write(older.into(), true).unwrap();

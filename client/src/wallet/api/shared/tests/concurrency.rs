@@ -230,7 +230,7 @@ async fn a_push_of_several_commits_lets_a_revocation_of_its_handle_go_first() {
     fake.set_faults([Fault::Hang]);
     let mut push = Box::pin(wallet.push());
     until_sent(&fake, "Wallets/Push", &mut push).await;
-    wallet.put(record("licence", "three")).await.unwrap();
+    wallet.put(record("second commit", "")).await.unwrap();
 
     let revocation = wallet.0.connection.member_changes.subscribe();
     until_sent(&fake, "Wallets/Push", &mut push).await;
@@ -324,8 +324,9 @@ async fn a_deletion_during_a_push_counts_although_another_call_sends_links() {
 
     wallet.delete("mistake").await.unwrap();
 
-    assert_eq!(push.await.unwrap().removed, 1);
+    assert_eq!(push.await.unwrap().written, 0);
     assert!(wallet.list().unwrap().is_empty());
+    assert!(wallet.update(|tx| tx.list()).await.unwrap().is_empty());
 }
 
 #[tokio::test]
@@ -343,7 +344,7 @@ async fn a_name_that_is_discarded_and_put_again_during_its_push_has_one_record()
     push.await.unwrap();
 
     assert_eq!(wallet.list().unwrap().len(), 1);
-    assert_eq!(wallet.get("note").unwrap().conflicts.len(), 1);
+    assert_eq!(wallet.update(|tx| tx.list()).await.unwrap(), [record("note", "later")]);
 }
 
 #[tokio::test]

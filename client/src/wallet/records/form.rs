@@ -1,0 +1,109 @@
+//! Saves a record that an app has read some time ago, as into a form.
+//!
+//! The edit is merged with the present record exactly as an offline edit is merged with a pulled one. So it replaces
+//! only the parts that its author has read.
+
+use sync::deletions::Deletions;
+use sync::merge::{Heads, merge};
+use sync::record::{ConflictOrigin, Record};
+use sync::sharing::Sharing;
+use types::RecordId;
+
+use super::Records;
+use super::edit::check_unreserved;
+use crate::clock;
+use crate::error::{ClientError, Result};
+use crate::local::{AtHead, Change, Changes, LocalChange, MergeReport};
+
+impl Records {
+    /// See [`crate::SharedWallet::put_edited`].
+    pub(crate) fn put_edited(
+        &self,
+        mut edited: Record,
+        read: Option<&Record>,
+    ) -> Result<MergeReport> {
+        check_unreserved(&edited.name)?;
+        edited.check()?;
+        let has_same_name = |read: &&Record| {
+            crypto::typed::composed(&read.name) == crypto::typed::composed(&edited.name)
+        };
+        let mut read = read.filter(has_same_name).cloned();
+        let present = self.find(&edited.name)?;
+        let present_record = present.as_ref().and_then(|present| present.record.as_ref());
+        align(&mut edited, read.as_mut(), present_record);
+
+        // The merge takes an edit for stale if the present version is not its base.
+        let (id, base) = match (&read, &present) {
+            (Some(_), Some(present)) => (present.id, present.version),
+            (Some(_), None) => (sync::record_id::new_after(0), 1),
+            (None, _) => (sync::record_id::new_after(0), 0),
+        };
+        let heads = Form { records: self, read, deletions: self.deletions([])? };
+        let edit = Changes::from([(id, LocalChange { base, change: Change::Put(edited) })]);
+        let origin = ConflictOrigin { device: self.device, time_s: clock::now_s() };
+        let (changes, report) = merge(edit, &heads, origin)?;
+
+        self.batch(|records| {
+            for (id, LocalChange { change, .. }) in changes {
+                let Change::Put(record) = change else { continue };
+                records.replace(records.local.record(&id)?, record)?;
+            }
+            Ok(report)
+        })
+    }
+}
+
+/// Removes the differences that are no edits of the user: the spelling of the name, an unset sharing and conflicts.
+fn align(edited: &mut Record, read: Option<&mut Record>, present: Option<&Record>) {
+    edited.conflicts.clear();
+    let read_sharing = read.as_ref().map(|read| &read.sharing);
+    let keeps_sharing =
+        edited.sharing == Sharing::default() || read_sharing == Some(&edited.sharing);
+    let sharing = present.map(|present| &present.sharing).or(read_sharing);
+    if let Some(sharing) = sharing.filter(|_| keeps_sharing) {
+        edited.sharing = sharing.clone();
+    }
+    if let Some(present) = present {
+        edited.name.clone_from(&present.name);
+    }
+
+    if let Some(read) = read {
+        read.name.clone_from(&edited.name);
+        read.conflicts.clear();
+        if keeps_sharing {
+            read.sharing = edited.sharing.clone();
+        }
+    }
+}
+
+/// The record that the form has read, and those that this device shows now.
+struct Form<'a> {
+    records: &'a Records,
+    read: Option<Record>,
+    deletions: Deletions,
+}
+
+impl Heads<ClientError> for Form<'_> {
+    fn before(&self, _: &RecordId) -> Result<Option<AtHead>> {
+        Ok(Some(AtHead { version: 0, record: self.read.clone() }))
+    }
+
+    fn after(&self, id: &RecordId) -> Result<Option<AtHead>> {
+        let shown = self.records.local.record(id)?;
+        Ok(shown
+            .map(|shown| AtHead { version: shown.version.wrapping_add(1), record: shown.record }))
+    }
+
+    /// The records that the merge adds get their ids when they are stored.
+    fn holds(&self, _: &RecordId) -> bool {
+        false
+    }
+
+    fn named(&self, name: &str) -> Result<Vec<RecordId>> {
+        Ok(self.records.find(name)?.into_iter().map(|found| found.id).collect())
+    }
+
+    fn is_deletion_final(&self, name: &str) -> bool {
+        self.deletions.is_final(name, u64::MAX)
+    }
+}

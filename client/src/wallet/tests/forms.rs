@@ -1,0 +1,59 @@
+//! A form replaces only what its author has read.
+
+use super::*;
+
+/// A wallet whose record has changed from "one" to "two" since the app has read it.
+async fn stale_form() -> (SharedWallet, Record) {
+    let (_fake, phone, mut tablet) = two_devices().await;
+    let phone = phone.into_shared();
+    let read = phone.get("licence").unwrap();
+    push(&mut tablet, "licence", "two").await;
+    phone.pull().await.unwrap();
+    (phone, read)
+}
+
+fn bodies(record: &Record) -> Vec<String> {
+    let conflicting = record.conflicts.iter().map(|conflict| conflict.applied_to(record).unwrap());
+    let all = [record.clone()].into_iter().chain(conflicting);
+    all.map(|value| String::from_utf8_lossy(&value.body).into()).collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_edit_of_another_part_keeps_the_change_that_has_arrived() {
+    let (phone, read) = stale_form().await;
+    let mut edited = read.clone();
+    edited.fields.insert("folder".into(), "car".into());
+
+    let merged = phone.put_edited(edited, Some(&read)).await.unwrap();
+
+    let saved = phone.get("licence").unwrap();
+    assert_eq!(merged, MergeReport::default());
+    assert_eq!((bodies(&saved), saved.fields["folder"].as_str()), (vec!["two".into()], "car"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_edit_of_the_same_part_or_of_an_unread_record_becomes_a_conflict() {
+    for has_read in [true, false] {
+        let (phone, read) = stale_form().await;
+
+        let merged = phone.put_edited(record("licence", "three"), has_read.then_some(&read)).await;
+
+        assert_eq!(Vec::from_iter(merged.unwrap().set_aside), ["licence"]);
+        assert_eq!(bodies(&phone.get("licence").unwrap()), ["two", "three"]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_current_form_replaces_its_record_and_one_of_a_deleted_record_brings_it_back() {
+    let (phone, _) = stale_form().await;
+    let read = phone.get("licence").unwrap();
+
+    phone.put_edited(record("licence", "three"), Some(&read)).await.unwrap();
+    assert_eq!(bodies(&phone.get("licence").unwrap()), ["three"]);
+
+    phone.delete("licence").await.unwrap();
+    let merged = phone.put_edited(record("licence", "four"), Some(&read)).await.unwrap();
+    assert_eq!(Vec::from_iter(merged.survived), ["licence"]);
+    phone.push().await.unwrap();
+    assert_eq!(bodies(&phone.get("licence").unwrap()), ["four"]);
+}
