@@ -7,6 +7,7 @@ mod dependencies;
 mod features;
 mod formats;
 mod guarantees;
+mod layers;
 mod layout;
 mod modules;
 mod mutants;
@@ -34,6 +35,7 @@ pub(crate) fn check(root: &Path) -> Result<Vec<String>> {
     findings.extend(guarantees::check(&files));
     findings.extend(layout::check(&files));
     findings.extend(cycles::check(&files)?);
+    findings.extend(layers::check(&files)?);
     Ok(findings)
 }
 
