@@ -14,7 +14,7 @@ use crypto::{LocalKey, Secret32};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use sync::random::rng;
-use types::hash::{sha256, tagged_16};
+use types::hash::tagged_16;
 use types::ids::{BodyHash, HeadHash, RecordId, WalletId};
 use types::{Entries, Entry, Frontier, Membership, SignedHead, SignedLink};
 
@@ -104,8 +104,8 @@ struct Shared {
     edits: AtomicU64,
     /// The state that was last stored or loaded.
     current: Mutex<Option<Arc<Known>>>,
-    /// The hash of the state's row when it was last read, and its head.
-    last_state: Mutex<Option<([u8; 32], HeadHash)>>,
+    /// The state's row as it was last read or written, and its head.
+    last_state: Mutex<Option<(Vec<u8>, HeadHash)>>,
     overlays: Mutex<Vec<Weak<overlay::Overlay>>>,
 }
 
@@ -263,10 +263,10 @@ impl Local {
     /// Each step of a call asks for this, so an unchanged row is not decrypted again.
     fn stored_head(&self) -> Result<Option<HeadHash>> {
         let read = |row: &[u8]| {
-            let (row_hash, mut last) = (sha256([row]), self.shared.last_state.lock());
-            match *last {
-                Some((known, head)) if known == row_hash => Ok(head),
-                _ => Ok(last.insert((row_hash, self.open_state(row)?.head.hash())).1),
+            let mut last = self.shared.last_state.lock();
+            match &*last {
+                Some((last_row, head)) if last_row == row => Ok(*head),
+                _ => Ok(last.insert((row.to_vec(), self.open_state(row)?.head.hash())).1),
             }
         };
         self.tables.get(META, STATE_ROW, read)?.transpose()

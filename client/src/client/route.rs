@@ -12,7 +12,7 @@ use crate::clock;
 /// How long a client uses challenges after a node could not check its channel binding.
 const CHALLENGES_FOR_S: u64 = 24 * 3_600;
 
-#[derive(Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Route {
     /// The node to ask first. It has the wallet's group, if such a node is configured. Empty for the first endpoint.
     endpoint: String,

@@ -270,8 +270,8 @@ impl Local {
                 for row in self.name_rows(&record.name, id) {
                     batch.insert(NAMES, &row, &[]);
                 }
-                let data = record.encode();
-                let encrypted = self.cipher.encrypt(id, base | UNVERIFIED, &data)?;
+                let data = encode(record);
+                let encrypted = self.cipher.encrypt(id, base | UNVERIFIED, data.expose())?;
                 [&[PUT][..], &version, &encrypted].concat()
             }
         };
@@ -288,6 +288,11 @@ impl Local {
     pub(crate) fn name_row(&self, name: &str, id: &RecordId) -> [u8; 32] {
         [self.blind(name), *id.as_bytes()].concat().try_into().expect("16 and 16 are 32")
     }
+}
+
+/// A [`Secret`] is wiped faster than the result of [`Record::encode`].
+pub(super) fn encode(record: &Record) -> Secret {
+    Secret::new(std::mem::take(&mut *record.encode()))
 }
 
 /// Splits a row of `work` into the base version and the encrypted record, which is missing for a deletion.

@@ -12,8 +12,9 @@ use std::collections::BTreeMap;
 use crypto::typed;
 use sync::record::Record;
 use sync::sharing::{Sharing, SyncPolicy};
-use types::{RecordId, Secret};
+use types::RecordId;
 
+use super::records::encode;
 use super::replaced::Cause;
 use super::table::Batch;
 use super::{
@@ -161,7 +162,7 @@ impl Local {
             let narrowed = next.map(|next| narrowest(&old.sharing, &next.sharing));
             let narrowed = narrowed.filter(|narrowed| *narrowed != old.sharing);
             if is_worth_keeping(old, next) {
-                let data = Secret::new(std::mem::take(&mut *old.encode()));
+                let data = encode(old);
                 let mut label = self.label(shown, &old.name, data.len(), cause)?;
                 label.is_deleted = next.is_none() && matches!(after, After::Deleted);
                 narrowed.iter().for_each(|sharing| label.set_narrowed(sharing));

@@ -69,7 +69,9 @@ impl Local {
         let state = State { head: known.head, frontier: known.frontier.clone() };
         let mut bytes = Vec::new();
         ciborium::into_writer(&state, &mut bytes).expect("a Vec accepts any length");
-        batch.insert(META, STATE_ROW, &*self.cipher.encrypt_row(STATE_ROW, &bytes)?);
+        let row = self.cipher.encrypt_row(STATE_ROW, &bytes)?.into_owned();
+        batch.insert(META, STATE_ROW, &row);
+        *self.shared.last_state.lock() = Some((row, known.head.hash()));
 
         // A revocation in progress followed the old head, so the cluster can no longer accept it.
         batch.remove(META, REVOCATION);

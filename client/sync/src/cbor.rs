@@ -2,6 +2,7 @@
 //! definite lengths; this module sorts maps, and rejects deep nesting and duplicate keys.
 
 use std::collections::BTreeSet;
+use std::io;
 
 use ciborium::Value;
 use zeroize::Zeroizing;
@@ -10,10 +11,31 @@ use zeroize::Zeroizing;
 const DEPTH_MAX: usize = 16;
 
 /// Encodes a value deterministically.
-pub(crate) fn encode(value: &Value) -> Zeroizing<Vec<u8>> {
-    let mut bytes = Zeroizing::new(Vec::new());
+pub(crate) fn encode(value: Value) -> Zeroizing<Vec<u8>> {
+    // Allocate the full length at once: growing would leave unwiped copies behind.
+    let mut bytes = Zeroizing::new(Vec::with_capacity(encoded_len(&value)));
     ciborium::into_writer(&sorted(value), &mut *bytes).expect("a Vec accepts any length");
     bytes
+}
+
+/// The length of the result of [`encode`].
+pub(crate) fn encoded_len(value: &Value) -> usize {
+    let mut counter = ByteCounter(0);
+    ciborium::into_writer(value, &mut counter).expect("a counter accepts any length");
+    counter.0
+}
+
+struct ByteCounter(usize);
+
+impl io::Write for ByteCounter {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0 += bytes.len();
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
 }
 
 /// Decodes one value that fills `bytes`, or returns the problem. Accepts non-deterministic encodings, because signed
@@ -30,25 +52,29 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Value, &'static str> {
 }
 
 /// Returns the value with every map sorted by its encoded keys.
-pub(crate) fn sorted(value: &Value) -> Value {
+pub(crate) fn sorted(value: Value) -> Value {
     match value {
         Value::Map(entries) => {
             let mut entries: Vec<_> =
-                entries.iter().map(|(key, value)| (sorted(key), sorted(value))).collect();
-            entries.sort_by_cached_key(|(key, _)| encode(key).to_vec());
+                entries.into_iter().map(|(key, value)| (sorted(key), sorted(value))).collect();
+            entries.sort_by_cached_key(|(key, _)| encode_key(key));
             Value::Map(entries)
         }
-        Value::Array(items) => Value::Array(items.iter().map(sorted).collect()),
-        Value::Tag(tag, inner) => Value::Tag(*tag, Box::new(sorted(inner))),
-        other => other.clone(),
+        Value::Array(items) => Value::Array(items.into_iter().map(sorted).collect()),
+        Value::Tag(tag, inner) => Value::Tag(tag, Box::new(sorted(*inner))),
+        other => other,
     }
+}
+
+fn encode_key(key: &Value) -> Vec<u8> {
+    std::mem::take(&mut *encode(key.clone()))
 }
 
 fn has_duplicate_keys(value: &Value) -> bool {
     match value {
         Value::Map(entries) => {
             let mut seen = BTreeSet::new();
-            !entries.iter().all(|(key, _)| seen.insert(encode(key).to_vec()))
+            !entries.iter().all(|(key, _)| seen.insert(encode_key(key)))
                 || entries
                     .iter()
                     .any(|(key, value)| has_duplicate_keys(key) || has_duplicate_keys(value))

@@ -134,7 +134,7 @@ impl Record {
             "has a name of more than 1024 bytes"
         } else if self.name.chars().any(char::is_control) {
             "has a control character in its name"
-        } else if self.body.len() > limits::BODY_MAX || self.encode().len() > DATA_MAX {
+        } else if self.body.len() > limits::BODY_MAX || self.encoded_len() > DATA_MAX {
             "is larger than 8 MiB"
         } else {
             return Ok(());
@@ -144,7 +144,11 @@ impl Record {
 
     /// Encodes the record as deterministic CBOR, which is then encrypted.
     pub fn encode(&self) -> Zeroizing<Vec<u8>> {
-        cbor::encode(&Value::Map(self.entries(true)))
+        cbor::encode(Value::Map(self.entries(true)))
+    }
+
+    fn encoded_len(&self) -> usize {
+        cbor::encoded_len(&Value::Map(self.entries(true)))
     }
 
     /// Decodes the output of [`Record::encode`], also of a newer version. Fails with [`RecordError`], which names the
@@ -173,7 +177,7 @@ impl Record {
     pub(crate) fn has_same_value(&self, other: &Self) -> bool {
         let encode = |record: &Self| {
             let record = Self { sharing: Sharing::default(), ..record.clone() };
-            cbor::encode(&Value::Map(record.entries(false)))
+            cbor::encode(Value::Map(record.entries(false)))
         };
         encode(self) == encode(other)
     }
@@ -245,7 +249,7 @@ impl Conflict {
             (text(ORIGIN_DEVICE), Value::Bytes(origin.device.as_bytes().to_vec())),
             (text(ORIGIN_TIME), Value::Integer(origin.time_s.into())),
         ]);
-        Self { base, path: String::new(), value: cbor::sorted(&Value::Map(entries)) }
+        Self { base, path: String::new(), value: cbor::sorted(Value::Map(entries)) }
     }
 
     /// Returns the conflicting value if it is a whole record.

@@ -39,6 +39,8 @@ pub(crate) struct Connection {
     session: Mutex<Option<Session>>,
     /// Settings that the profile stores once they have reached the cluster.
     unsaved: Mutex<Option<Settings>>,
+    /// The last route that this process has found in the local copy, or has stored.
+    route: Mutex<Option<Route>>,
     /// Receipts that the caller has not taken yet; `None` if none are requested.
     pub(super) receipts: Mutex<Option<Vec<String>>>,
     /// Has a receiver for each change of members that is being sent. Further commits of records wait for those.
@@ -52,6 +54,7 @@ impl Connection {
             client: watch::Sender::new(client),
             session: Mutex::default(),
             unsaved: Mutex::default(),
+            route: Mutex::default(),
             receipts: Mutex::default(),
             member_changes: watch::Sender::default(),
             pulls: Pulls::default(),
@@ -253,7 +256,8 @@ impl Exchange {
             let _ = self.place.write_settings(&settings);
         }
         let route = self.client.route(&self.wallet());
-        if self.stored_route().is_some_and(|stored| stored != route) {
+        let is_new = self.connection.route.lock().replace(route.clone()).as_ref() != Some(&route);
+        if is_new && self.stored_route().is_some_and(|stored| stored != route) {
             let _ = self.records.local.set_note(ROUTE_NOTE, &route);
         }
     }

@@ -75,7 +75,7 @@ impl Record {
 impl Conflict {
     pub(crate) fn about(self, parts: Vec<String>) -> Self {
         let parts = (text(PARTS), Value::Array(parts.into_iter().map(Value::Text).collect()));
-        Self { value: cbor::sorted(&Value::Map([self.entries(), &[parts]].concat())), ..self }
+        Self { value: cbor::sorted(Value::Map([self.entries(), &[parts]].concat())), ..self }
     }
 
     /// Names of the fields on which the devices disagree.

@@ -50,7 +50,7 @@ fn the_encoding_is_deterministic() {
 fn unknown_keys_are_kept() {
     let mut entries = value(1).entries(true);
     entries.push((text("later"), Value::Array(vec![Value::Integer(7.into())])));
-    let bytes = cbor::encode(&Value::Map(entries));
+    let bytes = cbor::encode(Value::Map(entries));
     let mut record = Record::decode(&bytes).unwrap();
     assert_eq!(record.encode(), bytes);
     record.policy = "portable".to_owned();
@@ -77,7 +77,7 @@ fn conflicts_with_equal_values_are_equal_for_any_device() {
     let conflict = Conflict::of_record(3, &value(1), origin(1));
     // Earlier versions wrote the value without device and time.
     let earlier =
-        Conflict { value: cbor::sorted(&Value::Map(value(1).entries(false))), ..conflict.clone() };
+        Conflict { value: cbor::sorted(Value::Map(value(1).entries(false))), ..conflict.clone() };
     assert_eq!((earlier.device(), earlier.time_s()), (None, None));
     assert!(conflict == Conflict::of_record(3, &value(1), origin(2)) && conflict == earlier);
     assert!(conflict != Conflict::of_record(3, &value(2), origin(1)));
