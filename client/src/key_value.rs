@@ -13,7 +13,7 @@ use zeroize::Zeroizing;
 
 use crate::error::{ClientError, Result};
 use crate::span::traced;
-use crate::wallet::{SharedWallet, Transaction};
+use crate::wallet::{SharedWallet, Transaction, Written};
 
 mod entry;
 mod error;
@@ -105,7 +105,7 @@ impl KeyValue {
 
     /// Deletes an entry. Returns whether there was one; of concurrent calls, only one gets `true`.
     pub async fn delete(&self, name: &str) -> Result<bool, WriteError> {
-        Ok(self.write("delete", name, 0, KeyValueTransaction::delete).await?.0)
+        Ok(self.write("delete", name, 0, KeyValueTransaction::delete).await?.value)
     }
 
     /// Deletes an entry only if it has the `expected` version. Fails with [`WriteError::Mismatch`] otherwise.
@@ -115,22 +115,25 @@ impl KeyValue {
             .map(drop)
     }
 
+    /// Runs `change` in the next transaction of this wallet's writes. `method` names its span.
     async fn write<T: Send + 'static>(
         &self,
         method: &'static str,
         name: &str,
         bytes: usize,
         change: impl Fn(&KeyValueTransaction, &str) -> Result<T, WriteError> + Send + 'static,
-    ) -> Result<(T, bool), WriteError> {
+    ) -> Result<Written<T>, WriteError> {
         let write = async {
             check_name(name)?;
-            let (composed, name) = (typed::composed(name), name.to_owned());
+            let composed = typed::composed(name);
+            let name = name.to_owned();
             let change = move |tx: &Transaction| change(&tx.key_value(), &name);
             self.wallet.update_in_group(composed, bytes, change).await.map_err(WriteError::of)
         };
         self.call(method, write, WriteError::code).await
     }
 
+    /// Gives a call its deadline and its span.
     fn call<T, E>(
         &self,
         method: &'static str,
@@ -149,8 +152,8 @@ impl KeyValue {
 }
 
 /// A write that was replaced within its commit must not share the version of the next one, even with the same value.
-fn final_version((version, is_replaced): (Version, bool)) -> Version {
-    if is_replaced { Version::unused() } else { version }
+fn final_version(written: Written<Version>) -> Version {
+    if written.is_replaced { Version::unused() } else { written.value }
 }
 
 impl fmt::Debug for KeyValue {

@@ -65,7 +65,7 @@ impl Client {
         if deadline.has_passed() && !self.deadlines.overall.is_zero() {
             return Err(deadline.not_done("earlier steps of the call used up its time"));
         }
-        let call = Call {
+        let call = Retrying {
             client: self,
             wallet,
             started: Instant::now(),
@@ -80,7 +80,7 @@ impl Client {
     }
 }
 
-struct Call<'a, 'b> {
+struct Retrying<'a, 'b> {
     client: &'a Client,
     wallet: Option<&'a WalletId>,
     started: Instant,
@@ -93,7 +93,7 @@ struct Call<'a, 'b> {
     unreachable: Unreachable,
 }
 
-impl Call<'_, '_> {
+impl Retrying<'_, '_> {
     async fn run<T: Reply>(
         mut self,
         mut attempt: impl FnMut(NodeIndex) -> Attempt<T> + Send,

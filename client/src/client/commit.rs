@@ -15,7 +15,7 @@ use crate::methods::grpc::upload::{Resumable, prefer};
 use crate::progress::Meter;
 
 /// The cluster stores a commit of this size at once, so a longer silence points to the node.
-const SMALL_BYTES: usize = 64 << 10;
+const QUICK_BYTES_MAX: usize = 64 << 10;
 
 const CREATE: &str = "/holdfast.v1.Wallets/Create";
 const PUSH: &str = "/holdfast.v1.Wallets/Push";
@@ -40,7 +40,7 @@ struct PushInParts {
 
 /// The state that the commits of one call share until one is accepted.
 #[derive(Default)]
-pub(crate) struct Attempts {
+pub(crate) struct UploadState {
     /// The upload of the last push. One with the same envelopes continues it.
     upload: Option<Arc<Resumable>>,
     /// Set once the call has lost a race. By this id, the leader gives it a turn among the instances of its device.
@@ -65,18 +65,18 @@ impl Client {
         &self,
         commit: &Commit,
         delivery: Delivery<'_>,
-        attempts: &mut Attempts,
+        state: &mut UploadState,
     ) -> Result<Option<String>> {
         let wallet = commit.head.head().wallet;
         let mut commit = v1::Commit::from(commit);
-        attempts.exceeded_quota = None;
+        state.exceeded_quota = None;
 
         match delivery.method {
             Method::Create { token } => {
                 let request =
                     v1::CreateRequest { commit: Some(commit), registration_token: token.into() };
-                attempts.upload = None;
-                self.upload(wallet, CREATE, request, delivery, attempts).await
+                state.upload = None;
+                self.upload(wallet, CREATE, request, delivery, state).await
             }
             Method::Push => {
                 let envelopes = std::mem::take(&mut commit.envelopes);
@@ -87,10 +87,10 @@ impl Client {
 
                 // The body begins with its length.
                 let start = (request.encoded_len(), envelopes);
-                if attempts.upload.as_ref().is_none_or(|last| last.start != start) {
-                    attempts.upload = Some(Arc::new(Resumable::new(start, stable_bytes)));
+                if state.upload.as_ref().is_none_or(|last| last.start != start) {
+                    state.upload = Some(Arc::new(Resumable::new(start, stable_bytes)));
                 }
-                self.upload(wallet, PUSH, request, delivery, attempts).await
+                self.upload(wallet, PUSH, request, delivery, state).await
             }
             Method::Heal { token, is_whole } => {
                 let request = v1::HealRequest {
@@ -98,8 +98,8 @@ impl Client {
                     registration_token: token.into(),
                     whole: is_whole,
                 };
-                attempts.upload = None;
-                self.upload(wallet, HEAL, request, delivery, attempts).await
+                state.upload = None;
+                self.upload(wallet, HEAL, request, delivery, state).await
             }
         }
     }
@@ -110,24 +110,24 @@ impl Client {
         path: &'static str,
         message: impl Message + Clone + 'static,
         delivery: Delivery<'_>,
-        attempts: &mut Attempts,
+        state: &mut UploadState,
     ) -> Result<Option<String>> {
         let bytes = message.encoded_len();
         let meter = delivery.meter.unwrap_or_else(|| self.transfers().upload(wallet, bytes));
         let whole = || Arc::new(Resumable::new(Default::default(), usize::MAX));
-        let upload = attempts.upload.clone().unwrap_or_else(whole);
-        let call = attempts.call.filter(|_| path == PUSH);
+        let upload = state.upload.clone().unwrap_or_else(whole);
+        let call = state.call.filter(|_| path == PUSH);
 
         // The cluster replaces a frozen leader long before an attempt ends. A slow leader gets its time at the retry.
         let Deadlines { attempt, overall, .. } = self.deadlines;
-        let is_quick = bytes <= SMALL_BYTES && attempt <= overall / 2;
+        let is_quick = bytes <= QUICK_BYTES_MAX && attempt <= overall / 2;
         let holder = upload.node().and_then(|url| self.nodes().find(&url));
         let transfer = Transfer {
             first_node: holder.unwrap_or_else(|| self.node_for(&wallet)),
             first_silence: if is_quick { attempt / 5 * 3 } else { attempt },
             kept: &|| upload.furthest(),
             is_wanted: delivery.is_wanted,
-            exceeded_quota: &mut attempts.exceeded_quota,
+            exceeded_quota: &mut state.exceeded_quota,
         };
 
         let reply = self.call_with::<v1::PushReply>(transfer, Some(&wallet), |node| {

@@ -2,7 +2,7 @@
 //!
 //! Those rules do not wait, and outside keys are slow. So an outside key works in two steps:
 //!
-//! * A commit is built with empty signatures, and [`Signer::complete`] fills them in before it is sent. No hash covers
+//! * A commit is built with empty signatures, and [`Signer::add_signatures`] fills them in before it is sent. No hash covers
 //!   a signature.
 //! * [`Signer::prepare`] makes a key agreement before the rules ask for it.
 
@@ -69,7 +69,11 @@ impl Signer {
     }
 
     /// Fills in the empty signatures of a commit. Returns whether it had any.
-    pub(crate) async fn complete(&self, commit: &mut Commit, limit: Duration) -> Result<bool> {
+    pub(crate) async fn add_signatures(
+        &self,
+        commit: &mut Commit,
+        limit: Duration,
+    ) -> Result<bool> {
         let empty = MemberSignature { member: self.id(), signature: EMPTY };
         // This member signs the head of each of its commits.
         if *commit.head.signature() != empty {

@@ -10,9 +10,9 @@ use futures::FutureExt;
 #[cfg(feature = "credentials")]
 use super::credentials::CredentialStore;
 use super::exchange::Exchange;
+use super::exchange::policy::Policy;
 use super::exchange::push::{Push, PushReport};
 use super::exchange::quota::PartialPush;
-use super::exchange::retry::Policy;
 use super::heal::automatic::AutomaticHealing;
 use super::records::Records;
 use super::records::store::PullReport;

@@ -1,8 +1,9 @@
 //! The second layer: one pull and one commit between the local copy and the cluster. It knows no topic.
 //!
 //! * [`pull`] fetches, verifies and stores the changes of other devices.
-//! * [`commit`] sends one commit, and stores it once it is accepted. [`retry`] has the one loop that builds a commit
-//!   again after a lost race, and [`settle`] the one way to settle an unknown outcome.
+//! * [`signing`] builds one commit. [`commit`] sends it, and stores it once it is accepted.
+//! * [`retry`] has the one loop that builds a commit again after a lost race, and [`settle`] the one way to settle an
+//!   unknown outcome.
 //! * [`push`], [`transaction`] and [`control`] build the commits for local changes, for an overlay, and for the changes
 //!   of members that no other device may delay.
 //!
@@ -17,7 +18,7 @@ use types::{MemberId, WalletId};
 
 use super::records::Records;
 use crate::client::Client;
-use crate::client::commit::Attempts;
+use crate::client::commit::UploadState;
 use crate::deadline::Deadline;
 use crate::error::Result;
 use crate::keys::Signer;
@@ -26,12 +27,13 @@ use crate::place::Place;
 use crate::place::waiting::when_free;
 
 pub(super) mod ancestry;
-pub(super) mod commit;
+mod commit;
 pub(super) mod connection;
 pub(super) mod control;
 pub(super) mod journal;
 pub(super) mod keys;
 pub(super) mod outcome;
+pub(super) mod policy;
 pub(super) mod pull;
 mod pulls;
 pub(super) mod push;
@@ -39,6 +41,7 @@ pub(super) mod quota;
 pub(super) mod retry;
 pub(super) mod revoked_ahead;
 mod settle;
+pub(super) mod signing;
 pub(super) mod steps;
 mod transaction;
 pub(super) mod whole;
@@ -61,7 +64,7 @@ pub(crate) struct Exchange {
 
     /// The records of the last commit, and their upload, until a commit is accepted.
     envelopes: Envelopes,
-    attempts: Attempts,
+    upload_state: UploadState,
     /// The races that this call has lost since its last accepted commit.
     lost_races: u32,
     events: Events,
@@ -96,7 +99,7 @@ impl Exchange {
             client,
             shared: Arc::default(),
             envelopes: Envelopes::default(),
-            attempts: Attempts::default(),
+            upload_state: UploadState::default(),
             lost_races: 0,
             events: Events::default(),
         }
@@ -114,7 +117,7 @@ impl Exchange {
             client: self.client.clone(),
             shared: self.shared.clone(),
             envelopes: Envelopes::default(),
-            attempts: Attempts::default(),
+            upload_state: UploadState::default(),
             lost_races: 0,
             events: Events::default(),
         }

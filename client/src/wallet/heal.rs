@@ -18,7 +18,8 @@ use types::{Commit, FollowRefused, HeadHash, LinkPayload, MemberKind, RecordHead
 
 use super::exchange::Exchange;
 use super::exchange::journal::continue_pull;
-use super::exchange::retry::{Policy, Proposal};
+use super::exchange::policy::Policy;
+use super::exchange::retry::Proposal;
 use super::members::devices::{lost_passphrase, set_lost_passphrase};
 use super::records::Records;
 use crate::client::commit::Method;
@@ -219,7 +220,7 @@ impl Healing<'_> {
     ) -> Result<Option<Healed>> {
         self.has_sent_note = self.has_room_for_note;
         let method = Method::Heal { token: self.token, is_whole: restored.pull.is_none() };
-        match exchange.submit(&mut commit, method, Policy::Merging).await {
+        match exchange.send_unstored(&mut commit, method, Policy::Merging).await {
             Ok(()) => {
                 exchange.pull().await.map_err(ClientError::after_commit)?;
                 Ok(Some(Healed::Returned(commit.envelopes.len() - usize::from(self.has_sent_note))))

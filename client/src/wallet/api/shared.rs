@@ -41,6 +41,7 @@ mod outcome;
 mod transaction;
 mod watch;
 
+pub(crate) use group::Written;
 pub use methods::Batch;
 pub use outcome::TransactionError;
 pub use transaction::Transaction;
@@ -170,7 +171,7 @@ impl SharedWallet {
     /// Like [`push`](Self::push), for the records with these names only.
     #[cfg(feature = "credentials")]
     pub(crate) async fn push_only(&self, names: Vec<String>) -> Result<()> {
-        use crate::wallet::exchange::{push::Push, retry::Policy};
+        use crate::wallet::exchange::{policy::Policy, push::Push};
 
         let mut push = Push::new(Policy::Merging, Some(names));
         self.call_in_turn(async move |core| core.send(&mut push).await).await

@@ -1,113 +1,33 @@
-//! One commit of this device: signed on the known head, sent, and stored once the cluster has accepted it.
+//! Sends one signed commit of this device, and stores it once the cluster has accepted it.
 //!
 //! The hash of the head is the request id, so the same bytes have one effect however often they are sent.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use rand::RngExt;
-use sync::draft::{self, Chain, Draft, RecordChanges};
+use sync::draft::Draft;
 use sync::random::rng;
 use sync::verify::Verified;
-use types::{Commit, HeadHash, accept};
+use types::{Commit, HeadHash};
 
 use super::Exchange;
 use super::outcome::Outcome;
-use super::retry::{Policy, Proposal};
+use super::policy::Policy;
+use super::signing::{Outgoing, PushPart};
 use crate::client::Retries;
 use crate::client::commit::{Delivery, Method};
-use crate::clock;
 use crate::deadline::Deadline;
 use crate::error::{ClientError, Result, Unavailable};
 use crate::local::Known;
-use crate::progress::Meter;
 use crate::runtime::sleep;
-use crate::wallet::records::unconfirmed::DAMAGED;
-
-/// A signed commit, with the local state after its acceptance.
-pub(crate) struct Outgoing {
-    pub(crate) draft: Draft,
-    /// [`Exchange::edits`] at a moment when the records of the commit were exactly their local changes.
-    pub(super) edits: Option<u64>,
-    /// Set if the commit belongs to a push.
-    pub(super) push: Option<PushPart>,
-}
-
-/// A push sends its commit only while the records are unchanged.
-pub(super) struct PushPart {
-    pub(super) meter: Option<Meter>,
-    /// Whether the push sends smaller commits instead, once a response is lost.
-    pub(super) is_divisible: bool,
-}
 
 impl Exchange {
-    /// Sends the commit of `build`, and calls it again whenever another commit comes first. Returns `false` if `build`
-    /// has found nothing to do. The commits of records wait meanwhile.
-    pub(crate) async fn commit(
-        &mut self,
-        policy: Policy,
-        build: impl FnMut(&mut Self) -> Result<Option<Outgoing>>,
-    ) -> Result<bool> {
-        let _precedence = self.connection.member_changes.subscribe();
-        self.propose(&mut Built { policy, build }).await
-    }
-
-    /// Takes over the head of the local copy, with the keys for a commit that follows it.
-    pub(crate) async fn prepare_commit(&mut self) -> Result<()> {
-        self.resume().await?;
-        while self.member.is_outside() {
-            self.prepare_keys(&[]).await?;
-            if !self.resume().await? {
-                break;
-            }
-        }
-        Ok(())
-    }
-
-    /// Signs a commit on top of the known head. If its response is lost, the next pull brings it like that of another
-    /// device.
-    pub(crate) fn sign(&mut self, chain: Chain, mut changes: RecordChanges) -> Result<Outgoing> {
-        self.reuse_envelopes(&mut changes);
-        let known = self.records.known_if_any();
-        let draft = draft::commit(known, chain, changes, &self.member, clock::now_s())?;
-        Ok(Outgoing { draft, edits: None, push: None })
-    }
-
-    /// Takes over the envelopes of an earlier attempt, because a node that has refused them still has their bytes.
-    pub(crate) fn reuse_envelopes(&mut self, changes: &mut RecordChanges) {
-        changes.reuse(&mut self.envelopes);
-    }
-
-    /// Like [`Exchange::sign`], and stores the commit as [unconfirmed](crate::wallet::records::unconfirmed). Its
-    /// records must be local changes.
-    pub(crate) fn sign_and_store(
-        &mut self,
-        chain: Chain,
-        changes: RecordChanges,
-    ) -> Result<Outgoing> {
-        let outgoing = self.sign(chain, changes)?;
-        self.records.note_unconfirmed(&outgoing.draft.commit)?;
-        Ok(Outgoing { edits: Some(self.edits()), ..outgoing })
-    }
-
-    /// Prepares an unconfirmed commit that follows the known head for another attempt.
-    pub(crate) fn reopen(&self, commit: Commit) -> Result<Outgoing> {
-        let stored = self.records.known_if_any().map(Known::stored);
-        let accepted = accept(stored.as_ref(), &commit).map_err(|_| DAMAGED)?;
-        let after = Known {
-            head: commit.head,
-            frontier: accepted.history,
-            membership: accepted.membership,
-            entries: accepted.entries,
-        };
-        let fresh = self.decrypt(&commit)?;
-        Ok(Outgoing { draft: Draft { commit, after, fresh }, edits: None, push: None })
-    }
-
     /// Sends a commit that follows the known head, and brings the local copy up to its outcome.
     pub(crate) async fn send(&mut self, outgoing: Outgoing, policy: Policy) -> Result<Outcome> {
         self.send_by(Method::Push, outgoing, policy).await
     }
 
+    /// Like [`Exchange::send`], by another method of the cluster.
     pub(crate) async fn send_by(
         &mut self,
         method: Method<'_>,
@@ -120,7 +40,7 @@ impl Exchange {
             self.records.local.flush().await?;
         }
 
-        match self.deliver(method, &mut outgoing, policy).await {
+        match self.await_outcome(method, &mut outgoing, policy).await {
             Ok(Outcome::Accepted) => {}
             Ok(open) => return Ok(open),
             Err(refusal) => {
@@ -139,24 +59,27 @@ impl Exchange {
     }
 
     /// Sends a commit that does not follow the known head, and stores nothing. A conflict is an error.
-    pub(crate) async fn submit(
+    pub(crate) async fn send_unstored(
         &mut self,
         commit: &mut Commit,
         method: Method<'_>,
         policy: Policy,
     ) -> Result<()> {
-        self.member.complete(commit, self.client.deadline().left()).await?;
+        self.member.add_signatures(commit, self.client.deadline().left()).await?;
         self.transmit(commit, method, policy, None, &|| true).await
     }
 
-    /// Like [`Exchange::submit`], and stops the retries of a push when one of its records changes.
-    async fn deliver(
+    /// Transmits a commit, and turns the answer into an outcome. An error is a refusal, or a failure to send. The
+    /// retries of a push stop when one of its records changes.
+    async fn await_outcome(
         &mut self,
         method: Method<'_>,
         outgoing: &mut Outgoing,
         policy: Policy,
     ) -> Result<Outcome> {
-        self.member.complete(&mut outgoing.draft.commit, self.client.deadline().left()).await?;
+        self.member
+            .add_signatures(&mut outgoing.draft.commit, self.client.deadline().left())
+            .await?;
 
         let view = outgoing.push.as_ref().map(|_| self.view());
         let is_stopped = AtomicBool::new(false);
@@ -201,13 +124,13 @@ impl Exchange {
         let delivery = Delivery { method, wants_receipt, meter, is_wanted };
 
         let client = self.client.with_retries(retries);
-        match client.send_commit(commit, delivery, &mut self.attempts).await {
+        match client.send_commit(commit, delivery, &mut self.upload_state).await {
             Ok(receipt) => {
                 if let Some(receipts) = &mut *self.connection.receipts.lock() {
                     receipts.extend(receipt);
                 }
                 self.envelopes = Default::default();
-                self.attempts = Default::default();
+                self.upload_state = Default::default();
                 self.lost_races = 0;
                 Deadline::note_progress();
                 self.note_answer().await;
@@ -216,7 +139,7 @@ impl Exchange {
             Err(error) if error.is_conflict() || error.is_behind_journal() => {
                 self.lost_races = self.lost_races.saturating_add(1);
                 if let Some(pause) = policy.pause(self.lost_races) {
-                    self.attempts.call.get_or_insert_with(|| rng().random());
+                    self.upload_state.call.get_or_insert_with(|| rng().random());
                     sleep(pause.min(client.deadline().left() / 2)).await;
                 }
                 Err(error)
@@ -305,22 +228,5 @@ impl Exchange {
 
     fn head_with_number_of(&self, commit: &Commit) -> Option<HeadHash> {
         self.records.local.find_head(commit.head.head().seq).ok().flatten()
-    }
-}
-
-/// The proposal of [`Exchange::commit`].
-struct Built<F> {
-    policy: Policy,
-    build: F,
-}
-
-impl<F: FnMut(&mut Exchange) -> Result<Option<Outgoing>>> Proposal for Built<F> {
-    type Done = bool;
-
-    async fn attempt(&mut self, exchange: &mut Exchange) -> Result<Option<bool>> {
-        exchange.prepare_commit().await?;
-        let Some(outgoing) = (self.build)(exchange)? else { return Ok(Some(false)) };
-        let outcome = exchange.send(outgoing, self.policy).await?;
-        Ok(outcome.is_accepted()?.then_some(true))
     }
 }

@@ -10,7 +10,8 @@ use sync::verify::{Received, Tip, verify_tip};
 use types::{Commit, Entries, HeadHash, Membership, SignedLink};
 
 use super::Exchange;
-use super::retry::{Policy, Proposal};
+use super::policy::Policy;
+use super::retry::Proposal;
 use super::revoked_ahead::check_extends;
 use crate::client::commit::Method;
 use crate::clock;
@@ -237,7 +238,7 @@ impl Control<'_> {
 
         let mut commit = commit_links(&ahead.tip, chain, &exchange.member, clock::now_s())?;
         exchange.records.local.flush().await?;
-        exchange.submit(&mut commit, Method::Push, Policy::Immediate).await?;
+        exchange.send_unstored(&mut commit, Method::Push, Policy::Immediate).await?;
 
         exchange.note_revocations(commit.head.head().seq, &members)?;
         exchange.records.local.flush().await?;

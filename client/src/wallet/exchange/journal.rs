@@ -6,7 +6,7 @@ use sync::verify::{Received, Tip, authenticate, verify_tip};
 use types::{Commit, SignedLink, WalletId};
 
 use super::Exchange;
-use super::retry::Policy;
+use super::policy::Policy;
 use crate::client::commit::Method;
 use crate::clock;
 use crate::error::Result;
@@ -65,7 +65,7 @@ impl Exchange {
         token: &str,
     ) -> Result<()> {
         let method = Method::Heal { token, is_whole: false };
-        let sent = Box::pin(self.submit(&mut commit, method, Policy::Immediate)).await;
+        let sent = Box::pin(self.send_unstored(&mut commit, method, Policy::Immediate)).await;
         sent.or_else(|error| match error.refusal_code() {
             Some("conflict" | "exists") => Ok(()),
             // No genesis follows the first head of another member.

@@ -11,7 +11,7 @@ use sync::verify::{Received, Verified};
 use types::{Commit, Envelope, MemberId, RecordHeader, SignedLink};
 
 use super::Exchange;
-use super::retry::Policy;
+use super::policy::Policy;
 use crate::error::{ClientError, Result};
 use crate::local::{Fresh, LocalError};
 use crate::runtime::Instant;

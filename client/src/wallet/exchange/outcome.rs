@@ -7,7 +7,8 @@ use types::{Commit, HeadHash, WalletId};
 
 use crate::error::{ClientError, Refusal, Result, Usage};
 
-/// The result of a commit. An error instead means that it has no effect.
+/// The result of a commit. For a transaction, an error instead means that it has no effect. Other commits can also fail
+/// afterwards, in the local copy.
 #[must_use]
 pub(crate) enum Outcome {
     Accepted,

@@ -12,9 +12,10 @@ use sync::draft::{COMMIT_BYTES, Chain, SMALL_BYTES};
 use types::{Commit, HeadHash};
 
 use super::Exchange;
-use super::commit::{Outgoing, PushPart};
 use super::outcome::{Doubt, Outcome};
-use super::retry::{Policy, Proposal};
+use super::policy::Policy;
+use super::retry::Proposal;
+use super::signing::{Outgoing, PushPart};
 use crate::error::{Refusal, Result};
 use crate::local::MergeReport;
 use crate::progress::Meter;

@@ -66,7 +66,7 @@ impl Exchange {
     /// Calculates by how much the pending changes exceed the limit that the cluster named. `None` if it named no
     /// limit, or one that deletions do not help with.
     fn over_quota(&self) -> Result<Option<OverQuota>> {
-        let Some(quota) = &self.attempts.exceeded_quota else { return Ok(None) };
+        let Some(quota) = &self.upload_state.exceeded_quota else { return Ok(None) };
         let changes = self.records.local.change_infos()?;
         let (unit, total) = match quota.unit.as_str() {
             "bytes" => {

@@ -3,44 +3,12 @@
 //! The cluster accepts one commit for each head. A [`Proposal`] therefore builds its commit on the known head in each
 //! attempt. The retries of the same bytes, while no node answers, are below this layer, in [`crate::client`].
 
-use std::time::Duration;
-
 use super::Exchange;
-use crate::client::Retries;
+use super::policy::Policy;
+use super::signing::Outgoing;
 use crate::error::{Result, Unavailable};
-use crate::retry::{Setbacks, backoff};
+use crate::retry::Setbacks;
 use crate::span;
-
-/// How a commit reacts to other commits and to lost responses.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Policy {
-    /// Pulls and merges the commit that came first.
-    Merging,
-    /// Returns the conflict at once. The caller gives up, or sends a control operation while the leader holds the other
-    /// members back.
-    Immediate,
-    /// Pulls the commit that came first, and never takes a possible effect for a failure.
-    Transaction,
-}
-
-impl Policy {
-    pub(super) fn retries(self) -> Retries {
-        match self {
-            Self::Merging | Self::Immediate => Retries::UntilDeadline,
-            Self::Transaction => Retries::KeepingDoubt,
-        }
-    }
-
-    /// The pause after so many lost races.
-    pub(super) fn pause(self, lost_races: u32) -> Option<Duration> {
-        match self {
-            Self::Merging => Some(backoff(lost_races)),
-            Self::Immediate => None,
-            // A pause that grew would favour the instance that has just won.
-            Self::Transaction => Some(backoff(1) / 2),
-        }
-    }
-}
 
 /// A change of the wallet that can be built on any head.
 pub(crate) trait Proposal {
@@ -51,6 +19,17 @@ pub(crate) trait Proposal {
 }
 
 impl Exchange {
+    /// Sends the commit of `build`, and calls it again whenever another commit comes first. Returns `false` if `build`
+    /// has found nothing to do. The commits of records wait meanwhile.
+    pub(crate) async fn commit(
+        &mut self,
+        policy: Policy,
+        build: impl FnMut(&mut Self) -> Result<Option<Outgoing>>,
+    ) -> Result<bool> {
+        let _precedence = self.connection.member_changes.subscribe();
+        self.propose(&mut Built { policy, build }).await
+    }
+
     /// Repeats the attempts of a proposal until it is done, all within one deadline. Fails with
     /// [`Unavailable::Contended`] if lost races have used up the time.
     pub(crate) async fn propose<P: Proposal>(&mut self, proposal: &mut P) -> Result<P::Done> {
@@ -68,5 +47,22 @@ impl Exchange {
             }
             span::note_retry();
         }
+    }
+}
+
+/// The proposal of [`Exchange::commit`].
+struct Built<F> {
+    policy: Policy,
+    build: F,
+}
+
+impl<F: FnMut(&mut Exchange) -> Result<Option<Outgoing>>> Proposal for Built<F> {
+    type Done = bool;
+
+    async fn attempt(&mut self, exchange: &mut Exchange) -> Result<Option<bool>> {
+        exchange.prepare_commit().await?;
+        let Some(outgoing) = (self.build)(exchange)? else { return Ok(Some(false)) };
+        let outcome = exchange.send(outgoing, self.policy).await?;
+        Ok(outcome.is_accepted()?.then_some(true))
     }
 }

@@ -8,7 +8,8 @@ use types::FollowRefused;
 
 use super::Exchange;
 use super::outcome::Doubt;
-use super::retry::{Policy, Proposal};
+use super::policy::Policy;
+use super::retry::Proposal;
 use crate::error::{Result, Usage, Violation};
 
 impl Exchange {

@@ -6,7 +6,7 @@ use sync::draft::Chain;
 
 use super::Exchange;
 use super::outcome::Outcome;
-use super::retry::Policy;
+use super::policy::Policy;
 use crate::error::{Refusal, Result};
 use crate::wallet::records::Records;
 

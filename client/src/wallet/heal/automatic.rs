@@ -12,7 +12,7 @@ use super::heal;
 use crate::error::Result;
 use crate::wallet::exchange::Exchange;
 use crate::wallet::exchange::outcome::Doubt;
-use crate::wallet::exchange::retry::Policy;
+use crate::wallet::exchange::policy::Policy;
 use crate::wallet::records::store::PullReport;
 
 /// All views of a wallet share this.

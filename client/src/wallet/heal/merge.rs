@@ -21,7 +21,7 @@ use crate::error::{ClientError, Result, Unavailable, Violation};
 use crate::fetch::{FOR_HISTORY, Held};
 use crate::local::{Change, Changes, Known, LocalChange, MergeReport};
 use crate::wallet::exchange::Exchange;
-use crate::wallet::exchange::retry::Policy;
+use crate::wallet::exchange::policy::Policy;
 use crate::wallet::records::Records;
 
 /// Maximum number of lost heads that a merge names.
@@ -180,7 +180,7 @@ async fn send_merge(
     while let Some(changes) = plan.next_commit(&known, &key)? {
         let mut draft =
             draft::commit(Some(&known), chain, changes, &exchange.member, clock::now_s())?;
-        let sent = exchange.submit(&mut draft.commit, Method::Push, Policy::Merging).await;
+        let sent = exchange.send_unstored(&mut draft.commit, Method::Push, Policy::Merging).await;
 
         // Also after an unknown outcome, because the next merge may find nothing left to do.
         if matches!(sent, Ok(()) | Err(ClientError::Unavailable(Unavailable::Unknown { .. }))) {

@@ -24,7 +24,7 @@ use crate::local::PENDING;
 use crate::place::{CODES, Storage};
 use crate::wallet::core::Core;
 use crate::wallet::exchange::Exchange;
-use crate::wallet::exchange::retry::Policy;
+use crate::wallet::exchange::policy::Policy;
 use crate::wallet::members::devices;
 
 /// Options for a new wallet.

@@ -11,7 +11,7 @@ use unicode_normalization::UnicodeNormalization;
 
 use crate::error::Result;
 use crate::wallet::exchange::Exchange;
-use crate::wallet::exchange::retry::Policy;
+use crate::wallet::exchange::policy::Policy;
 use crate::wallet::records::Records;
 
 /// Note with the number of the link that added the lost recovery passphrase.

@@ -13,7 +13,7 @@ use crate::error::Result;
 use crate::local::Fresh;
 use crate::naming::{FIELD_ISSUER, REISSUE};
 use crate::wallet::exchange::Exchange;
-use crate::wallet::exchange::retry::Policy;
+use crate::wallet::exchange::policy::Policy;
 use crate::wallet::exchange::whole::Whole;
 use crate::wallet::records::Records;
 

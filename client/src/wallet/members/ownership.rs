@@ -10,7 +10,7 @@ use crate::Account;
 use crate::error::{Refusal, Result};
 use crate::wallet::exchange::Exchange;
 use crate::wallet::exchange::connection::ERASED_NOTE;
-use crate::wallet::exchange::retry::Policy;
+use crate::wallet::exchange::policy::Policy;
 
 /// Lets an account revoke the devices of this wallet and erase it, in place of an earlier account.
 ///

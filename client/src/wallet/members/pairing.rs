@@ -16,7 +16,7 @@ use crate::deadline::Deadline;
 use crate::mailbox::{Channel, DEVICE_STEP, Mailbox, USER_STEP, tampered};
 use crate::wallet::audit::compare::grouped;
 use crate::wallet::exchange::Exchange;
-use crate::wallet::exchange::retry::Policy;
+use crate::wallet::exchange::policy::Policy;
 use crate::wallet::records::Records;
 use crate::{AccessError, Record, Usage, clock};
 

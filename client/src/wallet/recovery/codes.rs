@@ -12,7 +12,7 @@ use types::{MemberId, MemberKind, MemberState};
 use super::keep::Keep;
 use crate::error::Result;
 use crate::wallet::exchange::Exchange;
-use crate::wallet::exchange::retry::Policy;
+use crate::wallet::exchange::policy::Policy;
 use crate::wallet::members::devices::admitted_by_code;
 use crate::wallet::members::lost::mend_keys;
 use crate::wallet::members::ownership::check_code;

@@ -4,7 +4,7 @@ use sync::draft::{Chain, RecordChanges};
 
 use super::*;
 use crate::local::Local;
-use crate::wallet::exchange::retry::Policy;
+use crate::wallet::exchange::policy::Policy;
 
 impl Wallet {
     pub(crate) fn open_in(env: Env, protection: &Protection) -> Result<Self> {

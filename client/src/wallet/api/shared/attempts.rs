@@ -102,7 +102,7 @@ where
 
         let resolves = self.options.resolves;
         let committing = async {
-            let outcome = commit(exchange, healing, overlay, resolves).boxed().await;
+            let outcome = commit_and_settle(exchange, healing, overlay, resolves).boxed().await;
             if let Ok(Outcome::Accepted) = outcome {
                 finish_sync(exchange);
             }
@@ -152,8 +152,9 @@ where
     }
 }
 
-/// Commits an overlay. If it `resolves`, it keeps half of the time to settle an unknown outcome.
-async fn commit(
+/// Commits an overlay. If it `resolves`, it keeps half of the time to settle an unknown outcome. `healing` acts only
+/// if a restored cluster has lost the known head.
+async fn commit_and_settle(
     exchange: &mut Exchange,
     healing: &AutomaticHealing,
     overlay: Records,

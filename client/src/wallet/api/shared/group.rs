@@ -1,8 +1,8 @@
 //! Group commit: concurrent writes of one wallet share a transaction.
 //!
-//! Callers put their writes into a [`Queue`]. One task applies all that wait, in their order, and commits them. Each
-//! write keeps its own result. If the cluster refuses the commit, its writes run again in smaller groups, until the
-//! refusal concerns a single one. The task ends with its last caller.
+//! Callers put their writes into a [`Queue`]. One task applies those that fit into a commit, in their order, and
+//! commits them. Each write keeps its own result. If the cluster refuses the commit, its writes run again in smaller
+//! groups, until the refusal concerns a single one. The task ends with its last caller.
 
 use std::collections::{HashMap, HashSet};
 use std::future::ready;
@@ -43,15 +43,21 @@ struct Running {
     task: OwnedTask,
 }
 
+/// The result of a write that has finished.
+pub(crate) struct Written<T> {
+    pub(crate) value: T,
+    /// Whether a later write of the same commit has replaced it.
+    pub(crate) is_replaced: bool,
+}
+
 impl SharedWallet {
     /// Like [`SharedWallet::try_update`], for a function that writes so many `bytes` under one name, which is in NFC.
-    /// Also returns whether a later write of the same commit has replaced this one.
     pub(crate) async fn update_in_group<T: Send + 'static, E: Send + 'static>(
         &self,
         name: String,
         bytes: usize,
         function: impl Fn(&Transaction) -> Result<T, E> + Send + 'static,
-    ) -> Result<(T, bool), TransactionError<E>> {
+    ) -> Result<Written<T>, TransactionError<E>> {
         // The writer may run the function several times. The result of its last run counts.
         let last_result = Arc::new(Mutex::new(None));
         let apply = {
@@ -65,7 +71,8 @@ impl SharedWallet {
             Err(TransactionError::Unknown(doubt)) => return Err(TransactionError::Unknown(doubt)),
         };
         let result = last_result.lock().take().expect("the write has run");
-        Ok((result.map_err(TransactionError::Aborted)?, effect == Effect::Replaced))
+        let value = result.map_err(TransactionError::Aborted)?;
+        Ok(Written { value, is_replaced: effect == Effect::Replaced })
     }
 
     /// Hands a write to the [`Writer`], and waits for its answer.
@@ -183,12 +190,12 @@ impl Writer {
         group.iter_mut().for_each(|write| write.effort.retries += effort.retries);
         match outcome {
             Ok(()) => {
-                group.into_iter().for_each(Write::succeed);
+                group.into_iter().for_each(Write::finish);
                 return last_run.map(|since| since.elapsed());
             }
             // That write has its own error as its result. The others run again without its changes.
             Err(TransactionError::Aborted(position)) => {
-                group.remove(position).succeed();
+                group.remove(position).finish();
                 self.queue.put_back(group);
             }
             // The refusal may concern one write only, so the next commit has half of them.
@@ -204,13 +211,13 @@ impl Writer {
                     write.answer(Err(TransactionError::Failed(error.duplicate())));
                 }
             }
-            Err(TransactionError::Unknown(doubt)) => self.resolve(group, doubt).await,
+            Err(TransactionError::Unknown(doubt)) => self.settle(group, doubt).await,
         }
         None
     }
 
     /// Keeps asking for the outcome of a commit while one of its writes has time left.
-    async fn resolve(&self, group: Vec<Write>, doubt: Doubt) {
+    async fn settle(&self, group: Vec<Write>, doubt: Doubt) {
         // The results of the others depend on the commit, but they have written nothing.
         let (unwritten, written) =
             group.into_iter().partition(|write| write.effect == Effect::None);
@@ -221,14 +228,14 @@ impl Writer {
         for write in written {
             if has_committed.is_none() {
                 let Core { mut exchange, healing, .. } = self.view();
-                let resolve = self.call.run(async {
+                let settling = self.call.run(async {
                     exchange.resume().await?;
                     healing.settle(&mut exchange, &doubt).await
                 });
-                has_committed = write.deadline.scope(resolve).await.ok();
+                has_committed = write.deadline.scope(settling).await.ok();
             }
             match has_committed {
-                Some(true) => write.succeed(),
+                Some(true) => write.finish(),
                 Some(false) => lost.push(write),
                 None => write.answer(Err(TransactionError::Unknown(doubt))),
             }

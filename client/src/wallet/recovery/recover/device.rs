@@ -14,7 +14,7 @@ use crate::wallet::core::Core;
 use crate::wallet::exchange::Exchange;
 use crate::wallet::exchange::ancestry::head_in;
 use crate::wallet::exchange::control::Ahead;
-use crate::wallet::exchange::retry::Policy;
+use crate::wallet::exchange::policy::Policy;
 use crate::wallet::exchange::revoked_ahead::check_extends;
 use crate::wallet::exchange::steps::TAKEN_OVER;
 use crate::wallet::lifecycle::open::{self, Env};

@@ -55,7 +55,8 @@ impl Write {
         Envelope::OVERHEAD + padded_size(self.bytes + self.name.len()).unwrap_or(self.bytes)
     }
 
-    pub(super) fn succeed(self) {
+    /// Tells the caller that the last result of its function holds, which may be an error.
+    pub(super) fn finish(self) {
         let effect = self.effect;
         self.answer(Ok(effect));
     }
