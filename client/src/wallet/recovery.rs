@@ -6,4 +6,5 @@ pub(super) mod keep;
 #[cfg(feature = "passphrase")]
 pub(super) mod passphrase;
 pub(super) mod recover;
+mod replacement;
 pub(super) mod revoker;

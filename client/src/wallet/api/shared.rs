@@ -38,6 +38,7 @@ mod group;
 pub(crate) mod methods;
 mod open;
 mod outcome;
+mod transact;
 mod transaction;
 mod watch;
 

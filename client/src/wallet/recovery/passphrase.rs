@@ -11,8 +11,8 @@ use types::Secret;
 use unicode_normalization::UnicodeNormalization;
 use zeroize::Zeroizing;
 
-use super::codes::replace;
 use super::keep::Keep;
+use super::replacement::replace;
 use crate::wallet::exchange::Exchange;
 use crate::wallet::members::ownership::check_code;
 use crate::{AccessError, Client, ClientError, Refusal, Settings};
