@@ -18,6 +18,7 @@ use crate::testing::{Cluster, call::Answer};
 use crate::wallet::tests::{assert_error, create};
 use crate::{Class, Client, ClientError, Deadlines, Endpoint, Event, Protection, Transport};
 
+mod costs;
 mod groups;
 mod restores;
 mod safety;

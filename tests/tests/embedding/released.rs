@@ -114,6 +114,12 @@ mod platforms {
 
     #[tokio::test(flavor = "multi_thread")]
     #[ignore = "make test-platforms"]
+    async fn a_device_of_the_last_release_shares_a_wallet() {
+        Box::pin(share_through_every_call(&build_released("ad2117e").await)).await;
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    #[ignore = "make test-platforms"]
     async fn a_released_device_syncs_and_recovers_a_wallet_whose_history_has_expired() {
         let (program, cluster) = (build_released("0eb9ab1").await, TestCluster::start(1).await);
         let (mut phone, code) = cluster.create_wallet("phone").await;
