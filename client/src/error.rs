@@ -328,6 +328,8 @@ impl Unavailable {
     /// Begins the message of a recovery that has failed after its first commit.
     pub(crate) const HALF_RECOVERED: &str = "the devices that you do not keep are revoked, but this one lacks the \
         wallet; repeat the recovery. Last answer: ";
+    /// Begins the message of a pairing whose download has failed.
+    pub(crate) const HALF_PAIRED: &str = "this device is added, but lacks the wallet; open it or pull to finish the download. Last answer: ";
     /// Begins the message of a write that has not left its queue.
     pub(crate) const UNSENT: &str = "the write was not sent: ";
 
@@ -342,7 +344,8 @@ impl Unavailable {
 
     /// Repeating a push has one effect, but repeating a transaction may have two.
     fn describe_unknown(seconds: u64, last: &str) -> String {
-        if last.starts_with(Self::IN_DOUBT) || last.starts_with(Self::HALF_RECOVERED) {
+        let own_messages = [Self::IN_DOUBT, Self::HALF_RECOVERED, Self::HALF_PAIRED];
+        if own_messages.iter().any(|start| last.starts_with(start)) {
             return last.to_owned();
         }
         format!(

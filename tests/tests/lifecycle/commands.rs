@@ -1,5 +1,6 @@
 //! The wallet's commands as processes, with a cluster, an issuer and a verifier.
 
+mod joining;
 mod presenting;
 mod receiving;
 mod updating;

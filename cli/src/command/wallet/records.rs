@@ -218,7 +218,11 @@ fn confirm_loss(name: &str, output: &Output) -> Result<(), Failure> {
 
 /// Stores device-bound files again if the wallet has changed around them, and reports each.
 pub(super) async fn refile(wallet: &SharedWallet, output: &Output) -> Result<(), Failure> {
-    show_refiled(wallet.refile_kept().await?, output);
+    match wallet.refile_kept().await {
+        // The device has no files yet, and the command may finish its download.
+        Err(ClientError::Usage(client::Usage::Unfinished(_))) => {}
+        refiled => show_refiled(refiled?, output),
+    }
     Ok(())
 }
 

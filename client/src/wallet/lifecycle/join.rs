@@ -19,7 +19,7 @@ use crate::place::{Place, Storage};
 use crate::wallet::core::Core;
 use crate::wallet::exchange::pull::require_first_head;
 use crate::wallet::members::pairing::fingerprint;
-use crate::{AccessError, Client, Scope, Settings, Usage};
+use crate::{AccessError, Client, ClientError, Scope, Settings, Unavailable, Usage};
 
 type Result<T> = std::result::Result<T, AccessError>;
 
@@ -195,12 +195,21 @@ impl Joining {
             let added = added.await;
             channel.cancel_on_error(added).await?;
 
-            core.exchange.pull().await?;
+            core.exchange.pull().await.map_err(after_admission)?;
             core.records().local.flush().await?;
             Ok(core)
         });
         joined.await
     }
+}
+
+/// Corrects an error that would let the user believe that nothing has changed, and join again.
+fn after_admission(error: ClientError) -> ClientError {
+    let ClientError::Unavailable(Unavailable::NotDone { seconds, last }) = error else {
+        return error;
+    };
+    let last = format!("{}{last}", Unavailable::HALF_PAIRED);
+    Unavailable::Unknown { seconds, last }.into()
 }
 
 /// Verifies link, chain and head of a grant. Returns the head. `signature` is this device's, of the link.
