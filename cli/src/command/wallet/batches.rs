@@ -12,6 +12,21 @@ pub(super) fn has_any(wallet: &Snapshot) -> Result<bool, ClientError> {
     Ok(all(wallet)?.next().is_some())
 }
 
+/// Like [`has_any`], and also counts the values that `undo` lists, whose tokens may still work.
+pub(super) fn has_or_keeps_any(wallet: &Snapshot) -> Result<bool, ClientError> {
+    if has_any(wallet)? {
+        return Ok(true);
+    }
+    for value in wallet.replaced()? {
+        let kept = wallet.replaced_value(value.number)?;
+        let mut conflicting = kept.conflicts.iter().filter_map(|conflict| conflict.record());
+        if kept.kind == BATCH_KIND || conflicting.any(|record| record.kind == BATCH_KIND) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
 pub(super) fn has_renewable(wallet: &Snapshot) -> Result<bool, ClientError> {
     Ok(all(wallet)?.count() > to_receive_again(wallet)?.len())
 }

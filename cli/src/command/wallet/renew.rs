@@ -60,7 +60,7 @@ pub(super) async fn after_revocation(
     if wallet.omitted().is_ok_and(|omitted| !omitted.is_empty()) {
         output.warning("this device does not store all records; if those are received credentials, run `renew` on a device that has them");
     }
-    if wallet.inspect(batches::has_any).is_ok_and(|has_any| !has_any) {
+    if wallet.inspect(batches::has_or_keeps_any).is_ok_and(|has_any| !has_any) {
         return;
     }
     let problem = match update(wallet, None, attester.options(), output).await {

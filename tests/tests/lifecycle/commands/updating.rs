@@ -103,3 +103,15 @@ async fn lost_renews_at_once_and_a_failing_issuer_ends_neither_lost_nor_watch() 
     tablet.json(&["push"]).await;
     watch.line(&[r#""seq""#, r#""note""#]).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn lost_revokes_the_token_of_the_only_credential_after_its_deletion() {
+    let world = World::start().await;
+    let [phone, tablet] = two_devices(&world, &world.offer()).await;
+    phone.json(&["delete", "pid", "--force"]).await;
+    phone.json(&["push"]).await;
+
+    tablet.text(&["lost", "phone"]).await;
+
+    assert_eq!(world.issuer.counters().revocations, 1);
+}
