@@ -3,7 +3,7 @@
 use super::list::{names_text, quote_invisible, time_text, waiting_text};
 use super::records::Incomplete;
 use crate::{failure::Failure, output::Output};
-use client::{Device, DeviceChanges, MemberId, Replaced, SharedWallet};
+use client::{Device, DeviceChanges, MemberId, Replaced, SharedWallet, SyncPolicy};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::time::{Duration, UNIX_EPOCH};
@@ -17,7 +17,7 @@ pub(super) struct UndoArgs {
     /// Write the values with these numbers again. Without arguments, the command lists them.
     #[arg(value_name = "NUMBER", group = "action")]
     numbers: Vec<u64>,
-    /// Give each record that this device has changed last its value from before. Takes a name or an id.
+    /// Give each record that this device may have changed last its value from before. Takes a name or an id.
     #[arg(long, value_name = "DEVICE", group = "action")]
     device: Option<String>,
     /// Only its changes that the cluster has accepted within this time, such as 2h or 3d.
@@ -105,6 +105,16 @@ async fn restore(wallet: &SharedWallet, numbers: &[u64], output: &Output) -> Res
         false => format!("restored: {}; {}", names_text(&names), waiting_text(waiting)),
     };
     output.result(text, &json!({ "restored": names, "changes": waiting }));
+    let is_private = |name: &&String| {
+        wallet.get(name).is_ok_and(|record| record.sharing.policy == SyncPolicy::DeviceOnly)
+    };
+    let private: Vec<String> = names.iter().filter(is_private).cloned().collect();
+    if !private.is_empty() {
+        output.warning(&format!(
+            "{}: device-only, as before; after a push only this device has it, unless you change its `policy`",
+            names_text(&private)
+        ));
+    }
     incomplete.end(numbers.len(), "restored")
 }
 

@@ -21,11 +21,9 @@ pub struct Purged {
 
 /// Removes the kept values of one name, or all of them.
 pub(crate) fn purge_and_report(records: &Records, name: Option<&str>) -> Result<Purged> {
-    let chosen_name = name.map(typed::composed);
+    let is_chosen = records.is_value_of(name)?;
     let mut kept = records.kept()?;
-    kept.retain(|_, label| {
-        chosen_name.as_ref().is_none_or(|it| *it == typed::composed(&label.name))
-    });
+    kept.retain(|_, label| is_chosen(label));
 
     let mut conflicts = BTreeSet::new();
     // A damaged record is reported where it is read.

@@ -4,7 +4,7 @@
 //! shared since.
 
 use sync::record::Record;
-use types::MemberId;
+use types::{MemberId, RecordId};
 
 use super::restorable::{
     Beside, drop_conflicting_batches, has_other_batch, place_beside, retire_spent_parts,
@@ -75,10 +75,15 @@ pub(crate) fn undo(records: &Records, number: u64) -> Result<String> {
         Some(_) if successor.is_some() => true,
         // Another received credential stays, because a second undo would not return its tokens.
         Some(_) if has_other_batch(records, &record)? => false,
-        Some(present) => is_same_record(records, &label, &record, present)?,
+        Some(present) => is_same_record(records, &label, present)?,
     };
     if !may_take_name {
-        return write_beside(records, record);
+        // Another device may have brought the value back.
+        let other = present.and_then(|present| present.record);
+        if let Some(other) = other.filter(|other| stays_in(&record, other)) {
+            return Ok(other.name);
+        }
+        return write_beside(records, record, label.origin());
     }
 
     if let Some(present) = present.as_ref().and_then(|present| present.record.as_ref()) {
@@ -99,26 +104,20 @@ fn kept_value(records: &Records, number: u64) -> Result<(Label, Record)> {
     records.kept_value(number)?.ok_or_else(missing)
 }
 
-/// Whether the `present` record continues that of a kept value. It does if another device has brought that value back.
-fn is_same_record(
-    records: &Records,
-    label: &Label,
-    kept: &Record,
-    present: &RecordInfo,
-) -> Result<bool> {
-    let has_same_origin = match label.origin() {
+/// Whether the `present` record continues that of a kept value.
+fn is_same_record(records: &Records, label: &Label, present: &RecordInfo) -> Result<bool> {
+    Ok(match label.origin() {
         Some(origin) => origin == records.local.origin(&present.id)?,
         None => !label.is_deleted,
-    };
-    Ok(has_same_origin || present.record.as_ref().is_some_and(|present| stays_in(kept, present)))
+    })
 }
 
-fn write_beside(records: &Records, mut record: Record) -> Result<String> {
+fn write_beside(records: &Records, mut record: Record, origin: Option<RecordId>) -> Result<String> {
     match place_beside(records, &record)? {
         Beside::Present(name) => Ok(name),
         Beside::FreeName(name) => {
             record.name.clone_from(&name);
-            records.replace(None, record).map(|()| name)
+            records.write(None, record, origin).map(|()| name)
         }
     }
 }

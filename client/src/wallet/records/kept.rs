@@ -26,10 +26,20 @@ impl Records {
 
     /// Removes the kept values of one name, or all of them. Returns their number.
     pub(crate) fn purge(&self, name: Option<&str>) -> Result<usize> {
-        let name = name.map(typed::composed);
-        let is_chosen =
-            |label: &Label| name.as_ref().is_none_or(|name| *name == typed::composed(&label.name));
+        let is_chosen = self.is_value_of(name)?;
         Ok(self.local.purge_replaced(|_, label| is_chosen(label))?)
+    }
+
+    /// Selects the values that have had this name, or whose record has it now. `None` selects all.
+    pub(crate) fn is_value_of(&self, name: Option<&str>) -> Result<impl Fn(&Label) -> bool> {
+        // A damaged record must not stop the purge of its earlier values.
+        let present = name.and_then(|name| self.find(name).ok().flatten());
+        let origin = present.map(|present| self.local.origin(&present.id)).transpose()?;
+        let name = name.map(typed::composed);
+        Ok(move |label: &Label| {
+            name.as_ref().is_none_or(|name| *name == typed::composed(&label.name))
+                || origin.is_some() && origin == label.origin()
+        })
     }
 
     /// Removes the values that this device must no longer keep. `node_ms` is the cluster's time, or 0.

@@ -80,7 +80,7 @@ impl Records {
             ..PullReport::default()
         };
         self.note_withdrawals(&known, &fresh, &pulled)?;
-        self.rename_private(&report.changed)?;
+        merged.set_aside.extend(self.rename_private(&report.changed)?);
         // Before the update. After a kill between the two, the next pull repeats the merge.
         self.local.note_merged(&merged)?;
 

@@ -81,8 +81,9 @@ impl Records {
         Ok(id.map_or(Ok(false), |id| self.local.is_omitted(&id))?)
     }
 
-    /// Renames the records for this device only whose names other devices have taken.
-    pub(super) fn rename_private(&self, taken: &[String]) -> Result<()> {
+    /// Renames the records for this device only whose names other devices have taken. Returns those names.
+    pub(super) fn rename_private(&self, taken: &[String]) -> Result<Vec<String>> {
+        let mut renamed = Vec::new();
         let taken: BTreeSet<_> = taken.iter().map(|name| typed::composed(name)).collect();
         let is_taken = |name: &str| taken.contains(&typed::composed(name));
         for id in self.local.private_ids()? {
@@ -101,8 +102,9 @@ impl Records {
                     (&name, file.as_ref().map(|file| file.expose())),
                 )?;
                 self.local.set_device_file(&before, None)?;
+                renamed.push(before);
             }
         }
-        Ok(())
+        Ok(renamed)
     }
 }

@@ -234,6 +234,10 @@ async fn a_push_is_a_contact() {
     assert_eq!(wallet.local().last_expired(crate::clock::now_ms() + 31 * DAY_MS).unwrap(), 1);
 }
 
+fn private() -> Sharing {
+    Sharing { policy: SyncPolicy::DeviceOnly, ..Sharing::default() }
+}
+
 fn number_of(wallet: &SharedWallet, body: &str) -> u64 {
     let mut numbers = wallet.replaced().unwrap().into_iter().map(|value| value.number);
     numbers.find(|number| *wallet.replaced_value(*number).unwrap().body == body.as_bytes()).unwrap()
@@ -256,8 +260,7 @@ async fn an_undo_sends_no_value_whose_record_has_been_private_since() {
         let (_fake, tablet, phone, _) = scene().await;
         tablet.put(record("card", "secret")).await.unwrap();
         tablet.put(record("card", "harmless")).await.unwrap();
-        let private = Sharing { policy: SyncPolicy::DeviceOnly, ..Sharing::default() };
-        tablet.share("card", private).await.unwrap();
+        tablet.share("card", private()).await.unwrap();
         match later {
             "deleted" => tablet.delete("card").await.unwrap(),
             "shared again" => tablet.share("card", Sharing::default()).await.unwrap(),
@@ -304,4 +307,50 @@ async fn a_purge_changes_no_record_and_names_the_conflict_that_holds_its_value()
     tablet.settle("card", None).await.unwrap();
     let purged = tablet.purge_and_report(Some("card")).await.unwrap();
     assert_eq!((purged.count, purged.conflicts), (1, Vec::new()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_value_that_returned_beside_another_record_and_became_private_stays_private() {
+    let (_fake, tablet, phone, _) = scene().await;
+    tablet.put(record("diary", "secret")).await.unwrap();
+    tablet.delete("diary").await.unwrap();
+    tablet.put(record("diary", "another")).await.unwrap();
+    let number = number_of(&tablet, "secret");
+    let name = tablet.undo(number).await.unwrap();
+    tablet.share(&name, private()).await.unwrap();
+    tablet.delete(&name).await.unwrap();
+
+    let name = tablet.undo(number).await.unwrap();
+    tablet.push().await.unwrap();
+
+    assert_eq!(tablet.get(&name).unwrap().sharing, private());
+    assert!(phone.key_value().get(&name).await.unwrap().is_none());
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_undo_of_a_private_value_leaves_an_equal_record_of_another_device_shared() {
+    let (_fake, tablet, phone, _) = scene().await;
+    tablet.put(record("diary", "same")).await.unwrap();
+    tablet.share("diary", private()).await.unwrap();
+    tablet.delete("diary").await.unwrap();
+    phone.key_value().put("diary", "same").await.unwrap();
+    tablet.pull().await.unwrap();
+
+    assert_eq!(tablet.undo(number_of(&tablet, "same")).await.unwrap(), "diary");
+
+    assert_eq!(tablet.get("diary").unwrap(), record("diary", "same"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pull_reports_a_private_record_that_it_renames_and_a_purge_follows_the_new_name() {
+    let (_fake, tablet, phone, _) = scene().await;
+    tablet.put(record("diary", "first secret")).await.unwrap();
+    tablet.share("diary", private()).await.unwrap();
+    tablet.put(record("diary", "second secret")).await.unwrap();
+    phone.key_value().put("diary", "shared").await.unwrap();
+
+    let pulled = tablet.pull().await.unwrap();
+
+    assert_eq!(Vec::from_iter(pulled.merged.set_aside), ["diary"]);
+    assert_eq!(tablet.purge(Some("diary (this device)")).await.unwrap(), 1);
 }
