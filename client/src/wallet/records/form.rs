@@ -1,19 +1,22 @@
 //! Saves a record that an app has read some time ago, as into a form.
 //!
 //! The edit is merged with the present record exactly as an offline edit is merged with a pulled one. So it replaces
-//! only the parts that its author has read.
+//! only the parts that its author has read. The form of a private record stays private, whatever has its name by now.
 
 use sync::deletions::Deletions;
 use sync::merge::{Heads, merge};
 use sync::record::{ConflictOrigin, Record};
-use sync::sharing::Sharing;
+use sync::sharing::{Sharing, SyncPolicy};
 use types::RecordId;
 
 use super::Records;
-use super::edit::check_unreserved;
+use super::edit::{check_unreserved, is_private};
+use super::sharing::THIS_DEVICE;
 use crate::clock;
 use crate::error::{ClientError, Result};
-use crate::local::{AtHead, Change, Changes, LocalChange, MergeReport};
+use crate::local::shown::stays_in;
+use crate::local::{AtHead, Change, Changes, LocalChange, MergeReport, RecordInfo};
+use crate::naming::with_remark;
 
 impl Records {
     /// See [`crate::SharedWallet::put_edited`].
@@ -28,9 +31,29 @@ impl Records {
             crypto::typed::composed(&read.name) == crypto::typed::composed(&edited.name)
         };
         let mut read = read.filter(has_same_name).cloned();
-        let present = self.find(&edited.name)?;
+        if read.as_ref() == Some(&edited) {
+            return Ok(MergeReport::default());
+        }
+
+        let mut present = self.find(&edited.name)?;
+        if self.is_private_form(&edited, read.as_ref(), present.as_ref())? {
+            let name = edited.name.clone();
+            // A shared record with this name is another one, and must get no part of the form.
+            while present.as_ref().is_some_and(|present| !has_private_record(present)) {
+                edited.name = with_remark(&edited.name, THIS_DEVICE);
+                present = self.find(&edited.name)?;
+            }
+            if present.is_none() {
+                edited.sharing.policy = SyncPolicy::DeviceOnly;
+                let set_aside = (edited.name != name).then_some(name).into_iter().collect();
+                self.replace(None, edited)?;
+                return Ok(MergeReport { set_aside, ..MergeReport::default() });
+            }
+        }
         let present_record = present.as_ref().and_then(|present| present.record.as_ref());
         align(&mut edited, read.as_mut(), present_record);
+
+        let is_private_edit = is_private(&edited);
 
         // The merge takes an edit for stale if the present version is not its base.
         let (id, base) = match (&read, &present) {
@@ -45,12 +68,55 @@ impl Records {
 
         self.batch(|records| {
             for (id, LocalChange { change, .. }) in changes {
-                let Change::Put(record) = change else { continue };
+                let Change::Put(mut record) = change else { continue };
+                // Also if the merge has preferred the present sharing, or has set the edit aside.
+                if is_private_edit {
+                    record.sharing.policy = SyncPolicy::DeviceOnly;
+                }
                 records.replace(records.local.record(&id)?, record)?;
             }
             Ok(report)
         })
     }
+
+    /// Whether a form is that of a private record: a new one, one that it has read, or one that has become private
+    /// since. A form that makes a shared record private is not.
+    fn is_private_form(
+        &self,
+        edited: &Record,
+        read: Option<&Record>,
+        present: Option<&RecordInfo>,
+    ) -> Result<bool> {
+        let Some(read) = read else { return Ok(is_private(edited)) };
+        if is_private(read) {
+            return Ok(true);
+        } else if present.and_then(|it| it.record.as_ref()).is_some_and(|it| stays_in(read, it)) {
+            return Ok(false);
+        }
+
+        let renamed = self.find_record(&with_remark(&read.name, THIS_DEVICE))?;
+        if renamed.is_some_and(|renamed| is_private(&renamed) && stays_in(read, &renamed)) {
+            return Ok(true);
+        }
+        for (number, label) in self.kept()? {
+            let has_name =
+                [&read.name, &with_remark(&read.name, THIS_DEVICE)].contains(&&label.name);
+            if has_name
+                && let Some((_, kept)) = self.kept_value(number)?
+                && stays_in(read, &kept)
+            {
+                let policy = label.narrowed().unwrap_or(kept.sharing).policy;
+                if policy == SyncPolicy::DeviceOnly {
+                    return Ok(true);
+                }
+            }
+        }
+        Ok(false)
+    }
+}
+
+fn has_private_record(info: &RecordInfo) -> bool {
+    info.record.as_ref().is_some_and(is_private)
 }
 
 /// Removes the differences that are no edits of the user: the spelling of the name, an unset sharing and conflicts.

@@ -16,6 +16,9 @@ use crate::{Scope, Sharing, SyncPolicy, Usage};
 
 const SCOPE_ROW: &str = "scope";
 
+/// The remark in the name of a private record that a shared one has displaced.
+pub(super) const THIS_DEVICE: &str = "this device";
+
 impl Records {
     /// Sets where a record is stored. This device keeps it in any case. The next push tells the others.
     ///
@@ -93,7 +96,7 @@ impl Records {
                 let before = record.name.clone();
                 let file = self.local.device_file(&record.name)?;
                 while is_taken(&record.name) || self.find(&record.name)?.is_some() {
-                    record.name = with_remark(&record.name, "this device");
+                    record.name = with_remark(&record.name, THIS_DEVICE);
                 }
                 let name = record.name.clone();
                 let change = LocalChange { base: 0, change: Change::Put(record) };

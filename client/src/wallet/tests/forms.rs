@@ -1,6 +1,7 @@
 //! A form replaces only what its author has read.
 
 use super::*;
+use crate::{Sharing, SyncPolicy};
 
 /// A wallet whose record has changed from "one" to "two" since the app has read it.
 async fn stale_form() -> (SharedWallet, Record) {
@@ -56,4 +57,67 @@ async fn a_current_form_replaces_its_record_and_one_of_a_deleted_record_brings_i
     assert_eq!(Vec::from_iter(merged.survived), ["licence"]);
     phone.push().await.unwrap();
     assert_eq!(bodies(&phone.get("licence").unwrap()), ["four"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_unchanged_form_writes_nothing() {
+    let (phone, read) = stale_form().await;
+    phone.delete("licence").await.unwrap();
+
+    phone.put_edited(read.clone(), Some(&read)).await.unwrap();
+
+    assert!(phone.list().unwrap().is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_part_of_a_private_form_reaches_the_cluster() {
+    for case in [
+        "new",
+        "read as private",
+        "private since",
+        "private and edited since",
+        "private and deleted since",
+    ] {
+        for is_name_taken in [true, false] {
+            let (_fake, phone, mut tablet) = two_devices().await;
+            let phone = phone.into_shared();
+            let private = Sharing { policy: SyncPolicy::DeviceOnly, ..Sharing::default() };
+            let mut edited = record("diary", "secret");
+            let mut read = None;
+            if case == "new" {
+                edited.sharing = private;
+            } else {
+                phone.put(edited.clone()).await.unwrap();
+                phone.share("diary", private).await.unwrap();
+                if case == "read as private" {
+                    edited = phone.get("diary").unwrap();
+                }
+                read = Some(edited.clone());
+            }
+            match case {
+                "private and edited since" => phone.put(record("diary", "later")).await.unwrap(),
+                "private and deleted since" => phone.delete("diary").await.unwrap(),
+                _ => {}
+            }
+            if is_name_taken {
+                push(&mut tablet, "diary", "public").await;
+                phone.pull().await.unwrap();
+            }
+            edited.fields.insert("pin".into(), "1234".into());
+
+            phone.put_edited(edited, read.as_ref()).await.unwrap();
+            phone.push().await.unwrap();
+
+            tablet.pull().await.unwrap();
+            assert_eq!(
+                tablet.get("diary").ok(),
+                is_name_taken.then(|| record("diary", "public")),
+                "{case}"
+            );
+            assert_eq!(tablet.list().unwrap().len(), 1 + usize::from(is_name_taken), "{case}");
+            let saved =
+                phone.get(if is_name_taken { "diary (this device)" } else { "diary" }).unwrap();
+            assert_eq!(saved.fields["pin"], "1234", "{case}");
+        }
+    }
 }
