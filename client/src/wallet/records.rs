@@ -26,6 +26,7 @@ mod kept;
 mod merge;
 mod placeholders;
 mod replica;
+mod scope_log;
 pub(super) mod sent;
 mod sharing;
 pub(super) mod store;
@@ -42,6 +43,7 @@ pub(crate) struct Records {
     /// The head that this view saw last. Other calls and processes move that of the local copy whenever the call waits.
     known: Option<Arc<Known>>,
     index: Arc<Mutex<index::Index>>,
+    scope_log: Arc<Mutex<scope_log::ScopeLog>>,
     /// In a transaction: the ids of its new records, by name.
     new_ids: Option<Arc<Mutex<HashMap<String, RecordId>>>>,
 }
@@ -70,7 +72,14 @@ pub struct Summary {
 impl Records {
     /// The view has no head until [`Records::reload`].
     pub(crate) fn new(local: Local, device: MemberId) -> Self {
-        Self { local, device, known: None, index: Arc::default(), new_ids: None }
+        Self {
+            local,
+            device,
+            known: None,
+            index: Arc::default(),
+            scope_log: Arc::default(),
+            new_ids: None,
+        }
     }
 
     pub(crate) fn wallet(&self) -> WalletId {

@@ -114,7 +114,7 @@ pub(super) async fn recover(fake: &Fake, code: &RecoveryCode) -> Result<(Wallet,
 }
 
 /// Adds a tablet to the wallet of `code`.
-pub(super) async fn second(fake: &Fake, code: &RecoveryCode) -> Wallet {
+pub(crate) async fn second(fake: &Fake, code: &RecoveryCode) -> Wallet {
     recover_at(fake, Storage::Memory, code, ("tablet", Keep::All)).await.unwrap().0
 }
 

@@ -4,7 +4,7 @@ use futures::stream::BoxStream;
 use tokio::time::timeout;
 
 use super::*;
-use crate::Record;
+use crate::{Record, Scope, Sharing, SyncPolicy};
 
 const NAMES: [&str; 5] = ["p/a", "p/b", "p/\u{e4}", "p/a\u{308}", "q"];
 
@@ -96,4 +96,32 @@ async fn after_many_deletions_a_watch_of_entries_reports_each_and_one_of_the_wal
     while reader.read(10).await {}
     assert!(reader.1.is_empty());
     assert!(events.next().await.unwrap().unwrap_err().to_string().contains("missed deletions"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn both_watches_report_a_record_that_leaves_or_enters_the_scope() {
+    let (fake, mut tablet, code) = create().await;
+    crate::wallet::tests::push(&mut tablet, "p/a", "present").await;
+    let phone = crate::wallet::tests::second(&fake, &code).await.into_shared();
+    phone.set_scope(Scope::Synced).await.unwrap();
+    let mut reader = Reader(phone.key_value().watch("p/"), BTreeMap::new());
+    let mut events = phone.watch();
+    let mut expect = async |is_present: bool| {
+        while reader.read(10).await {}
+        assert_eq!(reader.1.contains_key("p/a"), is_present);
+        loop {
+            if let Event::Changed { changed, deleted, .. } = events.next().await.unwrap().unwrap() {
+                return assert_eq!(if is_present { changed } else { deleted }, ["p/a"]);
+            }
+        }
+    };
+
+    tablet.pull().await.unwrap();
+    tablet.share("p/a", Sharing { policy: SyncPolicy::BackupOnly, ..Sharing::default() }).unwrap();
+    tablet.push().await.unwrap();
+    expect(false).await;
+    phone.set_scope(Scope::All).await.unwrap();
+    expect(true).await;
+    phone.set_scope(Scope::Synced).await.unwrap();
+    expect(false).await;
 }

@@ -71,6 +71,11 @@ impl Connection {
         all.into_iter().filter(move |progress| progress.wallet == wallet)
     }
 
+    /// Makes the watches look at the local copy, although the cluster has no new head. They open a new stream for that.
+    pub(super) fn wake_watches(&self) {
+        self.client.send_modify(|_| {});
+    }
+
     pub(crate) fn request_receipts(&self) {
         self.receipts.lock().get_or_insert_default();
     }

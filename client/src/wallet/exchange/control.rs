@@ -223,7 +223,7 @@ impl Control<'_> {
             None => RecordChanges::default(),
         };
         let outgoing = exchange.sign_and_store(chain, changes)?;
-        exchange.send(outgoing, Policy::Immediate).await?.is_accepted()
+        exchange.send(outgoing, Policy::Immediate).await?.into_accepted()
     }
 
     /// The commit is not stored. If its response is lost, the next call finds its effect, or builds another one.

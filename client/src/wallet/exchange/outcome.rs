@@ -27,7 +27,7 @@ impl Outcome {
     }
 
     /// For callers that leave an unknown outcome to the next pull.
-    pub(crate) fn is_accepted(self) -> Result<bool> {
+    pub(crate) fn into_accepted(self) -> Result<bool> {
         match self {
             Self::Accepted => Ok(true),
             Self::Outdated => Ok(false),

@@ -63,6 +63,6 @@ impl<F: FnMut(&mut Exchange) -> Result<Option<Outgoing>>> Proposal for Built<F> 
         exchange.prepare_commit().await?;
         let Some(outgoing) = (self.build)(exchange)? else { return Ok(Some(false)) };
         let outcome = exchange.send(outgoing, self.policy).await?;
-        Ok(outcome.is_accepted()?.then_some(true))
+        Ok(outcome.into_accepted()?.then_some(true))
     }
 }

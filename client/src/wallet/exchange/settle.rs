@@ -51,7 +51,7 @@ impl Proposal for Settlement {
         let empty = exchange.sign(chain, RecordChanges::default())?;
         match exchange.send(empty, policy).await {
             Err(conflict) if doubt.is_named_by(&conflict) => exchange.pull().await.map(|_| None),
-            outcome => Ok(outcome?.is_accepted()?.then_some(false)),
+            outcome => Ok(outcome?.into_accepted()?.then_some(false)),
         }
     }
 }

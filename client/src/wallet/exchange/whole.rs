@@ -30,7 +30,9 @@ impl Exchange {
             exchange.records.note_scope(scope)?;
             exchange.merge(whole)?;
             exchange.records.purge_outside_scope()
-        })
+        })?;
+        self.connection.wake_watches();
+        Ok(())
     }
 
     /// A new key may lead to one that this device lacked. Only logs a failure, because the pull itself is stored.

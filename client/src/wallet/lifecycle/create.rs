@@ -211,7 +211,7 @@ impl NewWallet {
                 // The cluster has confirmed the wallet or refused it for good.
                 exchange.place.remove_codes()?;
             }
-            match sent.and_then(|outcome| outcome.is_accepted()) {
+            match sent.and_then(|outcome| outcome.into_accepted()) {
                 Ok(true) => {}
                 Err(error) if !error.is_conflict() => return Err(error),
                 _ => return Err(Unavailable::Contended { attempts: 1 }.into()),

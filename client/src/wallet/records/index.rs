@@ -129,7 +129,7 @@ impl Records {
     pub(super) fn update_index(&self) {
         let is_built = self.index.lock().known.is_some();
         if is_built {
-            let _ = self.index();
+            drop(self.index());
         }
     }
 

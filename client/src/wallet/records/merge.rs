@@ -79,6 +79,7 @@ impl Records {
             changed,
             ..PullReport::default()
         };
+        self.note_scope_changes(&fresh);
         self.note_withdrawals(&known, &fresh, &pulled)?;
         merged.set_aside.extend(self.rename_private(&report.changed)?);
         // Before the update. After a kill between the two, the next pull repeats the merge.

@@ -39,9 +39,9 @@ pub enum Event {
     Changed {
         /// Sequence number of the head.
         seq: u64,
-        /// Sorted names of new and changed records.
+        /// Sorted names of new and changed records, and of those that have entered the scope of this device.
         changed: Vec<String>,
-        /// Sorted names of deleted records.
+        /// Sorted names of deleted records, and of those that have left the scope.
         deleted: Vec<String>,
     },
     /// No node answers, for this reason. The watch keeps trying.
@@ -113,12 +113,15 @@ impl SharedWallet {
         let healing = self.0.healing.clone();
         let mut healings = healing.count();
         let mut was_online = None;
+        let mut scope_position = self.begin().map_or(0, |(_, core)| core.records().scope_log_end());
         Watch(self.watch_with(Source::NewStream, move |records, seen, progress, is_new| {
             if repeats && is_new && was_online == Some(true) {
                 was_online = None;
             }
             let is_healed = healings < healing.count();
-            let event = match (event_since(records, seen)?, progress) {
+            let changed = event_since(records, seen, scope_position)?;
+            scope_position = records.scope_log_end();
+            let event = match (changed, progress) {
                 (None, _) if is_healed => {
                     healings += 1;
                     return Ok(Some(Event::Healed));
@@ -281,13 +284,21 @@ impl<T> Reader<T> {
     }
 }
 
-/// Returns `None` if no record of the user differs between `seen` and the head.
-fn event_since(records: &Records, seen: &Known) -> Result<Option<Event>> {
-    let Difference { changed, mut deleted, forgotten, .. } = records.difference_since(seen)?;
+/// Returns `None` if no record of the user differs between `seen` and the head, or has entered or left the scope.
+fn event_since(records: &Records, seen: &Known, scope_position: usize) -> Result<Option<Event>> {
+    let Difference { mut changed, mut deleted, forgotten, .. } = records.difference_since(seen)?;
     if forgotten > 0 {
         return Err(FELL_BEHIND.into());
     }
+    for name in records.scope_log_since(scope_position).ok_or(FELL_BEHIND)? {
+        match records.find(&name)? {
+            Some(_) => changed.push(name),
+            None => deleted.push(name),
+        }
+    }
 
+    changed.sort_unstable();
+    changed.dedup();
     deleted.retain(|name| changed.binary_search(name).is_err());
     deleted.sort_unstable();
     deleted.dedup();
