@@ -3,6 +3,9 @@
 //! The edit is merged with the present record exactly as an offline edit is merged with a pulled one. So it replaces
 //! only the parts that its author has read. The form of a private record stays private, whatever has its name by now.
 
+use std::collections::BTreeSet;
+
+use crypto::typed::composed;
 use sync::deletions::Deletions;
 use sync::merge::{Heads, merge};
 use sync::record::{ConflictOrigin, Record};
@@ -27,27 +30,27 @@ impl Records {
     ) -> Result<MergeReport> {
         check_unreserved(&edited.name)?;
         edited.check()?;
-        let has_same_name = |read: &&Record| {
-            crypto::typed::composed(&read.name) == crypto::typed::composed(&edited.name)
-        };
-        let mut read = read.filter(has_same_name).cloned();
-        if read.as_ref() == Some(&edited) {
+        if read == Some(&edited) {
             return Ok(MergeReport::default());
         }
+        let was_private = read.map_or(Ok(false), |read| self.has_become_private(read))?;
+        // Under another name, the edit is a new record.
+        let has_same_name = |read: &&Record| composed(&read.name) == composed(&edited.name);
+        let mut read = read.filter(has_same_name).cloned();
 
         let mut present = self.find(&edited.name)?;
-        if self.is_private_form(&edited, read.as_ref(), present.as_ref())? {
-            let name = edited.name.clone();
+        let mut displaced = BTreeSet::new();
+        if was_private || read.is_none() && is_private(&edited) {
             // A shared record with this name is another one, and must get no part of the form.
             while present.as_ref().is_some_and(|present| !has_private_record(present)) {
-                edited.name = with_remark(&edited.name, THIS_DEVICE);
+                let free_name = with_remark(&edited.name, THIS_DEVICE);
+                displaced.insert(std::mem::replace(&mut edited.name, free_name));
                 present = self.find(&edited.name)?;
             }
             if present.is_none() {
                 edited.sharing.policy = SyncPolicy::DeviceOnly;
-                let set_aside = (edited.name != name).then_some(name).into_iter().collect();
                 self.replace(None, edited)?;
-                return Ok(MergeReport { set_aside, ..MergeReport::default() });
+                return Ok(MergeReport { set_aside: displaced, ..MergeReport::default() });
             }
         }
         let present_record = present.as_ref().and_then(|present| present.record.as_ref());
@@ -64,7 +67,8 @@ impl Records {
         let heads = Form { records: self, read, deletions: self.deletions([])? };
         let edit = Changes::from([(id, LocalChange { base, change: Change::Put(edited) })]);
         let origin = ConflictOrigin { device: self.device, time_s: clock::now_s() };
-        let (changes, report) = merge(edit, &heads, origin)?;
+        let (changes, mut report) = merge(edit, &heads, origin)?;
+        report.set_aside.append(&mut displaced);
 
         self.batch(|records| {
             for (id, LocalChange { change, .. }) in changes {
@@ -79,39 +83,30 @@ impl Records {
         })
     }
 
-    /// Whether a form is that of a private record: a new one, one that it has read, or one that has become private
-    /// since. A form that makes a shared record private is not.
-    fn is_private_form(
-        &self,
-        edited: &Record,
-        read: Option<&Record>,
-        present: Option<&RecordInfo>,
-    ) -> Result<bool> {
-        let Some(read) = read else { return Ok(is_private(edited)) };
-        if is_private(read) {
+    /// Whether the record that a form has read was private, or has become private since.
+    fn has_become_private(&self, read: &Record) -> Result<bool> {
+        let present = self.find(&read.name)?;
+        if is_private(read) || present.as_ref().is_some_and(has_private_record) {
             return Ok(true);
-        } else if present.and_then(|it| it.record.as_ref()).is_some_and(|it| stays_in(read, it)) {
+        }
+        if present.and_then(|it| it.record).is_some_and(|present| stays_in(read, &present)) {
             return Ok(false);
         }
 
-        let renamed = self.find_record(&with_remark(&read.name, THIS_DEVICE))?;
-        if renamed.is_some_and(|renamed| is_private(&renamed) && stays_in(read, &renamed)) {
-            return Ok(true);
-        }
-        for (number, label) in self.kept()? {
-            let has_name =
-                [&read.name, &with_remark(&read.name, THIS_DEVICE)].contains(&&label.name);
-            if has_name
-                && let Some((_, kept)) = self.kept_value(number)?
+        // The value has ended, and is kept with the narrowest sharing since. Or its record has been renamed.
+        let renamed = with_remark(&read.name, THIS_DEVICE);
+        let mut labels = self.kept()?;
+        labels.retain(|_, label| label.name == read.name || label.name == renamed);
+        for (number, label) in labels.into_iter().rev() {
+            if let Some((_, kept)) = self.kept_value(number)?
                 && stays_in(read, &kept)
             {
-                let policy = label.narrowed().unwrap_or(kept.sharing).policy;
-                if policy == SyncPolicy::DeviceOnly {
-                    return Ok(true);
-                }
+                return Ok(
+                    label.narrowed().unwrap_or(kept.sharing).policy == SyncPolicy::DeviceOnly
+                );
             }
         }
-        Ok(false)
+        Ok(self.find_record(&renamed)?.is_some_and(|it| is_private(&it) && stays_in(read, &it)))
     }
 }
 

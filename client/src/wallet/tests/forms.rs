@@ -105,9 +105,10 @@ async fn no_part_of_a_private_form_reaches_the_cluster() {
             }
             edited.fields.insert("pin".into(), "1234".into());
 
-            phone.put_edited(edited, read.as_ref()).await.unwrap();
+            let merged = phone.put_edited(edited, read.as_ref()).await.unwrap();
             phone.push().await.unwrap();
 
+            assert_eq!(merged.set_aside.contains("diary"), is_name_taken, "{case}");
             tablet.pull().await.unwrap();
             assert_eq!(
                 tablet.get("diary").ok(),
@@ -120,4 +121,21 @@ async fn no_part_of_a_private_form_reaches_the_cluster() {
             assert_eq!(saved.fields["pin"], "1234", "{case}");
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_form_stays_private_under_a_new_name_and_stays_shared_beside_an_equal_private_record() {
+    let (phone, read) = stale_form().await;
+    let private = Sharing { policy: SyncPolicy::DeviceOnly, ..Sharing::default() };
+    let mut twin = record("licence (this device)", "one");
+    twin.sharing = private.clone();
+    phone.put(twin.clone()).await.unwrap();
+
+    phone.put_edited(record("licence", "three"), Some(&read)).await.unwrap();
+    assert_eq!(bodies(&phone.get("licence").unwrap()), ["two", "three"]);
+    assert_eq!(phone.get(&twin.name).unwrap(), twin);
+
+    phone.share("licence", private.clone()).await.unwrap();
+    phone.put_edited(record("new name", "secret"), Some(&read)).await.unwrap();
+    assert_eq!(phone.get("new name").unwrap().sharing, private);
 }
