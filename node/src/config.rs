@@ -155,7 +155,7 @@ impl Config {
     }
 
     /// Log budget, scrubbing, replacement of lost nodes, and disk reserve.
-    pub(crate) fn maintenance(&self) -> MaintenanceConfig {
+    pub fn maintenance(&self) -> MaintenanceConfig {
         let (disk, repair) = (&self.settings.disk, &self.settings.repair);
         MaintenanceConfig {
             log_bytes: self.sizes.log_mib << 20,

@@ -232,7 +232,9 @@ async fn open_database(config: &Config) -> Result<raft::Opened, RunError> {
     let unusable = |source| RunError::Directory { dir: dir.clone(), source };
     DirBuilder::new().mode(0o700).recursive(true).create(&dir).map_err(unusable)?;
     let directory = dir.clone();
-    let opened = tokio::task::spawn_blocking(move || raft::open(&directory, memory)).await;
+    let maintenance = config.maintenance();
+    let open = move || raft::open(&directory, memory, maintenance);
+    let opened = tokio::task::spawn_blocking(open).await;
     Ok(opened.map_err(|error| unusable(io::Error::other(error)))??)
 }
 

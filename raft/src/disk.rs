@@ -7,10 +7,27 @@ use std::sync::Arc;
 
 use atomic_file::Access;
 use parking_lot::Mutex;
+use store::device;
+use types::FormatError;
 
+pub(crate) mod file_system;
 pub(crate) mod monitored;
 mod shared_flush;
 pub(crate) mod stall;
+
+/// Reads and decodes a file; `None` if there is none. Only lasting damage fails with [`io::ErrorKind::InvalidData`].
+pub(crate) fn read<T>(
+    directory: &Path,
+    name: &str,
+    decode: impl Fn(&[u8]) -> Result<T, FormatError>,
+) -> io::Result<Option<T>> {
+    let path = directory.join(name);
+    let invalid = |error| io::Error::new(io::ErrorKind::InvalidData, error);
+    match device::confirm(&path, || decode(&fs::read(&path)?).map_err(invalid)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        read => read.map(Some),
+    }
+}
 
 /// Replaces a file durably and atomically. Only its owner can read it. After an error the old content is still in
 /// place, unless only the last directory sync failed.

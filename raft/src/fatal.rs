@@ -10,7 +10,7 @@ use tokio::sync::watch;
 pub enum End {
     /// A disk error, or an entry that cannot be applied. The node restarts from the data on disk.
     Failed(String),
-    /// Data on disk is damaged. The next start repairs it.
+    /// Data on disk is damaged, or may be. The next start checks and repairs it.
     Damaged(Damage, String),
     /// The cluster fenced this node or assigned it a new identity. It restarts at once.
     Again(String),

@@ -68,6 +68,7 @@ pub use node::Node;
 pub use node::identity::{Assignment, Identity, IdentityError};
 pub use node::status::{GroupStatus, NodeStatus, ReplicaStatus};
 pub use repair::directory::{Opened, open};
+pub use room::space::Space;
 pub use slots::Slots;
 pub use transport::handshake::HelloError;
 

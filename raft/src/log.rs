@@ -33,6 +33,7 @@ pub(crate) mod entry;
 mod entry_cache;
 pub(crate) mod keys;
 pub(crate) mod open;
+mod outline;
 mod read;
 pub(crate) mod replay;
 mod size;
@@ -121,7 +122,7 @@ impl RaftLogReader<TypeConfig> for GroupLog {
         self.shared.read(start, end, RUN_BYTES, &self.fatal).await
     }
 
-    /// Reads in chunks: the entries to apply after a restart may not fit into memory.
+    /// openraft calls this only for the entries to apply, and gets their [`outline`].
     async fn entries_stream<RB>(
         &mut self,
         range: RB,
@@ -130,14 +131,11 @@ impl RaftLogReader<TypeConfig> for GroupLog {
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
         let (start, end) = bounds(&range);
-        let pieces =
-            futures::stream::try_unfold((self.clone(), start), move |(log, next)| async move {
-                let entries = log.shared.read(next, end, RUN_BYTES, &log.fatal).await?;
-                let Some(last) = entries.last() else { return Ok::<_, io::Error>(None) };
-                let next = last.log_id.index + 1;
-                Ok(Some((futures::stream::iter(entries.into_iter().map(Ok)), (log, next))))
-            });
-        futures::TryStreamExt::try_flatten(pieces)
+        let items = match self.shared.outline(start, end, &self.fatal).await {
+            Ok(entries) => entries.into_iter().map(Ok).collect(),
+            Err(error) => vec![Err(error)],
+        };
+        futures::stream::iter(items)
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {

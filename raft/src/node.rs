@@ -32,7 +32,7 @@ use crate::membership::level;
 use crate::membership::request::OperationId;
 use crate::membership::rule::is_majority;
 use crate::raft_types::command::Trace;
-use crate::repair::note::{Note, record_damage};
+use crate::repair::note::Note;
 use crate::repair::state::RepairState;
 use crate::transport::handshake::{self, HelloError};
 use crate::transport::peers::Peers;
@@ -377,8 +377,9 @@ impl Node {
         Box::pin(async move {
             let end = fatal.wait().await;
             if let End::Damaged(damage, reason) = &end {
-                let note = Note::found(*damage, reason.clone());
-                let save = move || note.save(&directory).map(|()| record_damage(&directory));
+                let damage = *damage;
+                let reason = reason.clone();
+                let save = move || Note::report(&directory, damage, reason);
                 let saved = run_blocking(true, save).await.flatten();
                 if let Err(error) = saved {
                     tracing::error!(

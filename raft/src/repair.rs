@@ -2,8 +2,8 @@
 //!
 //! | module | step |
 //! |---|---|
-//! | [`note`] | a node that meets a damaged file ends, and leaves a note for its next start |
-//! | [`directory`], [`salvage`] | that start keeps all readable rows and records the rest as gaps, or enters quarantine |
+//! | [`note`], [`suspect`] | a node whose read has failed ends, and leaves a note for its next start |
+//! | [`directory`], [`salvage`] | that start checks the files, keeps all readable rows and records the rest as gaps, or enters quarantine |
 //! | [`replica`], [`offer`] | a running replica fills its gaps from its peers, and verifies its digest |
 //! | [`fetch_state`] | a replica that cannot do so copies its group's state from a peer |
 //! | [`set_aside`], [`clean_up`] | the old files stay until every group is verified |
@@ -17,4 +17,5 @@ pub(crate) mod replica;
 pub(crate) mod salvage;
 pub(crate) mod set_aside;
 pub(crate) mod state;
+pub(crate) mod suspect;
 pub(crate) mod unverified;

@@ -5,6 +5,7 @@
 //! * Revocations, deletions and other work that frees room ask no one. The reserve is for them.
 //! * A node without room goes on following, so that deletions reach it. Once it is *full*, with half of its reserve
 //!   used, leaders send it no more wallet entries, unless their group depends on it ([`replication`]).
+//! * A repair may use the reserve until its disk is full. Backups and drills stop a little above the reserve.
 //! * Each node limits what it takes from all its peers between two measurements ([`space::Disks::admit`]).
 
 pub(crate) mod replication;

@@ -8,11 +8,12 @@
 //! storing entries. The repair may bring a newer state; the entries that it includes are then skipped. Any other fault
 //! ends the node.
 
+use std::collections::VecDeque;
 use std::io;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use futures::{Stream, StreamExt};
+use futures::{Stream, TryStreamExt};
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend};
 use store::Applied;
@@ -21,7 +22,8 @@ use tokio::time::Instant;
 use tracing::Span;
 
 use crate::error::with_causes;
-use crate::log::{RUN_BYTES, entry};
+use crate::log::RUN_BYTES;
+use crate::log::open::SharedLog;
 use crate::raft_types::command::Trace;
 use crate::raft_types::{
     Entry, LogId, SnapshotMeta, StoredMembership, TypeConfig, log_id, position,
@@ -49,6 +51,7 @@ const SNAPSHOT_DELAY_MAX: Duration = Duration::from_secs(3600);
 /// openraft's handle on one group's state.
 pub(crate) struct StateMachine {
     state: Arc<GroupState>,
+    log: Arc<SharedLog>,
     thread: ApplyThread,
     /// The result of the last batch, which may still be in progress.
     last_run: Option<oneshot::Receiver<io::Result<()>>>,
@@ -69,14 +72,12 @@ struct Run {
     answers: Vec<Option<ApplyResponder<TypeConfig>>>,
     /// Trace contexts of the entries that belong to a recorded trace.
     traces: Vec<Trace>,
-    bytes: usize,
     /// Whether the digest after the last entry is recorded.
     is_checkpoint: bool,
 }
 
 impl Run {
     fn push(&mut self, (entry, answer): EntryResponder<TypeConfig>) {
-        self.bytes += entry::weight(&entry);
         if let EntryPayload::Normal(command) = &entry.payload {
             self.traces.extend(command.trace.followed());
         }
@@ -128,10 +129,16 @@ impl Run {
 }
 
 impl StateMachine {
-    pub(crate) fn new(state: Arc<GroupState>, thread: ApplyThread, digest_entries: u64) -> Self {
+    pub(crate) fn new(
+        state: Arc<GroupState>,
+        log: Arc<SharedLog>,
+        thread: ApplyThread,
+        digest_entries: u64,
+    ) -> Self {
         StateMachine {
             last_index: state.applied_index(),
             state,
+            log,
             thread,
             last_run: None,
             digest_entries,
@@ -143,6 +150,22 @@ impl StateMachine {
     /// Whether the batch must end with this entry, so that the digest covers exactly the entries up to it.
     fn is_checkpoint(&self, index: u64) -> bool {
         index > 0 && index.is_multiple_of(self.digest_entries)
+    }
+
+    /// Applies consecutive entries as one batch, unless a checkpoint lies between them.
+    pub(crate) async fn apply_entries(
+        &mut self,
+        entries: Vec<EntryResponder<TypeConfig>>,
+    ) -> io::Result<()> {
+        let mut run = Run::default();
+        for entry in entries {
+            run.is_checkpoint = self.is_checkpoint(entry.0.log_id.index);
+            run.push(entry);
+            if run.is_checkpoint {
+                self.start(std::mem::take(&mut run)).await?;
+            }
+        }
+        if run.entries.is_empty() { Ok(()) } else { self.start(run).await }
     }
 
     /// Hands a batch to the group's thread, once the last one is applied.
@@ -205,20 +228,31 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         self.meta().map(|meta| (meta.last_log_id, meta.last_membership))
     }
 
-    async fn apply<S>(&mut self, mut entries: S) -> Result<(), io::Error>
+    /// Gets only an outline of the entries, with their callers, and reads the entries from the log.
+    async fn apply<S>(&mut self, outline: S) -> Result<(), io::Error>
     where
         S: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin + OptionalSend,
     {
-        let mut run = Run::default();
-        while let Some(entry) = entries.next().await {
-            let entry = entry?;
-            run.is_checkpoint = self.is_checkpoint(entry.0.log_id.index);
-            run.push(entry);
-            if run.bytes >= RUN_BYTES || run.is_checkpoint {
-                self.start(std::mem::take(&mut run)).await?;
+        let mut outline: VecDeque<_> = outline.try_collect().await?;
+        let Some(mut next) = outline.front().map(|(entry, _)| entry.log_id.index) else {
+            return Ok(());
+        };
+
+        while let Some(end) = outline.back().map(|(entry, _)| entry.log_id.index + 1) {
+            let entries = self.log.read(next, end, RUN_BYTES, &self.state.fatal).await?;
+            if entries.first().is_none_or(|first| first.log_id.index != next) {
+                return Err(io::Error::other(format!("the log lacks the committed entry {next}")));
             }
+            next += entries.len() as u64;
+
+            let with_caller = |entry: Entry| {
+                let outlined =
+                    outline.pop_front_if(|(outlined, _)| outlined.log_id == entry.log_id);
+                (entry, outlined.and_then(|(_, caller)| caller))
+            };
+            self.apply_entries(entries.into_iter().map(with_caller).collect()).await?;
         }
-        if run.entries.is_empty() { Ok(()) } else { self.start(run).await }
+        Ok(())
     }
 
     /// Delays snapshots while the state is being sent. A snapshot allows a log purge; the receiving replica

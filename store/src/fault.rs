@@ -1,5 +1,6 @@
 //! Errors that concern only this node.
 
+use serde::Serialize;
 use types::ids::GroupId;
 
 use crate::codec::DecodeError;
@@ -38,35 +39,79 @@ pub enum Fault {
 #[derive(Debug, thiserror::Error)]
 #[error("{cause}")]
 pub struct DiskError {
-    cause: Box<dyn std::error::Error + Send + Sync>,
-    damage: bool,
+    cause: Cause,
+    kind: DiskErrorKind,
+}
+
+type Cause = Box<dyn std::error::Error + Send + Sync>;
+
+#[derive(Clone, Copy, Debug)]
+enum DiskErrorKind {
+    System,
+    Suspected(Suspect),
+    Damage,
 }
 
 impl DiskError {
-    pub fn new(cause: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> Self {
-        DiskError { cause: cause.into(), damage: false }
+    /// An error of the operating system, such as a full disk.
+    pub fn new(cause: impl Into<Cause>) -> Self {
+        DiskError { cause: cause.into(), kind: DiskErrorKind::System }
     }
 
-    /// Like [`DiskError::new`], for data that is missing or differs from what the engine wrote.
-    pub fn damage(cause: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> Self {
-        DiskError { damage: true, ..DiskError::new(cause) }
+    /// A read that has failed once.
+    pub fn suspected(suspect: Suspect, cause: impl Into<Cause>) -> Self {
+        DiskError { cause: cause.into(), kind: DiskErrorKind::Suspected(suspect) }
     }
 
-    /// Whether data is damaged, as opposed to an error of the operating system.
-    pub fn is_damage(&self) -> bool {
-        self.damage
+    /// Data that is known to be lost or wrong.
+    pub fn damage(cause: impl Into<Cause>) -> Self {
+        DiskError { cause: cause.into(), kind: DiskErrorKind::Damage }
+    }
+
+    fn damage_in(&self, column: Column) -> Option<Damage> {
+        match self.kind {
+            DiskErrorKind::System => None,
+            DiskErrorKind::Suspected(suspect) => Some(Damage::Suspected(suspect)),
+            DiskErrorKind::Damage => Some(Damage::of(column)),
+        }
     }
 }
 
-/// The part of a node's database that is damaged and has to be rebuilt.
+/// What a fault says about a node's database.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Damage {
-    /// The state that applying entries wrote. Log and votes are not known to be damaged.
+    /// The state that applying entries wrote is wrong. Log and votes are not known to be damaged.
     State,
-    /// The log, a vote, or the metadata beside them: the node's promises to its peers.
+    /// The node's promises to its peers are lost: the log, a vote, or the metadata beside them.
     Log,
-    /// Something without which the database does not open. The engine does not say what.
-    Database,
+    /// A read has failed. Only a check of the files can tell whether they are damaged.
+    Suspected(Suspect),
+}
+
+impl Damage {
+    fn of(column: Column) -> Self {
+        match column {
+            Column::State => Damage::State,
+            Column::Log | Column::Meta => Damage::Log,
+        }
+    }
+}
+
+/// A failed read of the database.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Suspect {
+    pub place: Place,
+    /// Whether the data was wrong or missing. Otherwise the disk has reported an error.
+    pub is_corruption: bool,
+}
+
+/// The files that a failed read may concern. Tables and blob files are named by their numbers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub enum Place {
+    Table(u64),
+    BlobFile(u64),
+    AnyBlobFile,
+    AnyFile,
 }
 
 impl Fault {
@@ -80,20 +125,25 @@ impl Fault {
             || (self.damage() == Some(Damage::State) && !matches!(self, Fault::Disk { .. }))
     }
 
-    /// The damaged part, if the fault is damage. `None` for errors of the operating system, for data of a
+    /// The damage that the fault shows or suggests. `None` for other errors of the operating system, for data of a
     /// newer release, for bugs of the caller, and for gaps, which are known already.
     pub fn damage(&self) -> Option<Damage> {
-        let of = |column: &Column| match column {
-            Column::State => Damage::State,
-            Column::Log | Column::Meta => Damage::Log,
-        };
         match self {
-            Fault::Disk { column, source, .. } => source.is_damage().then(|| of(column)),
-            Fault::Open { source, .. } => source.is_damage().then_some(Damage::Database),
+            Fault::Disk { column, source, .. } => source.damage_in(*column),
+            // A database that cannot open has no log either.
+            Fault::Open { source, .. } => source.damage_in(Column::Log),
             Fault::Corrupt { source: DecodeError::Version { .. }, .. } => None,
-            Fault::Corrupt { column, .. } => Some(of(column)),
+            Fault::Corrupt { column, .. } => Some(Damage::of(*column)),
             Fault::Inconsistent { .. } => Some(Damage::State),
             Fault::Command { .. } | Fault::OutOfOrder { .. } | Fault::Gap => None,
+        }
+    }
+
+    /// The failed read, if the fault is one.
+    pub fn suspect(&self) -> Option<Suspect> {
+        match self.damage()? {
+            Damage::Suspected(suspect) => Some(suspect),
+            Damage::State | Damage::Log => None,
         }
     }
 }

@@ -3,6 +3,7 @@
 mod damage;
 mod disks;
 mod gaps;
+mod read_errors;
 mod replicas;
 mod restarts;
 mod slow_reads;

@@ -42,10 +42,10 @@ pub enum RunError {
         "this node stopped: {0}; no acknowledged write is lost; remove the cause and restart the node"
     )]
     Fatal(String),
-    /// Data on the disk is damaged. The node has left a marker for its next start.
+    /// A read has failed, or data on the disk is damaged. The node has left a marker for its next start.
     #[error(
-        "{0}; this node neither votes nor acknowledges any more. Start it again: it rebuilds damaged data from the \
-         other nodes, and takes a new id if its log is not reliable (docs/operating/failures.md)"
+        "{0}; this node neither votes nor acknowledges any more. Start it again: it checks its files, rebuilds \
+         damaged data from the other nodes, and takes a new id if its log is not reliable (docs/operating/failures.md)"
     )]
     Damaged(String),
     /// The cluster no longer counts on this node, or has registered its machine under a new id. The process must
@@ -83,7 +83,7 @@ impl RunError {
     /// How to react to this error.
     pub fn ending(&self) -> Ending {
         match self {
-            RunError::File(_) => Ending::Usage,
+            RunError::File(_) | RunError::Start(StartError::FileSystem { .. }) => Ending::Usage,
             RunError::Restart(_) => Ending::Restart,
             RunError::Damaged(_)
             | RunError::Start(StartError::Damaged { .. } | StartError::ClusterMetadata(_)) => {

@@ -382,9 +382,7 @@ impl Leader<'_> {
                 &self.local.config.file,
                 "backup.to is empty; name the archive on every node",
             )),
-            location => {
-                Ok(Archive::create(location)?.sparing(Reserve::of(&self.local.config.settings)))
-            }
+            location => Ok(Archive::create(location)?.sparing(Reserve::of(&self.local.config))),
         }
     }
 

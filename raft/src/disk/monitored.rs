@@ -1,7 +1,7 @@
 //! A storage engine wrapper that ends the node on damage and disk errors.
 //!
-//! A wrong checksum in any read ends the node, and the next start repairs the damage. A failed read also ends
-//! it: a leader that cannot read its log must step aside for others. Callers cannot bypass either check.
+//! Any failed read ends the node, and the next start checks the files: a leader that cannot read its log must step
+//! aside for others. Callers cannot bypass that.
 //!
 //! It also times each call ([`crate::disk::stall`]), except compactions and scrubs, which take long.
 
@@ -119,11 +119,7 @@ impl<E: Engine + ?Sized> Engine for MonitoredEngine<E> {
     }
 
     fn scrub(&self, below: u64, go_on: &mut dyn FnMut() -> bool) -> Result<u64, Fault> {
-        match self.inner.scrub(below, go_on) {
-            Err(fault) if fault.damage().is_some() => self.report(Err(fault)),
-            // Other faults concern only the scrub's own files.
-            outcome => outcome,
-        }
+        self.report(self.inner.scrub(below, go_on))
     }
 
     fn snapshot(&self) -> Arc<dyn EngineView> {

@@ -20,12 +20,20 @@ pub enum StartError {
         #[source]
         source: store::Fault,
     },
-    /// The node's directory is damaged. A repair note is saved for the next start.
+    /// A read has failed, or the node's directory is damaged. A repair note is saved for the next start.
     #[error(
-        "{found}; this node neither votes nor acknowledges any more. Start it again: it rebuilds damaged data \
-         from the other nodes, and takes a new id if its log is not reliable (docs/operating/failures.md)"
+        "{found}; this node neither votes nor acknowledges any more. Start it again: it checks its files, rebuilds \
+         damaged data from the other nodes, and takes a new id if its log is not reliable (docs/operating/failures.md)"
     )]
     Damaged { found: String },
+    /// A new node's directory is on an unsuitable file system.
+    #[error(
+        "the file system of {path} has no {feature}; put data_dir on one that has, such as ext4 or XFS"
+    )]
+    FileSystem { path: String, feature: &'static str },
+    /// The database cannot be opened or checked, for another reason than damage.
+    #[error(transparent)]
+    Database(store::Fault),
     #[error("{action} {path}")]
     Repair {
         action: &'static str,
@@ -58,7 +66,7 @@ impl StartError {
     /// The damage that kept the node from starting, if any.
     pub(crate) fn damage(&self) -> Option<Damage> {
         match self {
-            StartError::Log(error) => error.is_damage().then_some(Damage::Log),
+            StartError::Log(error) => error.damage(),
             StartError::State { source, .. } | StartError::Engine(source) => source.damage(),
             _ => None,
         }

@@ -12,7 +12,7 @@
 //! leaves the cluster.
 
 use std::path::Path;
-use std::{fmt, fs, io};
+use std::{fmt, io};
 
 use bytes::Bytes;
 use types::layout::{FormatError, Problem, Reader, Writer};
@@ -62,14 +62,7 @@ pub(crate) struct ForcedMembership {
 impl ForcedQuorum {
     /// Reads the forced quorum from a node's directory, if there is one.
     pub(crate) fn load(directory: &Path) -> io::Result<Option<Self>> {
-        match fs::read(directory.join(FILE)) {
-            Ok(bytes) => {
-                let decoded = ForcedQuorum::decode(&bytes);
-                decoded.map(Some).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
-            }
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            Err(error) => Err(error),
-        }
+        disk::read(directory, FILE, ForcedQuorum::decode)
     }
 
     /// Stores the forced quorum durably, in place of an earlier one.

@@ -28,7 +28,7 @@ use crate::state_machine::group_state::GroupState;
 use crate::state_machine::snapshot::{Snapshot, SnapshotBuilder, SnapshotData};
 
 /// Fills a gap in the suite's entries with blank ones: it skips from index 3 to 5, which Raft never does and
-/// the store refuses. Everything else is production code.
+/// the store refuses. The suite also applies entries that its log lacks. Everything else is production code.
 struct GapFiller(StateMachine);
 
 impl RaftStateMachine<TypeConfig> for GapFiller {
@@ -44,18 +44,18 @@ impl RaftStateMachine<TypeConfig> for GapFiller {
         S: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin + OptionalSend,
     {
         let mut last = self.0.applied_state().await?.0;
-        let mut filled: Vec<Result<EntryResponder<TypeConfig>, io::Error>> = Vec::new();
+        let mut filled: Vec<EntryResponder<TypeConfig>> = Vec::new();
         while let Some(item) = entries.next().await {
             let (entry, answer) = item?;
             for index in last.map_or(entry.log_id.index, |last| last.index + 1)..entry.log_id.index
             {
                 let log_id = LogId::new(entry.log_id.leader_id, index);
-                filled.push(Ok((Entry { log_id, payload: EntryPayload::Blank }, None)));
+                filled.push((Entry { log_id, payload: EntryPayload::Blank }, None));
             }
             last = Some(entry.log_id);
-            filled.push(Ok((entry, answer)));
+            filled.push((entry, answer));
         }
-        self.0.apply(futures::stream::iter(filled)).await
+        self.0.apply_entries(filled).await
     }
 
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<SnapshotBuilder> {
@@ -127,8 +127,9 @@ impl StoreBuilder<TypeConfig, GroupLog, GapFiller, Guard> for Builder {
             false => ApplyThread::default(),
         };
         let guard = Guard { directory, queue: logs.queue.clone() };
-        let machine = StateMachine::new(state, thread, 10_000);
-        Ok((guard, logs.group(group.0).unwrap(), GapFiller(machine)))
+        let log = logs.group(group.0).unwrap();
+        let machine = StateMachine::new(state, log.shared.clone(), thread, 10_000);
+        Ok((guard, log, GapFiller(machine)))
     }
 }
 

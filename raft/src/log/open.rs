@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use store::engine::Direction;
-use store::{Column, Engine};
+use store::{Column, Damage, Engine, device};
 use tokio::time::Instant;
 use types::{FormatError, GroupId};
 
@@ -51,21 +51,20 @@ pub enum LogError {
 }
 
 impl LogError {
-    /// Whether the data on disk is damaged, as opposed to an I/O error or a newer format.
-    pub(crate) fn is_damage(&self) -> bool {
-        match self {
+    /// The damage that the error shows or suggests. `None` for other I/O errors, and for a newer format.
+    pub(crate) fn damage(&self) -> Option<Damage> {
+        let is_damaged = match self {
             LogError::LogRegression { .. } => true,
             LogError::Read { source, .. } => {
-                let inner = source.get_ref();
-                let fault = inner.and_then(|inner| inner.downcast_ref::<store::Fault>());
-                let decoding = inner.and_then(|inner| inner.downcast_ref::<FormatError>());
-                fault.is_some_and(|fault| fault.damage().is_some())
-                    || decoding.is_some_and(|error| !error.is_update())
+                let inner = source.get_ref()?;
+                if let Some(fault) = inner.downcast_ref::<store::Fault>() {
+                    return fault.damage();
+                }
+                inner.downcast_ref::<FormatError>().is_some_and(|error| !error.is_update())
             }
-            LogError::DurableWatermarks { source, .. } => {
-                matches!(source.kind(), io::ErrorKind::InvalidData | io::ErrorKind::NotFound)
-            }
-        }
+            LogError::DurableWatermarks { source, .. } => device::is_damage(source),
+        };
+        is_damaged.then_some(Damage::Log)
     }
 }
 
@@ -120,7 +119,7 @@ impl SharedLog {
 
 /// Opens the watermark file.
 pub(crate) fn open_watermarks(path: &Path) -> Result<DurableWatermarks, LogError> {
-    DurableWatermarks::open(path)
+    device::confirm(path, || DurableWatermarks::open(path))
         .map_err(|source| LogError::DurableWatermarks { path: path.display().to_string(), source })
 }
 

@@ -25,7 +25,7 @@ const READ_TRIES: usize = 8;
 impl SharedLog {
     /// Returns the log's entries from `start` up to `end`: as many as fit into `limit_bytes`, but at least
     /// one. Damage ends the node, and the next start repairs it.
-    pub(super) async fn read(
+    pub(crate) async fn read(
         &self,
         start: u64,
         end: u64,

@@ -3,7 +3,10 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 
-use openraft::storage::{IOFlushed, RaftLogReader, RaftLogStorage, RaftLogStorageExt};
+use futures::TryStreamExt;
+use openraft::storage::{
+    IOFlushed, RaftLogReader, RaftLogStorage, RaftLogStorageExt, RaftStateMachine,
+};
 use openraft::type_config::TypeConfigExt;
 use store::engine::memory::{Crash, MemoryEngine};
 use store::engine::rocks::{Memory, RocksEngine};
@@ -14,7 +17,10 @@ use super::open::{CACHE_BYTES, LogError, open_log, open_watermarks};
 use super::watermarks::{self, DurableWatermarks, Watermark};
 use super::{GroupLog, RUN_BYTES, keys};
 use crate::fixtures::{blank, id, vote};
+use crate::metrics::NodeMetrics;
 use crate::raft_types::TypeConfig;
+use crate::state_machine::StateMachine;
+use crate::state_machine::group_state::GroupState;
 use crate::wire::bounds::END;
 use crate::wire::encode;
 
@@ -264,7 +270,7 @@ fn terms_and_indexes_out_of_range_are_damage() {
             voted_in(number),
         ] {
             let error = damaged.err().unwrap();
-            assert!(error.is_damage(), "{error}");
+            assert!(error.damage() == Some(store::Damage::Log), "{error}");
         }
     }
 }
@@ -292,5 +298,28 @@ fn the_watermark_file_has_a_maximum_length() {
     let file = std::fs::OpenOptions::new().write(true).open(&path).unwrap();
     file.set_len(file.metadata().unwrap().len() + 1).unwrap();
     let error = open_watermarks(&path).err().unwrap();
-    assert!(error.is_damage(), "{error}");
+    assert!(error.damage() == Some(store::Damage::Log), "{error}");
+}
+
+#[tokio::test]
+async fn openraft_gets_no_commands_and_a_bounded_part_of_a_backlog_and_all_of_it_is_applied() {
+    const BACKLOG: u64 = 100_000;
+    let engine: Arc<dyn Engine> = Arc::new(MemoryEngine::new());
+    let directory = tempfile::tempdir().unwrap();
+    let logs = Logs::open(engine.clone(), directory.path());
+    let mut log = logs.group(2).unwrap();
+    log.blocking_append((0..BACKLOG).map(|index| blank(1, index))).await.unwrap();
+    log.blocking_append([entry(1, BACKLOG, 1_000)]).await.unwrap();
+    let metrics = NodeMetrics::register(&mut Default::default()).group(GroupId(2));
+    let state = GroupState::open(engine, GroupId(2), metrics, logs.fatal.clone()).unwrap();
+    let mut machine = StateMachine::new(state, log.shared.clone(), Default::default(), 10_000);
+
+    let mut outline: Vec<_> = log.entries_stream(..=BACKLOG).await.try_collect().await.unwrap();
+    let command = outline.pop().unwrap();
+
+    assert_eq!(command.payload, openraft::EntryPayload::Blank);
+    assert!(outline.len() < 85_000, "{}", outline.len());
+    let outline = outline.into_iter().map(|entry| Ok((entry, None)));
+    machine.apply(futures::stream::iter(outline)).await.unwrap();
+    assert_eq!(machine.applied_state().await.unwrap().0, Some(id(1, BACKLOG - 1)));
 }

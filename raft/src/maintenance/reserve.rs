@@ -5,11 +5,9 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rustix::fs::{StatVfs, statvfs};
 use store::Reader;
 use tokio::time::sleep;
 
-use crate::config::MaintenanceConfig;
 use crate::disk::run_blocking;
 use crate::node::Inner;
 use crate::node::env::Env;
@@ -22,19 +20,6 @@ const INTERVAL_MAX: Duration = Duration::from_millis(500);
 const SIZES: Duration = Duration::from_secs(5);
 /// The highest rate at which a node is taken to fill its disk.
 const BYTES_PER_MS: u64 = 1 << 20;
-
-/// Free and total bytes of a file system. Some virtual file systems report more than a `u64` can hold.
-fn bytes(found: &StatVfs) -> (u64, u64) {
-    let bytes = |blocks: u64| blocks.saturating_mul(found.f_frsize);
-    (bytes(found.f_bavail), bytes(found.f_blocks))
-}
-
-impl MaintenanceConfig {
-    /// The number of `total` bytes that must stay free.
-    pub fn reserve(&self, total: u64) -> u64 {
-        self.reserve_bytes.min((total / 100).saturating_mul(self.reserve_percent))
-    }
-}
 
 /// Call it before the node answers peers. They would take a disk that is not measured yet for a full one.
 pub(crate) async fn start(node: &Arc<Inner>) {
@@ -77,19 +62,21 @@ async fn check(node: &Inner) -> Duration {
     env.disks.age_arrivals();
     let (directory, engine) = (env.config.directory.clone(), env.engine.clone());
     let disk_free = env.metrics.disk_free.clone();
+    let maintenance = env.config.maintenance;
     let look = move || -> io::Result<_> {
         let buffered = engine.buffered_bytes();
-        let (free, total) = bytes(&statvfs(&directory)?);
+        let Space { free, reserve, .. } = maintenance.measure(&directory)?;
         disk_free.set(i64::try_from(free).unwrap_or(i64::MAX));
-        Ok((free.saturating_sub(buffered), total))
+        Ok((free.saturating_sub(buffered), reserve))
     };
-    let Some((free, total)) = measure(env.engine.blocks(), look).await else { return INTERVAL_MAX };
-    let reserve = env.config.maintenance.reserve(total);
+    let Some((free, reserve)) = measure(env.engine.blocks(), look).await else {
+        return INTERVAL_MAX;
+    };
     note(env, free, reserve);
     interval(free.saturating_sub(reserve))
 }
 
-/// Returns free and total bytes, or `None` and a log line if that fails. The caller tries again: without further
+/// Returns the free bytes and the reserve, or `None` and a log line if that fails. The caller tries again: without further
 /// checks the node would take pushes until the disk is full, or refuse them forever.
 async fn measure(
     blocks: bool,
@@ -130,30 +117,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_reserve_is_the_lesser_of_both() {
-        let maintenance = MaintenanceConfig::default();
-        assert_eq!(maintenance.reserve(1 << 40), 1 << 30);
-        assert_eq!(maintenance.reserve(100 << 20), 5 << 20);
-        assert_eq!(MaintenanceConfig { reserve_bytes: 0, ..maintenance }.reserve(1 << 40), 0);
-    }
-
-    #[test]
     fn checks_become_frequent_near_the_reserve() {
         let rooms = [u64::MAX, 100 << 20, 1, 0];
         assert_eq!(rooms.map(|room| interval(room).as_millis()), [500, 100, 20, 250]);
-    }
-
-    #[test]
-    fn a_file_system_without_end_has_room() {
-        let mut found = statvfs("/").unwrap();
-        (found.f_bavail, found.f_blocks, found.f_frsize) = (u64::MAX, u64::MAX, 4096);
-        let (free, total) = bytes(&found);
-        let maintenance = MaintenanceConfig::default();
-        assert!(
-            free > MaintenanceConfig { reserve_bytes: u64::MAX, ..maintenance }.reserve(total)
-                / 100
-        );
-        assert_eq!(maintenance.reserve(total), maintenance.reserve_bytes);
     }
 
     /// A failed check must not end the task.

@@ -29,7 +29,6 @@ use crate::node::env::Env;
 use crate::node::identity::Identity;
 use crate::repair::directory::Quarantine;
 use crate::repair::note::{Note, Task};
-use crate::repair::set_aside;
 use crate::transport::connector::Connector;
 use crate::transport::identify::identify;
 
@@ -52,7 +51,8 @@ pub(crate) fn leave_quarantine(node: &Arc<Inner>) {
                 Ok(()) => return,
                 Err(reason) => quarantine.waits_for(reason),
             }
-            if has_room_again(&own.env, quarantine).await {
+            if quarantine.lacks_room_for.is_some_and(|bytes| own.env.disks.own().fits_repair(bytes))
+            {
                 return own
                     .env
                     .fatal
@@ -61,12 +61,6 @@ pub(crate) fn leave_quarantine(node: &Arc<Inner>) {
             sleep(PAUSE).await;
         }
     });
-}
-
-async fn has_room_again(env: &Env, quarantine: &Quarantine) -> bool {
-    let Some(bytes) = quarantine.lacks_room_for else { return false };
-    let directory = env.config.directory.clone();
-    run_blocking(true, move || set_aside::has_room(&directory, bytes)).await.unwrap_or(false)
 }
 
 /// On a node without an id: asks for one if the cluster knows the node's name. Its directory was then lost, or its

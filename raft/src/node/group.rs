@@ -126,7 +126,8 @@ impl Group {
             append_deadline: timing.append_deadline(),
         };
         let (thread, maintenance) = (env.apply_threads.of(id), &env.config.maintenance);
-        let machine = StateMachine::new(state.clone(), thread, maintenance.digest_entries);
+        let machine =
+            StateMachine::new(state.clone(), shared.clone(), thread, maintenance.digest_entries);
         let raft = Raft::new(own.0, settings, network, log, machine).await;
         let raft = raft.map_err(|error| failed(with_causes(&error)))?;
         report.get_or_init(|| Report::of(&raft));

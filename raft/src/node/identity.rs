@@ -116,19 +116,21 @@ impl IdentityFile {
 
     /// Reads the identity. Creates it durably if the directory is new.
     pub(crate) fn open(&self) -> Result<Identity, IdentityError> {
+        self.load()?.map_or_else(|| self.create(), Ok)
+    }
+
+    /// Reads the identity; `None` if there is none.
+    pub(crate) fn load(&self) -> Result<Option<Identity>, IdentityError> {
         let path = self.directory.join(FILE);
-        match fs::read(&path) {
-            Ok(bytes) => {
-                decode(&bytes).map_err(|_| IdentityError::Damaged(path.display().to_string()))
-            }
-            Err(error) if error.kind() == io::ErrorKind::NotFound => self.create(),
-            Err(source) => Err(io_error("read", &path, source)),
-        }
+        disk::read(&self.directory, FILE, decode).map_err(|source| match source.kind() {
+            io::ErrorKind::InvalidData => IdentityError::Damaged(path.display().to_string()),
+            _ => io_error("read", &path, source),
+        })
     }
 
     /// Reads the identity, if possible. Creates nothing.
     pub(crate) fn read(&self) -> Option<Identity> {
-        decode(&fs::read(self.directory.join(FILE)).ok()?).ok()
+        self.load().ok()?
     }
 
     /// Replaces the identity and the watermarks with new ones.

@@ -195,7 +195,7 @@ fn open_identity(config: &NodeConfig) -> Result<(Identity, DurableWatermarks), S
         Ok(watermarks)
     });
     match watermarks {
-        Err(error) if error.is_damage() => Err(damaged(with_causes(&error))),
+        Err(error) if error.damage().is_some() => Err(damaged(with_causes(&error))),
         watermarks => Ok((identity, watermarks?)),
     }
 }

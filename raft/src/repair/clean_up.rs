@@ -4,7 +4,7 @@
 //! moved away is verified by the snapshot that brought it back to three replicas. If the old files leave no room for
 //! the new replicas, the node reads each group's state from a peer, and checks its digest without storing it.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -17,9 +17,10 @@ use types::GroupId;
 use crate::disk::run_blocking;
 use crate::membership::spread;
 use crate::node::Inner;
+use crate::node::env::Env;
 use crate::repair::fetch_state::verify_at_peer;
 use crate::repair::note::Note;
-use crate::repair::set_aside::{self, DIVERGED};
+use crate::repair::set_aside::{self, DIVERGED, database_bytes};
 
 const INTERVAL: Duration = Duration::from_millis(250);
 /// The fewest replicas of a group that is on only some of the nodes.
@@ -47,7 +48,7 @@ async fn clean_up(node: &Inner, folders: Vec<PathBuf>) -> io::Result<()> {
     let look = run_blocking(true, move || {
         let (diverged, others): (Vec<_>, Vec<_>) =
             folders.into_iter().partition(|folder| folder.join(DIVERGED).exists());
-        let are_in_the_way = are_in_the_way(&env.config.directory, &others);
+        let are_in_the_way = are_in_the_way(&env, &others);
         (diverged, others, are_in_the_way)
     });
     let (diverged, folders, are_in_the_way) = look.await?;
@@ -114,13 +115,9 @@ async fn is_intact_elsewhere(node: &Inner, id: GroupId) -> bool {
 }
 
 /// Whether the databases of former nodes leave no room for the rest of the new one. Never while that is under repair.
-fn are_in_the_way(directory: &Path, folders: &[PathBuf]) -> bool {
+fn are_in_the_way(env: &Env, folders: &[PathBuf]) -> bool {
+    let directory = &env.config.directory;
     let former = folders.iter().map(|folder| database_bytes(folder)).max().unwrap_or(0);
     Note::load(directory).is_ok_and(|note| note.is_none())
-        && !set_aside::has_room(directory, former.saturating_sub(database_bytes(directory)))
-}
-
-fn database_bytes(directory: &Path) -> u64 {
-    let files = fs::read_dir(directory.join("db")).into_iter().flatten().flatten();
-    files.filter_map(|file| Some(file.metadata().ok()?.len())).sum()
+        && env.disks.own().missing(former.saturating_sub(database_bytes(directory))) > 0
 }

@@ -1,8 +1,9 @@
 //! Repair of a damaged node directory, across restarts.
 //!
-//! A node that finds damage ends its process with a message and a note, and the next start follows the
-//! note. Log and votes are the node's promises to other nodes, so their condition decides:
+//! A node whose read has failed ends its process with a message and a note, and the next start checks the files.
+//! Log and votes are the node's promises to other nodes, so their condition decides:
 //!
+//! * All files are intact: the node starts as usual.
 //! * Votes and the ends of the logs are intact: a salvaged database replaces the damaged one
 //!   ([`crate::repair::salvage`]).
 //! * They or the watermarks are damaged, truncated or missing, or the cluster has fenced the node: **quarantine**. The
@@ -19,9 +20,11 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use store::engine::memory::MemoryEngine;
 use store::engine::rocks::{Memory, RocksEngine, Salvage, link_database};
-use store::{Column, Damage, Engine};
+use store::{Column, Damage, Engine, device};
 use types::Incarnation;
 
+use crate::config::MaintenanceConfig;
+use crate::disk::file_system::missing_feature;
 use crate::error::{StartError, with_causes};
 use crate::log::keys;
 use crate::log::open::{LogError, open_log, open_watermarks};
@@ -30,12 +33,14 @@ use crate::membership::registry::NodeRegistry;
 use crate::node::identity::{self, Identity, IdentityFile, new_incarnation};
 use crate::repair::fetch_state::is_needed;
 use crate::repair::note::{Note, Task, record_damage};
-use crate::repair::salvage::{Failure, copy_of, salvage};
+use crate::repair::salvage::{Failure, Job, Outcome, copy_of};
 use crate::repair::set_aside::{self, DIVERGED, FORMER};
 
 const DATABASE: &str = "db";
 /// The new database, while it is salvaged.
 const KEPT: &str = "db.kept";
+/// Linked copies that a kill of an earlier release can leave behind.
+const LEFTOVERS: [&str; 2] = ["db.scrub", "db.tables"];
 /// The files of the machine's last node, while they are set aside.
 const LEAVING: &str = "leaving";
 
@@ -85,13 +90,23 @@ impl<E: Engine + 'static> From<Arc<E>> for Opened {
 
 /// Opens the database in a node's directory, after the repair that the last run requested, if any.
 ///
-/// Returns [`StartError::Damaged`] if there is damage without a note. The next start repairs it.
-pub fn open(directory: &Path, memory: Memory) -> Result<Opened, StartError> {
-    let node = NodeDirectory { directory, memory };
+/// Returns [`StartError::Damaged`] if a read fails. The next start checks and repairs the files.
+pub fn open(
+    directory: &Path,
+    memory: Memory,
+    maintenance: MaintenanceConfig,
+) -> Result<Opened, StartError> {
+    let node = NodeDirectory { directory, memory, maintenance };
+    node.check_file_system()?;
+    for leftover in LEFTOVERS {
+        // Most directories have none.
+        let _ = fs::remove_dir_all(node.path(leftover));
+    }
+
     let Some(note) = Note::load(directory).map_err(|error| node.io("read", error))? else {
         return node.open();
     };
-    tracing::warn!(reason = note.reason, "repairing the damage that the last run found");
+    tracing::warn!(reason = note.reason, "following the repair note of the last run");
     match note.task {
         Task::Salvage => node.salvage(note.reason),
         Task::Verify => node.open(),
@@ -106,8 +121,7 @@ pub(crate) fn io_error(action: &'static str, directory: &Path, source: io::Error
 
 /// Leaves a repair note for the next start. Returns the error to report.
 pub(crate) fn leave_note(directory: &Path, damage: Damage, found: String) -> StartError {
-    record_damage(directory);
-    match Note::found(damage, found.clone()).save(directory) {
+    match Note::report(directory, damage, found.clone()) {
         Ok(()) => StartError::Damaged { found },
         Err(source) => io_error("save a repair note in", directory, source),
     }
@@ -116,6 +130,7 @@ pub(crate) fn leave_note(directory: &Path, damage: Damage, found: String) -> Sta
 struct NodeDirectory<'a> {
     directory: &'a Path,
     memory: Memory,
+    maintenance: MaintenanceConfig,
 }
 
 impl NodeDirectory<'_> {
@@ -127,28 +142,60 @@ impl NodeDirectory<'_> {
         io_error(action, self.directory, source)
     }
 
+    /// Refuses an unsuitable file system, unless the node has run on it before.
+    fn check_file_system(&self) -> Result<(), StartError> {
+        let Some(feature) = missing_feature(self.directory) else { return Ok(()) };
+        let error = StartError::FileSystem { path: self.directory.display().to_string(), feature };
+        if [identity::FILE, DATABASE, LEAVING].iter().all(|name| !self.path(name).exists()) {
+            return Err(error);
+        }
+        tracing::warn!(%error, "starting on an unsuitable file system");
+        Ok(())
+    }
+
     fn open(&self) -> Result<Opened, StartError> {
         let database = self.path(DATABASE);
-        let watermarks = open_watermarks(&IdentityFile::new(self.directory).watermarks());
-        let was_used = watermarks.as_ref().is_ok_and(|watermarks| !watermarks.all().is_empty());
-        if was_used && !RocksEngine::is_in(&database) {
-            let found = format!("{}/CURRENT is missing", database.display());
-            return Err(leave_note(self.directory, Damage::Log, found));
+        match open_watermarks(&IdentityFile::new(self.directory).watermarks()) {
+            Ok(watermarks) if !watermarks.all().is_empty() => self.guard_used(&watermarks)?,
+            Err(error) if error.damage().is_none() => return Err(error.into()),
+            // The directory is new, or a later step reports its watermarks.
+            _ => {}
         }
-        // RocksDB takes a truncated manifest for an older one, and deletes the tables that it does not name.
-        if was_used
-            && watermarks.is_ok_and(|watermarks| self.has_gone_back(&watermarks))
-            && !set_aside::has_tables_of(self.directory, &database)
-        {
-            link_database(&database, &set_aside::next_damaged(self.directory))?;
-        }
-        match RocksEngine::open(&database, self.memory) {
+
+        let opened = match self.maintenance.measure(self.directory) {
+            Ok(space) => {
+                RocksEngine::open_with_space(&database, self.memory, space.free, space.reserve)
+            }
+            Err(_) => RocksEngine::open(&database, self.memory),
+        };
+        match opened {
             Ok(engine) => Ok(Arc::new(engine).into()),
             Err(fault) => Err(match fault.damage() {
                 Some(damage) => leave_note(self.directory, damage, with_causes(&fault)),
-                None => StartError::Engine(fault),
+                None => StartError::Database(fault),
             }),
         }
+    }
+
+    /// Keeps RocksDB from replacing or deleting the files of a database that was in use.
+    fn guard_used(&self, watermarks: &DurableWatermarks) -> Result<(), StartError> {
+        let database = self.path(DATABASE);
+        let current = database.join("CURRENT");
+        match device::confirm(&current, || fs::read(&current)) {
+            Ok(_) => {}
+            Err(error) if device::is_damage(&error) => {
+                let found = format!("{} is missing or unreadable: {error}", current.display());
+                return Err(leave_note(self.directory, Damage::Log, found));
+            }
+            Err(error) => return Err(io_error("read", &current, error)),
+        }
+
+        // RocksDB takes a truncated manifest for an older one, and deletes the tables that it does not name.
+        if self.has_gone_back(watermarks) && !set_aside::has_tables_of(self.directory, &database) {
+            link_database(&database, &set_aside::next_damaged(self.directory))
+                .map_err(StartError::Database)?;
+        }
+        Ok(())
     }
 
     /// Whether the database has less than the node once relied on. Changes no file.
@@ -166,14 +213,19 @@ impl NodeDirectory<'_> {
     }
 
     fn salvage(&self, reason: String) -> Result<Opened, StartError> {
-        let (database, kept) = (self.path(DATABASE), self.path(KEPT));
+        let database = self.path(DATABASE);
+        let kept = self.path(KEPT);
         // The old database is renamed only when the new one is complete.
         if database.exists() || !kept.exists() {
-            if let Err(failure) = salvage(self.directory, &database, &kept, self.memory, &reason) {
-                return self.give_up(&reason, failure);
+            let NodeDirectory { directory, memory, maintenance } = *self;
+            match (Job { directory, from: &database, to: &kept, memory, maintenance }).run() {
+                Ok(Outcome::Intact) => return self.resume(reason),
+                Ok(Outcome::Rebuilt) => {}
+                Err(failure) => return self.give_up(&reason, failure),
             }
             self.rename(&database, &set_aside::next_damaged(self.directory))?;
         }
+
         self.discard(&copy_of(&kept))?;
         self.rename(&kept, &database)?;
         self.save(&Note { task: Task::Verify, reason })?;
@@ -183,17 +235,38 @@ impl NodeDirectory<'_> {
         self.open()
     }
 
+    /// Starts on a database that has passed its check.
+    fn resume(&self, reason: String) -> Result<Opened, StartError> {
+        tracing::info!("check finished: the files are intact");
+        Salvage::forget_check(&self.path(DATABASE))
+            .map_err(|error| self.io("remove the progress of a check in", error))?;
+        self.discard_copies()?;
+
+        let opened = self.open()?;
+        // Gaps are left from an earlier repair, whose note this one has replaced.
+        if opened.engine.gaps().is_empty() {
+            Note::remove(self.directory)
+                .map_err(|error| self.io("remove the repair note in", error))?;
+        } else {
+            self.save(&Note { task: Task::Verify, reason })?;
+        }
+        Ok(opened)
+    }
+
     fn give_up(&self, reason: &str, failure: Failure) -> Result<Opened, StartError> {
         let quarantine = match failure {
-            Failure::System(fault) => return Err(StartError::Engine(fault)),
+            // The note stays, so the next start tries again.
+            Failure::System(error) | Failure::Unexplained { error, .. } => return Err(error),
             Failure::Lost(why) => {
+                record_damage(self.directory);
                 let note = Note::leave(format!("{reason}; log and votes cannot be kept: {why}"));
                 self.save(&note)?;
                 Quarantine::new(note.reason.clone(), note.next())
             }
             // The note stays, so that a start with more room salvages the database after all.
             Failure::NoRoom(bytes) => {
-                let mib = set_aside::room_for(bytes).div_ceil(1 << 20);
+                let space = self.maintenance.measure(self.directory).unwrap_or_default();
+                let mib = space.needed_for_repair(bytes).div_ceil(1 << 20);
                 let reason = format!(
                     "{reason}; with {mib} MiB of free space, it would repair itself instead"
                 );
@@ -203,9 +276,13 @@ impl NodeDirectory<'_> {
                 }
             }
         };
-        self.discard(&self.path(KEPT))?;
-        self.discard(&copy_of(&self.path(KEPT)))?;
+        self.discard_copies()?;
         Ok(self.quarantined(quarantine))
+    }
+
+    fn discard_copies(&self) -> Result<(), StartError> {
+        self.discard(&self.path(KEPT))?;
+        self.discard(&copy_of(&self.path(KEPT)))
     }
 
     fn save(&self, note: &Note) -> Result<(), StartError> {

@@ -22,7 +22,6 @@ use crate::disk::run_blocking;
 use crate::error::with_causes;
 use crate::log::{entry, keys};
 use crate::raft_types::{LogId, Vote, checked_log_id};
-use crate::repair::set_aside::has_room;
 use crate::transport::handshake;
 use crate::transport::messages::MESSAGE_BYTES;
 use crate::transport::peers::Peers;
@@ -141,7 +140,7 @@ pub(crate) async fn download(
                 bytes.div_ceil(1 << 20)
             ))
         };
-        has_room(&env.config.directory, bytes).then_some(()).ok_or_else(lack)
+        env.disks.own().fits_repair(bytes).then_some(()).ok_or_else(lack)
     })
     .await?;
     let asked = FetchRequest { group: group.0, min_index, ..Default::default() };

@@ -16,13 +16,13 @@ use std::{fs, io};
 
 use parking_lot::Mutex;
 use store::Damage;
-use store::engine::rocks::Salvage;
 use types::Incarnation;
 use types::layout::{FormatError, Writer};
 
 use crate::disk;
 use crate::membership::registry::NodeRegistry;
 use crate::node::identity::{Identity, new_incarnation};
+use crate::repair::suspect::Report;
 use crate::wire::{
     Format, checked, decode as decode_value, encode as encode_value, finish_checked,
 };
@@ -43,7 +43,7 @@ pub(crate) struct Note {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Task {
-    /// Keep all that can be read, and fetch the rest from peers.
+    /// Check the files, keep all that can be read, and fetch the rest from peers.
     Salvage,
     /// Start as usual. A release that knows no gaps cannot read this note, so it does not take them for empty.
     Verify,
@@ -62,13 +62,16 @@ pub(crate) enum Task {
 }
 
 impl Note {
-    /// A note about new damage. Votes and the ends of the logs may be intact despite a damaged table, or a database that
-    /// does not open. The next start finds out.
-    pub(crate) fn found(damage: Damage, reason: String) -> Self {
-        match damage {
-            Damage::Log if !Salvage::names_table(&reason) => Note::leave(reason),
-            _ => Note { task: Task::Salvage, reason },
+    /// Leaves a note about new damage. After a failed read, the next start finds out whether there is any.
+    pub(crate) fn report(directory: &Path, damage: Damage, reason: String) -> io::Result<()> {
+        if !matches!(damage, Damage::Suspected(_)) {
+            record_damage(directory);
         }
+        if damage == Damage::Log {
+            return Note::leave(reason).save(directory);
+        }
+        Report::add(directory, damage)?;
+        Note { task: Task::Salvage, reason }.save(directory)
     }
 
     pub(crate) fn leave(reason: String) -> Self {
@@ -85,15 +88,12 @@ impl Note {
     }
 
     pub(crate) fn load(directory: &Path) -> io::Result<Option<Self>> {
-        let bytes = match fs::read(directory.join(FILE)) {
-            Ok(bytes) => bytes,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            Err(error) => return Err(error),
-        };
-        Ok(Some(decode(&bytes).unwrap_or_else(|error| Note {
-            task: Task::Leave { next: new_incarnation() },
-            reason: format!("the repair note cannot be read ({error})"),
-        })))
+        match disk::read(directory, FILE, decode) {
+            Err(error) if error.kind() == io::ErrorKind::InvalidData => {
+                Ok(Some(Note::leave(format!("the repair note cannot be read ({error})"))))
+            }
+            note => note,
+        }
     }
 
     /// Stores the note durably. A node that must leave does not go back to salvaging.
@@ -105,15 +105,6 @@ impl Note {
             return Ok(());
         }
         disk::replace(directory, FILE, &encode(self))
-    }
-
-    /// Replaces the reason of the salvage that runs before the node has started.
-    pub(crate) fn extend_salvage(directory: &Path, reason: &str) -> io::Result<()> {
-        disk::replace(
-            directory,
-            FILE,
-            &encode(&Note { task: Task::Salvage, reason: reason.into() }),
-        )
     }
 
     pub(crate) fn remove(directory: &Path) -> io::Result<()> {

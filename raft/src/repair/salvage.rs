@@ -1,4 +1,4 @@
-//! Makes the readable part of a damaged database fit for Raft.
+//! Checks a database after a failed read, and makes the readable part of a damaged one fit for Raft.
 //!
 //! Votes and the end of each log are promises to other nodes, and must be intact. Earlier entries may be lost: the log
 //! then begins after them, and its group does not run until its state has reached that position.
@@ -11,63 +11,82 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use store::engine::rocks::{Memory, RocksEngine, Salvage, Salvaged, own_bytes};
+use store::engine::rocks::{Memory, RocksEngine, Salvage, Salvaged, Suspicion, own_bytes};
 use store::engine::{Direction, KeyRanges, successor};
 use store::keys::Key;
 use store::{Batch, Column, Damage, Durability, Engine, EngineView, Fault, Machine, Reader};
 use types::GroupId;
 
-use crate::error::with_causes;
-use crate::log::open::{open_log, open_watermarks};
+use crate::config::MaintenanceConfig;
+use crate::disk::file_system::{HARD_LINKS, missing_feature};
+use crate::error::{StartError, with_causes};
+use crate::log::open::{LogError, open_log, open_watermarks};
+use crate::log::watermarks::DurableWatermarks;
 use crate::log::{entry, keys};
-use crate::node::identity::IdentityFile;
+use crate::node::identity::{Identity, IdentityError, IdentityFile};
 use crate::raft_types::LogId;
-use crate::repair::note::Note;
+use crate::repair::note::record_damage;
+use crate::repair::suspect::Report;
 use crate::repair::{set_aside, unverified};
 use crate::state_machine::group_state::check_positions;
 use crate::wire::encode;
 
+/// The end of a check that needs no quarantine.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Outcome {
+    /// The database can serve as it is.
+    Intact,
+    /// A sound database is ready to replace it.
+    Rebuilt,
+}
+
 /// Why a database was not salvaged.
+#[derive(Debug)]
 pub(super) enum Failure {
     /// Votes or the end of a log are damaged.
     Lost(String),
     /// The disk lacks room for this many bytes.
     NoRoom(u64),
-    System(Fault),
+    /// A read has failed that the check does not explain.
+    Unexplained {
+        is_corruption: bool,
+        error: StartError,
+    },
+    System(StartError),
+}
+
+impl Failure {
+    fn new(damage: Option<Damage>, error: StartError) -> Self {
+        match damage {
+            Some(Damage::Suspected(suspect)) => {
+                Failure::Unexplained { is_corruption: suspect.is_corruption, error }
+            }
+            Some(Damage::State | Damage::Log) => Failure::Lost(with_causes(&error)),
+            None => Failure::System(error),
+        }
+    }
 }
 
 impl From<Fault> for Failure {
     fn from(fault: Fault) -> Self {
-        match fault.damage() {
-            Some(_) => Failure::Lost(with_causes(&fault)),
-            None => Failure::System(fault),
-        }
+        Failure::new(fault.damage(), StartError::Database(fault))
     }
 }
 
-/// Builds a sound database in `to` from the one in `from`, in which the node `found` damage.
-///
-/// It keeps its progress in [`copy_of`] `to`, which the caller removes. The checks of the new database may meet further
-/// damaged tables. The salvage then begins again, and includes them.
-pub(super) fn salvage(
-    directory: &Path,
-    from: &Path,
-    to: &Path,
-    memory: Memory,
-    found: &str,
-) -> Result<(), Failure> {
-    let mut found = found.to_owned();
-    loop {
-        match salvage_once(directory, from, to, memory, &found) {
-            Err(Failure::Lost(met)) if Salvage::names_table(&met) && !found.contains(&met) => {
-                tracing::warn!(reason = met, "the repair has met further damage");
-                found = format!("{found}; {met}");
-                // Without the longer reason, a restart repeats the first salvage.
-                let _ = Note::extend_salvage(directory, &found);
-            }
-            outcome => return outcome,
-        }
+impl From<LogError> for Failure {
+    fn from(error: LogError) -> Self {
+        Failure::new(error.damage(), error.into())
     }
+}
+
+/// The check of a node's database, and its replacement.
+pub(super) struct Job<'a> {
+    pub(super) directory: &'a Path,
+    pub(super) from: &'a Path,
+    /// The place of the sound database. The progress is in [`copy_of`] it, which the caller removes.
+    pub(super) to: &'a Path,
+    pub(super) memory: Memory,
+    pub(super) maintenance: MaintenanceConfig,
 }
 
 /// The folder with the readable rows, before any correction.
@@ -75,43 +94,98 @@ pub(super) fn copy_of(to: &Path) -> PathBuf {
     to.with_extension("copy")
 }
 
-fn salvage_once(
-    directory: &Path,
-    from: &Path,
+impl Job<'_> {
+    /// Checks the files that the last run has reported. If another read fails meanwhile, it begins again with all files.
+    pub(super) fn run(&self) -> Result<Outcome, Failure> {
+        let report = Report::load(self.directory);
+        let error = match self.attempt(report.suspicion()) {
+            Err(Failure::Unexplained { error, .. }) => error,
+            outcome => return outcome,
+        };
+
+        tracing::warn!(reason = with_causes(&error), "another read has failed; checking all files");
+        let report = report.widened();
+        // Without these, a restart only repeats some work.
+        let _ = report.save(self.directory);
+        let _ = Salvage::forget_check(self.from);
+        match self.attempt(report.suspicion()) {
+            Err(Failure::Unexplained { is_corruption: true, error }) => {
+                Err(Failure::Lost(with_causes(&error)))
+            }
+            outcome => outcome,
+        }
+    }
+
+    fn attempt(&self, suspicion: Suspicion) -> Result<Outcome, Failure> {
+        let file = IdentityFile::new(self.directory);
+        let watermarks = open_watermarks(&file.watermarks())?;
+        let identity = match file.load() {
+            Ok(Some(identity)) => identity,
+            Err(error @ IdentityError::Io { .. }) => return Err(Failure::System(error.into())),
+            _ => return Err(Failure::Lost("the node's identity is damaged".into())),
+        };
+
+        let old = Salvage::open(self.from, self.memory, suspicion)?;
+        for table in &old.replaced {
+            tracing::info!(table, "damaged table replaced by its spare, without a lost row");
+        }
+        if !old.is_intact() || old.has_found_loss() {
+            tracing::warn!("repairing the damage that the check has found");
+            record_damage(self.directory);
+        }
+
+        let outcome = if old.is_intact() && suspicion != Suspicion::None {
+            Outcome::Intact
+        } else {
+            self.check_room(&old)?;
+            rebuild(&old, self.to, identity, &watermarks)?;
+            Outcome::Rebuilt
+        };
+        if old.has_found_loss() {
+            // The failed read is explained, so the next one is no repetition.
+            let _ = Report::ANYWHERE.save(self.directory);
+        }
+        Ok(outcome)
+    }
+
+    fn check_room(&self, old: &Salvage) -> Result<(), Failure> {
+        let mut bytes = old.bytes()?;
+        if missing_feature(self.directory) == Some(HARD_LINKS) {
+            bytes += 2 * set_aside::database_bytes(self.directory);
+        }
+
+        // An interrupted copy has taken some of that room already. Its links in `to` would hide that.
+        let _ = Salvage::discard(self.to);
+        let rest = bytes.saturating_sub(own_bytes(&copy_of(self.to)));
+        // An unknown free space does not prevent a repair.
+        if self.maintenance.measure(self.directory).is_ok_and(|space| !space.fits_repair(rest)) {
+            return Err(Failure::NoRoom(bytes));
+        }
+        tracing::info!(max_mib = bytes >> 20, "copying the readable rows of the damaged files");
+        Ok(())
+    }
+}
+
+fn rebuild(
+    old: &Salvage,
     to: &Path,
-    memory: Memory,
-    found: &str,
+    identity: Identity,
+    watermarks: &DurableWatermarks,
 ) -> Result<(), Failure> {
-    let identity = IdentityFile::new(directory);
-    let watermarks = open_watermarks(&identity.watermarks())
-        .map_err(|error| Failure::Lost(with_causes(&error)))?;
-    let identity = identity.read().ok_or(Failure::Lost("the node's identity is damaged".into()))?;
-    let old = Salvage::open(from, memory, found)?;
-    for table in &old.replaced {
-        tracing::info!(table, "damaged table replaced by its spare, without a lost row");
-    }
-    let bytes = old.bytes()?;
-    // An interrupted copy has taken some of that room already. Its links in `to` would hide that.
-    let (copy, _) = (copy_of(to), Salvage::discard(to));
-    if !set_aside::has_room(directory, bytes.saturating_sub(own_bytes(&copy))) {
-        return Err(Failure::NoRoom(bytes));
-    }
-    tracing::info!(max_mib = bytes >> 20, "copying the readable rows of the damaged files");
-    let Salvaged { engine, lost_log } = old.link(old.copy_to(&copy)?, to)?;
+    let Salvaged { engine, lost_log } = old.link(old.copy_to(&copy_of(to))?, to)?;
     let engine = Arc::new(engine);
     let assigned = identity.assignment.iter().flat_map(|assignment| assignment.groups());
     for group in BTreeSet::from_iter(assigned.chain(watermarks.all().keys().copied())) {
         let synced = watermarks.all().get(&group).and_then(|mark| mark.last);
-        prepare_log(&old, &*engine, group, &lost_log, synced)?;
+        prepare_log(old, &*engine, group, &lost_log, synced)?;
     }
     for (group, watermark) in watermarks.all() {
-        open_log(&(engine.clone() as Arc<dyn Engine>), *group, *watermark)
-            .map_err(|error| Failure::Lost(with_causes(&error)))?;
+        open_log(&(engine.clone() as Arc<dyn Engine>), *group, *watermark)?;
     }
     let mut unused = engine.gaps();
     for group in identity.assignment.iter().flat_map(|assignment| assignment.groups()) {
         unused = unused.without(&Reader::open(&*engine, group)?.prefix().rows().into());
-        prepare_state(&old, &engine, group)?;
+        prepare_state(old, &engine, group)?;
     }
     // Groups and snapshots that come later need their key ranges.
     let mut batch = Batch::new();
@@ -194,7 +268,7 @@ fn prepare_state(old: &Salvage, engine: &Arc<RocksEngine>, group: GroupId) -> Re
     let opened =
         Machine::open(engine.clone(), group).and_then(|state| check_positions(state.applied()));
     match opened {
-        Err(fault) if Salvage::names_table(&with_causes(&fault)) => return Err(fault.into()),
+        Err(fault) if fault.suspect().is_some() => return Err(fault.into()),
         Err(fault) if fault.damage() == Some(Damage::State) => {
             engine.add_gaps(&(applied.clone(), successor(&applied)).into())?;
         }

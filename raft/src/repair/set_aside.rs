@@ -11,8 +11,6 @@ const DAMAGED: &str = "db.damaged";
 pub(crate) const FORMER: &str = "former-";
 /// A folder with this file may have the only copy of acknowledged writes. Only an operator deletes it.
 pub(crate) const DIVERGED: &str = "diverged";
-/// The most space that a repair leaves free beyond its own needs.
-const MARGIN_BYTES: u64 = 1 << 30;
 
 /// The folders with old files in a node's directory.
 pub(crate) fn list(directory: &Path) -> io::Result<Vec<PathBuf>> {
@@ -51,13 +49,8 @@ pub(crate) fn next_damaged(directory: &Path) -> PathBuf {
     }
 }
 
-/// The free space that a copy of this size needs, with its compactions.
-pub(crate) fn room_for(bytes: u64) -> u64 {
-    bytes.saturating_add(bytes.min(MARGIN_BYTES))
-}
-
-/// Whether the disk can take a copy of this size. An unknown free space does not prevent a repair.
-pub(crate) fn has_room(directory: &Path, bytes: u64) -> bool {
-    rustix::fs::statvfs(directory)
-        .map_or(true, |disk| disk.f_bavail.saturating_mul(disk.f_frsize) >= room_for(bytes))
+/// The size of the database in a node's directory, or in the folder of a former node.
+pub(crate) fn database_bytes(directory: &Path) -> u64 {
+    let files = fs::read_dir(directory.join("db")).into_iter().flatten().flatten();
+    files.filter_map(|file| Some(file.metadata().ok()?.len())).sum()
 }

@@ -1,13 +1,18 @@
 //! The space on a disk, and the last measurements of all nodes.
 
 use std::collections::BTreeMap;
+use std::io;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
+use rustix::fs::{StatVfs, statvfs};
 use tokio::time::{sleep, timeout};
 use types::{GroupId, NodeId};
+
+use crate::config::MaintenanceConfig;
 
 /// A disk with this much free space is never full, however large its reserve.
 const FULL_BYTES_MAX: u64 = 512 << 20;
@@ -21,12 +26,31 @@ const FRAME_WAIT: Duration = Duration::from_secs(5);
 
 /// One node's disk, in bytes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Space {
+pub struct Space {
     /// Without the bytes that the next flush of the state needs.
     pub(crate) free: u64,
     pub(crate) reserve: u64,
     /// The estimated sizes of the node's wallet groups.
     pub(crate) groups: BTreeMap<GroupId, u64>,
+}
+
+impl MaintenanceConfig {
+    /// The number of `total` bytes that must stay free.
+    pub fn reserve(&self, total: u64) -> u64 {
+        self.reserve_bytes.min((total / 100).saturating_mul(self.reserve_percent))
+    }
+
+    /// Measures the disk of a directory.
+    pub fn measure(&self, directory: &Path) -> io::Result<Space> {
+        Ok(self.space_of(&statvfs(directory)?))
+    }
+
+    /// Some virtual file systems report more than a `u64` can hold.
+    fn space_of(&self, disk: &StatVfs) -> Space {
+        let free = disk.f_bavail.saturating_mul(disk.f_frsize);
+        let reserve = self.reserve(disk.f_blocks.saturating_mul(disk.f_frsize));
+        Space { free, reserve, groups: BTreeMap::new() }
+    }
 }
 
 impl Space {
@@ -59,7 +83,25 @@ impl Space {
 
     /// Whether half of the reserve is used too.
     pub(crate) fn is_full(&self) -> bool {
-        self.free < FULL_BYTES_MAX.min(self.reserve / 2)
+        self.free < self.full_bytes()
+    }
+
+    fn full_bytes(&self) -> u64 {
+        FULL_BYTES_MAX.min(self.reserve / 2)
+    }
+
+    /// The free bytes that a repair of this size needs. It may use the reserve until the disk is full.
+    pub(crate) fn needed_for_repair(&self, bytes: u64) -> u64 {
+        bytes.saturating_add(self.full_bytes())
+    }
+
+    pub(crate) fn fits_repair(&self, bytes: u64) -> bool {
+        self.free >= self.needed_for_repair(bytes)
+    }
+
+    /// The bytes that backups and drills may write to this disk. They leave some room, so that pushes go on.
+    pub fn room_for_backups(&self) -> u64 {
+        self.room().saturating_sub(self.reserve / 4)
     }
 
     /// Says what a node with this disk lacks for so many more bytes, in the same words for all kinds of work.
@@ -126,6 +168,33 @@ impl Disks {
     pub(crate) fn note_peer(&self, id: NodeId, space: Arc<Space>) {
         self.peers.lock().insert(id, space);
     }
+}
+
+#[test]
+fn the_reserve_is_the_lesser_of_both() {
+    let maintenance = MaintenanceConfig::default();
+    assert_eq!(maintenance.reserve(1 << 40), 1 << 30);
+    assert_eq!(maintenance.reserve(100 << 20), 5 << 20);
+    assert_eq!(MaintenanceConfig { reserve_bytes: 0, ..maintenance }.reserve(1 << 40), 0);
+}
+
+#[test]
+fn a_file_system_without_end_has_room() {
+    let mut disk = statvfs("/").unwrap();
+    (disk.f_bavail, disk.f_blocks, disk.f_frsize) = (u64::MAX, u64::MAX, 4096);
+    let maintenance = MaintenanceConfig::default();
+
+    let space = maintenance.space_of(&disk);
+
+    assert_eq!((space.free, space.reserve), (u64::MAX, maintenance.reserve_bytes));
+}
+
+#[test]
+fn a_repair_may_use_half_of_the_reserve_and_a_backup_none() {
+    let space = Space { free: 300, reserve: 100, ..Space::default() };
+
+    assert_eq!([250, 251].map(|bytes| space.fits_repair(bytes)), [true, false]);
+    assert_eq!(space.room_for_backups(), 175);
 }
 
 #[test]

@@ -5,6 +5,7 @@ use types::GroupId;
 
 use super::*;
 use crate::fatal::FatalSignal;
+use crate::log::open::open_log;
 use crate::metrics::NodeMetrics;
 use crate::raft_types::leader_id;
 use crate::state_machine::apply_threads::ApplyThreads;
@@ -20,7 +21,9 @@ fn machine() -> StateMachine {
 }
 
 fn on_thread(thread: ApplyThread) -> StateMachine {
-    StateMachine::new(opened(Arc::new(MemoryEngine::new())).unwrap(), thread, 10_000)
+    let engine = Arc::new(MemoryEngine::new());
+    let log = open_log(&(engine.clone() as Arc<_>), GroupId(2), Default::default()).unwrap();
+    StateMachine::new(opened(engine).unwrap(), log, thread, 10_000)
 }
 
 /// openraft goes on while a batch is applied, but sees the state only after it.
@@ -32,7 +35,7 @@ async fn the_state_is_shown_after_the_batch_in_progress() {
     let _busy = machine.thread.run(move || held.recv());
     let log_id = LogId::new(leader_id(1, 1), 1);
     let entry = Entry { log_id, payload: EntryPayload::Blank };
-    machine.apply(futures::stream::iter([Ok((entry, None))])).await.unwrap();
+    machine.apply_entries(vec![(entry, None)]).await.unwrap();
     assert_eq!(machine.state.applied_index(), None);
 
     let mut shown = std::pin::pin!(machine.applied_state());
@@ -71,7 +74,7 @@ async fn transfers_share_a_view_until_they_end_or_the_log_may_be_purged() {
     let snapshot_after = async |machine: &mut StateMachine, index| {
         let log_id = LogId::new(leader_id(1, 1), index);
         let entry = Entry { log_id, payload: EntryPayload::Blank };
-        machine.apply(futures::stream::iter([Ok((entry, None))])).await.unwrap();
+        machine.apply_entries(vec![(entry, None)]).await.unwrap();
         let snapshot = machine.get_current_snapshot().await.unwrap().unwrap();
         (snapshot.meta.last_log_id.unwrap().index, snapshot)
     };

@@ -117,7 +117,7 @@ impl Machine {
         // A start that failed may have left it open.
         self.wait_until_closed().await;
         let memory = Memory { block_cache: 8 << 20, write_buffer: 8 << 20 };
-        let opened = raft::open(self.directory.path(), memory)?;
+        let opened = raft::open(self.directory.path(), memory, self.maintenance)?;
         let mut registry = Registry::default();
         let node = Node::start(self.config(), opened, self.tls.clone(), &mut registry).await?;
         let listener = TcpListener::bind(&self.address).await.unwrap();

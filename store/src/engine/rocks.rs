@@ -27,6 +27,8 @@ mod blobs;
 mod collector;
 mod compaction;
 mod direct_file;
+mod files;
+mod findings;
 mod gaps;
 mod group_rows;
 mod info_log;
@@ -42,15 +44,14 @@ mod salvage;
 mod scrub;
 mod spares;
 mod table_file;
-mod table_repair;
 mod unreadable;
 
 use collector::Collector;
+pub use findings::Suspicion;
 use gaps::Gaps;
 use group_rows::GroupRows;
 pub use links::{link_database, own_bytes};
 use lock::DirectoryLock;
-use message::Message;
 use open_views::OpenViews;
 pub use options::Memory;
 use pinned::Pinned;
@@ -108,6 +109,16 @@ impl RocksEngine {
     /// Fails with [`Fault::Open`] if the directory cannot be used, is open in another process, or is damaged
     /// anywhere but at the unfinished end of the write-ahead log.
     pub fn open(directory: &Path, memory: Memory) -> Result<Self, Fault> {
+        Self::open_with_space(directory, memory, u64::MAX, 0)
+    }
+
+    /// As [`RocksEngine::open`], on a disk that may lack the space for an overdue compaction.
+    pub fn open_with_space(
+        directory: &Path,
+        memory: Memory,
+        free_bytes: u64,
+        reserve_bytes: u64,
+    ) -> Result<Self, Fault> {
         let lock = DirectoryLock::take(directory)?;
         let db = options::open(directory, memory)
             .and_then(|(database, columns)| DB::open_cf_descriptors(&database, directory, columns))
@@ -115,6 +126,8 @@ impl RocksEngine {
         blobs::delete_unused(&db)?;
         let engine = RocksEngine::new(db, lock);
         engine.gaps.load(&engine)?;
+        // A full disk cannot take RocksDB's file of options, and the decision holds without it.
+        let _ = engine.collector().decide_compactions(&engine.db, free_bytes, reserve_bytes);
         Ok(engine)
     }
 
@@ -182,7 +195,7 @@ impl Engine for RocksEngine {
         let converted = self.convert(&batch)?;
         self.group_rows
             .around(&batch, || self.db.write_opt(converted, &options))
-            .map_err(|cause| self.write_fault("write", column, cause))?;
+            .map_err(|cause| disk_fault("write", column, cause))?;
         if !closed.is_empty() {
             self.gaps.change(self, |gaps| gaps.without(&closed))?;
         }
@@ -190,7 +203,7 @@ impl Engine for RocksEngine {
     }
 
     fn sync(&self) -> Result<(), Fault> {
-        self.db.flush_wal(true).map_err(|cause| self.write_fault("sync", Column::Log, cause))
+        self.db.flush_wal(true).map_err(|cause| disk_fault("sync", Column::Log, cause))
     }
 
     fn flush(&self, column: Column) -> Result<(), Fault> {
@@ -201,7 +214,7 @@ impl Engine for RocksEngine {
         options.set_wait(true);
         self.db
             .flush_cf_opt(handle(&self.db, column)?, &options)
-            .map_err(|cause| self.write_fault("flush", column, cause))?;
+            .map_err(|cause| disk_fault("flush", column, cause))?;
         self.db.spares().update(&self.db);
         Ok(())
     }
@@ -230,7 +243,7 @@ impl Engine for RocksEngine {
         self.db.spares().room_bytes =
             collection.free_bytes.saturating_sub(collection.reserve_bytes) / 2;
         self.db.spares().update(&self.db);
-        self.collector.lock().unwrap_or_else(PoisonError::into_inner).step(&self.db, collection)
+        self.collector().step(&self.db, collection)
     }
 
     fn scrub(&self, below: u64, go_on: &mut dyn FnMut() -> bool) -> Result<u64, Fault> {
@@ -243,6 +256,10 @@ impl Engine for RocksEngine {
 }
 
 impl RocksEngine {
+    fn collector(&self) -> MutexGuard<'_, Collector> {
+        self.collector.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn buffered_bytes_of(&self, column: Column) -> u64 {
         let read = |family| self.db.property_int_value_cf(family, CUR_SIZE_ALL_MEM_TABLES).ok()?;
         handle(&self.db, column).ok().and_then(read).unwrap_or(0)
@@ -261,20 +278,6 @@ impl RocksEngine {
             }
         }
         Ok(converted)
-    }
-
-    /// Converts the error of a write, sync or flush. After a compaction met a damaged file, RocksDB fails
-    /// every write with this error, in every column. The fault names the column that the file belongs to.
-    /// Without a file it names the state, whose salvage also checks the log.
-    fn write_fault(&self, action: &'static str, written: Column, cause: rocksdb::Error) -> Fault {
-        let message = Message::parse(cause.as_ref());
-        let has_damage = |column: &Column| {
-            let tables = self.files(*column).unwrap_or_default();
-            tables.iter().any(|table| message.names_table(table))
-                || *column == Column::State && (message.concerns_blobs || message.is_anywhere)
-        };
-        let column = Column::ALL.into_iter().find(|column| message.is_damage && has_damage(column));
-        disk_fault(action, column.unwrap_or(written), cause)
     }
 }
 
@@ -333,15 +336,18 @@ fn disk_fault(action: &'static str, column: Column, cause: rocksdb::Error) -> Fa
 }
 
 fn open_fault(directory: &Path, cause: rocksdb::Error) -> Fault {
-    let path = directory.display().to_string();
-    let nameless = Message::parse(cause.as_ref()).is_anywhere;
-    let source = match info_log::damaged_file(directory).filter(|_| nameless) {
-        Some(file) => DiskError::damage(format!("{} {file}", cause.as_ref())),
-        None => disk_error(cause.into_string()),
-    };
-    Fault::Open { path, source }
+    let mut text = cause.into_string();
+    if !text.contains('/')
+        && let Some(file) = info_log::damaged_file(directory)
+    {
+        text = format!("{text} {file}");
+    }
+    Fault::Open { path: directory.display().to_string(), source: disk_error(text) }
 }
 
 fn disk_error(text: String) -> DiskError {
-    if Message::parse(&text).is_damage { DiskError::damage(text) } else { DiskError::new(text) }
+    match message::suspect_in(&text) {
+        Some(suspect) => DiskError::suspected(suspect, text),
+        None => DiskError::new(text),
+    }
 }

@@ -7,12 +7,11 @@ use std::time::{Duration, SystemTime};
 
 use store::engine::rocks::{Memory, RocksEngine, Salvage};
 use store::engine::{Collection, Garbage};
-use store::{Batch, Column, Damage, Durability, Engine, EngineView, Fault, Policy};
+use store::{Batch, Column, Durability, Engine, EngineView, Fault, Place, Policy};
 use test_wallet::{Draft, Edit, device, record};
 use testkit::wait::block_until;
-use types::text::with_causes;
 
-use crate::salvage::{flip, salvage_once, salvaged, scrub};
+use crate::salvage::{check_of, flip, salvage_once, salvaged, scrub};
 use crate::support::admin;
 use crate::support::replica::{GROUP, Replica, SMALL, directory};
 
@@ -396,7 +395,7 @@ fn a_damaged_blob_file_costs_only_its_unreadable_rows() {
 }
 
 #[test]
-fn damage_that_the_collection_meets_is_salvaged_as_that_of_the_state() {
+fn damage_that_the_collection_meets_is_salvaged() {
     let scratch = directory();
     let [old, new] = ["db", "new"].map(|name| scratch.path().join(name));
     let engine = RocksEngine::open(&old, SMALL).unwrap();
@@ -415,9 +414,9 @@ fn damage_that_the_collection_meets_is_salvaged_as_that_of_the_state() {
     block_until(|| append().is_err(), || "the damage was not met".to_owned());
 
     let fault = append().unwrap_err();
-    assert_eq!(fault.damage(), Some(Damage::State));
+    assert_eq!(fault.suspect().unwrap().place, Place::AnyBlobFile);
     drop(engine);
-    drop(Salvage::open(&old, SMALL, &with_causes(&fault)).unwrap().copy_to(&new).unwrap());
+    drop(Salvage::open(&old, SMALL, check_of(&fault)).unwrap().copy_to(&new).unwrap());
     let engine = RocksEngine::open(&new, SMALL).unwrap();
     engine.collect_garbage(disk(u64::MAX, 0)).unwrap();
     block_until(|| !new.join(damaged.file_name().unwrap()).exists(), || "it stays".to_owned());

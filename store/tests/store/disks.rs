@@ -1,12 +1,11 @@
-//! Damaged files of a RocksDB database are reported, by the column they belong to, and never taken for
-//! missing keys.
+//! Damaged files of a RocksDB database are reported, and never taken for missing keys.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use store::engine::rocks::RocksEngine;
-use store::{Batch, Column, Damage, Durability, Engine, EngineView, Fault};
+use store::{Batch, Column, Durability, Engine, EngineView, Fault, Place};
 
 use crate::support::replica::{SMALL, copy_of, directory, pairs};
 
@@ -65,10 +64,10 @@ fn fault_of_a_log_write(damaged: Column) -> Fault {
 }
 
 #[test]
-fn damage_found_by_a_compaction_is_reported_for_the_compacted_column() {
-    for (column, damage) in [(Column::State, Damage::State), (Column::Log, Damage::Log)] {
+fn damage_found_by_a_compaction_is_reported_with_its_table() {
+    for column in [Column::State, Column::Log] {
         let fault = fault_of_a_log_write(column);
-        assert_eq!(fault.damage(), Some(damage), "{fault:?}");
+        assert!(matches!(fault.suspect().unwrap().place, Place::Table(_)), "{fault:?}");
     }
 }
 
@@ -137,8 +136,33 @@ fn an_earlier_file_of_the_log_without_its_end_stops_the_start() {
     change(&first(cut.path()), |bytes| bytes.truncate(end));
     for copy in [zeroed, cut] {
         let fault = open(copy.path()).err().expect("entries are missing");
-        assert_eq!(fault.damage(), Some(Damage::Database), "{fault}");
+        assert!(fault.suspect().unwrap().is_corruption, "{fault}");
         assert!(RocksEngine::open_log_only(copy.path(), SMALL).is_err(), "nor is the log complete");
+    }
+}
+
+#[test]
+fn the_layout_of_tables_is_pinned_beside_the_other_options() {
+    let directory = directory();
+    drop(open(directory.path()).unwrap());
+
+    let mut files = testkit::files_below(directory.path()).unwrap();
+    files.retain(|file| file.to_str().unwrap().contains("OPTIONS-"));
+    let options = std::fs::read_to_string(files.iter().max().unwrap()).unwrap();
+    let (_, of_state) = options.split_once("BlockBasedTable \"state\"").unwrap();
+    let (of_state, _) = of_state.split_once('[').unwrap();
+
+    for option in [
+        "format_version=6",
+        "checksum=kXXH3",
+        "index_block_restart_interval=1",
+        "data_block_index_type=kDataBlockBinarySearch",
+        "separate_key_value_in_data_block=false",
+        "uniform_cv_threshold=-1",
+        "partition_filters=true",
+        "block_size=4096",
+    ] {
+        assert!(of_state.contains(option), "{option}: {of_state}");
     }
 }
 

@@ -1,17 +1,16 @@
 //! A salvaged database has every readable row, no older version of any row, and gaps for the rest.
 
 use std::ops::ControlFlow;
-use std::os::unix::fs::{FileExt, MetadataExt};
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::{env, fs};
 
 use proptest::prelude::*;
 use store::engine::Direction;
-use store::engine::rocks::{Memory, RocksEngine, Salvage, own_bytes};
-use store::{Batch, Column, Durability, Engine, EngineView, Fault};
+use store::engine::rocks::{Memory, RocksEngine, Salvage, Suspicion, own_bytes};
+use store::{Batch, Column, Durability, Engine, EngineView, Fault, Place};
 use testkit::wait::block_until;
-use types::text::with_causes;
 
 use crate::blobs::{self, blob_files};
 use crate::scrub::counted;
@@ -37,6 +36,10 @@ fn newest_table(engine: &RocksEngine, at: &Path) -> PathBuf {
     at.join(&engine.files(Column::State).unwrap().into_iter().max().unwrap()[1..])
 }
 
+fn number_of(file: &Path) -> u64 {
+    file.file_stem().unwrap().to_str().unwrap().parse().unwrap()
+}
+
 pub(crate) fn flip(file: &Path, percent: u64) {
     let file = std::fs::File::options().read(true).write(true).open(file).unwrap();
     let (at, mut byte) = (file.metadata().unwrap().len() * percent / 100, [0]);
@@ -48,11 +51,16 @@ pub(crate) fn scrub(engine: &RocksEngine) -> Result<(), Fault> {
     engine.scrub(u64::MAX, &mut || true).map(|next| assert_eq!(next, 0))
 }
 
+/// The check that a fault starts.
+pub(crate) fn check_of(fault: &Fault) -> Suspicion {
+    Suspicion::Check(fault.suspect().unwrap().place)
+}
+
 /// Salvages the first damaged file that a scrub finds.
 pub(crate) fn salvage_once(damaged: RocksEngine, old: &Path, new: &Path) -> RocksEngine {
-    let found = with_causes(&scrub(&damaged).unwrap_err());
+    let found = check_of(&scrub(&damaged).unwrap_err());
     drop(damaged);
-    drop(Salvage::open(old, SMALL, &found).unwrap().copy_to(new).unwrap());
+    drop(Salvage::open(old, SMALL, found).unwrap().copy_to(new).unwrap());
     RocksEngine::open(new, SMALL).unwrap()
 }
 
@@ -133,7 +141,7 @@ proptest! {
 }
 
 #[test]
-fn a_repaired_table_of_deletions_can_be_compacted() {
+fn the_replacement_of_a_table_of_deletions_can_be_compacted() {
     // The first table loses its only block.
     for (deletions, percent) in [(10, 0), (ROWS, 50)] {
         let scratch = directory();
@@ -167,15 +175,14 @@ fn many_damaged_blocks_of_a_table_share_one_compaction() {
     let new = salvaged(engine, &old);
 
     // Each flush and each compaction takes a file number.
-    let number = |table: PathBuf| table.file_stem()?.to_str()?.parse::<u64>().ok();
-    let files = number(newest_table(&new, &old)).unwrap() - number(table).unwrap();
+    let files = number_of(&newest_table(&new, &old)) - number_of(&table);
     assert_eq!(new.gaps().iter().len(), 19);
     assert!(files < 19, "{files}");
 }
 
 /// The newest tables have keys from all over the state.
 #[test]
-fn a_damaged_block_of_a_new_table_costs_no_copy_of_the_other_bodies() {
+fn a_damaged_block_of_a_new_table_costs_one_gap_and_no_more_space_than_estimated() {
     let scratch = directory();
     let old = scratch.path().join("db");
     let engine = RocksEngine::open(&old, Memory::default()).unwrap();
@@ -183,12 +190,13 @@ fn a_damaged_block_of_a_new_table_costs_no_copy_of_the_other_bodies() {
     engine.compact(Column::State, &[], &[9]).unwrap();
     flip(&write_table(&engine, &old, (0..ROWS).step_by(2), 2), 50);
 
+    let found = check_of(&scrub(&engine).unwrap_err());
+
     let new = salvaged(engine, &old);
 
-    let files = blob_files(&old.with_extension("new"));
-    let files = files.iter().map(|file| file.metadata().unwrap());
-    let copied_bytes: u64 = files.filter(|file| file.nlink() == 1).map(|file| file.len()).sum();
-    assert!(copied_bytes < 64 << 10, "{copied_bytes}");
+    let estimated_bytes = Salvage::open(&old, SMALL, found).unwrap().bytes().unwrap();
+    let copied_bytes = own_bytes(&old.with_extension("new"));
+    assert!(copied_bytes <= estimated_bytes, "{copied_bytes} > {estimated_bytes}");
     assert_eq!(new.gaps().iter().len(), 1);
     assert_eq!(new.get(Column::State, &[0, 1]).unwrap(), Some(vec![1; 8 << 10]));
 }
@@ -256,7 +264,7 @@ fn a_copy_of_the_whole_state_ends_despite_repeated_kills() {
     const BODIES: u16 = 8_000;
     const BYTES: u64 = BODIES as u64 * (8 << 10);
     if let Some(old) = env::var_os("SALVAGE_IN").map(PathBuf::from) {
-        let salvage = Salvage::open(&old, SMALL, "Corruption: bad entry in block").unwrap();
+        let salvage = Salvage::open(&old, SMALL, Suspicion::Rewrite(Place::AnyFile)).unwrap();
         salvage.copy_to(&old.with_extension("new")).unwrap();
         return;
     }
@@ -298,7 +306,7 @@ fn a_finished_copy_outlasts_its_corrections_but_not_the_loss_of_a_file() {
     let [old, copy, new] = ["db", "copy", "new"].map(|name| scratch.path().join(name));
     blobs::write(&RocksEngine::open(&old, SMALL).unwrap(), 0..ROWS, 1);
     let salvage = || {
-        let salvage = Salvage::open(&old, SMALL, "Corruption: bad entry in block").unwrap();
+        let salvage = Salvage::open(&old, SMALL, Suspicion::Rewrite(Place::AnyFile)).unwrap();
         let engine = salvage.link(salvage.copy_to(&copy).unwrap(), &new).unwrap().engine;
         assert_eq!(blobs::lost(&engine, ROWS, 1), [0; 0]);
         blobs::write(&engine, 0..10, 2);
@@ -323,11 +331,11 @@ fn a_finished_copy_outlasts_its_corrections_but_not_the_loss_of_a_file() {
 }
 
 #[test]
-fn a_search_of_the_whole_state_is_repeated_only_after_a_change_of_the_files() {
+fn a_check_of_the_whole_state_is_repeated_only_after_a_change_of_the_files() {
     let scratch = directory();
     let old = scratch.path().join("db");
     let write = |version| blobs::write(&RocksEngine::open(&old, SMALL).unwrap(), 0..ROWS, version);
-    let search = || drop(Salvage::open(&old, SMALL, "Corruption: Blob CRC mismatch").unwrap());
+    let search = || drop(Salvage::open(&old, SMALL, Suspicion::Check(Place::AnyBlobFile)).unwrap());
     write(1);
 
     let [first, second] = [(); 2].map(|()| counted("rchar", search));
@@ -335,6 +343,40 @@ fn a_search_of_the_whole_state_is_repeated_only_after_a_change_of_the_files() {
     let after_change = counted("rchar", search);
 
     assert!(second < first / 10 && after_change > first / 2, "{first}, {second}, {after_change}");
+}
+
+#[test]
+fn a_check_keeps_intact_files_whatever_the_error_has_named() {
+    let scratch = directory();
+    let engine = RocksEngine::open(scratch.path(), SMALL).unwrap();
+    blobs::write(&engine, 0..100, 1);
+    let files = [newest_table(&engine, scratch.path()), blob_files(scratch.path()).remove(0)];
+    let [table, blob_file] = files.map(|file| number_of(&file));
+    drop(engine);
+
+    for place in
+        [Place::Table(table), Place::BlobFile(blob_file), Place::AnyBlobFile, Place::AnyFile]
+    {
+        let salvage = Salvage::open(scratch.path(), SMALL, Suspicion::Check(place)).unwrap();
+
+        assert!(salvage.is_intact(), "{place:?}");
+    }
+}
+
+#[test]
+fn a_copy_that_meets_unchecked_damage_reports_it_instead_of_losing_rows() {
+    let scratch = directory();
+    let [old, new] = ["db", "new"].map(|name| scratch.path().join(name));
+    let engine = RocksEngine::open(&old, SMALL).unwrap();
+    let [unchecked, named] = [1, 2].map(|version| write_table(&engine, &old, 0..ROWS, version));
+    drop(engine);
+    flip(&unchecked, 20);
+    flip(&named, 70);
+    let salvage = Salvage::open(&old, SMALL, Suspicion::Check(Place::Table(number_of(&named))));
+
+    let fault = salvage.unwrap().copy_to(&new).err().unwrap();
+
+    assert_eq!(fault.suspect().unwrap().place, Place::Table(number_of(&unchecked)));
 }
 
 #[test]

@@ -4,12 +4,12 @@ use std::fs;
 use std::path::Path;
 
 use proptest::prelude::*;
-use store::engine::rocks::{RocksEngine, Salvage};
-use store::{Batch, Column, Durability, Engine};
+use store::engine::rocks::{RocksEngine, Salvage, Suspicion};
+use store::{Batch, Column, Durability, Engine, Place};
 use types::text::with_causes;
 
 use crate::blobs::{blob_files, lost, write};
-use crate::salvage::{flip, salvaged, scrub};
+use crate::salvage::{check_of, flip, salvaged, scrub};
 use crate::support::replica::{SMALL, directory};
 
 const ROWS: u16 = 6_000;
@@ -66,7 +66,7 @@ fn a_scrub_reads_the_only_blob_file_in_large_pieces_and_checks_its_column() {
 }
 
 #[test]
-fn the_repair_of_a_body_reads_no_other_blob_file_whole_and_rewrites_no_table() {
+fn the_repair_of_a_body_reads_no_newer_blob_file_and_rewrites_no_table() {
     let scratch = directory();
     let old = scratch.path().join("db");
     let engine = filled(&old);
@@ -77,10 +77,11 @@ fn the_repair_of_a_body_reads_no_other_blob_file_whole_and_rewrites_no_table() {
 
     let new = salvaged(engine, &old);
 
-    for found in faults.iter().map(|fault| with_causes(fault)) {
-        let bytes = counted("rchar", || drop(Salvage::open(&old, SMALL, &found).unwrap()));
-        // The state has 47 MiB. The search for the end of the damage reads a fixed amount.
-        assert!(bytes < 20 << 20, "{found}: {bytes}");
+    for found in faults.iter().map(check_of) {
+        let bytes = counted("rchar", || drop(Salvage::open(&old, SMALL, found).unwrap()));
+        // The state has 47 MiB, and the older files 6. The search for the end of the damage reads a fixed amount.
+        let older_bytes = if found == Suspicion::Check(Place::AnyBlobFile) { 6 << 20 } else { 0 };
+        assert!(bytes < (20 << 20) + older_bytes, "{found:?}: {bytes}");
     }
     assert_eq!(lost(&new, ROWS, 1).len(), 1);
     assert!(tables.iter().all(|table| new.files(Column::State).unwrap().contains(table)));
@@ -93,7 +94,7 @@ fn damage_that_a_collection_meets_is_searched_only_up_to_its_file() {
     drop(filled(&old));
     flip(&blob_files(&old)[3], 50);
 
-    let found = "Corruption: Blob CRC mismatch";
+    let found = Suspicion::Check(Place::AnyBlobFile);
     let bytes = counted("rchar", || drop(Salvage::open(&old, SMALL, found).unwrap()));
 
     assert!(bytes < 24 << 20, "{bytes}");
@@ -109,11 +110,11 @@ fn a_damaged_header_or_footer_costs_only_reads_of_that_blob_file() {
         let file = &blob_files(&old)[usize::from(index)];
         let at = offset.unwrap_or(file.metadata().unwrap().len() as usize - 1);
         testkit::damage(file, |bytes| bytes[at] ^= 1).unwrap();
-        let found = with_causes(&scrub(&engine).unwrap_err());
+        let found = check_of(&scrub(&engine).unwrap_err());
 
         let new = salvaged(engine, &old);
 
-        let bytes = counted("rchar", || drop(Salvage::open(&old, SMALL, &found).unwrap()));
+        let bytes = counted("rchar", || drop(Salvage::open(&old, SMALL, found).unwrap()));
         assert!(bytes < 10 << 20, "{bytes}");
         assert_eq!(lost(&new, ROWS, 1), Vec::from_iter((index..ROWS).step_by(60)));
         let reads = counted("syscr", || scrub(&new).unwrap());
@@ -129,11 +130,11 @@ fn missing_and_truncated_blob_files_cost_no_read_of_the_other_bodies() {
     let files = blob_files(&old);
     fs::remove_file(&files[7]).unwrap();
     testkit::truncate(&files[30], 500);
-    let found = with_causes(&scrub(&engine).unwrap_err());
+    let found = check_of(&scrub(&engine).unwrap_err());
 
     let new = salvaged(engine, &old);
 
-    let bytes = counted("rchar", || drop(Salvage::open(&old, SMALL, &found).unwrap()));
+    let bytes = counted("rchar", || drop(Salvage::open(&old, SMALL, found).unwrap()));
     assert!(bytes < 10 << 20, "{bytes}");
     let expected = (0..ROWS).filter(|key| [7, 30].contains(&(key % 60)));
     assert_eq!(lost(&new, ROWS, 1), Vec::from_iter(expected));

@@ -5,10 +5,9 @@ use std::path::{Path, PathBuf};
 
 use store::engine::rocks::{Memory, RocksEngine, Salvage, own_bytes};
 use store::{Batch, Column, Durability, Engine, EngineView};
-use types::text::with_causes;
 
 use crate::blobs::disk;
-use crate::salvage::{ROWS, count_lost, flip, salvaged, scrub, write_table};
+use crate::salvage::{ROWS, check_of, count_lost, flip, salvaged, scrub, write_table};
 use crate::support::replica::{SMALL, directory};
 
 const DAMAGES: [fn(&Path); 5] = [
@@ -48,8 +47,8 @@ fn no_damage_of_small_tables_costs_a_row_or_a_copy_of_the_state() {
         let fault = RocksEngine::open(&old, SMALL).and_then(|engine| scrub(&engine)).unwrap_err();
 
         // The first repair is interrupted.
-        drop(Salvage::open(&old, SMALL, &with_causes(&fault)).unwrap());
-        drop(Salvage::open(&old, SMALL, &with_causes(&fault)).unwrap().copy_to(&new).unwrap());
+        drop(Salvage::open(&old, SMALL, check_of(&fault)).unwrap());
+        drop(Salvage::open(&old, SMALL, check_of(&fault)).unwrap().copy_to(&new).unwrap());
 
         assert!(own_bytes(&new) < u64::from(ROWS) * 500, "damage {number}");
         let engine = RocksEngine::open(&new, SMALL).unwrap();

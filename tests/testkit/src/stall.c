@@ -1,20 +1,23 @@
-// A preloaded library that holds calls on the files below STALL_BELOW. See stall.rs.
+// A preloaded library that holds or fails calls on the files below STALL_BELOW. See stall.rs.
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <stdatomic.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
+#include <sys/stat.h>
 #include <sys/uio.h>
 #include <unistd.h>
 
-// The words of the file STALL_CONTROL: the delay of each kind of call in microseconds, and two counts.
-enum { WRITE, READ, SYNC, RANDOM_READ, HELD, RANDOM_READS, WORDS };
+// The words of the file STALL_CONTROL: the delay of each kind of call in microseconds, two counts, the inode whose
+// reads fail or 0 for all, the number of reads that will fail, the number that have failed, and whether links fail.
+enum { WRITE, READ, SYNC, RANDOM_READ, HELD, RANDOM_READS, INODE, FAILURES, FAILED, NO_LINKS, WORDS };
 enum { POLL_US = 10000 };
 
 static _Atomic uint32_t *control;
@@ -65,12 +68,40 @@ static void hold(int kind, int file) {
     errno = error;
 }
 
-#define HOLD(kind, result, name, parameters, ...)  \
-    result name parameters {                       \
-        static result(*_Atomic next) parameters;   \
-        if (!next) next = dlsym(RTLD_NEXT, #name); \
-        hold(kind, file);                          \
-        return next(__VA_ARGS__);                  \
+static int fails(int file) {
+    struct stat about;
+    if (!control || !control[FAILURES] || !is_below(file) || fstat(file, &about)) return 0;
+    if (control[INODE] && control[INODE] != (uint32_t)about.st_ino) return 0;
+    uint32_t left = control[FAILURES];
+    while (left && !atomic_compare_exchange_weak(&control[FAILURES], &left, left - 1)) {}
+    if (!left) return 0;
+    control[FAILED]++;
+    errno = EIO;
+    return 1;
+}
+
+// RocksDB reads its manifest and its write-ahead log through this function.
+size_t(fread_unlocked)(void *bytes, size_t size, size_t count, FILE *stream) {
+    static size_t (*_Atomic next)(void *, size_t, size_t, FILE *);
+    if (!next) next = dlsym(RTLD_NEXT, "fread_unlocked");
+    return fails(fileno(stream)) ? 0 : next(bytes, size, count, stream);
+}
+
+int linkat(int from_directory, const char *from, int to_directory, const char *to, int flags) {
+    static int (*_Atomic next)(int, const char *, int, const char *, int);
+    if (!next) next = dlsym(RTLD_NEXT, "linkat");
+    if (!control || !control[NO_LINKS]) return next(from_directory, from, to_directory, to, flags);
+    errno = EOPNOTSUPP;
+    return -1;
+}
+
+#define HOLD(kind, result, name, parameters, ...)   \
+    result name parameters {                        \
+        static result(*_Atomic next) parameters;    \
+        if (!next) next = dlsym(RTLD_NEXT, #name);  \
+        hold(kind, file);                           \
+        if (kind == READ && fails(file)) return -1; \
+        return next(__VA_ARGS__);                   \
     }
 
 HOLD(WRITE, ssize_t, write, (int file, const void *bytes, size_t length), file, bytes, length)

@@ -1,4 +1,4 @@
-//! A disk that hangs or is slow, for one process. It needs a C compiler, and no root.
+//! A disk that hangs, is slow or fails reads, for one process. It needs a C compiler, and no root.
 //!
 //! The process preloads `stall.c`, which holds its calls on the files below one directory. A file that both sides
 //! share switches that while the process runs. Unlike with a frozen file system, the process can still exit.
@@ -6,9 +6,10 @@
 use std::{
     fs::{self, File, Permissions},
     io,
-    os::unix::fs::{FileExt, PermissionsExt},
+    os::unix::fs::{FileExt, MetadataExt, PermissionsExt},
     path::{Path, PathBuf},
     process::Command,
+    sync::Mutex,
     time::Duration,
 };
 
@@ -16,6 +17,13 @@ use std::{
 const LATENCY_AT: u64 = 12;
 const HELD_AT: u64 = 16;
 const SLOW_READS_AT: u64 = 20;
+const INODE_AT: u64 = 24;
+const FAILURES_AT: u64 = 28;
+const FAILED_AT: u64 = 32;
+const NO_LINKS_AT: u64 = 36;
+
+/// A number of failing reads that never ends.
+pub const FOR_EVER: u32 = u32::MAX;
 
 /// The time that a network disk needs for a read.
 pub const NETWORK_DISK: Duration = Duration::from_micros(500);
@@ -36,6 +44,8 @@ pub enum Call {
 pub struct Stall {
     control: File,
     script: PathBuf,
+    /// The file whose reads fail. While it is open, no other file gets its inode.
+    failing: Mutex<Option<File>>,
 }
 
 impl Stall {
@@ -68,8 +78,9 @@ impl Stall {
         if !compiled.status.success() {
             return Err(failed(&String::from_utf8_lossy(&compiled.stderr)));
         }
-        fs::write(&control, [0; SLOW_READS_AT as usize + 4])?;
-        Ok(Stall { control: File::options().read(true).write(true).open(control)?, script })
+        fs::write(&control, [0; NO_LINKS_AT as usize + 4])?;
+        let control = File::options().read(true).write(true).open(control)?;
+        Ok(Stall { control, script, failing: Mutex::default() })
     }
 
     /// A script that runs the program on this disk, under the same process id.
@@ -93,9 +104,38 @@ impl Stall {
         self.set(LATENCY_AT, latency);
     }
 
+    /// Lets the next reads of one file fail with `EIO`, also through its hard links. It outlasts [`Stall::release`].
+    pub fn fail_reads_of(&self, file: &Path, reads: u32) {
+        let file = File::open(file).unwrap();
+        self.set_word(FAILURES_AT, 0);
+        self.set_word(INODE_AT, file.metadata().unwrap().ino() as u32);
+        self.set_word(FAILURES_AT, reads);
+        *self.failing.lock().unwrap() = Some(file);
+    }
+
+    /// Lets the next reads of all files fail with `EIO`. With 0, all reads work again.
+    pub fn fail_reads(&self, reads: u32) {
+        self.set_word(FAILURES_AT, 0);
+        self.set_word(INODE_AT, 0);
+        self.set_word(FAILURES_AT, reads);
+    }
+
+    /// How many reads have failed so far.
+    pub fn failed_reads(&self) -> u64 {
+        self.count(FAILED_AT)
+    }
+
+    /// Makes the disk one without hard links.
+    pub fn refuse_links(&self) {
+        self.set_word(NO_LINKS_AT, 1);
+    }
+
     fn set(&self, at: u64, time: Duration) {
-        let micros = u32::try_from(time.as_micros()).unwrap_or(u32::MAX);
-        self.control.write_all_at(&micros.to_ne_bytes(), at).unwrap();
+        self.set_word(at, u32::try_from(time.as_micros()).unwrap_or(u32::MAX));
+    }
+
+    fn set_word(&self, at: u64, word: u32) {
+        self.control.write_all_at(&word.to_ne_bytes(), at).unwrap();
     }
 
     /// Makes the disk healthy. Calls that hang continue.

@@ -1,6 +1,7 @@
 use std::fs;
 
-use store::{Batch, Durability, EngineView, Position};
+use store::engine::rocks::Suspicion;
+use store::{Batch, Durability, EngineView, Place, Position, Suspect};
 use types::{ClusterId, GroupId, NodeId};
 
 use super::*;
@@ -8,7 +9,8 @@ use crate::fixtures::{blank, id};
 use crate::log::entry;
 use crate::node::identity::Assignment;
 use crate::raft_types::Vote;
-use crate::repair::note::encode;
+use crate::repair::note::{encode, last_damage};
+use crate::repair::suspect::Report;
 use crate::wire;
 
 const GROUP: GroupId = GroupId(2);
@@ -58,8 +60,27 @@ fn flip(path: &Path, at: usize) {
     fs::write(path, bytes).unwrap();
 }
 
+fn start(directory: &Path) -> Result<Opened, StartError> {
+    open(directory, MEMORY, MaintenanceConfig::default())
+}
+
+fn salvage(directory: &Path) -> Result<Outcome, Failure> {
+    let [from, to] = [DATABASE, KEPT].map(|name| directory.join(name));
+    Job { directory, from: &from, to: &to, memory: MEMORY, maintenance: Default::default() }.run()
+}
+
+fn place_of(table: &Path) -> Place {
+    Place::Table(table.file_stem().unwrap().to_str().unwrap().parse().unwrap())
+}
+
+/// Leaves the note of a node that has read wrong bytes from this table.
+fn report(directory: &Path, table: &Path) {
+    let suspect = Suspect { place: place_of(table), is_corruption: true };
+    Note::report(directory, Damage::Suspected(suspect), "a test".into()).unwrap();
+}
+
 fn found(directory: &Path) -> String {
-    match open(directory, MEMORY) {
+    match start(directory) {
         Err(StartError::Damaged { found }) => found,
         Err(other) => panic!("{}", with_causes(&other)),
         Ok(_) => panic!("the damage was not found"),
@@ -76,7 +97,7 @@ fn a_damaged_state_is_dropped_and_the_log_kept() {
     let said = found(directory.path());
     assert!(said.contains(lost[0].file_name().unwrap().to_str().unwrap()), "{said}");
 
-    let opened = open(directory.path(), MEMORY).unwrap();
+    let opened = start(directory.path()).unwrap();
     assert!(opened.quarantine.is_none());
     let last = opened.engine.get(Column::Log, &keys::entry(GROUP, 49)).unwrap().unwrap();
     assert_eq!(entry::decode_entry(49, last.into()).unwrap().log_id, id(1, 49));
@@ -85,7 +106,7 @@ fn a_damaged_state_is_dropped_and_the_log_kept() {
         None
     );
     drop(opened);
-    assert!(open(directory.path(), MEMORY).unwrap().quarantine.is_none(), "and that was all");
+    assert!(start(directory.path()).unwrap().quarantine.is_none(), "and that was all");
     assert!(RocksEngine::is_in(&directory.path().join("db.damaged-1")), "the old files stay");
 }
 
@@ -102,28 +123,76 @@ fn one_start_repairs_all_damaged_tables_that_hide_the_position() {
     drop(engine);
     let tables = files(directory.path(), Column::State);
     tables.iter().for_each(|table| flip(table, 10));
-    Note::found(Damage::State, tables[0].display().to_string()).save(directory.path()).unwrap();
+    report(directory.path(), &tables[0]);
 
-    let opened = open(directory.path(), MEMORY).unwrap();
+    let opened = start(directory.path()).unwrap();
 
     assert!(opened.quarantine.is_none(), "{:?}", opened.quarantine);
     store::Machine::open(opened.engine, GROUP).unwrap();
 }
 
 #[test]
-fn further_damage_enters_the_note_so_that_a_restart_need_not_find_it_again() {
+fn further_damage_widens_the_report_so_that_a_restart_need_not_find_it_again() {
     let directory = used_directory();
     let path = directory.path();
     let [state, log] = [Column::State, Column::Log].map(|column| files(path, column).remove(0));
     [&state, &log].iter().for_each(|table| flip(table, 10));
-    let found = state.display().to_string();
-    Note::found(Damage::State, found.clone()).save(path).unwrap();
+    report(path, &state);
 
-    let _ = salvage(path, &path.join(DATABASE), &path.join(KEPT), MEMORY, &found);
+    let _ = salvage(path);
 
-    let reason = Note::load(path).unwrap().unwrap().reason;
-    let name = log.file_name().unwrap().to_str().unwrap();
-    assert!(reason.starts_with(&found) && reason.contains(name), "{reason}");
+    assert_eq!(Report::load(path).suspicion(), Suspicion::Check(Place::AnyFile));
+}
+
+#[test]
+fn a_check_that_finds_nothing_leaves_no_repair() {
+    let directory = used_directory();
+    let path = directory.path();
+    for column in [Column::State, Column::Log] {
+        let table = files(path, column).remove(0);
+        report(path, &table);
+
+        assert!(start(path).unwrap().quarantine.is_none());
+
+        assert!(table.exists() && set_aside::list(path).unwrap().is_empty());
+        assert_eq!((Note::load(path).unwrap(), last_damage(path)), (None, 0));
+    }
+}
+
+/// An earlier release has stored no report.
+#[test]
+fn a_note_without_a_report_leads_to_a_check_of_all_files() {
+    let directory = used_directory();
+    flip(&files(directory.path(), Column::State)[0], 10);
+    Note { task: Task::Salvage, reason: "any words".into() }.save(directory.path()).unwrap();
+
+    assert!(start(directory.path()).unwrap().quarantine.is_none());
+
+    assert!(directory.path().join("db.damaged-1").exists());
+}
+
+/// The table has right checksums and the right length, but RocksDB knows that it is another one.
+#[test]
+fn a_table_that_passes_its_check_and_keeps_failing_is_replaced() {
+    let [directory, other] = [(); 2].map(|()| used_directory());
+    let [table, foreign] = [&directory, &other].map(|it| files(it.path(), Column::State).remove(0));
+    assert_eq!(table.metadata().unwrap().len(), foreign.metadata().unwrap().len());
+    fs::copy(foreign, &table).unwrap();
+
+    let starts = (1..10).find(|_| start(directory.path()).is_ok_and(|it| it.quarantine.is_none()));
+
+    assert_eq!(starts, Some(4));
+}
+
+#[test]
+fn a_start_removes_the_linked_copy_of_an_interrupted_scrub() {
+    let directory = used_directory();
+    let copy = directory.path().join("db.scrub");
+    link_database(&directory.path().join(DATABASE), &copy).unwrap();
+
+    start(directory.path()).unwrap();
+
+    assert!(!copy.exists());
 }
 
 /// Without its log files a node is in quarantine, in this start and every later one, with the same next
@@ -134,8 +203,8 @@ fn a_damaged_log_means_quarantine_at_every_start() {
     fs::remove_file(&files(directory.path(), Column::Log)[0]).unwrap();
     found(directory.path());
     let next = |opened: Opened| opened.quarantine.unwrap().next;
-    let first = next(open(directory.path(), MEMORY).unwrap());
-    assert_eq!(next(open(directory.path(), MEMORY).unwrap()), first);
+    let first = next(start(directory.path()).unwrap());
+    assert_eq!(next(start(directory.path()).unwrap()), first);
 }
 
 /// The state is damaged, and the log ends below its watermark: the log cannot be kept.
@@ -146,7 +215,7 @@ fn a_log_below_its_watermark_is_not_kept() {
     let watermarks = IdentityFile::new(directory.path()).watermarks();
     DurableWatermarks::open(&watermarks).unwrap().raise(GROUP, None, Some(id(1, 60))).unwrap();
     found(directory.path());
-    let quarantine = open(directory.path(), MEMORY).unwrap().quarantine.unwrap();
+    let quarantine = start(directory.path()).unwrap().quarantine.unwrap();
     assert!(quarantine.reason.contains("regressed"), "{}", quarantine.reason);
 }
 
@@ -179,9 +248,9 @@ fn a_damaged_block_of_the_log_means_quarantine_unless_vote_and_end_are_newer() {
         append(newer);
         DurableWatermarks::open(&marks).unwrap().raise(GROUP, None, Some(id(1, synced))).unwrap();
         flip(&table, 10);
-        Note::found(Damage::State, table.display().to_string()).save(directory.path()).unwrap();
+        report(directory.path(), &table);
 
-        let opened = open(directory.path(), MEMORY).unwrap();
+        let opened = start(directory.path()).unwrap();
 
         assert_eq!(opened.quarantine.is_none(), is_kept, "{case}: {:?}", opened.quarantine);
         assert!(opened.quarantine.is_none_or(|it| it.reason.contains("of group 2")), "{case}");
@@ -203,14 +272,14 @@ fn an_interrupted_repair_continues() {
         let path = |name: &str| directory.path().join(name);
         fs::remove_file(&files(directory.path(), Column::State)[0]).unwrap();
         found(directory.path());
-        assert!(salvage(directory.path(), &path(DATABASE), &path(KEPT), MEMORY, "").is_ok());
+        assert_eq!(salvage(directory.path()).unwrap(), Outcome::Rebuilt);
         if step > 0 {
             fs::rename(path(DATABASE), path("db.damaged-1")).unwrap();
         }
         if step > 1 {
             fs::rename(path(KEPT), path(DATABASE)).unwrap();
         }
-        let opened = open(directory.path(), MEMORY).unwrap();
+        let opened = start(directory.path()).unwrap();
         assert!(opened.quarantine.is_none(), "step {step}");
         assert!(opened.engine.get(Column::Log, &keys::entry(GROUP, 49)).unwrap().is_some());
         assert!(path("db.damaged-1").exists() && !path(KEPT).exists() && !path("db.copy").exists());
@@ -234,7 +303,7 @@ fn a_damaged_block_is_reported_with_file_and_offset() {
     flip(&file, 40);
     let engine = RocksEngine::open(&directory.path().join(DATABASE), MEMORY).unwrap();
     let fault = engine.get(Column::Log, &keys::entry(GROUP, 0)).unwrap_err();
-    assert_eq!(fault.damage(), Some(Damage::Log));
+    assert_eq!(fault.suspect().unwrap().place, place_of(&file));
     let said = with_causes(&fault);
     assert!(said.contains(file.file_name().unwrap().to_str().unwrap()), "{said}");
     assert!(said.contains("offset"), "{said}");
@@ -243,17 +312,17 @@ fn a_damaged_block_is_reported_with_file_and_offset() {
 #[test]
 fn an_unreadable_note_means_quarantine() {
     let directory = used_directory();
-    Note::found(Damage::State, "state".into()).save(directory.path()).unwrap();
+    Note::report(directory.path(), Damage::State, "state".into()).unwrap();
     flip(&directory.path().join("repair"), 9);
-    assert!(open(directory.path(), MEMORY).unwrap().quarantine.is_some());
+    assert!(start(directory.path()).unwrap().quarantine.is_some());
 }
 
 #[test]
 fn a_note_to_leave_is_not_replaced() {
     let directory = tempfile::tempdir().unwrap();
-    let leave = Note::found(Damage::Log, "log".into());
+    let leave = Note::leave("log".into());
     leave.save(directory.path()).unwrap();
-    Note::found(Damage::State, "state".into()).save(directory.path()).unwrap();
+    Note::report(directory.path(), Damage::State, "state".into()).unwrap();
     assert_eq!(Note::load(directory.path()).unwrap(), Some(leave));
 }
 
@@ -268,7 +337,7 @@ fn a_new_incarnation_starts_empty() {
     };
     let task = Task::Begin { identity, registry: NodeRegistry::default() };
     Note { task, reason: "why".into() }.save(directory.path()).unwrap();
-    let opened = open(directory.path(), MEMORY).unwrap();
+    let opened = start(directory.path()).unwrap();
     assert!(opened.quarantine.is_none());
     assert_eq!(opened.engine.get(Column::Log, &keys::entry(GROUP, 0)).unwrap(), None);
     assert_eq!(IdentityFile::new(directory.path()).open().unwrap(), identity);
@@ -311,12 +380,12 @@ fn a_truncated_manifest_costs_no_table_unless_the_log_restores_it() {
         let before = tables();
         testkit::truncate(&named("MANIFEST")[0], 100 * tenths);
         for _ in 0..2 {
-            drop(open(directory.path(), MEMORY));
+            drop(start(directory.path()));
         }
         let after = tables();
         if !before.iter().all(|table| after.contains(table)) {
             // As after a crash during a flush of the state.
-            let engine = open(directory.path(), MEMORY).unwrap().engine;
+            let engine = start(directory.path()).unwrap().engine;
             assert_eq!(crate::offline::entries(&*engine, GROUP, 0).unwrap().len(), 50, "{tenths}");
         }
     }

@@ -15,7 +15,7 @@ use rocksdb::{DB, LiveFile};
 
 use super::direct_file::{DirectFile, number};
 use super::table_file::{self, TableError};
-use super::{END, all_keys, path_of, range_of, tables};
+use super::{END, path_of, range_of, tables};
 use crate::engine::{Column, KeyRange, KeyRanges, successor};
 use crate::fault::Fault;
 
@@ -67,14 +67,14 @@ impl BlobChecker {
         Ok(BlobChecker { column })
     }
 
-    /// The ranges with all keys whose values in this file may be unreadable.
+    /// The ranges with all keys whose values in this file may be unreadable. Fails if the file cannot name them.
     pub(super) fn suspect_keys(
         &self,
         file: &mut DirectFile<'_>,
         record_bytes: u64,
     ) -> io::Result<KeyRanges> {
         if file.length != length(record_bytes) {
-            return Ok(all_keys());
+            return Err(io::Error::new(io::ErrorKind::InvalidData, "it has another length"));
         }
         let end = HEADER_BYTES + record_bytes;
         let has_header =

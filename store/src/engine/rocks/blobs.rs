@@ -95,12 +95,3 @@ pub(super) fn enable(db: &DB, oldest_files: usize) -> Result<(), Fault> {
     db.set_options_cf(handle(db, Column::State)?, &options)
         .map_err(|cause| disk_fault("configure", Column::State, cause))
 }
-
-/// The numbers of the files that are missing or truncated.
-pub(super) fn incomplete(db: &DB) -> Result<BTreeSet<u64>, Fault> {
-    let is_incomplete = |(number, bytes): &(u64, u64)| {
-        let on_disk = blob_file::path(db.path(), *number).metadata();
-        !on_disk.is_ok_and(|on_disk| on_disk.len() == blob_file::length(*bytes))
-    };
-    Ok(files(db)?.into_iter().filter(is_incomplete).map(|(number, _)| number).collect())
-}

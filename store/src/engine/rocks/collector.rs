@@ -54,8 +54,8 @@ pub(super) struct Collector {
     pass: Option<Pass>,
     next_search: Instant,
     deletions: Deletions,
-    /// `None` until the first step has decided it.
-    are_compactions_paused: Option<bool>,
+    /// A database opens with paused compactions.
+    are_compactions_paused: bool,
     are_blob_files_on: bool,
 }
 
@@ -73,7 +73,7 @@ impl Collector {
             pass: None,
             next_search: Instant::now(),
             deletions: Deletions::default(),
-            are_compactions_paused: None,
+            are_compactions_paused: true,
             are_blob_files_on: false,
         }
     }
@@ -89,7 +89,7 @@ impl Collector {
         let usage = Usage::of(db)?;
         self.live_bytes = self.live_bytes.min(usage.live_blob_bytes());
         let (step_bytes, room) = divide_disk(free_bytes, usage.table_bytes);
-        self.pause_compactions(db, room == 0 && free_bytes < reserve_bytes)?;
+        self.decide_compactions(db, free_bytes, reserve_bytes)?;
         if !uses_blob_files {
             return Ok(());
         }
@@ -126,8 +126,16 @@ impl Collector {
         Ok(())
     }
 
-    fn pause_compactions(&mut self, db: &DB, is_paused: bool) -> Result<(), Fault> {
-        if self.are_compactions_paused.replace(is_paused) == Some(is_paused) {
+    /// Pauses RocksDB's own compactions of the state while they could fill a disk that is below its reserve.
+    pub(super) fn decide_compactions(
+        &mut self,
+        db: &DB,
+        free_bytes: u64,
+        reserve_bytes: u64,
+    ) -> Result<(), Fault> {
+        let is_paused = free_bytes < reserve_bytes
+            && divide_disk(free_bytes, Usage::of(db)?.table_bytes).1 == 0;
+        if std::mem::replace(&mut self.are_compactions_paused, is_paused) == is_paused {
             return Ok(());
         }
         // The option takes effect even if RocksDB fails to write its file of options.

@@ -7,7 +7,6 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use rustix::fs::{OFlags, fcntl_setfl};
-use rustix::io::Errno;
 
 const PIECE_BYTES: u64 = 1 << 20;
 /// Direct I/O needs addresses, offsets and lengths that are multiples of this.
@@ -34,7 +33,7 @@ impl<'a> DirectFile<'a> {
         Ok(DirectFile { file, length, buffer: Vec::new(), piece: 0..0, pause })
     }
 
-    /// Returns no bytes if the file does not have them all. A piece with a bad sector reads as zeros.
+    /// Returns no bytes if the file does not have them all.
     pub(super) fn read(&mut self, offset: u64, length: u64) -> io::Result<&[u8]> {
         let end = offset.saturating_add(length);
         if end > self.length || length > BYTES_MAX {
@@ -48,12 +47,19 @@ impl<'a> DirectFile<'a> {
         Ok(&self.buffer[at..][..length as usize])
     }
 
+    /// Reads the whole file, only to see that the device can.
+    pub(super) fn read_all(&mut self) -> io::Result<()> {
+        let mut offsets = (0..self.length).step_by(PIECE_BYTES as usize);
+        offsets.try_for_each(|offset| self.read(offset, 1).map(drop))
+    }
+
     fn padding(&self) -> usize {
         self.buffer.as_ptr().addr().wrapping_neg() % ALIGNMENT as usize
     }
 
     fn load(&mut self, piece: Range<u64>) -> io::Result<()> {
         (self.pause)();
+        self.piece = 0..0;
         let needed = (piece.end - piece.start) as usize;
         let aligned = needed.next_multiple_of(ALIGNMENT as usize);
         if self.buffer.len() < aligned + ALIGNMENT as usize {
@@ -61,26 +67,18 @@ impl<'a> DirectFile<'a> {
         }
         let at = self.padding();
         let bytes = &mut self.buffer[at..][..aligned];
-        let read = match self.file.read_at(bytes, piece.start) {
-            Ok(read) if read >= needed => Ok(()),
-            Err(error) if is_bad_sector(&error) => Err(error),
+        match self.file.read_at(bytes, piece.start) {
+            Ok(read) if read >= needed => {}
+            Err(error) if error.kind() != io::ErrorKind::InvalidInput => return Err(error),
             // A short read, or a file system with another alignment.
             _ => {
                 fcntl_setfl(&self.file, OFlags::empty())?;
-                self.file.read_exact_at(&mut bytes[..needed], piece.start)
+                self.file.read_exact_at(&mut bytes[..needed], piece.start)?;
             }
-        };
-        match read {
-            Err(error) if is_bad_sector(&error) => bytes.fill(0),
-            read => read?,
         }
         self.piece = piece;
         Ok(())
     }
-}
-
-fn is_bad_sector(error: &io::Error) -> bool {
-    Errno::from_io_error(error) == Some(Errno::IO)
 }
 
 /// The little-endian number in this part of the bytes; 0 if they are too short.

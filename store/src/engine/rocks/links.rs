@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use crate::fault::{DiskError, Fault};
 
 /// Only these files never change.
 const SHARED: [&str; 3] = [".sst", ".blob", ".spare"];
-/// The files of a database, by a part of their names. Each kind is listed after the files that name it.
+/// The files of a database, by a part of their names.
 const KINDS: [&str; 7] = ["CURRENT", "IDENTITY", "MANIFEST-", ".sst", ".blob", ".spare", ".log"];
 
 /// The names and lengths of a database's files. Every change by RocksDB shows in them.
@@ -27,41 +27,41 @@ pub fn own_bytes(copy: &Path) -> u64 {
     files.filter(|file| file.nlink() == 1).map(|file| file.len()).sum()
 }
 
-/// The size of the files that a durable copy cannot share.
-pub(super) fn unshared_bytes(database: &Path) -> u64 {
-    let is_shared = |name: &str| SHARED.iter().any(|kind| name.ends_with(kind));
-    listing(database).iter().filter(|(name, _)| !is_shared(name)).map(|(_, bytes)| bytes).sum()
+/// The paths and lengths of the files that a copy cannot share: the manifest, the write-ahead log and two tiny ones.
+pub(super) fn changing_files(database: &Path) -> Vec<(PathBuf, u64)> {
+    let mut files = listing(database);
+    files.retain(|name, _| !is_shared(name));
+    files.into_iter().map(|(name, bytes)| (database.join(name), bytes)).collect()
+}
+
+fn is_shared(name: &str) -> bool {
+    SHARED.iter().any(|kind| name.ends_with(kind))
 }
 
 /// Replaces `to` with a durable copy of the closed database in `from`.
 pub fn link_database(from: &Path, to: &Path) -> Result<(), Fault> {
     let sync = |path: &Path| fs::File::open(path)?.sync_all();
-    link(from, to, &SHARED)
+    link(from, to)
         .and_then(|()| fs::read_dir(to)?.try_for_each(|file| sync(&file?.path())))
         .and_then(|()| sync(to))
         .map_err(|cause| fault(to, cause))
-}
-
-/// Replaces `to` with a copy that must only be read. The database may be open, but must not delete files meanwhile.
-pub(super) fn link_for_reading(from: &Path, to: &Path) -> Result<(), Fault> {
-    link(from, to, &[".sst", ".blob", ".spare", ".log"]).map_err(|cause| fault(to, cause))
 }
 
 pub(super) fn fault(copy: &Path, cause: io::Error) -> Fault {
     Fault::Open { path: copy.display().to_string(), source: DiskError::new(cause) }
 }
 
-fn link(from: &Path, to: &Path, shared: &[&str]) -> io::Result<()> {
+fn link(from: &Path, to: &Path) -> io::Result<()> {
     unless_missing(fs::remove_dir_all(to))?;
     fs::create_dir(to)?;
-    for kind in KINDS {
-        let files: Vec<_> = fs::read_dir(from)?.collect::<io::Result<_>>()?;
-        for file in files.iter().filter(|file| file.file_name().to_string_lossy().contains(kind)) {
-            let target = to.join(file.file_name());
-            // Some file systems have no hard links.
-            if !shared.contains(&kind) || fs::hard_link(file.path(), &target).is_err() {
-                unless_missing(fs::copy(file.path(), &target).map(drop))?;
-            }
+    for file in fs::read_dir(from)? {
+        let source = file?.path();
+        let name = source.file_name().unwrap_or_default().to_string_lossy();
+        let target = to.join(&*name);
+        let is_part = KINDS.iter().any(|kind| name.contains(kind));
+        // Some file systems have no hard links.
+        if is_part && (!is_shared(&name) || fs::hard_link(&source, &target).is_err()) {
+            unless_missing(fs::copy(&source, &target).map(drop))?;
         }
     }
     Ok(())

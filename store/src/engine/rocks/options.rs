@@ -4,9 +4,8 @@ use std::path::Path;
 
 use rocksdb::{
     BlockBasedIndexType, BlockBasedOptions, Cache, ChecksumType, ColumnFamilyDescriptor,
-    DBCompressionType, DBRecoveryMode, Options, ReadOptions, SliceTransform,
+    DBCompressionType, DBRecoveryMode, DataBlockIndexType, Options, ReadOptions, SliceTransform,
 };
-use rustix::fs::statvfs;
 use rustix::process::{Resource, getrlimit};
 
 use crate::engine::{Column, Direction};
@@ -44,21 +43,21 @@ pub(super) fn open(
 ) -> Result<(Options, Vec<ColumnFamilyDescriptor>), rocksdb::Error> {
     // An LRU cache of this size has shards of at most 1 MiB, in which the filters of files evict each other.
     let cache = Cache::new_hyper_clock_cache(memory.block_cache, 0);
-    let columns = Column::ALL.map(|column| {
-        let mut options = of_column(column, memory, &cache);
-        options
-            .set_disable_auto_compactions(column == Column::State && awaits_collector(directory));
-        ColumnFamilyDescriptor::new(column.name(), options)
-    });
+    let mut columns = Vec::new();
+    for column in Column::ALL {
+        let mut options = of_column(column, memory, Some(&cache))?;
+        // `super::collector` decides whether the disk has space for them.
+        options.set_disable_auto_compactions(column == Column::State);
+        columns.push(ColumnFamilyDescriptor::new(column.name(), options));
+    }
     // Space that one file has allocated ahead is missing for the others on a disk that is nearly full.
     let mut database = of_database(memory).get_options_from_string("allow_fallocate=false")?;
     if !lost_its_log(directory) {
         // A write-ahead log file without its end, followed by another file, is damage. The replay mode
-        // below would take it for complete and continue with the next one (decision 0095). There is no
-        // setter.
+        // below would take it for complete and continue with the next one (decision 0095).
         database = database.get_options_from_string("track_and_verify_wals=true")?;
     }
-    Ok((database, columns.into()))
+    Ok((database, columns))
 }
 
 /// As [`open`], for a database with damaged or missing table files. Only reads of those files fail.
@@ -71,9 +70,9 @@ pub(super) fn open_damaged(
     database.set_paranoid_checks(false);
     database.set_max_open_files(few_files());
     let describe = |column: Column| {
-        ColumnFamilyDescriptor::new(column.name(), of_damaged_column(column, memory))
+        Ok(ColumnFamilyDescriptor::new(column.name(), of_damaged_column(column, memory)?))
     };
-    Ok((database, Column::ALL.map(describe).into()))
+    Ok((database, Column::ALL.into_iter().map(describe).collect::<Result<_, _>>()?))
 }
 
 /// Limit of open files for a short-lived instance, which then opens a table only to read it. A scan jumps between all
@@ -83,11 +82,11 @@ pub(super) fn few_files() -> i32 {
 }
 
 /// The options of a column whose files a compaction may be unable to read.
-pub(super) fn of_damaged_column(column: Column, memory: Memory) -> Options {
-    let mut options =
-        of_column(column, memory, &Cache::new_hyper_clock_cache(memory.block_cache, 0));
+pub(super) fn of_damaged_column(column: Column, memory: Memory) -> Result<Options, rocksdb::Error> {
+    // With a cache, a table of level 0 loads its whole index and filter, and one bad block there hides all its rows.
+    let mut options = of_column(column, memory, None)?;
     options.set_disable_auto_compactions(true);
-    options
+    Ok(options)
 }
 
 /// Whether the database in `directory` has no write-ahead log file. `track_and_verify_wals` refuses to open
@@ -97,13 +96,6 @@ fn lost_its_log(directory: &Path) -> bool {
     let mut files = std::fs::read_dir(directory).into_iter().flatten().flatten();
     let has_log = files.any(|file| file.path().extension().is_some_and(|end| end == "log"));
     directory.join("CURRENT").is_file() && !has_log
-}
-
-/// Whether an overdue compaction could fill the disk at the start. The collector then decides whether compactions
-/// run.
-fn awaits_collector(directory: &Path) -> bool {
-    let free_bytes = statvfs(directory).map(|disk| disk.f_bavail.saturating_mul(disk.f_frsize));
-    free_bytes.is_ok_and(|bytes| bytes < COMPACTION_BYTES)
 }
 
 /// Options to read one key: the checksum of every block is verified.
@@ -168,16 +160,25 @@ fn of_database(memory: Memory) -> Options {
     options
 }
 
-fn of_column(column: Column, memory: Memory, cache: &Cache) -> Options {
+fn of_column(
+    column: Column,
+    memory: Memory,
+    cache: Option<&Cache>,
+) -> Result<Options, rocksdb::Error> {
     let mut table = BlockBasedOptions::default();
-    table.set_block_cache(cache);
+    match cache {
+        Some(cache) => table.set_block_cache(cache),
+        None => table.disable_cache(),
+    }
     table.set_block_size(16 << 10);
-    // The file layout of RocksDB 8.6 and later; fixed, so that an upgrade does not change it.
+    // `super::table_file` reads this layout, so an upgrade of RocksDB must not change it.
     table.set_format_version(6);
-    // `super::table_file` verifies this kind.
     table.set_checksum_type(ChecksumType::XXH3);
-    table.set_cache_index_and_filter_blocks(true);
-    table.set_pin_l0_filter_and_index_blocks_in_cache(true);
+    table.set_index_type(BlockBasedIndexType::BinarySearch);
+    table.set_index_block_restart_interval(1);
+    table.set_data_block_index_type(DataBlockIndexType::BinarySearch);
+    table.set_cache_index_and_filter_blocks(cache.is_some());
+    table.set_pin_l0_filter_and_index_blocks_in_cache(cache.is_some());
 
     let mut options = Options::default();
     options.set_write_buffer_size(memory.write_buffer);
@@ -185,10 +186,9 @@ fn of_column(column: Column, memory: Memory, cache: &Cache) -> Options {
     // A compaction rewrites whole files. The default of 64 MiB exceeds the reserve of a small disk.
     options.set_target_file_size_base(memory.write_buffer.min(64 << 20) as u64);
     options.set_level_compaction_dynamic_level_bytes(true);
-    // Damaged blocks must be detected during compaction.
-    options.set_paranoid_checks(true);
     // Nearly all bytes are ciphertext or hashes. Compression saves a few percent, and slows each read of a cold wallet.
     options.set_compression_type(DBCompressionType::None);
+    options.set_blob_compression_type(DBCompressionType::None);
     match column {
         Column::State => {
             // A push reads a few small rows from each of several blocks.
@@ -228,5 +228,8 @@ fn of_column(column: Column, memory: Memory, cache: &Cache) -> Options {
         }
     }
     options.set_block_based_table_factory(&table);
-    options
+    // The crate has no setters for the rest of the layout.
+    options.get_options_from_string(
+        "block_based_table_factory={uniform_cv_threshold=-1;separate_key_value_in_data_block=false}",
+    )
 }

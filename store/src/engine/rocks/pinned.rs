@@ -11,7 +11,7 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 use super::blobs::Usage;
 use super::group_rows::{self, GroupRows, Rows};
 use super::open_views::{Generation, OpenViews};
-use super::{Database, disk_error, gaps, handle, message, options, walk};
+use super::{Database, disk_fault, gaps, handle, options, walk};
 use crate::engine::{Column, Direction, EngineView, KeyRanges, Visit, successor};
 use crate::fault::Fault;
 
@@ -56,7 +56,7 @@ impl Pinned {
             options.set_read_tier(tier);
             self.snapshot.borrow_dependent().get_cf_opt(handle, key, options)
         });
-        value.map_err(|cause| read_fault("read", column, key, cause))
+        value.map_err(|cause| disk_fault("read", column, cause))
     }
 
     fn read_range(
@@ -84,8 +84,7 @@ impl Pinned {
                 visit(key, value)
             })
         });
-        let reached = last.as_deref().filter(|_| direction == Direction::Forward).unwrap_or(from);
-        scanned.map_err(|cause| read_fault("scan", column, reached, cause))
+        scanned.map_err(|cause| disk_fault("scan", column, cause))
     }
 }
 
@@ -125,10 +124,6 @@ impl EngineView for Pinned {
     fn gaps(&self) -> KeyRanges {
         KeyRanges::clone(&self.gaps)
     }
-}
-
-fn read_fault(action: &'static str, column: Column, key: &[u8], cause: rocksdb::Error) -> Fault {
-    Fault::Disk { action, column, source: disk_error(message::with_key(cause.into_string(), key)) }
 }
 
 fn memory_first<T>(

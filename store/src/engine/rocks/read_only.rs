@@ -6,13 +6,13 @@ use rocksdb::{DB, DBRecoveryMode, LiveFile};
 use tempfile::TempDir;
 
 use super::lock::DirectoryLock;
-use super::message::Message;
 use super::{Database, Memory, RocksEngine, links, open_fault, options, spares};
-use crate::fault::Fault;
+use crate::fault::{Fault, Place};
 
 fn has_damaged_log(directory: &Path) -> bool {
     let opened = RocksEngine::open_log_only(directory, Memory::default());
-    matches!(opened, Err(Fault::Open { source, .. }) if Message::parse(&source.to_string()).tables.is_empty())
+    let suspect = opened.err().and_then(|fault| fault.suspect());
+    suspect.is_some_and(|suspect| suspect.place == Place::AnyFile)
 }
 
 fn list_tables(directory: &Path) -> Result<Vec<LiveFile>, rocksdb::Error> {

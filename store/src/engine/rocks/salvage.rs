@@ -1,39 +1,39 @@
 //! Builds a sound database from a damaged one. That stays as it is, except that [`super::spares`] replace their
 //! damaged tables first.
 //!
-//! The new database shares all intact table files with the old one. It lacks the damaged blocks, and the rows in their
-//! key ranges are copied from the old database, with verified checksums. A block that cannot be read may have the
-//! newest version of any key in its range, so that whole range is lost.
+//! The new database shares all intact files with the old one. It lacks the damaged tables, and the rows in their key
+//! ranges are copied from the old database, with verified checksums. A block that cannot be read may have the newest
+//! version of any key in its range, so that whole range is lost.
 //!
-//! A table of the state stays if zeros can replace its damaged blocks ([`super::table_repair`]). Other damaged tables are
-//! dropped, and their whole key range is copied. RocksDB cannot drop one of the few newest tables, those of level 0, so
-//! the whole column is copied for them. If such a table does not open, every scan fails, and the whole column is lost.
+//! RocksDB cannot drop one of the few newest tables, those of level 0, so the whole column is copied for them. If such a
+//! table does not open, every scan fails, and the whole column is lost.
 //!
-//! A damaged blob file stays until the collector empties it, and only its unreadable rows are lost. If the file is lost
-//! as a whole, the tables name those rows. A compaction then removes all pointers to the file.
+//! A damaged blob file stays until the collector empties it, and only its unreadable rows are lost.
 //!
-//! Both the search and the copy continue after a restart ([`super::progress`]), and compactions keep what they have done.
-//! The search notes its progress in the old directory, and the copy in the new one.
+//! Both the check and the copy continue after a restart ([`super::progress`]), and compactions keep what they have done.
+//! The check notes its progress in the old directory, and the copy in the new one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::{fs, io};
 
-use rocksdb::{DB, LiveFile};
+use rocksdb::{DB, LiveFile, Range};
 
 use super::blobs::{self, Usage};
-use super::links::{self, link_database, unshared_bytes};
+use super::files::{self, Verdict};
+use super::findings::{Findings, Suspicion};
+use super::links::{self, link_database};
 use super::lock::DirectoryLock;
-use super::message::Message;
+use super::message::table_number;
 use super::progress::Progress;
-use super::table_repair::TableRepair;
-use super::unreadable::LostRows;
+use super::unreadable::DamagedRows;
 use super::{
     END, Memory, RocksEngine, all_keys, disk_fault, handle, open_fault, options, path_of, range_of,
     spares, tables,
 };
+use crate::device;
 use crate::engine::{Batch, Column, Durability, Engine, EngineView, KeyRange, KeyRanges};
-use crate::fault::Fault;
+use crate::fault::{DiskError, Fault, Place};
 
 impl RocksEngine {
     /// The names of the files that currently hold a column, as the engine's errors spell them. They show
@@ -69,23 +69,15 @@ impl RocksEngine {
     }
 }
 
-/// A damaged database.
+/// A checked database.
 pub struct Salvage {
     old: RocksEngine,
     memory: Memory,
-    /// The text of the fault.
-    found: String,
+    findings: Findings,
     /// Has only the columns with damaged tables.
-    damaged: BTreeMap<Column, DamagedTables>,
-    lost_rows: LostRows,
+    damaged: BTreeMap<Column, Vec<LiveFile>>,
     /// The numbers of the tables that their spares have replaced.
-    pub replaced: BTreeSet<u64>,
-}
-
-#[derive(Default)]
-struct DamagedTables {
-    repaired: Vec<TableRepair>,
-    dropped: Vec<LiveFile>,
+    pub replaced: Vec<u64>,
 }
 
 /// The sound database. Open it again before it serves.
@@ -96,59 +88,71 @@ pub struct Salvaged {
 }
 
 impl Salvage {
-    /// Whether the text of a fault names a table file.
-    pub fn names_table(found: &str) -> bool {
-        !Message::parse(found).tables.is_empty()
-    }
-
-    /// Opens the database in which a fault with this text was `found`. Fails if its manifest or its write-ahead log is
-    /// damaged, or if a file of the log is missing.
-    pub fn open(directory: &Path, memory: Memory, found: &str) -> Result<Self, Fault> {
+    /// Opens a database, and checks its files. Fails with [`crate::Damage::Log`] if its manifest, its write-ahead log or
+    /// a whole table of the log is unreadable.
+    ///
+    /// Here and in the later steps, a fault with a [`crate::Suspect`] is a failed read that the check does not explain.
+    pub fn open(directory: &Path, memory: Memory, suspicion: Suspicion) -> Result<Self, Fault> {
+        read_changing_files(directory)?;
         let replaced = use_spares(directory, memory)?;
         let old = RocksEngine::inspect(directory, memory)?;
-        RocksEngine::open_log_only(directory, memory)?;
+        open_log(&old, memory)?;
+
         let mut progress = Progress::load(directory, memory);
-        progress.step((source(directory), found), || Ok(()))?;
-        let (text, mut found) = (found.to_owned(), Message::parse(found));
-        let lost_rows = match found.concerns_blobs {
-            true => old.lost_in_blob_files(&mut found, &mut progress)?,
-            false => LostRows::default(),
-        };
-        found.tables.retain(|table| !replaced.contains(table));
-        found.is_anywhere &= replaced.is_empty();
-        let is_damaged = |file: &LiveFile| {
-            found.is_anywhere || found.names_table(&file.name) || !is_complete(directory, file)
-        };
-        let mut damaged: BTreeMap<_, DamagedTables> = BTreeMap::new();
+        progress.step((source(directory), suspicion), || Ok(()))?;
+        let findings = Findings::collect(&old, suspicion, &mut progress)?;
+
+        let mut damaged = BTreeMap::new();
         for column in Column::ALL {
-            for file in tables(&old.db, column)?.into_iter().filter(is_damaged) {
-                let damaged = damaged.entry(column).or_default();
-                let plan =
-                    || (column == Column::State).then(|| TableRepair::plan(directory, &file));
-                match progress.step(("table", &file.name), || Ok(plan().flatten()))? {
-                    Some(repair) => damaged.repaired.push(repair),
-                    None => damaged.dropped.push(file),
-                }
-            }
+            let mut tables = tables(&old.db, column)?;
+            tables.retain(|table| findings.tables.contains(&table_number(&table.name)));
+            damaged.extend((!tables.is_empty()).then_some((column, tables)));
         }
-        Ok(Salvage { old, memory, found: text, damaged, lost_rows, replaced })
+        Ok(Salvage { old, memory, findings, damaged, replaced })
     }
 
-    /// An estimate of the bytes that [`Salvage::copy_to`] writes.
+    /// Makes the next check of a database read its files again, from the device.
+    pub fn forget_check(directory: &Path) -> io::Result<()> {
+        links::changing_files(directory).iter().for_each(|(path, _)| device::evict(path));
+        Progress::remove(directory)
+    }
+
+    /// Whether the database can serve as it is.
+    pub fn is_intact(&self) -> bool {
+        self.findings.tables.is_empty() && self.findings.blob_files.is_empty()
+    }
+
+    /// Whether the check has found a table or a body that cannot be read.
+    pub fn has_found_loss(&self) -> bool {
+        !self.damaged.is_empty() || !self.findings.lost_keys.is_empty() || !self.replaced.is_empty()
+    }
+
+    /// An estimate of the disk space that [`Salvage::copy_to`] and [`Salvage::link`] need, with hard links.
     pub fn bytes(&self) -> Result<u64, Fault> {
-        let usage = Usage::of(&self.old.db)?;
-        let mut bytes = if self.lost_rows.needs_compaction { usage.table_bytes } else { 0 };
-        for (column, damaged) in &self.damaged {
-            let ranges = damaged.ranges_to_copy();
-            bytes += damaged.repaired.iter().map(|repair| repair.file_bytes).sum::<u64>();
-            for file in tables(&self.old.db, *column)? {
-                let KeyRange { start, end } = range_of(&file);
-                let copied =
-                    if ranges.within(&start, &end).is_empty() { 0 } else { file.size as u64 };
-                bytes += copied + if *column == Column::State { usage.share_of(copied) } else { 0 };
+        let db = &self.old.db;
+        let usage = Usage::of(db)?;
+        // Each of the two copies has these files, and writes the entries of the write-ahead log to a table.
+        let mut bytes = links::changing_files(db.path()).iter().map(|(_, bytes)| 2 * bytes).sum();
+        if self.findings.needs_compaction {
+            bytes += usage.table_bytes;
+        }
+
+        for (&column, damaged) in &self.damaged {
+            let keys = ranges_to_copy(damaged);
+            let ranges: Vec<_> = keys.iter().map(|it| Range::new(&it.start, &it.end)).collect();
+            let copied_bytes =
+                db.get_approximate_sizes_cf(handle(db, column)?, &ranges).iter().sum();
+            bytes += copied_bytes;
+            if column == Column::State {
+                bytes += usage.share_of(copied_bytes);
+            }
+            // The compaction of the copied rows rewrites each table that it touches.
+            for table in tables(db, column)? {
+                let KeyRange { start, end } = range_of(&table);
+                bytes += if keys.within(&start, &end).is_empty() { 0 } else { table.size as u64 };
             }
         }
-        Ok(bytes + unshared_bytes(self.old.db.path()))
+        Ok(bytes)
     }
 
     /// Builds the sound database in `directory`, and makes it durable. Continues an interrupted copy of the same salvage,
@@ -158,30 +162,32 @@ impl Salvage {
             Salvage::discard(directory).map_err(|cause| links::fault(directory, cause))?;
         }
         let mut progress = Progress::load(directory, self.memory);
-        let plan = Vec::from_iter(self.damaged.iter().map(|(column, damaged)| {
-            let dropped = Vec::from_iter(damaged.dropped.iter().map(|file| &file.name));
-            (column.name(), &damaged.repaired, dropped)
-        }));
-        let name = (source(self.old.db.path()), &self.found, plan, &self.lost_rows);
+        let name = (source(self.old.db.path()), &self.findings);
         let to_copy = progress.step(name, || self.link_intact_files(directory))?;
         let engine = self.open_engine(directory)?;
+
         let mut lost = BTreeMap::new();
         for (&column, ranges) in self.damaged.keys().zip(to_copy) {
-            // Older versions may show where a block or a file was dropped.
+            // Older versions may show where a table was dropped.
             progress.step(("delete", column.name()), || delete(&engine, column, &ranges))?;
-            let unreadable =
-                self.old.read_around_damage(column, &ranges, Some(&engine), &mut progress)?;
-            lost.insert(column, KeyRanges::from_iter(unreadable.keys));
+            let is_damaged = &|place| self.findings.explain(place);
+            let rows = DamagedRows { engine: &self.old, column, is_damaged };
+            lost.insert(column, rows.read(&ranges, Some(&engine), &mut progress)?);
             // Many new files in level 0 would stop the node's writes.
             ranges.iter().try_for_each(|range| engine.compact(column, &range.start, &range.end))?;
         }
-        progress.step("lost rows", || delete(&engine, Column::State, &self.lost_rows.keys))?;
-        if self.lost_rows.needs_compaction {
+        let mut lost_in = |column| lost.remove(&column).unwrap_or_default();
+        if !lost_in(Column::Meta).is_empty() {
+            return Err(lost_log(self.old.db.path(), "rows of the column meta are unreadable"));
+        }
+
+        let lost_bodies = &self.findings.lost_keys;
+        progress.step("lost rows", || delete(&engine, Column::State, lost_bodies))?;
+        if self.findings.needs_compaction {
             engine.compact(Column::State, &[], &END)?;
         }
-        let mut lost_in = |column| lost.remove(&column).unwrap_or_default();
         engine.gaps.load(&engine)?;
-        engine.add_gaps(&lost_in(Column::State).union(&self.lost_rows.keys))?;
+        engine.add_gaps(&lost_in(Column::State).union(lost_bodies))?;
         Ok(Salvaged { engine, lost_log: lost_in(Column::Log) })
     }
 
@@ -198,11 +204,12 @@ impl Salvage {
 
     /// Whether an earlier copy lacks only files that the old database lacks too.
     fn has_all_files(&self, copy: &Path) -> Result<bool, Fault> {
-        let db = &RocksEngine::inspect(copy, self.memory)?.db;
-        let tables = Column::ALL.into_iter().map(|column| tables(db, column));
-        let tables = tables.collect::<Result<Vec<_>, _>>()?;
-        Ok(tables.iter().flatten().all(|table| is_complete(copy, table))
-            && blobs::incomplete(db)?.is_subset(&blobs::incomplete(&self.old.db)?))
+        let incomplete = |db: &DB| -> Result<BTreeSet<u64>, Fault> {
+            let files = files::list(db)?.into_iter();
+            Ok(files.filter(|(_, file)| !file.is_complete()).map(|(number, _)| number).collect())
+        };
+        let copy = RocksEngine::inspect(copy, self.memory)?;
+        Ok(incomplete(&copy.db)?.is_subset(&incomplete(&self.old.db)?))
     }
 
     /// Removes a copy, if there is one.
@@ -214,11 +221,6 @@ impl Salvage {
     /// Returns the key ranges that must be written again, for each damaged column.
     fn link_intact_files(&self, directory: &Path) -> Result<Vec<KeyRanges>, Fault> {
         link_database(self.old.db.path(), directory)?;
-        for repair in self.damaged.values().flat_map(|damaged| &damaged.repaired) {
-            repair
-                .write(self.old.db.path(), directory)
-                .map_err(|cause| links::fault(directory, cause))?;
-        }
         let mut db = self.open_copy(directory)?;
         self.damaged
             .iter()
@@ -257,9 +259,8 @@ impl Salvage {
         &self,
         db: &mut DB,
         column: Column,
-        damaged: &DamagedTables,
+        files: &[LiveFile],
     ) -> Result<KeyRanges, Fault> {
-        let files = &damaged.dropped;
         let failed = |cause| disk_fault("drop a file of", column, cause);
         for file in files {
             if let (Some(first), Some(last)) = (&file.start_key, &file.end_key) {
@@ -268,25 +269,50 @@ impl Salvage {
         }
         let is_damaged = |left: &LiveFile| files.iter().any(|file| file.name == left.name);
         if !tables(db, column)?.iter().any(is_damaged) {
-            return Ok(damaged.ranges_to_copy());
+            return Ok(ranges_to_copy(files));
         }
         db.drop_cf(column.name()).map_err(failed)?;
-        db.create_cf(column.name(), &options::of_damaged_column(column, self.memory))
-            .map_err(failed)?;
+        let options = options::of_damaged_column(column, self.memory).map_err(failed)?;
+        db.create_cf(column.name(), &options).map_err(failed)?;
         Ok(all_keys())
     }
 }
 
 /// Returns the numbers of the tables that their spares have replaced. A fault names only the first damaged table, and
 /// a second one would fail the scans of the salvage, so this checks all that have a spare.
-fn use_spares(directory: &Path, memory: Memory) -> Result<BTreeSet<u64>, Fault> {
+fn use_spares(directory: &Path, memory: Memory) -> Result<Vec<u64>, Fault> {
     let locked = RocksEngine::inspect(directory, memory)?;
     let tables = locked.db.live_files().map_err(|cause| open_fault(directory, cause))?;
     spares::replace_damaged(directory, &tables).map_err(|cause| links::fault(directory, cause))
 }
 
-fn is_complete(database: &Path, table: &LiveFile) -> bool {
-    path_of(database, table).metadata().is_ok_and(|on_disk| on_disk.len() == table.size as u64)
+/// RocksDB reads these files whole when it opens a database, and cannot do without a part of them.
+fn read_changing_files(directory: &Path) -> Result<(), Fault> {
+    for (path, _) in links::changing_files(directory) {
+        match device::confirm(&path, || io::copy(&mut fs::File::open(&path)?, &mut io::sink())) {
+            Err(error) if device::is_damage(&error) => return Err(lost_log(&path, error)),
+            read => read.map_err(|cause| links::fault(&path, cause))?,
+        };
+    }
+    Ok(())
+}
+
+/// Verifies the manifest and the write-ahead log, and opens the tables of `Log` and `Meta`.
+fn open_log(old: &RocksEngine, memory: Memory) -> Result<(), Fault> {
+    let directory = old.db.path();
+    let Err(fault) = RocksEngine::open_log_only(directory, memory) else { return Ok(()) };
+    if let Some(Place::Table(number)) = fault.suspect().map(|suspect| suspect.place)
+        && let Some(table) = files::list(&old.db)?.remove(&number).and_then(|file| file.table)
+        && let Ok(Verdict::Damaged(reason)) =
+            files::verify_table(&path_of(directory, &table), &table, &mut || ())
+    {
+        return Err(lost_log(directory, reason));
+    }
+    Err(fault)
+}
+
+fn lost_log(path: &Path, reason: impl ToString) -> Fault {
+    Fault::Open { path: path.display().to_string(), source: DiskError::damage(reason.to_string()) }
 }
 
 /// Progress holds only for the same release and the same old database.
@@ -305,12 +331,9 @@ fn delete(engine: &RocksEngine, column: Column, ranges: &KeyRanges) -> Result<()
     engine.flush(column)
 }
 
-impl DamagedTables {
-    fn ranges_to_copy(&self) -> KeyRanges {
-        let range = |file: &LiveFile| {
-            if file.level == 0 { Vec::new()..END.to_vec() } else { range_of(file) }
-        };
-        let repaired = self.repaired.iter().flat_map(|repair| repair.keys.iter().cloned());
-        self.dropped.iter().map(range).chain(repaired).collect()
+fn ranges_to_copy(damaged: &[LiveFile]) -> KeyRanges {
+    if damaged.iter().any(|table| table.level == 0) {
+        return all_keys();
     }
+    damaged.iter().map(range_of).collect()
 }

@@ -17,9 +17,9 @@ use rocksdb::properties::CURRENT_SUPER_VERSION_NUMBER;
 use rocksdb::{DB, LiveFile};
 use tempfile::TempDir;
 
-use super::direct_file::DirectFile;
+use super::files::{Verdict, verify_table};
 use super::message::table_number;
-use super::{handle, links, path_of, table_file};
+use super::{handle, links, path_of};
 use crate::engine::Column;
 
 /// A sorted run has spares if the database has this many times its rows. Larger runs would cost too many writes.
@@ -31,8 +31,6 @@ const UPDATE_BYTES: u64 = 64 << 20;
 const BUFFER_BYTES: usize = 1 << 20;
 const SPARE: &str = "spare";
 const UNFINISHED: &str = "unfinished.spare";
-/// An empty file with this extension says that the spare has replaced its table.
-const REPLACED: &str = "replaced";
 
 #[derive(Default)]
 pub(super) struct Spares {
@@ -124,46 +122,41 @@ fn copy(table: &Path, spare: &Path) -> io::Result<()> {
     fs::rename(unfinished, spare)
 }
 
-fn is_intact(path: &Path, table: &LiveFile, pause: &mut dyn FnMut()) -> bool {
-    let length = table.size as u64;
-    DirectFile::open(path, pause).is_ok_and(|mut file| {
-        file.length == length && table_file::verify(&mut file, length).is_ok()
-    })
+fn is_damaged(path: &Path, table: &LiveFile, pause: &mut dyn FnMut()) -> io::Result<bool> {
+    Ok(matches!(verify_table(path, table, pause)?, Verdict::Damaged(_)))
 }
 
 /// Deletes the spare of a table if it is damaged.
 pub(super) fn scrub(database: &Path, table: &LiveFile, pause: &mut dyn FnMut()) {
     let spare = path_of(database, table).with_extension(SPARE);
-    if spare.exists() && !is_intact(&spare, table, pause) {
-        // The next scrub tries again.
+    if is_damaged(&spare, table, pause).unwrap_or(false) {
+        // Most tables have none. After another failure, the next scrub tries again.
         let _ = fs::remove_file(spare);
     }
 }
 
-/// Whether a table is damaged, and its spare is intact.
-fn needs_spare(database: &Path, table: &LiveFile) -> bool {
-    let is_intact = |path: &Path| is_intact(path, table, &mut || ());
-    let path = path_of(database, table);
-    let spare = path.with_extension(SPARE);
-    spare.exists() && !is_intact(&path) && is_intact(&spare)
-}
-
-/// Replaces each damaged table of a closed database with its spare, if that is intact.
-///
-/// Returns the numbers of the replaced tables, with those of an interrupted call.
-pub(super) fn replace_damaged(database: &Path, tables: &[LiveFile]) -> io::Result<BTreeSet<u64>> {
-    let mut replaced = BTreeSet::new();
+/// The tables that are damaged, and whose spares are not.
+fn needing_spares<'a>(database: &Path, tables: &'a [LiveFile]) -> io::Result<Vec<&'a LiveFile>> {
+    let mut found = Vec::new();
     for table in tables {
         let path = path_of(database, table);
-        let [spare, marker] = [SPARE, REPLACED].map(|end| path.with_extension(end));
-        if needs_spare(database, table) {
-            File::create(&marker)?;
-            fs::rename(spare, &path)?;
-            File::open(database)?.sync_all()?;
+        let spare = path.with_extension(SPARE);
+        let is_damaged = |path| is_damaged(path, table, &mut || ());
+        if spare.exists() && is_damaged(&path)? && !is_damaged(&spare)? {
+            found.push(table);
         }
-        if marker.exists() && is_intact(&path, table, &mut || ()) {
-            replaced.insert(table_number(&table.name));
-        }
+    }
+    Ok(found)
+}
+
+/// Replaces each damaged table of a closed database with its spare, if that is intact. Returns their numbers.
+pub(super) fn replace_damaged(database: &Path, tables: &[LiveFile]) -> io::Result<Vec<u64>> {
+    let mut replaced = Vec::new();
+    for table in needing_spares(database, tables)? {
+        let path = path_of(database, table);
+        fs::rename(path.with_extension(SPARE), &path)?;
+        File::open(database)?.sync_all()?;
+        replaced.push(table_number(&table.name));
     }
     Ok(replaced)
 }
@@ -175,7 +168,7 @@ pub(super) fn replace_in_links(
     database: &Path,
     tables: &[LiveFile],
 ) -> io::Result<Option<TempDir>> {
-    let damaged = Vec::from_iter(tables.iter().filter(|table| needs_spare(database, table)));
+    let damaged = needing_spares(database, tables)?;
     if damaged.is_empty() {
         return Ok(None);
     }

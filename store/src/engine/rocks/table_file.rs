@@ -24,13 +24,13 @@ use super::direct_file::{DirectFile, number};
 const FOOTER_BYTES: u64 = 53;
 const TRAILER_BYTES: u64 = 5;
 const UNCOMPRESSED: u8 = 0;
-pub(super) const KEY_SUFFIX_BYTES: usize = 8;
+const KEY_SUFFIX_BYTES: usize = 8;
 /// The type of a key whose value is in a blob file.
 const IN_BLOB_FILE: u8 = 0x11;
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum TableError {
-    #[error("wrong checksum at offset {0}")]
+    #[error("wrong checksum or length at offset {0}")]
     Damaged(u64),
     /// Tables of the first formats may have compressed blocks.
     #[error("only RocksDB can decode a block")]
@@ -40,32 +40,35 @@ pub(super) enum TableError {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Block {
-    pub(super) offset: u64,
-    pub(super) length: u64,
+struct Block {
+    offset: u64,
+    length: u64,
 }
 
 /// A key, and the place of its value in the contents of the block.
-pub(super) type Entry = (Vec<u8>, Range<usize>);
+type Entry = (Vec<u8>, Range<usize>);
 
-pub(super) struct Table<'a, 'b> {
+struct Table<'a, 'b> {
     file: &'a mut DirectFile<'b>,
     salt: u32,
 }
 
 /// The places of a table's blocks.
 #[derive(Default)]
-pub(super) struct Layout {
-    /// In the order of their keys. A damaged partition of the index takes the place of the blocks that it has listed.
-    pub(super) data: Vec<Block>,
+struct Layout {
+    /// In the order of their keys.
+    data: Vec<Block>,
     /// The partitions of the filter.
-    pub(super) filters: Vec<Block>,
+    filters: Vec<Block>,
     /// The blocks that the metaindex names.
-    pub(super) named: BTreeMap<Vec<u8>, Block>,
+    named: BTreeMap<Vec<u8>, Block>,
 }
 
 /// Verifies a table that should have this length.
 pub(super) fn verify(file: &mut DirectFile<'_>, length: u64) -> Result<(), TableError> {
+    if file.length != length {
+        return Err(TableError::Damaged(file.length.min(length)));
+    }
     let (mut table, layout) = Table::open(file, length)?;
     table.verify(layout.filters)?;
     table.verify(layout.data)
@@ -95,21 +98,14 @@ pub(super) fn keys_in_blob_files(
 /// RocksDB's id of the table's column, unless the table is unreadable.
 pub(super) fn column_id(file: &mut DirectFile<'_>, length: u64) -> Option<u64> {
     let (mut table, layout) = Table::open(file, length).ok()?;
-    table.property(layout.properties()?, "rocksdb.column.family.id").map(|(id, _)| id)
-}
-
-impl Layout {
-    pub(super) fn properties(&self) -> Option<Block> {
-        self.named.get(&b"rocksdb.properties"[..]).copied()
-    }
+    let (contents, entries) = table.entries(*layout.named.get(&b"rocksdb.properties"[..])?).ok()?;
+    let (_, value) = entries.into_iter().find(|(key, _)| key == b"rocksdb.column.family.id")?;
+    varint(&mut &contents[value])
 }
 
 impl<'a, 'b> Table<'a, 'b> {
     /// Opens a table that should have this length, and verifies all blocks but those of its data and its filter.
-    pub(super) fn open(
-        file: &'a mut DirectFile<'b>,
-        length: u64,
-    ) -> Result<(Self, Layout), TableError> {
+    fn open(file: &'a mut DirectFile<'b>, length: u64) -> Result<(Self, Layout), TableError> {
         let offset = length.saturating_sub(FOOTER_BYTES);
         let mut footer = file.read(offset, FOOTER_BYTES)?.to_vec();
         let (expected, salt) = (number(&footer, 5..9), number(&footer, 9..13) as u32);
@@ -125,24 +121,9 @@ impl<'a, 'b> Table<'a, 'b> {
     }
 
     /// The verified contents of a block other than an index, and its entries.
-    pub(super) fn entries(&mut self, block: Block) -> Result<(&[u8], Vec<Entry>), TableError> {
+    fn entries(&mut self, block: Block) -> Result<(&[u8], Vec<Entry>), TableError> {
         let contents = self.contents(block)?;
         Ok((contents, decode_entries(contents).ok_or(TableError::UnknownFormat)?))
-    }
-
-    /// A number from the block of properties, and its place in the contents.
-    pub(super) fn property(&mut self, block: Block, name: &str) -> Option<(u64, Range<usize>)> {
-        let (contents, entries) = self.entries(block).ok()?;
-        let (_, value) = entries.into_iter().find(|(key, _)| key == name.as_bytes())?;
-        Some((varint(&mut &contents[value.clone()])?, value))
-    }
-
-    /// Completes new contents for a block with their checksum.
-    pub(super) fn encode(&self, block: Block, mut bytes: Vec<u8>) -> Vec<u8> {
-        bytes.push(UNCOMPRESSED);
-        let checksum = checksum(&bytes, self.salt, block.offset).unwrap_or(0) as u32;
-        bytes.extend(checksum.to_le_bytes());
-        bytes
     }
 
     fn layout(&mut self, metaindex: Block) -> Result<Layout, TableError> {
@@ -165,7 +146,7 @@ impl<'a, 'b> Table<'a, 'b> {
         Ok(layout)
     }
 
-    pub(super) fn verify(&mut self, mut blocks: Vec<Block>) -> Result<(), TableError> {
+    fn verify(&mut self, mut blocks: Vec<Block>) -> Result<(), TableError> {
         blocks.sort_unstable();
         blocks.into_iter().try_for_each(|block| self.read(block).map(drop))
     }
@@ -190,10 +171,7 @@ impl<'a, 'b> Table<'a, 'b> {
         if listed.first().is_none_or(|first| first.offset == 0) {
             return Ok(listed);
         }
-        let partitions = listed.into_iter().map(|partition| match self.listed_in(partition) {
-            Err(TableError::Damaged(_)) => Ok(vec![partition]),
-            blocks => blocks,
-        });
+        let partitions = listed.into_iter().map(|partition| self.listed_in(partition));
         Ok(partitions.collect::<Result<Vec<_>, _>>()?.concat())
     }
 
@@ -228,7 +206,7 @@ fn decode_index(contents: &[u8]) -> Option<Vec<Block>> {
     Some(blocks)
 }
 
-/// A block without offsets has no entries, however long it is.
+/// A block without offsets has no entries. Repairs by earlier releases have left such blocks of zeros in tables.
 fn without_offsets(contents: &[u8]) -> Option<&[u8]> {
     let (rest, count) = contents.split_last_chunk()?;
     match u32::from_le_bytes(*count) as usize {
@@ -253,4 +231,10 @@ fn checksum(bytes: &[u8], salt: u32, offset: u64) -> Option<u64> {
     let hash = XxHash3_64::oneshot(rest) as u32 ^ u32::from(*last).wrapping_mul(0x6b90_83d9);
     let place = (offset as u32).wrapping_add((offset >> 32) as u32);
     Some(hash.wrapping_add(salt ^ place).into())
+}
+
+#[test]
+fn a_block_of_zeros_from_an_earlier_repair_has_no_entries() {
+    assert_eq!(decode_entries(&[0; 4_000]), Some(Vec::new()));
+    assert!(decode_index(&[0; 4_000]).unwrap().is_empty());
 }
