@@ -10,9 +10,10 @@ mod hang;
 mod inject;
 mod nodes;
 mod plan;
+mod reads;
 
 pub use drive::drive;
-pub use plan::{Calls, FaultKind, Filter, Plan, Rot, Step, Target};
+pub use plan::{Calls, FaultKind, Filter, Plan, Reads, Rot, Step, Target};
 
 use crate::setup::{Equipment, settings};
 use clap::ValueEnum;
@@ -35,7 +36,7 @@ pub enum Nemesis {
     Clock,
     /// Disks are full or slow, or fail.
     Disk,
-    /// Files of a node are damaged before it starts.
+    /// Files of a node are damaged before it starts, or their reads fail.
     Corrupt,
     /// Nodes are drained, removed and replaced by new ones.
     Membership,
@@ -70,7 +71,10 @@ impl Nemesis {
             ),
             small_disks: self == Nemesis::Fill,
             clocks: matches!(self, Nemesis::Clock | Nemesis::Mix),
-            stalls: matches!(self, Nemesis::Hang | Nemesis::Balancer | Nemesis::Snapshot),
+            stalls: matches!(
+                self,
+                Nemesis::Hang | Nemesis::Balancer | Nemesis::Snapshot | Nemesis::Corrupt
+            ),
         }
     }
 

@@ -7,8 +7,9 @@ use std::fs;
 const PANIC: [&str; 1] = ["panicked at"];
 /// Log texts about a repair, from the node itself and from its peers. A node that needs repair although no fault
 /// damaged its files has lost data that it had acknowledged, or differs from its peers.
-const REPAIRS: [&str; 6] = [
-    "repairing the damage that the last run found",
+const REPAIRS: [&str; 7] = [
+    "following the repair note",
+    "repairing the damage",
     "in quarantine: this node neither votes nor acknowledges",
     "fetching the state of groups from peers",
     "fencing a node",

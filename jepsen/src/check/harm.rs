@@ -50,9 +50,8 @@ impl Harm {
             name if name.starts_with("hang") || name.starts_with("firewall") => {
                 self.nodes.extend(targets)
             }
-            "kill" | "pause" | "power" | "corrupt" | "image" | "disk-full" | "fail-sync" => {
-                self.nodes.extend(targets)
-            }
+            "kill" | "pause" | "power" | "corrupt" | "fail-reads" | "image" | "disk-full"
+            | "fail-sync" => self.nodes.extend(targets),
             "flap" | "loss" | "narrow" | "slow-sync" | "processor" | "memory" => {
                 self.erratic.extend(targets.clone());
                 self.nodes.extend(targets);

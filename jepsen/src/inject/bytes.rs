@@ -4,6 +4,7 @@ use rand::{RngExt, rngs::StdRng};
 use serde::{Deserialize, Serialize};
 use std::{
     fs, io,
+    os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
 };
 
@@ -70,16 +71,20 @@ pub(crate) fn is_table(file: &Path) -> bool {
 pub(crate) struct DamagedTable {
     pub(crate) file: PathBuf,
     content: Vec<u8>,
+    /// An unreadable table has the same content as the spare that replaces it.
+    inode: u64,
 }
 
 impl DamagedTable {
     pub(crate) fn read(file: &Path) -> io::Result<DamagedTable> {
-        Ok(DamagedTable { file: file.to_owned(), content: fs::read(file)? })
+        let inode = file.metadata()?.ino();
+        Ok(DamagedTable { file: file.to_owned(), content: fs::read(file)?, inode })
     }
 
     /// Whether its node still has it. A new database uses the same names again.
     pub(crate) fn is_in_place(&self) -> bool {
-        fs::read(&self.file).is_ok_and(|content| content == self.content)
+        DamagedTable::read(&self.file)
+            .is_ok_and(|now| now.content == self.content && now.inode == self.inode)
     }
 }
 

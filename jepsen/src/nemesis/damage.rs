@@ -16,7 +16,11 @@ use rand::{
     rngs::StdRng,
     seq::{IndexedRandom, SliceRandom},
 };
-use std::{fs, path::Path, time::Duration};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    time::Duration,
+};
 use tokio::time::sleep;
 
 /// Place of the flipped bit in each of the three data centres, in thousandths of a table. Tables are sorted, so the
@@ -127,19 +131,39 @@ fn damage_any(
     ending: &str,
     random: &mut StdRng,
 ) -> Result<usize, HarnessError> {
+    let Some(file) = choose_file(cluster, node, ending, random) else { return Ok(0) };
+    let harmed = bytes::damage(&file, damage, random).map_err(HarnessError::file(&file))?;
+    note_damage(cluster, node, &file)?;
+    Ok(harmed)
+}
+
+/// One of a node's files with this ending, unless all are empty.
+pub(super) fn choose_file(
+    cluster: &TestCluster,
+    node: usize,
+    ending: &str,
+    random: &mut StdRng,
+) -> Option<PathBuf> {
     let mut files = bytes::files_in_use(&cluster.data(node)).unwrap_or_default();
     files.retain(|file| {
         file.to_string_lossy().ends_with(ending)
             && file.metadata().is_ok_and(|about| about.len() > 0)
     });
-    let Some(file) = files.choose(random) else { return Ok(0) };
-    let harmed = bytes::damage(file, damage, random).map_err(HarnessError::file(file))?;
+    files.choose(random).cloned()
+}
+
+/// Lets the cluster count as healed only when the node has dealt with this file.
+pub(super) fn note_damage(
+    cluster: &mut TestCluster,
+    node: usize,
+    file: &Path,
+) -> Result<(), HarnessError> {
     if bytes::is_table(file) {
         note_table(cluster, file)?;
-    } else if ending == ".blob" {
+    } else if file.extension().is_some_and(|extension| extension == "blob") {
         cluster.damaged_blobs.push((node, cluster.finished_scrubs(node)));
     }
-    Ok(harmed)
+    Ok(())
 }
 
 fn note_table(cluster: &mut TestCluster, file: &Path) -> Result<(), HarnessError> {

@@ -4,7 +4,7 @@ use super::{
     FaultKind, Step, Target,
     active::{ActiveFault, Effects, NotInjected, Remove, Repeated},
     admin::{self, random_group},
-    damage, fill, firewall, hang, nodes,
+    damage, fill, firewall, hang, nodes, reads,
 };
 use crate::{
     cluster::{HEALS_WITHIN, HarnessError, TestCluster},
@@ -75,6 +75,9 @@ pub(super) async fn inject(
         FaultKind::FailSync => nodes::fail_sync(cluster, nodes, number)?,
         FaultKind::Corrupt(kind, ending) => {
             damage::corrupt(cluster, nodes[0], number, kind, ending, &mut random).await?
+        }
+        FaultKind::FailReads(kind, ending) => {
+            reads::fail(cluster, nodes[0], number, kind, ending, &mut random).await?
         }
         FaultKind::Rot(rot) => damage::rot(cluster, nodes, number, rot, &mut random).await?,
         FaultKind::Image => damage::image(cluster, nodes[0], number, &mut random).await?,

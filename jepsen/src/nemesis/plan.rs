@@ -59,6 +59,8 @@ pub enum FaultKind {
     FailSync,
     /// Damages a file with this ending while the node is down.
     Corrupt(Damage, &'static str),
+    /// Reads of a file with this ending fail with EIO.
+    FailReads(Reads, &'static str),
     /// Damages files of several nodes while they are down.
     Rot(Rot),
     /// Replaces the node's directory with an earlier copy.
@@ -108,6 +110,17 @@ pub enum Rot {
     Tables,
 }
 
+/// How long the reads of a file fail.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Reads {
+    /// A few reads fail. The node must keep the file.
+    Passing,
+    /// All reads fail. The node must replace the file.
+    Lasting,
+}
+
 /// The system calls that hang.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
@@ -139,8 +152,9 @@ pub enum Target {
 /// The faults of a nemesis, the most important first.
 fn faults(nemesis: Nemesis) -> &'static [(FaultKind, Target)] {
     use FaultKind::{
-        Corrupt, Cut, DiskFull, Drift, FailSync, Firewall, Flap, Hang, Image, Jump, Kill, Loss,
-        Memory, Narrow, Pause, Power, Processor, Replace, SlowDisks, SlowSync, Transfer,
+        Corrupt, Cut, DiskFull, Drift, FailReads, FailSync, Firewall, Flap, Hang, Image, Jump,
+        Kill, Loss, Memory, Narrow, Pause, Power, Processor, Replace, SlowDisks, SlowSync,
+        Transfer,
     };
     use Target::{All, DataCentre, Leader, One};
     match nemesis {
@@ -193,12 +207,18 @@ fn faults(nemesis: Nemesis) -> &'static [(FaultKind, Target)] {
         Nemesis::Corrupt => &[
             (Corrupt(Damage::Cut, ".log"), One),
             (Corrupt(Damage::Flip, ".sst"), One),
+            (FailReads(Reads::Passing, ".sst"), One),
+            (FailReads(Reads::Lasting, ".sst"), One),
             (Corrupt(Damage::Flip, ".log"), One),
             (Corrupt(Damage::Torn, ".sst"), One),
             (Corrupt(Damage::Torn, ".log"), One),
             (Corrupt(Damage::Flip, "log-marks"), One),
             (Corrupt(Damage::Flip, ".blob"), One),
             (Corrupt(Damage::Torn, ".blob"), One),
+            (FailReads(Reads::Lasting, ".blob"), One),
+            (FailReads(Reads::Passing, ".blob"), One),
+            (FailReads(Reads::Lasting, "log-marks"), One),
+            (FailReads(Reads::Passing, "log-marks"), One),
         ],
         Nemesis::Membership => &[(Replace, Leader), (Replace, One)],
         Nemesis::Transfer => &[(Transfer, All)],
@@ -380,11 +400,15 @@ impl Plan {
 }
 
 impl FaultKind {
-    /// Whether a node must get data from its peers afterwards.
+    /// Whether a node may have to get data from its peers afterwards.
     pub(super) fn destroys_data(self) -> bool {
         matches!(
             self,
-            FaultKind::Corrupt(..) | FaultKind::Rot(_) | FaultKind::Image | FaultKind::Replace
+            FaultKind::Corrupt(..)
+                | FaultKind::FailReads(..)
+                | FaultKind::Rot(_)
+                | FaultKind::Image
+                | FaultKind::Replace
         )
     }
 
