@@ -212,9 +212,16 @@ fn a_replacement_serves_the_devices_of_a_lost_cluster_and_refuses_its_nodes_and_
         site.admin(&first, &[command, "--to", &archive]).done();
     }
     drop(old);
+    let config = fs::read_to_string(lost.join("a/config.toml")).unwrap();
+    let audit = "[audit]\nexport_to = \"export\"\nearlier_exports = [\"s3://audit/first\"]\n";
+    fs::write(lost.join("a/config.toml"), format!("{config}\n{audit}")).unwrap();
 
     run("cluster replace --lost ~/cluster --dir ~/new --allow-single-dc --node a,north,127.0.0.1")
         .done();
+    let audit = node::config::Config::load(&new.join("a/config.toml")).unwrap().settings.audit;
+    let export = lost.join("a/export").display().to_string();
+    assert_eq!(audit.earlier_exports, ["s3://audit/first", &export]);
+    assert_eq!(audit.export_to, "");
     // One old node returns with its disk, and one with an empty one.
     fs::remove_dir_all(lost.join("c/data")).unwrap();
     let _nodes = Nodes(vec![start(&new, "a"), start(&lost, "b"), start(&lost, "c")]);

@@ -29,7 +29,7 @@ pub struct Replacement<'a> {
 }
 
 /// Writes a cluster with the authority, hosts, keys, ports and shared settings of the lost one into a new directory.
-/// It gets its own archives, exports no audit log, and refuses clients until a restore.
+/// It gets its own archives, only reads the lost cluster's exports of the audit log, and refuses clients until a restore.
 /// Removes the directory if that fails.
 ///
 /// # Errors
@@ -40,8 +40,18 @@ pub fn prepare_replacement(
 ) -> Result<Vec<PreparedNode>, ClusterError> {
     plan::check(new.nodes, new.allow_single_dc)?;
     let mut lost = Existing::load(new.lost)?;
+    // Expired leaves exist only in the exports, and the certificate of an old erasure needs its leaf.
+    let audit = &lost.nodes[0].settings.audit;
+    let mut exports = audit.earlier_exports.clone();
+    if !audit.export_to.is_empty() && !exports.contains(&audit.export_to) {
+        exports.push(audit.export_to.clone());
+    }
+
     let settings = &mut lost.nodes[0].shared;
     settings.remove("audit.export_to");
+    if !exports.is_empty() {
+        settings.insert("audit.earlier_exports".into(), exports.into());
+    }
     settings.insert("listen.await_restore".into(), true.into());
     let former = ["backup.to", "backup.journal_to"].map(|key| settings.remove(key));
     let former =
