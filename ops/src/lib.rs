@@ -11,3 +11,4 @@ pub mod load;
 pub mod login;
 pub mod report;
 pub mod webhook;
+pub mod words;

@@ -64,6 +64,9 @@ async fn omitted_options_keep_their_values_and_a_shorter_retention_needs_two_peo
 
     let hourly = admin(&cluster, "backup schedule --every 1h").await.succeeded();
     assert_eq!(hourly, schedule(3_600, 400 * 86_400));
+    let first = admin(&cluster, "backup schedule --keep 3m").await;
+    assert!(first.err.contains("--keep is only 3 minutes"), "{first:?}");
+    first.failed(1, "a second person");
     let shorter = two_operators(&cluster, "backup schedule --keep 2h").await.succeeded();
     assert_eq!(shorter, schedule(3_600, 7_200));
 

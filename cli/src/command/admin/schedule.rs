@@ -1,11 +1,14 @@
 //! `holdfast admin backup schedule` and `now`: backups that the cluster takes itself.
 
 use crate::{failure::Failure, output::Output};
-use ops::{backup::schedule, cluster::nodes::Nodes};
+use ops::{
+    backup::schedule,
+    cluster::nodes::Nodes,
+    words::{DAY_S, duration_text},
+};
 use proto::admin::{BackupSchedule, schedule_backups_request::Change};
 use serde_json::{Value, json};
 
-const DAY_S: u64 = 86_400;
 /// The values of options that were never given.
 const FIRST: BackupSchedule =
     BackupSchedule { every_s: DAY_S, offset_s: 0, keep_s: 30 * DAY_S, drill_every_s: 7 * DAY_S };
@@ -38,11 +41,20 @@ pub(super) fn seconds(text: &str) -> Result<u64, String> {
     }
 }
 
+/// `3m` looks like three months. Both operators read this warning before the cluster deletes anything.
+pub(super) fn warn_of_short_time(option: &str, seconds: Option<u64>, output: &Output) {
+    if let Some(seconds @ 1..DAY_S) = seconds {
+        let time = duration_text(seconds);
+        output.warning(&format!("{option} is only {time}; for months, write days, such as 90d"));
+    }
+}
+
 pub(super) async fn set(args: ScheduleArgs, nodes: &Nodes, output: &Output) -> Result<(), Failure> {
     let ScheduleArgs { every, at, keep, drill_every, off } = args;
     if every == Some(0) {
         return Err(Failure::usage("--every is 0; --off removes the schedule"));
     }
+    warn_of_short_time("--keep", keep, output);
     let stored = nodes.status().await?.backup_schedule.unwrap_or_default();
     let old = match stored {
         BackupSchedule { every_s: 1.., .. } => stored,

@@ -1,10 +1,12 @@
 //! `admin invite`, `admin limits` and `admin wallet`.
 
+use super::schedule::warn_of_short_time;
 use crate::{failure::Failure, output::Output};
 use clap::Subcommand;
 use ops::{
     backup::time_text,
     cluster::nodes::{Nodes, new_request_id},
+    words::duration_text,
 };
 use proto::admin::{
     InviteRequest, LimitsRequest, SetLimitsRequest, WalletFacts, WalletLimits, WalletRequest,
@@ -12,8 +14,6 @@ use proto::admin::{
 use serde_json::json;
 use std::time::Duration;
 use types::WalletId;
-
-const DAY_S: u64 = 24 * 3600;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct InviteArgs {
@@ -85,6 +85,7 @@ pub(super) async fn limits(
     nodes: &Nodes,
     output: &Output,
 ) -> Result<(), Failure> {
+    warn_of_short_time("--history", args.history, output);
     let new = WalletLimits {
         bytes: args.bytes.unwrap_or(0),
         records: args.records.unwrap_or(0),
@@ -103,10 +104,7 @@ pub(super) async fn limits(
     let history_s = history_s.unwrap_or(0);
     let history = match history_s {
         0 => "never expires".to_owned(),
-        _ if history_s % DAY_S == 0 => format!("expires after {}d", history_s / DAY_S),
-        _ => {
-            format!("expires after {}", humantime::format_duration(Duration::from_secs(history_s)))
-        }
+        _ => format!("expires after {}", duration_text(history_s)),
     };
     output.result(
         format!("each wallet may have {bytes} bytes, {records} records and {links} links; its history {history}"),
