@@ -168,6 +168,11 @@ impl Service {
         self.handlers.journal_wake()
     }
 
+    /// Sets the problems of the schedule's archive that this node reports in every status.
+    pub fn set_archive_problems(&self, problems: Vec<String>) {
+        self.handlers.set_archive_problems(problems);
+    }
+
     /// The places of the audit leaves that have expired.
     pub fn audit_exports(&self) -> &services::Exports {
         &self.handlers.log.exports

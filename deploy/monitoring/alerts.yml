@@ -114,6 +114,13 @@ groups:
         annotations:
           summary: "The last backup is older than 26 hours."
           runbook: docs/runbooks.md#holdfastbackupold
+      - alert: HoldfastBackupsDamaged
+        expr: max by (job) (holdfast_backups_damaged) > 0
+        for: 5m
+        labels: {service: holdfast, priority: P2}
+        annotations:
+          summary: "Kept backups need a file that is missing, changed or unreadable."
+          runbook: docs/runbooks.md#holdfastbackupsdamaged
       - alert: HoldfastDrillOld
         expr: time() - max by (job) (holdfast_backup_verified_timestamp_seconds) > 8 * 86400
         for: 15m

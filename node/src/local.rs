@@ -99,6 +99,12 @@ impl Local {
         self.metrics.audit_export_failing.set(has_failed.into());
     }
 
+    /// Shows the problems of the schedule's archive in the status, and the number of its damaged backups in the metrics.
+    pub fn note_archive(&self, problems: Vec<String>, damaged_backups: usize) {
+        self.service.set_archive_problems(problems);
+        self.metrics.backups_damaged.set(i64::try_from(damaged_backups).unwrap_or(i64::MAX));
+    }
+
     /// Waits until this node leads group 0, or until it does not.
     pub async fn until_leads(&self, wanted: bool) {
         while self.node.is_leader(GroupId::SYSTEM) != wanted {

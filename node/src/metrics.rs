@@ -2,7 +2,7 @@
 
 use crate::{files::certificates, settings::Settings};
 use net::CertificateExpiry;
-use net::metrics::Guarantee::{Audited, SelfHealing};
+use net::metrics::Guarantee::{Audited, Recoverable, SelfHealing};
 use net::metrics::{MetricInfo, Registry, Unit};
 use prometheus_client::metrics::{family::Family, gauge::Gauge};
 use std::env;
@@ -20,6 +20,7 @@ type Label = [(&'static str, String); 1];
 pub(crate) struct ProgramMetrics {
     expiry: Family<Label, Gauge>,
     pub(crate) audit_export_failing: Gauge,
+    pub(crate) backups_damaged: Gauge,
 }
 
 impl ProgramMetrics {
@@ -56,7 +57,14 @@ impl ProgramMetrics {
         )
         .shows(&[Audited])
         .alert("1: read the node's log");
+        let damaged = MetricInfo::new(
+            "backups_damaged",
+            "Kept backups in `backup.to` that are known to be damaged; 0 unless this node leads group 0",
+        )
+        .shows(&[Recoverable])
+        .alert("above 0: `admin backup list` names them");
         ProgramMetrics {
+            backups_damaged: damaged.register(registry),
             expiry: expiry.register(registry),
             audit_export_failing: export.register(registry),
         }

@@ -288,6 +288,9 @@ fn check_status(findings: &mut Findings<'_>, status: &StatusReply) {
     };
     check_age("backup", status.backup_taken.as_ref(), BACKUP_AGE_MAX_H, "--to");
     check_age("drill", status.backup_verified.as_ref(), DRILL_AGE_MAX_H, "verify --from");
+    for problem in &status.archive_problems {
+        findings.problem("archive", problem, "see docs/operating/backups.md");
+    }
     if let Some(task) = schedule::describe_task(status) {
         let is_ok = status.backup_task.as_ref().is_none_or(|task| task.error.is_empty());
         let remedy =

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use futures::future::try_join_all;
 use kms::{Epochs, KeyError, Keyring, ProviderError};
+use parking_lot::Mutex;
 use proto::admin::{OpenKeysReply, OpenKeysRequest, WrappedDataKey};
 use proto::peer::GroupPosition;
 use proto::peer::task_request::Task;
@@ -105,11 +106,13 @@ pub(crate) fn backup_obstacle(node: &Node, epoch: u32, is_scheduled: bool) -> Op
 pub(crate) struct Archives {
     cx: Arc<Context>,
     pub(crate) journal_wake: JournalWake,
+    /// The problems that this node, as the leader of group 0, has found in the archive of the schedule.
+    pub(crate) problems: Mutex<Vec<String>>,
 }
 
 impl Archives {
     pub(crate) fn new(cx: Arc<Context>) -> Self {
-        Self { cx, journal_wake: Arc::default() }
+        Self { cx, journal_wake: Arc::default(), problems: Mutex::default() }
     }
 
     /// The linearizable positions of the groups from 1 on.

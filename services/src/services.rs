@@ -197,6 +197,11 @@ impl Services {
         Arc::clone(&self.archives.journal_wake)
     }
 
+    /// Sets the problems of the schedule's archive that this node reports in every status.
+    pub fn set_archive_problems(&self, problems: Vec<String>) {
+        *self.archives.problems.lock() = problems;
+    }
+
     /// Does a task for another node, and returns the encoded reply.
     pub async fn run_task(&self, request: TaskRequest) -> Result<Bytes> {
         let Self { archives, keys, log, history, accounts, admin, .. } = self;

@@ -3,6 +3,7 @@
 mod bars;
 mod bucket;
 mod certificates;
+mod damage;
 mod drills;
 mod extracts;
 mod guards;
@@ -14,6 +15,7 @@ mod rescue;
 mod restore;
 mod room;
 mod servers;
+mod sharing;
 mod slots;
 mod tampering;
 

@@ -183,7 +183,7 @@ async fn invalid_restore_steps_are_rejected() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn only_the_schedule_clears_a_failure_of_its_drill() {
+async fn only_the_schedule_fails_or_clears_its_backup() {
     let cluster = Cluster::single().await;
     let note = async |name: &str, verified: bool, failed| {
         let journal = vec![0; cluster.node.groups().len() - 1];
@@ -197,6 +197,7 @@ async fn only_the_schedule_clears_a_failure_of_its_drill() {
         status.unwrap().into_inner().recoverable.unwrap().reason.contains("failed its drill")
     };
     assert!(!note("schedule:n1", false, false).await);
+    assert!(!note("ada", true, true).await);
     assert!(note("schedule:n1", true, true).await);
 
     assert!(note("ada", true, false).await);

@@ -4,7 +4,11 @@
 //! Credentials of a bucket come from the environment (`AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`,
 //! `AWS_REGION`, `AWS_ENDPOINT`, …), never from an argument. Every upload carries its SHA-256, which
 //! buckets with Object Lock require.
+//!
+//! A file is damaged if repeated reads of it fail while other files can be read. Any other failed read is an outage.
+//! Only this module decides that, and it never looks at the kind of the error.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::fmt::Display;
@@ -24,8 +28,7 @@ use object_store::client::{ClientConfigKey, HttpError, HttpErrorKind};
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::{
-    GetOptions, GetResult, ObjectStore, ObjectStoreExt, PutMode, PutOptions, PutPayload,
-    RetryConfig,
+    GetOptions, ObjectStore, ObjectStoreExt, PutMode, PutOptions, PutPayload, RetryConfig,
 };
 use tokio::time::{Instant, sleep};
 
@@ -41,6 +44,13 @@ const RETRY_FOR: Duration = Duration::from_secs(60);
 const FILE_MAX: u64 = 1 << 30;
 /// Pause between two attempts to write a file.
 const PAUSE: Duration = Duration::from_millis(200);
+/// Pauses between the attempts to read a file.
+const READ_PAUSES_MS: [u64; 3] = [100, 400, 1_000];
+/// After a failed read, the archive lists so many files, and tries the newest [`OTHERS_TRIED`] of them.
+const OTHERS_LISTED: usize = 1_000;
+const OTHERS_TRIED: usize = 8;
+/// Largest file that is read only to see whether the archive works.
+const OTHER_BYTES_MAX: u64 = 8 << 20;
 /// Number of files that a bucket deletes in one request.
 pub(super) const DELETE_BATCH: usize = 1_000;
 
@@ -170,33 +180,118 @@ impl Archive {
         file: &str,
         version: Option<String>,
     ) -> Result<Option<Bytes>> {
-        let Some(got) = self.request(file, version).await? else { return Ok(None) };
-        got.bytes().await.map(Some).map_err(self.failed("read", file))
+        let found = self.read(file, version, FILE_MAX).await?;
+        Ok(found.map(|(_, bytes)| bytes))
+    }
+
+    /// Reads a file that the caller can do without; `None` if it is missing or damaged.
+    pub(super) async fn get_if_intact(&self, file: &str) -> Result<Option<Bytes>> {
+        match self.get(file).await {
+            Err(BackupError::Damaged { .. }) => Ok(None),
+            found => found,
+        }
     }
 
     /// The length of a file, and its bytes unless it has more than `max`; `None` if it is missing.
     pub(super) async fn get_if_short(&self, file: &str, max: u64) -> Result<Option<(u64, Bytes)>> {
-        let Some(got) = self.request(file, None).await? else { return Ok(None) };
-        let length = got.meta.size;
-        let bytes = if length > max { Ok(Bytes::new()) } else { got.bytes().await };
-        Ok(Some((length, bytes.map_err(self.failed("read", file))?)))
+        self.read(file, None, max).await
     }
 
     /// Reads a part of a file.
     pub(super) async fn get_range(&self, file: &str, range: Range<u64>) -> Result<Bytes> {
-        self.store.get_range(&self.path(file), range).await.map_err(self.failed("read", file))
+        let path = self.path(file);
+        self.repeat_read(file, || self.store.get_range(&path, range.clone())).await
     }
 
-    async fn request(&self, file: &str, version: Option<String>) -> Result<Option<GetResult>> {
-        let options = GetOptions { version, ..GetOptions::default() };
-        match self.store.get_opts(&self.path(file), options).await {
-            Ok(got) if got.meta.size > FILE_MAX => {
-                Err(BackupError::damaged(file, format!("it has more than {FILE_MAX} bytes")))
-            }
-            Ok(got) => Ok(Some(got)),
-            Err(object_store::Error::NotFound { .. }) => Ok(None),
-            Err(error) => Err(self.failed("read", file)(error)),
+    /// Whether a single read of the file returns these bytes.
+    pub(super) async fn holds(&self, file: &str, bytes: &[u8]) -> bool {
+        let found = self.read_once(&self.path(file), None, bytes.len() as u64).await;
+        matches!(found, Ok(Some((_, found))) if found == bytes)
+    }
+
+    async fn read(
+        &self,
+        file: &str,
+        version: Option<String>,
+        max: u64,
+    ) -> Result<Option<(u64, Bytes)>> {
+        let path = self.path(file);
+        let found = self.repeat_read(file, || self.read_once(&path, version.clone(), max)).await?;
+        if found.as_ref().is_some_and(|(length, _)| *length > FILE_MAX) {
+            return Err(BackupError::damaged(file, format!("it has more than {FILE_MAX} bytes")));
         }
+        Ok(found)
+    }
+
+    async fn read_once(
+        &self,
+        path: &Path,
+        version: Option<String>,
+        max: u64,
+    ) -> object_store::Result<Option<(u64, Bytes)>> {
+        let options = GetOptions { version, ..GetOptions::default() };
+        let got = match self.store.get_opts(path, options).await {
+            Err(object_store::Error::NotFound { .. }) => return Ok(None),
+            got => got?,
+        };
+
+        let length = got.meta.size;
+        let bytes = if length > max { Bytes::new() } else { got.bytes().await? };
+        Ok(Some((length, bytes)))
+    }
+
+    /// Repeats a read of a file until it succeeds, or the file counts as damaged, or the archive as out of reach.
+    async fn repeat_read<T, F>(&self, file: &str, read: impl Fn() -> F) -> Result<T>
+    where
+        F: Future<Output = object_store::Result<T>>,
+    {
+        let mut pauses_ms = READ_PAUSES_MS.into_iter();
+        loop {
+            let error = match read().await {
+                Ok(value) => return Ok(value),
+                Err(error) => error,
+            };
+
+            // After each failure, so that neither the start nor the end of an outage looks like damage.
+            if !Box::pin(self.can_read_other_than(file)).await {
+                return Err(self.failed("read", file)(error));
+            }
+
+            let Some(pause_ms) = pauses_ms.next() else {
+                let cause = with_causes(&error);
+                let damage = format!("it is unreadable, while other files can be read: {cause}");
+                return Err(BackupError::damaged(file, damage));
+            };
+            sleep(Duration::from_millis(pause_ms)).await;
+        }
+    }
+
+    /// Tries the newest files, because a lifecycle rule may have moved all older ones out of reach.
+    async fn can_read_other_than(&self, file: &str) -> bool {
+        let path = self.path(file);
+        let mut folders = vec![self.root.clone()];
+        if self.bucket.is_none() {
+            // The list of a directory ends at the first entry that cannot be examined, such as `lost+found`.
+            folders.extend(["backups", "rows", "journal"].map(|folder| self.path(folder)));
+        }
+
+        let mut others = Vec::new();
+        for folder in folders {
+            let listed: Vec<_> = self.store.list(Some(&folder)).take(OTHERS_LISTED).collect().await;
+            others.extend(listed.into_iter().flatten());
+        }
+        others
+            .retain(|other| other.location != path && (1..=OTHER_BYTES_MAX).contains(&other.size));
+        others.sort_by_key(|other| (Reverse(other.last_modified), other.location.clone()));
+        others.dedup();
+        others.truncate(OTHERS_TRIED);
+
+        for other in others {
+            if let Ok(Some(_)) = self.read_once(&other.location, None, OTHER_BYTES_MAX).await {
+                return true;
+            }
+        }
+        false
     }
 
     /// Reads a file that must exist.

@@ -76,11 +76,11 @@ pub(super) async fn of_layer(archive: &Archive, layer: &Layer) -> Result<Vec<Chu
     }
 }
 
-/// Ensures that the archive has a chunk, and returns its length. An existing chunk is read, and rewritten if it is damaged.
+/// Ensures that the archive has a chunk, and returns its length. The chunk is written unless a read returns it.
 pub(super) async fn ensure(archive: &Archive, chunk: Chunk) -> Result<(u64, Put)> {
     let file = chunk_file(&chunk.name.hash);
     let length = u64::from(chunk.name.length);
-    if archive.get(&file).await?.is_some_and(|found| found == chunk.bytes) {
+    if archive.holds(&file, &chunk.bytes).await {
         return Ok((length, Put::Exists));
     }
     if archive.room(archive.location().as_ref()) < length {
@@ -108,6 +108,11 @@ pub(super) async fn store_lists(archive: &Archive, layers: &mut [Layer]) -> Resu
 /// Path of a chunk.
 pub(super) fn chunk_file(hash: &[u8; 32]) -> String {
     format!("{}/{}", folder(hash[0]), hex::encode(hash))
+}
+
+/// Whether this path is that of a chunk, or of a list of chunks.
+pub(super) fn is_chunk(file: &str) -> bool {
+    file.starts_with("rows/")
 }
 
 /// The folder of the chunks whose hashes begin with this byte.

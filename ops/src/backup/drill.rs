@@ -20,7 +20,7 @@ use super::keys::{self, KeySource};
 use super::manifests::{Backup, manifest_file};
 use super::restore::{Journal, VerifiedBackup, read_export, restored_groups};
 use super::signatures::{Signer, Trust};
-use super::{Phase, Progress, Report};
+use super::{Phase, Progress, Report, damage};
 use crate::cluster::admin::operator_tls;
 use crate::cluster::nodes::Nodes;
 use crate::cluster::{Cluster, ClusterError, Options, operator};
@@ -71,7 +71,13 @@ pub fn drill<'a>(
     report: Report<'a>,
 ) -> LocalBoxFuture<'a, Result<DrillReport>> {
     let drill = Drill { archive, backup, trust, keys: source, program, report };
-    async move { drill.run(DrillProgress::default(), None).await }.boxed_local()
+    async move {
+        let outcome = drill.run(DrillProgress::default(), None).await;
+        let drilled = damage::recorded(archive, &backup.name, outcome).await?;
+        damage::clear(archive, &backup.name, |mark| !mark.is_in_journal()).await;
+        Ok(drilled)
+    }
+    .boxed_local()
 }
 
 pub(super) struct Drill<'a> {
@@ -91,7 +97,7 @@ impl Drill<'_> {
         if matches!(outcome, Ok(_) | Err(BackupError::Damaged { .. } | BackupError::Keys(_))) {
             progress::delete(self.archive).await;
         }
-        outcome
+        damage::recorded(self.archive, &self.backup.name, outcome).await
     }
 
     async fn run(&self, mut done: DrillProgress, signer: Option<&Signer>) -> Result<DrillReport> {

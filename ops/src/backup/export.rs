@@ -13,7 +13,7 @@ use super::archive::Archive;
 use super::chunks::ChunkCounts;
 use super::error::{BackupError, Damage, Result};
 use super::layer_writer::LayerWriter;
-use super::{Progress, Report, shape};
+use super::{Progress, Report, damage, shape};
 use crate::cluster::nodes::{Nodes, RequestError};
 
 /// Timeout for the next frame of an export.
@@ -27,6 +27,8 @@ pub(super) struct Exporter<'a> {
     pub(super) archive: &'a Archive,
     pub(super) nodes: &'a Nodes,
     pub(super) cluster: ClusterId,
+    /// The name of the backup that has the earlier layers.
+    pub(super) earlier_backup: &'a str,
     pub(super) report: Report<'a>,
 }
 
@@ -46,6 +48,7 @@ impl Exporter<'_> {
             for endpoint in self.nodes.endpoints() {
                 let note = match self.export_from(endpoint, group, earlier).await {
                     Err(error @ BackupError::Damaged { .. }) if !earlier.is_empty() => {
+                        damage::record(self.archive, self.earlier_backup, &error).await;
                         earlier = &[];
                         format!("{error}; writing all rows of group {group} again")
                     }

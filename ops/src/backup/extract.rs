@@ -14,6 +14,7 @@ use types::{Ciphertext, GroupId, RecordId, WalletId};
 
 use super::archive::Archive;
 use super::chunks::{self, chunk_file};
+use super::damage;
 use super::error::{BackupError, Damage, Result};
 use super::manifests::Backup;
 use super::rows::MergedRows;
@@ -35,6 +36,17 @@ pub struct Extract {
 /// # Errors
 /// The backup lacks the wallet or is damaged, or the cluster refuses, as it does for the first of two people.
 pub async fn extract(
+    archive: &Archive,
+    backup: &Backup,
+    wallet: WalletId,
+    reason: &str,
+    nodes: &Nodes,
+) -> Result<Extract> {
+    let extracted = read_and_encrypt(archive, backup, wallet, reason, nodes).await;
+    damage::recorded(archive, &backup.name, extracted).await
+}
+
+async fn read_and_encrypt(
     archive: &Archive,
     backup: &Backup,
     wallet: WalletId,

@@ -3,9 +3,9 @@
 //! The backups of one cluster are ordered by their log position, and each backup follows the one that was the newest
 //! of the archive when it began. So a wrong clock changes no order. Times only order the rest.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
-use futures::TryStreamExt;
+use futures::StreamExt;
 use futures::stream::BoxStream;
 use store::backup::Manifest;
 use time::OffsetDateTime;
@@ -37,25 +37,23 @@ pub struct Backup {
     pub newest: String,
 }
 
-/// An entry of the list of backups.
-#[derive(Debug)]
-pub struct ListedBackup {
-    /// Its name.
-    pub name: String,
-    /// The manifest without the layers of its groups, or the error from its verification.
-    pub manifest: Result<Manifest>,
-}
-
 /// Finds the backup of this name, or the newest one.
 ///
 /// # Errors
 /// There is no such backup, or its manifest is damaged or not signed by an operator of the cluster.
 pub async fn find(archive: &Archive, trust: &Trust, name: Option<&str>) -> Result<Backup> {
-    let names =
-        Vec::from_iter(catalogue(archive, trust).await?.into_iter().map(|entry| entry.name));
-    let newest = names.last().ok_or_else(|| no_backup(archive))?;
+    open_listed(archive, trust, &catalogue(archive, trust).await?, name).await
+}
+
+async fn open_listed(
+    archive: &Archive,
+    trust: &Trust,
+    entries: &[Entry],
+    name: Option<&str>,
+) -> Result<Backup> {
+    let newest = &entries.last().ok_or_else(|| no_backup(archive))?.name;
     let name = name.map_or(newest.as_str(), |name| name.strip_suffix(SUFFIX).unwrap_or(name));
-    if !names.iter().any(|known| known == name) {
+    if !entries.iter().any(|entry| entry.name == name) {
         let hint = "`holdfast admin backup list` shows the names";
         let text = format!("{} holds no backup {name}; {hint}", archive.location());
         return Err(BackupError::Refused(text));
@@ -64,18 +62,30 @@ pub async fn find(archive: &Archive, trust: &Trust, name: Option<&str>) -> Resul
     Ok(Backup { name: name.to_owned(), hash, manifest, newest: newest.clone() })
 }
 
-/// Finds the newest backup, unless it may be that of the new cluster, whose schedule began before the restore.
+/// Finds the newest backup, unless a restore of it may be a mistake.
 ///
 /// # Errors
-/// As [`find`]; or the newest backup has no wallets, and an older one has some.
-pub async fn find_for_restore(archive: &Archive, trust: &Trust) -> Result<Backup> {
-    let newest = find(archive, trust, None).await;
+/// As [`find`]; or the archive has backups of several clusters; or the newest backup has no wallets, and an older one has
+/// some.
+pub async fn find_for_restore(
+    archive: &Archive,
+    trust: &Trust,
+    report: Report<'_>,
+) -> Result<Backup> {
+    let mut entries = catalogue(archive, trust).await?;
+    require_one_cluster(archive, &entries)?;
+
+    let newest = open_listed(archive, trust, &entries, None).await;
+    entries.pop();
+    // Only its name dates a damaged manifest, and a wrong clock may have chosen that name.
+    for error in entries.iter().filter_map(Entry::damage) {
+        report(Progress::Note(format!("a backup that seems older is unusable: {error}")));
+    }
     if newest.as_ref().is_ok_and(|newest| newest.manifest.wallets() > 0) {
         return newest;
     }
+
     let has_wallets = |entry: &Entry| entry.manifest().is_some_and(|found| found.wallets() > 0);
-    let mut entries = catalogue(archive, trust).await?;
-    entries.pop();
     let Some(Entry { name, .. }) = entries.into_iter().rfind(has_wallets) else { return newest };
     let hint = format!("the last one before it with wallets is {name}, which --backup selects");
     Err(match newest {
@@ -87,6 +97,28 @@ pub async fn find_for_restore(archive: &Archive, trust: &Trust) -> Result<Backup
         }
         Err(error) => error,
     })
+}
+
+/// Nothing in an archive tells the successor of a lost cluster from a rehearsal of its restore.
+fn require_one_cluster(archive: &Archive, entries: &[Entry]) -> Result<()> {
+    let mut newest_by_cluster = BTreeMap::new();
+    for entry in entries {
+        if let Some(manifest) = entry.manifest() {
+            newest_by_cluster.insert(manifest.cluster, &entry.name);
+        }
+    }
+    if newest_by_cluster.len() < 2 {
+        return Ok(());
+    }
+
+    let choices: Vec<String> = newest_by_cluster
+        .iter()
+        .map(|(cluster, name)| format!("{name} of cluster {cluster}"))
+        .collect();
+    Err(archive.refused(format!(
+        "it holds backups of several clusters; name a backup of the lost one with --backup. The newest are {}",
+        choices.join(", and ")
+    )))
 }
 
 /// The newest backup of this cluster whose manifest is valid, whether an operator or a node has signed it.
@@ -113,20 +145,7 @@ pub(super) async fn newest_of(
     Ok(None)
 }
 
-/// Lists all backups, oldest first.
-///
-/// # Errors
-/// The archive cannot be read or is empty.
-pub async fn list(archive: &Archive, trust: &Trust) -> Result<Vec<ListedBackup>> {
-    let mut listed = Vec::new();
-    for Entry { name, opened, refusal, .. } in catalogue(archive, trust).await? {
-        let manifest = refusal.map_or(opened, Err).map(|(_, manifest)| manifest);
-        listed.push(ListedBackup { name, manifest });
-    }
-    if listed.is_empty() { Err(no_backup(archive)) } else { Ok(listed) }
-}
-
-fn no_backup(archive: &Archive) -> BackupError {
+pub(super) fn no_backup(archive: &Archive) -> BackupError {
     let hint = "take one with `holdfast admin backup --to`";
     BackupError::Refused(format!("{} holds no backup; {hint}", archive.location()))
 }
@@ -139,14 +158,42 @@ pub(super) struct Entry {
     /// Whether a node has signed it.
     pub(super) is_scheduled: bool,
     /// Why the caller does not trust that node.
-    refusal: Option<BackupError>,
-    /// The hash of its file.
+    pub(super) refusal: Option<BackupError>,
+    /// The hash of its file; 0 if that is unreadable.
     pub(super) hash: [u8; 32],
+    /// The cluster that its file names, even if an unknown authority has signed it.
+    pub(super) cluster: Option<ClusterId>,
     /// When it began, but not after a backup that follows it; `None` if only its name says so.
     time_ms: Option<u64>,
 }
 
 impl Entry {
+    fn verified(name: String, file: &HashedManifest, trust: &Trust) -> Entry {
+        let opened = verify(&trust.clone().with_nodes(true), &name, file);
+        let is_scheduled = opened.is_ok() && file.verify(&trust.clone().with_nodes(false)).is_err();
+        let refusal = if is_scheduled { verify(trust, &name, file).err() } else { None };
+        let time_ms = opened.as_ref().ok().map(|(_, manifest)| manifest.created_ms);
+        let hash = file.hasher.hash();
+        Entry { name, opened, is_scheduled, refusal, hash, cluster: file.cluster(), time_ms }
+    }
+
+    fn unreadable(name: String, error: BackupError) -> Entry {
+        Entry {
+            name,
+            opened: Err(error),
+            is_scheduled: false,
+            refusal: None,
+            hash: [0; 32],
+            cluster: None,
+            time_ms: None,
+        }
+    }
+
+    /// The error of a manifest that is unreadable or was changed. An unknown signer is no damage.
+    pub(super) fn damage(&self) -> Option<&BackupError> {
+        self.opened.as_ref().err().filter(|_| !is_name_of(&self.name, &self.hash))
+    }
+
     fn manifest(&self) -> Option<&Manifest> {
         self.opened.as_ref().ok().map(|(_, manifest)| manifest)
     }
@@ -166,38 +213,34 @@ impl Entry {
 pub(super) fn readers<'a>(
     archive: &'a Archive,
     names: &'a [String],
-) -> BoxStream<'a, Result<(String, Option<ManifestReader>)>> {
+) -> BoxStream<'a, (String, Result<Option<ManifestReader>>)> {
     let reads = names.iter().map(|name| {
-        let (reader, name) =
-            (ManifestReader::open(archive.clone(), manifest_file(name)), name.clone());
-        async move { Ok((name, reader.await?)) }
+        let reader = ManifestReader::open(archive.clone(), manifest_file(name));
+        let name = name.clone();
+        async move { (name, reader.await) }
     });
     read_ahead(reads, reader::PARALLEL)
 }
 
-/// Reads all manifests, oldest first.
+/// Reads all manifests, oldest first. A damaged one gets an entry too.
 pub(super) async fn catalogue(archive: &Archive, trust: &Trust) -> Result<Vec<Entry>> {
-    let (mut entries, [operators, all]) =
-        (Vec::new(), [false, true].map(|nodes| trust.clone().with_nodes(nodes)));
     let names = names(archive).await?;
     let mut readers = readers(archive, &names);
-    while let Some((name, reader)) = readers.try_next().await? {
-        // It may have expired since it was listed.
-        let Some(reader) = reader else { continue };
-        let file = reader.read_hashed(|group| group.layers = Vec::new()).await?;
-        let opened = verify(&all, &name, &file);
-        let is_scheduled = opened.is_ok() && file.verify(&operators).is_err();
-        let refusal = if is_scheduled { verify(trust, &name, &file).err() } else { None };
-        let time_ms = opened.as_ref().ok().map(|(_, manifest)| manifest.created_ms);
-        entries.push(Entry {
-            name,
-            opened,
-            is_scheduled,
-            refusal,
-            hash: file.hasher.hash(),
-            time_ms,
+    let mut entries = Vec::new();
+    while let Some((name, reader)) = readers.next().await {
+        let file = match reader {
+            Ok(Some(reader)) => reader.read_hashed(|group| group.layers = Vec::new()).await,
+            // It has expired since it was listed.
+            Ok(None) => continue,
+            Err(error) => Err(error),
+        };
+        entries.push(match file {
+            Ok(file) => Entry::verified(name, &file, trust),
+            Err(error @ BackupError::Damaged { .. }) => Entry::unreadable(name, error),
+            Err(error) => return Err(error),
         });
     }
+
     entries.sort_by_key(|entry| {
         entry.manifest().map(|manifest| (manifest.cluster, manifest.position()))
     });
@@ -221,7 +264,7 @@ fn correct_times(entries: &mut [Entry]) -> bool {
     for entry in entries.iter_mut().rev() {
         let cluster = entry.manifest().map(|manifest| manifest.cluster);
         // A copy of a manifest under another name keeps its place, and is reported there.
-        let is_original = entry.name.ends_with(&hex::encode(&entry.hash[..4]));
+        let is_original = is_name_of(&entry.name, &entry.hash);
         let bounds = [
             named.get(&entry.hash).filter(|_| is_original),
             cluster.and_then(|cluster| later.get(&cluster)),
@@ -289,6 +332,11 @@ pub(super) fn manifest_file(name: &str) -> String {
 /// Builds the name of a backup from its start time and the hash of its manifest.
 pub(super) fn name_of(created_ms: u64, hash: &[u8; 32]) -> String {
     format!("{}-{}", time_text(created_ms), hex::encode(&hash[..4]))
+}
+
+/// Whether this is the name of the backup whose manifest has this hash.
+pub(super) fn is_name_of(name: &str, hash: &[u8; 32]) -> bool {
+    name.ends_with(&hex::encode(&hash[..4]))
 }
 
 /// Formats Unix milliseconds as in backup names, in UTC: `20261218T174533.000Z`.

@@ -45,11 +45,11 @@ impl NamedChunks {
         lists.retain(|layer| named.add_layer(layer));
         named.add_lists(archive, &lists).await?;
         let mut readers = manifests::readers(archive, backups);
-        while let Some((name, reader)) = readers.try_next().await? {
+        while let Some((name, reader)) = readers.next().await {
             let keep_new_lists =
                 |group: &mut GroupBackup| group.layers.retain(|layer| named.add_layer(layer));
             let manifest =
-                reader.ok_or_else(|| manifests::missing(&name))?.read(keep_new_lists).await?;
+                reader?.ok_or_else(|| manifests::missing(&name))?.read(keep_new_lists).await?;
             let lists = Vec::from_iter(manifest.groups.into_iter().flat_map(|group| group.layers));
             named.add_lists(archive, &lists).await?;
         }

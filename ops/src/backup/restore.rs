@@ -28,7 +28,7 @@ use super::room::RowSizes;
 use super::shape::{ClusterShape, leader_first};
 use super::signatures::Trust;
 use super::upload::{REQUEST_BYTES, Upload};
-use super::{Phase, Progress, Report, room};
+use super::{Phase, Progress, Report, damage, room};
 use crate::cluster::nodes::Nodes;
 
 /// The journal for a restore.
@@ -71,7 +71,8 @@ pub fn restore<'a>(
 ) -> LocalBoxFuture<'a, Result<RestoreReport>> {
     async move {
         let groups = Vec::from_iter(restored_groups(backup));
-let verified = VerifiedBackup::read(archive, backup, &groups, journal, trust, report).await?;
+        let verified = VerifiedBackup::read(archive, backup, &groups, journal, trust, report).await;
+        let verified = damage::recorded(archive, &backup.name, verified).await?;
         let target = verified.check_target(nodes).await?;
         let opened = keys::open(&verified.keys, KeySource::Cluster(nodes)).await?;
         if opened.opened == 0 {
@@ -83,7 +84,7 @@ let verified = VerifiedBackup::read(archive, backup, &groups, journal, trust, re
                         names, and run the same command again to continue";
             report(Progress::Note(note.into()));
         }
-        let restored = restored?;
+        let restored = damage::recorded(archive, &backup.name, restored).await?;
         match opened.all() {
             Ok(keys) => Ok(RestoreReport { keys, ..restored }),
             Err(error) => Err(BackupError::Keys(format!("the rows are restored, but {error}"))),

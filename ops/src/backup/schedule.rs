@@ -11,10 +11,11 @@ use node::local::Local;
 use proto::admin::schedule_backups_request::Change;
 use proto::admin::{BackupSchedule, BackupTask, ScheduleBackupsRequest, StatusReply};
 use store::backup::KeyUse;
-use store::rows::{Schedule, ScheduleRow};
-use tokio::sync::Mutex;
+use store::rows::{BackupFacts, Schedule, ScheduleRow};
+use tokio::sync::{Mutex, Notify};
 use tokio::time::sleep;
 
+use super::damage::{self, Mark};
 use super::drill::Drill;
 use super::error::Result;
 use super::journal::{self, VerifiedJournal};
@@ -29,6 +30,9 @@ use super::{
 };
 use crate::cluster::admin::OperatorFiles;
 use crate::cluster::nodes::{Nodes, RequestError, new_request_id};
+use crate::words::{DAY_S, duration_text};
+
+mod watch;
 
 /// Interval of checks for tasks that are due.
 const TICK: Duration = Duration::from_millis(500);
@@ -52,18 +56,29 @@ pub async fn change(nodes: &Nodes, change: Change) -> Result<(), RequestError> {
 
 /// The schedule in words.
 pub fn describe(schedule: &BackupSchedule) -> String {
-    let time = |seconds| humantime::format_duration(Duration::from_secs(seconds));
-    let mut text = match schedule.every_s {
-        0 => "none".to_owned(),
-        every_s => {
-            format!("every {}, at {} after midnight UTC", time(every_s), time(schedule.offset_s))
-        }
+    let BackupSchedule { every_s, offset_s, keep_s, drill_every_s } = *schedule;
+    let every = |seconds| match duration_text(seconds).as_str() {
+        "1 day" => "every day".to_owned(),
+        "1 hour" => "every hour".to_owned(),
+        time => format!("every {time}"),
     };
-    if schedule.keep_s > 0 && schedule.every_s > 0 {
-        text += &format!("; kept for {}", time(schedule.keep_s));
+    let mut clock = format!("{:02}:{:02}", offset_s % DAY_S / 3_600, offset_s % 3_600 / 60);
+    if offset_s % 60 > 0 {
+        clock += &format!(":{:02}", offset_s % 60);
     }
-    if schedule.drill_every_s > 0 {
-        text += &format!("; a drill every {}", time(schedule.drill_every_s));
+
+    let mut text = match every_s {
+        0 => "none".to_owned(),
+        _ if every_s.is_multiple_of(DAY_S) => format!("{} at {clock} UTC", every(every_s)),
+        _ if DAY_S.is_multiple_of(every_s) => format!("{} from {clock} UTC", every(every_s)),
+        // Such backups begin at other times each day.
+        _ => every(every_s),
+    };
+    if keep_s > 0 && every_s > 0 {
+        text += &format!("; kept for {}", duration_text(keep_s));
+    }
+    if drill_every_s > 0 {
+        text += &format!("; a drill {}", every(drill_every_s));
     }
     text
 }
@@ -84,14 +99,18 @@ pub fn describe_task(status: &StatusReply) -> Option<String> {
 pub async fn run(local: Local) {
     // No certificate can have this name.
     let nodes = Nodes::local(local.channel(&format!("schedule:{}", local.config.identity.name)));
-    let leader = Leader { local: &local, nodes, sweeper: Mutex::default() };
+    let leader =
+        Leader { local: &local, nodes, sweeper: Mutex::default(), task_ended: Notify::new() };
     loop {
         local.until_leads(true).await;
+        // These futures are too large for the stack of an unoptimised build.
         tokio::select! {
-            () = leader.follow_schedule() => {}
-            () = leader.follow_journal() => {}
+            () = Box::pin(leader.follow_schedule()) => {}
+            () = Box::pin(leader.follow_journal()) => {}
+            () = Box::pin(leader.watch_archive()) => {}
             () = local.until_leads(false) => {}
         }
+        local.note_archive(Vec::new(), 0);
     }
 }
 
@@ -99,6 +118,8 @@ struct Leader<'a> {
     local: &'a Local,
     nodes: Nodes,
     sweeper: Mutex<Sweeper>,
+    /// Gets a notification after each backup and drill.
+    task_ended: Notify,
 }
 
 /// Whether a backup is due, if the last one began at `last_ms`. A time in a later period comes from a wrong clock, and must
@@ -205,7 +226,7 @@ impl Leader<'_> {
         if let Some(newest) = self.newest().await? {
             self.expire(&newest.manifest).await.unwrap_or_else(warn_of_space);
         }
-        match self.take(last_ms).await {
+        match Box::pin(self.take(last_ms)).await {
             Ok(taken) => Ok((taken.is_resumed, self.clean_up(&taken.manifest).await)),
             Err(error) => {
                 // The archive may be full. The finished groups stay for the next attempt.
@@ -223,7 +244,8 @@ impl Leader<'_> {
     }
 
     async fn sweep(&self, may_be_full: bool) -> Result<()> {
-        self.sweeper.lock().await.sweep(&self.archive()?, may_be_full).await
+        let recorded = self.recorded_backup().map(|facts| facts.backup);
+        self.sweeper.lock().await.sweep(&self.archive()?, recorded, may_be_full).await
     }
 
     async fn take(&self, last_ms: &mut u64) -> Result<TakeReport> {
@@ -273,8 +295,15 @@ impl Leader<'_> {
             let (journal, keys) = (self.journal_archive()?, &mut KeyUse::default());
             match VerifiedJournal::read(&journal, trust, &backup.manifest, keys, &log).await {
                 // The cluster itself knows how far the journal reaches.
-                Ok(_) | Err(BackupError::Refused(_)) => Ok(drilled),
-                Err(error) => Err(error),
+                Ok(_) | Err(BackupError::Refused(_)) => {
+                    // A continued drill has not read all chunks just now, so those are left to the survey.
+                    damage::clear(archive, &backup.name, Mark::needs_drill).await;
+                    Ok(drilled)
+                }
+                Err(error) => {
+                    damage::record_journal(archive, &backup.name, &error).await;
+                    Err(error)
+                }
             }
         };
         self.conclude_drill(backup.hash, outcome.await).await?;
@@ -293,9 +322,14 @@ impl Leader<'_> {
 
     /// The last scheduled backup, if it is newer than the newest one that the archive has.
     fn lost_backup(&self, found: Option<&super::Backup>) -> Option<[u8; 32]> {
-        let recorded = self.local.cluster_state()?.archives().ok()?.scheduled.newest?;
+        let recorded = self.recorded_backup()?;
         let position = found.map_or(0, |backup| backup.manifest.position());
         (recorded.position > position).then_some(recorded.backup)
+    }
+
+    /// The last scheduled backup, as the cluster has recorded it.
+    fn recorded_backup(&self) -> Option<BackupFacts> {
+        self.local.cluster_state()?.archives().ok()?.scheduled.newest
     }
 
     async fn newest(&self) -> Result<Option<super::Backup>> {
@@ -346,7 +380,9 @@ impl Leader<'_> {
 
     async fn run_task<T>(&self, task: &str, work: impl Future<Output = Result<T>>) -> Option<T> {
         self.report(self.progress(task, String::new())).await?;
-        self.report_failure(task, work.await).await
+        let result = work.await;
+        self.task_ended.notify_one();
+        self.report_failure(task, result).await
     }
 
     async fn report_failure<T>(&self, task: &str, result: Result<T>) -> Option<T> {
@@ -417,4 +453,20 @@ fn one_backup_is_due_after_each_planned_time() {
         [false, true, false, true, true, true]
     );
     assert!(!is_due(&Schedule::default(), 0, 240 * hour_ms));
+}
+
+#[test]
+fn a_schedule_reads_as_words() {
+    for (every_s, offset_s, keep_s, drill_every_s, expected) in [
+        (DAY_S, 0, 30 * DAY_S, 0, "every day at 00:00 UTC; kept for 30 days"),
+        (7 * DAY_S, DAY_S + 9_000, 0, 3_600, "every 7 days at 02:30 UTC; a drill every hour"),
+        (21_600, 3_605, 180, 0, "every 6 hours from 01:00:05 UTC; kept for 3 minutes"),
+        (25_260, 60, 0, 0, "every 7 hours and 1 minute"),
+        (0, 0, DAY_S, 0, "none"),
+    ] {
+        assert_eq!(
+            describe(&BackupSchedule { every_s, offset_s, keep_s, drill_every_s }),
+            expected
+        );
+    }
 }

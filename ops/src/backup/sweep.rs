@@ -1,10 +1,12 @@
 //! Deletes the chunks that no manifest names: those of expired, deleted and failed backups. The [unfinished] backup
 //! keeps the chunks of its finished groups.
 //!
-//! A sweep writes nothing. It deletes no chunk while a backup holds a [lease], if a manifest cannot be parsed, or if it
-//! finds none: their folder may just be unmounted. Earlier releases take no lease, so a chunk stays until two manifests
-//! have followed it, unless the archive may be full. The times of the archive's files decide that, so a new leader needs no
-//! knowledge of earlier sweeps.
+//! A sweep writes nothing. It deletes no chunk while a backup holds a [lease], or if a manifest cannot be parsed. Nor does
+//! it if the list of manifests is empty or lacks the backup that the cluster has recorded: their folder may be unmounted,
+//! or a bucket may list new files late.
+//!
+//! Earlier releases take no lease, so a chunk stays until two manifests have followed it, unless the archive may be full.
+//! The times of the archive's files decide that, so a new leader needs no knowledge of earlier sweeps.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -40,18 +42,24 @@ impl Sweeper {
         self.postponed.is_some_and(|at| at.elapsed() >= lease::RENEW)
     }
 
-    pub(super) async fn sweep(&mut self, archive: &Archive, may_be_full: bool) -> Result<()> {
+    /// `recorded` is the hash of the last backup that the cluster has written into this archive.
+    pub(super) async fn sweep(
+        &mut self,
+        archive: &Archive,
+        recorded: Option<[u8; 32]>,
+        may_be_full: bool,
+    ) -> Result<()> {
         self.postponed = None;
         self.end_abandoned_leases(archive).await?;
         delete_partial_chunks(archive).await?;
         let written_by_ms = if may_be_full { i64::MAX } else { second_newest_ms(archive).await? };
         let (backups, unfinished) =
             (manifests::names(archive).await?, unfinished::layers(archive).await?);
-        if backups.is_empty() {
-            return Ok(());
-        }
+        let is_recorded =
+            |name: &String| recorded.is_none_or(|hash| manifests::is_name_of(name, &hash));
+        let is_complete = backups.iter().any(is_recorded);
         let sweep = Sweep { archive, backups, unfinished, written_by_ms };
-        if !sweep.run().await? {
+        if !(is_complete && sweep.run().await?) {
             tracing::info!("unused chunks stay for now, because another backup may need them");
             self.postponed = Some(Instant::now());
         }

@@ -11,7 +11,7 @@ use store::rows::EpochRange;
 use types::GroupId;
 
 use super::archive::{Archive, Put};
-use super::check::check_group;
+use super::check::{PARALLEL_GROUPS, check_group};
 use super::chunks::{ChunkCounts, store_lists};
 use super::error::{BackupError, Result};
 use super::export::{Exported, Exporter};
@@ -20,7 +20,7 @@ use super::lease::Lease;
 use super::manifests::{self, manifest_file, name_of};
 use super::shape::ClusterShape;
 use super::signatures::{Signer, Trust};
-use super::{Phase, Progress, Report, unfinished};
+use super::{Phase, Progress, Report, damage, unfinished};
 use crate::cluster::nodes::Nodes;
 
 const NEW_MANIFEST: &str = "the new manifest";
@@ -59,7 +59,20 @@ pub fn take<'a>(
         let lease = &Lease::new(archive);
         let writer =
             BackupWriter { archive, nodes, signer, trust, report, lease, shape, resumes: false };
-        lease.hold(writer.take()).await
+        let taken = lease.hold(writer.take()).await?;
+
+        // No leader watches an archive that has only manual backups.
+        match damage::survey(archive).await {
+            Ok(marks) if marks.is_empty() => {}
+            Ok(marks) => report(Progress::Note(format!(
+                "damage affects {} of the earlier backups; `holdfast admin backup list` names them",
+                marks.len()
+            ))),
+            Err(error) => {
+                report(Progress::Note(format!("the earlier backups are not checked: {error}")))
+            }
+        }
+        Ok(taken)
     }
     .boxed_local()
 }
@@ -79,6 +92,13 @@ pub(super) async fn take_scheduled(
     lease
         .hold(BackupWriter { archive, nodes, signer, trust, report, lease, shape, resumes }.take())
         .await
+}
+
+/// The backup on whose layers a new one builds. It has no groups if there is no such backup.
+#[derive(Default)]
+struct EarlierBackup {
+    name: String,
+    groups: Vec<GroupBackup>,
 }
 
 struct BackupWriter<'a> {
@@ -110,8 +130,11 @@ impl BackupWriter<'_> {
         // The signer of the earlier layers does not matter, because the result is compared with the export.
         let earlier = match entries.iter().rfind(|it| shape.has_layers() && it.is_of(shape.cluster))
         {
-            Some(newest) => manifests::unverified(archive, &newest.name).await?.groups,
-            None => Vec::new(),
+            Some(newest) => EarlierBackup {
+                name: newest.name.clone(),
+                groups: manifests::unverified(archive, &newest.name).await?.groups,
+            },
+            None => EarlierBackup::default(),
         };
         // Only the progress needs the sizes.
         let sizes = nodes.ask(SlotsRequest {}, async |mut node, request| node.slots(request).await);
@@ -139,10 +162,11 @@ impl BackupWriter<'_> {
     async fn export_all(
         &self,
         mut backup: Unfinished,
-        earlier: &[GroupBackup],
+        earlier: &EarlierBackup,
     ) -> Result<(Manifest, ChunkCounts)> {
         if self.resumes
             && let Some(saved) = unfinished::load(self.archive, self.trust, &backup).await?
+            && self.is_intact(&saved).await?
         {
             tracing::info!(groups = saved.manifest.groups.len(), "continuing an unfinished backup");
             backup = saved;
@@ -170,12 +194,34 @@ impl BackupWriter<'_> {
         Ok((backup.manifest, counts))
     }
 
-    async fn export(&self, group: GroupId, earlier: &[GroupBackup]) -> Result<Exported> {
+    /// Reads the saved groups back, because their chunks may have been deleted or damaged since.
+    async fn is_intact(&self, saved: &Unfinished) -> Result<bool> {
+        let checks = stream::iter(&saved.manifest.groups)
+            .map(|group| check_group(self.archive, NEW_MANIFEST, group, &drop))
+            .buffered(PARALLEL_GROUPS);
+        match checks.map_ok(drop).try_collect().await {
+            Ok(()) => Ok(true),
+            Err(error @ BackupError::Damaged { .. }) => {
+                (self.report)(Progress::Note(format!("{error}; beginning the backup again")));
+                Ok(false)
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn export(&self, group: GroupId, earlier: &EarlierBackup) -> Result<Exported> {
         let BackupWriter { archive, nodes, report, shape, .. } = *self;
         report(Progress::Group(Phase::Export, group));
-        let layers = earlier.get(group.0 as usize).map_or(&[][..], GroupBackup::layers_to_continue);
-        let exporter = Exporter { archive, nodes, cluster: shape.cluster, report };
-        let mut exported = exporter.export(group, layers).await?;
+        let layers =
+            earlier.groups.get(group.0 as usize).map_or(&[][..], GroupBackup::layers_to_continue);
+        let exporter = Exporter {
+            archive,
+            nodes,
+            cluster: shape.cluster,
+            earlier_backup: &earlier.name,
+            report,
+        };
+        let mut exported = Box::pin(exporter.export(group, layers)).await?;
         if shape.has_layers() {
             exported.counts.add(store_lists(archive, &mut exported.backup.layers).await?);
         }

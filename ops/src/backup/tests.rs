@@ -4,7 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use store::backup::{GroupBackup, GroupExport, Manifest};
+use store::backup::{GroupBackup, GroupExport, Layer, Manifest};
 use store::command::{Bootstrap, Command, NewNode, SystemCommand};
 use store::engine::memory::MemoryEngine;
 use store::{AdminRequest, AuditLeaf, Caller, Entry, Machine, Payload, Policy, Position};
@@ -24,7 +24,9 @@ mod attacks;
 mod expiry;
 mod journals;
 mod layers;
+mod marks;
 mod sweeps;
+mod unreadable;
 
 /// An archive with the cluster's CA and one operator.
 struct TestArchive {
@@ -160,6 +162,14 @@ impl TestArchive {
         Ok(found)
     }
 
+    /// Takes a backup that adds a layer to each group of the newest one.
+    async fn take_layer(&mut self) -> Backup {
+        self.grow(10);
+        let earlier = self.verify(None).await.map(|newest| newest.manifest.groups);
+        self.take_above(&earlier.unwrap_or_default(), now_ms()).await.unwrap();
+        self.verify(None).await.unwrap()
+    }
+
     fn path(&self, file: &str) -> PathBuf {
         self.scratch.path().join("archive").join(file)
     }
@@ -170,6 +180,12 @@ impl TestArchive {
         let name = |path: &PathBuf| path.strip_prefix(&root).unwrap().to_str().unwrap().to_owned();
         testkit::files_below(&root).unwrap().iter().map(name).collect()
     }
+}
+
+/// The first chunk of the wallet group's last layer.
+fn own_chunk(backup: &Backup) -> String {
+    let Some(Layer::Inline(chunks)) = backup.manifest.groups[2].layers.last() else { panic!() };
+    chunks::chunk_file(&chunks[0].hash)
 }
 
 fn silent(_: Progress) {}

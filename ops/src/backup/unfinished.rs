@@ -29,7 +29,7 @@ pub(super) async fn load(
         trust.verify(&signed, saved.manifest.created_ms).ok().map(|()| saved)
     };
     let origin = |of: &Unfinished| (of.manifest.cluster, of.manifest.before, of.moves);
-    Ok(archive.get(FILE).await?.and_then(|bytes| parse(&bytes)).filter(|saved| {
+    Ok(archive.get_if_intact(FILE).await?.and_then(|bytes| parse(&bytes)).filter(|saved| {
         let age_ms = new.manifest.created_ms.abs_diff(saved.manifest.created_ms);
         origin(saved) == origin(new) && age_ms < AGE_MAX_MS
     }))
@@ -37,7 +37,7 @@ pub(super) async fn load(
 
 /// The layers of the saved groups; none if the file is damaged or too old to be continued.
 pub(super) async fn layers(archive: &Archive) -> Result<Vec<Layer>> {
-    let saved = archive.get(FILE).await?.and_then(|bytes| {
+    let saved = archive.get_if_intact(FILE).await?.and_then(|bytes| {
         Unfinished::parse(SignedFile::parse(SignedKind::Unfinished, &bytes).ok()?.content).ok()
     });
     let saved =

@@ -31,11 +31,11 @@ impl AdminService {
         let time_ms = time_ms.min(self.cx.clock.now_ms());
         let has_level = self.has_archives().await?;
         let scheduled = self.cx.node.replica(GroupId::SYSTEM)?.archives()?.scheduled;
-        let has_failed_drill =
-            scheduled.is_damaged && scheduled.newest.is_some_and(|newest| newest.backup == backup);
+        let is_scheduled = scheduled.newest.is_some_and(|newest| newest.backup == backup);
+        let may_change_verdict = failed || scheduled.is_damaged;
         let note = match facts {
-            // A scheduled drill also reads the journal, so an operator's check does not overrule it.
-            _ if has_failed_drill && !operator.is_schedule() => return Ok(()),
+            // Only the schedule judges its backup: an operator may have checked a copy, and has not read the journal.
+            _ if is_scheduled && may_change_verdict && !operator.is_schedule() => return Ok(()),
             _ if failed && !has_level => return Ok(()),
             _ if verified && has_level => {
                 ArchiveNote::Drill { backup, has_passed: !failed, time_ms }

@@ -117,6 +117,7 @@ impl AdminService {
             has_other_history: node.has_other_history(),
             snapshots: node.snapshots(),
             obstacles: node.obstacles(),
+            archive_problems: self.archives.problems.lock().clone(),
             room_bytes: Some(node.room()),
             largest_group_bytes: node.largest_group(),
             unreached_nodes: unreached.map(|id| id.0).collect(),

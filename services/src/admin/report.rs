@@ -176,8 +176,14 @@ impl Report {
             keys: Some(self.keys.clone()),
             warnings: self.warnings(),
             obstacles: self.evidence.obstacles().cloned().collect(),
+            archive_problems: self.archive_problems(),
             ..admin::StatusReply::default()
         }
+    }
+
+    /// Only the leader of group 0 reports some.
+    fn archive_problems(&self) -> Vec<String> {
+        self.evidence.conditions().flat_map(|(_, node)| node.archive_problems.clone()).collect()
     }
 
     fn snapshots(&self) -> impl Iterator<Item = String> {

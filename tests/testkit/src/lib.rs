@@ -6,9 +6,11 @@ pub mod certificates;
 pub mod forge;
 mod server;
 pub mod stall;
+mod unreadable;
 pub mod wait;
 
 pub use server::server;
+pub use unreadable::Unreadable;
 
 use std::{
     fmt::Display,

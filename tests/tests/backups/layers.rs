@@ -1,6 +1,8 @@
 //! Backups that upload only the changed rows, and continue after a kill of their leader.
 
 use crate::backups::{admin, bodies, create_large_wallet, text};
+use proto::admin::BackupTask;
+use rustix::fs::{CWD, RenameFlags, renameat_with};
 use std::{
     fs,
     path::{Path, PathBuf},
@@ -16,11 +18,18 @@ fn newest_manifest(archive: &Path) -> Option<Manifest> {
 }
 
 /// The first chunk of a group in the newest backup.
-fn first_chunk(archive: &Path, group: usize) -> PathBuf {
+pub(super) fn first_chunk(archive: &Path, group: usize) -> PathBuf {
     let newest = newest_manifest(archive).unwrap();
     let store::backup::Layer::Inline(chunks) = &newest.groups[group].layers[0] else { panic!() };
     let name = hex::encode(chunks[0].hash);
     archive.join("rows").join(&name[..2]).join(name)
+}
+
+/// The unfinished backup, once it has two groups.
+fn with_two_groups(archive: &Path) -> Option<Manifest> {
+    let bytes = fs::read(archive.join("unfinished")).ok()?;
+    let content = SignedFile::parse(SignedKind::Unfinished, &bytes).unwrap().content;
+    Some(Unfinished::parse(content).unwrap().manifest).filter(|saved| saved.groups.len() == 2)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -71,14 +80,9 @@ async fn the_next_leader_keeps_the_finished_groups_and_then_meets_the_request() 
     cluster.back_up().await;
     let (chunk, aside) = (first_chunk(&archive, 1), archive.join("aside"));
     fs::rename(&chunk, &aside).unwrap();
-    rustix::fs::mkfifoat(rustix::fs::CWD, &chunk, rustix::fs::Mode::RUSR).unwrap();
+    rustix::fs::mkfifoat(CWD, &chunk, rustix::fs::Mode::RUSR).unwrap();
     admin(&cluster, "backup now").await.succeeded();
-    let saved = until("groups 0 and 2 are finished", async || {
-        let bytes = fs::read(archive.join("unfinished")).ok()?;
-        let content = SignedFile::parse(SignedKind::Unfinished, &bytes).unwrap().content;
-        Some(Unfinished::parse(content).unwrap().manifest).filter(|it| it.groups.len() == 2)
-    })
-    .await;
+    let saved = until("groups 0 and 2 are finished", async || with_two_groups(&archive)).await;
     push_record(&mut phone, "late", "after the export of its group").await;
 
     let leader = cluster.leader_of(0).await;
@@ -100,7 +104,50 @@ async fn the_next_leader_keeps_the_finished_groups_and_then_meets_the_request() 
     assert!(bodies(&target.add_device(&code, "tablet").await) == bodies(&phone));
 }
 
-/// The archive cannot read a chunk of group 1, which is a link to itself.
+/// Lets the archive fail a scheduled backup after groups 0 and 2, and changes the archive's files meanwhile. A pipe in place
+/// of a chunk of group 1 holds the backup until then. Returns the failure.
+async fn interrupt_backup(cluster: &TestCluster, change: impl FnOnce(&Path)) -> BackupTask {
+    let archive = cluster.archive();
+    let [aside, pipe, away] = ["aside", "pipe", "away"].map(|name| cluster.scratch().join(name));
+    let chunk = first_chunk(&archive, 1);
+    fs::rename(&chunk, &aside).unwrap();
+    rustix::fs::mkfifoat(CWD, &pipe, rustix::fs::Mode::RWXU).unwrap();
+    fs::hard_link(&pipe, &chunk).unwrap();
+    admin(cluster, "backup now").await.succeeded();
+    until("groups 0 and 2 are finished", async || with_two_groups(&archive)).await;
+
+    // In one step, because the leader creates a missing directory.
+    let exchange = || renameat_with(CWD, &away, CWD, &archive, RenameFlags::EXCHANGE).unwrap();
+    fs::write(&away, "a file is in the way").unwrap();
+    exchange();
+    let _writer = fs::File::options().read(true).write(true).open(&pipe).unwrap();
+    let failure = until("the backup fails", async || {
+        cluster.status(0).await?.backup_task.filter(|task| !task.error.is_empty())
+    })
+    .await;
+
+    fs::rename(&aside, away.join(chunk.strip_prefix(&archive).unwrap())).unwrap();
+    change(&away);
+    exchange();
+    failure
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_begins_again_if_a_finished_group_has_lost_a_chunk() {
+    let cluster = ClusterPlan::of(1).with_archive().start().await;
+    let (mut phone, _) = cluster.create_wallet("phone").await;
+    cluster.back_up().await;
+    push_record(&mut phone, "note", "in a layer").await;
+
+    let lose_chunk = |archive: &Path| fs::remove_file(first_chunk(archive, 2)).unwrap();
+    interrupt_backup(&cluster, lose_chunk).await;
+
+    cluster.await_status(0, "the end of the backup", |status| !status.backup_requested).await;
+    let verify = format!("backup verify --scheduled --from {}", text(&cluster.archive()));
+    admin(&cluster, &verify).await.succeeded();
+    cluster.await_log(0, "beginning the backup again").await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_keeps_its_finished_groups_through_a_failure_of_the_archive() {
     let cluster = ClusterPlan::of(1).with_archive().start().await;
@@ -108,16 +155,8 @@ async fn a_backup_keeps_its_finished_groups_through_a_failure_of_the_archive() {
     let (mut phone, _) = cluster.create_wallet("phone").await;
     cluster.back_up().await;
     push_record(&mut phone, "note", "in a layer").await;
-    let (chunk, aside) = (first_chunk(&archive, 1), archive.join("aside"));
-    fs::rename(&chunk, &aside).unwrap();
-    std::os::unix::fs::symlink(&chunk, &chunk).unwrap();
-    admin(&cluster, "backup now").await.succeeded();
-    let failure = until("the backup fails", async || {
-        cluster.status(0).await?.backup_task.filter(|task| !task.error.is_empty())
-    })
-    .await;
 
-    fs::rename(&aside, &chunk).unwrap();
+    let failure = interrupt_backup(&cluster, |_| {}).await;
 
     cluster.await_status(0, "the end of the backup", |status| !status.backup_requested).await;
     let from = format!("--scheduled --from {}", text(&archive));
@@ -142,7 +181,7 @@ async fn a_drill_continues_after_a_kill_of_its_leader() {
     let [early, late] = [2, 5].map(|group| first_chunk(&archive, group));
     let block = |chunk: &Path| {
         fs::rename(chunk, &aside).unwrap();
-        rustix::fs::mkfifoat(rustix::fs::CWD, chunk, rustix::fs::Mode::RUSR).unwrap();
+        rustix::fs::mkfifoat(CWD, chunk, rustix::fs::Mode::RUSR).unwrap();
     };
     block(&late);
     admin(&cluster, "backup schedule --drill-every 1h").await.succeeded();

@@ -281,7 +281,7 @@ async fn list(archive: &Archive, trust: &Trust, output: &Output) -> Result<(), F
     );
     let mut backups = Vec::new();
     let mut damaged = None;
-    for backup::ListedBackup { name, manifest } in listed {
+    for backup::ListedBackup { name, manifest, damage } in listed {
         match manifest {
             Ok(manifest) => {
                 text += &format!(
@@ -293,7 +293,13 @@ async fn list(archive: &Archive, trust: &Trust, output: &Output) -> Result<(), F
                     manifest.release.escape_debug().to_string(),
                     manifest.epochs.map_or("unknown".into(), |epochs| epochs.to_string()),
                 );
-                backups.push(json!({ "backup": name, "contents": contents(&manifest) }));
+                let mut entry = json!({ "backup": name, "contents": contents(&manifest) });
+                if let Some(error) = damage {
+                    text += &format!("  DAMAGED: {error}");
+                    entry["error"] = error.to_string().into();
+                    damaged.get_or_insert(error);
+                }
+                backups.push(entry);
             }
             Err(error) => {
                 text += &format!("\n{name:<30} UNUSABLE: {error}");
@@ -355,15 +361,16 @@ pub(super) async fn restore(
         (None, true) => Journal::Waived,
         (None, false) => Journal::Unspecified,
     };
+    let bar = Bar::new(output);
+    let report = |event| bar.show(event);
     let found = match &source.backup {
         Some(name) => backup::find(&archive, &trust, Some(name)).await?,
-        None => backup::find_for_restore(&archive, &trust).await?,
+        None => backup::find_for_restore(&archive, &trust, &report).await?,
     };
     if found.name != found.newest {
         output.note(format!("{} is newer than the backup that was named", found.newest));
     }
-    let bar = Bar::new(output);
-    let (nodes, report) = (&connection.nodes, |event| bar.show(event));
+    let nodes = &connection.nodes;
     let restored = backup::restore(&archive, &found, &journal, &trust, nodes, &report).await?;
     bar.clear();
     let applied = match restored.journal {

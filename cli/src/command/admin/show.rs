@@ -47,6 +47,7 @@ pub(super) fn status(reply: &StatusReply, warnings: &[String], output: &Output) 
         "restore_estimate_s": reply.restore_estimate_s,
         "backup_schedule": reply.backup_schedule.as_ref().map(super::schedule::to_json),
         "backup_requested": reply.backup_requested,
+        "archive_problems": reply.archive_problems,
         "backup_task": reply.backup_task.as_ref().map(|task| {
             json!({ "task": task.task, "node": task.node, "error": task.error, "time_ms": task.time_ms })
         }),
@@ -126,10 +127,10 @@ fn facts(reply: &StatusReply) -> Vec<(&'static str, String)> {
         ("schedule", schedule::describe(&reply.backup_schedule.unwrap_or_default())),
     ]);
     if reply.restore_estimate_s > 0 {
-        let time =
-            humantime::format_duration(std::time::Duration::from_secs(reply.restore_estimate_s));
+        let time = ops::words::duration_text(reply.restore_estimate_s);
         lines.push(("restore", format!("would take about {time}, at the rate of the last drill")));
     }
+    lines.extend(reply.archive_problems.iter().map(|problem| ("archive", problem.clone())));
     lines.extend(schedule::describe_task(reply).map(|task| ("task", task)));
     lines
 }

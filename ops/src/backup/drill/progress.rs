@@ -18,7 +18,7 @@ pub(super) async fn load(
     trust: &Trust,
     backup: &Backup,
 ) -> Result<DrillProgress> {
-    let saved = archive.get(FILE).await?.and_then(|bytes| {
+    let saved = archive.get_if_intact(FILE).await?.and_then(|bytes| {
         let signed = SignedFile::parse(SignedKind::Drill, &bytes).ok()?;
         let saved = DrillProgress::parse(signed.content).ok()?;
         trust.verify(&signed, saved.created_ms).ok().map(|()| saved)

@@ -7,6 +7,7 @@ use bytes::{Buf, Bytes, BytesMut};
 use crypto::archive::FileHasher;
 use futures::stream::{self, BoxStream, StreamExt, TryStreamExt};
 use store::backup::{GroupBackup, Manifest, ManifestParser, SignedFile, SignedKind};
+use types::ClusterId;
 use types::layout::{FormatError, Problem, Reader};
 
 use crate::backup::archive::Archive;
@@ -152,6 +153,11 @@ impl ManifestReader {
 }
 
 impl HashedManifest {
+    /// The cluster that the manifest names, without a check of its signature.
+    pub(super) fn cluster(&self) -> Option<ClusterId> {
+        self.content.as_ref().ok().map(|(manifest, _)| manifest.cluster)
+    }
+
     /// The manifest, if its signature is valid.
     pub(super) fn verify(&self, trust: &Trust) -> Result<&Manifest, Damage> {
         let (manifest, end) = self.content.as_ref().map_err(Damage::clone)?;

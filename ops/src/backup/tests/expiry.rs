@@ -24,7 +24,7 @@ impl TestArchive {
         let schedule = Schedule { every_s: 86_400, keep_s: 4 * 86_400, ..Schedule::default() };
         let retention = Retention::of(&schedule, &backup.manifest, drilled).unwrap();
         expire(&self.archive, &self.trust, &retention).await.unwrap();
-        Sweeper::default().sweep(&self.archive, false).await.unwrap();
+        Sweeper::default().sweep(&self.archive, None, false).await.unwrap();
         backup
     }
 
@@ -54,7 +54,7 @@ async fn only_scheduled_backups_expire_and_the_others_stay_complete() {
     fs::remove_file(unreadable).unwrap();
 
     expire().await.unwrap();
-    Sweeper::default().sweep(&archive.archive, false).await.unwrap();
+    Sweeper::default().sweep(&archive.archive, None, false).await.unwrap();
 
     assert_eq!(manifests::names(&archive.archive).await.unwrap(), kept);
     assert_eq!(count_chunks(), before - 4, "each expired backup had two chunks of its own");

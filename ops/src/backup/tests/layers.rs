@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use rand::{Rng, RngExt, SeedableRng, rngs::StdRng};
-use store::backup::{ChunkRef, Layer, Unfinished, file_hash};
+use store::backup::{ChunkRef, Unfinished, file_hash};
 use store::digest::PairHash;
 
 use super::*;
@@ -78,7 +78,7 @@ async fn a_backup_needs_the_chunks_of_earlier_ones_but_not_their_manifests() {
     let [first, middle, last] = [0, 1, 2].map(|at| Some(taken[at].name.as_str()));
 
     fs::remove_file(test.path(&manifests::manifest_file(&taken[1].name))).unwrap();
-    Sweeper::default().sweep(&test.archive, true).await.unwrap();
+    Sweeper::default().sweep(&test.archive, None, true).await.unwrap();
 
     test.verify(middle).await.unwrap_err();
     test.verify(last).await.unwrap();

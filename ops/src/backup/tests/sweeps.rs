@@ -25,7 +25,7 @@ async fn unnamed_chunks_go_after_two_further_backups_unless_a_manifest_is_unread
     let count_unnamed =
         |test: &TestArchive| unnamed.iter().filter(|file| test.path(file).exists()).count();
     let sweep = async |test: &TestArchive, may_be_full| {
-        Sweeper::default().sweep(&test.archive, may_be_full).await
+        Sweeper::default().sweep(&test.archive, None, may_be_full).await
     };
     // Times of files are coarse.
     let first_backup = fs::File::open(test.path(&needed[0])).unwrap();
@@ -55,12 +55,33 @@ async fn chunks_stay_while_a_manifest_or_their_folder_is_out_of_reach() {
     for hidden in [manifests::FOLDER, &manifest].map(|name| test.path(name)) {
         fs::rename(&hidden, &aside).unwrap();
         std::os::unix::fs::symlink(test.path("unmounted"), &hidden).unwrap();
-        let _ = Sweeper::default().sweep(&test.archive, true).await;
+        let _ = Sweeper::default().sweep(&test.archive, None, true).await;
         fs::remove_file(&hidden).unwrap();
         fs::rename(&aside, &hidden).unwrap();
 
         assert_eq!(test.files(), before, "{hidden:?}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_sweep_waits_until_the_list_has_the_recorded_backup() {
+    let (mut test, _) = with_unnamed_chunks().await;
+    let recorded = test.take_layer().await;
+    let before = test.files();
+    let manifest = test.path(&manifests::manifest_file(&recorded.name));
+    let unlisted = test.path("unlisted");
+    let mut sweeper = Sweeper::default();
+
+    fs::rename(&manifest, &unlisted).unwrap();
+    sweeper.sweep(&test.archive, Some(recorded.hash), true).await.unwrap();
+    fs::rename(&unlisted, &manifest).unwrap();
+    assert_eq!(test.files(), before);
+
+    sleep(lease::RENEW).await;
+    assert!(sweeper.is_due());
+    sweeper.sweep(&test.archive, Some(recorded.hash), true).await.unwrap();
+    assert!(test.files().len() < before.len());
+    test.verify(Some(&recorded.name)).await.unwrap();
 }
 
 #[tokio::test]
@@ -70,7 +91,7 @@ async fn a_sweep_ends_the_lease_of_a_former_leader_and_damaged_progress_at_once(
         test.archive.put(file, Vec::new()).await.unwrap();
     }
 
-    Sweeper::default().sweep(&test.archive, true).await.unwrap();
+    Sweeper::default().sweep(&test.archive, None, true).await.unwrap();
 
     assert_eq!(test.files(), needed);
 }
@@ -82,7 +103,7 @@ async fn a_full_archive_keeps_its_chunks_for_as_long_as_a_backup_runs() {
 
     let backup = async {
         for _ in 0..3 {
-            sweeper.sweep(&test.archive, true).await?;
+            sweeper.sweep(&test.archive, None, true).await?;
             sleep(ABANDONED_AFTER + std::time::Duration::from_secs(1)).await;
             assert!(sweeper.is_due());
         }
@@ -91,7 +112,7 @@ async fn a_full_archive_keeps_its_chunks_for_as_long_as_a_backup_runs() {
     lease.hold(backup).await.unwrap();
     assert_eq!(test.files(), before);
 
-    sweeper.sweep(&test.archive, true).await.unwrap();
+    sweeper.sweep(&test.archive, None, true).await.unwrap();
     assert_eq!(test.files(), needed);
 }
 
@@ -102,11 +123,11 @@ async fn a_stalled_backup_loses_its_chunks_and_writes_no_manifest() {
     let lease = Lease::new(archive);
     let stalled = lease.hold(std::future::pending::<Result<()>>());
     tokio::time::timeout(lease::RENEW / 2, stalled).await.unwrap_err();
-    sweeper.sweep(archive, true).await.unwrap();
+    sweeper.sweep(archive, None, true).await.unwrap();
     lease.check().await.unwrap();
 
     sleep(ABANDONED_AFTER).await;
-    sweeper.sweep(archive, true).await.unwrap();
+    sweeper.sweep(archive, None, true).await.unwrap();
 
     let manifest = test.verify(None).await.unwrap().manifest;
     let written = write_manifest(archive, Some(&lease), signer, trust, &manifest).await;
@@ -123,13 +144,13 @@ async fn each_killed_backup_loses_its_lease_in_time_and_its_partial_files() {
 
     for name in ["1-0", "2-0"] {
         test.archive.put(&format!("running/{name}"), Vec::new()).await.unwrap();
-        sweeper.sweep(&test.archive, false).await.unwrap();
+        sweeper.sweep(&test.archive, None, false).await.unwrap();
         assert_eq!(test.archive.list(lease::FOLDER).await.unwrap(), [name]);
         assert!(partial.exists());
         sleep(ABANDONED_AFTER).await;
     }
 
-    sweeper.sweep(&test.archive, false).await.unwrap();
+    sweeper.sweep(&test.archive, None, false).await.unwrap();
     assert!(!partial.exists());
 }
 
@@ -142,7 +163,7 @@ async fn an_unfinished_backup_keeps_its_chunks_until_it_is_too_old() {
     let mut saved = store::backup::Unfinished { moves: 0, manifest };
     unfinished::save(&test.archive, &test.signer, &saved).await.unwrap();
 
-    Sweeper::default().sweep(&test.archive, true).await.unwrap();
+    Sweeper::default().sweep(&test.archive, None, true).await.unwrap();
 
     assert!(unfinished::load(&test.archive, &test.trust, &saved).await.unwrap().is_some());
     for group in &saved.manifest.groups {
@@ -150,6 +171,6 @@ async fn an_unfinished_backup_keeps_its_chunks_until_it_is_too_old() {
     }
     saved.manifest.created_ms -= 3 * 86_400_000;
     unfinished::save(&test.archive, &test.signer, &saved).await.unwrap();
-    Sweeper::default().sweep(&test.archive, true).await.unwrap();
+    Sweeper::default().sweep(&test.archive, None, true).await.unwrap();
     assert_eq!(test.files(), needed);
 }

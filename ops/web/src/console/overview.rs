@@ -174,6 +174,7 @@ fn backups(status: &StatusReply) -> Markup {
             div.card { h3 { "Last restore drill" } p { (last(&status.backup_verified)) } }
             div.card { h3 { "Schedule" } p { @if status.stale { (badge(false, "unknown")) } @else { (schedule::describe(&status.backup_schedule.unwrap_or_default())) } } }
         }
+        @for problem in &status.archive_problems { p.card.bad { (message(problem)) } }
         form action="/console/backup" { button { "Back up" } }
     }
 }

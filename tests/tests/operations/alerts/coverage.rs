@@ -46,7 +46,7 @@ scenarios! {
         DiskStalled DiskSlow PushesSlow,
     half_dead::each_sign_of_a_rare_fault_raises_its_alert:
         NodeLocked DamageFound RepairUnfinished DataMissing ScrubOverdue ReplicasDiffer
-        PeerWentBack DiskSlow CosignerFailing,
+        PeerWentBack DiskSlow BackupsDamaged CosignerFailing,
     verifier::a_lost_disk_a_lost_origin_and_a_stopped_verifier_raise_their_alerts:
         VerificationsFailing VerifierDown VerifierListsOverdue VerifierCacheFailing
         VerifierCertificateExpiring,

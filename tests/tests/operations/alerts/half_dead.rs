@@ -122,6 +122,7 @@ pub(super) async fn each_sign_of_a_rare_fault_raises_its_alert(
         ("ReplicasDiffer", "diverged"),
         ("PeerWentBack", "peers_went_back_total"),
         ("DiskSlow", "disk_slow"),
+        ("BackupsDamaged", "backups_damaged"),
         ("CosignerFailing", "audit_witness_failures_total"),
     ] {
         let (mut after, name) = (healthy.after.clone(), format!("holdfast_{metric}{{"));
