@@ -17,13 +17,15 @@ use serde::Deserialize;
 use std::collections::BTreeSet;
 
 /// The steps that must succeed once, and never fail.
-const STEPS: [&str; 12] = [
+const STEPS: [&str; 14] = [
     "schedule",
     "foreign-key",
     "retention",
     "wake",
     "replace",
     "clock-ahead",
+    "passing-read-error",
+    "unreadable-chunk",
     "last-backup",
     "lead",
     "last-bar",

@@ -8,6 +8,7 @@
 //! | operators are barred, and try every node | under the faults, and around the restore | [`bars`] |
 //! | histories and audit leaves expire | under the faults | [`expiry`] |
 //! | further machines join and are removed | under the faults | [`machine`] |
+//! | reads of single chunks fail for a moment, and then throughout a backup | under the faults, and after healing | [`reads`] |
 //! | a joined machine leads, its clock jumps, and a backup spans a rotation | after healing | [`accidents`] |
 //! | the leader is killed while it writes a layer with deleted rows | before the last backup | [`layers`] |
 //! | wallets change after the last backup; the cluster is lost and restored | at the end | [`disaster`] |
@@ -21,6 +22,7 @@ mod expiry;
 mod layers;
 mod machine;
 mod owner;
+mod reads;
 mod staff;
 
 use super::{
@@ -145,6 +147,7 @@ impl Lifecycle {
         }
         running.spawn(staff::run(self.clone()));
         running.spawn(machine::run(self.clone()));
+        running.spawn(reads::run(self.clone()));
     }
 
     /// Takes the steps in a healed cluster, destroys it, and restores it. Ends at the first step that fails.
@@ -154,6 +157,7 @@ impl Lifecycle {
         let machine = machine?;
         self.operators.iter_mut().for_each(|operator| machine.introduce(operator));
         self.step("clock-ahead", self.turn_clock_ahead(&machine)).await?;
+        self.step("unreadable-chunk", self.back_up_past_unreadable_chunk()).await?;
         let mut chosen = self.choose_owners().await?;
         self.step("last-backup", self.back_up_across_rotation(cluster)).await?;
         self.step("lead", self.lead(&machine)).await?;

@@ -28,6 +28,7 @@ fn right() -> Vec<Line> {
         step("bar", json!({"admitted": 0})),
         step("retention", json!(null)),
         step("wake", json!(null)),
+        step("passing-read-error", json!(null)),
         step("last-bar", json!(null)),
         step("barred", json!({"admitted": 0})),
         list("first list", json!(["b1", "b2"])),
@@ -44,7 +45,9 @@ fn right() -> Vec<Line> {
     ];
     lines.extend(["rotate", "destroy", "move", "join", "remove"].map(|op| step(op, Value::Null)));
     lines.push(ok("", "", "healed", Value::Null));
-    lines.extend(["replace", "clock-ahead", "lead"].map(|op| step(op, Value::Null)));
+    lines.extend(
+        ["replace", "clock-ahead", "unreadable-chunk", "lead"].map(|op| step(op, Value::Null)),
+    );
     lines.extend([
         step("last-backup", json!({"spans": true, "destroyed": false, "interrupted": true})),
         ok("late join", CLUSTER, "join", Value::Null),

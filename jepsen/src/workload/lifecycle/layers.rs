@@ -8,7 +8,7 @@ use super::{
 use crate::cluster::{HEALS_WITHIN, TestCluster};
 use client::Record;
 use ops::backup::{self, Manifest};
-use std::{fs, pin::pin, time::Duration};
+use std::{fs, path::PathBuf, pin::pin, time::Duration};
 use store::backup::{ChunkRef, GroupBackup, Layer, chunk};
 use tokio::time::timeout;
 
@@ -85,11 +85,13 @@ impl Lifecycle {
         Ok(longest)
     }
 
+    pub(super) fn chunk_path(&self, chunk: &ChunkRef) -> PathBuf {
+        let name = hex::encode(chunk.hash);
+        self.dir.join(BACKUPS).join("rows").join(&name[..2]).join(&name)
+    }
+
     fn has_deletion(&self, layer: &Layer) -> Outcome<bool> {
-        let read = |file: &ChunkRef| {
-            let name = hex::encode(file.hash);
-            fs::read(self.dir.join(BACKUPS).join("rows").join(&name[..2]).join(&name))
-        };
+        let read = |file: &ChunkRef| fs::read(self.chunk_path(file));
         let chunks = match layer {
             Layer::Inline(chunks) => chunks.clone(),
             Layer::Listed { list, .. } => Layer::parse_list(&read(list)?)?,
