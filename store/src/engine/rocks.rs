@@ -31,7 +31,6 @@ mod files;
 mod findings;
 mod gaps;
 mod group_rows;
-mod info_log;
 mod links;
 mod lock;
 mod message;
@@ -332,20 +331,15 @@ fn walk(
 }
 
 fn disk_fault(action: &'static str, column: Column, cause: rocksdb::Error) -> Fault {
-    Fault::Disk { action, column, source: disk_error(cause.into_string()) }
+    Fault::Disk { action, column, source: disk_error(cause) }
 }
 
 fn open_fault(directory: &Path, cause: rocksdb::Error) -> Fault {
-    let mut text = cause.into_string();
-    if !text.contains('/')
-        && let Some(file) = info_log::damaged_file(directory)
-    {
-        text = format!("{text} {file}");
-    }
-    Fault::Open { path: directory.display().to_string(), source: disk_error(text) }
+    Fault::Open { path: directory.display().to_string(), source: disk_error(cause) }
 }
 
-fn disk_error(text: String) -> DiskError {
+fn disk_error(cause: rocksdb::Error) -> DiskError {
+    let text = cause.into_string();
     match message::suspect_in(&text) {
         Some(suspect) => DiskError::suspected(suspect, text),
         None => DiskError::new(text),

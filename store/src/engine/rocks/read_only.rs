@@ -2,11 +2,12 @@
 
 use std::path::Path;
 
-use rocksdb::{DB, DBRecoveryMode, LiveFile};
+use rocksdb::{DB, DBRecoveryMode};
 use tempfile::TempDir;
 
 use super::lock::DirectoryLock;
 use super::{Database, Memory, RocksEngine, links, open_fault, options, spares};
+use crate::engine::Column;
 use crate::fault::{Fault, Place};
 
 fn has_damaged_log(directory: &Path) -> bool {
@@ -15,12 +16,31 @@ fn has_damaged_log(directory: &Path) -> bool {
     suspect.is_some_and(|suspect| suspect.place == Place::AnyFile)
 }
 
-fn list_tables(directory: &Path) -> Result<Vec<LiveFile>, rocksdb::Error> {
-    let (database, columns) = options::open_damaged(directory, Memory::default())?;
-    DB::open_cf_descriptors_read_only(&database, directory, columns, false)?.live_files()
+fn open_damaged(directory: &Path, memory: Memory) -> Result<DB, rocksdb::Error> {
+    let (database, columns) = options::open_damaged(directory, memory)?;
+    DB::open_cf_descriptors_read_only(&database, directory, columns, false)
 }
 
 impl RocksEngine {
+    /// Opens only log and votes, the node's promises to its peers, for reading. Fails if they are damaged
+    /// themselves.
+    pub fn open_log_only(directory: &Path, memory: Memory) -> Result<Self, Fault> {
+        let db = options::open(directory, memory).and_then(|(mut database, columns)| {
+            database.create_if_missing(false);
+            let kept = columns.into_iter().filter(|column| column.name() != Column::State.name());
+            DB::open_cf_descriptors_read_only(&database, directory, kept, false)
+        });
+        Ok(RocksEngine::new(db.map_err(|cause| open_fault(directory, cause))?, None))
+    }
+
+    /// Opens a database for reading despite damaged files, and changes none. Its gaps look empty, and its log may lack
+    /// entries, so it must not serve.
+    pub fn inspect(directory: &Path, memory: Memory) -> Result<Self, Fault> {
+        let lock = DirectoryLock::take(directory)?;
+        let db = open_damaged(directory, memory).map_err(|cause| open_fault(directory, cause))?;
+        Ok(RocksEngine::new(db, lock))
+    }
+
     /// Opens an existing database for reading, and keeps nodes from starting on it. Fails while a node uses it.
     /// Reads intact spares instead of their damaged tables.
     ///
@@ -28,9 +48,9 @@ impl RocksEngine {
     pub fn open_read_only(directory: &Path, skips_damage: bool) -> Result<Self, Fault> {
         let lock = DirectoryLock::take(directory)?;
         // If the tables cannot be listed, the next step reports why.
-        let linked =
-            spares::replace_in_links(directory, &list_tables(directory).unwrap_or_default())
-                .map_err(|cause| links::fault(directory, cause))?;
+        let tables = open_damaged(directory, Memory::default()).and_then(|db| db.live_files());
+        let linked = spares::replace_in_links(directory, &tables.unwrap_or_default())
+            .map_err(|cause| links::fault(directory, cause))?;
         let directory = linked.as_ref().map_or(directory, TempDir::path);
         let db = options::open(directory, Memory::default()).and_then(|(mut database, columns)| {
             database.create_if_missing(false);

@@ -23,7 +23,6 @@ use super::blobs::{self, Usage};
 use super::files::{self, Verdict};
 use super::findings::{Findings, Suspicion};
 use super::links::{self, link_database};
-use super::lock::DirectoryLock;
 use super::message::table_number;
 use super::progress::Progress;
 use super::unreadable::DamagedRows;
@@ -40,27 +39,6 @@ impl RocksEngine {
     /// which column a damaged file belongs to.
     pub fn files(&self, column: Column) -> Result<Vec<String>, Fault> {
         Ok(tables(&self.db, column)?.into_iter().map(|file| file.name).collect())
-    }
-
-    /// Opens only log and votes, the node's promises to its peers, for reading. Fails if they are damaged
-    /// themselves.
-    pub fn open_log_only(directory: &Path, memory: Memory) -> Result<Self, Fault> {
-        let db = options::open(directory, memory).and_then(|(mut database, columns)| {
-            database.create_if_missing(false);
-            let kept = columns.into_iter().filter(|column| column.name() != Column::State.name());
-            DB::open_cf_descriptors_read_only(&database, directory, kept, false)
-        });
-        Ok(RocksEngine::new(db.map_err(|cause| open_fault(directory, cause))?, None))
-    }
-
-    /// Opens a database for reading despite damaged files, and changes none. Its gaps look empty, and its log may lack
-    /// entries, so it must not serve.
-    pub fn inspect(directory: &Path, memory: Memory) -> Result<Self, Fault> {
-        let lock = DirectoryLock::take(directory)?;
-        let db = options::open_damaged(directory, memory).and_then(|(database, columns)| {
-            DB::open_cf_descriptors_read_only(&database, directory, columns, false)
-        });
-        Ok(RocksEngine::new(db.map_err(|cause| open_fault(directory, cause))?, lock))
     }
 
     /// Declares ranges of the state lost.
