@@ -296,8 +296,16 @@ impl Archive {
 
     /// Reads a file that must exist.
     pub(crate) async fn expect(&self, file: &str) -> Result<Bytes> {
-        let found = self.get(file).await?;
-        found.ok_or_else(|| BackupError::damaged(file, "it is missing"))
+        if let Some(bytes) = self.get(file).await? {
+            return Ok(bytes);
+        }
+        // All files of an unmounted directory or an unknown bucket look missing.
+        if !Box::pin(self.can_read_other_than(file)).await {
+            return Err(
+                self.unavailable(format!("{file} is missing, and no other file can be read"))
+            );
+        }
+        self.get(file).await?.ok_or_else(|| BackupError::damaged(file, "it is missing"))
     }
 
     /// Writes a file and replaces an existing one. The library does not retry a conflict (409), which S3 reports

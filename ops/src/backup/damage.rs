@@ -1,25 +1,26 @@
 //! Records in an archive which of its backups are damaged.
 //!
 //! A task that meets a damaged file marks the backup that it was reading. The mark lies in the archive that the task has
-//! read, so the check of a copy says nothing about the original. A [`survey`] finds the other backups that need the file,
-//! and removes the marks of backups that are intact again or gone.
+//! read, so the check of a copy says nothing about the original. Damage seldom hits only one file, so a [`survey`]
+//! then reads all backups. It also removes the marks of backups that are intact again or gone.
 //!
 //! Marks are not signed. They only inform operators: no restore reads them, and they let the leader delete nothing.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use futures::TryStreamExt;
 use store::backup::Layer;
 use types::hash::sha256;
 
 use super::archive::Archive;
-use super::chunks::{self, PARALLEL, chunk_file, is_chunk, read_ahead};
+use super::chunks::{self, PARALLEL, is_chunk, read_ahead};
 use super::error::{BackupError, Result};
 use super::manifests::{self, manifest_file};
 
 pub(super) const FOLDER: &str = "damaged";
 /// Most characters of a mark's lines.
 const LINE_MAX: usize = 400;
+const NEEDS_DRILL: &str = "until a drill passes";
 const MARK_BYTES_MAX: u64 = 4_096;
 
 /// A damaged file that a backup needs.
@@ -27,6 +28,8 @@ const MARK_BYTES_MAX: u64 = 4_096;
 pub(super) struct Mark {
     file: String,
     damage: String,
+    /// Whether only a drill can tell that the damage is gone: the rows were wrong, or the journal was damaged.
+    pub(super) needs_drill: bool,
 }
 
 /// Marks by the name of their backup.
@@ -35,7 +38,7 @@ pub(super) type Marks = BTreeMap<String, Mark>;
 impl Mark {
     fn new(file: &str, damage: &str) -> Mark {
         let line = |text: &str| text.chars().filter(|c| !c.is_control()).take(LINE_MAX).collect();
-        Mark { file: line(file), damage: line(damage) }
+        Mark { file: line(file), damage: line(damage), needs_drill: false }
     }
 
     fn of(error: &BackupError) -> Option<Mark> {
@@ -45,11 +48,6 @@ impl Mark {
 
     pub(super) fn is_in_journal(&self) -> bool {
         self.file.starts_with("journal/")
-    }
-
-    /// Whether only a drill can tell that the damage is gone: the rows were wrong, or the journal was damaged.
-    pub(super) fn needs_drill(&self) -> bool {
-        self.is_in_journal() || self.file.ends_with(manifests::SUFFIX)
     }
 }
 
@@ -62,9 +60,10 @@ impl From<Mark> for BackupError {
 /// Marks a backup if the error concerns its manifest or a chunk, and not a node's export or a journal of the caller's choice.
 pub(super) async fn record(archive: &Archive, backup: &str, error: &BackupError) {
     let is_of_backup = |mark: &Mark| is_chunk(&mark.file) || mark.file == manifest_file(backup);
-    if let Some(mark) = Mark::of(error).filter(is_of_backup) {
-        save(archive, backup, &mark).await;
-    }
+    let Some(mark) = Mark::of(error).filter(is_of_backup) else { return };
+    // An error names an intact manifest if the rows differ from it.
+    let needs_drill = !is_chunk(&mark.file) && manifests::unverified(archive, backup).await.is_ok();
+    save(archive, backup, &Mark { needs_drill, ..mark }).await;
 }
 
 /// Returns the result of reading a backup, after a [`record`] of its error.
@@ -78,7 +77,7 @@ pub(super) async fn recorded<T>(archive: &Archive, backup: &str, result: Result<
 /// Marks a backup if the error says that its own journal is damaged.
 pub(super) async fn record_journal(archive: &Archive, backup: &str, error: &BackupError) {
     if let Some(mark) = Mark::of(error) {
-        save(archive, backup, &mark).await;
+        save(archive, backup, &Mark { needs_drill: true, ..mark }).await;
     }
 }
 
@@ -100,22 +99,21 @@ pub(super) async fn load(archive: &Archive) -> Result<Marks> {
     Ok(marks)
 }
 
-/// Reads the chunks of the marked backups again, and corrects the marks of all backups. Returns the new marks.
+/// Reads all backups if one is marked, and corrects their marks. Returns the new marks.
 pub(super) async fn survey(archive: &Archive) -> Result<Marks> {
     let mut old_marks = load(archive).await?;
     if old_marks.is_empty() {
         return Ok(old_marks);
     }
 
-    // The marked backups come first, because the others are only searched for the chunks that those have shown as damaged.
-    let mut backups = manifests::names(archive).await?;
-    backups.sort_by_key(|backup| !old_marks.contains_key(backup));
-
-    let mut survey = Survey { archive, damaged: BTreeMap::new(), intact: BTreeSet::new() };
+    let mut survey = Survey { archive, layers: BTreeMap::new() };
     let mut marks = Marks::new();
-    for backup in backups {
+    for backup in manifests::names(archive).await? {
         let old = old_marks.remove(&backup);
-        let new = survey.judge(&backup, old.clone()).await?;
+        let new = match &old {
+            Some(mark) if mark.needs_drill => old.clone(),
+            _ => mark_of(survey.read_backup(&backup).await)?,
+        };
         match &new {
             _ if new == old => {}
             Some(mark) => save(archive, &backup, mark).await,
@@ -132,44 +130,15 @@ pub(super) async fn survey(archive: &Archive) -> Result<Marks> {
 
 struct Survey<'a> {
     archive: &'a Archive,
-    /// The damaged chunks, by their path.
-    damaged: BTreeMap<String, Mark>,
-    /// A hash of each layer that was read completely. Backups share most of their layers.
-    intact: BTreeSet<[u8; 32]>,
+    /// The damage of each layer that was read, by a hash of its chunks. Backups share most of their layers.
+    layers: BTreeMap<[u8; 32], Option<Mark>>,
 }
 
 impl Survey<'_> {
-    /// The mark that a backup deserves.
-    async fn judge(&mut self, backup: &str, old: Option<Mark>) -> Result<Option<Mark>> {
-        if old.as_ref().is_some_and(Mark::needs_drill) {
-            return Ok(old);
-        }
-        let Err(error) = self.check(backup, old.is_some()).await else { return Ok(None) };
-        let mark = Mark::of(&error).ok_or(error)?;
-        // Every list of the backups shows a damaged manifest, so that needs no mark.
-        if !is_chunk(&mark.file) {
-            return Ok(old);
-        }
-        self.damaged.insert(mark.file.clone(), mark.clone());
-        Ok(Some(mark))
-    }
-
-    async fn check(&mut self, backup: &str, is_marked: bool) -> Result<()> {
+    async fn read_backup(&mut self, backup: &str) -> Result<()> {
         let manifest = manifests::unverified(self.archive, backup).await?;
-        let layers: Vec<&Layer> = manifest.groups.iter().flat_map(|group| &group.layers).collect();
-
-        for layer in &layers {
-            for chunk in chunks::of_layer(self.archive, layer).await? {
-                if let Some(mark) = self.damaged.get(&chunk_file(&chunk.hash)) {
-                    return Err(mark.clone().into());
-                }
-            }
-        }
-
-        if is_marked {
-            for layer in layers {
-                self.read_layer(layer).await?;
-            }
+        for layer in manifest.groups.iter().flat_map(|group| &group.layers) {
+            self.read_layer(layer).await?;
         }
         Ok(())
     }
@@ -177,19 +146,23 @@ impl Survey<'_> {
     async fn read_layer(&mut self, layer: &Layer) -> Result<()> {
         let chunks = chunks::of_layer(self.archive, layer).await?;
         let layer_hash = sha256(chunks.iter().map(|chunk| &chunk.hash[..]));
-        if self.intact.contains(&layer_hash) {
-            return Ok(());
+        if !self.layers.contains_key(&layer_hash) {
+            let archive = self.archive.clone();
+            let reads = chunks.into_iter().map(move |chunk| {
+                let archive = archive.clone();
+                async move { chunks::read(&archive, chunk).await.map(drop) }
+            });
+            let outcome = read_ahead(reads, PARALLEL).try_collect().await;
+            self.layers.insert(layer_hash, mark_of(outcome)?);
         }
-
-        let archive = self.archive.clone();
-        let reads = chunks.into_iter().map(move |chunk| {
-            let archive = archive.clone();
-            async move { chunks::read(&archive, chunk).await.map(drop) }
-        });
-        read_ahead(reads, PARALLEL).try_collect::<()>().await?;
-        self.intact.insert(layer_hash);
-        Ok(())
+        self.layers[&layer_hash].clone().map_or(Ok(()), |mark| Err(mark.into()))
     }
+}
+
+/// Turns damage into a mark. Other errors stay errors.
+fn mark_of(outcome: Result<()>) -> Result<Option<Mark>> {
+    let Err(error) = outcome else { return Ok(None) };
+    Mark::of(&error).map(Some).ok_or(error)
 }
 
 /// A mark counts even if its own content is lost.
@@ -203,12 +176,17 @@ async fn read(archive: &Archive, backup: &str) -> Result<Option<Mark>> {
     };
 
     let text = String::from_utf8_lossy(&bytes);
-    let (file, damage) = text.split_once('\n').unwrap_or((&path, "this mark is unreadable"));
-    Ok(Some(Mark::new(file, damage)))
+    let mut lines = text.lines();
+    let (file, damage) =
+        lines.next().zip(lines.next()).unwrap_or((&path, "this mark is unreadable"));
+    Ok(Some(Mark { needs_drill: lines.next() == Some(NEEDS_DRILL), ..Mark::new(file, damage) }))
 }
 
 async fn save(archive: &Archive, backup: &str, mark: &Mark) {
-    let text = format!("{}\n{}\n", mark.file, mark.damage);
+    let mut text = format!("{}\n{}\n", mark.file, mark.damage);
+    if mark.needs_drill {
+        text += &format!("{NEEDS_DRILL}\n");
+    }
     archive.put(&mark_file(backup), text.into_bytes()).await.unwrap_or_else(warn);
 }
 

@@ -8,6 +8,9 @@
 //!
 //! A deposed leader may write a last segment beside that of its successor. Each segment continues an unbroken chain, and
 //! the chain that reaches furthest counts.
+//!
+//! Damage does not stop a writer, because later backups need only later segments. The reach file and the last segment each
+//! name the end of the chain, so the writer can do without one of them.
 
 use std::cmp::Reverse;
 
@@ -50,6 +53,30 @@ pub struct JournalWriter {
     shape: ClusterShape,
     /// End of the journal by group; `None` after a failure, when it must be read from the archive.
     ends: Option<Vec<GroupReach>>,
+    damage: Vec<DamagedSegment>,
+}
+
+/// A missing or damaged segment that a writer has passed over.
+#[derive(Debug)]
+pub struct DamagedSegment {
+    group: GroupId,
+    /// The position at which it ends.
+    next: u64,
+    /// Names the file and its damage.
+    pub error: BackupError,
+}
+
+impl DamagedSegment {
+    /// Whether a backup needs the segment, if the journal continues that backup at these offsets.
+    pub(super) fn is_needed_from(&self, starts: &JournalOffsets) -> bool {
+        starts.of(self.group) < self.next
+    }
+}
+
+/// The end of one group's chain.
+struct ChainEnd {
+    end: GroupReach,
+    damage: Vec<DamagedSegment>,
 }
 
 /// Result of one round.
@@ -79,11 +106,11 @@ impl JournalWriter {
     /// Opens the cluster's journal in `archive` at its end, or begins a new one.
     ///
     /// # Errors
-    /// There is no cluster, or the end of the journal does not match its reach file.
+    /// There is no cluster, or neither the reach file nor the segments tell where the journal ends.
     pub async fn open(archive: &Archive, nodes: &Nodes, trust: &Trust) -> Result<JournalWriter> {
         let shape = ClusterShape::of(nodes).await?;
         let (archive, trust) = (archive.clone(), trust.clone());
-        let mut writer = JournalWriter { archive, trust, shape, ends: None };
+        let mut writer = JournalWriter { archive, trust, shape, ends: None, damage: Vec::new() };
         writer.ends = Some(writer.read_ends().await?);
         Ok(writer)
     }
@@ -104,6 +131,11 @@ impl JournalWriter {
         Ok(round)
     }
 
+    /// Returns the damage that the writer has met since the last call.
+    pub fn take_damage(&mut self) -> Vec<DamagedSegment> {
+        std::mem::take(&mut self.damage)
+    }
+
     async fn write_round(
         &mut self,
         nodes: &Nodes,
@@ -111,7 +143,7 @@ impl JournalWriter {
         round: &mut JournalRound,
     ) -> Result<()> {
         // The archive may have been emptied or exchanged, as when a file system is unmounted or mounted again.
-        let stored = open_reach(&self.archive, &self.trust, self.shape.cluster).await?;
+        let stored = self.intact_reach().await?;
         let mut ends = match self.ends.take() {
             Some(ends) if stored.as_ref().is_some_and(|stored| stored.groups == ends) => ends,
             _ => self.read_ends().await?,
@@ -146,7 +178,7 @@ impl JournalWriter {
         };
         if !stored.as_ref().is_some_and(is_current) {
             let groups = |reach: Option<Reach>| reach.map(|reach| reach.groups);
-            if groups(open_reach(&self.archive, &self.trust, cluster).await?) != groups(stored) {
+            if groups(self.intact_reach().await?) != groups(stored) {
                 return Err(self.archive.unavailable(
                     "the journal changed during a round; it has another writer, or its file system was exchanged",
                 ));
@@ -157,6 +189,14 @@ impl JournalWriter {
         let offsets = ends.iter().map(|end| end.next).collect();
         self.ends = Some(ends);
         super::notes::record_journal(nodes, offsets, created_ms).await
+    }
+
+    /// Returns `None` if the reach file is missing or damaged. The round then writes it again.
+    async fn intact_reach(&self) -> Result<Option<Reach>> {
+        match open_reach(&self.archive, &self.trust, self.shape.cluster).await {
+            Err(BackupError::Damaged { .. }) => Ok(None),
+            reach => reach,
+        }
     }
 
     /// Signs a file, unless a restore would refuse the signature. One such file would end the journal.
@@ -226,21 +266,9 @@ impl JournalWriter {
         round.written.has_gap |= before == Segment::AFTER_GAP;
         let deltas = reply.facts;
         let segment = Segment { cluster, group, from, next, before, created_ms, deltas };
-        let file = segment_file(cluster, group, from, next);
         let signed = self.sign(signer, SignedKind::Segment, &segment.encode(), created_ms)?;
         let last = file_hash(&signed);
-        if self.archive.put_new(&file, signed.clone()).await? == Put::Exists {
-            let (_, found) =
-                open_segment(&self.archive, &self.trust, cluster, group, (from, next)).await?;
-            if found.before == before {
-                let hint = "let one at a time write a journal";
-                let text =
-                    format!("{file} was written by another `holdfast admin journal`; {hint}");
-                return Err(BackupError::Refused(text));
-            }
-            // It continues the chain of another file system, and has the same entries.
-            self.archive.put(&file, signed).await?;
-        }
+        self.put_segment(&segment, signed).await?;
         *end = GroupReach { group, next, last };
         round.written.deltas += count;
         round.written.segments += 1;
@@ -248,24 +276,62 @@ impl JournalWriter {
         Ok(reply.more)
     }
 
+    /// Writes a segment. It replaces a file of its name that is damaged, or that continues another chain.
+    async fn put_segment(&self, segment: &Segment, signed: Vec<u8>) -> Result<()> {
+        let Segment { cluster, group, from, next, before, .. } = *segment;
+        let file = segment_file(cluster, group, from, next);
+        match self.archive.put_new(&file, signed.clone()).await {
+            Ok(Put::Written) => return Ok(()),
+            Ok(Put::Exists) | Err(BackupError::Damaged { .. }) => {}
+            Err(error) => return Err(error),
+        }
+
+        match open_segment(&self.archive, &self.trust, cluster, group, (from, next)).await {
+            Ok((_, found)) if found.before == before => Err(BackupError::Refused(format!(
+                "{file} was written by another `holdfast admin journal`; let one at a time write a journal"
+            ))),
+            Ok(_) | Err(BackupError::Damaged { .. }) => self.archive.put(&file, signed).await,
+            Err(error) => Err(error),
+        }
+    }
+
     /// Reads the end of the journal of each group.
-    async fn read_ends(&self) -> Result<Vec<GroupReach>> {
+    async fn read_ends(&mut self) -> Result<Vec<GroupReach>> {
         if self.archive.get(&closed_file(self.shape.cluster)).await?.is_some() {
             return Err(self.archive.refused(CLOSED));
         }
-        let reach = open_reach(&self.archive, &self.trust, self.shape.cluster).await?;
-        let mut ends = Vec::new();
-        for group in journaled_groups(self.shape.groups) {
-            let known = reach.iter().flat_map(|reach| &reach.groups).find(|at| at.group == group);
-            let known = known.copied().unwrap_or(GroupReach { group, next: 0, last: [0; 32] });
-            ends.push(self.read_end(known));
-        }
-        stream::iter(ends).buffered(PARALLEL_FOLDERS).try_collect().await
+
+        let groups = || stream::iter(journaled_groups(self.shape.groups));
+        let named = match open_reach(&self.archive, &self.trust, self.shape.cluster).await {
+            Ok(reach) => reach.map(|reach| reach.groups).unwrap_or_default(),
+            Err(BackupError::Damaged { .. }) => {
+                let ends = groups().map(|group| self.end_of_last_segment(group));
+                ends.buffered(PARALLEL_FOLDERS).try_collect().await?
+            }
+            Err(error) => return Err(error),
+        };
+        let known = |group| named.iter().find(|end| end.group == group).copied();
+        let chains = groups().map(|group| self.read_end(known(group).unwrap_or(start_of(group))));
+        let chains: Vec<ChainEnd> = chains.buffered(PARALLEL_FOLDERS).try_collect().await?;
+
+        let ends = chains.iter().map(|chain| chain.end).collect();
+        self.damage.extend(chains.into_iter().flat_map(|chain| chain.damage));
+        Ok(ends)
+    }
+
+    /// Fails if that segment does not verify either, as in a journal that an unknown authority has signed.
+    async fn end_of_last_segment(&self, group: GroupId) -> Result<GroupReach> {
+        let cluster = self.shape.cluster;
+        let listed = segments(&self.archive, cluster, group, u64::MAX).await?;
+        let Some(range) = listed.last else { return Ok(start_of(group)) };
+        let (last, segment) =
+            open_segment(&self.archive, &self.trust, cluster, group, range).await?;
+        Ok(GroupReach { group, next: segment.next, last })
     }
 
     /// Follows the chain from the end that the reach file names. Later segments exist if a writer was killed before it
     /// wrote that file. Those that continue another chain are from a round in which the file system was exchanged.
-    async fn read_end(&self, known: GroupReach) -> Result<GroupReach> {
+    async fn read_end(&self, known: GroupReach) -> Result<ChainEnd> {
         let (archive, cluster, group) = (&self.archive, self.shape.cluster, known.group);
         let mut listed = segments(archive, cluster, group, known.next).await?;
         // The chain of a deposed leader's successor may branch off before the known end.
@@ -276,13 +342,21 @@ impl JournalWriter {
         }
         // Each segment as the end before it, its own end, and whether the segments before it are trimmed.
         let mut steps = Vec::new();
+        let mut damage = Vec::new();
         for &range in &listed.ranges {
-            let (last, segment) = open_segment(archive, &self.trust, cluster, group, range).await?;
+            let (last, segment) =
+                match open_segment(archive, &self.trust, cluster, group, range).await {
+                    Err(error @ BackupError::Damaged { .. }) => {
+                        damage.push(DamagedSegment { group, next: range.1, error });
+                        continue;
+                    }
+                    opened => opened?,
+                };
             let before = GroupReach { group, next: segment.from, last: segment.before };
             let is_oldest = known.next > 0 && Some(range) == listed.first;
             steps.push((before, GroupReach { group, next: segment.next, last }, is_oldest));
         }
-        let mut chain = vec![GroupReach { group, next: 0, last: [0; 32] }];
+        let mut chain = vec![start_of(group)];
         let mut ancestor = known;
         while let Some((before, ..)) =
             steps.iter().find(|(before, end, _)| *end == ancestor && before.next < end.next)
@@ -298,14 +372,19 @@ impl JournalWriter {
         chain.retain(|end| end.next > known.next || *end == known);
         // Of several that reach as far, readers take the first.
         let furthest = chain.into_iter().min_by_key(|end| Reverse(end.next));
-        furthest.ok_or_else(|| match listed.last {
-            Some((from, next)) => {
-                let damage = format!("the reach file names another end, at {}", known.next);
-                BackupError::damaged(&segment_file(cluster, group, from, next), damage)
-            }
-            None => BackupError::damaged(&folder(cluster, group), "it is missing"),
-        })
+        if furthest.is_none() && damage.is_empty() {
+            let problem =
+                format!("the segment that ends at {} is missing or was exchanged", known.next);
+            let error = BackupError::damaged(&folder(cluster, group), problem);
+            damage.push(DamagedSegment { group, next: known.next, error });
+        }
+        Ok(ChainEnd { end: furthest.unwrap_or(known), damage })
     }
+}
+
+/// The end of a chain without segments.
+fn start_of(group: GroupId) -> GroupReach {
+    GroupReach { group, next: 0, last: [0; 32] }
 }
 
 /// Deletes the segments that end at or before these offsets. The last segment of each group stays: the next one names it.

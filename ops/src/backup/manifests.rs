@@ -15,8 +15,9 @@ use super::archive::Archive;
 use super::chunks::read_ahead;
 use super::error::{BackupError, Result};
 use super::signatures::Trust;
-use super::{Progress, Report};
-use reader::{HashedManifest, ManifestReader};
+use super::{Progress, Report, damage};
+use reader::HashedManifest;
+pub(super) use reader::ManifestReader;
 
 mod reader;
 
@@ -53,10 +54,13 @@ async fn open_listed(
 ) -> Result<Backup> {
     let newest = &entries.last().ok_or_else(|| no_backup(archive))?.name;
     let name = name.map_or(newest.as_str(), |name| name.strip_suffix(SUFFIX).unwrap_or(name));
-    if !entries.iter().any(|entry| entry.name == name) {
+    let Some(entry) = entries.iter().find(|entry| entry.name == name) else {
         let hint = "`holdfast admin backup list` shows the names";
         let text = format!("{} holds no backup {name}; {hint}", archive.location());
         return Err(BackupError::Refused(text));
+    };
+    if let Some(error) = entry.damage() {
+        damage::record(archive, name, error).await;
     }
     let (hash, manifest) = open(archive, trust, name).await?;
     Ok(Backup { name: name.to_owned(), hash, manifest, newest: newest.clone() })
@@ -194,7 +198,7 @@ impl Entry {
         self.opened.as_ref().err().filter(|_| !is_name_of(&self.name, &self.hash))
     }
 
-    fn manifest(&self) -> Option<&Manifest> {
+    pub(super) fn manifest(&self) -> Option<&Manifest> {
         self.opened.as_ref().ok().map(|(_, manifest)| manifest)
     }
 
@@ -297,7 +301,7 @@ pub(super) async fn open(
 
 /// Reads a manifest that another authority may have signed.
 pub(super) async fn unverified(archive: &Archive, name: &str) -> Result<Manifest> {
-    expect(archive, name).await?.read(|_| {}).await
+    expect(archive, name).await?.read(name, |_| {}).await
 }
 
 /// Checks that [`open`] will accept this file.

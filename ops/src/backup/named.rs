@@ -11,7 +11,8 @@ use store::backup::{GroupBackup, Layer};
 
 use super::archive::Archive;
 use super::error::Result;
-use super::{chunks, manifests};
+use super::manifests::{self, ManifestReader};
+use super::{chunks, damage};
 
 /// Number of hashes in a set: 16 MiB, for about 1 TB of chunks.
 pub(super) const CAPACITY: usize = 2 << 20;
@@ -46,15 +47,26 @@ impl NamedChunks {
         named.add_lists(archive, &lists).await?;
         let mut readers = manifests::readers(archive, backups);
         while let Some((name, reader)) = readers.next().await {
-            let keep_new_lists =
-                |group: &mut GroupBackup| group.layers.retain(|layer| named.add_layer(layer));
-            let manifest =
-                reader?.ok_or_else(|| manifests::missing(&name))?.read(keep_new_lists).await?;
-            let lists = Vec::from_iter(manifest.groups.into_iter().flat_map(|group| group.layers));
-            named.add_lists(archive, &lists).await?;
+            let added = named.add_backup(archive, &name, reader).await;
+            damage::recorded(archive, &name, added).await?;
         }
         named.prefixes.sort_unstable();
         Ok(named)
+    }
+
+    async fn add_backup(
+        &mut self,
+        archive: &Archive,
+        name: &str,
+        reader: Result<Option<ManifestReader>>,
+    ) -> Result<()> {
+        let reader = reader?.ok_or_else(|| manifests::missing(name))?;
+        let keep_new_lists =
+            |group: &mut GroupBackup| group.layers.retain(|layer| self.add_layer(layer));
+        let manifest = reader.read(name, keep_new_lists).await?;
+        let lists: Vec<Layer> =
+            manifest.groups.into_iter().flat_map(|group| group.layers).collect();
+        self.add_lists(archive, &lists).await
     }
 
     /// Returns whether the layer has a list that must still be read.

@@ -4,7 +4,8 @@ use proto::admin::{BackupFacts, NoteBackupRequest, NoteJournalRequest};
 use tonic::Code;
 
 use super::error::{BackupError, Result};
-use super::{DrillReport, TakeReport, now_ms};
+use super::shape::ClusterShape;
+use super::{Backup, DrillReport, TakeReport, now_ms};
 use crate::cluster::nodes::{Nodes, new_request_id};
 
 /// Records that a backup was taken.
@@ -29,11 +30,27 @@ pub async fn record_backup(nodes: &Nodes, taken: &TakeReport) -> Result<()> {
     .await
 }
 
-/// Records the outcome of a drill, unless it has failed for a reason that says nothing about the backup.
+/// Records the outcome of an operator's drill.
 ///
 /// # Errors
-/// No node accepts the request.
-pub async fn record_drill(
+/// The backup is of another cluster, or no node accepts the request.
+pub async fn record_own_drill(
+    nodes: &Nodes,
+    backup: &Backup,
+    outcome: &Result<DrillReport>,
+) -> Result<()> {
+    let cluster = backup.manifest.cluster;
+    if cluster != ClusterShape::of(nodes).await?.cluster {
+        return Err(BackupError::Refused(format!(
+            "{} is a backup of another cluster, {cluster}; --backup names one of this cluster",
+            backup.name
+        )));
+    }
+    record_drill(nodes, backup.hash, outcome).await
+}
+
+/// Records the outcome of a drill, unless it has failed for a reason that says nothing about the backup.
+pub(super) async fn record_drill(
     nodes: &Nodes,
     backup: [u8; 32],
     outcome: &Result<DrillReport>,
@@ -44,7 +61,7 @@ pub async fn record_drill(
         Err(_) => return Ok(()),
     };
     // Older programs would take a failure for a success.
-    if failed && !super::shape::ClusterShape::of(nodes).await?.has_archives() {
+    if failed && !ClusterShape::of(nodes).await?.has_archives() {
         return Ok(());
     }
     let (size_bytes, restore_ms) = outcome.as_ref().map_or((0, 0), |it| (it.bytes, it.restore_ms));

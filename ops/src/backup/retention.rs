@@ -48,7 +48,7 @@ impl Retention {
 }
 
 /// Deletes the expired backups, and returns the offsets from which the cluster's other ones need the journal. Deletes
-/// nothing if a manifest cannot be parsed.
+/// nothing if a manifest is damaged.
 ///
 /// Returns `None` if no backup has expired: a new or unmounted archive says nothing about the backups in the real one.
 pub(super) async fn expire(

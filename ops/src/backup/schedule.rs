@@ -10,35 +10,32 @@ use node::error::{FileError, with_causes};
 use node::local::Local;
 use proto::admin::schedule_backups_request::Change;
 use proto::admin::{BackupSchedule, BackupTask, ScheduleBackupsRequest, StatusReply};
-use store::backup::KeyUse;
 use store::rows::{BackupFacts, Schedule, ScheduleRow};
 use tokio::sync::{Mutex, Notify};
 use tokio::time::sleep;
 
-use super::damage::{self, Mark};
+use super::damage;
 use super::drill::Drill;
 use super::error::Result;
-use super::journal::{self, VerifiedJournal};
+use super::journal;
 use super::reserve::Reserve;
 use super::retention::Retention;
 use super::shape::ClusterShape;
 use super::sweep::Sweeper;
 use super::take::take_scheduled;
 use super::{
-    Archive, BackupError, DrillReport, JournalWriter, KeySource, Manifest, Progress, Signer,
-    TakeReport, Trust, manifests, now_ms, retention,
+    Archive, BackupError, DrillReport, KeySource, Manifest, Progress, Signer, TakeReport, Trust,
+    manifests, now_ms, retention,
 };
 use crate::cluster::admin::OperatorFiles;
 use crate::cluster::nodes::{Nodes, RequestError, new_request_id};
 use crate::words::{DAY_S, duration_text};
 
+mod journal_task;
 mod watch;
 
 /// Interval of checks for tasks that are due.
 const TICK: Duration = Duration::from_millis(500);
-const JOURNAL_EVERY: Duration = Duration::from_secs(5);
-/// Shortest pause between two rounds of the journal.
-const ROUND_GAP: Duration = Duration::from_millis(250);
 /// The pause after a failure doubles up to this.
 const PAUSE_MAX: Duration = Duration::from_secs(900);
 
@@ -279,7 +276,8 @@ impl Leader<'_> {
     async fn drill(&self) -> Result<()> {
         let found = self.newest().await?;
         if let Some(lost) = self.lost_backup(found.as_ref()) {
-            let gap = "the archive lacks the last scheduled backup; check that it is mounted on every node";
+            let gap = "the archive lacks the last scheduled backup, or its manifest is damaged; check that the archive \
+                       is mounted on every node";
             return self.conclude_drill(lost, Err(BackupError::Gap(gap.into()))).await;
         }
         let backup = found.ok_or_else(|| {
@@ -292,19 +290,17 @@ impl Leader<'_> {
             let (archive, backup, trust) = (&archive, &backup, &trust);
             let drill = Drill { archive, backup, trust, keys, program, report: &log };
             let drilled = drill.resume(self.signer().ok().as_ref()).await?;
-            let (journal, keys) = (self.journal_archive()?, &mut KeyUse::default());
-            match VerifiedJournal::read(&journal, trust, &backup.manifest, keys, &log).await {
-                // The cluster itself knows how far the journal reaches.
-                Ok(_) | Err(BackupError::Refused(_)) => {
-                    // A continued drill has not read all chunks just now, so those are left to the survey.
-                    damage::clear(archive, &backup.name, Mark::needs_drill).await;
-                    Ok(drilled)
-                }
-                Err(error) => {
-                    damage::record_journal(archive, &backup.name, &error).await;
-                    Err(error)
-                }
+            if let Err(error) = self.verify_journal(&backup.manifest).await {
+                // The earlier backups need all that this one needs.
+                let position = backup.manifest.position();
+                self.mark_backups(&error, |other| other.position() <= position).await?;
+                return Err(error);
             }
+
+            // A continued drill has not read all chunks just now, so those are left to the survey.
+            damage::clear(archive, &backup.name, |mark| mark.needs_drill).await;
+            self.clear_journal_marks().await?;
+            Ok(drilled)
         };
         self.conclude_drill(backup.hash, outcome.await).await?;
         tracing::info!(backup = backup.name, "restore drill passed");
@@ -335,47 +331,6 @@ impl Leader<'_> {
     async fn newest(&self) -> Result<Option<super::Backup>> {
         let cluster = ClusterShape::of(&self.nodes).await?.cluster;
         manifests::newest_of(&self.archive()?, &self.trust()?, cluster, &log).await
-    }
-
-    async fn follow_journal(&self) {
-        let (mut writer, mut pause) = (None, Duration::ZERO);
-        loop {
-            // Callers of `status` wait for a round, but cannot hurry a failing one.
-            let is_working = pause <= JOURNAL_EVERY;
-            sleep(ROUND_GAP).await;
-            tokio::select! {
-                () = sleep(pause) => {}
-                () = self.local.journal_wake.notified(), if is_working => {}
-            }
-            let row = self.row();
-            if row.schedule.every_s == 0 {
-                pause = TICK;
-                continue;
-            }
-            let round = async {
-                let open = match writer.take() {
-                    Some(open) => open,
-                    None => {
-                        JournalWriter::open(&self.journal_archive()?, &self.nodes, &self.trust()?)
-                            .await?
-                    }
-                };
-                if writer.insert(open).advance(&self.nodes, &self.signer()?).await?.has_gap {
-                    // The last backups may be those of operators, in another archive.
-                    change(&self.nodes, Change::Now(true)).await?;
-                }
-                Ok(())
-            };
-            let has_succeeded = self.report_failure("journal", round.await).await.is_some();
-            if has_succeeded && row.run.is_some_and(|(run, _)| run.task == "journal") {
-                self.report(Change::Finish("journal".into())).await;
-            }
-            pause = if has_succeeded {
-                JOURNAL_EVERY
-            } else {
-                (12 * JOURNAL_EVERY).min(JOURNAL_EVERY.max(pause) * 2)
-            };
-        }
     }
 
     async fn run_task<T>(&self, task: &str, work: impl Future<Output = Result<T>>) -> Option<T> {

@@ -1,7 +1,7 @@
 //! Deletes the chunks that no manifest names: those of expired, deleted and failed backups. The [unfinished] backup
 //! keeps the chunks of its finished groups.
 //!
-//! A sweep writes nothing. It deletes no chunk while a backup holds a [lease], or if a manifest cannot be parsed. Nor does
+//! A sweep needs no room. It deletes no chunk while a backup holds a [lease], or if a manifest is damaged. Nor does
 //! it if the list of manifests is empty or lacks the backup that the cluster has recorded: their folder may be unmounted,
 //! or a bucket may list new files late.
 //!

@@ -143,7 +143,11 @@ impl AdminService {
         }
         let backup = match newest_backup(&system)? {
             Ok(Some((backup, false))) => backup,
-            Ok(_) => return refuse("the newest backup has failed its drill; take a backup"),
+            Ok(_) => {
+                return refuse(
+                    "the newest backup is damaged or has failed its drill; take a backup",
+                );
+            }
             Err(reason) => return refuse(&reason),
         };
         let is_lost =

@@ -2,20 +2,21 @@
 
 use super::layers::first_chunk;
 use crate::backups::{admin, text};
+use client::RecoveryCode;
 use serde_json::Value;
-use std::{fs, process::Command};
+use std::{fs, path::PathBuf, process::Command};
 use testkit::Unreadable;
 use tests::{ClusterPlan, TestCluster, binary, eventually, push_record, run};
 
 /// Starts a cluster with a wallet and one scheduled backup.
-async fn start(plan: ClusterPlan) -> (TestCluster, client::Wallet) {
+async fn start(plan: ClusterPlan) -> (TestCluster, client::Wallet, RecoveryCode) {
     let cluster = plan.with_archive().with_metrics().start().await;
     cluster.await_newest_level().await;
-    let (phone, _) = cluster.create_wallet("phone").await;
+    let (phone, code) = cluster.create_wallet("phone").await;
     admin(&cluster, "backup schedule --every 1000d --keep 0 --drill-every 0").await.succeeded();
     admin(&cluster, "status --wait recoverable").await.succeeded();
     cluster.await_status(0, "the end of the backup", |status| status.backup_task.is_none()).await;
-    (cluster, phone)
+    (cluster, phone, code)
 }
 
 async fn await_problem(cluster: &TestCluster, node: usize, part: &str) {
@@ -26,7 +27,7 @@ async fn await_problem(cluster: &TestCluster, node: usize, part: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_unreadable_chunk_stops_no_backup_and_every_leader_shows_the_broken_ones() {
-    let (mut cluster, mut phone) = start(ClusterPlan::of(3)).await;
+    let (mut cluster, mut phone, _) = start(ClusterPlan::of(3)).await;
     let archive = cluster.archive();
     let from = format!("--scheduled --from {}", text(&archive));
     cluster.back_up_now(0).await;
@@ -77,7 +78,7 @@ async fn an_unreadable_chunk_stops_no_backup_and_every_leader_shows_the_broken_o
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_failed_check_counts_only_for_the_archive_that_it_has_read() {
-    let (cluster, _) = start(ClusterPlan::of(1)).await;
+    let (cluster, ..) = start(ClusterPlan::of(1)).await;
     let archive = cluster.archive();
     let copy = cluster.scratch().join("copy");
     for file in testkit::files_below(&archive).unwrap() {
@@ -106,11 +107,25 @@ async fn a_failed_check_counts_only_for_the_archive_that_it_has_read() {
     .await;
 }
 
+/// Revokes a new device, and returns the last segment of the journal once that has the revocation.
+async fn revoke_one(
+    cluster: &TestCluster,
+    phone: &mut client::Wallet,
+    code: &RecoveryCode,
+) -> PathBuf {
+    let stolen = cluster.add_device(code, "stolen").await;
+    phone.pull().await.unwrap();
+    phone.members_mut().revoke(stolen.device()).await.unwrap();
+    admin(cluster, "status --wait recoverable").await.succeeded();
+
+    let files = testkit::files_below(&cluster.archive()).unwrap().into_iter();
+    files.filter(|file| text(file).contains("/2/") && text(file).ends_with(".facts")).max().unwrap()
+}
+
 #[tokio::test(flavor = "multi_thread")]
-async fn an_unreadable_file_of_the_journal_fails_drill_and_restore_until_it_is_mended() {
-    let (cluster, _) = start(ClusterPlan::of(1)).await;
-    let id = hex::encode(cluster.status(0).await.unwrap().cluster);
-    let fault = Unreadable::make(&cluster.archive().join(format!("journal/{id}/reach"))).unwrap();
+async fn an_unreadable_segment_fails_drill_and_restore_until_it_is_mended() {
+    let (cluster, mut phone, code) = start(ClusterPlan::of(1)).await;
+    let fault = Unreadable::make(&revoke_one(&cluster, &mut phone, &code).await).unwrap();
 
     let target = TestCluster::start_for_restore(&cluster, 1).await;
     target.restore_with_journal(&cluster, "--scheduled").await.failed(4, "journal/");
@@ -119,4 +134,22 @@ async fn an_unreadable_file_of_the_journal_fails_drill_and_restore_until_it_is_m
 
     fault.mend().unwrap();
     cluster.await_status(0, "no problem", |status| status.archive_problems.is_empty()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_journal_goes_on_after_damage_and_continues_the_next_backup() {
+    let (mut cluster, mut phone, code) = start(ClusterPlan::of(1)).await;
+    let id = hex::encode(cluster.status(0).await.unwrap().cluster);
+    Unreadable::make(&cluster.archive().join(format!("journal/{id}/reach"))).unwrap();
+    let last_segment = revoke_one(&cluster, &mut phone, &code).await;
+
+    cluster.kill(0);
+    Unreadable::make(&last_segment).unwrap();
+    cluster.start_node(0).await;
+
+    await_problem(&cluster, 0, "damage affects 1 of 2 backups").await;
+    revoke_one(&cluster, &mut phone, &code).await;
+    let target = TestCluster::start_for_restore(&cluster, 1).await;
+    let restored = target.restore_with_journal(&cluster, "--scheduled").await.succeeded();
+    assert!(restored["journal"]["facts"].as_u64() > Some(0), "{restored}");
 }

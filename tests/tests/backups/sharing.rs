@@ -31,6 +31,10 @@ async fn a_second_writer_shows_in_the_status_and_a_restore_does_not_choose() {
     let from = format!("--from {} --scheduled --backup-ca {}", text(&archive), text(&both));
     let listed = admin(&original, &format!("backup list {from}")).await.succeeded();
     let newest = listed["backups"][2]["backup"].as_str().unwrap();
+    let of_copy = listed["backups"][1]["backup"].as_str().unwrap();
+    let verified = admin(&original, &format!("backup verify {from} --backup {of_copy}")).await;
+    assert!(verified.err.contains("a backup of another cluster"), "{verified:?}");
+    assert_eq!(original.status(0).await.unwrap().backup_verified, None);
     let target = TestCluster::start_for_restore(&original, 1).await;
     let restore = format!("restore {from} --without-journal");
     let refused = admin(&target, &restore).await;

@@ -224,7 +224,7 @@ async fn verify(
     // A wrong key file says nothing about the backup.
     let is_about_file = epoch_key.is_some() && matches!(drilled, Err(BackupError::Keys(_)));
     if let Some(connection) = connection.as_ref().filter(|_| !is_about_file) {
-        let recorded = backup::record_drill(&connection.nodes, found.hash, &drilled).await;
+        let recorded = backup::record_own_drill(&connection.nodes, &found, &drilled).await;
         warn_unless_recorded(recorded, output);
     }
     let drilled = drilled?;
@@ -335,6 +335,15 @@ pub(super) async fn journal(
                 output.note(format!("{}; trying again", Failure::from(error).message()));
             }
             Err(error) => return Err(error.into()),
+        }
+        for segment in writer.take_damage() {
+            output.warning(
+                "the journal goes on, but earlier backups may need a damaged file; take a backup",
+            );
+            if !args.follow {
+                return Err(segment.error.into());
+            }
+            output.warning(&segment.error.to_string());
         }
         if !args.follow {
             return Ok(());

@@ -10,6 +10,7 @@ use store::backup::{GroupBackup, Manifest, ManifestParser, SignedFile, SignedKin
 use types::ClusterId;
 use types::layout::{FormatError, Problem, Reader};
 
+use super::is_name_of;
 use crate::backup::archive::Archive;
 use crate::backup::chunks::read_ahead;
 use crate::backup::error::{BackupError, Damage, Result};
@@ -56,22 +57,29 @@ impl ManifestReader {
         ManifestReader { file, length, parts, buffer: BytesMut::new(), offset: 0 }
     }
 
-    /// Reads the manifest without its signature. `take_layers` may take the layers of each group. Long lists that it leaves
-    /// stay in the file, as embedded ones.
+    /// Reads the manifest of this backup, and compares its hash with the name. Does not verify its signature.
     pub(in crate::backup) async fn read(
-        mut self,
+        self,
+        name: &str,
         take_layers: impl FnMut(&mut GroupBackup),
     ) -> Result<Manifest> {
-        self.parse_file(&mut None, take_layers).await
+        let file = self.file.clone();
+        let HashedManifest { hasher, content } = self.read_hashed(take_layers).await?;
+        let (manifest, _) = content.map_err(|damage| BackupError::damaged(&file, damage))?;
+        if !is_name_of(name, &hasher.hash()) {
+            return Err(BackupError::damaged(&file, "it was changed or renamed"));
+        }
+        Ok(manifest)
     }
 
-    /// The same, but hashes the whole file, even if it is damaged.
+    /// Hashes the whole file, even if it is damaged. `take_layers` may take the layers of each group. Long lists that it
+    /// leaves stay in the file, as embedded ones.
     pub(super) async fn read_hashed(
         mut self,
         take_layers: impl FnMut(&mut GroupBackup),
     ) -> Result<HashedManifest> {
         let mut hasher = FileHasher::new(self.length);
-        let content = match self.parse_file(&mut Some(&mut hasher), take_layers).await {
+        let content = match self.parse_file(&mut hasher, take_layers).await {
             Ok(manifest) => Ok((manifest, self.buffer.freeze())),
             Err(BackupError::Damaged { damage, .. }) => Err(damage),
             Err(error) => return Err(error),
@@ -85,7 +93,7 @@ impl ManifestReader {
     /// Leaves the certificates and the signature in the buffer.
     async fn parse_file(
         &mut self,
-        hasher: &mut Option<&mut FileHasher>,
+        hasher: &mut FileHasher,
         mut take_layers: impl FnMut(&mut GroupBackup),
     ) -> Result<Manifest> {
         let length = self
@@ -114,7 +122,7 @@ impl ManifestReader {
     /// Repeats a step with more bytes while it lacks some.
     async fn parse<T>(
         &mut self,
-        hasher: &mut Option<&mut FileHasher>,
+        hasher: &mut FileHasher,
         mut step: impl FnMut(&mut Reader<'_>) -> Result<T, FormatError>,
     ) -> Result<T> {
         loop {
@@ -139,13 +147,11 @@ impl ManifestReader {
     }
 
     /// Reads until the buffer has more than `length` bytes, or the file ends.
-    async fn fill(&mut self, hasher: &mut Option<&mut FileHasher>, length: usize) -> Result<()> {
+    async fn fill(&mut self, hasher: &mut FileHasher, length: usize) -> Result<()> {
         while self.buffer.len() <= length
             && let Some(part) = self.parts.try_next().await?
         {
-            if let Some(hasher) = hasher {
-                hasher.update(&part);
-            }
+            hasher.update(&part);
             self.buffer.extend_from_slice(&part);
         }
         Ok(())

@@ -1,7 +1,7 @@
 //! Shows the problems of the schedule's archive in the status and the metrics of the leader.
 //!
-//! The leader lists the backups and the [marks](crate::backup::damage), and reads them only after a change. That runs beside
-//! the scheduled tasks, so a long survey delays no backup. The findings stay in memory: the next leader reads the archive.
+//! The leader lists the backups and the [marks](crate::backup::damage), and reads them only after a change or a task.
+//! That runs beside the scheduled tasks, so a long survey delays no backup. The findings stay in memory: the next leader reads the archive.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -30,7 +30,10 @@ impl Leader<'_> {
             if let Err(error) = self.inspect_changes(&mut known).await {
                 tracing::debug!(%error, "the archive is inspected later");
             }
-            let _ = timeout(LIST_EVERY, self.task_ended.notified()).await;
+            // A task reads all manifests, and passes over the damaged ones.
+            if timeout(LIST_EVERY, self.task_ended.notified()).await.is_ok() {
+                known = Listing::default();
+            }
         }
     }
 

@@ -36,6 +36,56 @@ async fn a_survey_marks_exactly_the_backups_that_need_a_damaged_chunk() {
 }
 
 #[tokio::test]
+async fn a_survey_finds_the_damage_that_no_task_has_met() {
+    let mut test = TestArchive::new();
+    let older = test.take_layer().await;
+    let newer = test.take_layer().await;
+    fs::remove_file(test.path(&own_chunk(&newer))).unwrap();
+    let error = test.verify(None).await.unwrap_err();
+    damage::record(&test.archive, &newer.name, &error).await;
+    fs::remove_file(test.path(&own_chunk(&older))).unwrap();
+
+    damage::survey(&test.archive).await.unwrap();
+
+    assert_eq!(marked(&test).await, [older.name, newer.name]);
+}
+
+#[tokio::test]
+async fn a_changed_manifest_is_marked_and_keeps_its_chunks_until_it_is_put_back() {
+    let mut test = TestArchive::new();
+    let backup = test.take_layer().await;
+    let manifest = test.path(&manifests::manifest_file(&backup.name));
+    let intact = fs::read(&manifest).unwrap();
+    let hash = hex::decode(own_chunk(&backup).rsplit('/').next().unwrap()).unwrap();
+    let mut changed = intact.clone();
+    changed[intact.windows(32).position(|bytes| bytes == hash).unwrap()] ^= 1;
+    fs::write(&manifest, changed).unwrap();
+
+    test.verify(None).await.unwrap_err();
+    assert_eq!(marked(&test).await, [backup.name.as_str()]);
+    damaged(sweep::Sweeper::default().sweep(&test.archive, None, true).await.unwrap_err());
+
+    fs::write(&manifest, intact).unwrap();
+    assert!(damage::survey(&test.archive).await.unwrap().is_empty());
+    test.verify(None).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_sweep_marks_the_backup_whose_list_of_chunks_is_missing() {
+    let mut test = TestArchive::new();
+    let mut manifest = test.take_layer().await.manifest;
+    let layer = &mut manifest.groups[2].layers[0];
+    let Layer::Inline(chunks) = layer else { panic!() };
+    *chunks = chunks.repeat(1_000);
+    let _unwritten_list = layer.move_long_list().unwrap();
+    write_manifest(&test.archive, None, &test.signer, &test.trust, &manifest).await.unwrap();
+
+    damaged(sweep::Sweeper::default().sweep(&test.archive, None, true).await.unwrap_err());
+
+    assert_eq!(marked(&test).await.len(), 1);
+}
+
+#[tokio::test]
 async fn only_its_own_journal_marks_a_backup_and_no_survey_removes_that_mark() {
     let mut test = TestArchive::new();
     let name = test.take().await;

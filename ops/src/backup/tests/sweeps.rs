@@ -59,7 +59,9 @@ async fn chunks_stay_while_a_manifest_or_their_folder_is_out_of_reach() {
         fs::remove_file(&hidden).unwrap();
         fs::rename(&aside, &hidden).unwrap();
 
-        assert_eq!(test.files(), before, "{hidden:?}");
+        let mut files = test.files();
+        files.retain(|file| !file.starts_with(damage::FOLDER));
+        assert_eq!(files, before, "{hidden:?}");
     }
 }
 

@@ -45,6 +45,17 @@ async fn an_unreadable_file_is_damaged_only_while_another_can_be_read() {
     assert!(matches!(read, Err(BackupError::Archive(_))), "{read:?}");
 }
 
+#[tokio::test]
+async fn a_missing_file_is_no_damage_while_all_files_are_missing() {
+    let mut test = TestArchive::new();
+    let chunk = own_chunk(&test.take_layer().await);
+
+    fs::rename(test.path(""), test.scratch.path().join("unmounted")).unwrap();
+
+    let read = test.archive.expect(&chunk).await;
+    assert!(matches!(read, Err(BackupError::Archive(_))), "{read:?}");
+}
+
 #[tokio::test(start_paused = true)]
 async fn entries_that_cannot_be_examined_do_not_make_damage_an_outage() {
     let mut test = TestArchive::new();
