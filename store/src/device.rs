@@ -56,6 +56,40 @@ pub fn is_damage(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::InvalidData | ErrorKind::UnexpectedEof | ErrorKind::NotFound)
 }
 
+/// Reads a whole file, to [`confirm`] that the device can.
+pub(crate) fn read_through(file: &Path) -> io::Result<()> {
+    confirm(file, || io::copy(&mut File::open(file)?, &mut io::sink())).map(drop)
+}
+
+/// Copies a file. Only reads that keep failing give an error of the kind [`ErrorKind::InvalidData`].
+pub(crate) fn copy(from: &Path, to: &Path) -> io::Result<()> {
+    // The error of a copy does not say whether a read or a write has failed.
+    if fs::copy(from, to).is_err() {
+        read_through(from)?;
+        fs::copy(from, to)?;
+    }
+    Ok(())
+}
+
+/// As [`copy`], for a file with checksums. The unreadable pages of a damaged file become zeros.
+pub(crate) fn copy_readable(from: &Path, to: &Path) -> io::Result<()> {
+    match copy(from, to) {
+        Err(error) if error.kind() == ErrorKind::InvalidData => {}
+        copied => return copied,
+    }
+
+    let source = File::open(from)?;
+    let target = File::create(to)?;
+    let length = source.metadata()?.len();
+    let mut page = Page([0; _]);
+    for offset in (0..length).step_by(size_of::<Page>()) {
+        if let Ok(bytes) = source.read_at(&mut page.0, offset) {
+            target.write_all_at(&page.0[..bytes], offset)?;
+        }
+    }
+    target.set_len(length)
+}
+
 /// Drops a file from the page cache, so that the next read sees what the device has.
 pub(crate) fn evict(file: &Path) {
     if let Ok(file) = File::open(file) {

@@ -24,6 +24,7 @@ use crate::fatal::End;
 use crate::log::{entry, keys};
 use crate::node::Inner;
 use crate::repair::note::now_s;
+use crate::repair::suspect::Report;
 
 mod schedule;
 
@@ -93,6 +94,7 @@ fn step(node: &Inner, mut at: Schedule) -> Result<Schedule, Box<dyn Error + Send
         at.step += u32::from(check_group(node, group, &mut may_continue)?);
     } else {
         at = Schedule { since_s: now_s(), ended_s: now_s(), ..Schedule::default() };
+        Report::forget(&env.config.directory);
         env.metrics.scrubs.inc();
         tracing::info!("scrub finished");
     }

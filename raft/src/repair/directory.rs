@@ -20,7 +20,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use store::engine::memory::MemoryEngine;
 use store::engine::rocks::{Memory, RocksEngine, Salvage, link_database};
-use store::{Column, Damage, Engine, device};
+use store::{Column, Damage, Engine, Fault, device};
 use types::Incarnation;
 
 use crate::config::MaintenanceConfig;
@@ -168,12 +168,14 @@ impl NodeDirectory<'_> {
             }
             Err(_) => RocksEngine::open(&database, self.memory),
         };
-        match opened {
-            Ok(engine) => Ok(Arc::new(engine).into()),
-            Err(fault) => Err(match fault.damage() {
-                Some(damage) => leave_note(self.directory, damage, with_causes(&fault)),
-                None => StartError::Database(fault),
-            }),
+        Ok(Arc::new(opened.map_err(|fault| self.report(fault))?).into())
+    }
+
+    /// Leaves a note if the fault may mean damage.
+    fn report(&self, fault: Fault) -> StartError {
+        match fault.damage() {
+            Some(damage) => leave_note(self.directory, damage, with_causes(&fault)),
+            None => StartError::Database(fault),
         }
     }
 
@@ -193,7 +195,7 @@ impl NodeDirectory<'_> {
         // RocksDB takes a truncated manifest for an older one, and deletes the tables that it does not name.
         if self.has_gone_back(watermarks) && !set_aside::has_tables_of(self.directory, &database) {
             link_database(&database, &set_aside::next_damaged(self.directory))
-                .map_err(StartError::Database)?;
+                .map_err(|fault| self.report(fault))?;
         }
         Ok(())
     }

@@ -108,6 +108,15 @@ impl Job<'_> {
         // Without these, a restart only repeats some work.
         let _ = report.save(self.directory);
         let _ = Salvage::forget_check(self.from);
+        // The failed read may have left the copy incomplete.
+        Salvage::discard(&copy_of(self.to)).map_err(|source| {
+            let path = self.directory.display().to_string();
+            Failure::System(StartError::Repair {
+                action: "remove a copy of the database in",
+                path,
+                source,
+            })
+        })?;
         match self.attempt(report.suspicion()) {
             Err(Failure::Unexplained { is_corruption: true, error }) => {
                 Err(Failure::Lost(with_causes(&error)))
@@ -129,7 +138,10 @@ impl Job<'_> {
         for table in &old.replaced {
             tracing::info!(table, "damaged table replaced by its spare, without a lost row");
         }
-        if !old.is_intact() || old.has_found_loss() {
+        if matches!(suspicion, Suspicion::Rewrite(_)) {
+            tracing::warn!("writing rows again whose reads keep failing despite right checksums");
+            record_damage(self.directory);
+        } else if !old.is_intact() || old.has_found_loss() {
             tracing::warn!("repairing the damage that the check has found");
             record_damage(self.directory);
         }
@@ -180,7 +192,13 @@ fn rebuild(
         prepare_log(old, &*engine, group, &lost_log, synced)?;
     }
     for (group, watermark) in watermarks.all() {
-        open_log(&(engine.clone() as Arc<dyn Engine>), *group, *watermark)?;
+        match open_log(&(engine.clone() as Arc<dyn Engine>), *group, *watermark) {
+            // RocksDB takes a failed read of the copy's write-ahead log for its end. A second copy decides.
+            Err(error @ LogError::LogRegression { .. }) => {
+                return Err(Failure::Unexplained { is_corruption: true, error: error.into() });
+            }
+            opened => opened?,
+        };
     }
     let mut unused = engine.gaps();
     for group in identity.assignment.iter().flat_map(|assignment| assignment.groups()) {

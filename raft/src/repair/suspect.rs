@@ -5,11 +5,12 @@
 //! place: 0 rows of the state | 1 table | 2 blob file | 3 any blob file | 4 any file
 //! ```
 //!
-//! The file outlasts a check that finds nothing. Data can be wrong under right checksums, as after a fault of the
-//! memory, and only the return of the same error shows that. Without this file, a check reads all files.
+//! The file stays until a scrub ends, also after a check that finds nothing. Data can be wrong under right checksums, as
+//! after a fault of the memory, and only the return of the same error shows that. Without this file, a check reads all
+//! files.
 
-use std::io;
 use std::path::Path;
+use std::{fs, io};
 
 use store::engine::rocks::Suspicion;
 use store::{Damage, Place};
@@ -50,6 +51,12 @@ impl Report {
         let earlier = if last.place == place { last.corruptions } else { 0 };
         let corruptions = if suspect.is_corruption { earlier.saturating_add(1) } else { 0 };
         Report { place, corruptions }.save(directory)
+    }
+
+    /// Ends a series of corruptions, after the node has read all its rows.
+    pub(crate) fn forget(directory: &Path) {
+        // Most nodes have no such file.
+        let _ = fs::remove_file(directory.join(FILE));
     }
 
     pub(crate) fn save(self, directory: &Path) -> io::Result<()> {

@@ -46,8 +46,8 @@ fn a_scrub_reads_many_bodies_at_once_and_continues_where_it_stopped() {
         }
     });
 
-    // Each of these steps reads one file, and the end of a table.
-    assert!((120..200).contains(&reads), "{reads} reads");
+    // Each of these steps reads one file.
+    assert!((60..120).contains(&reads), "{reads} reads");
 }
 
 #[test]

@@ -87,6 +87,12 @@ size_t(fread_unlocked)(void *bytes, size_t size, size_t count, FILE *stream) {
     return fails(fileno(stream)) ? 0 : next(bytes, size, count, stream);
 }
 
+ssize_t copy_file_range(int from, off64_t *from_at, int to, off64_t *to_at, size_t length, unsigned flags) {
+    static ssize_t (*_Atomic next)(int, off64_t *, int, off64_t *, size_t, unsigned);
+    if (!next) next = dlsym(RTLD_NEXT, "copy_file_range");
+    return fails(from) ? -1 : next(from, from_at, to, to_at, length, flags);
+}
+
 int linkat(int from_directory, const char *from, int to_directory, const char *to, int flags) {
     static int (*_Atomic next)(int, const char *, int, const char *, int);
     if (!next) next = dlsym(RTLD_NEXT, "linkat");

@@ -98,9 +98,25 @@ async fn passing_errors_of_any_file_on_all_nodes_cost_nothing() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn errors_that_end_during_the_copy_cost_a_single_node_no_row() {
+    // The check needs about 30 reads, and the search for the end of the damage hundreds.
+    const FAILED_READS: u32 = 200;
+    let (mut cluster, disks, written) = stopped_cluster(1).await;
+    let blob_file = file_of_kind(&cluster, 0, "blob file");
+    disks[0].fail_reads_of(&blob_file, FAILED_READS);
+
+    run_until_sound(&mut cluster, 1).await;
+
+    assert!(log_of_all_runs(&cluster, 0).contains("repairing the damage"));
+    assert_eq!(disks[0].failed_reads(), u64::from(FAILED_READS));
+    verify(&cluster, &written).await;
+}
+
 /// Returns the log of the node that had the unreadable file.
-async fn heal_unreadable(kind: &str) -> String {
+async fn heal_unreadable(kind: &str, prepare_disk: fn(&Stall)) -> String {
     let (mut cluster, disks, written) = stopped_cluster(3).await;
+    prepare_disk(&disks[0]);
     disks[0].fail_reads_of(&file_of_kind(&cluster, 0, kind), FOR_EVER);
 
     run_until_sound(&mut cluster, 3).await;
@@ -113,16 +129,60 @@ async fn heal_unreadable(kind: &str) -> String {
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn unreadable_files_of_the_state_are_replaced_under_the_same_id() {
     for kind in ["table", "blob file"] {
-        let log = heal_unreadable(kind).await;
+        let log = heal_unreadable(kind, |_| {}).await;
 
         assert!(log.contains("repairing the damage") && !log.contains("quarantine"), "{log}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn an_unreadable_file_is_replaced_on_a_disk_without_hard_links() {
+    let log = heal_unreadable("blob file", Stall::refuse_links).await;
+
+    assert!(log.contains("repairing the damage") && !log.contains("quarantine"), "{log}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn an_unreadable_file_that_rocksdb_writes_again_costs_nothing() {
+    let log = heal_unreadable("db/IDENTITY", |_| {}).await;
+
+    assert!(!log.contains("repairing the damage") && !log.contains("quarantine"), "{log}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_killed_node_with_an_unreadable_write_ahead_log_returns_under_a_new_id() {
+    let (mut cluster, disks, _) = stopped_cluster(3).await;
+    run_until_sound(&mut cluster, 3).await;
+    let writers = Writers::start_with(&cluster, 2, 5_000, 10).await;
+    writers.await_pushes(20).await;
+    let written = writers.stop().await;
+    cluster.await_equal_state().await;
+    (0..3).for_each(|node| cluster.kill(node));
+    disks[0].fail_reads_of(&file_of_kind(&cluster, 0, "write-ahead log"), FOR_EVER);
+
+    run_until_sound(&mut cluster, 3).await;
+
+    assert!(log_of_all_runs(&cluster, 0).contains("returns as node 4"));
+    verify(&cluster, &written).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_finished_scrub_ends_the_suspicion() {
+    let (mut cluster, disks, _) = stopped_cluster(1).await;
+    disks[0].fail_reads_of(&file_of_kind(&cluster, 0, "table"), FOR_EVER);
+    assert_eq!(cluster.run_node(0).await.0, 4);
+    assert!(cluster.data(0).join("suspect").exists());
+    disks[0].fail_reads(0);
+
+    run_until_sound(&mut cluster, 1).await;
+
+    assert!(!cluster.data(0).join("suspect").exists());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_node_that_cannot_read_its_promises_returns_under_a_new_id() {
     for kind in ["write-ahead log", "manifest", "log-marks", "node"] {
-        let log = heal_unreadable(kind).await;
+        let log = heal_unreadable(kind, |_| {}).await;
 
         assert!(log.contains("returns as node 4"), "{kind}: {log}");
     }

@@ -11,11 +11,11 @@ use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use rocksdb::{DB, LiveFile};
+use rocksdb::{DB, LiveFile, WriteBatch};
 
 use super::direct_file::{DirectFile, number};
 use super::table_file::{self, TableError};
-use super::{END, path_of, range_of, tables};
+use super::{END, handle, path_of, range_of};
 use crate::engine::{Column, KeyRange, KeyRanges, successor};
 use crate::fault::Fault;
 
@@ -24,6 +24,8 @@ const RECORD_HEADER_BYTES: u64 = 32;
 const FOOTER_BYTES: u64 = 32;
 /// The magic number and the version. The id of the column follows, and then zeros.
 const HEADER_START: [u8; 8] = [0x37, 0x8f, 0x24, 0, 1, 0, 0, 0];
+/// A batch begins with a header of 12 bytes, and the tag of its first change.
+const BATCH_TAG_END: usize = 13;
 
 pub(super) fn path(directory: &Path, number: u64) -> PathBuf {
     directory.join(format!("{number:06}.blob"))
@@ -51,59 +53,49 @@ pub(super) fn keys_from_table(
     }
 }
 
-/// Checks the blob files of one database.
-pub(super) struct BlobChecker {
-    /// The id of the column that headers must name. They have no checksum, so it comes from an intact table.
-    column: Option<u64>,
+/// The id that the headers must name. They have no checksum, and the crate shows the id only in a batch.
+pub(super) fn column_id(db: &DB) -> Result<u64, Fault> {
+    let mut batch = WriteBatch::default();
+    batch.delete_cf(handle(db, Column::State)?, []);
+    let mut after_tag = batch.data().get(BATCH_TAG_END..).unwrap_or_default();
+    Ok(table_file::varint(&mut after_tag).unwrap_or(0))
 }
 
-impl BlobChecker {
-    pub(super) fn new(db: &DB) -> Result<Self, Fault> {
-        let column = tables(db, Column::State)?.iter().find_map(|table| {
-            let no_pause = &mut || ();
-            let mut file = DirectFile::open(&path_of(db.path(), table), no_pause).ok()?;
-            table_file::column_id(&mut file, table.size as u64)
-        });
-        Ok(BlobChecker { column })
+/// The ranges with all keys whose values in this file may be unreadable. Fails if the file cannot name them.
+pub(super) fn suspect_keys(
+    file: &mut DirectFile<'_>,
+    record_bytes: u64,
+    column_id: u64,
+) -> io::Result<KeyRanges> {
+    if file.length != length(record_bytes) {
+        return Err(io::Error::new(io::ErrorKind::InvalidData, "it has another length"));
     }
-
-    /// The ranges with all keys whose values in this file may be unreadable. Fails if the file cannot name them.
-    pub(super) fn suspect_keys(
-        &self,
-        file: &mut DirectFile<'_>,
-        record_bytes: u64,
-    ) -> io::Result<KeyRanges> {
-        if file.length != length(record_bytes) {
-            return Err(io::Error::new(io::ErrorKind::InvalidData, "it has another length"));
+    let end = HEADER_BYTES + record_bytes;
+    let has_header = column_of(file.read(0, HEADER_BYTES)?) == Some(column_id);
+    let (mut offset, mut suspect, mut intact) = (HEADER_BYTES, Vec::new(), Vec::new());
+    let (mut last_key, mut is_after_damage) = (Vec::new(), false);
+    while offset < end {
+        let Some((key, length)) = read_record(file, offset)? else {
+            // The lengths may be damaged too, so only its checksums reveal the next record.
+            (offset, is_after_damage) = (offset + 1, true);
+            continue;
+        };
+        intact.push(key.clone());
+        let previous = std::mem::replace(&mut last_key, key);
+        if std::mem::take(&mut is_after_damage) {
+            // With both neighbours, because a file can have several versions of a key.
+            suspect.push(previous..successor(&last_key));
         }
-        let end = HEADER_BYTES + record_bytes;
-        let has_header =
-            self.column.is_some() && self.column == column_of(file.read(0, HEADER_BYTES)?);
-        let (mut offset, mut suspect, mut intact) = (HEADER_BYTES, Vec::new(), Vec::new());
-        let (mut last_key, mut is_after_damage) = (Vec::new(), false);
-        while offset < end {
-            let Some((key, length)) = read_record(file, offset)? else {
-                // The lengths may be damaged too, so only its checksums reveal the next record.
-                (offset, is_after_damage) = (offset + 1, true);
-                continue;
-            };
-            intact.push(key.clone());
-            let previous = std::mem::replace(&mut last_key, key);
-            if std::mem::take(&mut is_after_damage) {
-                // With both neighbours, because a file can have several versions of a key.
-                suspect.push(previous..successor(&last_key));
-            }
-            offset += length;
-        }
-        if is_after_damage {
-            suspect.push(last_key..END.to_vec());
-        }
-        if !has_header || !is_checked(file.read(end, FOOTER_BYTES)?, 28) {
-            // RocksDB may refuse the whole file.
-            suspect.extend(intact.into_iter().map(|key| key.clone()..successor(&key)));
-        }
-        Ok(suspect.into_iter().collect())
+        offset += length;
     }
+    if is_after_damage {
+        suspect.push(last_key..END.to_vec());
+    }
+    if !has_header || !is_checked(file.read(end, FOOTER_BYTES)?, 28) {
+        // RocksDB may refuse the whole file.
+        suspect.extend(intact.into_iter().map(|key| key.clone()..successor(&key)));
+    }
+    Ok(suspect.into_iter().collect())
 }
 
 /// The id of the column, unless the rest of the header is damaged.

@@ -7,11 +7,10 @@ use std::path::{Path, PathBuf};
 
 use rocksdb::{DB, LiveFile};
 
-use super::blob_file::{self, BlobChecker};
 use super::direct_file::DirectFile;
 use super::message::table_number;
 use super::table_file::{self, TableError};
-use super::{blobs, path_of, range_of, tables};
+use super::{blob_file, blobs, path_of, range_of, tables};
 use crate::device;
 use crate::engine::{Column, KeyRanges};
 use crate::fault::{DiskError, Fault, Place};
@@ -63,14 +62,10 @@ impl StoredFile {
     }
 
     /// Fails only if the whole disk does.
-    pub(super) fn verify(
-        &self,
-        blobs: &BlobChecker,
-        pause: &mut dyn FnMut(),
-    ) -> Result<Verdict, Fault> {
+    pub(super) fn verify(&self, db: &DB, pause: &mut dyn FnMut()) -> Result<Verdict, Fault> {
         let verdict = match &self.table {
             Some(table) => verify_table(&self.path, table, pause),
-            None => self.verify_blob_file(blobs, pause),
+            None => self.verify_blob_file(blob_file::column_id(db)?, pause),
         };
         verdict.map_err(|cause| {
             let source = DiskError::new(format!("{}: {cause}", self.path.display()));
@@ -78,15 +73,12 @@ impl StoredFile {
         })
     }
 
-    fn verify_blob_file(
-        &self,
-        blobs: &BlobChecker,
-        pause: &mut dyn FnMut(),
-    ) -> io::Result<Verdict> {
+    fn verify_blob_file(&self, column_id: u64, pause: &mut dyn FnMut()) -> io::Result<Verdict> {
         let mut doubtful = None;
         let verdict = judge(&self.path, || {
             doubtful = None;
-            let keys = blobs.suspect_keys(&mut DirectFile::open(&self.path, pause)?, self.bytes)?;
+            let mut file = DirectFile::open(&self.path, pause)?;
+            let keys = blob_file::suspect_keys(&mut file, self.bytes, column_id)?;
             if keys.is_empty() {
                 return Ok(Verdict::Intact);
             }

@@ -4,11 +4,10 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 
-use super::blob_file::{self, BlobChecker};
 use super::files::{self, StoredFile, Verdict};
 use super::progress::Progress;
 use super::unreadable::DamagedRows;
-use super::{RocksEngine, tables};
+use super::{RocksEngine, blob_file, tables};
 use crate::device;
 use crate::engine::{Column, KeyRanges};
 use crate::fault::{Fault, Place};
@@ -41,7 +40,6 @@ impl Findings {
         suspicion: Suspicion,
         progress: &mut Progress,
     ) -> Result<Self, Fault> {
-        let blobs = BlobChecker::new(&old.db)?;
         let mut files: Vec<_> = files::list(&old.db)?.into_iter().collect();
         files.retain(|(_, file)| suspicion.includes(file) || !file.is_complete());
         // Reads of bodies need the tables, so these come first.
@@ -56,7 +54,7 @@ impl Findings {
             }
             // The failed read may have come from a wrong page in the cache.
             device::evict(&file.path);
-            match progress.step(("verify", number), || file.verify(&blobs, &mut || ()))? {
+            match progress.step(("verify", number), || file.verify(&old.db, &mut || ()))? {
                 Verdict::Doubtful(keys) if file.table.is_none() => {
                     findings.add(number, &file);
                     findings.read_bodies(old, &keys, progress)?;

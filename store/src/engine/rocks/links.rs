@@ -5,12 +5,13 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use crate::device;
 use crate::fault::{DiskError, Fault};
 
 /// Only these files never change.
 const SHARED: [&str; 3] = [".sst", ".blob", ".spare"];
-/// The files of a database, by a part of their names.
-const KINDS: [&str; 7] = ["CURRENT", "IDENTITY", "MANIFEST-", ".sst", ".blob", ".spare", ".log"];
+/// The files of a database, by a part of their names. RocksDB writes a missing `IDENTITY` again.
+const KINDS: [&str; 6] = ["CURRENT", "MANIFEST-", ".sst", ".blob", ".spare", ".log"];
 
 /// The names and lengths of a database's files. Every change by RocksDB shows in them.
 pub(super) fn listing(database: &Path) -> BTreeMap<String, u64> {
@@ -27,7 +28,7 @@ pub fn own_bytes(copy: &Path) -> u64 {
     files.filter(|file| file.nlink() == 1).map(|file| file.len()).sum()
 }
 
-/// The paths and lengths of the files that a copy cannot share: the manifest, the write-ahead log and two tiny ones.
+/// The paths and lengths of the files that a copy cannot share: the manifest, its name and the write-ahead log.
 pub(super) fn changing_files(database: &Path) -> Vec<(PathBuf, u64)> {
     let mut files = listing(database);
     files.retain(|name, _| !is_shared(name));
@@ -44,11 +45,16 @@ pub fn link_database(from: &Path, to: &Path) -> Result<(), Fault> {
     link(from, to)
         .and_then(|()| fs::read_dir(to)?.try_for_each(|file| sync(&file?.path())))
         .and_then(|()| sync(to))
-        .map_err(|cause| fault(to, cause))
+        .inspect_err(|_| _ = fs::remove_dir_all(to))
+        .map_err(|cause| fault(from, cause))
 }
 
-pub(super) fn fault(copy: &Path, cause: io::Error) -> Fault {
-    Fault::Open { path: copy.display().to_string(), source: DiskError::new(cause) }
+/// Invalid data means that a file is damaged without which the database cannot open.
+pub(super) fn fault(path: &Path, cause: io::Error) -> Fault {
+    let is_damage = cause.kind() == io::ErrorKind::InvalidData;
+    let source =
+        if is_damage { DiskError::damage(cause.to_string()) } else { DiskError::new(cause) };
+    Fault::Open { path: path.display().to_string(), source }
 }
 
 fn link(from: &Path, to: &Path) -> io::Result<()> {
@@ -58,10 +64,11 @@ fn link(from: &Path, to: &Path) -> io::Result<()> {
         let source = file?.path();
         let name = source.file_name().unwrap_or_default().to_string_lossy();
         let target = to.join(&*name);
-        let is_part = KINDS.iter().any(|kind| name.contains(kind));
-        // Some file systems have no hard links.
-        if is_part && (!is_shared(&name) || fs::hard_link(&source, &target).is_err()) {
-            unless_missing(fs::copy(&source, &target).map(drop))?;
+        if is_shared(&name) {
+            // Some file systems have no hard links.
+            fs::hard_link(&source, &target).or_else(|_| device::copy_readable(&source, &target))?;
+        } else if KINDS.iter().any(|kind| name.contains(kind)) {
+            device::copy(&source, &target)?;
         }
     }
     Ok(())

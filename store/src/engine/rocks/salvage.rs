@@ -267,10 +267,12 @@ fn use_spares(directory: &Path, memory: Memory) -> Result<Vec<u64>, Fault> {
 /// RocksDB reads these files whole when it opens a database, and cannot do without a part of them.
 fn read_changing_files(directory: &Path) -> Result<(), Fault> {
     for (path, _) in links::changing_files(directory) {
-        match device::confirm(&path, || io::copy(&mut fs::File::open(&path)?, &mut io::sink())) {
-            Err(error) if device::is_damage(&error) => return Err(lost_log(&path, error)),
-            read => read.map_err(|cause| links::fault(&path, cause))?,
-        };
+        device::read_through(&path).map_err(|cause| links::fault(&path, cause))?;
+    }
+    let identity = directory.join("IDENTITY");
+    if device::read_through(&identity).is_err_and(|error| device::is_damage(&error)) {
+        links::unless_missing(fs::remove_file(&identity))
+            .map_err(|cause| links::fault(&identity, cause))?;
     }
     Ok(())
 }

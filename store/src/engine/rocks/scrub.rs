@@ -8,9 +8,10 @@ use std::ops::ControlFlow;
 
 use rocksdb::DB;
 
-use super::blob_file::{self, BlobChecker};
 use super::files::{self, StoredFile, Verdict};
-use super::{Memory, disk_fault, handle, links, open_fault, options, spares, tables, walk};
+use super::{
+    Memory, blob_file, disk_fault, handle, links, open_fault, options, spares, tables, walk,
+};
 use crate::device;
 use crate::engine::{Column, Direction, DiskError, KeyRanges};
 use crate::fault::{Fault, Place, Suspect};
@@ -21,14 +22,13 @@ const STEP_BYTES: u64 = 1 << 30;
 
 /// See [`crate::Engine::scrub`].
 pub(super) fn step(db: &DB, mut below: u64, go_on: &mut dyn FnMut() -> bool) -> Result<u64, Fault> {
-    let blobs = BlobChecker::new(db)?;
     let mut bytes = 0;
     for (&number, file) in files::list(db)?.range(..below).rev() {
         if bytes >= STEP_BYTES || !go_on() {
             return Ok(below);
         }
 
-        let doubtful = match file.verify(&blobs, &mut || _ = go_on())? {
+        let doubtful = match file.verify(db, &mut || _ = go_on())? {
             Verdict::Intact => KeyRanges::default(),
             _ if is_replaced(db, file.place)? => continue,
             Verdict::Doubtful(keys) => keys,

@@ -13,7 +13,7 @@
 //! footer: 5 markers | 4 checksum | 4 salt of all checksums | 4 length of the metaindex | 36 zeros and markers
 //! ```
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::io;
 use std::ops::Range;
 
@@ -60,8 +60,6 @@ struct Layout {
     data: Vec<Block>,
     /// The partitions of the filter.
     filters: Vec<Block>,
-    /// The blocks that the metaindex names.
-    named: BTreeMap<Vec<u8>, Block>,
 }
 
 /// Verifies a table that should have this length.
@@ -95,14 +93,6 @@ pub(super) fn keys_in_blob_files(
     Ok(keys)
 }
 
-/// RocksDB's id of the table's column, unless the table is unreadable.
-pub(super) fn column_id(file: &mut DirectFile<'_>, length: u64) -> Option<u64> {
-    let (mut table, layout) = Table::open(file, length).ok()?;
-    let (contents, entries) = table.entries(*layout.named.get(&b"rocksdb.properties"[..])?).ok()?;
-    let (_, value) = entries.into_iter().find(|(key, _)| key == b"rocksdb.column.family.id")?;
-    varint(&mut &contents[value])
-}
-
 impl<'a, 'b> Table<'a, 'b> {
     /// Opens a table that should have this length, and verifies all blocks but those of its data and its filter.
     fn open(file: &'a mut DirectFile<'b>, length: u64) -> Result<(Self, Layout), TableError> {
@@ -129,11 +119,9 @@ impl<'a, 'b> Table<'a, 'b> {
     fn layout(&mut self, metaindex: Block) -> Result<Layout, TableError> {
         let (mut layout, mut others) = (Layout::default(), Vec::new());
         let (contents, entries) = self.entries(metaindex)?;
+        let contents = contents.to_vec();
         for (name, value) in entries {
             let block = decode_place(&mut &contents[value]).ok_or(TableError::UnknownFormat)?;
-            layout.named.insert(name, block);
-        }
-        for (name, &block) in &layout.named {
             if name == b"rocksdb.index" {
                 layout.data = self.data_blocks(block)?;
             } else if name.starts_with(b"partitionedfilter.") {
@@ -219,7 +207,7 @@ fn decode_place(bytes: &mut &[u8]) -> Option<Block> {
     Some(Block { offset: varint(bytes)?, length: varint(bytes)? })
 }
 
-fn varint(bytes: &mut &[u8]) -> Option<u64> {
+pub(super) fn varint(bytes: &mut &[u8]) -> Option<u64> {
     let last = bytes.iter().position(|byte| *byte < 0x80)?;
     let digits = bytes.split_off(..=last)?.iter().rev();
     Some(digits.fold(0, |number, byte| number << 7 | u64::from(byte & 0x7f)))

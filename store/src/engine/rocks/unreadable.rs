@@ -1,15 +1,17 @@
 //! Reads around damage, and finds the key ranges that it has made unreadable. RocksDB reports only that a scan has failed.
 
+use std::io;
 use std::ops::ControlFlow;
 
 use types::text::with_causes;
 
 use super::progress::Progress;
-use super::{END, RocksEngine};
+use super::{END, RocksEngine, links};
+use crate::device;
 use crate::engine::{
     Batch, Column, Direction, Durability, Engine, EngineView, KeyRange, KeyRanges, successor,
 };
-use crate::fault::{Fault, Place};
+use crate::fault::{Fault, Place, Suspect};
 
 /// Size at which a batch of copied values is written.
 const BATCH_BYTES: usize = 4 << 20;
@@ -25,9 +27,19 @@ pub(super) struct DamagedRows<'a> {
 /// The damage at which a scan fails before its first row.
 #[derive(PartialEq)]
 struct Obstacle {
-    place: Place,
+    suspect: Suspect,
     /// It has the offset, and so tells the blocks of a table apart.
     message: String,
+}
+
+/// The outcome of reading some rows.
+#[derive(Default)]
+struct Part {
+    /// The key at which the reading has stopped.
+    next: Vec<u8>,
+    unreadable: Vec<KeyRange>,
+    /// Whether the device has refused a read. That may pass, unlike a wrong checksum.
+    has_io_errors: bool,
 }
 
 impl DamagedRows<'_> {
@@ -43,8 +55,14 @@ impl DamagedRows<'_> {
         let mut unreadable = Vec::new();
         while let Some(first) = left.iter().next() {
             let (next, met) = progress.step(("rows", self.column.name(), first), || {
-                let read = self.read_part(&left, copy, step_bytes)?;
-                copy.map_or(Ok(()), |copy| copy.flush(self.column)).map(|()| read)
+                let part = self.read_part(&left, copy, step_bytes)?;
+                let lost = if part.has_io_errors {
+                    self.confirm(part.unreadable, copy)?
+                } else {
+                    part.unreadable
+                };
+                copy.map_or(Ok(()), |copy| copy.flush(self.column))?;
+                Ok((part.next, lost))
             })?;
             unreadable.extend(met);
             left = left.within(&next, &END);
@@ -52,22 +70,41 @@ impl DamagedRows<'_> {
         Ok(unreadable.into_iter().collect())
     }
 
-    /// Reads about so many bytes from the first key on. Returns the key at which it has stopped, and the unreadable
-    /// ranges.
+    /// Reads these ranges again and again. Returns their parts that stay unreadable on a working disk.
+    fn confirm(
+        &self,
+        mut lost: Vec<KeyRange>,
+        copy: Option<&RocksEngine>,
+    ) -> Result<Vec<KeyRange>, Fault> {
+        let database = self.engine.db.path();
+        let outcome = device::confirm(&database.join("CURRENT"), || {
+            let again = self.read_part(&lost.iter().cloned().collect(), copy, usize::MAX);
+            let Ok(part) = again else { return Ok(again.map(drop)) };
+            lost = part.unreadable;
+            if part.has_io_errors { Err(io::Error::other("its reads fail")) } else { Ok(Ok(())) }
+        });
+        match outcome {
+            Ok(read) => read.map(|()| lost),
+            Err(error) if device::is_damage(&error) => Ok(lost),
+            Err(error) => Err(links::fault(database, error)),
+        }
+    }
+
+    /// Reads about so many bytes from the first key on.
     fn read_part(
         &self,
         keys: &KeyRanges,
         copy: Option<&RocksEngine>,
         limit_bytes: usize,
-    ) -> Result<(Vec<u8>, Vec<KeyRange>), Fault> {
+    ) -> Result<Part, Fault> {
         let column = self.column;
-        let mut unreadable = Vec::new();
+        let mut part = Part::default();
         let mut bytes = 0;
         for KeyRange { start, end } in keys.iter() {
             let mut next = start.clone();
             while next < *end {
                 if bytes >= limit_bytes {
-                    return Ok((next, unreadable));
+                    return Ok(Part { next, ..part });
                 }
 
                 let from = next.clone();
@@ -94,11 +131,12 @@ impl DamagedRows<'_> {
                     && let Some(obstacle) = self.obstacle_at(&next, end)?
                 {
                     let after = self.end_of_damage(&obstacle, &next, end)?;
-                    unreadable.push(std::mem::replace(&mut next, after.clone())..after);
+                    part.has_io_errors |= !obstacle.suspect.is_corruption;
+                    part.unreadable.push(std::mem::replace(&mut next, after.clone())..after);
                 }
             }
         }
-        Ok((END.to_vec(), unreadable))
+        Ok(Part { next: END.to_vec(), ..part })
     }
 
     /// The key, at most `to`, from which a scan avoids the obstacle that one from `failed` meets.
@@ -108,7 +146,7 @@ impl DamagedRows<'_> {
         failed: &[u8],
         to: &[u8],
     ) -> Result<Vec<u8>, Fault> {
-        let end = match obstacle.place {
+        let end = match obstacle.suspect.place {
             // Damaged bodies look alike, and intact rows lie between them. But a scan that ends before one succeeds.
             Place::BlobFile(_) | Place::AnyBlobFile => first_key_after(failed, |end| {
                 Ok(end >= to || self.obstacle_at(failed, end)?.is_some())
@@ -126,9 +164,7 @@ impl DamagedRows<'_> {
             return Ok(None);
         };
         match fault.suspect().filter(|suspect| (self.is_damaged)(suspect.place)) {
-            Some(suspect) => {
-                Ok(Some(Obstacle { place: suspect.place, message: with_causes(&fault) }))
-            }
+            Some(suspect) => Ok(Some(Obstacle { suspect, message: with_causes(&fault) })),
             None => Err(fault),
         }
     }
