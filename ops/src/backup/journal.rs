@@ -324,9 +324,16 @@ impl JournalWriter {
         let cluster = self.shape.cluster;
         let listed = segments(&self.archive, cluster, group, u64::MAX).await?;
         let Some(range) = listed.last else { return Ok(start_of(group)) };
-        let (last, segment) =
-            open_segment(&self.archive, &self.trust, cluster, group, range).await?;
-        Ok(GroupReach { group, next: segment.next, last })
+        match open_segment(&self.archive, &self.trust, cluster, group, range).await {
+            Ok((last, segment)) => Ok(GroupReach { group, next: segment.next, last }),
+            Err(BackupError::Damaged { file, damage }) => Err(BackupError::damaged(
+                &file,
+                format!(
+                    "{damage}; `reach` is unusable too, so put a file back, or write the journal to a new place"
+                ),
+            )),
+            Err(error) => Err(error),
+        }
     }
 
     /// Follows the chain from the end that the reach file names. Later segments exist if a writer was killed before it

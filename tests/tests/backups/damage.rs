@@ -137,6 +137,20 @@ async fn an_unreadable_segment_fails_drill_and_restore_until_it_is_mended() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn damage_that_stops_the_journal_marks_all_backups() {
+    let (mut cluster, mut phone, code) = start(ClusterPlan::of(1)).await;
+    let id = hex::encode(cluster.status(0).await.unwrap().cluster);
+    let last_segment = revoke_one(&cluster, &mut phone, &code).await;
+
+    cluster.kill(0);
+    Unreadable::make(&cluster.archive().join(format!("journal/{id}/reach"))).unwrap();
+    fs::write(last_segment, "changed").unwrap();
+    cluster.start_node(0).await;
+
+    await_problem(&cluster, 0, "damage affects 1 of 1 backups").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_journal_goes_on_after_damage_and_continues_the_next_backup() {
     let (mut cluster, mut phone, code) = start(ClusterPlan::of(1)).await;
     let id = hex::encode(cluster.status(0).await.unwrap().cluster);

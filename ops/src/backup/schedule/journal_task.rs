@@ -52,7 +52,12 @@ impl Leader<'_> {
                 }
                 Ok(())
             };
-            let has_succeeded = self.report_failure("journal", round.await).await.is_some();
+            let outcome = round.await;
+            if let Err(error @ BackupError::Damaged { .. }) = &outcome {
+                // A restore needs all that the writer needs. After a failure, the next round tries again.
+                let _ = self.mark_backups(error, |_| true).await;
+            }
+            let has_succeeded = self.report_failure("journal", outcome).await.is_some();
             if has_succeeded && row.run.is_some_and(|(run, _)| run.task == "journal") {
                 self.report(Change::Finish("journal".into())).await;
             }
