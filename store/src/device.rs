@@ -65,7 +65,9 @@ pub(crate) fn read_through(file: &Path) -> io::Result<()> {
 pub(crate) fn copy(from: &Path, to: &Path) -> io::Result<()> {
     // The error of a copy does not say whether a read or a write has failed.
     if fs::copy(from, to).is_err() {
-        read_through(from)?;
+        read_through(from).map_err(|error| {
+            io::Error::new(error.kind(), format!("{}: {error}", from.display()))
+        })?;
         fs::copy(from, to)?;
     }
     Ok(())
