@@ -31,8 +31,8 @@ pub(super) async fn inject(
     let mut random = StdRng::seed_from_u64(step.seed);
     if step.kind.destroys_data() {
         // Together with the damage of an earlier step, this one could destroy the last copy of a row.
-        let complete = cluster.wait_complete(HEALS_WITHIN).await?;
-        complete.map_err(|missing| NotInjected::Refused(format!("not complete: {missing}")))?;
+        let healed = cluster.wait_healed(HEALS_WITHIN).await?;
+        healed.map_err(|missing| NotInjected::Refused(format!("not complete: {missing}")))?;
         if matches!(step.kind, FaultKind::Rot(_)) && number > 0 {
             tokio::time::sleep(USED_FOR).await;
         }

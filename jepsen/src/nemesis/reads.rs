@@ -5,7 +5,7 @@ use super::{
     active::{Effects, NotInjected, Remove},
     damage::{choose_file, note_damage},
 };
-use crate::cluster::{ExitReason, HEALS_WITHIN, TestCluster};
+use crate::cluster::{ExitReason, TestCluster};
 use rand::{RngExt, rngs::StdRng};
 use testkit::stall::FOR_EVER;
 
@@ -23,8 +23,6 @@ pub(super) async fn fail(
     ending: &str,
     random: &mut StdRng,
 ) -> Result<Remove, NotInjected> {
-    // The repair of earlier damage would look like one of this fault.
-    cluster.wait_healed(HEALS_WITHIN).await?.map_err(NotInjected::Refused)?;
     let failed_before = cluster.stall(node)?.failed_reads();
     cluster.shut_down(&[node], step).await?;
     let Some(file) = choose_file(cluster, node, ending, random) else {
