@@ -331,15 +331,20 @@ fn walk(
 }
 
 fn disk_fault(action: &'static str, column: Column, cause: rocksdb::Error) -> Fault {
-    Fault::Disk { action, column, source: disk_error(cause) }
+    Fault::Disk { action, column, source: disk_error(cause.into_string()) }
 }
 
 fn open_fault(directory: &Path, cause: rocksdb::Error) -> Fault {
-    Fault::Open { path: directory.display().to_string(), source: disk_error(cause) }
+    let mut text = cause.into_string();
+    let logs = options::log_files(directory);
+    // RocksDB names every damaged file except those of the write-ahead log.
+    if !text.contains('/') && !logs.is_empty() {
+        text += &format!(" (the write-ahead log is in {})", logs.join(", "));
+    }
+    Fault::Open { path: directory.display().to_string(), source: disk_error(text) }
 }
 
-fn disk_error(cause: rocksdb::Error) -> DiskError {
-    let text = cause.into_string();
+fn disk_error(text: String) -> DiskError {
     match message::suspect_in(&text) {
         Some(suspect) => DiskError::suspected(suspect, text),
         None => DiskError::new(text),

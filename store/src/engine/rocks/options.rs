@@ -93,9 +93,14 @@ pub(super) fn of_damaged_column(column: Column, memory: Memory) -> Result<Option
 /// such a database, although its process may have ended while creating it. Lost log files are detected by the
 /// database's manifest and by the durable watermarks of the `raft` crate.
 fn lost_its_log(directory: &Path) -> bool {
-    let mut files = std::fs::read_dir(directory).into_iter().flatten().flatten();
-    let has_log = files.any(|file| file.path().extension().is_some_and(|end| end == "log"));
-    directory.join("CURRENT").is_file() && !has_log
+    directory.join("CURRENT").is_file() && log_files(directory).is_empty()
+}
+
+/// The names of the files of the write-ahead log.
+pub(super) fn log_files(directory: &Path) -> Vec<String> {
+    let files = std::fs::read_dir(directory).into_iter().flatten().flatten();
+    let names = files.flat_map(|file| file.file_name().into_string());
+    names.filter(|name| name.ends_with(".log")).collect()
 }
 
 /// Options to read one key: the checksum of every block is verified.
