@@ -247,22 +247,33 @@ async fn the_log_of_a_deleted_replica_stays_until_its_compaction_fits() {
 #[ignore = "make test-faults"]
 async fn a_start_on_a_nearly_full_disk_leaves_compactions_to_the_collector() {
     let mounts = Scratch::new("holdfast-test").unwrap();
-    let Some(disk) = testkit::available(SmallDisk::mount(&mounts.path().join("0"), FULL)) else {
+    let Some(disk) = testkit::available(SmallDisk::mount(&mounts.path().join("0"), AMPLE)) else {
         return;
     };
-    let engine = RocksEngine::open(disk.path(), Memory::default()).unwrap();
-    let tables = || files(disk.path(), "sst").count();
-
-    // With compactions, the twentieth flush would wait for one.
-    for _ in 0..40 {
+    let open = |free_mib: u32| {
+        let free_bytes = u64::from(free_mib) << 20;
+        let reserve_bytes = (RESERVE as u64) << 20;
+        RocksEngine::open_with_space(disk.path(), Memory::default(), free_bytes, reserve_bytes)
+    };
+    let add_table = |engine: &RocksEngine| {
         let mut batch = Batch::new();
         // RocksDB would only move tables with a single key.
-        batch.put(Column::State, b"first", b"value");
-        batch.put(Column::State, b"last", b"value");
+        batch.put(Column::State, b"first", &vec![0; 256 << 10]);
+        batch.put(Column::State, b"last", &vec![0; 256 << 10]);
         engine.write(batch, Durability::Unlogged).unwrap();
         engine.flush(Column::State).unwrap();
-    }
-    assert_eq!(tables(), 40);
+    };
+    let tables = || files(disk.path(), "sst").count();
+    let earlier = open(0).unwrap();
+    (0..40).for_each(|_| add_table(&earlier));
+    drop(earlier);
+    disk.leave_free(FULL).unwrap();
+
+    let engine = open(FULL).unwrap();
+
+    // With compactions, every flush after the twentieth would wait for one.
+    add_table(&engine);
+    assert_eq!(tables(), 41);
 
     let enlarged = Collection {
         uses_blob_files: false,
