@@ -144,7 +144,7 @@ impl Compared {
     }
 
     /// Median over the rounds of one system. `None` if it was not measured.
-    fn median(&self, rounds: &[Round]) -> Option<f64> {
+    pub(crate) fn median(&self, rounds: &[Round]) -> Option<f64> {
         median(rounds.iter().filter_map(|round| self.of(round)))
     }
 
@@ -160,6 +160,10 @@ pub(crate) struct Measured {
     pub(crate) holdfast: Vec<Round>,
     pub(crate) etcd: Vec<Round>,
     pub(crate) vault: Vec<Round>,
+    /// Another build of Holdfast.
+    pub(crate) baseline: Vec<Round>,
+    /// Size of a value of etcd and Vault, in bytes.
+    pub(crate) peer_size: u32,
     pub(crate) etcd_version: Option<String>,
     pub(crate) vault_version: Option<String>,
 }
@@ -170,11 +174,13 @@ impl Measured {
         [&self.holdfast, &self.etcd, &self.vault].map(|rounds| compared.median(rounds))
     }
 
-    /// The medians of all ratios, by name. The names of those to Vault end in `_vault`.
+    /// The medians of all ratios, by name. The names of those to Vault and the baseline end in `_vault` and `_baseline`.
     pub(crate) fn ratios(&self) -> BTreeMap<String, f64> {
         let mut ratios = BTreeMap::new();
         for compared in &COMPARED {
-            for (peer, suffix) in [(&self.etcd, ""), (&self.vault, "_vault")] {
+            for (peer, suffix) in
+                [(&self.etcd, ""), (&self.vault, "_vault"), (&self.baseline, "_baseline")]
+            {
                 let ratio = median(compared.ratios(&self.holdfast, peer));
                 ratios.extend(ratio.map(|ratio| (format!("{}{suffix}", compared.name), ratio)));
             }

@@ -49,8 +49,8 @@ struct Devices {
 }
 
 impl Devices {
-    async fn next(&self, records: usize) -> MutexGuard<'_, Device> {
-        self.all[self.order.next(records)].lock().await
+    async fn next(&self, kind: Kind) -> MutexGuard<'_, Device> {
+        self.all[self.order.next_wallet(kind)].lock().await
     }
 }
 
@@ -92,8 +92,8 @@ impl Fleet {
         let client = client.transport(Arc::new(ScopedTransport)).build()?;
 
         // Shared connections fill faster, but a node limits the requests on each.
-        let (order, shared) =
-            (RoundRobin::new(spread.wallets as usize), connect(&client, FILL_AT_ONCE / 64).await?);
+        let shared = connect(&client, FILL_AT_ONCE / 64).await?;
+        let order = RoundRobin::new(spread);
         let create = |n: usize| {
             shared[n % shared.len()].clone().scope(Device::create(
                 client.clone(),
@@ -134,7 +134,8 @@ impl Fleet {
         let clients = connect(&self.devices.client, clients).await?;
         let clients = clients.into_iter().map(|own| (own, self.devices.clone())).collect();
         let push = move |(own, devices): (Arc<Connections>, Arc<Devices>)| async move {
-            own.clone().scope(devices.next(records).await.push(records)).await?;
+            let chosen = devices.order.random_records(records);
+            own.clone().scope(devices.next(Kind::Write(records)).await.push(chosen)).await?;
             Ok((own, devices))
         };
         load::run(load, clients, push).await
@@ -154,12 +155,12 @@ impl Fleet {
             own.clone().scope(async move {
                 let mut readers = VecDeque::new();
                 for _ in 0..per_client {
-                    let device = devices.next(1).await;
+                    let device = devices.next(Kind::Read).await;
                     // Nothing has changed, so this pull opens the session and reads no record.
                     device.pull().await?;
                     let (node, credentials) = own.take_pass().context("a pull earned no pass")?;
                     let since =
-                        if finds_change { device.first_head.clone() } else { device.head()? };
+                        if finds_change { device.previous_head.clone() } else { device.head()? };
                     readers.push_back(Reader { credentials, since, finds_change, node });
                 }
                 Ok(readers)
@@ -177,9 +178,11 @@ impl Fleet {
     ) -> anyhow::Result<Figures> {
         let sync = move |devices: Arc<Devices>| async move {
             let settings = devices.client.settings();
-            match kind {
-                Kind::DeviceWrite => devices.next(1).await.connect_and_push(settings).await?,
-                _ => devices.next(1).await.connect_and_pull(settings).await?,
+            if kind.writes() {
+                let chosen = devices.order.random_records(1);
+                devices.next(kind).await.connect_and_push(settings, chosen).await?;
+            } else {
+                devices.next(kind).await.connect_and_pull(settings).await?;
             }
             anyhow::Ok(devices)
         };

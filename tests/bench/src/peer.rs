@@ -75,7 +75,7 @@ impl Peer {
             program: program.to_owned(),
             leader: Target { product, url: nodes[0].url().into(), ca_pem, secrets: Arc::default() },
             nodes,
-            order: RoundRobin::new(spread.wallets as usize).into(),
+            order: RoundRobin::new(spread).into(),
             size,
             _scratch: scratch,
         };
@@ -155,6 +155,15 @@ impl System for Peer {
         })
     }
 
+    fn compact(&self) -> Step<'_> {
+        Box::pin(async move {
+            match self.leader.connect()? {
+                Connection::Etcd(mut etcd) => etcd.compact().await,
+                Connection::Vault(_) => Ok(()),
+            }
+        })
+    }
+
     fn run(
         &self,
         Workload { kind, clients, .. }: Workload,
@@ -169,15 +178,16 @@ impl System for Peer {
             };
             let (leader, order, size) = (self.leader.clone(), self.order.clone(), self.size);
             let operate = move |kept: Option<Connection>| {
-                let (connection, wallet) =
-                    (kept.map_or_else(|| leader.connect(), Ok), order.next(records));
+                let connection = kept.map_or_else(|| leader.connect(), Ok);
+                let wallet = order.next_wallet(kind);
+                let chosen = order.random_records(records);
                 async move {
                     let mut connection = connection?;
-                    if matches!(kind, Kind::Read | Kind::DeviceRead) {
-                        connection.read(key(wallet, 0), size).await?;
-                    } else {
-                        let keys = (0..records).map(|record| key(wallet, record)).collect();
+                    if kind.writes() {
+                        let keys = chosen.map(|record| key(wallet, record)).collect();
                         connection.write(keys, size).await?;
+                    } else {
+                        connection.read(key(wallet, chosen.start), size).await?;
                     }
                     anyhow::Ok(matches!(kind, Kind::Read | Kind::Write(_)).then_some(connection))
                 }

@@ -1,7 +1,7 @@
 //! Output: all figures as JSON, a Markdown table for docs/performance.md, and a plot.
 
 use crate::{
-    compare::{COMPARED, Measured, range},
+    compare::{COMPARED, Measured, median, range},
     embedding::Embedding,
     hardening::Hardening,
     holdfast::Alone,
@@ -48,11 +48,11 @@ impl Results {
             "date": OffsetDateTime::now_utc().date().to_string(),
             "commit": commit(),
             "machine": machine(),
-            "settings": { "rounds": rounds, "seconds": seconds, "size": size, "spread": wallets, "records": records, "wallet_groups": wallet_groups },
+            "settings": { "rounds": rounds, "seconds": seconds, "size": size, "peer_size": measured.peer_size, "spread": wallets, "records": records, "wallet_groups": wallet_groups },
             "etcd_version": measured.etcd_version,
             "vault_version": measured.vault_version,
             "ratios": measured.ratios(),
-            "rounds": { "holdfast": measured.holdfast, "etcd": measured.etcd, "vault": measured.vault },
+            "rounds": { "holdfast": measured.holdfast, "etcd": measured.etcd, "vault": measured.vault, "baseline": measured.baseline },
             "alone": self.alone,
             "hardening": self.hardening.as_ref().map(|hardening| hardening.json(&self.plan)),
             "embedding": self.embedding.as_ref().map(|embedding| embedding.json(&self.plan)),
@@ -70,9 +70,10 @@ impl Results {
         let Results { spread: Spread { wallets, records }, measured, .. } = self;
         let [etcd, vault] = [&measured.etcd_version, &measured.vault_version]
             .map(|version| version.as_deref().unwrap_or("(missing)"));
+        let padding = if measured.peer_size > size { " --pad-peers" } else { "" };
         let mut text = format!(
             "`make bench ARGS=\"--rounds {rounds} --seconds {seconds} --size {size} --spread {wallets} \
-             --records {records} --wallet-groups {wallet_groups}\"`, {}, {}, {}.\n\n\
+             --records {records} --wallet-groups {wallet_groups}{padding}\"`, {}, {}, {}.\n\n\
              | | Holdfast | etcd {etcd} | Vault {vault} | ratio to etcd | ratio to Vault |\n\
              |---|---:|---:|---:|---:|---:|\n",
             machine(),
@@ -96,6 +97,9 @@ impl Results {
                 row(&label, [value, None, None], ["–"; 2].map(String::from));
             }
         }
+        if !measured.baseline.is_empty() {
+            text = text + "\n" + &self.baseline_markdown();
+        }
         if let Some(hardening) = &self.hardening {
             text = text + "\n" + &hardening.markdown();
         }
@@ -118,6 +122,25 @@ impl Results {
             text = text + "\n" + &slow_reads.markdown();
         }
         text + "\n![Holdfast, etcd and Vault](../tests/bench/results.svg)\n"
+    }
+
+    fn baseline_markdown(&self) -> String {
+        let Measured { holdfast, baseline, .. } = &self.measured;
+        let mut text =
+            "| | baseline | median ratio to it | all rounds |\n|---|---:|---:|---:|\n".to_owned();
+        for compared in &COMPARED {
+            let ratios = || compared.ratios(holdfast, baseline);
+            if let Some((value, ratio)) = compared.median(baseline).zip(median(ratios())) {
+                let label = compared.label;
+                let _ = writeln!(
+                    text,
+                    "| {label} | {} | {ratio:.2} | {} |",
+                    number(value),
+                    range(ratios())
+                );
+            }
+        }
+        text
     }
 
     /// Bars of all systems for each compared figure, scaled to the longest one.
@@ -187,6 +210,15 @@ mod tests {
             assert_eq!(ratios[name], 1.5, "{name}");
         }
         assert_eq!(ratios["push_64_vault"], 3.0);
+    }
+
+    #[test]
+    fn a_baseline_gets_a_table_of_its_own() {
+        let results = results(Measured { baseline: vec![round(2_000.0)], ..Measured::default() });
+
+        let row = "| pushes/s, 64 clients | 2,000 | 0.75 | 0.8 |\n";
+        assert!(results.markdown().contains(row), "{}", results.markdown());
+        assert_eq!(results.json()["ratios"]["push_64_baseline"], 0.75);
     }
 
     #[test]

@@ -2,6 +2,7 @@
 //!
 //! Each system is started and filled once. SIGSTOP pauses it while another one is measured. Holdfast runs between its
 //! two peers, and their order alternates. The rounds with delay come last, so that no other workload passes a proxy.
+//! The flushes and compactions that follow a workload count for its CPU time and its written bytes.
 
 use crate::{
     compare::{Measured, cpu_percent, memory_mib},
@@ -14,7 +15,7 @@ use crate::{
     workload::{Kind, PUSH_64, Round, Sample, Spread, WORKLOADS, Workload},
 };
 use anyhow::Context;
-use ops::load::Load;
+use ops::load::{Load, processes::cpu_of_all};
 use rustix::process::{Pid, Signal, kill_process};
 use std::{
     path::{Path, PathBuf},
@@ -23,7 +24,11 @@ use std::{
 
 /// The timers of a paused node expire, so elections may begin within this time after it continues.
 pub(crate) const ELECTIONS_WITHIN: Duration = Duration::from_secs(1);
-const WARM_UP: Duration = Duration::from_millis(300);
+const WARM_UP: Duration = Duration::from_secs(2);
+/// Background work has ended once the nodes use less than a quarter of a core for this time.
+const QUIET: Duration = Duration::from_millis(500);
+/// The longest wait for that.
+const QUIET_WITHIN: Duration = Duration::from_secs(60);
 
 /// Settings of the comparison.
 #[derive(Debug, clap::Args)]
@@ -34,6 +39,12 @@ pub(crate) struct Comparison {
     /// The Vault server. If it is missing, its figures are left out.
     #[arg(long, value_name = "FILE")]
     vault: Option<PathBuf>,
+    /// Another build of holdfast, which takes part in the rounds. Implies --ratios-only.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) baseline: Option<PathBuf>,
+    /// Make the values of etcd and Vault as large as Holdfast's padded records. Implies --ratios-only.
+    #[arg(long)]
+    pub(crate) pad_peers: bool,
     #[command(flatten)]
     pub(crate) spread: Spread,
     /// Run only these workloads. Implies --ratios-only.
@@ -51,6 +62,12 @@ impl Comparison {
     pub(crate) async fn measure(&self, program: &Path, plan: &Plan) -> anyhow::Result<Measured> {
         let mut all = Measured::default();
         let mut systems = Vec::new();
+        let mut peer_plan = *plan;
+        if self.pad_peers {
+            let padded = types::padding::padded_size(plan.size as usize);
+            peer_plan.size = padded.context("the values are too large")? as u32;
+        }
+        all.peer_size = peer_plan.size;
         for (product, program, version, rounds) in [
             (Product::Etcd, &self.etcd, &mut all.etcd_version, &mut all.etcd),
             (Product::Vault, &self.vault, &mut all.vault_version, &mut all.vault),
@@ -60,8 +77,15 @@ impl Comparison {
                 continue;
             };
             *version = Some(peer::version(program)?);
-            let peer = Peer::start(product, program, plan, self.spread);
+            let peer = Peer::start(product, program, &peer_plan, self.spread);
             systems.push(Runner::fill(product.name(), peer, rounds).await?);
+        }
+        if let Some(program) = &self.baseline {
+            let fleet = Fleet::start(program, plan, self.spread);
+            systems.insert(
+                systems.len() / 2,
+                Runner::fill("baseline", fleet, &mut all.baseline).await?,
+            );
         }
         let ours =
             Runner::fill("Holdfast", Fleet::start(program, plan, self.spread), &mut all.holdfast);
@@ -116,6 +140,7 @@ impl<'a> Runner<'a> {
         self.system.wait_ready().await?;
         let load = |duration, rate| Load { duration, rate, nodes: Some(self.system.pids()) };
         self.system.run(PUSH_64, load(WARM_UP, None)).await.context("warm up")?;
+        self.finish_background_work().await?;
         self.rounds.resize(plan.rounds as usize, Round::new());
         for workload in workloads {
             let load = load(Duration::from_secs(plan.seconds * workload.length), workload.rate);
@@ -131,11 +156,32 @@ impl<'a> Runner<'a> {
     async fn sample(&self, workload: Workload, load: Load) -> anyhow::Result<Option<Sample>> {
         let written = || self.system.pids().into_iter().map(written_bytes).sum::<Option<u64>>();
         let before = written();
-        let Some(figures) = self.system.run(workload, load).await? else { return Ok(None) };
+        let Some(mut figures) = self.system.run(workload, load).await? else { return Ok(None) };
+        if workload.kind.writes() {
+            let later_us = self.finish_background_work().await?.as_micros() as f64;
+            let share_us = later_us / figures.operations as f64;
+            figures.cpu_us_nodes = figures.cpu_us_nodes.map(|us| us + share_us);
+        }
+
         let per_operation = |(after, before): (u64, u64)| (after - before) / figures.operations;
         let written_bytes = written().zip(before).map(per_operation);
         let disk_bytes = self.system.directories().into_iter().flat_map(disk_use).max();
         Ok(Some(Sample { figures, written_bytes, disk_bytes }))
+    }
+
+    /// Waits for the flushes and compactions that writes have caused, and returns their CPU time.
+    async fn finish_background_work(&self) -> anyhow::Result<Duration> {
+        let cpu = || cpu_of_all(&self.system.pids()).context("a node has ended");
+        let since = Instant::now();
+        let at_start = cpu()?;
+        self.system.compact().await?;
+        loop {
+            let before = cpu()?;
+            tokio::time::sleep(QUIET).await;
+            if cpu()? - before < QUIET / 4 || since.elapsed() > QUIET_WITHIN {
+                return Ok(before - at_start);
+            }
+        }
     }
 
     fn signal(&self, signal: Signal) -> anyhow::Result<()> {

@@ -26,6 +26,11 @@ pub(crate) trait System {
     /// Restarts the nodes with their data, each behind a delaying proxy at its peer address.
     fn restart_with_delay(&mut self) -> Step<'_>;
 
+    /// Deletes the replaced values, if the system does not do that by itself.
+    fn compact(&self) -> Step<'_> {
+        Box::pin(async { Ok(()) })
+    }
+
     /// Returns `None` for a workload that this system does not run.
     fn run(&self, workload: Workload, load: Load) -> Step<'_, Option<Figures>>;
 }

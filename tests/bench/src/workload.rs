@@ -4,6 +4,7 @@ use ops::load::Figures;
 use rand::Rng;
 use std::{
     collections::BTreeMap,
+    ops::Range,
     sync::atomic::{AtomicUsize, Ordering},
 };
 
@@ -20,6 +21,12 @@ pub(crate) enum Kind {
     DeviceRead,
     /// No connections and no requests.
     Idle,
+}
+
+impl Kind {
+    pub(crate) fn writes(self) -> bool {
+        matches!(self, Kind::Write(_) | Kind::DeviceWrite)
+    }
 }
 
 /// Operations of many clients at once.
@@ -42,7 +49,6 @@ const fn closed_loop(name: &'static str, kind: Kind, clients: usize) -> Workload
 
 pub(crate) const PUSH_64: Workload = closed_loop("push_64", Kind::Write(1), 64);
 
-/// Heavy writes come first, so that their compactions end before reads and idle nodes are measured.
 pub(crate) const WORKLOADS: [Workload; 9] = [
     // Its written bytes must include flushes and compactions.
     Workload { length: 4, ..PUSH_64 },
@@ -82,35 +88,45 @@ pub(crate) struct Sample {
 /// Figures of one system in one round, by the name of the workload.
 pub(crate) type Round = BTreeMap<String, Sample>;
 
-/// Hands out wallet numbers in turn, across all workloads and rounds.
+/// Chooses the wallet of each operation in turn, across all workloads and rounds, and its records at random.
 ///
-/// Writes of several records have further wallets of their own, so that a pull always returns one record.
+/// A pull always returns one record. So writes of several records have further wallets of their own, and so do devices
+/// that pull into an old copy.
 pub(crate) struct RoundRobin {
     pub(crate) wallets: usize,
-    single: AtomicUsize,
-    several: AtomicUsize,
+    records: usize,
+    /// The operations so far, for each of the three sets of wallets.
+    turns: [AtomicUsize; 3],
 }
 
 impl RoundRobin {
-    pub(crate) fn new(wallets: usize) -> Self {
-        Self { wallets, single: 0.into(), several: 0.into() }
+    pub(crate) fn new(spread: Spread) -> Self {
+        let wallets = spread.wallets as usize;
+        Self { wallets, records: spread.records.into(), turns: Default::default() }
     }
 
     /// Number of wallets to create.
     pub(crate) fn total(&self) -> usize {
-        self.wallets + self.further()
+        self.wallets + 2 * self.further()
     }
 
     fn further(&self) -> usize {
         (self.wallets / 20).max(PUSH_64.clients)
     }
 
-    /// The wallet for an operation on this number of records.
-    pub(crate) fn next(&self, records: usize) -> usize {
-        match records {
-            1 => self.single.fetch_add(1, Ordering::Relaxed) % self.wallets,
-            _ => self.wallets + self.several.fetch_add(1, Ordering::Relaxed) % self.further(),
+    pub(crate) fn next_wallet(&self, kind: Kind) -> usize {
+        let turn = |set: usize| self.turns[set].fetch_add(1, Ordering::Relaxed);
+        match kind {
+            Kind::Write(2..) => self.wallets + turn(1) % self.further(),
+            Kind::DeviceRead => self.wallets + self.further() + turn(2) % self.further(),
+            _ => turn(0) % self.wallets,
         }
+    }
+
+    /// The numbers of so many records. If the wallet has fewer, a write adds the rest.
+    pub(crate) fn random_records(&self, count: usize) -> Range<usize> {
+        let first = rand::random_range(0..=self.records.saturating_sub(count));
+        first..first + count
     }
 }
 
@@ -121,10 +137,26 @@ pub(crate) fn random_bytes(size: usize) -> Vec<u8> {
 }
 
 #[test]
-fn wallets_take_turns_and_large_writes_have_their_own() {
-    let order = RoundRobin::new(2_000);
-    let (single, several): (Vec<_>, Vec<_>) =
-        (0..4_000).map(|_| (order.next(1), order.next(16))).unzip();
-    assert!(single.into_iter().eq((0..2_000).cycle().take(4_000)));
-    assert!(several.into_iter().eq((2_000..order.total()).cycle().take(4_000)));
+fn wallets_take_turns_and_some_operations_have_their_own() {
+    let order = RoundRobin::new(Spread { wallets: 2_000, records: 10 });
+
+    for (kind, wallets) in [
+        (Kind::Write(1), 0..2_000),
+        (Kind::Write(16), 2_000..2_100),
+        (Kind::DeviceRead, 2_100..order.total()),
+    ] {
+        let chosen = (0..4_000).map(|_| order.next_wallet(kind));
+        assert!(chosen.eq(wallets.cycle().take(4_000)), "{kind:?}");
+    }
+}
+
+#[test]
+fn writes_choose_among_all_records() {
+    let order = RoundRobin::new(Spread { wallets: 2_000, records: 10 });
+
+    let chosen: std::collections::BTreeSet<usize> =
+        (0..1_000).flat_map(|_| order.random_records(1)).collect();
+
+    assert!(chosen.into_iter().eq(0..10));
+    assert_eq!(order.random_records(16), 0..16);
 }

@@ -12,9 +12,9 @@ pub(super) struct Device {
     store: MemoryStore,
     /// `None` after [`Device::connect_and_push`], because a store serves one open wallet at a time.
     wallet: Option<SharedWallet>,
-    /// The head before the push of record 0. A pull that starts there returns a changed record.
-    pub(super) first_head: Summary,
-    /// The local copy at that head.
+    /// The head before the last push. A pull that starts there returns the records of that push.
+    pub(super) previous_head: Summary,
+    /// The local copy before the last push of [`Device::create`].
     first_copy: Vec<RowChange>,
     /// Size of a record, in bytes.
     size: usize,
@@ -36,9 +36,10 @@ impl Device {
         if records > 1 {
             push(&wallet, 1..records, size).await?;
         }
-        let (first_head, first_copy) = (wallet.summary()?, store.rows());
+        let previous_head = wallet.summary()?;
+        let first_copy = store.rows();
         push(&wallet, 0..1, size).await?;
-        Ok(Device { store, wallet: Some(wallet), first_head, first_copy, size })
+        Ok(Device { store, wallet: Some(wallet), previous_head, first_copy, size })
     }
 
     pub(super) async fn reopen(&mut self, client: &Client) -> anyhow::Result<()> {
@@ -52,8 +53,9 @@ impl Device {
         Ok(self.wallet()?.summary()?)
     }
 
-    pub(super) async fn push(&self, records: usize) -> anyhow::Result<()> {
-        push(self.wallet()?, 0..records, self.size).await
+    pub(super) async fn push(&mut self, records: Range<usize>) -> anyhow::Result<()> {
+        self.previous_head = self.head()?;
+        push(self.wallet()?, records, self.size).await
     }
 
     pub(super) async fn pull(&self) -> anyhow::Result<()> {
@@ -61,9 +63,15 @@ impl Device {
     }
 
     /// Pushes as an app that has just started: with a new `Client`, which knows only the settings and the local copy.
-    pub(super) async fn connect_and_push(&mut self, settings: &Settings) -> anyhow::Result<()> {
+    pub(super) async fn connect_and_push(
+        &mut self,
+        settings: &Settings,
+        records: Range<usize>,
+    ) -> anyhow::Result<()> {
         self.wallet = None;
-        push(&open(&Client::from_settings(settings)?, &self.store).await?, 0..1, self.size).await
+        let wallet = open(&Client::from_settings(settings)?, &self.store).await?;
+        self.previous_head = wallet.summary()?;
+        push(&wallet, records, self.size).await
     }
 
     /// Pulls, verifies and decrypts a record as an app that has just started. It has no TLS ticket, so it makes a full

@@ -8,8 +8,7 @@ use prost::{Message, bytes::Bytes};
 use tonic::{Request, client::Grpc, codegen::http::uri::PathAndQuery, transport::Channel};
 use tonic_prost::ProstCodec;
 
-/// Without compaction, etcd keeps every replaced value, and a whole run would exceed its quota. The election
-/// timeout is that of Vault, so that a stall of the shared disk deposes no leader.
+/// The election timeout is that of Vault, so that a stall of the shared disk deposes no leader.
 pub(super) fn arguments(node: &Node, all: &[Node]) -> String {
     let member = |node: &Node| format!("{}=https://{}", node.name, node.peer.address());
     let members = all.iter().map(member).collect::<Vec<_>>().join(",");
@@ -18,7 +17,6 @@ pub(super) fn arguments(node: &Node, all: &[Node]) -> String {
     format!(
         "--name {name} --initial-cluster {members} --data-dir data --election-timeout 5000
          --logger zap --log-level warn --quota-backend-bytes 8589934592
-         --auto-compaction-mode periodic --auto-compaction-retention 1m
          --listen-client-urls {url} --advertise-client-urls {url}
          --listen-peer-urls https://{listen} --initial-advertise-peer-urls https://{peer}
          --cert-file node.pem --key-file node.key --peer-cert-file node.pem --peer-key-file node.key
@@ -40,6 +38,17 @@ struct ResponseHeader {
     /// The member that answered.
     #[prost(uint64, tag = "2")]
     member_id: u64,
+    #[prost(int64, tag = "3")]
+    revision: i64,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct CompactionRequest {
+    #[prost(int64, tag = "1")]
+    revision: i64,
+    /// Whether the answer waits until the values are deleted.
+    #[prost(bool, tag = "2")]
+    physical: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -94,9 +103,19 @@ impl Connection {
 
     /// Whether this node leads the cluster.
     pub(super) async fn is_leader(&mut self) -> anyhow::Result<bool> {
-        let status: StatusResponse = self.call("/etcdserverpb.Maintenance/Status", ()).await?;
+        let status = self.status().await?;
         let member = status.header.context("a response has no header")?.member_id;
         Ok(status.leader == member)
+    }
+
+    /// Deletes the values that were replaced since the last call.
+    pub(super) async fn compact(&mut self) -> anyhow::Result<()> {
+        let revision = self.status().await?.header.context("a response has no header")?.revision;
+        self.call("/etcdserverpb.KV/Compact", CompactionRequest { revision, physical: true }).await
+    }
+
+    async fn status(&mut self) -> anyhow::Result<StatusResponse> {
+        self.call("/etcdserverpb.Maintenance/Status", ()).await
     }
 
     /// Writes one key by a put, and several by a transaction.
