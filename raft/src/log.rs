@@ -183,13 +183,13 @@ impl RaftLogStorage<TypeConfig> for GroupLog {
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        let entries: Vec<Entry> = entries.into_iter().collect();
+        let mut entries: Vec<Entry> = entries.into_iter().collect();
         let Some(last) = entries.last().map(|entry| entry.log_id) else {
             callback.io_completed(Ok(()));
             return Ok(());
         };
-        let encode = |entry: &Entry| (entry.log_id.index, entry::encode_entry(entry));
-        let values: Vec<_> = entries.iter().map(encode).collect();
+        let encode = |entry: &mut Entry| (entry.log_id.index, entry::encode_and_share(entry));
+        let values: Vec<_> = entries.iter_mut().map(encode).collect();
         let bytes = values.iter().map(|(_, value)| value.len()).sum();
         let group = self.shared.group;
         let spans = entries.iter().filter_map(|entry| match &entry.payload {

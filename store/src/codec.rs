@@ -45,7 +45,12 @@ pub enum DecodeError {
 const ROW_BYTES: usize = 512;
 
 pub(crate) fn encode<T: Serialize>(value: &T) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(ROW_BYTES);
+    encode_with_bodies(value, 0)
+}
+
+/// As [`encode`], for a value with so many bytes of bodies. A buffer that had to grow would copy them again.
+pub(crate) fn encode_with_bodies<T: Serialize>(value: &T, body_bytes: usize) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(ROW_BYTES + body_bytes);
     bytes.push(VERSION);
     let written = bincode::serde::encode_into_std_write(value, &mut bytes, CONFIG);
     // Writing to memory cannot fail, and every type encoded here knows its length in advance.

@@ -73,9 +73,20 @@ impl Command {
     /// Maximum length of a command in bytes.
     pub const MAX_BYTES: usize = codec::MAX_BYTES;
 
+    pub(crate) fn push(&self) -> Option<&Push> {
+        match self {
+            Self::Push(push) | Self::DescribedPush(push, _) | Self::AdmittedPush(push, _) => {
+                Some(push)
+            }
+            Self::System(..) => None,
+        }
+    }
+
     /// Encodes the command for a log entry. Replicas would refuse to decode one that is too large.
     pub fn encode(&self) -> Result<Vec<u8>, CommandError> {
-        let (bytes, limit) = (codec::encode(self), Self::MAX_BYTES);
+        let push_bytes = self.push().map_or(0, Push::estimated_bytes);
+        let bytes = codec::encode_with_bodies(self, push_bytes);
+        let limit = Self::MAX_BYTES;
         match bytes.len() {
             found if found > limit => Err(CommandError::TooLarge { found, limit }),
             _ => Ok(bytes),

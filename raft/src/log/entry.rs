@@ -27,6 +27,8 @@ use crate::wire::{Format, VERSION, bounds, decode, encode, list, versioned};
 const BLANK: u8 = 0;
 const COMMAND: u8 = 1;
 const MEMBERSHIP: u8 = 2;
+/// Length of an encoded entry before its payload.
+const HEADER_BYTES: usize = 18;
 
 /// Estimated overhead of an entry beyond its payload, in memory and in messages.
 pub(crate) const OVERHEAD: usize = 64;
@@ -66,8 +68,20 @@ pub(crate) fn decode_payload(kind: u8, bytes: Bytes) -> Result<Payload, FormatEr
 pub(crate) fn encode_entry(entry: &Entry) -> Bytes {
     let (kind, payload) = encode_payload(&entry.payload);
     let leader = entry.log_id.leader_id;
-    let writer = Writer::with_capacity(18 + payload.len()).u8(VERSION).u8(kind);
+    let writer = Writer::with_capacity(HEADER_BYTES + payload.len()).u8(VERSION).u8(kind);
     writer.u64(leader.term).u64(leader.node_id).bytes(payload).finish().into()
+}
+
+/// As [`encode_entry`], and makes the entry's command a slice of the result, so that cache and writer share one copy.
+///
+/// A received command is a slice of its connection's buffer, which all groups share. Each cached entry of a quiet group
+/// could otherwise keep a megabyte in memory.
+pub(crate) fn encode_and_share(entry: &mut Entry) -> Bytes {
+    let value = encode_entry(entry);
+    if let EntryPayload::Normal(command) = &mut entry.payload {
+        command.bytes = value.slice(HEADER_BYTES..);
+    }
+    value
 }
 
 /// Decodes the entry stored under `index`. A command is a slice of `value`.

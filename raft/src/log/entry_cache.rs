@@ -6,16 +6,9 @@
 
 use std::collections::VecDeque;
 
-use bytes::Bytes;
-use openraft::EntryPayload;
-
 use crate::log::entry::weight;
 use crate::log::size::LogSize;
 use crate::raft_types::{Entry, LogId};
-
-/// Smaller commands are copied. A received command is a slice of its connection's buffer, which all groups share, so
-/// each small entry of a quiet group could keep a megabyte in memory.
-const SHARED_BYTES_MIN: usize = 256 << 10;
 
 /// The cached entries and the bounds of the log.
 pub(crate) struct EntryCache {
@@ -74,12 +67,7 @@ impl EntryCache {
     }
 
     /// Appends an entry. An empty log may start at any index.
-    pub(crate) fn push(&mut self, mut entry: Entry) {
-        if let EntryPayload::Normal(command) = &mut entry.payload
-            && command.bytes.len() < SHARED_BYTES_MIN
-        {
-            command.bytes = Bytes::copy_from_slice(&command.bytes);
-        }
+    pub(crate) fn push(&mut self, entry: Entry) {
         if self.start == self.end_index() {
             self.start = entry.log_id.index;
         }

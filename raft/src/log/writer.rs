@@ -244,7 +244,7 @@ impl Effects {
                 let group = append.shared.group;
                 self.entries += append.values.len();
                 for (index, value) in std::mem::take(&mut append.values) {
-                    batch.put_owned(Column::Log, &keys::entry(group, index), value.into());
+                    batch.put_owned(Column::Log, &keys::entry(group, index), value);
                 }
                 self.bytes += append.bytes;
                 self.watermarks.entry(group).or_default().1 = Some(append.last);

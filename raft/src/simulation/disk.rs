@@ -150,7 +150,7 @@ impl Disk {
                 Change::Put { column: Column::Log, key, value } => {
                     let Some(group) = group_of(key) else { continue };
                     if let Some(index) = keys::index(key) {
-                        let read = entry::decode_entry(index, value.to_vec().into());
+                        let read = entry::decode_entry(index, value.clone());
                         let Ok(read) = read else { continue };
                         let content = content(&read.payload);
                         let event = Event::Wrote { node, group, id: read.log_id, content };

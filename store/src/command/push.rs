@@ -74,6 +74,15 @@ impl Push {
         self.head.head().wallet
     }
 
+    /// A little more than the encoded length of a push without links.
+    pub(super) fn estimated_bytes(&self) -> usize {
+        const FIXED_BYTES: usize = 1024;
+        const RECORD_HEADER_BYTES: usize = 80;
+        let record_bytes =
+            |record: &RecordWrite| RECORD_HEADER_BYTES + record.sealed.as_bytes().len();
+        FIXED_BYTES + self.records.iter().map(record_bytes).sum::<usize>()
+    }
+
     /// The request id, which is the hash of the head.
     pub fn request(&self) -> HeadHash {
         self.head.hash()

@@ -1,5 +1,7 @@
 //! Atomic batches of changes.
 
+use bytes::Bytes;
+
 use super::{Column, Durability};
 
 /// Changes that an engine applies atomically, in the order they were added.
@@ -11,7 +13,7 @@ pub struct Batch {
 /// A change of one key, or of every key with `from <= key < to`.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Change {
-    Put { column: Column, key: Vec<u8>, value: Vec<u8> },
+    Put { column: Column, key: Vec<u8>, value: Bytes },
     Delete { column: Column, key: Vec<u8> },
     DeleteRange { column: Column, from: Vec<u8>, to: Vec<u8> },
 }
@@ -26,8 +28,8 @@ impl Batch {
     }
 
     /// Like [`Batch::put`], without copying the value.
-    pub fn put_owned(&mut self, column: Column, key: &[u8], value: Vec<u8>) {
-        self.changes.push(Change::Put { column, key: key.to_vec(), value });
+    pub fn put_owned(&mut self, column: Column, key: &[u8], value: impl Into<Bytes>) {
+        self.changes.push(Change::Put { column, key: key.to_vec(), value: value.into() });
     }
 
     /// Removes `key`, if it is there.

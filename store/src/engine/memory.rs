@@ -186,7 +186,7 @@ impl Engine for MemoryEngine {
         for change in batch.into_changes() {
             let column = &mut columns[change.column() as usize];
             match change {
-                Change::Put { key, value, .. } => column.set(*batches, key, Some(value.into())),
+                Change::Put { key, value, .. } => column.set(*batches, key, Some(value[..].into())),
                 Change::Delete { key, .. } => column.set(*batches, key, None),
                 Change::DeleteRange { from, to, .. } => {
                     let keys: Vec<_> =

@@ -65,11 +65,7 @@ pub(super) fn fill<'a>(
 }
 
 fn keys_of(command: &Command) -> Vec<Key> {
-    let (Command::Push(push) | Command::DescribedPush(push, _) | Command::AdmittedPush(push, _)) =
-        command
-    else {
-        return Vec::new();
-    };
+    let Some(push) = command.push() else { return Vec::new() };
     let wallet = WalletRef::of(push.wallet());
     let records = push.records.iter().map(|record| &record.id).chain(&push.removed);
     let entries = records.map(|id| Key::Entry(wallet, *id));

@@ -165,7 +165,7 @@ impl<'a> View<'a> {
         body: &Ciphertext,
         former: Option<PairHash>,
     ) -> PairHash {
-        let value = codec::encode(body);
+        let value = codec::encode_with_bodies(body, body.as_bytes().len());
         let hash = PairHash::of(bare(&key.encode(self.prefix)), &value);
         let before = former.map_or(Before::Absent, Before::Hashed);
         self.write(key, before, Some(value), Some(hash));

@@ -3,6 +3,7 @@ use openraft::EntryPayload;
 
 use super::EntryCache;
 use crate::fixtures::{blank, id};
+use crate::log::entry::encode_and_share;
 use crate::raft_types::Entry;
 
 fn with_four_entries(limit_bytes: usize) -> EntryCache {
@@ -41,10 +42,14 @@ fn a_write_from_before_a_truncation_counts_for_nothing() {
 fn a_small_entry_does_not_keep_the_buffer_in_which_it_arrived() {
     let buffer = Bytes::from(vec![7; 1 << 20]);
     let mut cache = EntryCache::new(None, None, usize::MAX);
+    let mut entry =
+        Entry { payload: EntryPayload::Normal(buffer.slice(..100).into()), ..blank(1, 0) };
 
-    cache.push(Entry { payload: EntryPayload::Normal(buffer.slice(..100).into()), ..blank(1, 0) });
+    let value = encode_and_share(&mut entry);
+    cache.push(entry);
 
     assert!(buffer.is_unique());
+    assert!(!value.is_unique(), "the cache has a copy of its own");
     let payload = cache.read(0, 1, usize::MAX).remove(0).payload;
     assert!(matches!(payload, EntryPayload::Normal(command) if command.bytes == buffer[..100]));
 }

@@ -98,9 +98,7 @@ impl Engine for Overlay {
         let Changes { version, rows } = &mut *self.changes();
         for change in batch.changes() {
             let (key, value) = match change {
-                Change::Put { column: Column::State, key, value } => {
-                    (key, Some(value.as_slice().into()))
-                }
+                Change::Put { column: Column::State, key, value } => (key, Some(value[..].into())),
                 Change::Delete { column: Column::State, key } => (key, None),
                 // Beyond those, a machine only deletes other incarnations, which are never read.
                 _ => continue,
