@@ -9,7 +9,6 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::extract::{RawPathParams, Request};
-use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodFilter, MethodRouter, get};
 use bytes::Bytes;
@@ -83,15 +82,12 @@ pub(crate) fn routes(gate: &Arc<RequestGate>, methods: &Router) -> Result<Router
     Ok(router)
 }
 
-/// Middleware of the gRPC methods: answers other requests, which match no route, with status 404.
-pub(crate) async fn reject_unless_grpc(request: Request, next: Next) -> Response {
-    if is_grpc(request.headers()) {
-        return next.run(request).await;
-    }
+/// The response to a request that is not gRPC, and matches no route.
+pub(crate) fn not_found() -> Response {
     Problem::from(ServiceError::Unimplemented).with_status(StatusCode::NOT_FOUND).into_response()
 }
 
-fn is_grpc(headers: &HeaderMap) -> bool {
+pub(crate) fn is_grpc(headers: &HeaderMap) -> bool {
     let content_type = headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
     content_type
         .is_some_and(|value| value == "application/grpc" || value.starts_with("application/grpc+"))

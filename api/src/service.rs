@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
-use axum::middleware::{from_fn, from_fn_with_state};
+use axum::extract::{Request, State};
+use axum::middleware::{Next, from_fn_with_state};
+use axum::response::Response;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use net::ConnectionIdentity;
@@ -102,9 +104,7 @@ impl Service {
         });
         let probes = probes::routes(handlers(), true);
         methods
-            .layer(from_fn_with_state(Arc::clone(&gate), RequestGate::pass))
-            .layer(from_fn(http::reject_unless_grpc))
-            .layer(from_fn(web::translate))
+            .layer(from_fn_with_state(Arc::clone(&gate), enter))
             .merge(json)
             .merge(http::logs::routes(gate))
             .merge(probes)
@@ -181,6 +181,17 @@ impl Service {
     /// Marks the node as not ready, because it is about to leave. It still serves requests.
     pub fn leave(&self) {
         self.handlers.admin.leave();
+    }
+}
+
+/// The one middleware of the gRPC methods. Each further one would clone and box the handler for every request.
+async fn enter(State(gate): State<Arc<RequestGate>>, request: Request, next: Next) -> Response {
+    if web::is_grpc_web(&request) {
+        web::translate(gate, request, next).await
+    } else if http::is_grpc(request.headers()) {
+        gate.pass(request, next).await
+    } else {
+        http::not_found()
     }
 }
 

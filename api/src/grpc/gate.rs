@@ -5,11 +5,10 @@
 //! so none can skip it.
 
 use std::net::IpAddr;
-use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::middleware::Next;
 use axum::response::Response;
 use http::header::AUTHORIZATION;
@@ -72,19 +71,15 @@ impl RequestGate {
         }
     }
 
-    /// Middleware for gRPC: passes a request to its handler, or rejects it.
-    pub(crate) async fn pass(
-        State(gate): State<Arc<Self>>,
-        request: Request,
-        next: Next,
-    ) -> Response {
+    /// Passes a gRPC request to its handler, or rejects it.
+    pub(crate) async fn pass(&self, request: Request, next: Next) -> Response {
         let began = Instant::now();
         let address = address_of(&request);
         let method = Method::of(request.uri().path());
         let span =
             method.map_or_else(Span::none, |method| incoming("grpc", method, request.headers()));
-        let received = gate.partial_uploads.received(request.headers());
-        let response = gate.serve(method, request, next, began).instrument(span.clone()).await;
+        let received = self.partial_uploads.received(request.headers());
+        let response = self.serve(method, request, next, began).instrument(span.clone()).await;
         let mut response = response.unwrap_or_else(Status::into_http);
         if let Some(received) = received {
             response.headers_mut().insert("holdfast-received", received.into());
@@ -94,7 +89,7 @@ impl RequestGate {
                 .map_or_else(|| format!("{:?}", status.code()), |detail| detail.code),
             _ => "ok".to_owned(),
         };
-        span.in_scope(|| gate.count_response(method, code, address, began));
+        span.in_scope(|| self.count_response(method, code, address, began));
         response
     }
 
