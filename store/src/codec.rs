@@ -16,7 +16,7 @@ use serde::de::DeserializeOwned;
 #[cfg(test)]
 mod tests;
 
-/// The version of everything encoded here. [`crate::formats`] lists the older ones that are still read.
+/// The version of every value that has only one. [`crate::formats`] lists the others.
 pub(crate) const VERSION: u8 = 1;
 
 /// Maximum length of a value or command in bytes: the largest healing commit that [`types::commit`] admits,
@@ -41,17 +41,48 @@ pub enum DecodeError {
     Malformed(String),
 }
 
-/// Capacity in which most rows fit, so that encoding one allocates once.
-const ROW_BYTES: usize = 512;
+/// A value that can be stored. A type with several versions implements this instead of [`Serialize`].
+pub(crate) trait Encode {
+    fn encode(&self) -> Vec<u8>;
+}
 
-pub(crate) fn encode<T: Serialize>(value: &T) -> Vec<u8> {
-    encode_with_bodies(value, 0)
+/// A value that can be read from any of its stored versions.
+pub trait Decode: Sized {
+    fn decode(bytes: &[u8]) -> Result<Self, DecodeError>;
+}
+
+impl<T: Serialize> Encode for T {
+    fn encode(&self) -> Vec<u8> {
+        encode_with_bodies(self, 0)
+    }
+}
+
+impl<T: DeserializeOwned> Decode for T {
+    fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
+        decode_version(VERSION, bytes)
+    }
+}
+
+/// Capacity in which most rows fit, so that encoding one allocates once.
+const ROW_BYTES: usize = 1024;
+
+pub(crate) fn encode<T: Encode>(value: &T) -> Vec<u8> {
+    value.encode()
 }
 
 /// As [`encode`], for a value with so many bytes of bodies. A buffer that had to grow would copy them again.
 pub(crate) fn encode_with_bodies<T: Serialize>(value: &T, body_bytes: usize) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(ROW_BYTES + body_bytes);
-    bytes.push(VERSION);
+    write(VERSION, value, ROW_BYTES + body_bytes)
+}
+
+/// As [`encode`], for the fields of a later version.
+pub(crate) fn encode_version<T: Serialize>(version: u8, value: &T) -> Vec<u8> {
+    write(version, value, ROW_BYTES)
+}
+
+fn write<T: Serialize>(version: u8, value: &T, capacity: usize) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(capacity);
+    bytes.push(version);
     let written = bincode::serde::encode_into_std_write(value, &mut bytes, CONFIG);
     // Writing to memory cannot fail, and every type encoded here knows its length in advance.
     debug_assert!(written.is_ok(), "a value that bincode cannot write");
@@ -59,10 +90,18 @@ pub(crate) fn encode_with_bodies<T: Serialize>(value: &T, body_bytes: usize) -> 
 }
 
 /// Decodes a value from all of `bytes`.
-pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
+pub(crate) fn decode<T: Decode>(bytes: &[u8]) -> Result<T, DecodeError> {
+    T::decode(bytes)
+}
+
+/// As [`decode`], for the fields of the version `known`.
+pub(crate) fn decode_version<T: DeserializeOwned>(
+    known: u8,
+    bytes: &[u8],
+) -> Result<T, DecodeError> {
     let (version, rest) = bytes.split_first().ok_or(DecodeError::Empty)?;
-    if *version != VERSION {
-        return Err(DecodeError::Version { found: *version, known: VERSION });
+    if *version != known {
+        return Err(DecodeError::Version { found: *version, known });
     }
     let (value, read) =
         bincode::serde::borrow_decode_from_slice(rest, CONFIG).map_err(malformed)?;

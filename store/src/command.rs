@@ -38,6 +38,8 @@ pub enum Command {
     /// A described push whose links the leader has admitted by [`types::link_quota`]. It also stores the large subtrees
     /// of the wallet's history.
     AdmittedPush(Box<Push>, Ciphertext),
+    /// An admitted push that also keeps the [`crate::rows::WalletSummary`].
+    SummarizedPush(Box<Push>, Ciphertext),
 }
 
 /// The reply to an applied entry, byte for byte the same on every replica. An entry without a command has the
@@ -73,11 +75,13 @@ impl Command {
     /// Maximum length of a command in bytes.
     pub const MAX_BYTES: usize = codec::MAX_BYTES;
 
-    pub(crate) fn push(&self) -> Option<&Push> {
+    /// The push, in whichever of its forms; `None` for an admin request.
+    pub fn push(&self) -> Option<&Push> {
         match self {
-            Self::Push(push) | Self::DescribedPush(push, _) | Self::AdmittedPush(push, _) => {
-                Some(push)
-            }
+            Self::Push(push)
+            | Self::DescribedPush(push, _)
+            | Self::AdmittedPush(push, _)
+            | Self::SummarizedPush(push, _) => Some(push),
             Self::System(..) => None,
         }
     }

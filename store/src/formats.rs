@@ -21,9 +21,10 @@
 //! | chunks, manifests, journal segments | [`crate::backup`] | `tests/formats/v001_backup.hex` |
 //! | layers, lists of chunks, unfinished backups | [`crate::backup`] | `tests/formats/v011_layers.hex` |
 //! | expiry of histories, forgotten wallets | [`crate::command`], [`crate::rows`] | `tests/formats/v012_expiry.hex` |
+//! | summaries of wallets | [`crate::command`], [`crate::rows`] | `tests/formats/v013_summaries.hex` |
 //!
 //! Values and commands begin with their version. A release reads every version from [`OLDEST`] to [`CURRENT`]
-//! and writes the current one. A new field needs a new version, and a new command or table a new level, each with its
+//! and writes the lowest one that holds the value. A new field needs a new version, and a new command or table a new level, each with its
 //! own frozen file; existing frozen files are never edited. A new command is proposed only once every node of the cluster
 //! can read it.
 
@@ -32,7 +33,7 @@ use types::{Envelope, WrappedKey, layout::Reader, padding::PADDED_STEP};
 use crate::command::{Command, SystemCommand, WalletStep};
 use crate::journal::MembershipDelta;
 use crate::keys::Key;
-use crate::rows::{ArchiveNote, Register, decode_membership};
+use crate::rows::{ArchiveNote, Register, WalletRow, decode_membership};
 use crate::snapshot::format::read_rows;
 
 /// The format level of a new cluster.
@@ -63,9 +64,11 @@ pub const LAYER_LEVEL: u8 = 11;
 /// From this level on, histories and audit leaves expire, erased wallets lose their members, and a leaf has the time of
 /// its proposer.
 pub const EXPIRY_LEVEL: u8 = 12;
+/// From this level on, a push leaves a summary in its wallet's row.
+pub const SUMMARY_LEVEL: u8 = 13;
 
 /// The newest format level that this release knows. It reads and writes all formats up to this level.
-pub const LEVEL: u8 = EXPIRY_LEVEL;
+pub const LEVEL: u8 = SUMMARY_LEVEL;
 
 /// The format levels that a program knows. A cluster begins a level when all its nodes run programs that know
 /// it, and never goes back. Commands that need a level are not proposed before.
@@ -89,6 +92,7 @@ fn since(command: &Command) -> u8 {
         Command::Push(_) => FIRST_LEVEL,
         Command::DescribedPush(..) => AUDIT_LEVEL,
         Command::AdmittedPush(..) => CONTROL_LEVEL,
+        Command::SummarizedPush(..) => SUMMARY_LEVEL,
         Command::System(_, command) => level_of(command),
     }
 }
@@ -112,6 +116,7 @@ pub fn level_of(command: &SystemCommand) -> u8 {
         Ok(Key::Membership(_)) if decode_membership(value).is_ok_and(|row| row.is_forgotten()) => {
             EXPIRY_LEVEL
         }
+        Ok(Key::Wallet(_)) if value.first() == Some(&WalletRow::SUMMARY_VERSION) => SUMMARY_LEVEL,
         Ok(Key::JournalStart) => RECOVERABLE_LEVEL,
         Ok(Key::Body(..)) if is_large(value.len()) => REGISTER_LEVEL,
         Ok(Key::Register(_)) => REGISTER_LEVEL,
@@ -181,13 +186,20 @@ pub struct FormatChange {
 }
 
 /// Every version, oldest first.
-pub const FORMAT_LOG: &[FormatChange] = &[FormatChange {
-    number: 1,
-    date: "2026-11-21",
-    change: "the first: keys, values, commands, snapshots, audit leaves",
-}];
+pub const FORMAT_LOG: &[FormatChange] = &[
+    FormatChange {
+        number: 1,
+        date: "2026-11-21",
+        change: "the first: keys, values, commands, snapshots, audit leaves",
+    },
+    FormatChange {
+        number: 2,
+        date: "2027-01-05",
+        change: "a wallet's row with a summary; all other values stay in version 1",
+    },
+];
 
-/// The version that this release writes.
-pub const CURRENT: u8 = crate::codec::VERSION;
+/// The newest version that this release writes.
+pub const CURRENT: u8 = WalletRow::SUMMARY_VERSION;
 /// The oldest version that this release reads.
 pub const OLDEST: u8 = 1;

@@ -12,7 +12,6 @@
 
 use std::ops::Range;
 
-use serde::de::DeserializeOwned;
 use types::ciphertext::Ciphertext;
 use types::head::SignedHead;
 use types::ids::{
@@ -24,7 +23,7 @@ use types::node::NodeInfo;
 use types::tree::Frontier;
 
 use crate::admin_request::Caller;
-use crate::codec::{self, DecodeError};
+use crate::codec::{self, Decode, DecodeError};
 use crate::engine::column::Column;
 use crate::fault::Fault;
 use crate::policy::Policy;
@@ -197,7 +196,7 @@ impl Key {
     }
 
     /// Decodes the row that this node stored under the key.
-    pub fn decode_row<T: DeserializeOwned>(&self, value: &[u8]) -> Result<T, Fault> {
+    pub fn decode_row<T: Decode>(&self, value: &[u8]) -> Result<T, Fault> {
         let (column, kind) = (Column::State, self.kind());
         codec::decode(value).map_err(|source| Fault::Corrupt { column, kind, source })
     }

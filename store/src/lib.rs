@@ -41,7 +41,7 @@ pub mod rows;
 pub mod snapshot;
 
 pub use admin_request::{AdminRequest, Caller};
-pub use codec::DecodeError;
+pub use codec::{Decode, DecodeError};
 pub use command::{Command, CommandError, Reply};
 pub use digest::StateDigest;
 pub use engine::{Batch, Column, Durability, Engine, EngineView};

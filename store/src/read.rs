@@ -11,9 +11,9 @@
 use std::ops::ControlFlow;
 use std::sync::{Arc, OnceLock};
 
-use serde::de::DeserializeOwned;
 use types::ids::{GroupId, WalletId};
 
+use crate::codec::Decode;
 use crate::digest::{PairHash, StateDigest};
 use crate::engine::{Column, Direction, Engine, EngineView, KeyRanges};
 use crate::entry::{Applied, Position};
@@ -129,17 +129,17 @@ impl Reader {
         Ok(self.get(&Key::Applied)?.unwrap_or_default())
     }
 
-    pub(crate) fn get<T: DeserializeOwned>(&self, key: &Key) -> Result<Option<T>, Fault> {
+    pub(crate) fn get<T: Decode>(&self, key: &Key) -> Result<Option<T>, Fault> {
         let value = self.view.get(Column::State, &key.encode(self.prefix))?;
         value.map(|value| key.decode_row(&value)).transpose()
     }
 
-    fn expect<T: DeserializeOwned>(&self, key: &Key) -> Result<T, Fault> {
+    fn expect<T: Decode>(&self, key: &Key) -> Result<T, Fault> {
         self.get(key)?.ok_or(Fault::Inconsistent { group: self.group(), what: key.kind() })
     }
 
     /// Maps the rows of a range with `row`, in order.
-    fn collect<T: DeserializeOwned, R>(
+    fn collect<T: Decode, R>(
         &self,
         range: (Key, Key),
         mut row: impl FnMut(Key, T) -> R,
@@ -153,7 +153,7 @@ impl Reader {
     }
 
     /// Calls `visit` for the rows of one table from `first` to `last`, both included.
-    fn each<T: DeserializeOwned>(
+    fn each<T: Decode>(
         &self,
         (first, last): (Key, Key),
         direction: Direction,
@@ -174,7 +174,7 @@ impl Reader {
     }
 }
 
-fn decode<T: DeserializeOwned>(key: &[u8], value: &[u8]) -> Result<(Key, T), Fault> {
+fn decode<T: Decode>(key: &[u8], value: &[u8]) -> Result<(Key, T), Fault> {
     let key = Key::decode_stored(key)?;
     Ok((key, key.decode_row(value)?))
 }

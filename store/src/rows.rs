@@ -18,6 +18,7 @@ mod register;
 mod restore_time;
 mod schedule;
 mod slots;
+mod summary;
 mod switch;
 mod system;
 mod wallet;
@@ -41,6 +42,8 @@ pub use schedule::{Schedule, ScheduleChange, ScheduleRow, TaskRun};
 pub use slots::{
     GroupPlan, GroupsRow, MovesRow, SlotMapRow, SlotMove, SlotSpan, SlotsRow, Stage, TransferRow,
 };
+pub(crate) use summary::RecentCommit;
+pub use summary::{RecordVersion, WalletSummary};
 pub use switch::Switch;
 pub use system::{BackupRow, ClusterRow, EpochRow, EpochState, LevelRow, PlacementRow};
 pub use wallet::{

@@ -5,7 +5,7 @@
 
 use futures::future::try_join_all;
 use proto::admin::ExtractWalletRequest;
-use serde::de::DeserializeOwned;
+use store::Decode;
 use store::backup::{ChunkRef, Layer, chunk};
 use store::keys::{Key, Prefix, WalletRef, bare};
 use store::rows::{SlotMapRow, WalletRow};
@@ -111,12 +111,12 @@ struct GroupRows<'a> {
 }
 
 impl GroupRows<'_> {
-    async fn get<T: DeserializeOwned>(&self, key: Key) -> Result<Option<T>> {
+    async fn get<T: Decode>(&self, key: Key) -> Result<Option<T>> {
         Ok(self.range(key, key).await?.pop().map(|(_, row)| row))
     }
 
     /// The rows from `first` to `last`, both included.
-    async fn range<T: DeserializeOwned>(&self, first: Key, last: Key) -> Result<Vec<(Key, T)>> {
+    async fn range<T: Decode>(&self, first: Key, last: Key) -> Result<Vec<(Key, T)>> {
         let prefix = Prefix { group: self.group, incarnation: 0 };
         let [first, last] = [first, last].map(|key| key.encode(prefix));
         let (first, last) = (bare(&first), bare(&last));

@@ -92,9 +92,7 @@ pub(crate) fn is_urgent(command: &Command) -> bool {
         Command::System(_, command) => {
             !matches!(**command, store::command::SystemCommand::Swap(..))
         }
-        Command::Push(push) | Command::DescribedPush(push, _) | Command::AdmittedPush(push, _) => {
-            push.base.is_some() && !push.links.is_empty()
-        }
+        _ => command.push().is_some_and(|push| push.base.is_some() && !push.links.is_empty()),
     }
 }
 

@@ -38,11 +38,7 @@ impl Changes {
         for entry in entries {
             let Payload::Command(bytes) = &entry.payload else { continue };
             match Command::decode(bytes) {
-                Ok(
-                    Command::Push(push)
-                    | Command::DescribedPush(push, _)
-                    | Command::AdmittedPush(push, _),
-                ) => {
+                Ok(ref command) if let Some(push) = command.push() => {
                     let wallet = push.head.head().wallet;
                     self.0.lock().get(&wallet).inspect(|sender| sender.send_replace(()));
                 }

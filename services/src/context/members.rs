@@ -154,6 +154,9 @@ impl Found {
 /// Checks that this state may answer for a wallet, and that `member` may read the wallet.
 pub(crate) fn check_access(reader: &Reader, wallet: WalletId, member: MemberId) -> Result<()> {
     check_owner(reader, &wallet)?;
+    if reader.is_listed_member(wallet, member)? {
+        return Ok(());
+    }
     check_reader(reader.membership(wallet)?, member)
 }
 

@@ -3,7 +3,8 @@
 //! A pull pins the state at its start. It reads and decrypts that state part by part, so neither a large wallet nor a
 //! slow client needs more memory than one part.
 //!
-//! Most pulls find no change. They read only the members and the head, and need neither the data key nor its seal.
+//! Most pulls find no change. They read only the wallet's row, and need neither the data key nor its seal. A pull of the
+//! last few commits also reads their bodies.
 
 use std::collections::VecDeque;
 use std::time::Duration;

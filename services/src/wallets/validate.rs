@@ -11,7 +11,7 @@ use std::sync::Arc;
 use audit::activity::Activity;
 use crypto::{SignatureRefused, verify_head, verify_link};
 use store::command::{Base, Push};
-use store::formats::CONTROL_LEVEL;
+use store::formats::{CONTROL_LEVEL, SUMMARY_LEVEL};
 use store::read::StoredWallet;
 use store::{AuditLeaf, Command, Reader};
 use types::link_quota::{self, DEVICE_BYTES_MAX, Used};
@@ -140,6 +140,7 @@ impl Valid {
                 .unwrap_or_else(|| AuditLeaf { token: cipher.push_token(&commit.request_id()) }),
         });
         let command = match activity {
+            Some(activity) if level >= SUMMARY_LEVEL => Command::SummarizedPush(push, activity),
             Some(activity) if level >= CONTROL_LEVEL => Command::AdmittedPush(push, activity),
             Some(activity) => Command::DescribedPush(push, activity),
             None => Command::Push(push),

@@ -10,13 +10,21 @@ use crate::admin_request::AdminRequest;
 use crate::audit::{AuditKind, AuditRecord};
 use crate::command::{Command, Reply, SystemCommand, SystemReply};
 use crate::fault::Fault;
+use crate::formats::{AUDIT_LEVEL, CONTROL_LEVEL, FIRST_LEVEL, SUMMARY_LEVEL};
 use crate::rows::{Approval, Register, Retention};
 
 pub(super) fn apply(view: &mut View<'_>, command: &Command) -> Result<Reply, Fault> {
     let outcome = match command {
-        Command::Push(push) => push::apply(view, push, None, false),
-        Command::DescribedPush(push, activity) => push::apply(view, push, Some(activity), false),
-        Command::AdmittedPush(push, activity) => push::apply(view, push, Some(activity), true),
+        Command::Push(push) => push::apply(view, push, None, FIRST_LEVEL),
+        Command::DescribedPush(push, activity) => {
+            push::apply(view, push, Some(activity), AUDIT_LEVEL)
+        }
+        Command::AdmittedPush(push, activity) => {
+            push::apply(view, push, Some(activity), CONTROL_LEVEL)
+        }
+        Command::SummarizedPush(push, activity) => {
+            push::apply(view, push, Some(activity), SUMMARY_LEVEL)
+        }
         Command::System(request, command) => admin(view, request, command).map(Reply::System),
     };
     match outcome {

@@ -48,7 +48,7 @@ pub(super) fn replace(
     let mut is_replaced =
         view.get(&Key::DataKey(wallet))?.is_some_and(|stored| is_outdated(&stored));
     if is_replaced {
-        view.put(&Key::DataKey(wallet), new);
+        wallet::set_data_key(view, wallet, Some(new))?;
     }
     if let Some(mut min) = min_membership::of(view, wallet)?
         && !min.data_key.as_bytes().is_empty()

@@ -19,9 +19,10 @@ use super::{bookkeeping, expiry, guards, min_membership};
 use crate::audit::AuditKind;
 use crate::command::{Push, Reply};
 use crate::fault::Fault;
+use crate::formats::{CONTROL_LEVEL, SUMMARY_LEVEL};
 use crate::keys::{Key, WalletRef};
 use crate::policy::Policy;
-use crate::rows::{HeadHashRow, LinkRow, MinMembershipRow, Ring, WalletRow};
+use crate::rows::{HeadHashRow, LinkRow, MinMembershipRow, Ring, WalletRow, WalletSummary};
 
 mod records;
 
@@ -39,11 +40,12 @@ struct Accepted {
     totals: records::Totals,
 }
 
+/// Applies a push by the rules of the format level at which its command was introduced.
 pub(super) fn apply(
     view: &mut View<'_>,
     push: &Push,
     activity: Option<&Ciphertext>,
-    is_admitted: bool,
+    level: u8,
 ) -> Outcome<Reply> {
     let wallet = WalletRef::of(push.wallet());
     if !is_writable(view, wallet)? {
@@ -64,11 +66,12 @@ pub(super) fn apply(
             }
         }
         _ => {
+            let is_admitted = level >= CONTROL_LEVEL;
             let accepted = check(view, wallet, push, stored, is_admitted)?;
             if is_admitted {
                 write_subtrees(view, push, &accepted);
             }
-            write(view, push, accepted)?;
+            write(view, push, accepted, level)?;
             if let Some(activity) = activity {
                 view.put_new(&Key::Activity(wallet, seq, 0), activity);
             }
@@ -179,7 +182,7 @@ fn check_signer(
     Ok(by_device)
 }
 
-fn write(view: &mut View<'_>, push: &Push, accepted: Accepted) -> Result<(), Fault> {
+fn write(view: &mut View<'_>, push: &Push, accepted: Accepted, level: u8) -> Result<(), Fault> {
     let Accepted { wallet, stored, membership, by_device, min, policy, totals } = accepted;
     let mut counters = bookkeeping::counters(view)?;
     let time_ms = bookkeeping::advance(view, &mut counters, push.time_ms)?;
@@ -214,8 +217,18 @@ fn write(view: &mut View<'_>, push: &Push, accepted: Accepted) -> Result<(), Fau
             forgotten: 0,
             created_ms: time_ms,
             updated_ms: time_ms,
+            summary: None,
         },
     };
+    // A push of an earlier level drops the summary, which would lack its changes.
+    if level < SUMMARY_LEVEL {
+        row.summary = None;
+    } else if row.summary.is_none() {
+        row.summary = view.get(&Key::DataKey(wallet))?.map(WalletSummary::new);
+    }
+    if let Some(summary) = &mut row.summary {
+        summary.add(push, &membership);
+    }
     write_trail(view, wallet, &mut row, stored.as_ref(), by_device);
     write_head_hashes(view, wallet, push, &mut row);
     records::write(view, wallet, push, &mut row, totals, &policy)?;

@@ -6,13 +6,11 @@
 use std::collections::BTreeMap;
 use std::ops::{ControlFlow, Range};
 
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 use types::ciphertext::Ciphertext;
 use types::ids::{GroupId, Slot};
 
 use super::row_cache::RowCache;
-use crate::codec;
+use crate::codec::{self, Decode, Encode};
 use crate::digest::{PairHash, StateDigest};
 use crate::engine::{Batch, Column, Direction, EngineView, successor};
 use crate::fault::Fault;
@@ -60,7 +58,7 @@ impl<'a> View<'a> {
         self.prefix.group
     }
 
-    pub(super) fn get<T: DeserializeOwned>(&mut self, key: &Key) -> Result<Option<T>, Fault> {
+    pub(super) fn get<T: Decode>(&mut self, key: &Key) -> Result<Option<T>, Fault> {
         let value = match self.changes.get(key) {
             Some(change) => change.value.as_deref(),
             None => {
@@ -72,7 +70,7 @@ impl<'a> View<'a> {
     }
 
     /// Like [`View::get`], for a row that must exist.
-    pub(super) fn expect<T: DeserializeOwned>(&mut self, key: &Key) -> Result<T, Fault> {
+    pub(super) fn expect<T: Decode>(&mut self, key: &Key) -> Result<T, Fault> {
         let group = self.group();
         self.get(key)?.ok_or(Fault::Inconsistent { group, what: key.kind() })
     }
@@ -123,7 +121,7 @@ impl<'a> View<'a> {
     }
 
     /// Writes a row, whether or not it exists.
-    pub(super) fn put<T: Serialize>(&mut self, key: &Key, row: &T) {
+    pub(super) fn put<T: Encode>(&mut self, key: &Key, row: &T) {
         self.write(key, Before::Unread, Some(codec::encode(row)), None);
     }
 
@@ -148,7 +146,7 @@ impl<'a> View<'a> {
     }
 
     /// Writes a row that this batch has read or that never existed, which saves a read for the digest.
-    pub(super) fn put_new<T: Serialize>(&mut self, key: &Key, row: &T) {
+    pub(super) fn put_new<T: Encode>(&mut self, key: &Key, row: &T) {
         self.write(key, Before::Absent, Some(codec::encode(row)), None);
     }
 

@@ -13,6 +13,7 @@ use crate::fault::Fault;
 use crate::keys::{Key, WalletRef};
 use crate::rows::{
     ErasureRow, LocatorRow, MinMembershipRow, RestoreRow, SlotsRow, Stage, TransferRow, WalletRow,
+    WalletSummary,
 };
 use crate::snapshot::format::FRAME_TARGET;
 
@@ -124,7 +125,7 @@ pub(super) fn shred(
         if min.is_some() {
             min_membership::remove(view, wallet)?;
         }
-        view.delete(&Key::DataKey(wallet));
+        set_data_key(view, wallet, None)?;
         view.put(&Key::Membership(wallet), &members);
     } else {
         // Only the journal of a lost cluster knows the wallet.
@@ -139,6 +140,26 @@ pub(super) fn shred(
         view.put(&Key::MinMembership(wallet), &row);
     }
     Ok(epoch)
+}
+
+/// Replaces or deletes a wallet's data key, and also its copy in the summary.
+pub(super) fn set_data_key(
+    view: &mut View<'_>,
+    wallet: WalletRef,
+    data_key: Option<&Ciphertext>,
+) -> Result<(), Fault> {
+    match data_key {
+        Some(data_key) => view.put(&Key::DataKey(wallet), data_key),
+        None => view.delete(&Key::DataKey(wallet)),
+    }
+
+    if let Some(mut row) = view.get::<WalletRow>(&Key::Wallet(wallet))?
+        && let Some(summary) = row.summary
+    {
+        row.summary = data_key.map(|key| WalletSummary { data_key: key.clone(), ..summary });
+        view.put(&Key::Wallet(wallet), &row);
+    }
+    Ok(())
 }
 
 /// Whether the wallet is erased and has no data key left.

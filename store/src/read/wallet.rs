@@ -1,11 +1,14 @@
 //! Reads wallets.
+//!
+//! Each read takes its answer from the summary in the wallet's row if it can, and otherwise from the other rows.
 
+use std::borrow::Cow;
 use std::ops::ControlFlow;
 
 use types::accept::Stored;
 use types::ciphertext::Ciphertext;
 use types::head::SignedHead;
-use types::ids::{HeadHash, RecordId, TreeHash, WalletId};
+use types::ids::{HeadHash, MemberId, RecordId, TreeHash, WalletId};
 use types::membership::Membership;
 use types::root::{Entries, Entry};
 use types::tree::{Frontier, node_hash};
@@ -15,8 +18,8 @@ use crate::engine::Direction;
 use crate::fault::Fault;
 use crate::keys::{Key, WalletRef};
 use crate::rows::{
-    EntryRow, HeadHashRow, HeadPackRow, LinkRow, MinMembershipRow, RemovalRow, TombstoneRow,
-    WalletRow,
+    EntryRow, HeadHashRow, HeadPackRow, LinkRow, MinMembershipRow, RecentCommit, RecordVersion,
+    RemovalRow, TombstoneRow, WalletRow,
 };
 
 /// The state that a push is checked against.
@@ -31,9 +34,9 @@ pub struct StoredWallet {
 /// The changes of a wallet since a given head.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Changes {
-    /// The current entries of the records written since, by id, and the records removed since, the latest
+    /// The current versions of the records written since, by id, and the records removed since, the latest
     /// first.
-    Since { changed: Vec<Entry>, removed: Vec<RecordId> },
+    Since { changed: Vec<RecordVersion>, removed: Vec<RecordId> },
     /// The full list of entries, because not all removals since are remembered.
     All(Entries),
 }
@@ -54,14 +57,16 @@ impl StoredWallet {
 impl Reader {
     /// A wallet's head and counters; `None` if the group does not have the wallet.
     pub fn wallet(&self, wallet: WalletId) -> Result<Option<WalletRow>, Fault> {
-        if let Some((first, row)) = self.first_wallet.get().map(Box::as_ref)
-            && *first == wallet
-        {
-            return Ok(row.clone());
-        }
-        let row: Option<WalletRow> = self.get(&Key::Wallet(WalletRef::of(wallet)))?;
-        self.first_wallet.get_or_init(|| Box::new((wallet, row.clone())));
-        Ok(row)
+        Ok(self.wallet_row(wallet)?.map(Cow::into_owned))
+    }
+
+    /// Whether the wallet's row shows that this member may read. If not, [`Reader::membership`] decides.
+    pub fn is_listed_member(&self, wallet: WalletId, member: MemberId) -> Result<bool, Fault> {
+        let Some(row) = self.wallet_row(wallet)? else { return Ok(false) };
+        let is_listed =
+            row.summary.as_ref().is_some_and(|summary| summary.members.contains(&member));
+        // The journal of a lost cluster may know a later revocation.
+        Ok(is_listed && self.min_membership(wallet)?.is_none())
     }
 
     /// A wallet's members after the last known link, which is either stored or known only from the journal of
@@ -94,7 +99,10 @@ impl Reader {
 
     /// A wallet's data key, wrapped.
     pub fn data_key(&self, wallet: WalletId) -> Result<Option<Ciphertext>, Fault> {
-        self.get(&Key::DataKey(WalletRef::of(wallet)))
+        match self.wallet_row(wallet)?.as_ref().and_then(|row| row.summary.as_ref()) {
+            Some(summary) => Ok(Some(summary.data_key.clone())),
+            None => self.get(&Key::DataKey(WalletRef::of(wallet))),
+        }
     }
 
     /// A wallet's links from number `from` on, in order.
@@ -127,17 +135,31 @@ impl Reader {
 
     /// The changes since the head with sequence number `seq`; all records if it is 0.
     pub fn changes_since(&self, id: WalletId, seq: u64) -> Result<Changes, Fault> {
-        let wallet = WalletRef::of(id);
-        let row = self.wallet(id)?;
-        // A head that a healing commit only named may have had records that never arrived here. A packed head
-        // may be such a one.
-        let was_lost = row.as_ref().is_some_and(|row| (1..row.head.head().seq).contains(&seq))
-            && self.head_hash(id, seq)?.is_some_and(|head| head.content.is_none());
-        if was_lost || row.as_ref().is_some_and(|row| seq < row.forgotten) {
+        let Some(row) = self.wallet_row(id)? else {
+            return Ok(Changes::Since { changed: Vec::new(), removed: Vec::new() });
+        };
+        if seq < row.forgotten {
             return Ok(Changes::All(self.entries(id)?));
         }
-        let (changed, mut removed) = (self.entries_since(wallet, seq)?, Vec::new());
-        if row.is_none_or(|row| row.tombstones.is_empty()) {
+        if let Some(commits) = row.commits_after(seq) {
+            let changed = RecentCommit::written_by(commits);
+            return Ok(Changes::Since { changed, removed: RecentCommit::removed_by(commits) });
+        }
+
+        // A head that a healing commit only named may have had records that never arrived here. A packed head
+        // may be such a one.
+        let was_lost = (1..row.head.head().seq).contains(&seq)
+            && self.head_hash(id, seq)?.is_some_and(|head| head.content.is_none());
+        if was_lost {
+            return Ok(Changes::All(self.entries(id)?));
+        }
+
+        let wallet = WalletRef::of(id);
+        let entries = self.entries_since(wallet, seq)?.into_iter();
+        let changed =
+            entries.map(|entry| RecordVersion { id: entry.id, version: entry.version }).collect();
+        let mut removed = Vec::new();
+        if row.tombstones.is_empty() {
             return Ok(Changes::Since { changed, removed });
         }
         let all = (Key::TombstoneOrder(wallet, 0), Key::TombstoneOrder(wallet, u64::MAX));
@@ -174,11 +196,17 @@ impl Reader {
         first: u64,
         last: u64,
     ) -> Result<Vec<HeadHash>, Fault> {
+        let first = first.max(1);
+        let count = last.saturating_sub(first - 1) as usize;
+        if let Some(row) = self.wallet_row(wallet)?
+            && let Some(commits) = row.commits_after(first - 1)
+        {
+            return Ok(commits.iter().take(count).map(|commit| commit.head).collect());
+        }
+
         let wallet = WalletRef::of(wallet);
         let range = (Key::HeadHash(wallet, first), Key::HeadHash(wallet, last));
         let newer = self.collect(range, |_, row: HeadHashRow| row.hash)?;
-        let first = first.max(1);
-        let count = last.saturating_sub(first - 1) as usize;
         if newer.len() == count {
             return Ok(newer);
         }
@@ -233,6 +261,23 @@ impl Reader {
         let mut heads = self.collect(all, |_, head| head)?;
         heads.reverse();
         Ok(heads)
+    }
+
+    /// The wallet's row. That of the first wallet is read and decoded only once.
+    fn wallet_row(&self, wallet: WalletId) -> Result<Option<Cow<'_, WalletRow>>, Fault> {
+        let read = || self.get::<WalletRow>(&Key::Wallet(WalletRef::of(wallet)));
+        let (first, row) = match self.first_wallet.get() {
+            Some(first) => first.as_ref(),
+            None => {
+                let first = Box::new((wallet, read()?));
+                self.first_wallet.get_or_init(|| first).as_ref()
+            }
+        };
+        if *first == wallet {
+            Ok(row.as_ref().map(Cow::Borrowed))
+        } else {
+            Ok(read()?.map(Cow::Owned))
+        }
     }
 
     /// The entries that heads after sequence number `seq` wrote, by record id.

@@ -1,8 +1,6 @@
 use std::fmt::Debug;
 
 use proptest::prelude::*;
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 use types::head::{Head, SignedHead};
 use types::ids::{ClusterId, GroupId, Slot};
 
@@ -35,7 +33,7 @@ fn cut_or_lengthened_rows_are_refused() {
 /// A forged disk, peer or backup could hold values that no release writes. Incrementing them would overflow.
 #[test]
 fn counters_above_every_limit_are_refused() {
-    fn check<T: Serialize + DeserializeOwned + Debug>(value: &T, fits: bool) {
+    fn check<T: crate::codec::Encode + crate::codec::Decode + Debug>(value: &T, fits: bool) {
         assert_eq!(decode::<T>(&encode(value)).is_ok(), fits, "{value:?}");
     }
     let counters = GroupCountersRow { leaves: count::MAX, ..GroupCountersRow::default() };

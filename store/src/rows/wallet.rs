@@ -8,12 +8,14 @@ use types::ids::{BodyHash, GroupId, HeadHash, LinkHash, RecordId};
 use types::membership::Membership;
 use types::tree::Frontier;
 
-use super::Ring;
-use crate::codec::count;
+use super::{RecentCommit, Ring, WalletSummary};
+use crate::codec::{self, Decode, DecodeError, Encode, count};
 use crate::digest::PairHash;
 
-/// A wallet's head and counters.
+/// A wallet's head and counters. In version 2, its summary follows them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+// The derived functions then cover version 1, and no generic code can lose the summary through them.
+#[serde(remote = "Self")]
 pub struct WalletRow {
     #[serde(deserialize_with = "count::head")]
     pub head: SignedHead,
@@ -35,11 +37,49 @@ pub struct WalletRow {
     pub created_ms: u64,
     /// When it was last changed, in Unix milliseconds.
     pub updated_ms: u64,
+    /// `None` if the last push is from before [`crate::formats::SUMMARY_LEVEL`], and after the data key is deleted.
+    #[serde(skip)]
+    pub summary: Option<WalletSummary>,
 }
 
 impl WalletRow {
     /// The lowest level at which subtrees of the history have rows.
     pub(crate) const SUBTREE_LEVEL_MIN: u32 = 8;
+    /// The version of a row with a summary.
+    pub(crate) const SUMMARY_VERSION: u8 = 2;
+
+    /// All commits after the head with sequence number `seq`, if the summary lists them.
+    pub(crate) fn commits_after(&self, seq: u64) -> Option<&[RecentCommit]> {
+        let commits = &self.summary.as_ref()?.commits;
+        let behind = self.head.head().seq.checked_sub(seq)?;
+        let first = commits.len().checked_sub(behind.try_into().ok()?)?;
+        commits.get(first..)
+    }
+}
+
+impl Encode for WalletRow {
+    fn encode(&self) -> Vec<u8> {
+        #[derive(Serialize)]
+        struct Fields<'a>(#[serde(with = "WalletRow")] &'a WalletRow);
+
+        match &self.summary {
+            None => codec::encode(&Fields(self)),
+            Some(summary) => codec::encode_version(Self::SUMMARY_VERSION, &(Fields(self), summary)),
+        }
+    }
+}
+
+impl Decode for WalletRow {
+    fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
+        #[derive(Deserialize)]
+        struct Fields(#[serde(with = "WalletRow")] WalletRow);
+
+        if bytes.first() == Some(&codec::VERSION) {
+            return codec::decode(bytes).map(|Fields(row)| row);
+        }
+        let (Fields(row), summary) = codec::decode_version(Self::SUMMARY_VERSION, bytes)?;
+        Ok(WalletRow { summary: Some(summary), ..row })
+    }
 }
 
 /// One link, encrypted under the wallet's data key, and its hash.

@@ -33,6 +33,7 @@ mod keys;
 mod layers;
 mod pushes;
 mod restore_time;
+mod summaries;
 
 type Lines = Vec<(String, Vec<u8>)>;
 

@@ -29,4 +29,5 @@ mod scrub;
 mod slots;
 mod snapshots;
 mod spares;
+mod summaries;
 mod support;

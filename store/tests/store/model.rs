@@ -2,6 +2,7 @@
 
 use proptest::prelude::*;
 use store::read::Changes;
+use store::rows::RecordVersion;
 use store::{Reader, Reply};
 use test_wallet::locator;
 use types::ids::{GroupId, RecordId, WalletId};
@@ -82,7 +83,8 @@ fn check(
     let before = model.drafts.iter().find(|draft| draft.seq() == seq);
     let had = |id: &RecordId| before.map_or(0, |before| before.entries.version(id));
     let entries = draft.entries.iter().copied();
-    let expected: Vec<_> = entries.filter(|entry| entry.version != had(&entry.id)).collect();
+    let versions = entries.map(|entry| RecordVersion { id: entry.id, version: entry.version });
+    let expected: Vec<_> = versions.filter(|entry| entry.version != had(&entry.id)).collect();
     let Changes::Since { changed, mut removed } = changes else { panic!("not all entries") };
     prop_assert_eq!(changed, expected);
     // The order of removals within one push is by id; only the set matters.

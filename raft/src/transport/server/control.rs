@@ -188,9 +188,7 @@ async fn heartbeat(
 fn check_command(command: &[u8]) -> Result<(), String> {
     match Command::decode(command) {
         Ok(Command::System(..)) => Ok(()),
-        Ok(Command::Push(_) | Command::DescribedPush(..) | Command::AdmittedPush(..)) => {
-            Err("a node may propose admin requests only".to_owned())
-        }
+        Ok(_) => Err("a node may propose admin requests only".to_owned()),
         Err(error) => Err(with_causes(&error)),
     }
 }

@@ -2,7 +2,7 @@
 //! value and command.
 //!
 //! ```text
-//! value    = version 01 ‖ fields
+//! value    = version 01 ‖ fields, or another version ‖ its fields where a value has several
 //! u8, bool = one byte; an array of u8 = its bytes
 //! number   = below 251: one byte; else 251 ‖ u16, 252 ‖ u32 or 253 ‖ u64, the shortest that fits, little-endian
 //! bytes, text, list = number of elements ‖ elements
@@ -28,6 +28,8 @@ pub(super) enum Shape {
     List(&'static Shape),
     Fields(&'static [Shape]),
     Choice(&'static [Shape]),
+    /// The shapes of a value's versions, from version 1 on.
+    Versions(&'static [Shape]),
 }
 
 impl Shape {
@@ -38,8 +40,10 @@ impl Shape {
 
     /// The numbers of a value, in order.
     pub(super) fn numbers(&self, bytes: &[u8]) -> Option<Vec<u64>> {
-        let (mut rest, mut numbers) = (bytes.strip_prefix(&[1])?, Vec::new());
-        self.read(&mut rest, &mut numbers)?;
+        let ((version, mut rest), mut numbers) = (bytes.split_first()?, Vec::new());
+        let versions =
+            if let Versions(shapes) = self { shapes } else { std::slice::from_ref(self) };
+        versions.get(usize::from(*version).checked_sub(1)?)?.read(&mut rest, &mut numbers)?;
         rest.is_empty().then_some(numbers)
     }
 
@@ -61,6 +65,7 @@ impl Shape {
                 (0..length).try_for_each(|_| shape.read(rest, numbers))
             }
             Fields(shapes) => all(shapes, rest),
+            Versions(_) => None,
             Choice(shapes) => {
                 let variant = number(rest)? as usize;
                 all(shapes.get(variant..=variant)?, rest)
@@ -104,6 +109,8 @@ const LINK: Shape = Fields(&[Bytes; 2]);
 const HISTORY: Shape = Fields(&[Number, List(&Bytes)]);
 const WALLET: Shape =
     Fields(&[Bytes, HISTORY, List(&Number), Number, Number, RING, Number, Number, Number]);
+const RECENT_COMMIT: Shape = Fields(&[Bytes, List(&Fields(&[Bytes, Number])), List(&Bytes)]);
+const SUMMARY: Shape = Fields(&[List(&Bytes), Bytes, List(&RECENT_COMMIT)]);
 const MEMBER: Shape = Fields(&[Bytes, Bytes, Number, Maybe(&Number)]);
 const MEMBERSHIP: Shape =
     Fields(&[Bytes, Number, Bytes, Number, Byte, Byte, Number, List(&MEMBER)]);
@@ -111,7 +118,7 @@ const MEMBERSHIP: Shape =
 /// The structure of a row's value.
 pub(super) fn row(key: &Key) -> Shape {
     match key {
-        Key::Wallet(_) => WALLET,
+        Key::Wallet(_) => Versions(&[WALLET, Fields(&[WALLET, SUMMARY])]),
         Key::Membership(_) => MEMBERSHIP,
         Key::Link(..) => LINK,
         Key::DataKey(_) | Key::Body(..) | Key::Trail(..) | Key::AuditNode(..) => Bytes,
@@ -263,5 +270,6 @@ const SYSTEM: Shape = Choice(&[
     Fields(&[Bytes, List(&Bytes)]),
 ]);
 
+const DESCRIBED: Shape = Fields(&[PUSH, Bytes]);
 pub(super) const COMMAND: Shape =
-    Choice(&[PUSH, Fields(&[REQUEST, SYSTEM]), Fields(&[PUSH, Bytes]), Fields(&[PUSH, Bytes])]);
+    Choice(&[PUSH, Fields(&[REQUEST, SYSTEM]), DESCRIBED, DESCRIBED, DESCRIBED]);
