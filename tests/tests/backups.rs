@@ -9,6 +9,7 @@ mod extracts;
 mod guards;
 mod keys;
 mod layers;
+mod parts;
 mod recoverable;
 mod released;
 mod rescue;

@@ -1,6 +1,7 @@
 //! Verifies a backup against its manifest.
 
 use std::collections::BTreeMap;
+use std::thread::available_parallelism;
 
 use futures::{StreamExt, TryStreamExt, stream};
 use store::backup::{GroupBackup, GroupCheck, KeyUse};
@@ -15,8 +16,14 @@ use super::room::RowSizes;
 use super::rows::{MergedRows, row_bytes};
 use super::{Manifest, Phase, Progress, Report};
 
-/// Number of groups that are checked or restored at once.
+/// Groups that are read at once even with few cores, so that the archive's latency does not stop the work. A node's own
+/// backups and drills read no more, because its cores are for clients.
 pub(super) const PARALLEL_GROUPS: usize = 4;
+
+/// Groups that this machine checks or sends at once. Each keeps about one core busy.
+pub(super) fn parallel_groups() -> usize {
+    available_parallelism().map_or(1, usize::from).max(PARALLEL_GROUPS)
+}
 
 /// What the rows of a backup have told.
 pub(super) struct Checked {
@@ -52,7 +59,7 @@ pub(super) async fn check(
     let groups = Vec::from_iter(manifest.groups.iter().take(1).chain(groups.iter().copied()));
     report(Progress::Pass(groups.iter().map(|group| group.bytes).fold(0, u64::saturating_add)));
     let check = |backup| check_group(archive, &file, backup, report);
-    let mut checks = stream::iter(groups).map(check).buffered(PARALLEL_GROUPS);
+    let mut checks = stream::iter(groups).map(check).buffered(parallel_groups());
     while let Some(checked) = checks.try_next().await? {
         let Some(found) = checked.cluster.filter(|found| found.cluster == manifest.cluster) else {
             return Err(other_cluster(&file, checked.group));

@@ -18,6 +18,7 @@ use super::check::PARALLEL_GROUPS;
 use super::error::{BackupError, Damage, Result};
 use super::keys::{self, KeySource};
 use super::manifests::{Backup, manifest_file};
+use super::part::Part;
 use super::restore::{Journal, VerifiedBackup, read_export, restored_groups};
 use super::signatures::{Signer, Trust};
 use super::{Phase, Progress, Report, damage};
@@ -167,7 +168,8 @@ impl Drill<'_> {
         let files = files.map_err(|error| BackupError::Drill(Box::new(error)))?;
         let nodes = Nodes::new(cluster.endpoints(), operator_tls(&files)?);
         let began = Instant::now();
-        verified.restore(&nodes, verified.check_target(&nodes).await?, groups, report).await?;
+        let target = verified.check_target(&nodes).await?;
+        verified.restore(&nodes, target, groups, Part::WHOLE, report).await?;
         let took = began.elapsed();
         report(Progress::Pass(groups.iter().map(|group| group.bytes).sum()));
         for expected in groups {

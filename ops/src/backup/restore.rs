@@ -4,6 +4,8 @@
 //! its key and its room, and only then writes. Every step is idempotent: after an interruption, the same command continues.
 //! Until the restore is finished, its groups refuse all other requests.
 //!
+//! Several machines can each restore a [`Part`]. Each checks only its own groups, and the first to write closes all groups.
+//!
 //! Each chunk is read and hashed twice, for the check and for sending, because the archive may change in between.
 
 use std::collections::BTreeMap;
@@ -18,16 +20,17 @@ use store::rows::SlotMapRow;
 use types::GroupId;
 
 use super::archive::Archive;
-use super::check::{Checked, PARALLEL_GROUPS, check};
+use super::check::{Checked, check};
 use super::error::{BackupError, Damage, Result};
 use super::export::ExportFrames;
 use super::journal::{JournalReach, VerifiedJournal};
 use super::keys::{self, KeySource};
 use super::manifests::{Backup, manifest_file, time_text};
+use super::part::Part;
 use super::room::RowSizes;
 use super::shape::{ClusterShape, leader_first};
 use super::signatures::Trust;
-use super::upload::{REQUEST_BYTES, Upload};
+use super::upload::{NodeWindows, REQUEST_BYTES, Upload};
 use super::{Phase, Progress, Report, damage, room};
 use crate::cluster::nodes::Nodes;
 
@@ -54,8 +57,8 @@ pub struct RestoreReport {
     pub journal: Option<JournalReach>,
 }
 
-/// Restores a backup into the cluster of `nodes`. The cluster must be bootstrapped, hold no wallets, and have the same
-/// regions. It creates the wallet groups that it lacks.
+/// Restores a part of a backup into the cluster of `nodes`. The cluster must be bootstrapped, hold no other wallets, and
+/// have the same regions. It creates the wallet groups that it lacks.
 ///
 /// # Errors
 /// The backup, the journal or the cluster fails a check; nothing was written then. If a node refuses or fails during the
@@ -64,21 +67,25 @@ pub struct RestoreReport {
 pub fn restore<'a>(
     archive: &'a Archive,
     backup: &'a Backup,
+    part: Part,
     journal: &'a Journal,
     trust: &'a Trust,
     nodes: &'a Nodes,
     report: Report<'a>,
 ) -> LocalBoxFuture<'a, Result<RestoreReport>> {
     async move {
-        let groups = Vec::from_iter(restored_groups(backup));
-        let verified = VerifiedBackup::read(archive, backup, &groups, journal, trust, report).await;
+        let groups = part.groups(&backup.manifest)?;
+        // Group 1 has the list of key epochs, which every part needs.
+        let is_needed = |group: &&GroupBackup| group.meta.group == GroupId::PUBLIC || groups.contains(group);
+        let needed: Vec<_> = restored_groups(backup).filter(is_needed).collect();
+        let verified = VerifiedBackup::read(archive, backup, &needed, journal, trust, report).await;
         let verified = damage::recorded(archive, &backup.name, verified).await?;
         let target = verified.check_target(nodes).await?;
         let opened = keys::open(&verified.keys, KeySource::Cluster(nodes)).await?;
         if opened.opened == 0 {
             opened.all()?;
         }
-        let restored = verified.restore(nodes, target, &groups, report).await;
+        let restored = verified.restore(nodes, target, &groups, part, report).await;
         if matches!(&restored, Err(BackupError::Request(error)) if error.has_code("disk_full")) {
             let note = "the restore has stopped at the disk reserve; enlarge the disks that `holdfast admin status` \
                         names, and run the same command again to continue";
@@ -151,43 +158,43 @@ impl<'a> VerifiedBackup<'a> {
         nodes: &Nodes,
         target: Target,
         groups: &[&GroupBackup],
+        part: Part,
         report: Report<'_>,
     ) -> Result<RestoreReport> {
         let upload = |group| Upload { nodes, group, id: self.id };
-        let wallet_groups = self.backup.manifest.wallet_groups;
-        let remainder = |group: &GroupBackup, present| {
-            let group = group.meta.group;
-            (group, self.sizes.get(&group).map_or(0, |sizes| sizes.remainder(present)))
-        };
+        let checked = self.sizes.iter().filter(|(group, _)| **group != GroupId::SYSTEM);
         if !target.has_begun {
-            let whole = Vec::from_iter(groups.iter().map(|group| remainder(group, 0)));
+            let whole: Vec<_> =
+                checked.clone().map(|(group, sizes)| (*group, sizes.remainder(0))).collect();
             room::check(&nodes.status().await?, &whole)?;
         }
         if target.needs_slots {
-            let owners = self.slots.owners().flat_map(|(_, owner)| (owner.0 as u16).to_be_bytes());
-            let slots = RestoreSlots { wallet_groups, owners: owners.collect() };
-            upload(GroupId::SYSTEM).step(Step::Slots(slots)).await?;
+            self.restore_slots(nodes).await?;
         }
         let mut remainders = Vec::new();
-        for group in groups {
-            let begun = upload(group.meta.group).step(Step::Begin(RestoreBegin {})).await;
+        // With group 1, the cluster also closes the wallet groups of other parts.
+        for (&group, sizes) in checked {
+            let begun = upload(group).step(Step::Begin(RestoreBegin {})).await;
             if matches!(&begun, Err(BackupError::Request(error)) if error.has_code("not_empty")) {
                 let note = "an interrupted restore continues only with the same backup, and the same choice of \
                             --journal or --without-journal";
                 report(Progress::Note(note.into()));
             }
             let begun = begun?;
-            remainders.extend((!begun.finished).then(|| remainder(group, begun.rows)));
+            remainders.extend((!begun.finished).then(|| (group, sizes.remainder(begun.rows))));
         }
         // All groups exist now, and have told which rows an earlier run has sent.
         room::check(&nodes.status().await?, &remainders)?;
         report(Progress::Pass(groups.iter().map(|group| group.bytes).sum()));
-        let is_new =
-            stream::iter(groups.iter().map(|group| self.restore_group(nodes, group, report)))
-                .buffer_unordered(PARALLEL_GROUPS)
-                .try_collect::<Vec<bool>>()
-                .await?;
-        for group in target.surplus {
+        let windows = NodeWindows::new(nodes, part);
+        let is_new = stream::iter(
+            groups.iter().map(|group| self.restore_group(nodes, &windows, group, report)),
+        )
+        .buffer_unordered(windows.parallel_groups())
+        .try_collect::<Vec<bool>>()
+        .await?;
+        // These groups take their limits from group 1, which must be complete.
+        for group in target.surplus.into_iter().filter(|_| part.is_first()) {
             let empty =
                 RestoreFinish { rows: 0, digest: StateDigest::default().to_bytes().to_vec() };
             upload(group).step(Step::Finish(empty)).await?;
@@ -200,16 +207,29 @@ impl<'a> VerifiedBackup<'a> {
         }
         Ok(RestoreReport {
             rows: groups.iter().map(|group| group.summary.restored_rows).sum(),
-            wallets: self.backup.manifest.wallets(),
+            wallets: groups.iter().map(|group| group.summary.wallets).sum(),
             keys: 0,
             journal: self.journal.as_ref().map(|journal| journal.reach),
         })
+    }
+
+    /// Gives the cluster the backup's groups and slots, unless another part has just done that and begun to send rows.
+    async fn restore_slots(&self, nodes: &Nodes) -> Result<()> {
+        let wallet_groups = self.backup.manifest.wallet_groups;
+        let owners = self.slots.owners().flat_map(|(_, owner)| (owner.0 as u16).to_be_bytes());
+        let slots = RestoreSlots { wallet_groups, owners: owners.collect() };
+        let upload = Upload { nodes, group: GroupId::SYSTEM, id: self.id };
+        match upload.step(Step::Slots(slots)).await {
+            Err(error) if self.check_target(nodes).await?.needs_slots => Err(error),
+            _ => Ok(()),
+        }
     }
 
     /// Returns false if an earlier run has finished the group.
     async fn restore_group(
         &self,
         nodes: &Nodes,
+        windows: &NodeWindows,
         backup: &GroupBackup,
         report: Report<'_>,
     ) -> Result<bool> {
@@ -221,8 +241,7 @@ impl<'a> VerifiedBackup<'a> {
             report(Progress::Skipped(backup.bytes));
             return Ok(false);
         }
-        let groups = restored_groups(self.backup).count().min(PARALLEL_GROUPS);
-        let rows = upload.rows(self.archive, backup, begun.rows, groups, report).await?;
+        let rows = upload.rows(self.archive, backup, begun.rows, windows, report).await?;
         if rows != backup.summary.restored_rows {
             let damage = Damage::rows(group, &BackupRefused::Count);
             return Err(BackupError::damaged(&manifest_file(&self.backup.name), damage));

@@ -4,6 +4,7 @@
 //! group accepts them only in order. A node restores that order, but not across a failover, and older nodes never do.
 //! The group then refuses a batch that came early, and the sender repeats it after its predecessor.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::StreamExt;
@@ -12,13 +13,16 @@ use proto::admin::restore_request::Step;
 use proto::admin::{RestoreReply, RestoreRequest, RestoreRows};
 use store::backup::{GroupBackup, chunk};
 use store::keys::Key;
-use tokio::sync::mpsc;
+use tokio::sync::{Semaphore, mpsc};
 use tokio::time::Instant;
 use types::GroupId;
 
 use super::archive::Archive;
+use super::check::parallel_groups;
 use super::error::{BackupError, Result};
+use super::part::Part;
 use super::rows::{MergedRows, row_bytes};
+use super::shape::no_cluster;
 use super::{Progress, Report};
 use crate::cluster::nodes::{Nodes, new_request_id};
 
@@ -26,12 +30,40 @@ use crate::cluster::nodes::{Nodes, new_request_id};
 pub(super) const REQUEST_BYTES: usize = 1 << 20;
 /// Batches of one group that are under way at once.
 const WINDOW: usize = 4;
-/// The same for all groups. A node admits 16 admin requests by default, and operators need some of them.
-const ALL_WINDOWS: usize = 8;
+/// The same for one node, from all machines. It admits 16 admin requests by default, and operators need some of them.
+const NODE_WINDOW: usize = 8;
+/// Groups that are sent at once for each node.
+const NODE_GROUPS: usize = 4;
 /// Batches that are sent alone after one was early or slow.
 const ALONE: usize = 8;
 /// Batches that take longer would only wait for each other, and come near the time limit of a proposal.
 const SLOW: Duration = Duration::from_millis(500);
+
+/// This machine's share of the batches that may be under way to each node.
+pub(super) struct NodeWindows(BTreeMap<String, Semaphore>);
+
+impl NodeWindows {
+    pub(super) fn new(nodes: &Nodes, part: Part) -> Self {
+        let batches = (NODE_WINDOW / part.count).max(1);
+        Self(
+            nodes
+                .endpoints()
+                .iter()
+                .map(|endpoint| (endpoint.clone(), Semaphore::new(batches)))
+                .collect(),
+        )
+    }
+
+    /// The number of groups that this machine's cores and these nodes can work on at once.
+    pub(super) fn parallel_groups(&self) -> usize {
+        parallel_groups().min(NODE_GROUPS * self.0.len())
+    }
+
+    /// The window of the node that gets these requests, unless it fails.
+    fn of_first(&self, nodes: &Nodes) -> Result<&Semaphore> {
+        nodes.endpoints().first().and_then(|endpoint| self.0.get(endpoint)).ok_or_else(no_cluster)
+    }
+}
 
 pub(super) struct Upload<'a> {
     pub(super) nodes: &'a Nodes,
@@ -55,17 +87,16 @@ impl Upload<'_> {
     }
 
     /// Sends the group's rows, without the first `present`, which the cluster already has. Returns the number of all.
-    /// `groups` is the number of groups that upload at once.
     pub(super) async fn rows(
         &self,
         archive: &Archive,
         backup: &GroupBackup,
         present: u64,
-        groups: usize,
+        windows: &NodeWindows,
         report: Report<'_>,
     ) -> Result<u64> {
         let (batches, ready) = mpsc::channel(1);
-        let window = (ALL_WINDOWS / groups).min(WINDOW);
+        let window = windows.of_first(self.nodes)?;
         let send =
             send_in_order(ready, window, async |rows| self.step(Step::Rows(rows)).await.map(drop));
         Ok(tokio::try_join!(read_rows(archive, backup, present, batches, report), send)?.0)
@@ -74,22 +105,26 @@ impl Upload<'_> {
 
 async fn send_in_order<T: Clone>(
     mut batches: mpsc::Receiver<T>,
-    window: usize,
+    node_window: &Semaphore,
     send: impl AsyncFn(T) -> Result<()>,
 ) -> Result<()> {
     let (mut pending, mut alone, send) = (FuturesOrdered::new(), 1_usize, &send);
     loop {
-        let window = if alone > 0 { 1 } else { window };
+        let window = if alone > 0 { 1 } else { WINDOW };
         tokio::select! {
             Some(batch) = batches.recv(), if pending.len() < window => {
-                let began = Instant::now();
-                pending.push_back(async move { (send(batch.clone()).await, batch, began.elapsed()) });
+                pending.push_back(async move {
+                    let _permit = node_window.acquire().await;
+                    let began = Instant::now();
+                    (send(batch.clone()).await, batch, began.elapsed())
+                });
             }
             Some((sent, batch, took)) = pending.next() => match sent {
                 Ok(()) if took > SLOW => alone = ALONE,
                 Ok(()) => alone = alone.saturating_sub(1),
                 Err(BackupError::Request(error)) if error.has_code("restore_gap") => {
                     alone = ALONE;
+                    // Without a permit: the later batches may hold them all, and are not polled meanwhile.
                     send(batch).await?;
                 }
                 Err(error) => return Err(error),

@@ -23,8 +23,9 @@ use crate::transport::session::Log;
 use crate::transport::transfers::Transfers;
 use crate::wire::{Format, decode};
 
-/// Concurrent snapshot transfers to one peer.
-const SNAPSHOTS: usize = 2;
+/// Concurrent snapshot transfers to one peer, on a small machine and on a large one.
+const SNAPSHOTS_MIN: usize = 2;
+const SNAPSHOTS_MAX: usize = 8;
 
 /// The peers that this node has connected to.
 pub(crate) struct Peers {
@@ -79,7 +80,7 @@ impl Peers {
             log: Link::start(self.env.clone(), self.events.clone(), id),
             acknowledged,
             snapshot: lazy(Purpose::Snapshot),
-            snapshots: Arc::new(Semaphore::new(SNAPSHOTS)),
+            snapshots: Arc::new(Semaphore::new(self.snapshots_at_once())),
             forward: lazy(Purpose::Forward),
             streams: Connector::to(self.env.host.clone(), &node, Purpose::Forward)
                 .connect_lazy_for_streams(),
@@ -87,6 +88,16 @@ impl Peers {
         });
         known.insert(id, peer.clone());
         Some(peer)
+    }
+
+    /// Each transfer keeps about one core busy, and half of the cores are for clients.
+    fn snapshots_at_once(&self) -> usize {
+        // A simulation must take the same course on every machine.
+        if !self.env.engine.blocks() {
+            return SNAPSHOTS_MIN;
+        }
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        (cores / 2).clamp(SNAPSHOTS_MIN, SNAPSHOTS_MAX)
     }
 
     /// Drops the peers for which `keep` returns false.

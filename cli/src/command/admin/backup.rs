@@ -135,6 +135,10 @@ pub(super) struct RestoreArgs {
     /// that erased wallets return, and that older key generations count as the latest.
     #[arg(long, conflicts_with = "journal")]
     without_journal: bool,
+    /// Check and send only this part of the backup, such as 2/4. Other machines can send the other parts at the same
+    /// time. Needs --backup, so that all parts are of the same backup.
+    #[arg(long, value_name = "N/COUNT", requires = "backup")]
+    part: Option<backup::Part>,
 }
 
 pub(super) async fn run(
@@ -380,7 +384,9 @@ pub(super) async fn restore(
         output.note(format!("{} is newer than the backup that was named", found.newest));
     }
     let nodes = &connection.nodes;
-    let restored = backup::restore(&archive, &found, &journal, &trust, nodes, &report).await?;
+    let part = args.part.unwrap_or(backup::Part::WHOLE);
+    let restored =
+        backup::restore(&archive, &found, part, &journal, &trust, nodes, &report).await?;
     bar.clear();
     let applied = match restored.journal {
         None => "without a journal".to_owned(),
@@ -399,10 +405,15 @@ pub(super) async fn restore(
     } else if restored.journal.is_some_and(|reach| reach.reaches_ms < day_before_ms) {
         output.warning("the journal was last written over a day before the backup began; check that there is no newer one");
     }
+    let mut subject = found.name.clone();
+    if part != backup::Part::WHOLE {
+        subject = format!("part {part} of {subject}");
+        output.note("the wallets of each other part stay closed until that part is restored too");
+    }
     output.result(
         format!(
-            "{} is restored: {} wallets, {} rows, {applied}; the data keys of {} sample wallets open",
-            found.name, restored.wallets, restored.rows, restored.keys
+            "{subject} is restored: {} wallets, {} rows, {applied}; the data keys of {} sample wallets open",
+            restored.wallets, restored.rows, restored.keys
         ),
         &json!({
             "restored": found.name, "hash": hex::encode(found.hash), "rows": restored.rows,

@@ -117,7 +117,16 @@ impl Lifecycle {
         let (trust, node) = (self.trust()?, ("n1".to_owned(), new.nodes()[0].endpoint.clone()));
         let nodes = Operator::new(&new.operator(), [node])?.nodes();
         let newest = backup::find(&archive, &trust, None).await?;
-        let report = backup::restore(&archive, &newest, &journal, &trust, &nodes, &|_| ()).await?;
+        let report = backup::restore(
+            &archive,
+            &newest,
+            backup::Part::WHOLE,
+            &journal,
+            &trust,
+            &nodes,
+            &|_| (),
+        )
+        .await?;
         let layers = self.longest_chain_with_deletions(&newest.manifest, |group| &group.layers)?;
         Ok(json!({"backup": newest.name, "wallets": report.wallets, "layers": layers}))
     }

@@ -24,10 +24,18 @@ impl Group {
         numbers: impl Iterator<Item = usize>,
         delay_ms: impl Fn(usize) -> u64,
     ) -> Result<()> {
+        self.receive_through(&Semaphore::new(NODE_WINDOW), numbers, delay_ms).await
+    }
+
+    async fn receive_through(
+        &self,
+        node: &Semaphore,
+        numbers: impl Iterator<Item = usize>,
+        delay_ms: impl Fn(usize) -> u64,
+    ) -> Result<()> {
         let (batches, ready) = mpsc::channel(BATCHES);
         numbers.for_each(move |number| batches.try_send(number).unwrap());
-        send_in_order(ready, WINDOW, async |number| self.accept(number, delay_ms(number)).await)
-            .await
+        send_in_order(ready, node, async |number| self.accept(number, delay_ms(number)).await).await
     }
 
     async fn accept(&self, number: usize, delay_ms: u64) -> Result<()> {
@@ -68,6 +76,20 @@ async fn only_a_fast_link_carries_several_batches_at_once() {
 
         assert_eq!((group.most_pending.get(), group.refused.get()), (expected, 0));
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn groups_share_the_window_of_their_node_also_while_they_repeat_batches() {
+    let (groups, node) = ([(); 2].map(|()| Group::default()), Semaphore::new(3));
+    let (began, delay_ms) = (Instant::now(), |number: usize| [30, 10, 10][number % 3]);
+
+    let sent = groups.iter().map(|group| group.receive_through(&node, 0..BATCHES, delay_ms));
+    futures::future::try_join_all(sent).await.unwrap();
+
+    assert!(groups.iter().all(|group| group.next.get() == BATCHES && group.refused.get() > 0));
+    assert!(
+        began.elapsed() >= Duration::from_millis(2 * (0..BATCHES).map(delay_ms).sum::<u64>() / 3)
+    );
 }
 
 #[tokio::test(start_paused = true)]

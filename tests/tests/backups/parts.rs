@@ -1,0 +1,73 @@
+//! Restores that several programs share.
+
+use client::{ClientError, Refusal, Wallet};
+use tests::{ClusterPlan, GROUP, TestCluster, push_record};
+
+use crate::backups::bodies;
+
+/// A cluster with a wallet in each of its three groups, and the options that restore a part of its backup.
+async fn backed_up() -> (TestCluster, Vec<(Wallet, crypto::RecoveryCode)>, impl Fn(&str) -> String)
+{
+    let cluster = ClusterPlan::of(1).wallet_groups(3).start().await;
+    let mut wallets = Vec::new();
+    for group in GROUP..GROUP + 3 {
+        let (mut phone, code) = cluster.create_wallet(&format!("phone {group}")).await;
+        push_record(&mut phone, "licence", vec![group as u8; 20_000 * group as usize]).await;
+        if cluster.owner(phone.id()).await != group {
+            cluster.move_wallet_to(phone.id(), group).await;
+        }
+        wallets.push((phone, code));
+    }
+    let name = cluster.back_up().await["backup"].as_str().unwrap().to_owned();
+    (cluster, wallets, move |part: &str| format!("--backup {name} --part {part}"))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn parts_that_run_at_once_restore_every_wallet_with_its_journal() {
+    let (lost, mut wallets, part) = backed_up().await;
+    let (phone, code) = &mut wallets[0];
+    let mut stolen = lost.add_device(code, "stolen").await;
+    phone.pull().await.unwrap();
+    phone.members_mut().revoke(stolen.device()).await.unwrap();
+    lost.write_journal().await;
+    // It has fewer groups, so each part tries to add the others.
+    let target = TestCluster::start_for_restore(&lost, 1).await;
+
+    let options = ["1/3", "2/3", "3/3"].map(part);
+    let parts = options.iter().map(|options| target.restore_with_journal(&lost, options));
+    for finished in futures::future::join_all(parts).await {
+        assert_eq!(finished.succeeded()["wallets"], 1);
+    }
+
+    stolen.reconnect(target.settings()).unwrap();
+    let refused = stolen.pull().await.unwrap_err();
+    assert!(matches!(refused, ClientError::Refused(Refusal::NotActive(_))), "{refused}");
+    for (number, (phone, code)) in wallets.iter().enumerate().skip(1) {
+        let tablet = target.add_device(code, &format!("tablet {number}")).await;
+        assert!(bodies(&tablet) == bodies(phone), "the records differ");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_groups_of_a_missing_part_stay_closed_until_any_restore_sends_them() {
+    let (lost, mut wallets, part) = backed_up().await;
+    let target = TestCluster::start_for_restore(&lost, 4).await;
+    let restore =
+        async |options: &str| target.restore(&lost, &format!("--without-journal {options}")).await;
+    restore(&part("1/4")).await.failed(1, "this backup has 3; use at most that many parts");
+
+    assert_eq!(restore(&part("2/2")).await.succeeded()["wallets"], 2);
+
+    let outage = target.status(0).await.unwrap().outage;
+    assert!(outage.contains("restore"), "{outage}");
+    let mut lacking = wallets.pop().unwrap().0;
+    lacking.reconnect(target.settings()).unwrap();
+    let refused = lacking.pull().await.unwrap_err().to_string();
+    assert!(refused.contains("restor"), "{refused}");
+    assert_eq!(restore("").await.succeeded()["wallets"], 3);
+    lacking.pull().await.unwrap();
+    for (number, (phone, code)) in wallets.iter().enumerate() {
+        let tablet = target.add_device(code, &format!("tablet {number}")).await;
+        assert!(bodies(&tablet) == bodies(phone), "the records differ");
+    }
+}
