@@ -9,6 +9,7 @@ pub(crate) mod layers;
 mod memory;
 mod meter;
 mod restore;
+mod stages;
 mod table;
 mod wallets;
 

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use super::memory::MemoryLimits;
 use super::meter::Meter;
+use super::stages::Stages;
 use super::start_cluster;
 use super::table::{mib, print_row};
 use crate::{holdfast::Holdfast, plan::Plan, workload::random_bytes};
@@ -36,11 +37,15 @@ pub(super) async fn measure(
         format!("--backup-ca={}", lost.cluster.ca().display()),
     ];
     let mut rounds = Vec::new();
+    let mut all_stages = Vec::new();
     for _ in 0..plan.rounds {
         let new = start_cluster(&lost.program, plan, limits, Some(backup.epoch_key)).await?;
         let copies = time_to_write(&new.cluster.dir().join("copies"), 3 * backup.bytes)?;
         let meter = Meter::start(&new.cluster);
-        new.admin("restore", &arguments).await?;
+        let nodes = new.cluster.nodes().iter().filter_map(|node| node.pid()).collect();
+        let (restored, stages) = Stages::during(nodes, new.admin("restore", &arguments)).await;
+        restored?;
+        all_stages.push(stages);
         let usage = meter.take();
         print_row("Restore", &usage, None);
         rounds.push(format!("{:.2} × {copies:.1?}", usage.time.div_duration_f64(copies)));
@@ -50,6 +55,7 @@ pub(super) async fn measure(
         mib(backup.bytes),
         rounds.join(", ")
     );
+    all_stages.iter().for_each(|stages| stages.print(backup.bytes));
     Ok(())
 }
 
