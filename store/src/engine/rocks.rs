@@ -22,6 +22,7 @@ use super::{
 };
 use crate::fault::Fault;
 
+mod background;
 mod blob_file;
 mod blobs;
 mod collector;

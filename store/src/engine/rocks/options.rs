@@ -8,6 +8,7 @@ use rocksdb::{
 };
 use rustix::process::{Resource, getrlimit};
 
+use super::background;
 use crate::engine::{Column, Direction};
 
 /// Memory limits of the database, in bytes.
@@ -52,6 +53,9 @@ pub(super) fn open(
     }
     // Space that one file has allocated ahead is missing for the others on a disk that is nearly full.
     let mut database = of_database(memory).get_options_from_string("allow_fallocate=false")?;
+    // A flush or compaction waits for its last megabyte before it sends the next. So its pace follows the disk, and a
+    // sync of the log never queues behind a whole file.
+    database = database.get_options_from_string("strict_bytes_per_sync=true")?;
     if !lost_its_log(directory) {
         // A write-ahead log file without its end, followed by another file, is damage. The replay mode
         // below would take it for complete and continue with the next one (decision 0095).
@@ -151,7 +155,7 @@ fn of_database(memory: Memory) -> Options {
     // A column that is rarely written would keep all files of the write-ahead log since its last flush. It is
     // flushed at this size. `Log` fills a write buffer sooner, and is not flushed early.
     options.set_max_total_wal_size(2 * memory.write_buffer as u64);
-    options.set_max_background_jobs(4);
+    options.set_max_background_jobs(background::start_threads());
     // Files are synced as they grow, not in one burst at the end that delays the log.
     options.set_bytes_per_sync(1 << 20);
     options.set_avoid_unnecessary_blocking_io(true);
