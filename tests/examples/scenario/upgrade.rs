@@ -3,7 +3,7 @@
 //! Building that program takes too long for every run of the tests.
 
 use std::path::PathBuf;
-use store::formats::{REGISTER_LEVEL, SCHEDULE_LEVEL};
+use store::formats::{LEVEL, REGISTER_LEVEL, SCHEDULE_LEVEL};
 use tests::{ClusterPlan, Writers, binary};
 
 #[tokio::main]
@@ -40,6 +40,10 @@ pub(crate) async fn run(earlier: PathBuf) {
         cluster.run_admin(&["backup", "--to", archive.to_str().unwrap()]).await.succeeded();
     }
 
+    cluster
+        .await_status(0, "the level rises", |status| status.format_level == u32::from(LEVEL))
+        .await;
+    writers.await_pushes(100).await;
     phone.push().await.unwrap();
     cluster.run_admin(&["backup", "schedule"]).await.succeeded();
     cluster.move_wallet(writers.wallets[0]).await;
