@@ -74,6 +74,8 @@ pub use take::{TakeReport, take};
 
 use types::GroupId;
 
+use crate::clock::now_ms;
+
 /// The current phase of an operation on a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
@@ -106,9 +108,3 @@ pub enum Progress {
 
 /// Receives progress events.
 pub type Report<'a> = &'a (dyn Fn(Progress) + Sync);
-
-/// The current time in Unix milliseconds, by this machine's clock.
-pub fn now_ms() -> u64 {
-    let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
-    since.map_or(0, |since| since.as_millis() as u64)
-}

@@ -1,7 +1,8 @@
 //! Judges the measurements of machines and the status of a cluster. Each problem has a remedy.
 
 use crate::{
-    backup::{now_ms, schedule, time_text},
+    backup::{schedule, time_text},
+    clock::now_ms,
     cluster::nodes::{Nodes, RequestError, in_service},
 };
 use futures::future::join_all;

@@ -5,6 +5,7 @@
 
 pub mod audit;
 pub mod backup;
+pub mod clock;
 pub mod cluster;
 pub mod doctor;
 pub mod load;

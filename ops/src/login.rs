@@ -20,7 +20,7 @@ use services::OidcPolicy;
 use tokio::{net::TcpListener, sync::mpsc, time};
 use types::{Secret, hash::sha256};
 
-use crate::backup::now_ms;
+use crate::clock::now_ms;
 
 /// Longest wait for the person.
 pub const PATIENCE: Duration = Duration::from_secs(600);

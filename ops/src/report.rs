@@ -2,11 +2,7 @@
 //!
 //! None of these has a secret or the content of a wallet. A file that a node does not deliver is replaced by the error.
 
-use crate::{
-    backup::{now_ms, time_text},
-    cluster::nodes::Nodes,
-    doctor,
-};
+use crate::{backup::time_text, clock::now_ms, cluster::nodes::Nodes, doctor};
 use flate2::{Compression, write::GzEncoder};
 use futures::future::join_all;
 use node::error::with_causes;

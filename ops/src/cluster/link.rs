@@ -10,7 +10,7 @@ use http_body_util::{BodyExt, Full};
 use tonic::{Status, body::Body, transport::Channel};
 use tower::{Service, ServiceExt};
 
-use crate::backup::now_ms;
+use crate::clock::now_ms;
 
 /// A connection. Clones share it.
 #[derive(Clone)]

@@ -5,7 +5,8 @@ use proto::v1::ProviderReply;
 use serde_json::Value;
 
 use super::{Finding, Findings};
-use crate::backup::{now_ms, time_text};
+use crate::backup::time_text;
+use crate::clock::now_ms;
 use crate::login::check_step_up;
 
 /// Checks everything in a token except its signature. `has_mfa` says whether it must allow sensitive actions.

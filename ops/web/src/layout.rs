@@ -83,5 +83,5 @@ pub(crate) fn date(time_s: u64) -> String {
 }
 
 pub(crate) fn now_s() -> u64 {
-    ops::backup::now_ms() / 1000
+    ops::clock::now_ms() / 1000
 }

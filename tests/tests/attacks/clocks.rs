@@ -52,7 +52,7 @@ async fn jumps_of_a_wall_clock_lose_nothing() {
     let (mut reader, _) = cluster.create_wallet("reader").await;
     for hours in [1, -1, 10 * 365 * 24, -10 * 365 * 24, 1, 0] {
         clock.turn(hours * 3_600_000).unwrap();
-        let system = ops::backup::now_ms() / 1000;
+        let system = ops::clock::now_ms() / 1000;
         let expected = system.saturating_add_signed(hours * 3_600);
         eventually("the node's clock has jumped", async || {
             clock_s(&cluster).await.abs_diff(expected) < 600

@@ -164,7 +164,7 @@ async fn a_clock_that_is_ahead_once_deletes_no_backup_and_stops_no_schedule() {
     admin(&cluster, "backup schedule --every 1s --keep 30d --drill-every 0").await.succeeded();
     let manifests = || files(&archive, "manifest");
     let before = until("backups", async || Some(manifests()).filter(|all| all.len() >= 4)).await;
-    let (soon_ms, taken_ms) = (ops::backup::now_ms() + 86_400_000, async || {
+    let (soon_ms, taken_ms) = (ops::clock::now_ms() + 86_400_000, async || {
         Some(cluster.status(0).await?.backup_taken?.time_ms)
     });
 

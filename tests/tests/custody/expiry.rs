@@ -30,7 +30,7 @@ async fn authorities_session_tokens_and_entered_dates_have_their_ends_in_the_met
     };
     assert_eq!(ends_s("oidc.ca"), 1_924_992_000);
     assert_eq!(ends_s("telemetry.expires:hsm-pin"), 1_893_456_000);
-    assert!(ends_s("AWS_SESSION_TOKEN") <= ops::backup::now_ms() / 1000 + 36 * 3600);
+    assert!(ends_s("AWS_SESSION_TOKEN") <= ops::clock::now_ms() / 1000 + 36 * 3600);
     cluster.await_log(0, "AWS_SESSION_TOKEN ends within 36 hours").await;
     assert!(!cluster.log(0).contains("planted"));
 }

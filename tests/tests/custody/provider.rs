@@ -166,7 +166,7 @@ pub(crate) async fn proof(
     path: &'static str,
     login: &Login,
 ) -> String {
-    let now_s = ops::backup::now_ms() / 1000;
+    let now_s = ops::clock::now_ms() / 1000;
     let proof = |nonce| login.proof(&mut rand::rng(), "POST", path, nonce, now_s).unwrap();
     let refusal = send(cluster, node, path, &format!("DPoP {}", *login.token), &proof(None))
         .await

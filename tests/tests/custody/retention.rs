@@ -180,7 +180,7 @@ async fn wrong_clocks_and_a_flood_expire_nothing_early_and_date_no_later_leaf() 
     let (mut phone, _) = cluster.create_wallet("phone").await;
     let leaf_days = async || {
         let leaf = lines(audit(&cluster, "list --group 2").await).pop().unwrap();
-        (leaf["time_ms"].as_i64().unwrap() - ops::backup::now_ms() as i64) / DAY_MS
+        (leaf["time_ms"].as_i64().unwrap() - ops::clock::now_ms() as i64) / DAY_MS
     };
     set_retention(&cluster, "10s").await;
     let began = Instant::now();

@@ -68,7 +68,7 @@ async fn record(cluster: &TestCluster, device: &mut Wallet, paused: Option<usize
             break;
         }
     }
-    let time_s = ops::backup::now_ms() as f64 / 1000.0;
+    let time_s = ops::clock::now_ms() as f64 / 1000.0;
     Recording { time_s, before, after: scrape(cluster, paused).await }
 }
 

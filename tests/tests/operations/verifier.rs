@@ -79,7 +79,7 @@ impl Edge {
     }
 
     async fn reason(&self) -> Value {
-        let (signer, now_s) = (self.issuer.signer(), ops::backup::now_ms() / 1000);
+        let (signer, now_s) = (self.issuer.signer(), ops::clock::now_ms() / 1000);
         let credential = signer.sd_jwt(&Content {
             issuer: self.issuer.url().into(),
             credential_type: VCT.into(),

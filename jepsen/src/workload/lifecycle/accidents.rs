@@ -170,12 +170,12 @@ impl Lifecycle {
             sleep(POLL).await;
         }
         clock.turn(0).map_err(HarnessError::file(&machine.files.dir))?;
-        let corrected_ms = backup::now_ms();
+        let corrected_ms = ops::clock::now_ms();
         until(async || {
             let listed = self.note_backups().await?;
             let mut times =
                 listed.iter().filter_map(|one| Some(one.manifest.as_ref().ok()?.created_ms));
-            let has_continued = times.any(|ms| (corrected_ms..=backup::now_ms()).contains(&ms));
+            let has_continued = times.any(|ms| (corrected_ms..=ops::clock::now_ms()).contains(&ms));
             require(has_continued, "the schedule takes no backup after the clock was corrected")
         })
         .await?;

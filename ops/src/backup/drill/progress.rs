@@ -5,8 +5,8 @@ use store::backup::{DrillProgress, SignedFile, SignedKind};
 use crate::backup::archive::Archive;
 use crate::backup::error::{BackupError, Result};
 use crate::backup::manifests::Backup;
-use crate::backup::now_ms;
 use crate::backup::signatures::{Signer, Trust};
+use crate::clock::now_ms;
 
 const FILE: &str = "drill";
 /// After a longer break, the passed groups say too little about the archive.

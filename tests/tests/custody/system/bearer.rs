@@ -39,7 +39,7 @@ async fn use_at(
     login: &Login,
     ahead_s: u64,
 ) -> Result<(), Status> {
-    let now_s = ops::backup::now_ms() / 1000 + ahead_s;
+    let now_s = ops::clock::now_ms() / 1000 + ahead_s;
     let proof = |nonce| login.proof(&mut rand::rng(), "POST", IDENTITY, nonce, now_s).unwrap();
     let authorization = format!("DPoP {}", *login.token);
     let refusal = send(cluster, node, IDENTITY, &authorization, &proof(None)).await.unwrap_err();

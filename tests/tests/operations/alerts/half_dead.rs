@@ -7,7 +7,7 @@ use tests::{ClusterPlan, TestCluster, admin, binary, damage::table_files};
 
 /// The present gauges, with counters that stand still.
 async fn idle(cluster: &TestCluster) -> Recording {
-    let (after, time_s) = (scrape(cluster, None).await, ops::backup::now_ms() as f64 / 1000.0);
+    let (after, time_s) = (scrape(cluster, None).await, ops::clock::now_ms() as f64 / 1000.0);
     Recording { time_s, before: after.clone(), after }
 }
 
