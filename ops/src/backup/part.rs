@@ -1,4 +1,4 @@
-//! Divides a restore among machines. Each sends whole groups, so the parts need no coordination.
+//! Divides a restore among machines. Each sends whole wallet groups, so the parts need no coordination.
 
 use std::cmp::Reverse;
 use std::fmt;
@@ -21,12 +21,7 @@ impl Part {
     /// The restore by a single machine.
     pub const WHOLE: Part = Part { number: 1, count: 1 };
 
-    /// Whether this part also sends group 1.
-    pub(super) fn is_first(self) -> bool {
-        self.number == 1
-    }
-
-    /// The groups that this part sends, in ascending order.
+    /// The groups that this part sends, in ascending order. Every part has group 1, because all wallets need its keys.
     pub(super) fn groups(self, manifest: &Manifest) -> Result<Vec<&GroupBackup>> {
         let wallet_groups = manifest.groups.iter().filter(|group| group.meta.group.holds_wallets());
         let sizes: Vec<_> = wallet_groups.map(|group| (group.meta.group, group.bytes)).collect();
@@ -38,9 +33,7 @@ impl Part {
         }
 
         let mut own = self.share_of(sizes);
-        if self.is_first() {
-            own.push(GroupId::PUBLIC);
-        }
+        own.push(GroupId::PUBLIC);
         Ok(manifest.groups.iter().filter(|group| own.contains(&group.meta.group)).collect())
     }
 

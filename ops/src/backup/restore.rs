@@ -5,18 +5,21 @@
 //! Until the restore is finished, its groups refuse all other requests.
 //!
 //! Several machines can each restore a [`Part`]. Each checks only its own groups, and the first to write closes all groups.
+//! Group 1 is complete before any wallet arrives, so that a run can tell whether the cluster will open its keys.
 //!
 //! Each chunk is read and hashed twice, for the check and for sending, because the archive may change in between.
 
 use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
 
-use futures::future::{FutureExt, LocalBoxFuture};
+use futures::future::{FutureExt, LocalBoxFuture, try_join_all};
 use futures::{StreamExt, TryStreamExt, stream};
 use proto::admin::restore_request::Step;
 use proto::admin::{RestoreBegin, RestoreFacts, RestoreFinish, RestoreSlots};
 use store::StateDigest;
 use store::backup::{BackupRefused, GroupBackup, GroupExport, KeyUse};
 use store::rows::SlotMapRow;
+use tokio::time::sleep;
 use types::GroupId;
 
 use super::archive::Archive;
@@ -33,6 +36,12 @@ use super::signatures::Trust;
 use super::upload::{NodeWindows, REQUEST_BYTES, Upload};
 use super::{Phase, Progress, Report, damage, room};
 use crate::cluster::nodes::Nodes;
+
+/// A node serves two exports at once, so the parts of a restore wait for each other's.
+const BUSY_WAIT_MAX: Duration = Duration::from_secs(600);
+const BUSY_PAUSE: Duration = Duration::from_millis(200);
+const SAME_RESTORE: &str = "a restore that has begun continues only with the same backup, and the same choice of \
+                            --journal or --without-journal";
 
 /// The journal for a restore.
 pub enum Journal {
@@ -75,10 +84,7 @@ pub fn restore<'a>(
 ) -> LocalBoxFuture<'a, Result<RestoreReport>> {
     async move {
         let groups = part.groups(&backup.manifest)?;
-        // Group 1 has the list of key epochs, which every part needs.
-        let is_needed = |group: &&GroupBackup| group.meta.group == GroupId::PUBLIC || groups.contains(group);
-        let needed: Vec<_> = restored_groups(backup).filter(is_needed).collect();
-        let verified = VerifiedBackup::read(archive, backup, &needed, journal, trust, report).await;
+        let verified = VerifiedBackup::read(archive, backup, &groups, journal, trust, report).await;
         let verified = damage::recorded(archive, &backup.name, verified).await?;
         let target = verified.check_target(nodes).await?;
         let opened = keys::open(&verified.keys, KeySource::Cluster(nodes)).await?;
@@ -153,19 +159,21 @@ impl<'a> VerifiedBackup<'a> {
     }
 
     /// Restores these groups of the backup into a fresh cluster.
-    pub(super) async fn restore(
+    pub(super) async fn restore<'g>(
         &self,
         nodes: &Nodes,
         target: Target,
-        groups: &[&GroupBackup],
+        groups: &[&'g GroupBackup],
         part: Part,
         report: Report<'_>,
     ) -> Result<RestoreReport> {
         let upload = |group| Upload { nodes, group, id: self.id };
-        let checked = self.sizes.iter().filter(|(group, _)| **group != GroupId::SYSTEM);
+        let remainder = |group: &GroupBackup, present| {
+            let group = group.meta.group;
+            (group, self.sizes.get(&group).map_or(0, |sizes| sizes.remainder(present)))
+        };
         if !target.has_begun {
-            let whole: Vec<_> =
-                checked.clone().map(|(group, sizes)| (*group, sizes.remainder(0))).collect();
+            let whole = Vec::from_iter(groups.iter().map(|group| remainder(group, 0)));
             room::check(&nodes.status().await?, &whole)?;
         }
         if target.needs_slots {
@@ -173,35 +181,36 @@ impl<'a> VerifiedBackup<'a> {
         }
         let mut remainders = Vec::new();
         // With group 1, the cluster also closes the wallet groups of other parts.
-        for (&group, sizes) in checked {
-            let begun = upload(group).step(Step::Begin(RestoreBegin {})).await;
+        for group in groups {
+            let begun = upload(group.meta.group).step(Step::Begin(RestoreBegin {})).await;
             if matches!(&begun, Err(BackupError::Request(error)) if error.has_code("not_empty")) {
-                let note = "an interrupted restore continues only with the same backup, and the same choice of \
-                            --journal or --without-journal";
-                report(Progress::Note(note.into()));
+                report(Progress::Note(SAME_RESTORE.into()));
             }
             let begun = begun?;
-            remainders.extend((!begun.finished).then(|| (group, sizes.remainder(begun.rows))));
+            remainders.extend((!begun.finished).then(|| remainder(group, begun.rows)));
         }
         // All groups exist now, and have told which rows an earlier run has sent.
         room::check(&nodes.status().await?, &remainders)?;
         report(Progress::Pass(groups.iter().map(|group| group.bytes).sum()));
         let windows = NodeWindows::new(nodes, part);
-        let is_new = stream::iter(
-            groups.iter().map(|group| self.restore_group(nodes, &windows, group, report)),
-        )
-        .buffer_unordered(windows.parallel_groups())
-        .try_collect::<Vec<bool>>()
-        .await?;
-        // These groups take their limits from group 1, which must be complete.
-        for group in target.surplus.into_iter().filter(|_| part.is_first()) {
+        let restore = |group: &&'g GroupBackup| self.restore_group(nodes, &windows, group, report);
+        let (public, wallets) =
+            groups.split_at(groups.partition_point(|group| !group.meta.group.holds_wallets()));
+        let mut is_new = try_join_all(public.iter().map(restore)).await?;
+        self.check_epochs(nodes).await?;
+        let mut restores =
+            stream::iter(wallets.iter().map(restore)).buffer_unordered(windows.parallel_groups());
+        while let Some(is_group_new) = restores.try_next().await? {
+            is_new.push(is_group_new);
+        }
+        for group in target.surplus {
             let empty =
                 RestoreFinish { rows: 0, digest: StateDigest::default().to_bytes().to_vec() };
             upload(group).step(Step::Finish(empty)).await?;
         }
         if let earlier @ 1.. = is_new.iter().filter(|is_new| !**is_new).count() {
             report(Progress::Note(format!(
-                "an earlier run has restored {earlier} of {} groups, with the journal as it was then; this run has not changed them",
+                "another run has restored {earlier} of {} groups, with the journal that it has read; this run has not changed them",
                 groups.len()
             )));
         }
@@ -225,8 +234,44 @@ impl<'a> VerifiedBackup<'a> {
         }
     }
 
-    /// Returns false if an earlier run has finished the group.
+    /// Refuses to send keys that the cluster cannot open, because another run has restored group 1 from a shorter or a
+    /// longer journal.
+    async fn check_epochs(&self, nodes: &Nodes) -> Result<()> {
+        if self.journal.is_none() {
+            return Ok(());
+        }
+        let (public, _) =
+            read_export(nodes, GroupExport::of(GroupId::PUBLIC), GroupId::PUBLIC, &drop).await?;
+        let mut in_cluster = self.keys.clone();
+        in_cluster.list.clone_from(&public.keys().list);
+        if in_cluster.list == self.keys.list {
+            return Ok(());
+        }
+
+        let expected = keys::open(&self.keys, KeySource::Cluster(nodes)).await?.opened;
+        if keys::open(&in_cluster, KeySource::Cluster(nodes)).await?.opened < expected {
+            let reason = "this restore has begun with another state of the journal, whose key epochs do not open these \
+                          wallets; continue with that journal, or restore the latest one into a fresh cluster";
+            return Err(BackupError::Refused(reason.into()));
+        }
+        Ok(())
+    }
+
+    /// Returns false if another run has finished the group, earlier or meanwhile.
     async fn restore_group(
+        &self,
+        nodes: &Nodes,
+        windows: &NodeWindows,
+        backup: &GroupBackup,
+        report: Report<'_>,
+    ) -> Result<bool> {
+        match self.send_group(nodes, windows, backup, report).await {
+            Err(BackupError::Request(error)) if error.has_code("not_restoring") => Ok(false),
+            sent => sent,
+        }
+    }
+
+    async fn send_group(
         &self,
         nodes: &Nodes,
         windows: &NodeWindows,
@@ -282,8 +327,12 @@ impl<'a> VerifiedBackup<'a> {
         for group in (first..first + system.wallet_groups).map(GroupId) {
             match GroupState::of(nodes, group).await {
                 Ok(state) if state.has_wallets && state.restored_from != Some(self.id) => {
+                    let remedy = match state.restored_from {
+                        Some(_) => format!("{SAME_RESTORE}; any other needs a fresh cluster"),
+                        None => "restore into a fresh cluster".to_owned(),
+                    };
                     return Err(BackupError::Refused(format!(
-                        "group {group} holds wallets already; restore into a fresh cluster"
+                        "group {group} holds wallets already; {remedy}"
                     )));
                 }
                 Ok(state) if state.restored_from.is_some() => has_finished_one = true,
@@ -352,6 +401,25 @@ pub(super) async fn read_export(
     group: GroupId,
     report: Report<'_>,
 ) -> Result<(GroupExport, String)> {
+    let began = Instant::now();
+    let mut frames = loop {
+        match open_export(nodes, group).await {
+            Err(BackupError::Request(error))
+                if error.has_code("busy") && began.elapsed() < BUSY_WAIT_MAX =>
+            {
+                sleep(BUSY_PAUSE).await;
+            }
+            opened => break opened?,
+        }
+    };
+    while let Some(frame) = frames.next().await? {
+        export.frame(&frame).map_err(|error| frames.damaged(&error))?;
+        report(Progress::Bytes(frame.len() as u64));
+    }
+    Ok((export, frames.endpoint))
+}
+
+async fn open_export(nodes: &Nodes, group: GroupId) -> Result<ExportFrames> {
     let mut opened = Err(super::shape::no_cluster());
     for endpoint in nodes.endpoints() {
         opened = ExportFrames::open(nodes, endpoint, group).await;
@@ -359,12 +427,7 @@ pub(super) async fn read_export(
             break;
         }
     }
-    let mut frames = opened?;
-    while let Some(frame) = frames.next().await? {
-        export.frame(&frame).map_err(|error| frames.damaged(&error))?;
-        report(Progress::Bytes(frame.len() as u64));
-    }
-    Ok((export, frames.endpoint))
+    opened
 }
 
 /// Splits membership deltas into requests of about [`REQUEST_BYTES`].

@@ -1,7 +1,7 @@
 //! Restores that several programs share.
 
 use client::{ClientError, Refusal, Wallet};
-use tests::{ClusterPlan, GROUP, TestCluster, push_record};
+use tests::{ClusterPlan, GROUP, TestCluster, push_record, text};
 
 use crate::backups::bodies;
 
@@ -51,6 +51,7 @@ async fn parts_that_run_at_once_restore_every_wallet_with_its_journal() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_groups_of_a_missing_part_stay_closed_until_any_restore_sends_them() {
     let (lost, mut wallets, part) = backed_up().await;
+    lost.write_journal().await;
     let target = TestCluster::start_for_restore(&lost, 4).await;
     let restore =
         async |options: &str| target.restore(&lost, &format!("--without-journal {options}")).await;
@@ -58,14 +59,57 @@ async fn the_groups_of_a_missing_part_stay_closed_until_any_restore_sends_them()
 
     assert_eq!(restore(&part("2/2")).await.succeeded()["wallets"], 2);
 
+    target
+        .restore_with_journal(&lost, &part("1/2"))
+        .await
+        .failed(1, "the same choice of --journal");
     let outage = target.status(0).await.unwrap().outage;
     assert!(outage.contains("restore"), "{outage}");
+    let open = &mut wallets[0].0;
+    open.reconnect(target.settings()).unwrap();
+    push_record(open, "ticket", "new").await;
     let mut lacking = wallets.pop().unwrap().0;
     lacking.reconnect(target.settings()).unwrap();
     let refused = lacking.pull().await.unwrap_err().to_string();
     assert!(refused.contains("restor"), "{refused}");
     assert_eq!(restore("").await.succeeded()["wallets"], 3);
     lacking.pull().await.unwrap();
+    for (number, (phone, code)) in wallets.iter().enumerate() {
+        let tablet = target.add_device(code, &format!("tablet {number}")).await;
+        assert!(bodies(&tablet) == bodies(phone), "the records differ");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_part_sends_no_keys_of_an_epoch_that_an_earlier_part_did_not_know() {
+    let (lost, wallets, part) = backed_up().await;
+    lost.run_admin(&["keys", "rotate"]).await.succeeded();
+    lost.await_rewrap().await;
+    lost.write_journal().await;
+    let earlier = lost.scratch().join("earlier");
+    testkit::copy_directory(&lost.archive(), &earlier);
+    let target = TestCluster::start_for_restore(&lost, 3).await;
+    target.restore_with_journal(&lost, &part("2/2")).await.succeeded();
+    lost.run_admin(&["keys", "rotate"]).await.succeeded();
+    lost.await_status(0, "the second rewrap", |status| {
+        status
+            .keys
+            .iter()
+            .flat_map(|keys| &keys.epochs)
+            .filter(|epoch| epoch.state == "unused")
+            .count()
+            == 2
+    })
+    .await;
+    lost.write_journal().await;
+
+    let refused = target.restore_with_journal(&lost, &part("1/2")).await;
+
+    refused.failed(1, "has begun with another state of the journal");
+    target
+        .restore(&lost, &format!("--journal {} {}", text(&earlier), part("1/2")))
+        .await
+        .succeeded();
     for (number, (phone, code)) in wallets.iter().enumerate() {
         let tablet = target.add_device(code, &format!("tablet {number}")).await;
         assert!(bodies(&tablet) == bodies(phone), "the records differ");

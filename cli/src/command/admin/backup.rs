@@ -408,7 +408,7 @@ pub(super) async fn restore(
     let mut subject = found.name.clone();
     if part != backup::Part::WHOLE {
         subject = format!("part {part} of {subject}");
-        output.note("the wallets of each other part stay closed until that part is restored too");
+        output.note("`holdfast admin status` reports an outage while any part is missing");
     }
     output.result(
         format!(
@@ -417,7 +417,7 @@ pub(super) async fn restore(
         ),
         &json!({
             "restored": found.name, "hash": hex::encode(found.hash), "rows": restored.rows,
-            "wallets": restored.wallets, "keys": restored.keys,
+            "wallets": restored.wallets, "keys": restored.keys, "part": part.to_string(),
             "journal": restored.journal.map(|reach| {
                 json!({ "facts": reach.deltas, "reaches_ms": reach.reaches_ms })
             }),
