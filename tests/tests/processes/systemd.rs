@@ -30,6 +30,8 @@ fn analyze(arguments: &[&str]) -> Option<(bool, String)> {
 fn the_verifier_is_confined_like_a_node() {
     let [node, verifier] = [unit(), unit().with_file_name("holdfast-verifier.service")]
         .map(|file| fs::read_to_string(file).unwrap());
+    let only_for_nodes = "# The node lowers the priority of its flushes and compactions.\nSystemCallFilter=setpriority\n";
+    let node = node.replace(only_for_nodes, "");
     assert!(verifier.ends_with(&node[node.find("NoNewPrivileges").unwrap()..]));
 }
 
