@@ -328,7 +328,9 @@ impl<'a> VerifiedBackup<'a> {
             match GroupState::of(nodes, group).await {
                 Ok(state) if state.has_wallets && state.restored_from != Some(self.id) => {
                     let remedy = match state.restored_from {
-                        Some(_) => format!("{SAME_RESTORE}; any other needs a fresh cluster"),
+                        Some(_) => {
+                            format!("{SAME_RESTORE}; otherwise restore into a fresh cluster")
+                        }
                         None => "restore into a fresh cluster".to_owned(),
                     };
                     return Err(BackupError::Refused(format!(
