@@ -1,7 +1,7 @@
 //! RocksDB's threads for flushes and compactions, which all databases of a process share.
 //!
 //! They have a low priority, so their work flows into the time that requests leave. On an idle machine it runs at full
-//! speed. On a busy one it gets about a tenth of a request's share, and all of it once writes wait for a flush.
+//! speed. On a busy one it gets about a tenth of a request's share, and writes wait for it if their buffers are full.
 //!
 //! RocksDB's rate limiter is no alternative: its rate cannot be changed while the database is open, and its own tuning
 //! is so slow that a restore takes twice as long. RocksDB's own low priority is the lowest, at which other programs on
