@@ -75,7 +75,7 @@ impl Command {
     /// Maximum length of a command in bytes.
     pub const MAX_BYTES: usize = codec::MAX_BYTES;
 
-    /// The push, in whichever of its forms; `None` for an admin request.
+    /// The push that this command carries; `None` for an admin request.
     pub fn push(&self) -> Option<&Push> {
         match self {
             Self::Push(push)
