@@ -39,8 +39,11 @@ pub fn operation() -> OperationId {
 }
 
 /// A command that stores a value in a group's policy.
+///
+/// It counts no earlier requests, so the group would refuse it as too old once a receipt is deleted. A fast machine
+/// reaches the default limit of receipts within a test, so this policy keeps them all.
 pub fn set_policy(operation: OperationId, value: u32) -> Command {
-    let policy = Policy { tombstones: value, ..Policy::default() };
+    let policy = Policy { tombstones: value, receipts: u32::MAX, ..Policy::default() };
     Command::System(operation.admin_request(0), Box::new(SystemCommand::SetPolicy(policy)))
 }
 
