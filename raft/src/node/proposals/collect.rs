@@ -1,6 +1,6 @@
 //! Collects commands under load, so that they share log writes, syncs and messages to the followers.
 //!
-//! While several commands of the node are pending, the next ones wait for up to a quarter of the time that replies take.
+//! While many commands of the node are pending, the next ones wait for up to a quarter of the time that replies take.
 //! All groups end their wait at the same moment. No command waits while replies are fast.
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -12,11 +12,10 @@ use tokio::time::{Instant, sleep_until};
 
 /// Maximum number of commands that are collected.
 const BATCH: usize = 1024;
+/// With fewer other commands pending, slow replies mean distant peers and not a busy node.
+const BUSY: usize = 16;
 /// The part of the time until a reply that commands may wait.
 const PART: u64 = 4;
-/// With fewer other commands pending, probably no further one arrives during the wait. A higher number would let a
-/// burst of other work build a queue before the node saves any time.
-const BUSY: usize = PART as usize;
 /// Shorter waits are skipped: timers are too coarse.
 const WAIT_MIN: Duration = Duration::from_millis(2);
 const WAIT_MAX: Duration = Duration::from_millis(10);
