@@ -1,8 +1,8 @@
 //! Serves appends from a leader. The requests of each session go to openraft in order, and the answers return
 //! in order.
 //!
-//! A busy follower applies a wallet group's entries in large batches: it ignores the commit index of appends, and takes
-//! that of the next heartbeat. While a read or a watch waits, it applies at once.
+//! A busy follower applies a wallet group's entries in batches: it ignores the commit index of appends until enough entries
+//! wait, or takes that of the next heartbeat. While a read or a watch waits, it applies at once.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
@@ -26,6 +26,9 @@ use crate::wire::encode;
 
 /// Maximum number of sessions per connection. A correct peer has at most one per group.
 const SESSIONS: usize = 4096;
+/// Committed entries that a follower applies without waiting for more. A larger batch saves little, and takes a core
+/// for milliseconds.
+const APPLY_BATCH: u64 = 12;
 
 /// An open session.
 struct Session {
@@ -120,7 +123,10 @@ pub(super) async fn serve(
 /// so a read that begins later does not depend on a heartbeat.
 fn may_defer_commit(append: &AppendEntriesRequest<TypeConfig>, state: &GroupState) -> bool {
     let has_uncommitted = append.entries.last().map(|entry| entry.log_id) > append.leader_commit;
-    has_uncommitted && state.group.holds_wallets() && !state.is_awaited()
+    let committed = append.leader_commit.map_or(0, |id| id.index);
+    let waiting = committed.saturating_sub(state.applied_index().unwrap_or(0));
+
+    has_uncommitted && waiting < APPLY_BATCH && state.group.holds_wallets() && !state.is_awaited()
 }
 
 async fn run(
@@ -161,7 +167,7 @@ mod tests {
     use crate::raft_types::{Entry, LogId, Vote, leader_id};
 
     #[test]
-    fn a_commit_is_deferred_only_if_another_follows_and_no_reader_waits() {
+    fn a_commit_is_deferred_only_if_another_follows_and_neither_a_batch_nor_a_reader_waits() {
         let [public, wallets] = [GroupId::PUBLIC, GroupId::FIRST_WALLET].map(|group| {
             let metrics = NodeMetrics::register(&mut Default::default()).group(group);
             GroupState::open(Arc::new(MemoryEngine::new()), group, metrics, FatalSignal::new())
@@ -180,6 +186,7 @@ mod tests {
         assert!(!may_defer_commit(&append(6, 5), &public));
         assert!(!may_defer_commit(&append(5, 5), &wallets), "no entries");
         assert!(!may_defer_commit(&append(6, 6), &wallets), "the last commit");
+        assert!(!may_defer_commit(&append(APPLY_BATCH + 1, APPLY_BATCH), &wallets), "a full batch");
         let read = wallets.begin_reading();
         assert!(!may_defer_commit(&append(6, 5), &wallets));
         drop(read);
