@@ -22,7 +22,6 @@ use super::{
 };
 use crate::fault::Fault;
 
-mod background;
 mod blob_file;
 mod blobs;
 mod collector;
@@ -37,8 +36,10 @@ mod lock;
 mod message;
 mod open_views;
 mod options;
+mod pace;
 mod pinned;
 mod progress;
+mod rate_limiter;
 mod read_only;
 mod salvage;
 mod scrub;
@@ -54,6 +55,7 @@ pub use links::{link_database, own_bytes};
 use lock::DirectoryLock;
 use open_views::OpenViews;
 pub use options::Memory;
+use pace::Pace;
 use pinned::Pinned;
 pub use salvage::{Salvage, Salvaged};
 use spares::Spares;
@@ -72,6 +74,7 @@ pub struct RocksEngine {
     group_rows: GroupRows,
     views: OpenViews,
     collector: Mutex<Collector>,
+    pace: Pace,
 }
 
 /// The lock and the links are dropped after the database has closed.
@@ -120,11 +123,12 @@ impl RocksEngine {
         reserve_bytes: u64,
     ) -> Result<Self, Fault> {
         let lock = DirectoryLock::take(directory)?;
-        let db = options::open(directory, memory)
-            .and_then(|(database, columns)| DB::open_cf_descriptors(&database, directory, columns))
-            .map_err(|cause| open_fault(directory, cause))?;
+        let failed = |cause| open_fault(directory, cause);
+        let (mut database, columns) = options::open(directory, memory).map_err(failed)?;
+        let pace = Pace::start(&mut database);
+        let db = DB::open_cf_descriptors(&database, directory, columns).map_err(failed)?;
         blobs::delete_unused(&db)?;
-        let engine = RocksEngine::new(db, lock);
+        let engine = RocksEngine { pace, ..RocksEngine::new(db, lock) };
         engine.gaps.load(&engine)?;
         // A full disk cannot take RocksDB's file of options, and the decision holds without it.
         let _ = engine.collector().decide_compactions(&engine.db, free_bytes, reserve_bytes);
@@ -142,6 +146,7 @@ impl RocksEngine {
             group_rows: GroupRows::default(),
             views: OpenViews::default(),
             collector: Mutex::new(Collector::new()),
+            pace: Pace::default(),
         }
     }
 
@@ -193,6 +198,7 @@ impl Engine for RocksEngine {
         let mut options = WriteOptions::default();
         options.disable_wal(durability == Durability::Unlogged);
         let converted = self.convert(&batch)?;
+        self.pace.count_written(converted.size_in_bytes());
         self.group_rows
             .around(&batch, || self.db.write_opt(converted, &options))
             .map_err(|cause| disk_fault("write", column, cause))?;
@@ -220,6 +226,7 @@ impl Engine for RocksEngine {
     }
 
     fn compact(&self, column: Column, from: &[u8], to: &[u8]) -> Result<(), Fault> {
+        let _hurry = self.pace.hurry();
         // RocksDB reports a failure at the next write.
         self.db.compact_range_cf(handle(&self.db, column)?, Some(from), Some(to));
         Ok(())
@@ -243,7 +250,7 @@ impl Engine for RocksEngine {
         self.db.spares().room_bytes =
             collection.free_bytes.saturating_sub(collection.reserve_bytes) / 2;
         self.db.spares().update(&self.db);
-        self.collector().step(&self.db, collection)
+        self.collector().step(&self.db, &self.pace, collection)
     }
 
     fn scrub(&self, below: u64, go_on: &mut dyn FnMut() -> bool) -> Result<u64, Fault> {

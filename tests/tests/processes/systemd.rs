@@ -30,8 +30,6 @@ fn analyze(arguments: &[&str]) -> Option<(bool, String)> {
 fn the_verifier_is_confined_like_a_node() {
     let [node, verifier] = [unit(), unit().with_file_name("holdfast-verifier.service")]
         .map(|file| fs::read_to_string(file).unwrap());
-    let only_for_nodes = "# The node lowers the priority of its flushes and compactions.\nSystemCallFilter=setpriority\n";
-    let node = node.replace(only_for_nodes, "");
     assert!(verifier.ends_with(&node[node.find("NoNewPrivileges").unwrap()..]));
 }
 
@@ -88,16 +86,19 @@ async fn a_node_notifies_systemd_of_start_life_and_end() {
 
 /// The system calls that the unit allows: those listed, without those listed after `~`.
 fn allowed_calls() -> Option<BTreeSet<String>> {
-    let text = fs::read_to_string(unit()).unwrap();
-    let mut allowed = BTreeSet::new();
-    // As in systemd, a later line overrules an earlier one.
-    for filter in text.lines().filter_map(|line| line.strip_prefix("SystemCallFilter=")) {
-        for name in filter.trim_start_matches('~').split_whitespace() {
-            let calls = if name.starts_with('@') { expand(name)? } else { [name.into()].into() };
-            allowed = if filter.starts_with('~') { &allowed - &calls } else { &allowed | &calls };
+    let unit = fs::read_to_string(unit()).unwrap();
+    // Every filter allows these, since no process runs without them.
+    let (mut allowed, mut refused) = (expand("@default")?, BTreeSet::new());
+    for list in unit.lines().filter_map(|line| line.strip_prefix("SystemCallFilter=")) {
+        let (set, list) = match list.strip_prefix('~') {
+            Some(list) => (&mut refused, list),
+            None => (&mut allowed, list),
+        };
+        for name in list.split(' ') {
+            set.append(&mut expand(name)?);
         }
     }
-    Some(allowed)
+    Some(allowed.difference(&refused).cloned().collect())
 }
 
 /// Expands a set of system calls, with all sets in it.

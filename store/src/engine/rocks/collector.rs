@@ -19,6 +19,7 @@ use rocksdb::{BottommostLevelCompaction, CompactOptions, DB};
 use super::blobs::{self, Usage};
 use super::message::table_number;
 use super::options::COMPACTION_BYTES;
+use super::pace::Pace;
 use super::{END, disk_fault, handle, path_of, tables};
 use crate::engine::{Collection, Column, Garbage, successor};
 use crate::fault::Fault;
@@ -64,6 +65,7 @@ struct Pass {
     next_key: Vec<u8>,
     /// The number of the newest blob file that it empties.
     last_file: Option<u64>,
+    is_search: bool,
 }
 
 impl Collector {
@@ -79,7 +81,12 @@ impl Collector {
     }
 
     /// Takes one step, if a pass is running or due. The pass ends early if the disk fills up.
-    pub(super) fn step(&mut self, db: &DB, collection: Collection<'_>) -> Result<(), Fault> {
+    pub(super) fn step(
+        &mut self,
+        db: &DB,
+        pace: &Pace,
+        collection: Collection<'_>,
+    ) -> Result<(), Fault> {
         let Collection { uses_blob_files, free_bytes, reserve_bytes, is_paused, stagger, report } =
             collection;
         if uses_blob_files && !self.are_blob_files_on {
@@ -109,11 +116,12 @@ impl Collector {
                 self.deletions.update(db, usage)?;
                 let waited = self.deletions.waited();
                 let is_due = push_room == 0 || self.deletions.need_search(usage, push_room, waited);
-                self.pass = is_due.then(|| Pass::new(None));
+                self.pass = is_due.then(|| Pass { is_search: true, ..Pass::new(None) });
             }
         }
         report(self.garbage(usage));
         if may_run && let Some(pass) = &mut self.pass {
+            let _hurry = (is_short || pass.is_search).then(|| pace.hurry());
             pass.step(db, step_bytes)?;
             if pass.next_key == END {
                 let pause = SEARCH_PAUSE.max(SEARCH_PAUSE_FACTOR * pass.began.elapsed());
@@ -240,7 +248,7 @@ impl Deletions {
 
 impl Pass {
     fn new(last_file: Option<u64>) -> Self {
-        Pass { began: Instant::now(), next_key: Vec::new(), last_file }
+        Pass { began: Instant::now(), next_key: Vec::new(), last_file, is_search: false }
     }
 
     /// Unless `bytes` is 0, it empties at least one file. `None` if that one exceeds the `room`.

@@ -1,6 +1,7 @@
 //! Every RocksDB option that is not left at its default, with the reason.
 
 use std::path::Path;
+use std::thread;
 
 use rocksdb::{
     BlockBasedIndexType, BlockBasedOptions, Cache, ChecksumType, ColumnFamilyDescriptor,
@@ -8,7 +9,6 @@ use rocksdb::{
 };
 use rustix::process::{Resource, getrlimit};
 
-use super::background;
 use crate::engine::{Column, Direction};
 
 /// Memory limits of the database, in bytes.
@@ -53,9 +53,6 @@ pub(super) fn open(
     }
     // Space that one file has allocated ahead is missing for the others on a disk that is nearly full.
     let mut database = of_database(memory).get_options_from_string("allow_fallocate=false")?;
-    // A flush or compaction waits for its last megabyte before it sends the next. So its pace follows the disk, and a
-    // sync of the log never queues behind a whole file.
-    database = database.get_options_from_string("strict_bytes_per_sync=true")?;
     if !lost_its_log(directory) {
         // A write-ahead log file without its end, followed by another file, is damage. The replay mode
         // below would take it for complete and continue with the next one (decision 0095).
@@ -155,9 +152,11 @@ fn of_database(memory: Memory) -> Options {
     // A column that is rarely written would keep all files of the write-ahead log since its last flush. It is
     // flushed at this size. `Log` fills a write buffer sooner, and is not flushed early.
     options.set_max_total_wal_size(2 * memory.write_buffer as u64);
-    options.set_max_background_jobs(background::start_threads());
+    options.set_max_background_jobs(background_jobs());
     // Files are synced as they grow, not in one burst at the end that delays the log.
     options.set_bytes_per_sync(1 << 20);
+    // `super::pace` can pause a flush or compaction only when it writes this buffer.
+    options.set_writable_file_max_buffer_size(256 << 10);
     options.set_avoid_unnecessary_blocking_io(true);
     // A scan reads each blob file from start to end, one value at a time. Only the operating system reads ahead there.
     options.set_advise_random_on_open(false);
@@ -167,6 +166,11 @@ fn of_database(memory: Memory) -> Options {
     options.set_keep_log_file_num(4);
     options.set_stats_dump_period_sec(0);
     options
+}
+
+/// RocksDB uses a quarter of the jobs for flushes. Only two write buffers of a column can wait for theirs.
+fn background_jobs() -> i32 {
+    thread::available_parallelism().map_or(1, usize::from).clamp(4, 8) as i32
 }
 
 fn of_column(
