@@ -12,12 +12,14 @@
 #include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/stat.h>
+#include <sys/time.h>
 #include <sys/uio.h>
 #include <unistd.h>
 
 // The words of the file STALL_CONTROL: the delay of each kind of call in microseconds, two counts, the inode whose
-// reads fail or 0 for all, the number of reads that will fail, the number that have failed, and whether links fail.
-enum { WRITE, READ, SYNC, RANDOM_READ, HELD, RANDOM_READS, INODE, FAILURES, FAILED, NO_LINKS, WORDS };
+// reads fail or 0 for all, the number of reads that will fail, the number that have failed, whether links fail, and
+// the seconds by which flushes oversleep.
+enum { WRITE, READ, SYNC, RANDOM_READ, HELD, RANDOM_READS, INODE, FAILURES, FAILED, NO_LINKS, OVERSLEEP, WORDS };
 enum { POLL_US = 10000 };
 
 static _Atomic uint32_t *control;
@@ -44,10 +46,10 @@ static int is_below(int file) {
            (path[length] == '/' || !path[length]);
 }
 
-static int is_thread_of_rocksdb(void) {
+static int is_thread(const char *prefix) {
     char name[16] = {0};
     prctl(PR_GET_NAME, name);
-    return !strncmp(name, "rocksdb", 7);
+    return !strncmp(name, prefix, strlen(prefix));
 }
 
 static void wait_for(int kind) {
@@ -61,7 +63,7 @@ static void hold(int kind, int file) {
         control[HELD]++;
         wait_for(kind);
     }
-    if (control && kind == READ && control[RANDOM_READ] && !is_thread_of_rocksdb() && is_below(file)) {
+    if (control && kind == READ && control[RANDOM_READ] && !is_thread("rocksdb") && is_below(file)) {
         control[RANDOM_READS]++;
         wait_for(RANDOM_READ);
     }
@@ -99,6 +101,15 @@ int linkat(int from_directory, const char *from, int to_directory, const char *t
     if (!control || !control[NO_LINKS]) return next(from_directory, from, to_directory, to, flags);
     errno = EOPNOTSUPP;
     return -1;
+}
+
+// RocksDB calculates the end of a sleep from this time.
+int gettimeofday(struct timeval *time, void *zone) {
+    static int (*_Atomic next)(struct timeval *, void *);
+    if (!next) next = dlsym(RTLD_NEXT, "gettimeofday");
+    int result = next(time, zone);
+    if (control && control[OVERSLEEP] && is_thread("rocksdb:high")) time->tv_sec += control[OVERSLEEP];
+    return result;
 }
 
 #define HOLD(kind, result, name, parameters, ...)   \

@@ -21,6 +21,7 @@ const INODE_AT: u64 = 24;
 const FAILURES_AT: u64 = 28;
 const FAILED_AT: u64 = 32;
 const NO_LINKS_AT: u64 = 36;
+const OVERSLEEP_AT: u64 = 40;
 
 /// A number of failing reads that never ends.
 pub const FOR_EVER: u32 = u32::MAX;
@@ -78,7 +79,7 @@ impl Stall {
         if !compiled.status.success() {
             return Err(failed(&String::from_utf8_lossy(&compiled.stderr)));
         }
-        fs::write(&control, [0; NO_LINKS_AT as usize + 4])?;
+        fs::write(&control, [0; OVERSLEEP_AT as usize + 4])?;
         let control = File::options().read(true).write(true).open(control)?;
         Ok(Stall { control, script, failing: Mutex::default() })
     }
@@ -128,6 +129,11 @@ impl Stall {
     /// Makes the disk one without hard links.
     pub fn refuse_links(&self) {
         self.set_word(NO_LINKS_AT, 1);
+    }
+
+    /// Lets each sleep of a flush last this much longer, as if the machine's clock were set back during it.
+    pub fn let_flushes_oversleep(&self, seconds: u32) {
+        self.set_word(OVERSLEEP_AT, seconds);
     }
 
     fn set(&self, at: u64, time: Duration) {

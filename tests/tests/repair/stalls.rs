@@ -110,6 +110,21 @@ async fn the_watchdog_is_not_fed_while_the_disk_hangs() {
     socket.recv(&mut [0; 64]).expect("it is fed again");
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn pushes_go_on_when_the_clock_is_set_back_during_a_flush() {
+    let mut cluster = ClusterPlan::of(1).setting("memory.write_buffer_mib", 4).start().await;
+    let (mut phone, _) = cluster.create_wallet("phone").await;
+    let disk = restart_with(&mut cluster, "").await;
+
+    disk.let_flushes_oversleep(3_600);
+    // These records fill all write buffers twice.
+    for number in 0..100 {
+        push_record(&mut phone, &number.to_string(), vec![7; 250 << 10]).await;
+    }
+
+    assert!(!blob_files(&cluster.database(0)).is_empty());
+}
+
 /// Only the collector reads the oldest blob file.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_shutdown_does_not_wait_for_a_collection_of_garbage() {

@@ -53,6 +53,10 @@ impl Pace {
             {
                 let is_hurried = hurries.strong_count() > 1;
                 limiter.set_rate(demand.update(bytes, is_hurried));
+                // The writes may be waiting for a flush.
+                if bytes == 0 {
+                    limiter.wake();
+                }
                 thread::sleep(Duration::from_millis(1_000 / UPDATES_PER_S));
             }
         };

@@ -1,13 +1,12 @@
 //! RocksDB's limiter for the writes of flushes and compactions, with a rate that can change.
 //!
-//! The crate `rocksdb` and RocksDB's C API can only create a limiter. So this module calls one C++ method by its symbol.
-//! The version of RocksDB is pinned; one without that method would fail to link.
-//!
-//! The limiter waits by the wall clock. If that is set back, a waiting flush or compaction can pause for as long.
+//! The crate `rocksdb` and RocksDB's C API can only create a limiter. So this module calls two C++ methods by their
+//! symbols. The version of RocksDB is pinned; one without these methods would fail to link.
 
 #![expect(unsafe_code, reason = "no safe wrapper changes the rate of a limiter")]
 
-use std::ffi::c_void;
+use std::ffi::{c_int, c_void};
+use std::ptr;
 
 use rocksdb::{AsRawPtr, Options};
 
@@ -15,6 +14,8 @@ use rocksdb::{AsRawPtr, Options};
 const REFILL_US: i64 = 2_000;
 /// RocksDB's default: flushes go first, but one time in ten a compaction does.
 const FAIRNESS: i32 = 10;
+/// `rocksdb::Env::IO_LOW`.
+const LOW_PRIORITY: c_int = 0;
 
 /// The start of `rocksdb_ratelimiter_t`. Its only field is a `shared_ptr`, which begins with the address of its object.
 #[repr(C)]
@@ -37,6 +38,17 @@ unsafe extern "C" {
         link_name = "_ZN7rocksdb18GenericRateLimiter17SetBytesPerSecondEx"
     )]
     fn set_bytes_per_second(limiter: *mut c_void, bytes_per_s: i64);
+
+    /// `rocksdb::GenericRateLimiter::Request(int64_t, Env::IOPriority, Statistics*)`.
+    #[cfg_attr(
+        not(target_vendor = "apple"),
+        link_name = "_ZN7rocksdb18GenericRateLimiter7RequestElNS_3Env10IOPriorityEPNS_10StatisticsE"
+    )]
+    #[cfg_attr(
+        target_vendor = "apple",
+        link_name = "_ZN7rocksdb18GenericRateLimiter7RequestExNS_3Env10IOPriorityEPNS_10StatisticsE"
+    )]
+    fn request(limiter: *mut c_void, bytes: i64, priority: c_int, statistics: *mut c_void);
 }
 
 pub(super) struct RateLimiter(*mut Handle);
@@ -58,6 +70,14 @@ impl RateLimiter {
     pub(super) fn set_rate(&self, mib_per_s: u32) {
         // SAFETY: The handle keeps the limiter alive. That is a `GenericRateLimiter`, which has a single base class.
         unsafe { set_bytes_per_second((*self.0).limiter, in_bytes(mib_per_s)) }
+    }
+
+    /// Lets overdue flushes and compactions continue.
+    ///
+    /// They sleep by the wall clock, so they oversleep if it is set back. Any later request grants theirs first.
+    pub(super) fn wake(&self) {
+        // SAFETY: As above. The statistics are optional.
+        unsafe { request((*self.0).limiter, 1, LOW_PRIORITY, ptr::null_mut()) }
     }
 }
 
