@@ -21,7 +21,7 @@ use crate::runtime::{Instant, sleep};
 use crate::span;
 
 /// If the end of its call leaves an attempt less time than this, its timeout says nothing about the node.
-const FAIR_ATTEMPT: Duration = Duration::from_millis(500);
+pub(super) const FAIR_ATTEMPT: Duration = Duration::from_millis(500);
 /// An attempt that fails after this time has probably waited for the network.
 const SLOW: Duration = Duration::from_secs(1);
 

@@ -9,6 +9,7 @@ use tonic::Response;
 use types::ids::{ClusterId, WalletId};
 use types::{Challenge, ChallengeUse, Suite, challenge::CHALLENGE_TAG};
 
+use super::call::FAIR_ATTEMPT;
 use super::{Client, Reply};
 use crate::deadline::Deadline;
 use crate::error::{ClientError, Refusal, Result, Unavailable};
@@ -81,7 +82,8 @@ impl Client {
             self.nodes().failed(issuer, wallet.as_ref(), "");
             failures += 1;
             let pause = backoff(failures).max(outage_backoff(failures));
-            if pause >= deadline.left() {
+            // A last attempt without enough time would only replace the nodes' reason by a timeout.
+            if pause + FAIR_ATTEMPT >= deadline.left() {
                 return Err(deadline.not_done(last));
             }
             sleep(pause).await;
