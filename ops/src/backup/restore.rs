@@ -41,7 +41,7 @@ use crate::cluster::nodes::Nodes;
 const BUSY_WAIT_MAX: Duration = Duration::from_secs(600);
 const BUSY_PAUSE: Duration = Duration::from_millis(200);
 const SAME_RESTORE: &str = "a restore that has begun continues only with the same backup, and the same choice of \
-                            --journal or --without-journal";
+                            --journal or --without-journal; otherwise restore into a fresh cluster";
 
 /// The journal for a restore.
 pub enum Journal {
@@ -62,8 +62,10 @@ pub struct RestoreReport {
     pub wallets: u64,
     /// Number of sample wallets whose data keys were opened.
     pub keys: u64,
-    /// The part of the journal that was applied; `None` without a journal.
+    /// The part of the journal that this run has read; `None` without a journal.
     pub journal: Option<JournalReach>,
+    /// Number of groups that another run has restored, perhaps with a shorter journal.
+    pub skipped_groups: usize,
 }
 
 /// Restores a part of a backup into the cluster of `nodes`. The cluster must be bootstrapped, hold no other wallets, and
@@ -183,8 +185,11 @@ impl<'a> VerifiedBackup<'a> {
         // With group 1, the cluster also closes the wallet groups of other parts.
         for group in groups {
             let begun = upload(group.meta.group).step(Step::Begin(RestoreBegin {})).await;
-            if matches!(&begun, Err(BackupError::Request(error)) if error.has_code("not_empty")) {
-                report(Progress::Note(SAME_RESTORE.into()));
+            if matches!(&begun, Err(BackupError::Request(error)) if error.has_code("not_empty"))
+                && self.check_target(nodes).await?.has_begun
+            {
+                let reason = format!("this cluster has another restore; {SAME_RESTORE}");
+                return Err(BackupError::Refused(reason));
             }
             let begun = begun?;
             remainders.extend((!begun.finished).then(|| remainder(group, begun.rows)));
@@ -197,6 +202,10 @@ impl<'a> VerifiedBackup<'a> {
         let (public, wallets) =
             groups.split_at(groups.partition_point(|group| !group.meta.group.holds_wallets()));
         let mut is_new = try_join_all(public.iter().map(restore)).await?;
+        if part != Part::WHOLE {
+            // Every part has group 1, so all but one are expected to skip it.
+            is_new.clear();
+        }
         self.check_epochs(nodes).await?;
         let mut restores =
             stream::iter(wallets.iter().map(restore)).buffer_unordered(windows.parallel_groups());
@@ -208,17 +217,12 @@ impl<'a> VerifiedBackup<'a> {
                 RestoreFinish { rows: 0, digest: StateDigest::default().to_bytes().to_vec() };
             upload(group).step(Step::Finish(empty)).await?;
         }
-        if let earlier @ 1.. = is_new.iter().filter(|is_new| !**is_new).count() {
-            report(Progress::Note(format!(
-                "another run has restored {earlier} of {} groups, with the journal that it has read; this run has not changed them",
-                groups.len()
-            )));
-        }
         Ok(RestoreReport {
             rows: groups.iter().map(|group| group.summary.restored_rows).sum(),
             wallets: groups.iter().map(|group| group.summary.wallets).sum(),
             keys: 0,
             journal: self.journal.as_ref().map(|journal| journal.reach),
+            skipped_groups: is_new.iter().filter(|is_new| !**is_new).count(),
         })
     }
 
@@ -328,10 +332,8 @@ impl<'a> VerifiedBackup<'a> {
             match GroupState::of(nodes, group).await {
                 Ok(state) if state.has_wallets && state.restored_from != Some(self.id) => {
                     let remedy = match state.restored_from {
-                        Some(_) => {
-                            format!("{SAME_RESTORE}; otherwise restore into a fresh cluster")
-                        }
-                        None => "restore into a fresh cluster".to_owned(),
+                        Some(_) => SAME_RESTORE,
+                        None => "restore into a fresh cluster",
                     };
                     return Err(BackupError::Refused(format!(
                         "group {group} holds wallets already; {remedy}"

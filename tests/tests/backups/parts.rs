@@ -49,6 +49,23 @@ async fn parts_that_run_at_once_restore_every_wallet_with_its_journal() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_restore_warns_of_skipped_groups_only_if_they_are_its_own() {
+    let (lost, _, part) = backed_up().await;
+    lost.write_journal().await;
+    let target = TestCluster::start_for_restore(&lost, 3).await;
+    target.restore_with_journal(&lost, &part("1/2")).await.succeeded();
+
+    let second = target.restore_with_journal(&lost, &part("2/2")).await;
+    let repeated = target.restore_with_journal(&lost, "").await;
+
+    assert!(!second.err.contains("another run"), "{second:?}");
+    second.succeeded();
+    assert!(repeated.err.contains("another run has restored 4 groups"), "{repeated:?}");
+    assert!(repeated.err.contains("a later journal needs a fresh cluster"), "{repeated:?}");
+    repeated.succeeded();
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_groups_of_a_missing_part_stay_closed_until_any_restore_sends_them() {
     let (lost, mut wallets, part) = backed_up().await;
     lost.write_journal().await;

@@ -55,7 +55,8 @@ async fn status_and_another_restore_say_how_an_interrupted_restore_continues() {
     target.admin(0).await.restore(begin).await.unwrap();
 
     assert_not_recoverable(&target, "the restore has not finished").await;
-    target.restore(&lost, "--without-journal").await.failed(1, "the same choice of --journal");
+    let refused = target.restore(&lost, "--without-journal").await;
+    refused.failed(1, "the same choice of --journal or --without-journal; otherwise restore into");
 }
 
 #[tokio::test(flavor = "multi_thread")]

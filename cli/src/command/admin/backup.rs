@@ -388,14 +388,21 @@ pub(super) async fn restore(
     let restored =
         backup::restore(&archive, &found, part, &journal, &trust, nodes, &report).await?;
     bar.clear();
+    let skipped = restored.skipped_groups;
     let applied = match restored.journal {
         None => "without a journal".to_owned(),
+        Some(_) if skipped > 0 => format!("with the journal of another run in {skipped} groups"),
         Some(reach) => format!(
             "and {} membership changes of the journal, which reaches at least to {}",
             reach.deltas,
             backup::time_text(reach.reaches_ms)
         ),
     };
+    if skipped > 0 {
+        output.warning(&format!(
+            "another run has restored {skipped} groups, and this run has not changed them; a later journal needs a fresh cluster"
+        ));
+    }
     // A journal without changes is written once a day.
     let day_before_ms = found.manifest.created_ms.saturating_sub(86_400_000);
     if restored.journal.is_some_and(|reach| reach.is_rescued) {
