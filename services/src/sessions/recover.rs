@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 
 use futures::StreamExt;
 use proto::v1::{self, OpenRequest};
+use store::Reader;
 use tokio::time::timeout_at;
 use types::{ChallengeUse, Locator, Membership};
 
@@ -68,7 +69,9 @@ impl Sessions {
                 || !self.opens_here(locator, &signed))
         {
             sleep_to_multiple(began.into(), DENIAL_STEP).await;
-            return Err(busy);
+            // During a restore, the caller's own retries use up its attempts.
+            let is_restoring = self.replicas().any(|reader| reader.restoring().unwrap_or(false));
+            return Err(if is_restoring { ServiceError::Restoring } else { busy });
         }
         pad_denial_latency(async {
             let Matches { wallets, gap } = self.find_matches(locator, &signed, search_until).await;
@@ -122,13 +125,17 @@ impl Sessions {
 
     /// Whether the challenge opens a wallet in this node's replicas, which may be stale. Asks no other node.
     fn opens_here(&self, locator: Locator, signed: &SignedChallenge) -> bool {
-        let node = &self.cx.node;
-        node.groups().into_iter().filter_map(|group| node.replica(group).ok()).any(|reader| {
+        self.replicas().any(|reader| {
             let wallets = reader.locator(locator).unwrap_or_default().into_iter();
             wallets
                 .filter_map(|wallet| reader.membership(wallet).ok().flatten())
                 .any(|members| opens(&members, locator, signed))
         })
+    }
+
+    fn replicas(&self) -> impl Iterator<Item = Reader> {
+        let node = &self.cx.node;
+        node.groups().into_iter().filter_map(|group| node.replica(group).ok())
     }
 }
 

@@ -85,10 +85,14 @@ async fn the_groups_of_a_missing_part_stay_closed_until_any_restore_sends_them()
     let open = &mut wallets[0].0;
     open.reconnect(target.settings()).unwrap();
     push_record(open, "ticket", "new").await;
-    let mut lacking = wallets.pop().unwrap().0;
+    let (mut lacking, code) = wallets.pop().unwrap();
     lacking.reconnect(target.settings()).unwrap();
-    let refused = lacking.pull().await.unwrap_err().to_string();
-    assert!(refused.contains("restor"), "{refused}");
+    let endpoints = target.endpoints();
+    let (pulled, recovered) =
+        tokio::join!(lacking.pull(), target.try_add_device(&code, "new phone", &endpoints));
+    for refused in [pulled.unwrap_err(), recovered.unwrap_err()] {
+        assert!(refused.to_string().contains("restor"), "{refused}");
+    }
     assert_eq!(restore("").await.succeeded()["wallets"], 3);
     lacking.pull().await.unwrap();
     for (number, (phone, code)) in wallets.iter().enumerate() {
