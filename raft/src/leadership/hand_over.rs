@@ -15,6 +15,7 @@ use super::{commits, fitness, relay};
 use crate::membership::rule::is_majority;
 use crate::node::Inner;
 use crate::node::group::Group;
+use crate::node::reach;
 use crate::node::report::stored_by;
 use crate::node::status::GroupView;
 use crate::raft_types::Metrics;
@@ -73,15 +74,17 @@ async fn candidates(node: &Inner, group: &Group) -> Vec<Candidate> {
 fn needed_index(node: &Inner, group: &Group, view: &GroupView) -> Option<u64> {
     let own = NodeId(*group.raft.node_id());
     let members = group.report().now().membership_config.clone();
-    let is_other = |id| id != own && view.lag.contains_key(&id);
+    let is_heard = |id| id != own && view.lag.contains_key(&id);
+    // The fault that stops the entries may also have ended the connection to a voter. That voter can still elect.
+    let runs = |id| is_heard(id) || id != own && reach::is_reached_by_peer(node, id);
 
-    if !is_majority(members.membership(), is_other) {
-        view.last
-    } else if commits::are_stuck(node, group) {
+    if commits::are_stuck(node, group) && is_majority(members.membership(), runs) {
         // No voter can catch up, and no write is left to stop.
         None
-    } else {
+    } else if is_majority(members.membership(), is_heard) {
         view.committed.max(Some(0))
+    } else {
+        view.last
     }
 }
 

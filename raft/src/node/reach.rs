@@ -116,14 +116,16 @@ pub(crate) fn is_apart(node: &Inner) -> bool {
 /// Whether a peer reaches a node that is not linked with this one. That node runs, and may lead groups out of sight.
 pub(crate) fn is_split(node: &Inner) -> bool {
     let Some(own) = node.env.cluster.id() else { return false };
-    let others = others(node);
-    let is_reached_by = |id: NodeId, peer: NodeId| {
-        let reports = node.reach.lock();
-        peer != id && reports.recent(peer).is_some_and(|of| !of.report.unreached.contains(&id))
-    };
+    let mut unlinked = others(node).into_iter().filter(|id| !are_linked(node, own, *id));
+    unlinked.any(|id| is_reached_by_peer(node, id))
+}
 
-    let mut unlinked = others.iter().filter(|id| !are_linked(node, own, **id));
-    unlinked.any(|id| others.iter().any(|peer| is_reached_by(*id, *peer)))
+/// Whether a third node has just reported that it reaches a node.
+pub(crate) fn is_reached_by_peer(node: &Inner, id: NodeId) -> bool {
+    others(node).into_iter().filter(|peer| *peer != id).any(|peer| {
+        let reports = node.reach.lock();
+        reports.recent(peer).is_some_and(|of| !of.report.unreached.contains(&id))
+    })
 }
 
 /// The leader of group 0 that this node knows. A replica keeps naming a dead leader, so this node must also reach it.

@@ -98,6 +98,23 @@ fn a_leader_whose_large_packets_are_lost_hands_over() {
 }
 
 #[test]
+fn a_stuck_leader_hands_over_although_it_is_connected_to_only_one_voter() {
+    play(1..=2, 3, async |scenario| {
+        let old = scenario.one_leader().await;
+        let others = scenario.others(old.id);
+        scenario.world.network.narrow(&one_way(&[old.id], &others));
+        // By then, the padding has stopped the log connections.
+        sleep(Duration::from_millis(1100)).await;
+        let push = scenario.clients.push_on(&old, &scenario.wallet);
+        assert!(tokio::time::timeout(Duration::from_millis(100), push).await.is_err());
+
+        scenario.world.network.block(&one_way(&[old.id], &others[..1]));
+
+        await_leaders_among(scenario, &others, RESUMES).await;
+    });
+}
+
+#[test]
 fn a_stuck_leader_stays_if_no_other_voter_could_be_elected() {
     play(1..=1, 3, async |scenario| {
         let leader = scenario.one_leader().await;
