@@ -1,7 +1,7 @@
 //! The one file that a service needs: the address of its cluster, and a saved state with the keys in clear.
 
 use std::fs::File;
-use std::io::Read;
+use std::io::{self, ErrorKind, Read};
 use std::path::Path;
 
 use base64::{Engine, prelude::BASE64_STANDARD};
@@ -11,7 +11,7 @@ use zeroize::Zeroizing;
 
 use super::KeyValue;
 use crate::client::Client;
-use crate::error::{ProfileError, Result, Usage};
+use crate::error::{ClientError, ProfileError, Result, Usage};
 use crate::keys::Protection;
 use crate::settings::Settings;
 use crate::wallet::SavedState;
@@ -21,6 +21,12 @@ const BYTES_MAX: usize = 1 << 20;
 const INVALID: Usage = Usage::Invalid(
     "this is no secret file, or it is damaged: give the JSON that `holdfast kv create` has written",
 );
+/// It names no path, because a caller may have passed the file's content in its place.
+const MISSING: Usage = Usage::Invalid(
+    "the secret file does not exist: give the path of the file that `holdfast kv create` has written",
+);
+const FORBIDDEN: Usage =
+    Usage::Invalid("this user may not read the secret file: change its owner or its mode");
 
 /// The content of the file that `holdfast kv create` writes. It never needs an update. Anyone who has it can read and
 /// write the wallet.
@@ -47,16 +53,13 @@ impl SecretFile {
         Self { settings, state: state.without_head() }
     }
 
-    /// Fails with [`ProfileError::Disk`] if the file cannot be read; otherwise like [`SecretFile::parse`].
+    /// Fails with [`ProfileError::Disk`] if the disk fails, and with [`Usage::Invalid`] if the file is missing,
+    /// forbidden or invalid.
     pub fn read(path: impl AsRef<Path>) -> Result<Self> {
         let (path, mut bytes) = (path.as_ref(), Zeroizing::new(Vec::with_capacity(16 << 10)));
         let read = File::open(path)
             .and_then(|file| file.take(BYTES_MAX as u64 + 1).read_to_end(&mut bytes));
-        read.map_err(|source| ProfileError::Disk {
-            action: "read",
-            path: path.to_owned(),
-            source,
-        })?;
+        read.map_err(|source| explain(source, path))?;
         Self::parse(&bytes)
     }
 
@@ -86,6 +89,17 @@ impl SecretFile {
         let wallet = client.load(&self.state, &Protection::FileMode).await?;
         wallet.complete_heads_later();
         Ok(wallet.key_value())
+    }
+}
+
+fn explain(source: io::Error, path: &Path) -> ClientError {
+    match source.kind() {
+        ErrorKind::NotFound | ErrorKind::NotADirectory | ErrorKind::InvalidFilename => {
+            MISSING.into()
+        }
+        ErrorKind::PermissionDenied => FORBIDDEN.into(),
+        ErrorKind::IsADirectory => INVALID.into(),
+        _ => ProfileError::Disk { action: "read", path: path.to_owned(), source }.into(),
     }
 }
 
